@@ -11,7 +11,7 @@ import type { Environment } from './subsystem.ts';
 import type { ClusterContainers } from './cluster/containers.ts';
 import type { ClusterHosts } from './cluster/hosts.ts';
 import type { Cluster } from './cluster/cluster.ts';
-import type { LearnedNames } from './subsystems/learned-names.ts';
+import type { LearnedNames } from './dns/learned-names.ts';
 import type { PolicyLabels } from './policy/labels.ts';
 import type { PolicyRepository } from './policy/repository.ts';
 import type { PolicyRevisions } from './policy/revisions.ts';

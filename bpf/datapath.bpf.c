@@ -4,12 +4,12 @@
  * forwards the packet. Only entry programs turn a drop reason into an event and a counter. All endpoints share these
  * programs; what differs between endpoints is in maps.
  */
-#include "lib/arrival.h"
+#include "lib/overlay/arrival.h"
 #include "lib/container.h"
-#include "lib/docker-dns.h"
-#include "lib/fast.h"
-#include "lib/loopback.h"
-#include "lib/tcp-reset.h"
+#include "lib/dns/docker-dns.h"
+#include "lib/connection/fast.h"
+#include "lib/service/loopback.h"
+#include "lib/gateway/tcp-reset.h"
 #include "lib/uplink.h"
 
 char _license[] SEC("license") = "Dual BSD/GPL";

@@ -5,11 +5,11 @@
  * Note: addresses in maps have 16 bytes, with IPv4 mapped into IPv6; identities and generations are in host byte
  * order.
  */
-export { Conversion } from './conversion.ts';
+export { Conversion } from './loader/conversion.ts';
 export * from './drop-reason.ts';
-export { EventStream, type RawEvent } from './event-stream.ts';
+export { EventStream, type RawEvent } from './maps/event-stream.ts';
 export * from './layout.gen.ts';
-export { EMPTY_CONFIG, type Maps, openMaps, SIZABLE, type SizableMap } from './maps.ts';
-export { DatapathObject, loadEarly } from './object.ts';
-export type { DatapathOptions, EarlyLoad, ProgramName, UplinkProgram } from './object.ts';
-export { attachSockets } from './sockets.ts';
+export { EMPTY_CONFIG, type Maps, openMaps, SIZABLE, type SizableMap } from './maps/maps.ts';
+export { DatapathObject, loadEarly } from './loader/object.ts';
+export type { DatapathOptions, EarlyLoad, ProgramName, UplinkProgram } from './loader/object.ts';
+export { attachSockets } from './loader/sockets.ts';

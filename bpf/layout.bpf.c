@@ -3,13 +3,13 @@
  * Never loaded. Refers to every type that user space needs, so that the compiler writes it into BTF (see
  * scripts/generate-layout).
  */
-#include "lib/arp.h"
-#include "lib/dns-proxy.h"
-#include "lib/fast.h"
-#include "lib/name.h"
-#include "lib/node.h"
-#include "lib/parse.h"
-#include "lib/socket.h"
+#include "lib/gateway/arp.h"
+#include "lib/dns/dns-proxy.h"
+#include "lib/connection/fast.h"
+#include "lib/dns/name.h"
+#include "lib/overlay/node.h"
+#include "lib/packet/parse.h"
+#include "lib/service/socket.h"
 
 #define EXPORT(kind, name) const kind name *weir_export_##name __attribute__((used))
 

@@ -3,7 +3,7 @@
  * Programs for the root cgroup. They are a separate object, so that the datapath also works on a kernel that refuses
  * them.
  */
-#include "lib/socket.h"
+#include "lib/service/socket.h"
 
 char _license[] SEC("license") = "Dual BSD/GPL";
 

@@ -4,9 +4,9 @@
  * also while the store is not reachable.
  */
 export { BACKED_UP } from './backup.ts';
-export { Claims } from './claims.ts';
-export { Confirmations } from './confirmations.ts';
-export { CONTAINERS, evict, HOSTS, isEvicted, readmit, watchEviction } from './eviction.ts';
+export { Claims } from './slots/claims.ts';
+export { Confirmations } from './nodes/confirmations.ts';
+export { CONTAINERS, evict, HOSTS, isEvicted, readmit, watchEviction } from './nodes/eviction.ts';
 export {
   isRevoked,
   recordCertificate,
@@ -25,8 +25,8 @@ export type { Admitted } from './managed/managed-cluster.ts';
 export { hasEtcd } from './managed/etcd-process.ts';
 export type { Membership } from './managed/membership.ts';
 export { CERTIFICATE_FILES } from './managed/membership.ts';
-export { hasBlock, IdentityBlocks } from './identity-blocks.ts';
-export { Nodes } from './nodes.ts';
-export type { Node, NodeFacts } from './nodes.ts';
+export { hasBlock, IdentityBlocks } from './slots/identity-blocks.ts';
+export { Nodes } from './nodes/nodes.ts';
+export type { Node, NodeFacts } from './nodes/nodes.ts';
 export { SharedRecords } from './shared-records.ts';
-export { Slices } from './slices.ts';
+export { Slices } from './slots/slices.ts';

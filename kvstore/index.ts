@@ -9,8 +9,8 @@ import type { EtcdOptions } from './etcd/etcd-store.ts';
 import type { EtcdMembership } from './etcd/membership.ts';
 import type { Store } from './store.ts';
 
-export { openEmbeddedStore } from './embedded-store.ts';
-export type { EmbeddedStoreOptions } from './embedded-store.ts';
+export { openEmbeddedStore } from './embedded/embedded-store.ts';
+export type { EmbeddedStoreOptions } from './embedded/embedded-store.ts';
 export type { EtcdOptions } from './etcd/etcd-store.ts';
 export type { EtcdMember, EtcdMembership, EtcdMemberState } from './etcd/membership.ts';
 export type { Entry, Lease, Operation, Store, Watch, WatchEvent } from './store.ts';

@@ -9,9 +9,9 @@
  */
 export { type ConnectionEnds, ConnectionLog, type SeenConnection } from './connections.ts';
 export type { FlowEvent } from './event.ts';
-export type { FlowFilter } from './filter.ts';
+export type { FlowFilter } from './monitor/filter.ts';
 export type { FlowNames } from './flow.ts';
-export { Monitor } from './monitor.ts';
+export { Monitor } from './monitor/monitor.ts';
 export { hasPorts, protocolName } from './protocol.ts';
-export type { FlowSink, FlowSubscription } from './subscription.ts';
+export type { FlowSink, FlowSubscription } from './monitor/subscription.ts';
 export { WallClock } from './wall-clock.ts';

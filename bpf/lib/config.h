@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /* Settings of the host. Changing `generation` puts a new policy into force atomically. */
 #pragma once
-#include "addr.h"
+#include "packet/addr.h"
 
 #define TUNNEL_PORT 8472 /* UDP port for packets between containers of different hosts */
 

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /* Packets that a container sends. */
 #pragma once
-#include "arp.h"
-#include "dns-proxy.h"
-#include "family.h"
-#include "multicast.h"
-#include "multihome.h"
-#include "nd.h"
-#include "overlay.h"
-#include "parse.h"
+#include "gateway/arp.h"
+#include "dns/dns-proxy.h"
+#include "service/family.h"
+#include "gateway/multicast.h"
+#include "connection/multihome.h"
+#include "gateway/nd.h"
+#include "overlay/overlay.h"
+#include "packet/parse.h"
 
 /*
  * Checks the Ethernet header: from the endpoint's MAC to the gateway's MAC, without a VLAN tag, which could lead into

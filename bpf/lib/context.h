@@ -9,9 +9,9 @@
  */
 #pragma once
 #include "config.h"
-#include "conntrack.h"
-#include "ipcache.h"
-#include "policy.h"
+#include "connection/conntrack.h"
+#include "policy/ipcache.h"
+#include "policy/policy.h"
 
 /* Source or destination of a flow. It is read once per packet, so that all decisions use the same data. */
 struct side {

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /* Delivery of admitted packets: to a container of this host, to the host's stack, or to the world. */
 #pragma once
-#include "icmp-error.h"
-#include "source.h"
-#include "tunnel.h"
+#include "gateway/icmp-error.h"
+#include "connection/source.h"
+#include "overlay/tunnel.h"
 
 /* AF_INET and AF_INET6; <sys/socket.h> needs libc. */
 #define FAMILY_IPV4 2

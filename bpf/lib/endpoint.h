@@ -4,7 +4,7 @@
  * deliver packets. Both contain the same `struct endpoint`, so that a packet usually needs one lookup per side.
  */
 #pragma once
-#include "addr.h"
+#include "packet/addr.h"
 
 #define GROUPS_MAX 8 /* most network groups of one container */
 

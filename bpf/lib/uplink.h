@@ -2,11 +2,11 @@
 /* Packets from outside, which arrive on a network card, a tunnel or a bridge of the host. */
 #pragma once
 #include <linux/if_packet.h>
-#include "family.h"
-#include "multihome.h"
-#include "overlay.h"
-#include "parse.h"
-#include "tunnel-port.h"
+#include "service/family.h"
+#include "connection/multihome.h"
+#include "overlay/overlay.h"
+#include "packet/parse.h"
+#include "overlay/tunnel-port.h"
 
 /*
  * Rejects spoofed sources in packets from uplinks and from the host's stack. Packets of this host's containers never

@@ -7,7 +7,7 @@ import { after, mock, test } from 'node:test';
 import { silentLog } from '../../base/index.ts';
 import { openEmbeddedStore } from '../../kvstore/index.ts';
 import { createAuthority, createHostPair, createRequest } from '../certificates/authority.ts';
-import { evict } from '../eviction.ts';
+import { evict } from '../nodes/eviction.ts';
 import { admit, createToken, keepAuthority, ManagedCluster, revokeTokens } from './managed-cluster.ts';
 import { decodeToken } from './token.ts';
 

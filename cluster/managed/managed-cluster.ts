@@ -11,8 +11,8 @@ import type { Log } from '../../base/index.ts';
 import type { Store } from '../../kvstore/index.ts';
 import type { KeyPair } from '../certificates/authority.ts';
 import { recordCertificate } from '../certificates/revocations.ts';
-import { readmit } from '../eviction.ts';
-import { hasBlock } from '../identity-blocks.ts';
+import { readmit } from '../nodes/eviction.ts';
+import { hasBlock } from '../slots/identity-blocks.ts';
 import { CLIENT_PORT, EtcdProcess, PEER_PORT, urlOf } from './etcd-process.ts';
 import { fetchRevocation, fetchAuthority, JOIN_PORT, requestAdmission } from './join-protocol.ts';
 import type { Admission, JoinRequest } from './join-protocol.ts';
@@ -37,7 +37,7 @@ export interface Admitted {
 
 /** Modules that are loaded only when needed, because they would slow down every start. */
 const certificates = async () => import('../certificates/authority.ts');
-const discovery = async () => import('./discovery.ts');
+const discovery = async () => import('../discovery/discovery.ts');
 
 const AUTHORITY = 'trust/authority';
 const SECRETS = 'trust/secrets/';

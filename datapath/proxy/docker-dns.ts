@@ -1,6 +1,6 @@
 /**
  * The agent's sockets in the network namespaces of containers. While they are open, programs for sockets send there what
- * the container sends to Docker's DNS server (bpf/lib/docker-dns.h).
+ * the container sends to Docker's DNS server (bpf/lib/dns/docker-dns.h).
  */
 import { closeSync, existsSync } from 'node:fs';
 import { createSocket } from 'node:dgram';

@@ -82,7 +82,7 @@ export class Names {
 
   /**
    * Returns the addresses of a name, as DNS messages contain it, for a container on networks of these groups: undefined if
-   * the name is not weir's, and null if it does not exist. Same as in bpf/lib/dns.h.
+   * the name is not weir's, and null if it does not exist. Same as in bpf/lib/dns/dns.h.
    */
   resolve(name: string, groups: readonly number[]): readonly string[] | null | undefined {
     if (name.length === 0 || name.length >= MAX_LENGTH) return undefined;

@@ -15,7 +15,7 @@ export type Match = 'none' | 'L3-Only' | 'L3-L4' | 'L4-Only' | 'all' | 'L3-Proto
 export const PEER_ANY = 0;
 export const PEER_NETWORK = 0xffff_ffff;
 export const PEER_WORLD = 2;
-/** An entry for this peer means that the agent handles the subject's DNS queries. Same as in bpf/lib/policy.h. */
+/** An entry for this peer means that the agent handles the subject's DNS queries. Same as in bpf/lib/policy/policy.h. */
 export const PEER_DNS = 0xffff_fffe;
 
 /** One entry of the policy map. */

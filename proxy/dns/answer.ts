@@ -1,4 +1,4 @@
-/** Answers DNS queries for names of services and containers as the datapath does (bpf/lib/dns.h). */
+/** Answers DNS queries for names of services and containers as the datapath does (bpf/lib/dns/dns.h). */
 import { addressBytes, familyOf } from '../../base/index.ts';
 import { HEADER, QUESTION_END, questionOf } from './message.ts';
 

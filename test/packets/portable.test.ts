@@ -99,7 +99,8 @@ test('the code only uses helpers and instructions of Linux 5.10', () => {
 });
 
 test('global functions only have number parameters, which work without BTF', () => {
-  const text = readdirSync(SOURCES)
+  const text = readdirSync(SOURCES, { recursive: true, encoding: 'utf8' })
+    .filter((name) => name.endsWith('.h'))
     .map((name) => readFileSync(join(SOURCES, name), 'utf8'))
     .join('\n');
   const parameters = [...text.matchAll(/^__noinline \w+ \w+\(([^)]*)\)$/gm)].map(([, list = '']) =>

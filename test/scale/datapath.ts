@@ -17,7 +17,7 @@ import type { Supervisor } from '../../base/index.ts';
 import type { PolicyContext } from '../../policy/index.ts';
 
 const MTU = 1500;
-/** As in bpf/lib/policy.h. */
+/** As in bpf/lib/policy/policy.h. */
 const POLICY_ENTRIES = 131_072;
 
 /** Network devices that exist only in name. */

@@ -1,0 +1,208 @@
+/* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
+/*
+ * Fast path for packets of established connections between two containers, which are most packets. A
+ * recent packet of the connection has passed all checks, and the connection entry shows that nothing has changed
+ * since: neither policy (generation) nor endpoints (epoch), and only a short time has passed (stamp). So one map
+ * lookup is enough. The code is short because it often runs with cold caches. Every packet that needs more takes the
+ * slow path.
+ */
+#pragma once
+#include "../deliver.h"
+#include "../dns/dns.h"
+#include "../overlay/tunnel.h"
+
+#define FAST_MISS -1
+
+/* Ethernet and IP header without options, and 20 bytes behind them: a TCP header, or a UDP header and data. */
+#define FAST_HEADERS4 (L4_OFFSET4 + sizeof(struct tcphdr))
+#define FAST_HEADERS6 (L4_OFFSET6 + sizeof(struct tcphdr))
+
+/* Whether the L4 header needs no decision: not DNS, and UDP or TCP with ACK and without SYN, FIN and RST. */
+static __always_inline bool is_plain(__u8 protocol, const struct tcphdr *tcp, __u32 l4, __u32 length)
+{
+	if (tcp->dest == bpf_htons(DNS_PORT))
+		return false;
+	if (protocol != IPPROTO_TCP)
+		return protocol == IPPROTO_UDP;
+	return tcp->doff >= 5 && l4 + tcp->doff * 4 <= length &&
+	       (((const __u8 *)tcp)[13] &
+		(TCP_FLAG_FIN_BIT | TCP_FLAG_SYN_BIT | TCP_FLAG_RST_BIT | TCP_FLAG_ACK_BIT)) == TCP_FLAG_ACK_BIT;
+}
+
+/* Whether the IP header needs no decision: no options, no fragment, the TTL does not expire. */
+static __always_inline bool is_plain4(const struct iphdr *ip, __u32 length)
+{
+	return *(const __u8 *)ip == 0x45 && ip->ttl > 1 &&
+	       !(ip->frag_off & bpf_htons(IP_MORE_FRAGMENTS | IP_FRAGMENT_OFFSET)) &&
+	       bpf_ntohs(ip->tot_len) + L3_OFFSET == length;
+}
+
+static __always_inline bool is_plain6(const struct ipv6hdr *ip, __u32 length)
+{
+	return *(const __u8 *)ip >> 4 == 6 && ip->hop_limit > 1 && bpf_ntohs(ip->payload_len) + L4_OFFSET6 == length;
+}
+
+/* Whether the entry was validated under the current policy and endpoints, and this packet does not change it. */
+static __always_inline bool is_current(const struct ct_entry *entry, bool high)
+{
+	const struct config *config = config_get();
+	const __u32 *epoch = epoch_get();
+	bool reply = high != (entry->flags & CT_INITIATOR_HIGH);
+
+	if (!config || !epoch || entry->stamp != ct_stamp() || entry->generation != config->generation ||
+	    entry->epoch != *epoch || config->trace_level >= TRACE_MAX)
+		return false;
+	/* the slow path records the first reply, and that the initiator continues after it */
+	return entry->acknowledged &&
+	       (reply ? entry->flags & CT_REPLIED : entry->answered || !(entry->flags & CT_REPLIED));
+}
+
+/* A connection, with the ends of this packet. */
+struct fast {
+	const struct ct_entry *entry;
+	const struct ct_end *from;
+	const struct ct_end *to;
+	__u32 identity; /* of the source */
+	struct tuple tuple;
+	__u32 headers; /* length of all headers */
+};
+
+/* Returns whether the packet belongs to a connection for which the fast path is possible, and fills `fast`. */
+static __always_inline bool fast_find(struct fast *fast)
+{
+	const struct ct_entry *entry;
+	struct ct_key key;
+	bool high = ct_key_of(&fast->tuple, &key);
+
+	entry = bpf_map_lookup_elem(&weir_ct, &key);
+	if (!entry || !is_current(entry, high))
+		return false;
+	fast->entry = entry;
+	fast->from = high ? &entry->high : &entry->low;
+	fast->to = high ? &entry->low : &entry->high;
+	fast->identity =
+		high != (entry->flags & CT_INITIATOR_HIGH) ? entry->destination_identity : entry->source_identity;
+	return true;
+}
+
+/* Whether a container of this host has sent the frame, to its gateway. */
+static __always_inline bool fast_is_local(struct __sk_buff *skb, const struct ethhdr *eth, const struct ct_end *from)
+{
+	return from->ifindex == skb->ifindex && mac_equal(eth->h_source, from->mac) &&
+	       mac_equal(eth->h_dest, from->gateway_mac);
+}
+
+/*
+ * Reads the addresses and ports of an IPv4 frame. Returns false if the packet needs the slow path.
+ */
+static __always_inline bool fast_parse4(struct __sk_buff *skb, struct fast *fast)
+{
+	const struct iphdr *ip = (void *)(long)skb->data + L3_OFFSET;
+	const struct tcphdr *tcp = (void *)(long)skb->data + L4_OFFSET4;
+
+	if ((void *)(long)skb->data + FAST_HEADERS4 > (void *)(long)skb->data_end || !is_plain4(ip, skb->len) ||
+	    !is_plain(ip->protocol, tcp, L4_OFFSET4, skb->len))
+		return false;
+	fast->tuple = (struct tuple){
+		.source = addr_from4(ip->saddr),
+		.destination = addr_from4(ip->daddr),
+		.source_port = tcp->source,
+		.destination_port = tcp->dest,
+		.protocol = ip->protocol,
+	};
+	fast->headers = L4_OFFSET4 + (ip->protocol == IPPROTO_TCP ? tcp->doff * 4 : sizeof(struct udphdr));
+	return true;
+}
+
+/* The same for IPv6. */
+static __always_inline bool fast_parse6(struct __sk_buff *skb, struct fast *fast)
+{
+	const struct ipv6hdr *ip = (void *)(long)skb->data + L3_OFFSET;
+	const struct tcphdr *tcp = (void *)(long)skb->data + L4_OFFSET6;
+
+	if ((void *)(long)skb->data + FAST_HEADERS6 > (void *)(long)skb->data_end || !is_plain6(ip, skb->len) ||
+	    !is_plain(ip->nexthdr, tcp, L4_OFFSET6, skb->len))
+		return false;
+	fast->tuple = (struct tuple){
+		.source = addr_from6(&ip->saddr),
+		.destination = addr_from6(&ip->daddr),
+		.source_port = tcp->source,
+		.destination_port = tcp->dest,
+		.protocol = ip->nexthdr,
+	};
+	fast->headers = L4_OFFSET6 + (ip->nexthdr == IPPROTO_TCP ? tcp->doff * 4 : sizeof(struct udphdr));
+	/* an IPv6 header with IPv4-mapped addresses must not match the entry of an IPv4 connection */
+	return !addr_is4(&fast->tuple.source);
+}
+
+static __always_inline bool fast_parse(struct __sk_buff *skb, struct fast *fast)
+{
+	if (skb->vlan_present)
+		return false;
+	if (skb->protocol == bpf_htons(ETH_P_IP))
+		return fast_parse4(skb, fast);
+	return skb->protocol == bpf_htons(ETH_P_IPV6) && fast_parse6(skb, fast);
+}
+
+static __always_inline int fast_deliver(struct __sk_buff *skb, struct ethhdr *eth, const struct ct_end *to,
+					enum policy_direction direction)
+{
+	mac_copy(eth->h_dest, to->mac);
+	mac_copy(eth->h_source, to->gateway_mac);
+	metric_count(0, direction, skb->len);
+	return bpf_redirect_peer(to->ifindex, 0);
+}
+
+/* Sends a packet to a container of another host. Returns the tc action, or FAST_MISS. */
+static __noinline int fast_leave(struct __sk_buff *skb, const struct fast *fast)
+{
+	const struct node *node = bpf_map_lookup_elem(&weir_node, &fast->entry->nat_address);
+	const __u32 length = skb->len;
+	int action;
+
+	if (!node || (skb->gso_size ? fast->headers + skb->gso_size : length) - L3_OFFSET > node->mtu)
+		return FAST_MISS;
+	if (!(fast->entry->path & CT_ON_LINK))
+		ttl_decrement(skb, skb->protocol == bpf_htons(ETH_P_IPV6));
+	action = node_send(skb, node, fast->identity);
+	if (action < 0)
+		return TC_ACT_SHOT;
+	metric_count(0, DIRECTION_EGRESS, length);
+	return action;
+}
+
+/* Returns the tc action, or FAST_MISS if the packet needs the slow path. The packet is unchanged then. */
+static __noinline int fast_forward(struct __sk_buff *skb)
+{
+	struct ethhdr *eth;
+	struct fast fast;
+
+	if (!fast_parse(skb, &fast) || !fast_find(&fast))
+		return FAST_MISS;
+	eth = HEADER_AT(skb, 0, struct ethhdr);
+	if (!eth || !fast_is_local(skb, eth, fast.from))
+		return FAST_MISS;
+	if (!fast.to->ifindex)
+		return fast.entry->path & CT_AWAY ? fast_leave(skb, &fast) : FAST_MISS;
+	if (!(fast.entry->path & CT_ON_LINK))
+		ttl_decrement(skb, skb->protocol == bpf_htons(ETH_P_IPV6));
+	return fast_deliver(skb, eth, fast.to, DIRECTION_EGRESS);
+}
+
+/*
+ * Delivers a packet that another host has sent, as the host at `sender`, in a tunnel with this identity, or without a tunnel
+ * if it is 0. Returns the tc action, or FAST_MISS if the packet needs the slow path.
+ */
+static __noinline int fast_receive(struct __sk_buff *skb, const struct addr *sender, __u32 identity)
+{
+	struct ethhdr *eth;
+	struct fast fast;
+
+	if (!fast_parse(skb, &fast) || !fast_find(&fast))
+		return FAST_MISS;
+	eth = HEADER_AT(skb, 0, struct ethhdr);
+	if (!eth || !fast.to->ifindex || !(fast.entry->path & CT_AWAY) ||
+	    !addr_equal(&fast.entry->nat_address, sender) || (identity && identity != fast.identity))
+		return FAST_MISS;
+	return fast_deliver(skb, eth, fast.to, DIRECTION_INGRESS);
+}

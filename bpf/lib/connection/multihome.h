@@ -1,0 +1,109 @@
+/* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
+/*
+ * UDP servers in containers on several networks. A socket that is not bound to an address replies from the address of
+ * the route to the client, which may differ from the address that the client sent to. The client's kernel would drop
+ * that reply. So weir_multihome stores which address each client uses, and replies get it as their source. TCP does not
+ * need this, and neither do clients on a network of the container, because they are on-link.
+ */
+#pragma once
+#include "../packet/fragment.h"
+#include "../packet/rewrite.h"
+
+struct {
+	__uint(type, BPF_MAP_TYPE_LRU_HASH);
+	__uint(max_entries, 4096);
+	__type(key, struct nat_key);
+	__type(value, struct nat_entry);
+} weir_multihome SEC(".maps");
+
+/* Returns an address that no host can have, as map key for a container: ff00::/8 with the container's number. */
+static __always_inline struct addr multihome_key(__u32 container)
+{
+	struct addr name = { .word = { bpf_htonl(0xff000000), 0, 0, container } };
+
+	return name;
+}
+
+/* Stores the container address that the client of a new flow uses. */
+__noinline int multihome_store(void)
+{
+	struct context *context = context_get();
+	struct nat_entry entry = {};
+	const struct tuple *tuple;
+	struct nat_key key = {};
+
+	if (!context)
+		return 0;
+	tuple = &context->packet.tuple;
+	key.remote = tuple->source;
+	key.local = multihome_key(context->destination.container);
+	key.remote_port = tuple->source_port;
+	key.local_port = tuple->destination_port;
+	key.protocol = tuple->protocol;
+	entry.address = tuple->destination;
+	entry.port = tuple->destination_port;
+	entry.expires = tick_now() + CT_TICKS_REPLIED;
+	bpf_map_update_elem(&weir_multihome, &key, &entry, BPF_ANY);
+	return 0;
+}
+
+/* Call this for each admitted packet to a container. */
+static __always_inline void multihome_track(const struct context *context)
+{
+	if ((context->destination.flags & ENDPOINT_MULTIHOMED) && context->ct_state == CT_NEW &&
+	    context->packet.tuple.protocol == IPPROTO_UDP)
+		multihome_store();
+}
+
+/* Returns the entry with the address that the receiver of a datagram uses, or NULL if that is already its source. */
+static __always_inline struct nat_entry *multihome_find(const struct context *context)
+{
+	struct tuple asked = context->packet.tuple;
+	struct nat_entry *entry;
+	struct nat_key client;
+	struct ct_key key;
+
+	ct_key_of(&asked, &key);
+	if (context->packet.is_error || bpf_map_lookup_elem(&weir_ct, &key))
+		return 0;
+	asked.source = context->packet.destination;
+	asked.source_port = context->packet.tuple.destination_port;
+	asked.destination = multihome_key(context->source.container);
+	asked.destination_port = context->packet.tuple.source_port;
+	client = nat_key_of(&asked);
+	entry = bpf_map_lookup_elem(&weir_multihome, &client);
+	return entry && entry->expires >= tick_now() && !addr_equal(&entry->address, &context->packet.source) ? entry
+													      : 0;
+}
+
+/*
+ * Rewrites the source of a container's datagram to the address that the client uses. Afterwards the context has that
+ * address as the source. Returns 0 or a drop reason.
+ */
+static __noinline int multihome_reply(struct __sk_buff *skb)
+{
+	struct context *context = context_get();
+	const struct endpoint *owner;
+	struct nat_entry *entry;
+	struct packet *packet;
+
+	if (!context)
+		return DROP_NO_CONFIGURATION;
+	entry = multihome_find(context);
+	if (!entry)
+		return 0;
+	owner = bpf_map_lookup_elem(&weir_endpoint, &entry->address);
+	if (!owner || owner->container != context->source.container)
+		return 0;
+	packet = &context->packet;
+	entry->expires = tick_now() + CT_TICKS_REPLIED;
+	/* later fragments still have the old source */
+	fragment_store(packet, &packet->destination, packet->tuple.destination_port);
+	context->rewrite.old_address = packet->source;
+	context->rewrite.new_address = entry->address;
+	context->rewrite.old_port = context->rewrite.new_port = packet->tuple.source_port;
+	context->rewrite.is_source = true;
+	packet->source = packet->tuple.source = entry->address;
+	side_of_endpoint(owner, &context->source);
+	return rewrite_apply(skb);
+}

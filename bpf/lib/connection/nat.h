@@ -1,0 +1,167 @@
+/* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
+/*
+ * Masquerading: packets from containers to the world get the uplink's address and a port (TCP, UDP) or id (ICMP echo)
+ * from a range that the host itself never uses. The connection entry stores the port, and this map leads replies back
+ * to the container. Both entries expire at the same time.
+ */
+#pragma once
+#include "established.h"
+#include "../policy/verdict.h"
+
+static __always_inline bool uplink_is_bridge(const struct uplink *uplink)
+{
+	return addr_is_none(&uplink->ip4) && addr_is_none(&uplink->ip6);
+}
+
+/* Ports that one call of nat_search tries. */
+#define NAT_TRIES 32
+
+/* Only the port that the connection already has is available. */
+#define NAT_OWN 0xffffffff
+/* A port is available if its mapping expires within this time, in ticks: it is free, */
+#define NAT_FREE 0
+/* or its connection is closing, or a request has had no further packet for 20 s, */
+#define NAT_CLOSING (CT_TICKS_CLOSING + 1)
+/* or its TCP handshake is not complete: the reply to another SYN does not fit and is ignored. */
+#define NAT_UNANSWERED (CT_TICKS_SYN + 1)
+
+/*
+ * Claims a masquerade port for the connection. Succeeds if the connection already has it, or if its mapping expires
+ * within `slack` ticks. Returns whether it succeeded; the port is then in the context's rewrite.
+ */
+__noinline int nat_claim(__u32 port, __u32 slack)
+{
+	struct context *context = context_get();
+	struct nat_entry wanted = {}, *entry;
+	const struct tuple *tuple;
+	struct nat_key key = {};
+
+	if (!context)
+		return false;
+	tuple = &context->packet.tuple;
+	context->rewrite.new_port = bpf_htons(port);
+	key.remote = tuple->destination;
+	key.local = context->rewrite.new_address;
+	key.remote_port = tuple->destination_port;
+	key.local_port = context->rewrite.new_port;
+	key.protocol = tuple->protocol;
+	wanted.address = tuple->source;
+	wanted.port = tuple->source_port;
+	wanted.expires = context->expires;
+	entry = bpf_map_lookup_elem(&weir_nat, &key);
+	/* a new connection leaves out the port of an established one that has lost its mapping */
+	if (!entry && slack == NAT_FREE && tuple->protocol == IPPROTO_TCP && !ct_is_resumed(&context->packet) &&
+	    established_find_any(&key.remote, key.remote_port, key.local_port))
+		return false;
+	if (!entry)
+		return slack != NAT_OWN && bpf_map_update_elem(&weir_nat, &key, &wanted, BPF_NOEXIST) == 0;
+	if (entry->port == wanted.port && addr_equal(&entry->address, &wanted.address)) {
+		if (entry->expires != wanted.expires) {
+			entry->expires = wanted.expires;
+			established_store(context->source.endpoint, &key.remote, key.remote_port, key.local_port,
+					  wanted.expires);
+		}
+		return true;
+	}
+	return slack != NAT_OWN && entry->expires < tick_now() + slack &&
+	       bpf_map_update_elem(&weir_nat, &key, &wanted, BPF_EXIST) == 0;
+}
+
+/* Whether the connection needs a reserved port. */
+static __always_inline bool nat_is_reserved(const struct tuple *tuple)
+{
+	return !is_icmp(tuple->protocol) && bpf_ntohs(tuple->source_port) < 1024;
+}
+
+/*
+ * Tries some ports of the range. The first ones depend on the container's address and port alone: a connection whose
+ * entry was evicted gets the same port again, and so do connections to different remote ends, as peer-to-peer
+ * programs need it. `is_random` starts elsewhere. Returns whether a port was claimed. The loop is unrolled because Linux
+ * 6.1 and older refuse some of the loops that clang generates.
+ */
+__noinline int nat_search(__u32 is_random, __u32 slack)
+{
+	const struct config *config = config_get();
+	const struct context *context = context_get();
+	const struct tuple *tuple;
+	__u32 start, step, low, range;
+
+	if (!context || !config)
+		return false;
+	tuple = &context->packet.tuple;
+	low = config->nat_low;
+	range = config->nat_high - config->nat_low + 1;
+	if (nat_is_reserved(tuple)) {
+		low = RESERVED_LOW;
+		range = RESERVED_HIGH - RESERVED_LOW + 1;
+	}
+	start = is_random ? bpf_get_prandom_u32() : hash_mix(hash_address(&tuple->source) ^ tuple->source_port << 15);
+	/* ports that follow each other are often used together */
+	step = start >> 16 | 1;
+#pragma unroll
+	for (int i = 0; i < NAT_TRIES; i++)
+		if (nat_claim(low + (start + i * step) % range, slack))
+			return true;
+	return false;
+}
+
+/*
+ * Claims the port that the container itself uses, if masquerading may use it. Servers that both ends call by a fixed
+ * port need it, for example SIP.
+ */
+static __always_inline bool nat_keep(const struct context *context, __u32 slack)
+{
+	const struct tuple *tuple = &context->packet.tuple;
+
+	/* an ICMP id is no port, and the host's own pings may have the same */
+	return !is_icmp(tuple->protocol) && is_masquerade_port(tuple->source_port) &&
+	       nat_claim(bpf_ntohs(tuple->source_port), slack);
+}
+
+/*
+ * Chooses the masquerade port of the connection. Reads the addresses of the context's rewrite and sets its new port.
+ * The number of tries is limited, because packets from outside can cause a search, and if a flood uses most ports, a
+ * repeated packet tries others. Returns 0 or a drop reason.
+ */
+static __always_inline int nat_choose_port(const struct context *context)
+{
+	if (context->nat_port && nat_claim(bpf_ntohs(context->nat_port), NAT_FREE))
+		return 0;
+	/* the entry of an open connection was evicted: another port would be another connection for the server */
+	if (ct_is_resumed(&context->packet) && (nat_keep(context, NAT_OWN) || nat_search(false, NAT_OWN)))
+		return 0;
+	if (nat_keep(context, NAT_FREE) || nat_search(false, NAT_FREE) || nat_search(true, NAT_FREE) ||
+	    nat_search(true, context->packet.tuple.protocol == IPPROTO_TCP ? NAT_UNANSWERED : NAT_CLOSING))
+		return 0;
+	return DROP_NO_MASQUERADE_PORT;
+}
+
+/* Returns the active mapping for a reply from outside, or NULL. */
+static __always_inline struct nat_entry *nat_find(const struct tuple *tuple)
+{
+	struct nat_key key = nat_key_of(tuple);
+	struct nat_entry *entry = bpf_map_lookup_elem(&weir_nat, &key);
+
+	return entry && entry->expires >= tick_now() ? entry : 0;
+}
+
+/* Whether a packet from outside without a mapping belongs to an established connection of a container. */
+static __always_inline bool nat_is_lost(const struct tuple *tuple)
+{
+	return tuple->protocol == IPPROTO_TCP && is_masquerade_port(tuple->destination_port) &&
+	       established_find_any(&tuple->source, tuple->source_port, tuple->destination_port);
+}
+
+/* Stores the masquerade address and port in the connection entry. */
+static __always_inline void nat_store(const struct tuple *tuple, const struct addr *address, __be16 port)
+{
+	struct ct_entry *entry;
+	struct ct_key key;
+
+	ct_key_of(tuple, &key);
+	entry = bpf_map_lookup_elem(&weir_ct, &key);
+	if (!entry)
+		return;
+	entry->nat_address = *address;
+	entry->nat_port = port;
+}

@@ -1,0 +1,133 @@
+/* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
+/*
+ * Packets of connections whose entry was evicted. The packet has to show who opened the connection and through which
+ * address, so that policy decides on the same connection again: one that was denied meanwhile must not come back as a
+ * new connection in the opposite direction.
+ */
+#pragma once
+#include "../policy/decision.h"
+
+/* Linux chooses the ports of clients from here on. */
+#define EPHEMERAL_PORTS 32768
+
+/*
+ * Whether packets to the world can have a published address as their source: it stands for all addresses, or is that of
+ * the default uplink. The route of others may lead to another device.
+ */
+static __always_inline bool is_default_source(const struct addr *address)
+{
+	const struct config *config = config_get();
+	const struct uplink *uplink;
+	__u32 ifindex;
+
+	if (addr_is_none(address) || !config)
+		return true;
+	ifindex = config->uplink;
+	uplink = bpf_map_lookup_elem(&weir_uplink, &ifindex);
+	return uplink && (addr_equal(address, &uplink->ip4) || addr_equal(address, &uplink->ip6));
+}
+
+/*
+ * Sets the published port that a container's packet to the world gets as its source, if the container's port has one
+ * and the packet belongs to no known connection. Either the container sends first, or its client has opened the
+ * connection and the entry was evicted: then policy decides on the client's connection.
+ */
+__noinline int frontend_restore(void)
+{
+	struct context *context = context_get();
+	const struct service *frontend;
+	struct service_key key = {};
+	const struct tuple *tuple;
+	bool reply;
+
+	if (!context)
+		return 0;
+	tuple = &context->packet.tuple;
+	if (!context->source.endpoint || context->destination.endpoint ||
+	    (context->destination.ipcache_flags & IPCACHE_REMOTE) || context->destination.identity == IDENTITY_HOST ||
+	    becomes_ipv6(&context->packet))
+		return 0;
+	key.address = tuple->source;
+	key.port = tuple->source_port;
+	key.protocol = tuple->protocol;
+	frontend = bpf_map_lookup_elem(&weir_frontend, &key);
+	if (!frontend)
+		return 0;
+	reply = ct_is_resumed(&context->packet) && established_find(context->source.endpoint, &tuple->destination,
+								    tuple->destination_port, frontend->port);
+	if (!reply && !is_default_source(&frontend->address))
+		return 0;
+	/* without masquerading, connections that the container opens keep its own address */
+	if (!reply &&
+	    ((context->source.flags & ENDPOINT_ROUTED) || (context->destination.ipcache_flags & IPCACHE_NATIVE)))
+		return 0;
+	context->reply = reply;
+	context->translated = true;
+	context->frontend = frontend->address;
+	context->frontend_port = frontend->port;
+	return 0;
+}
+
+/* Evaluates policy for the flow without an entry for the connection. Returns 0 or a drop reason. */
+__noinline int packet_decide(void)
+{
+	struct context *context = context_get();
+
+	return context ? flow_decide(context) : DROP_NO_CONFIGURATION;
+}
+
+/* Whether policy allows the flow with the other end as its initiator. */
+static __always_inline int reverse_decide(struct context *context)
+{
+	int reason;
+
+	context->reply = !context->reply;
+	reason = packet_decide();
+	context->reply = !context->reply;
+	return reason;
+}
+
+/* Whether weir_direction stores the initiators of connections to this side: containers and other hosts. */
+static __always_inline bool is_directed(const struct side *side)
+{
+	return is_container(side) || side->identity == IDENTITY_REMOTE_NODE;
+}
+
+/* Stores the initiator of a TCP connection between containers, or with another host. Call this for each admitted packet. */
+static __always_inline void direction_store(const struct context *context)
+{
+	const struct tuple *tuple = &context->packet.tuple;
+
+	if (!context->stamped || context->packet.protocol != IPPROTO_TCP || !is_directed(&context->destination))
+		return;
+	if (context->reply)
+		direction_note(&tuple->source, tuple->source_port, tuple->destination_port, context->expires);
+	else
+		direction_note(&tuple->destination, tuple->destination_port, tuple->source_port, context->expires);
+}
+
+/*
+ * Determines the initiator of a TCP connection between containers: from weir_direction, else it is the end with the
+ * ephemeral port. If both ports are ephemeral, or none is, policy must allow the connection in both directions. The
+ * same applies if the container seems to be the server of a client outside. Returns 0 or a drop reason.
+ */
+static __always_inline int direction_restore(struct context *context)
+{
+	const struct tuple *tuple = &context->packet.tuple;
+	const bool from = bpf_ntohs(tuple->source_port) >= EPHEMERAL_PORTS;
+	const bool to = bpf_ntohs(tuple->destination_port) >= EPHEMERAL_PORTS;
+
+	if (!ct_is_resumed(&context->packet) || !is_container(&context->source))
+		return 0;
+	if (!is_directed(&context->destination))
+		return !from && to && identity_is_world(context->destination.identity) ? reverse_decide(context) : 0;
+	if (direction_find(&tuple->destination, tuple->destination_port, tuple->source_port))
+		return 0;
+	context->reply = direction_find(&tuple->source, tuple->source_port, tuple->destination_port);
+	if (context->reply)
+		return 0;
+	if (from == to)
+		return reverse_decide(context);
+	context->reply = to;
+	return 0;
+}

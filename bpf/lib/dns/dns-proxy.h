@@ -1,0 +1,262 @@
+/* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
+/*
+ * DNS over TCP. New connections of containers to port 53 are redirected to the agent, which answers queries for names
+ * in weir_name and forwards all others. It listens in a network namespace of its own, in which every address is local,
+ * so packets need no translation. A connection is redirected while the agent has a socket for it there. So if the agent
+ * is not running, connections go directly to their server. Connections of containers on networks without names always
+ * do.
+ */
+#pragma once
+#include "../deliver.h"
+#include "dns.h"
+
+/* The device to the agent's network namespace. */
+struct proxy {
+	__u32 ifindex; /* 0 = none */
+	__u32 netns;   /* number of the namespace, as seen from the host's */
+	__u8 mac[6];   /* of the device in the namespace */
+	__u16 unused;
+};
+
+struct {
+	__uint(type, BPF_MAP_TYPE_ARRAY);
+	__uint(max_entries, 1);
+	__type(key, __u32);
+	__type(value, struct proxy);
+} weir_proxy SEC(".maps");
+
+/* A container's end of a connection. */
+struct client_port {
+	struct addr address;
+	__be16 port;
+	__u16 protocol; /* IANA number; 0 for TCP */
+	__u16 unused[2];
+};
+_Static_assert(sizeof(struct client_port) == 24, "the hash covers every byte, padding too");
+
+/*
+ * Connections that are not redirected to the agent: those that it opens itself from a container, and, as port 0, all
+ * new ones of an address that has too many.
+ */
+struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__uint(max_entries, 8192);
+	__type(key, struct client_port);
+	__type(value, __u32); /* not used */
+} weir_direct SEC(".maps");
+
+/*
+ * Connections whose handshake with the agent is not complete. The agent may have no socket for them yet (SYN cookies),
+ * so the last packet of the handshake is redirected by these entries.
+ */
+struct {
+	__uint(type, BPF_MAP_TYPE_LRU_HASH);
+	__uint(max_entries, 1024);
+	__type(key, struct client_port);
+	__type(value, __u32); /* not used */
+} weir_handshake SEC(".maps");
+
+/* Original destinations of redirected UDP queries, which the agent cannot read from its socket. */
+struct {
+	__uint(type, BPF_MAP_TYPE_LRU_HASH);
+	__uint(max_entries, 1024);
+	__type(key, struct client_port);
+	__type(value, struct addr);
+} weir_query SEC(".maps");
+
+static __always_inline bool is_dns_stream(const struct packet *packet)
+{
+	return packet->tuple.destination_port == bpf_htons(DNS_PORT) && packet->protocol == IPPROTO_TCP;
+}
+
+static __always_inline bool proxy_is_direct(const struct packet *packet, __be16 port)
+{
+	const struct client_port key = { .address = packet->source, .port = port };
+
+	return bpf_map_lookup_elem(&weir_direct, &key);
+}
+
+/* Whether the container is on a network that has names. They have an entry for the root in common. */
+static __always_inline bool proxy_has_names(const struct context *context)
+{
+	struct dns_buffers *buffers = dns_buffers_get();
+
+	if (!buffers)
+		return false;
+	__builtin_memset(&buffers->key, 0, sizeof(buffers->key));
+	return name_find(&buffers->key, context->source.groups);
+}
+
+static __always_inline __u32 proxy_tuple(const struct packet *packet, struct bpf_sock_tuple *tuple)
+{
+	if (packet->is6) {
+		__builtin_memcpy(tuple->ipv6.saddr, &packet->source, sizeof(tuple->ipv6.saddr));
+		__builtin_memcpy(tuple->ipv6.daddr, &packet->destination, sizeof(tuple->ipv6.daddr));
+		tuple->ipv6.sport = packet->tuple.source_port;
+		tuple->ipv6.dport = packet->tuple.destination_port;
+		return sizeof(tuple->ipv6);
+	}
+	tuple->ipv4.saddr = packet->source.word[3];
+	tuple->ipv4.daddr = packet->destination.word[3];
+	tuple->ipv4.sport = packet->tuple.source_port;
+	tuple->ipv4.dport = packet->tuple.destination_port;
+	return sizeof(tuple->ipv4);
+}
+
+/* Whether to redirect a new connection of a container to port 53. `listens`: the agent has a listening socket. */
+static __noinline bool proxy_takes_new(struct __sk_buff *skb, __u32 listens)
+{
+	const struct context *context = context_get();
+	struct client_port key = {};
+	const __u32 one = 1;
+
+	if (!context)
+		return false;
+	key.address = context->packet.source;
+	key.port = context->packet.tuple.source_port;
+	if (listens && !proxy_is_direct(&context->packet, 0) && proxy_has_names(context))
+		return !bpf_map_update_elem(&weir_handshake, &key, &one, BPF_ANY);
+	bpf_map_delete_elem(&weir_handshake, &key);
+	return false;
+}
+
+static __always_inline bool proxy_began(const struct packet *packet)
+{
+	const struct client_port key = { .address = packet->source, .port = packet->tuple.source_port };
+
+	return bpf_map_lookup_elem(&weir_handshake, &key);
+}
+
+/* Returns the state of the agent's socket for a packet to port 53, or 0 if there is none. */
+static __noinline __u32 proxy_socket_state(struct __sk_buff *skb)
+{
+	const struct context *context = context_get();
+	struct bpf_sock_tuple tuple = {};
+	const struct proxy *proxy;
+	struct bpf_sock *sock;
+	__u32 zero = 0, size, state;
+
+	proxy = bpf_map_lookup_elem(&weir_proxy, &zero);
+	if (!context || !proxy || !proxy->ifindex)
+		return 0;
+	size = proxy_tuple(&context->packet, &tuple);
+	sock = bpf_skc_lookup_tcp(skb, &tuple, size, proxy->netns, 0);
+	if (!sock)
+		return 0;
+	state = sock->state;
+	bpf_sk_release(sock);
+	return state;
+}
+
+/*
+ * Whether to redirect a container's TCP packet to port 53: of a new connection, or of one that the agent has accepted.
+ */
+static __always_inline bool proxy_takes(struct __sk_buff *skb, const struct packet *packet)
+{
+	__u32 state;
+
+	if (packet->fragment || !is_forwardable(&packet->destination) ||
+	    proxy_is_direct(packet, packet->tuple.source_port))
+		return false;
+	state = proxy_socket_state(skb);
+	/* a new connection may have the port of one that the agent has closed */
+	if (state && state != BPF_TCP_LISTEN && state != BPF_TCP_TIME_WAIT)
+		return true;
+	return ct_is_resumed(packet) ? state && proxy_began(packet) : proxy_takes_new(skb, state);
+}
+
+/* Whether rules contain DNS names for this container, so that only the agent may forward its queries. */
+static __always_inline bool proxy_is_required(const struct context *context)
+{
+	const struct policy_key key = {
+		.prefix_length = POLICY_PREFIX_FULL,
+		.generation = context->generation,
+		.subject = context->source.identity,
+		.peer = PEER_DNS,
+		.direction = DIRECTION_EGRESS,
+	};
+
+	return bpf_map_lookup_elem(&weir_policy, &key);
+}
+
+/* Whether the agent can receive a UDP query. Stores the original destination for it. */
+static __always_inline bool proxy_takes_datagram(struct __sk_buff *skb, const struct packet *packet,
+						 const struct client_port *key)
+{
+	struct bpf_sock_tuple tuple = {};
+	const struct proxy *proxy;
+	struct bpf_sock *sock;
+	__u32 zero = 0, size;
+
+	proxy = bpf_map_lookup_elem(&weir_proxy, &zero);
+	if (!proxy || !proxy->ifindex)
+		return false;
+	size = proxy_tuple(packet, &tuple);
+	sock = bpf_sk_lookup_udp(skb, &tuple, size, proxy->netns, 0);
+	if (!sock)
+		return false;
+	bpf_sk_release(sock);
+	return !bpf_map_update_elem(&weir_query, key, &packet->destination, BPF_ANY);
+}
+
+#define PROXY_SERVER 0
+#define PROXY_AGENT -1
+
+/*
+ * Handles a packet to port 53 of a container with DNS rules. Returns PROXY_AGENT, PROXY_SERVER for packets of the agent
+ * itself, or a drop reason.
+ */
+static __noinline int proxy_require(struct __sk_buff *skb)
+{
+	const struct context *context = context_get();
+	struct client_port key = {};
+	__u32 state;
+
+	if (!context || !proxy_is_required(context))
+		return PROXY_SERVER;
+	/* port 0 stands for all connections in weir_direct */
+	if (context->packet.fragment || !is_forwardable(&context->packet.destination) ||
+	    !context->packet.tuple.source_port)
+		return DROP_NO_DNS_PROXY;
+	key.address = context->packet.source;
+	key.port = context->packet.tuple.source_port;
+	key.protocol = context->packet.protocol == IPPROTO_TCP ? 0 : context->packet.protocol;
+	if (bpf_map_lookup_elem(&weir_direct, &key))
+		return PROXY_SERVER;
+	if (key.protocol)
+		return proxy_takes_datagram(skb, &context->packet, &key) ? PROXY_AGENT : DROP_NO_DNS_PROXY;
+	state = proxy_socket_state(skb);
+	return state ? PROXY_AGENT : DROP_NO_DNS_PROXY;
+}
+
+/* Delivers a container's packet to the agent. No policy applies, because nothing leaves the host. */
+static __always_inline int proxy_deliver(struct __sk_buff *skb, struct context *context)
+{
+	struct ethhdr *eth = HEADER_AT(skb, 0, struct ethhdr);
+	const struct proxy *proxy;
+	__u32 zero = 0;
+
+	proxy = bpf_map_lookup_elem(&weir_proxy, &zero);
+	if (!proxy || !eth)
+		return DROP_INVALID;
+	mac_copy(eth->h_dest, proxy->mac);
+	metric_count(0, DIRECTION_EGRESS, skb->len);
+	context->action = bpf_redirect_peer(proxy->ifindex, 0);
+	return 0;
+}
+
+/* Delivers the agent's packet, which has the server's address as its source, to the container. */
+static __always_inline int proxy_reply(struct __sk_buff *skb, struct context *context)
+{
+	const struct endpoint *endpoint = bpf_map_lookup_elem(&weir_endpoint, &context->packet.destination);
+	struct ethhdr *eth = HEADER_AT(skb, 0, struct ethhdr);
+
+	if (!endpoint || !eth)
+		return DROP_STALE_OR_UNROUTABLE;
+	mac_copy(eth->h_dest, endpoint->mac);
+	mac_copy(eth->h_source, endpoint->gateway_mac);
+	metric_count(0, DIRECTION_INGRESS, skb->len);
+	context->action = bpf_redirect_peer(endpoint->ifindex, 0);
+	return 0;
+}

@@ -1,0 +1,386 @@
+/* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
+/*
+ * Answers DNS queries of containers for names of services (RFC 1035). Docker's resolver in a container forwards names
+ * that Docker does not know as UDP packets through the container's device. A query for a name in weir_name, and for
+ * any name below "weir", becomes the response and returns to the container. All other queries are forwarded unchanged.
+ * A response is at most 28 bytes longer than its query.
+ */
+#pragma once
+#include "name.h"
+#include "../packet/rewrite.h"
+
+#define DNS_NOT_ANSWERED -1
+#define DNS_PORT 53
+/* Short, because a deleted service's address may belong to a container later. */
+#define DNS_TTL_SECONDS 5
+#define DNS_NAME_POINTER 0xc00c /* the name of the question, at offset 12 of the message */
+#define DNS_DATAGRAM_MAX 192	/* longest query that is answered; with padding (RFC 8467), queries have 128 bytes */
+#define DNS_LABEL_MAX 63
+
+enum dns_flag {
+	DNS_RESPONSE = 0x8000,
+	DNS_OPCODE = 0x7800,
+	DNS_AUTHORITATIVE = 0x0400, /* Docker's resolver asks the next server after an NXDOMAIN without this flag */
+	DNS_TRUNCATED = 0x0200,
+	DNS_RECURSION_DESIRED = 0x0100,
+	DNS_RECURSION_AVAILABLE = 0x0080,
+	DNS_CHECKING_DISABLED = 0x0010,
+	DNS_NAME_ERROR = 3,
+};
+
+enum dns_type { DNS_A = 1, DNS_AAAA = 28, DNS_OPT = 41 };
+#define DNS_INTERNET 1
+
+struct dns_header {
+	__be16 id;
+	__be16 flags; /* enum dns_flag */
+	__be16 questions;
+	__be16 answers;
+	__be16 authorities;
+	__be16 additional;
+};
+
+/* Follows the name of a question. */
+struct dns_question {
+	__be16 type; /* enum dns_type */
+	__be16 class;
+};
+
+struct dns_record {
+	__be16 name;
+	__be16 type;
+	__be16 class;
+	__be16 ttl_high;
+	__be16 ttl;
+	__be16 length;
+	__be32 address[4]; /* A: only the first word */
+};
+
+/* The only additional record that a query may have: EDNS (RFC 6891). */
+struct dns_options {
+	__u8 name; /* the root */
+	__be16 type;
+	__u8 unused[6];
+	__be16 length;
+} __attribute__((packed));
+
+#define DNS_MESSAGE sizeof(struct udphdr)
+#define DNS_QUESTION (DNS_MESSAGE + sizeof(struct dns_header)) /* offset in the datagram */
+
+/* A UDP datagram, padded with zeros. */
+struct dns_datagram {
+	struct udphdr udp;
+	struct dns_header header;
+	__u8 question[DNS_DATAGRAM_MAX - DNS_QUESTION];
+} __attribute__((aligned(8)));
+
+/* Buffers that are too large for the stack. */
+struct dns_buffers {
+	struct dns_datagram query;
+	struct dns_datagram response;
+	struct name_key key __attribute__((aligned(8)));
+};
+
+struct {
+	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
+	__uint(max_entries, 1);
+	__type(key, __u32);
+	__type(value, struct dns_buffers);
+} weir_dns SEC(".maps");
+
+static __always_inline struct dns_buffers *dns_buffers_get(void)
+{
+	__u32 zero = 0;
+
+	return bpf_map_lookup_elem(&weir_dns, &zero);
+}
+
+#define DNS_BELOW_WEIR 0x100
+
+/* Whether the four characters are "weir" in any case. */
+static __always_inline bool dns_is_weir(const __u8 *label)
+{
+	return (label[0] | 0x20) == 'w' && (label[1] | 0x20) == 'e' && (label[2] | 0x20) == 'i' &&
+	       (label[3] | 0x20) == 'r';
+}
+
+/*
+ * Returns the length of the name in the question, plus DNS_BELOW_WEIR if its last label is "weir"; 0 if the name is
+ * invalid or longer than any in weir_name.
+ */
+__noinline int dns_name_measure(void)
+{
+	const struct dns_buffers *buffers = dns_buffers_get();
+	/* 64 bits: Linux 5.10 loses the limits of a smaller variable when clang extends it */
+	__u64 at = 0, last = 0;
+
+	if (!buffers)
+		return 0;
+#pragma unroll
+	for (int i = 0; i < NAME_SIZE / 2; i++) {
+		/* no branches that depend on the length of a label: the number of paths to verify would double with each */
+		const __u8 *labels = buffers->query.question;
+		__u8 size = labels[at];
+
+		if (!size)
+			return at + 1 +
+			       (last && labels[last] == 4 && dns_is_weir(labels + last + 1) ? DNS_BELOW_WEIR : 0);
+		if (size > DNS_LABEL_MAX)
+			return 0;
+		last = at;
+		at += size + 1;
+		if (at >= NAME_SIZE)
+			return 0;
+	}
+	return 0;
+}
+
+/* Copies the name to the key, in lower case: eight bytes at a time, and lengths of labels are no letters. */
+static __always_inline bool dns_key_fill(struct __sk_buff *skb, __u32 at, struct name_key *key, __u64 length)
+{
+	const __u64 every = 0x0101010101010101ull;
+	__u64 *words = (__u64 *)key;
+
+	__builtin_memset(words, 0, sizeof(*key));
+	if (length > NAME_SIZE)
+		return false;
+	/* clang would combine both comparisons to one from which the verifier learns no limits */
+	asm volatile("" : "+r"(length));
+	/* 1 is the root; Linux 5.10 does not conclude from a comparison with 0 that the length is positive */
+	if (length <= 1 || bpf_skb_load_bytes(skb, at, key->name, length) < 0)
+		return false;
+	for (int i = 0; i < sizeof(*key) / sizeof(*words); i++) {
+		__u64 low = words[i] & 0x7f * every;
+		__u64 from_a = low + (0x80 - 'A') * every, after_z = low + (0x7f - 'Z') * every;
+
+		words[i] |= (from_a & ~after_z & ~words[i] & 0x80 * every) >> 2;
+	}
+	return true;
+}
+
+/* Returns the length of the UDP datagram, or 0 if it cannot be a query that is answered. */
+static __always_inline __u32 dns_length(struct __sk_buff *skb, const struct packet *packet)
+{
+	const struct ipv6hdr *ip6 = HEADER_AT(skb, L3_OFFSET, struct ipv6hdr);
+	const struct iphdr *ip = HEADER_AT(skb, L3_OFFSET, struct iphdr);
+	const struct udphdr *udp;
+	__u32 length;
+
+	if (packet->fragment || !is_forwardable(&packet->destination))
+		return 0;
+	if (packet->is6) {
+		udp = HEADER_AT(skb, L4_OFFSET6, struct udphdr);
+		if (packet->l4 != L4_OFFSET6 || !ip6 || !udp || !udp->check || udp->len != ip6->payload_len)
+			return 0;
+		return bpf_ntohs(udp->len);
+	}
+	udp = HEADER_AT(skb, L4_OFFSET4, struct udphdr);
+	if (!ip || !udp)
+		return 0;
+	length = bpf_ntohs(udp->len);
+	return length + sizeof(*ip) == bpf_ntohs(ip->tot_len) ? length : 0;
+}
+
+/* Whether the message is a standard query with one question. */
+static __always_inline bool dns_is_query(const struct dns_header *header)
+{
+	return !(header->flags & bpf_htons(DNS_RESPONSE | DNS_OPCODE | DNS_TRUNCATED)) &&
+	       header->questions == bpf_htons(1) && !header->answers && !header->authorities &&
+	       (!header->additional || header->additional == bpf_htons(1));
+}
+
+/* Whether nothing but an EDNS record, if the header announces a record, follows the question. */
+static __always_inline bool dns_is_complete(struct __sk_buff *skb, const struct dns_header *header, __u32 at, __u32 end)
+{
+	struct dns_options options;
+
+	if (!header->additional)
+		return at == end;
+	return bpf_skb_load_bytes(skb, at, &options, sizeof(options)) == 0 && !options.name &&
+	       options.type == bpf_htons(DNS_OPT) && at + sizeof(options) + bpf_ntohs(options.length) == end;
+}
+
+/* Fills the answer. Returns its size, or 0 if the name has no record of this type. */
+static __always_inline __u32 dns_record_fill(struct dns_record *record, __be16 type, const struct name_entry *entry)
+{
+	bool is6 = type == bpf_htons(DNS_AAAA);
+	const struct addr *address = is6 ? &entry->ip6 : &entry->ip4;
+
+	if ((!is6 && type != bpf_htons(DNS_A)) || addr_is_none(address))
+		return 0;
+	record->name = bpf_htons(DNS_NAME_POINTER);
+	record->type = type;
+	record->class = bpf_htons(DNS_INTERNET);
+	record->ttl_high = 0;
+	record->ttl = bpf_htons(DNS_TTL_SECONDS);
+	record->length = is6 ? bpf_htons(16) : bpf_htons(4);
+	__builtin_memcpy(record->address, address, sizeof(record->address));
+	if (is6)
+		return sizeof(*record);
+	record->address[0] = address->word[3];
+	return offsetof(struct dns_record, address[1]);
+}
+
+/* Exchanges source and destination in all headers. This does not change any checksum. Returns 0 or a drop reason. */
+static __always_inline int dns_turn(struct __sk_buff *skb, bool is6)
+{
+	struct ethhdr *eth = HEADER_AT(skb, 0, struct ethhdr);
+	struct ipv6hdr *ip6 = HEADER_AT(skb, L3_OFFSET, struct ipv6hdr);
+	struct iphdr *ip = HEADER_AT(skb, L3_OFFSET, struct iphdr);
+	struct udphdr *udp =
+		is6 ? HEADER_AT(skb, L4_OFFSET6, struct udphdr) : HEADER_AT(skb, L4_OFFSET4, struct udphdr);
+	__u8 mac[6] __attribute__((aligned(2)));
+	__be16 port;
+
+	if (!eth || !ip || !udp)
+		return DROP_WRITE_ERROR;
+	mac_copy(mac, eth->h_source);
+	mac_copy(eth->h_source, eth->h_dest);
+	mac_copy(eth->h_dest, mac);
+	port = udp->source;
+	udp->source = udp->dest;
+	udp->dest = port;
+	if (is6) {
+		struct addr source;
+
+		if (!ip6)
+			return DROP_WRITE_ERROR;
+		source = addr_from6(&ip6->saddr);
+		__builtin_memcpy(&ip6->saddr, &ip6->daddr, sizeof(source));
+		__builtin_memcpy(&ip6->daddr, &source, sizeof(source));
+	} else {
+		__be32 source = ip->saddr;
+
+		ip->saddr = ip->daddr;
+		ip->daddr = source;
+	}
+	return 0;
+}
+
+/* Loads the UDP datagram into a buffer. Returns false if it is too short or too long. */
+static __always_inline bool dns_load(struct __sk_buff *skb, __u32 l4, struct dns_datagram *datagram, __u64 length)
+{
+	__builtin_memset(datagram, 0, sizeof(*datagram));
+	if (length > DNS_DATAGRAM_MAX)
+		return false;
+	/* clang would combine both comparisons to one from which the verifier learns no limits */
+	asm volatile("" : "+r"(length));
+	if (length < DNS_QUESTION)
+		return false;
+	return bpf_skb_load_bytes(skb, l4, datagram, length) == 0;
+}
+
+/* Writes the new length of the datagram into the UDP and the IP header. Returns 0 or a drop reason. */
+static __always_inline int dns_length_write(struct __sk_buff *skb, const struct packet *packet, __u32 old, __u32 new)
+{
+	__be16 udp = bpf_htons(new), old4 = bpf_htons(old + sizeof(struct iphdr)),
+	       new4 = bpf_htons(new + sizeof(struct iphdr));
+
+	if (bpf_skb_store_bytes(skb, packet->l4 + offsetof(struct udphdr, len), &udp, sizeof(udp), 0) < 0)
+		return DROP_WRITE_ERROR;
+	if (packet->is6)
+		return bpf_skb_store_bytes(skb, L3_OFFSET + offsetof(struct ipv6hdr, payload_len), &udp, sizeof(udp), 0)
+			       ? DROP_WRITE_ERROR
+			       : 0;
+	if (bpf_l3_csum_replace(skb, L3_OFFSET + offsetof(struct iphdr, check), old4, new4, 2) < 0 ||
+	    bpf_skb_store_bytes(skb, L3_OFFSET + offsetof(struct iphdr, tot_len), &new4, sizeof(new4), 0) < 0)
+		return DROP_WRITE_ERROR;
+	return 0;
+}
+
+/*
+ * Updates the UDP checksum for all changes since the query was loaded. If it was left to checksum offload, it only
+ * covers the pseudo header, which contains the length. Returns 0 or a drop reason.
+ */
+static __always_inline int dns_checksum_update(struct __sk_buff *skb, __u32 l4, struct dns_buffers *buffers, __u32 old,
+					       __u32 new)
+{
+	const __u32 check = l4 + offsetof(struct udphdr, check);
+	__s64 difference;
+
+	if (!dns_load(skb, l4, &buffers->response, new))
+		return DROP_WRITE_ERROR;
+	difference = bpf_csum_diff((void *)&buffers->query, sizeof(buffers->query), (void *)&buffers->response,
+				   sizeof(buffers->response), 0);
+	if (bpf_l4_csum_replace(skb, check, 0, difference, BPF_F_MARK_MANGLED_0) < 0 ||
+	    bpf_l4_csum_replace(skb, check, bpf_htons(old), bpf_htons(new),
+				BPF_F_PSEUDO_HDR | BPF_F_MARK_MANGLED_0 | 2) < 0)
+		return DROP_WRITE_ERROR;
+	return 0;
+}
+
+/* Turns the query into its response: `end` is the end of the question. Returns 0 or a drop reason. */
+static __always_inline int dns_respond(struct __sk_buff *skb, struct context *context, const struct name_entry *entry,
+				       __u32 end, __be16 type)
+{
+	const struct packet *packet = &context->packet;
+	struct dns_buffers *buffers = dns_buffers_get();
+	__u32 l4 = packet->l4, old, new, size;
+	struct dns_record record;
+	struct dns_header header;
+	int reason;
+
+	if (!buffers)
+		return DROP_NO_CONFIGURATION;
+	old = bpf_ntohs(buffers->query.udp.len);
+	size = entry ? dns_record_fill(&record, type, entry) : 0;
+	new = end - l4 + size;
+	header = buffers->query.header;
+	header.flags &= bpf_htons(DNS_RECURSION_DESIRED | DNS_CHECKING_DISABLED);
+	header.flags |= bpf_htons(DNS_RESPONSE | DNS_AUTHORITATIVE | DNS_RECURSION_AVAILABLE);
+	if (!entry)
+		header.flags |= bpf_htons(DNS_NAME_ERROR);
+	header.answers = size ? bpf_htons(1) : 0;
+	header.additional = 0;
+	if (bpf_skb_change_tail(skb, end + size, 0) < 0 ||
+	    bpf_skb_store_bytes(skb, l4 + DNS_MESSAGE, &header, sizeof(header), 0) < 0 ||
+	    (size && bpf_skb_store_bytes(skb, end, &record, size, 0) < 0))
+		return DROP_WRITE_ERROR;
+	reason = dns_length_write(skb, packet, old, new);
+	if (!reason)
+		reason = dns_checksum_update(skb, l4, buffers, old, new);
+	if (!reason)
+		reason = dns_turn(skb, packet->is6);
+	if (!reason)
+		context->action = bpf_redirect_peer(skb->ifindex, 0);
+	return reason;
+}
+
+/*
+ * Answers a container's packet to port 53 if it is a query for a service. Returns 0, DNS_NOT_ANSWERED if the packet must
+ * be forwarded, or a drop reason. No policy applies, because nothing leaves the host.
+ */
+static __noinline int dns_answer(struct __sk_buff *skb)
+{
+	struct dns_buffers *buffers = dns_buffers_get();
+	struct context *context = context_get();
+	const struct name_entry *entry;
+	const struct dns_header *header;
+	struct dns_question question;
+	__u32 l4, length, name, end;
+
+	if (!buffers || !context)
+		return DNS_NOT_ANSWERED;
+	l4 = context->packet.l4;
+	length = dns_length(skb, &context->packet);
+	header = &buffers->query.header;
+	if (!dns_load(skb, l4, &buffers->query, length) || !dns_is_query(header))
+		return DNS_NOT_ANSWERED;
+	name = dns_name_measure();
+	if (!dns_key_fill(skb, l4 + DNS_QUESTION, &buffers->key, name & 0xff))
+		return DNS_NOT_ANSWERED;
+	end = l4 + DNS_QUESTION + (name & 0xff) + sizeof(question);
+	if (bpf_skb_load_bytes(skb, end - sizeof(question), &question, sizeof(question)) < 0 ||
+	    question.class != bpf_htons(DNS_INTERNET) || !dns_is_complete(skb, header, end, l4 + length))
+		return DNS_NOT_ANSWERED;
+	entry = name_find(&buffers->key, context->source.groups);
+	if (!entry && !(name & DNS_BELOW_WEIR))
+		return DNS_NOT_ANSWERED;
+	return dns_respond(skb, context, entry, end, question.type);
+}
+
+/* Whether a packet may be a query. Nearly all packets need no more than this. */
+static __always_inline bool is_dns(const struct packet *packet)
+{
+	return packet->tuple.destination_port == bpf_htons(DNS_PORT) && packet->protocol == IPPROTO_UDP;
+}

@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
+/* Names of services: network group and name -> addresses. */
+#pragma once
+#include "../packet/addr.h"
+#include "../endpoint.h"
+
+#define NAME_SIZE 70 /* a label of 63 characters and "weir", in the format of DNS messages */
+
+struct name_key {
+	__u16 group;
+	__u8 name[NAME_SIZE]; /* in the format of DNS messages, lower case; the rest is 0 */
+};
+_Static_assert(sizeof(struct name_key) == 72, "the hash covers every byte, padding too");
+
+struct name_entry {
+	struct addr ip4; /* 0.0.0.0 if there is none */
+	struct addr ip6; /* :: if there is none */
+};
+
+struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__uint(max_entries, 32768);
+	__type(key, struct name_key);
+	__type(value, struct name_entry);
+} weir_name SEC(".maps");
+
+/*
+ * Returns the entry of a name in the first of the network groups that has one, or NULL. Changes the group in the key.
+ */
+static __always_inline const struct name_entry *name_find(struct name_key *key, const __u16 *groups)
+{
+	const struct name_entry *entry;
+
+	for (int i = 0; i < GROUPS_MAX && groups[i]; i++) {
+		key->group = groups[i];
+		entry = bpf_map_lookup_elem(&weir_name, key);
+		if (entry)
+			return entry;
+	}
+	return 0;
+}

@@ -1,0 +1,147 @@
+/* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
+/*
+ * Broadcast and multicast between containers of one Docker network, as on a bridge without snooping. `from_container`
+ * sends a copy of the datagram to the device of each other member. There `to_container` handles the copy as if it were
+ * sent to the receiver's own address. Copies open no connections: a few senders could fill the table. So the receiver's
+ * reply is a flow of its own.
+ */
+#pragma once
+#include "../deliver.h"
+#include "../packet/fragment.h"
+
+/* Most copies of a datagram. */
+#define MULTICAST_MAX 512
+
+/*
+ * The device of the container whose datagram this CPU is copying, else 0. `to_container` runs within the helper that
+ * sends the copy, so it cannot mistake another packet for a copy.
+ */
+struct {
+	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
+	__uint(max_entries, 1);
+	__type(key, __u32);
+	__type(value, __u32);
+} weir_multicast SEC(".maps");
+
+static __always_inline __u32 *multicast_sender(void)
+{
+	__u32 zero = 0;
+
+	return bpf_map_lookup_elem(&weir_multicast, &zero);
+}
+
+/*
+ * Checks the source address. An IPv6 link-local one is replaced by the container's global address, because the
+ * datapath has no link-local unicast for the replies. Returns 0 or a drop reason.
+ */
+static __always_inline int multicast_source(struct __sk_buff *skb, struct context *context, const struct device *device)
+{
+	struct rewrite *rewrite = &context->rewrite;
+	struct packet *packet = &context->packet;
+	const __be16 port = packet->tuple.destination_port;
+	int reason = 0;
+
+	/* for the later fragments, which arrive with the old source */
+	fragment_store(packet, &packet->destination, port);
+	if (addr_is_link_local6(&packet->source) && !addr_is_none(&device->ip6)) {
+		rewrite->old_address = packet->source;
+		rewrite->new_address = device->ip6;
+		rewrite->old_port = rewrite->new_port = packet->tuple.source_port;
+		rewrite->is_source = true;
+		packet->source = packet->tuple.source = device->ip6;
+		reason = rewrite_apply(skb);
+		fragment_store(packet, &packet->destination, port);
+	}
+	if (!addr_equal(&packet->source, packet->is6 ? &device->ip6 : &device->ip4))
+		return DROP_INVALID_SOURCE_IP;
+	return reason;
+}
+
+/* Set in weir_multicast when the search for members has passed the end of the ring. */
+#define MULTICAST_WRAPPED 0x80000000
+
+/*
+ * Returns the next member of a network that gets a copy, or 0 if all have one. The members form a ring in the order of
+ * their device numbers. The agent may change it meanwhile, so the search ends where the numbers decrease for the second
+ * time. This is a global function because the verifier would check it for each of the copies.
+ */
+__noinline int multicast_next(__u32 ifindex)
+{
+	const struct device *device = bpf_map_lookup_elem(&weir_device, &ifindex);
+	__u32 *sender = multicast_sender();
+
+	if (!device || !sender || device->next == (*sender & ~MULTICAST_WRAPPED))
+		return 0;
+	if (device->next > ifindex)
+		return device->next;
+	if (*sender & MULTICAST_WRAPPED)
+		return 0;
+	*sender |= MULTICAST_WRAPPED;
+	return device->next;
+}
+
+/* Handles a container's broadcast or multicast frame with a valid Ethernet header. Returns 0 or a drop reason. */
+static __noinline int multicast_send(struct __sk_buff *skb)
+{
+	struct context *context = context_get();
+	__u32 ifindex = skb->ifindex, *sender = multicast_sender();
+	const struct device *device = bpf_map_lookup_elem(&weir_device, &ifindex);
+	int reason;
+
+	if (!context || !sender || !device)
+		return DROP_NO_CONFIGURATION;
+	/* port 0: not parsed completely */
+	if (context->packet.protocol != IPPROTO_UDP || !context->packet.tuple.destination_port || !device->next ||
+	    device->next == ifindex || bpf_map_lookup_elem(&weir_endpoint, &context->packet.destination))
+		return DROP_MULTICAST;
+	reason = multicast_source(skb, context, device);
+	if (reason)
+		return reason;
+	*sender = ifindex;
+	for (int i = 0; i < MULTICAST_MAX; i++) {
+		ifindex = multicast_next(ifindex);
+		if (!ifindex)
+			break;
+		bpf_clone_redirect(skb, ifindex, 0);
+	}
+	*sender = 0;
+	/* the receivers have used the context, too */
+	context->direction = DIRECTION_EGRESS;
+	context->action = TC_ACT_SHOT;
+	return 0;
+}
+
+/*
+ * Handles a packet to a container whose destination is not the container's address. Returns 0 if it is an admitted
+ * copy, or a drop reason: `otherwise` if it is no copy.
+ */
+__noinline int multicast_receive(__u32 otherwise)
+{
+	const struct device *from, *to;
+	struct context *context = context_get();
+	const __u32 *sender = multicast_sender();
+	struct packet *packet;
+	__u32 ifindex;
+	int reason;
+
+	if (!context || !sender || !*sender)
+		return otherwise;
+	ifindex = *sender & ~MULTICAST_WRAPPED;
+	from = bpf_map_lookup_elem(&weir_device, &ifindex);
+	ifindex = context->ifindex;
+	to = bpf_map_lookup_elem(&weir_device, &ifindex);
+	if (!from || !to)
+		return DROP_NO_CONFIGURATION;
+	packet = &context->packet;
+	side_of_endpoint(&from->endpoint, &context->source);
+	packet->destination = packet->tuple.destination = packet->is6 ? to->ip6 : to->ip4;
+	/* the container does not have this address family */
+	if (addr_is_none(&packet->destination))
+		return DROP_MULTICAST;
+	context->on_link = true;
+	context->is_copy = true;
+	reason = packet_decide();
+	if (!reason)
+		trace_forward(context, TRACE_TO_ENDPOINT);
+	return reason;
+}

@@ -1,0 +1,55 @@
+/* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
+/*
+ * Other hosts of the cluster. `weir_node` maps the address of each one, which the ipcache has as `tunnel` of its
+ * containers, to the way to reach it. `weir_node_mac` maps the MAC of each of its network cards to this address, to
+ * identify the sender of a frame.
+ */
+#pragma once
+#include <linux/if_ether.h>
+#include "../packet/addr.h"
+
+enum node_flag {
+	NODE_NATIVE = 1, /* gets packets of containers without a tunnel */
+};
+
+struct node {
+	__u32 ifindex; /* uplink on the same Ethernet segment; 0 = the host is not on one */
+	__u32 mtu;     /* largest packet of a container that needs no fragmentation */
+	__u8 mac[6];   /* of the host on the segment */
+	__u8 own_mac[6];
+	__u32 flags;	     /* enum node_flag */
+	struct addr address; /* ends of the tunnel */
+	struct addr own_address;
+};
+
+struct node_mac {
+	__u8 mac[6];
+	__u16 unused;
+};
+
+struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__uint(max_entries, 8192);
+	__type(key, struct addr);
+	__type(value, struct node);
+} weir_node SEC(".maps");
+
+struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__uint(max_entries, 8192);
+	__type(key, struct node_mac);
+	__type(value, struct addr);
+} weir_node_mac SEC(".maps");
+
+/* Whether the host that is reached at `address` has sent a frame. */
+static __always_inline bool node_has_sent(const struct ethhdr *eth, const struct addr *address)
+{
+	const struct addr *sender;
+	struct node_mac key = {};
+
+	mac_copy(key.mac, eth->h_source);
+	sender = bpf_map_lookup_elem(&weir_node_mac, &key);
+	return sender && addr_equal(sender, address);
+}

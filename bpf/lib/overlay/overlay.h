@@ -1,0 +1,292 @@
+/* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
+/*
+ * Traffic between containers of different hosts: through a VXLAN tunnel, or unchanged on a common Ethernet segment. VXLAN
+ * packets have the identity of the sender as their VNI. The receiver accepts packets only from the host that owns the
+ * sender's address. A host's own processes use the tunnel, too, to reach containers of other hosts.
+ */
+#pragma once
+#include <linux/errno.h>
+#include <linux/if_packet.h>
+#include "../connection/multihome.h"
+#include "node.h"
+#include "../packet/parse.h"
+#include "tunnel.h"
+
+/*
+ * Stores the host of a remote container in the connection entry, for the fast path. Call this for each admitted packet.
+ * It does nothing unless the packet has updated the entry.
+ */
+static __always_inline void away_store(const struct context *context, const struct addr *remote)
+{
+	const struct ipcache_entry *away;
+	struct ct_entry *entry;
+
+	if (!context->stamped || context->nat_port)
+		return;
+	entry = bpf_map_lookup_elem(&weir_ct, &context->key);
+	away = ipcache_lookup(remote);
+	if (!entry || !away || !(away->flags & IPCACHE_REMOTE))
+		return;
+	entry->nat_address = away->tunnel;
+	entry->path = CT_AWAY | (context->source.network == context->destination.network ? CT_ON_LINK : 0);
+}
+
+/* Whether a router must not fragment the packet. */
+static __always_inline bool is_unfragmentable(struct __sk_buff *skb, const struct packet *packet)
+{
+	const struct iphdr *ip = HEADER_AT(skb, L3_OFFSET, struct iphdr);
+
+	return packet->is6 || (ip && (ip->frag_off & bpf_htons(IP_DONT_FRAGMENT)));
+}
+
+/* Sends a packet of the host's own processes to a container of another host. Returns 0 or a drop reason. */
+static __noinline int tunnel_send_own(struct __sk_buff *skb)
+{
+	struct context *context = context_get();
+	const struct ipcache_entry *entry;
+	const struct packet *packet;
+
+	if (!context)
+		return DROP_NO_CONFIGURATION;
+	packet = &context->packet;
+	side_resolve(&packet->source, &context->source);
+	side_resolve(&packet->destination, &context->destination);
+	/* only the host's own packets get its identity, not those that it forwards */
+	if (skb->ingress_ifindex)
+		return DROP_HOST_MASQUERADED;
+	if (context->source.identity != IDENTITY_HOST)
+		return DROP_INVALID_SOURCE_IP;
+	entry = ipcache_lookup(&packet->destination);
+	if (!entry || !(entry->flags & IPCACHE_REMOTE))
+		return DROP_STALE_OR_UNROUTABLE;
+	if (tunnel_address(skb, &entry->tunnel, IDENTITY_REMOTE_NODE) < 0)
+		return DROP_WRITE_ERROR;
+	trace_forward(context, TRACE_TO_OVERLAY);
+	return 0;
+}
+
+/* Whether the packet already has tunnel metadata, as packets of containers have. */
+static __always_inline bool tunnel_is_addressed(struct __sk_buff *skb)
+{
+	struct bpf_tunnel_key key;
+
+	/* another error: the host has an IPv6 address */
+	return bpf_skb_get_tunnel_key(skb, &key, TUNNEL_KEY_SIZE, 0) != -EINVAL;
+}
+
+/*
+ * Whether to send a packet through the overlay: to a container of another host, or as a reply to such a host itself.
+ * Other packets to a host are masqueraded.
+ */
+static __always_inline bool is_for_overlay(const struct context *context)
+{
+	const struct side *destination = &context->destination;
+
+	return (destination->ipcache_flags & IPCACHE_REMOTE) ||
+	       (destination->identity == IDENTITY_REMOTE_NODE && context->reply && !context->translated &&
+		(context->source.flags & ENDPOINT_SPANNED));
+}
+
+/*
+ * Sends an admitted packet of a container to the host of its destination. The kernel fragments what is too large for the
+ * tunnel. Returns 0 or a drop reason.
+ */
+static __noinline int overlay_send(struct __sk_buff *skb)
+{
+	struct context *context = context_get();
+	const struct ipcache_entry *entry;
+	const struct node *node;
+	bool uses_device;
+	int reason = 0, action;
+
+	if (!context)
+		return DROP_NO_CONFIGURATION;
+	entry = ipcache_lookup(&context->packet.destination);
+	if (!entry)
+		return DROP_NO_UPLINK;
+	node = bpf_map_lookup_elem(&weir_node, &entry->tunnel);
+	/* replies to a host's own requests must arrive on its VXLAN device, which has sent the requests */
+	uses_device = !node || !(entry->flags & IPCACHE_REMOTE);
+	if (node && packet_length(skb, &context->packet, 0) > node->mtu) {
+		context->mtu = node->mtu;
+		if (is_unfragmentable(skb, &context->packet))
+			return DROP_FRAGMENTATION_NEEDED;
+		uses_device = true;
+	}
+	if (context->source.network != context->destination.network)
+		reason = ttl_decrement(skb, context->packet.is6);
+	if (!reason && is_balanced_request(context))
+		reason = rewrite_destination(skb, context, &context->frontend, context->frontend_port);
+	if (reason)
+		return reason;
+	trace_forward(context, !uses_device && (node->flags & NODE_NATIVE) ? TRACE_TO_NETWORK : TRACE_TO_OVERLAY);
+	away_store(context, &context->packet.destination);
+	action = uses_device ? device_send(skb, &entry->tunnel, context->source.identity)
+			     : node_send(skb, node, context->source.identity);
+	if (action < 0)
+		return DROP_WRITE_ERROR;
+	context->action = action;
+	return 0;
+}
+
+/*
+ * Returns the ipcache entry of the packet's source if it is another host or a container there, else NULL. An ICMP error must
+ * quote a packet to its sender.
+ */
+static __always_inline const struct ipcache_entry *remote_source(const struct packet *packet)
+{
+	const struct ipcache_entry *entry = ipcache_lookup(&packet->source);
+
+	if (!entry || !((entry->flags & IPCACHE_REMOTE) || entry->identity == IDENTITY_REMOTE_NODE) ||
+	    bpf_map_lookup_elem(&weir_endpoint, &packet->source) ||
+	    (packet->is_error && !addr_equal(&packet->source, &packet->tuple.source)))
+		return 0;
+	return entry;
+}
+
+/* Whether an address belongs to the host with the tunnel address `host`. A host may have several addresses. */
+static __always_inline bool is_address_of(const struct addr *address, const struct addr *host)
+{
+	const struct ipcache_entry *entry;
+
+	if (addr_equal(address, host))
+		return true;
+	entry = ipcache_lookup(address);
+	return entry && entry->identity == IDENTITY_REMOTE_NODE && addr_equal(&entry->tunnel, host);
+}
+
+/*
+ * Resolves the source of a packet from the tunnel. Rejects one whose sender does not own the source address, or sends
+ * an identity that the address does not have. Returns 0 or a drop reason.
+ */
+static __always_inline int tunnel_source(struct context *context)
+{
+	const struct ipcache_entry *entry = remote_source(&context->packet);
+
+	if (!entry || !is_address_of(&context->arrival.sender, &entry->tunnel))
+		return DROP_FOREIGN_SENDER;
+	if (entry->identity != context->arrival.identity)
+		return DROP_INVALID_IDENTITY;
+	side_of_ipcache(&context->packet.source, &context->source);
+	return 0;
+}
+
+/*
+ * Resolves the source of a packet that arrived without a tunnel. Rejects one whose sender does not own the source
+ * address. Returns 0 or a drop reason.
+ */
+static __noinline int native_source(struct __sk_buff *skb)
+{
+	const struct ethhdr *eth = HEADER_AT(skb, 0, struct ethhdr);
+	struct context *context = context_get();
+	const struct ipcache_entry *entry;
+	const struct node *node;
+
+	if (!context)
+		return DROP_NO_CONFIGURATION;
+	entry = remote_source(&context->packet);
+	if (!entry || !eth || !node_has_sent(eth, &entry->tunnel))
+		return DROP_FOREIGN_SENDER;
+	node = bpf_map_lookup_elem(&weir_node, &entry->tunnel);
+	if (!node || node->ifindex != skb->ifindex)
+		return DROP_FOREIGN_SENDER;
+	side_of_ipcache(&context->packet.source, &context->source);
+	return 0;
+}
+
+/*
+ * Whether a container sends to the tunnel of another host. After masquerading, the packet would have this host's
+ * address, and the other host would accept it as tunnel traffic.
+ */
+static __always_inline bool tunnel_is_forged(const struct packet *packet)
+{
+	return packet->protocol == IPPROTO_UDP && packet->tuple.destination_port == bpf_htons(TUNNEL_PORT) &&
+	       is_other_host(&packet->destination);
+}
+
+/* Whether a packet from an uplink is between containers of another host and of this one. */
+static __always_inline bool is_native(const struct packet *packet)
+{
+	const struct config *config = config_get();
+	const struct ipcache_entry *entry;
+
+	if (!config || !config->overlay || !bpf_map_lookup_elem(&weir_endpoint, &packet->destination))
+		return false;
+	entry = ipcache_lookup(&packet->source);
+	return entry && (entry->flags & IPCACHE_REMOTE);
+}
+
+/* Passes a container's reply to the host's stack. Returns 0 or a drop reason. */
+static __always_inline int tunnel_deliver_host(struct __sk_buff *skb, struct context *context)
+{
+	if (context->destination.identity != IDENTITY_HOST || !is_container(&context->source))
+		return DROP_STALE_OR_UNROUTABLE;
+	return deliver_host(context);
+}
+
+/* Delivers a packet from another host or a container there, whose source is resolved. Returns 0 or a drop reason. */
+static __always_inline int overlay_deliver(struct __sk_buff *skb, struct context *context)
+{
+	const struct packet *packet = &context->packet;
+	const struct endpoint *endpoint = side_resolve(&packet->destination, &context->destination);
+	int reason;
+
+	if (!endpoint)
+		return tunnel_deliver_host(skb, context);
+	reason = flow_verdict(false);
+	if (reason)
+		return reason;
+	away_store(context, &packet->source);
+	direction_store(context);
+	balance_track(context);
+	multihome_track(context);
+	fragment_store(packet, &packet->destination, packet->tuple.destination_port);
+	/* the backend of a service */
+	if (context->translated && context->reply)
+		reason = frontend_rewrite_source(skb, context);
+	/* the sender's host has decremented the TTL */
+	context->on_link = true;
+	return reason ? reason : deliver_local(skb, context, endpoint);
+}
+
+/* Delivers a packet from the tunnel, with the context's arrival. Returns 0 or a drop reason. */
+static __noinline int tunnel_deliver(struct __sk_buff *skb)
+{
+	struct context *context = context_get();
+	int reason = parse(skb);
+
+	if (!context)
+		return DROP_NO_CONFIGURATION;
+	if (!reason)
+		reason = tunnel_source(context);
+	return reason ? reason : overlay_deliver(skb, context);
+}
+
+/* Delivers a packet that has passed the VXLAN device. Returns 0 or a drop reason. */
+static __always_inline int device_receive(struct __sk_buff *skb, struct context *context)
+{
+	struct arrival *arrival = &context->arrival;
+	struct bpf_tunnel_key key = {};
+
+	arrival->sender = (struct addr){};
+	if (!bpf_skb_get_tunnel_key(skb, &key, TUNNEL_KEY_SIZE, 0))
+		arrival->sender = addr_from4(bpf_htonl(key.remote_ipv4));
+	else if (!bpf_skb_get_tunnel_key(skb, &key, TUNNEL_KEY_SIZE, BPF_F_TUNINFO_IPV6))
+		__builtin_memcpy(&arrival->sender, key.remote_ipv6, sizeof(arrival->sender));
+	arrival->identity = key.tunnel_id;
+	/* the frame has another MAC address than the device; before Linux 6.15, containers ignore such packets */
+	if (skb->pkt_type != PACKET_HOST)
+		bpf_skb_change_type(skb, PACKET_HOST);
+	return tunnel_deliver(skb);
+}
+
+/* Delivers a packet that arrived without a tunnel. Returns 0 or a drop reason. */
+static __noinline int native_receive(struct __sk_buff *skb)
+{
+	struct context *context = context_get();
+	int reason = native_source(skb);
+
+	if (!context)
+		return DROP_NO_CONFIGURATION;
+	return reason ? reason : overlay_deliver(skb, context);
+}

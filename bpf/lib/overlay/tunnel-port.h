@@ -1,0 +1,103 @@
+/* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
+/*
+ * Protects the tunnel port. Hosts accept packets on it if the source address is that of another host. Packets of
+ * containers of other drivers and of machines behind a host get such an address by masquerading, and containers may
+ * spoof it. So their packets to this port are dropped.
+ */
+#pragma once
+#include "../config.h"
+#include "../connection/nat.h"
+#include "../packet/parse6.h"
+#include "tunnel.h"
+
+/* Extension headers of IPv6 that a packet to the port may have. */
+#define EXTENSIONS 6
+#define AH_UNIT 4
+
+struct addresses {
+	struct addr source;
+	struct addr destination;
+};
+
+static __always_inline bool has_tunnel_port(struct __sk_buff *skb, __u32 l4)
+{
+	__be16 port = 0;
+
+	return !bpf_skb_load_bytes(skb, l4 + offsetof(struct udphdr, dest), &port, sizeof(port)) &&
+	       port == bpf_htons(TUNNEL_PORT);
+}
+
+/* Later fragments are ignored: without the first one, no datagram arrives. */
+static __always_inline bool uses_tunnel_port4(struct __sk_buff *skb, struct addresses *addresses)
+{
+	struct iphdr ip;
+
+	if (bpf_skb_load_bytes(skb, L3_OFFSET, &ip, sizeof(ip)) || ip.protocol != IPPROTO_UDP ||
+	    (ip.frag_off & bpf_htons(IP_FRAGMENT_OFFSET)) || !has_tunnel_port(skb, L3_OFFSET + ip.ihl * 4))
+		return false;
+	addresses->source = addr_from4(ip.saddr);
+	addresses->destination = addr_from4(ip.daddr);
+	return true;
+}
+
+static __always_inline bool uses_tunnel_port6(struct __sk_buff *skb, struct addresses *addresses)
+{
+	__u32 at = L4_OFFSET6;
+	struct ipv6hdr ip;
+	__u8 header[4], next;
+
+	if (bpf_skb_load_bytes(skb, L3_OFFSET, &ip, sizeof(ip)))
+		return false;
+	next = ip.nexthdr;
+#pragma unroll
+	for (int i = 0; i < EXTENSIONS && is_extension(next); i++) {
+		if (bpf_skb_load_bytes(skb, at, header, sizeof(header)))
+			return false;
+		if (next == IPPROTO_FRAGMENT && (header[2] || header[3] & 0xf8))
+			return false;
+		at += next == IPPROTO_FRAGMENT ? EXTENSION_SIZE
+		      : next == IPPROTO_AH     ? (header[1] + 2) * AH_UNIT
+					       : (header[1] + 1) * EXTENSION_SIZE;
+		next = header[0];
+	}
+	if (!is_extension(next) && (next != IPPROTO_UDP || !has_tunnel_port(skb, at)))
+		return false;
+	addresses->source = addr_from6(&ip.saddr);
+	addresses->destination = addr_from6(&ip.daddr);
+	return true;
+}
+
+static __always_inline bool is_from_bridge(__u32 ifindex)
+{
+	const struct uplink *uplink = bpf_map_lookup_elem(&weir_uplink, &ifindex);
+
+	return !uplink || uplink_is_bridge(uplink);
+}
+
+/*
+ * Whether a packet is for the tunnel port of a host, but comes from a bridge, or is forwarded to another host and has a
+ * source address that belongs to no host.
+ */
+static __noinline bool tunnel_is_misused(struct __sk_buff *skb)
+{
+	const struct config *config = config_get();
+	const struct ipcache_entry *receiver;
+	struct addresses addresses = {};
+	bool is_used = false;
+
+	if (!config || !config->overlay)
+		return false;
+	if (skb->protocol == bpf_htons(ETH_P_IP))
+		is_used = uses_tunnel_port4(skb, &addresses);
+	else if (skb->protocol == bpf_htons(ETH_P_IPV6))
+		is_used = uses_tunnel_port6(skb, &addresses);
+	else if (skb->protocol == bpf_htons(ETH_P_8021Q) || skb->protocol == bpf_htons(ETH_P_8021AD))
+		return is_from_bridge(skb->ifindex); /* the kernel removes a second tag after this program */
+	if (!is_used)
+		return false;
+	receiver = ipcache_lookup(&addresses.destination);
+	if (!receiver || (receiver->identity != IDENTITY_HOST && receiver->identity != IDENTITY_REMOTE_NODE))
+		return false;
+	return is_from_bridge(skb->ifindex) ||
+	       (receiver->identity == IDENTITY_REMOTE_NODE && !is_other_host(&addresses.source));
+}

@@ -1,0 +1,117 @@
+/* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
+/* Evaluates policy for a flow: that of the initiator for egress, and that of the responder for ingress. */
+#pragma once
+#include "../service/balance.h"
+#include "../event.h"
+
+static __always_inline struct side *initiator_of(struct context *context)
+{
+	return context->reply ? &context->destination : &context->source;
+}
+
+static __always_inline struct side *responder_of(struct context *context)
+{
+	return context->reply ? &context->source : &context->destination;
+}
+
+/* Whether policy denials of this side are only logged (audit mode). */
+static __always_inline bool is_audited(const struct context *context, const struct side *side)
+{
+	return (context->flags & CONFIG_AUDIT) || (side->flags & ENDPOINT_AUDIT);
+}
+
+/*
+ * Returns the class by which policy looks up the peer. The class is NETWORK if the initiator is on the network of the
+ * address that it connects to: a container on two networks accepts on each address only that address's network. For
+ * another host it is the CIDR of the policy that contains its address.
+ */
+static __always_inline __u32 peer_class(const struct side *initiator, const struct side *responder,
+					const struct side *peer)
+{
+	if (identity_is_world(peer->identity))
+		return IDENTITY_WORLD;
+	if (peer->identity == IDENTITY_REMOTE_NODE)
+		return peer->range;
+	return groups_include(initiator->groups, responder->network) ? PEER_NETWORK : PEER_ANY;
+}
+
+/*
+ * Returns the flow's destination port for the policy lookup. For ICMP this is the type of the first message, which is
+ * echo unless `message` is set.
+ */
+static __always_inline __be16 policy_port(const struct tuple *tuple, bool reply)
+{
+	if (!is_icmp(tuple->protocol))
+		return reply ? tuple->source_port : tuple->destination_port;
+	if (tuple->message)
+		return bpf_htons(tuple->message);
+	return bpf_htons(tuple->protocol == IPPROTO_ICMP ? ICMP_ECHO : ICMP6_ECHO);
+}
+
+/*
+ * Evaluates the policy of one side for the flow, in the direction of its first packet, and emits the verdict. Returns
+ * 0 or a drop reason.
+ */
+__noinline int side_decide(__u32 direction)
+{
+	struct context *context = context_get();
+	const struct side *initiator, *responder, *subject, *peer;
+	const struct tuple *tuple;
+	struct policy_key key = {};
+
+	if (!context)
+		return DROP_NO_CONFIGURATION;
+	tuple = &context->packet.tuple;
+	initiator = initiator_of(context);
+	responder = responder_of(context);
+	subject = direction == DIRECTION_EGRESS ? initiator : responder;
+	peer = direction == DIRECTION_EGRESS ? responder : initiator;
+	key.generation = context->generation;
+	key.subject = subject->identity;
+	key.peer = peer->identity;
+	key.direction = direction;
+	key.protocol = tuple->protocol;
+	key.port = policy_port(tuple, context->reply);
+	context->verdict = policy_decide(&key, peer_class(initiator, responder, peer),
+					 context->translated && !context->is_virtual);
+	context->verdict.audit = context->verdict.reason && is_audited(context, subject);
+	/* each copy is decided again, so only denials are reported */
+	if (context->verdict.reason || !context->is_copy)
+		event_send(EVENT_WORD(EVENT_POLICY_VERDICT, context->verdict.reason, direction));
+	if (context->verdict.audit) {
+		context->audited |= direction == DIRECTION_EGRESS ? CT_AUDIT_SOURCE : CT_AUDIT_DESTINATION;
+		return 0;
+	}
+	if (context->verdict.reason)
+		context->direction = direction; /* count the drop in the direction of the policy that denied it */
+	return context->verdict.reason;
+}
+
+/*
+ * Whether one end has only internal networks and the other one is outside. Other hosts can connect to containers on such
+ * networks, as their own host can, but not the reverse.
+ */
+static __always_inline bool is_internal(const struct side *initiator, const struct side *responder)
+{
+	if (responder->flags & ENDPOINT_NO_WORLD)
+		return identity_is_world(initiator->identity);
+	return (initiator->flags & ENDPOINT_NO_WORLD) &&
+	       (identity_is_world(responder->identity) || responder->identity == IDENTITY_REMOTE_NODE);
+}
+
+/* Evaluates the policies of both sides for a flow, whichever of them sent this packet. Returns 0 or a drop reason. */
+static __always_inline int flow_decide(struct context *context)
+{
+	const struct side *initiator = initiator_of(context), *responder = responder_of(context);
+	int reason = 0;
+
+	if (!initiator->identity || !responder->identity)
+		return DROP_INVALID_IDENTITY;
+	if (is_internal(initiator, responder))
+		return DROP_INTERNAL_NETWORK;
+	if (initiator->endpoint)
+		reason = side_decide(DIRECTION_EGRESS);
+	if (!reason && responder->endpoint)
+		reason = side_decide(DIRECTION_INGRESS);
+	return reason;
+}

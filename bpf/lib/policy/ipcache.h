@@ -1,0 +1,87 @@
+/* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
+/*
+ * IP cache: identities of addresses that are not endpoints of this host, by longest prefix match. They belong to the
+ * host, to endpoints of other nodes, to CIDRs of the policy, or to the world.
+ */
+#pragma once
+#include "../packet/addr.h"
+#include "../endpoint.h"
+
+enum identity {
+	IDENTITY_UNKNOWN = 0,
+	IDENTITY_HOST = 1,
+	IDENTITY_WORLD = 2,
+	IDENTITY_INIT = 5,
+	IDENTITY_REMOTE_NODE = 6, /* another host of the cluster */
+};
+#define IDENTITY_LOCAL_SCOPE 0x1000000 /* identities of CIDRs start here */
+
+enum ipcache_flag {
+	IPCACHE_UNROUTABLE = 1, /* inside the cluster CIDR, but no endpoint has the address */
+	IPCACHE_NATIVE = 2,	/* native: reached without masquerading */
+	IPCACHE_SERVICE = 4,	/* the address of a service */
+	IPCACHE_REMOTE = 8,	/* a container of another host, whose address is `tunnel` */
+	IPCACHE_NAMED = 16,	/* an external address to which a DNS name of the policy has resolved */
+};
+
+/* BPF_MAP_TYPE_LPM_TRIE requires the prefix length first. For an IPv4 prefix of n bits it is 96 + n. */
+struct ipcache_key {
+	__u32 prefix_length;
+	struct addr address;
+} __attribute__((packed, aligned(4)));
+_Static_assert(sizeof(struct ipcache_key) == 20, "the trie compares every bit behind prefix_length, padding too");
+
+struct ipcache_entry {
+	__u32 identity;
+	__u16 flags;   /* enum ipcache_flag */
+	__u16 network; /* network group of a container of another host */
+	/* of another host or a container there: the address that its packets come from */
+	struct addr tunnel;
+	__u32 range; /* of another host: identity of the policy's CIDR that contains the address; 0 = none */
+	__u32 unused;
+	__u16 groups[GROUPS_MAX] __attribute__((aligned(8)));
+};
+
+struct {
+	__uint(type, BPF_MAP_TYPE_LPM_TRIE);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__uint(max_entries, 65536);
+	__type(key, struct ipcache_key);
+	__type(value, struct ipcache_entry);
+} weir_ipcache SEC(".maps");
+
+static __always_inline const struct ipcache_entry *ipcache_lookup(const struct addr *address)
+{
+	struct ipcache_key key = { .prefix_length = 128, .address = *address };
+
+	return bpf_map_lookup_elem(&weir_ipcache, &key);
+}
+
+/* Whether an address belongs to the host. */
+static __always_inline bool is_host(const struct addr *address)
+{
+	const struct ipcache_entry *entry = ipcache_lookup(address);
+
+	return entry && entry->identity == IDENTITY_HOST;
+}
+
+/* Whether an address belongs to another host of the cluster. */
+static __always_inline bool is_other_host(const struct addr *address)
+{
+	const struct ipcache_entry *entry = ipcache_lookup(address);
+
+	return entry && entry->identity == IDENTITY_REMOTE_NODE;
+}
+
+/* Whether an address belongs to a service. */
+static __always_inline bool is_virtual(const struct addr *address)
+{
+	const struct ipcache_entry *entry = ipcache_lookup(address);
+
+	return entry && (entry->flags & IPCACHE_SERVICE);
+}
+
+static __always_inline bool identity_is_world(__u32 identity)
+{
+	return identity == IDENTITY_WORLD || (identity & IDENTITY_LOCAL_SCOPE);
+}

@@ -1,0 +1,131 @@
+/* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
+/*
+ * Policy map: (generation, subject, peer, direction, protocol, port) -> verdict.
+ *
+ * One trie for the whole host. A new policy revision is written beside the current one, under a new generation
+ * number. Then the host's config is set to that generation, so each packet sees exactly one revision. Protocol and
+ * port come last in the key because only they can be wildcards: the trie returns the longest match.
+ *
+ * Each connection needs three lookups: by the peer's identity, by the peer's class (NETWORK: the initiator is on the
+ * network of the address that it connects to; WORLD: a CIDR identity) and for any peer. A deny in any of them wins,
+ * then an allow. Without a match the connection is denied.
+ */
+#pragma once
+#include "../packet/addr.h"
+#include "../drop.h"
+
+#define PEER_ANY 0
+#define PEER_NETWORK 0xffffffff
+#define PEER_DNS 0xfffffffe    /* an entry for this peer: rules contain DNS names, and the agent handles the queries */
+#define POLICY_PREFIX_FULL 128 /* bits of struct policy_key after prefix_length */
+
+enum policy_direction { DIRECTION_INGRESS = 1, DIRECTION_EGRESS = 2 };
+enum policy_verdict {
+	VERDICT_ALLOW = 1,
+	VERDICT_DENY = 2,
+	VERDICT_PUBLISHED = 3, /* allows connections through a published port, and is ignored for others */
+	VERDICT_SOME = 16,     /* with bits of enum connection_kind: allows these, and is ignored for others */
+};
+/*
+ * Bits of sets of connections. A connection is near if its peer has the class NETWORK or is another host of the
+ * cluster, and published if it uses a published port.
+ */
+enum connection_kind {
+	CONNECTION_FAR = 1,
+	CONNECTION_NEAR = 2,
+	CONNECTION_PUBLISHED_FAR = 4,
+	CONNECTION_PUBLISHED_NEAR = 8,
+};
+enum policy_scope { SCOPE_ANY = 0, SCOPE_PROTOCOL = 1, SCOPE_PORT = 2 };
+enum policy_match {
+	MATCH_NONE = 0,
+	MATCH_L3 = 1,
+	MATCH_L3_L4 = 2,
+	MATCH_L4 = 3,
+	MATCH_ALL = 4,
+	MATCH_L3_PROTO = 5,
+	MATCH_PROTO = 6,
+};
+
+struct policy_key {
+	__u32 prefix_length;
+	__u32 generation;
+	__u32 subject;
+	__u32 peer;	/* identity, PEER_ANY, PEER_NETWORK or IDENTITY_WORLD as a class */
+	__u8 direction; /* enum policy_direction */
+	__u8 protocol;	/* IANA number */
+	__be16 port;	/* destination port; the type of an ICMP message */
+};
+
+struct policy_entry {
+	__u8 verdict; /* enum policy_verdict */
+	__u8 scope;   /* enum policy_scope: whether the entry specifies protocol and port */
+	__be16 proxy_port;
+	__u32 rule; /* 1-based number of the rule in the revision, 0 = default isolation */
+};
+
+struct {
+	__uint(type, BPF_MAP_TYPE_LPM_TRIE);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__uint(max_entries, 131072);
+	__type(key, struct policy_key);
+	__type(value, struct policy_entry);
+} weir_policy SEC(".maps");
+
+struct policy_result {
+	__u32 rule;
+	__u8 reason; /* 0 = allowed */
+	__u8 match;  /* enum policy_match */
+	__u8 audit;  /* audit mode: the reason is logged, but the packet is forwarded */
+};
+
+static __always_inline __u8 policy_match_of(const struct policy_entry *entry, __u32 peer)
+{
+	if (peer == PEER_ANY)
+		return entry->scope == SCOPE_PORT ? MATCH_L4 : entry->scope == SCOPE_PROTOCOL ? MATCH_PROTO : MATCH_ALL;
+	return entry->scope == SCOPE_PORT ? MATCH_L3_L4 : entry->scope == SCOPE_PROTOCOL ? MATCH_L3_PROTO : MATCH_L3;
+}
+
+/* Whether an entry applies to connections of a kind. */
+static __always_inline bool policy_applies(__u8 verdict, enum connection_kind kind)
+{
+	if (verdict == VERDICT_PUBLISHED)
+		return kind & (CONNECTION_PUBLISHED_FAR | CONNECTION_PUBLISHED_NEAR);
+	return !(verdict & VERDICT_SOME) || verdict & kind;
+}
+
+/* Looks up one key and merges the entry into the result: a deny replaces an allow, never the reverse. */
+static __always_inline void policy_consider(const struct policy_key *key, enum connection_kind kind,
+					    struct policy_result *result)
+{
+	const struct policy_entry *entry = bpf_map_lookup_elem(&weir_policy, key);
+	bool deny;
+
+	if (!entry || result->reason == DROP_POLICY_DENY || !policy_applies(entry->verdict, kind))
+		return;
+	deny = entry->verdict != VERDICT_ALLOW && entry->verdict != VERDICT_PUBLISHED &&
+	       !(entry->verdict & VERDICT_SOME);
+	if (result->reason == 0 && !deny)
+		return;
+	result->reason = deny ? DROP_POLICY_DENY : 0;
+	result->rule = entry->rule;
+	result->match = policy_match_of(entry, key->peer);
+}
+
+/* Returns the verdict of one side's policy on a new connection. Without a match the reason is DROP_POLICY. */
+static __always_inline struct policy_result policy_decide(struct policy_key *key, __u32 class, bool translated)
+{
+	bool near = class == PEER_NETWORK || key->peer == IDENTITY_REMOTE_NODE;
+	enum connection_kind kind = (near ? CONNECTION_NEAR : CONNECTION_FAR) << (translated ? 2 : 0);
+	struct policy_result result = { .reason = DROP_POLICY };
+
+	key->prefix_length = POLICY_PREFIX_FULL;
+	policy_consider(key, kind, &result);
+	if (class != PEER_ANY && class != key->peer) {
+		key->peer = class;
+		policy_consider(key, kind, &result);
+	}
+	key->peer = PEER_ANY;
+	policy_consider(key, kind, &result);
+	return result;
+}

@@ -1,0 +1,95 @@
+/* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
+/*
+ * Published ports (frontends) of packets. A packet to a published port goes to the container with its source address
+ * unchanged. The connection entry stores the frontend, and replies get it as their source. After `frontend_resolve`
+ * the context contains the flow between client and container, which policy and events use.
+ */
+#pragma once
+#include "../deliver.h"
+#include "service.h"
+
+/*
+ * Replaces the flow's destination by the container if it is a published port, or a port of a service. The frame is not
+ * changed. Returns whether it is one that leads to a container.
+ */
+static __always_inline bool frontend_resolve(struct context *context, bool is_virtual)
+{
+	struct packet *packet = &context->packet;
+	struct tuple *tuple = &packet->tuple;
+	const struct service *service =
+		service_find(&packet->destination, tuple->destination_port, tuple->protocol, is_virtual);
+
+	if (!service)
+		return false;
+	context->frontend = packet->destination;
+	context->frontend_port = tuple->destination_port;
+	context->is_virtual = is_virtual;
+	context->affinity = service->affinity;
+	if (service->flags & SERVICE_BALANCED) {
+		const bool has_affinity = service->affinity;
+		/* other hosts drop packets with a source address that they do not know */
+		const bool is_known = is_virtual && context->source.flags & ENDPOINT_SPANNED;
+
+		context->translated = balance_continue(has_affinity) ||
+				      balance_choose(service->id, service_slots(service, is_known), has_affinity);
+		return context->translated;
+	}
+	context->translated = true;
+	packet->destination = tuple->destination = service->address;
+	tuple->destination_port = service->port;
+	return true;
+}
+
+/* Reverts `frontend_resolve`, if the address does not belong to the host. */
+static __always_inline void frontend_undo(struct context *context)
+{
+	struct packet *packet = &context->packet;
+
+	packet->destination = packet->tuple.destination = context->frontend;
+	packet->tuple.destination_port = context->frontend_port;
+	context->translated = false;
+	context->backend = 0;
+	context->frontend.half[0] = context->frontend.half[1] = 0;
+	context->frontend_port = 0;
+}
+
+/*
+ * Rewrites a packet to a published port whose source address the container cannot reply to. The source becomes
+ * `address` with a masquerade port. Returns 0 or a drop reason.
+ */
+static __always_inline int frontend_masquerade(struct __sk_buff *skb, struct context *context,
+					       const struct addr *address)
+{
+	int reason = masquerade(skb, context, address);
+
+	return reason ? reason : rewrite_destination(skb, context, &context->frontend, context->frontend_port);
+}
+
+/*
+ * Rewrites a packet of a client with a link-local address, which is valid only on its link: the container sees its
+ * gateway as the client. Returns 0 or a drop reason.
+ */
+static __noinline int link_masquerade(struct __sk_buff *skb)
+{
+	struct context *context = context_get();
+	const struct device *device;
+	__u32 ifindex;
+
+	if (!context)
+		return DROP_NO_CONFIGURATION;
+	ifindex = context->destination.end.ifindex;
+	device = bpf_map_lookup_elem(&weir_device, &ifindex);
+	return device ? frontend_masquerade(skb, context, &device->gateway6) : DROP_STALE_OR_UNROUTABLE;
+}
+
+/* Sends a reply to such a client. Returns 0 or a drop reason. */
+static __always_inline int deliver_link(struct __sk_buff *skb, struct context *context)
+{
+	int reason = ttl_decrement(skb, true);
+
+	if (reason)
+		return reason;
+	trace_forward(context, TRACE_TO_NETWORK);
+	context->action = bpf_redirect_neigh(context->link, 0, 0, 0);
+	return 0;
+}

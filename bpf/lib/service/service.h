@@ -1,0 +1,114 @@
+/* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
+/*
+ * Frontends: addresses and ports that lead to containers. They are published ports of the host, or belong to a
+ * service, which has an address of its own. A frontend has one container, or several backends (see balance.h).
+ */
+#pragma once
+#include "../policy/ipcache.h"
+
+/* 0.0.0.0 and :: stand for all addresses of the host in that family. */
+struct service_key {
+	struct addr address;
+	__be16 port; /* with protocol 0: every port of a service's own address */
+	__u8 protocol;
+	__u8 unused[5];
+};
+
+enum service_flag {
+	SERVICE_BALANCED = 1, /* the backends are in weir_backend; `address` only specifies their family */
+};
+
+struct service {
+	struct addr address; /* of the container */
+	__be16 port;	     /* of the container; if balanced, the number of slots for backends on other hosts */
+	__u8 flags;	     /* enum service_flag */
+	__u8 unused;
+	__u32 id;
+	__u32 slots;	/* number of entries in weir_backend */
+	__u32 affinity; /* time for which a client keeps its backend, in ticks; 0 = none */
+};
+
+/*
+ * Returns how many slots of a balanced service a client may use. Backends on other hosts have the last slots. They only
+ * accept clients that other hosts know.
+ */
+static __always_inline __u32 service_slots(const struct service *service, bool is_known)
+{
+	return is_known ? service->slots : service->slots - bpf_ntohs(service->port);
+}
+
+/* A published port needs an entry for IPv4 and one for IPv6, so 16,384 ports fit. */
+struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__uint(max_entries, 32768);
+	__type(key, struct service_key);
+	__type(value, struct service);
+} weir_service SEC(".maps");
+
+/*
+ * The reverse: address and port of a container -> published address and port, both of the same family. If a port is
+ * published more than once, this is the first one. 0.0.0.0 and :: stand for the address of the route's uplink.
+ */
+struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__uint(max_entries, 32768);
+	__type(key, struct service_key);
+	__type(value, struct service);
+} weir_frontend SEC(".maps");
+
+/*
+ * Slot of a service -> backend. A backend has as many slots as its weight, and only backends that take new connections
+ * have any. Slots never change while a service refers to them: a change of backends has a new id.
+ * With service 0, the slot is the number of a backend that takes new connections.
+ */
+struct backend_key {
+	__u32 service;
+	__u32 slot;
+};
+
+struct backend {
+	struct addr address;
+	__be16 port; /* 0 = the port that the client uses */
+	__u16 number;
+};
+
+struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__uint(max_entries, 32768);
+	__type(key, struct backend_key);
+	__type(value, struct backend);
+} weir_backend SEC(".maps");
+
+static __always_inline const struct backend *backend_find(__u32 service, __u32 slot)
+{
+	struct backend_key key = { .service = service, .slot = slot };
+
+	return bpf_map_lookup_elem(&weir_backend, &key);
+}
+
+/*
+ * Returns the frontend for an address and port, or NULL. `is_virtual` means that the address belongs to a service,
+ * otherwise the caller must check that it is the host's.
+ */
+static __always_inline const struct service *service_find(const struct addr *address, __be16 port, __u8 protocol,
+							  bool is_virtual)
+{
+	struct service_key key = { .address = *address, .port = port, .protocol = protocol };
+	const struct service *service = bpf_map_lookup_elem(&weir_service, &key);
+
+	if (service)
+		return service;
+	if (is_virtual) {
+		key.port = 0;
+		key.protocol = 0;
+		return bpf_map_lookup_elem(&weir_service, &key);
+	}
+	/* 0.0.0.0 is IPv4-mapped, :: is all zero */
+	if (!addr_is4(address))
+		key.address.half[0] = key.address.word[2] = 0;
+	key.address.word[3] = 0;
+	return bpf_map_lookup_elem(&weir_service, &key);
+}

@@ -1,0 +1,269 @@
+/* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
+/*
+ * Socket-level load balancing for the host's own sockets: if a socket connects or sends to a published port of the
+ * host, the destination is replaced by the container's address before there is a packet. The programs are attached to
+ * the root cgroup, which contains all processes of the machine, so they ignore sockets outside the host's network
+ * namespace.
+ */
+#pragma once
+#include "../config.h"
+#include "../dns/docker-dns.h"
+#include "../policy/ipcache.h"
+#include "../packet/packet.h"
+#include "service.h"
+#include "../connection/tick.h"
+
+#define SOCKET_PROCEED 1
+#define SOCKET_REFUSE 0 /* EPERM */
+
+/*
+ * Maps a container's address back to the published address that the socket used. Replies must seem to come from
+ * there. For a service with affinity, the published address is also mapped to the backend of all sockets of the host.
+ */
+struct peer_key {
+	__u64 socket; /* socket cookie, or ALL_SOCKETS with the protocol */
+	struct addr address;
+	__be16 port;
+	__u16 unused[3];
+};
+
+struct peer {
+	struct addr address;
+	__be16 port;
+	__u16 backend; /* number of the service's backend */
+	__u32 expires; /* in ticks, only with ALL_SOCKETS */
+};
+
+#define ALL_SOCKETS (1ULL << 63)
+
+struct {
+	__uint(type, BPF_MAP_TYPE_LRU_HASH);
+	__uint(max_entries, 4096);
+	__type(key, struct peer_key);
+	__type(value, struct peer);
+} weir_peer SEC(".maps");
+
+/*
+ * Used by the agent to find out the cookie of its network namespace: it writes the cookie of a socket here and
+ * connects that socket.
+ */
+struct socket_probe {
+	__u64 socket;
+	__u64 netns; /* filled by the program */
+};
+
+struct {
+	__uint(type, BPF_MAP_TYPE_ARRAY);
+	__uint(max_entries, 1);
+	__type(key, __u32);
+	__type(value, struct socket_probe);
+} weir_socket_probe SEC(".maps");
+
+static __always_inline void socket_report_netns(struct bpf_sock_addr *ctx)
+{
+	__u32 zero = 0;
+	struct socket_probe *probe = bpf_map_lookup_elem(&weir_socket_probe, &zero);
+
+	if (probe && probe->socket && probe->socket == bpf_get_socket_cookie(ctx))
+		probe->netns = bpf_get_netns_cookie(ctx);
+}
+
+static __always_inline bool socket_is_host(struct bpf_sock_addr *ctx)
+{
+	const struct config *config = config_get();
+
+	return config && config->netns && config->netns == bpf_get_netns_cookie(ctx);
+}
+
+static __always_inline struct addr socket_address6(const struct bpf_sock_addr *ctx)
+{
+	struct addr address = { .word = { ctx->user_ip6[0], ctx->user_ip6[1], ctx->user_ip6[2], ctx->user_ip6[3] } };
+
+	return address;
+}
+
+static __always_inline void socket_rewrite6(struct bpf_sock_addr *ctx, const struct addr *address, __be16 port)
+{
+	ctx->user_ip6[0] = address->word[0];
+	ctx->user_ip6[1] = address->word[1];
+	ctx->user_ip6[2] = address->word[2];
+	ctx->user_ip6[3] = address->word[3];
+	ctx->user_port = port;
+}
+
+static __always_inline void socket_rewrite4(struct bpf_sock_addr *ctx, const struct addr *address, __be16 port)
+{
+	ctx->user_ip4 = address->word[3];
+	ctx->user_port = port;
+}
+
+/* Whether an address leads to this machine: loopback, unspecified, or an address of the host. */
+static __always_inline bool is_local_address(const struct addr *address)
+{
+	if (addr_is4(address)) {
+		if (!address->word[3] || addr_is_loopback4(address))
+			return true;
+	} else if (!address->half[0] && !address->word[2] && bpf_ntohl(address->word[3]) <= 1) {
+		return true;
+	}
+	return is_host(address);
+}
+
+/*
+ * Returns the backend of a balanced service for a socket, or NULL. A socket always gets the same one until the backends
+ * change.
+ */
+static __always_inline const struct backend *socket_choose(const struct service *service, __u64 socket)
+{
+	const __u32 slots = service_slots(service, false);
+
+	return slots ? backend_find(service->id, hash_mix(socket * 0x9e3779b1u) % slots) : 0;
+}
+
+/*
+ * As socket_choose, for a service with affinity. The host is one client, so all of its sockets get the same backend for as
+ * long as it takes new connections.
+ */
+static __always_inline const struct backend *socket_continue(const struct service *service, const struct peer_key *key)
+{
+	const struct peer *last = bpf_map_lookup_elem(&weir_peer, key);
+	const struct backend *backend = last && last->expires >= tick_now() ? backend_find(0, last->backend) : 0;
+	struct peer next = {};
+
+	if (!backend || backend->port != last->port || !addr_equal(&backend->address, &last->address))
+		backend = socket_choose(service, 0);
+	if (!backend)
+		return 0;
+	next.address = backend->address;
+	next.port = backend->port;
+	next.backend = backend->number;
+	next.expires = tick_now() + service->affinity;
+	bpf_map_update_elem(&weir_peer, key, &next, BPF_ANY);
+	return backend;
+}
+
+/* Replaces `address` and `port` by the container behind a frontend. Returns whether there is one. */
+static __always_inline bool socket_target(const struct service *service, struct bpf_sock_addr *ctx,
+					  struct addr *address, __be16 *port)
+{
+	const struct peer_key client = { .socket = ALL_SOCKETS | ctx->protocol, .address = *address, .port = *port };
+	const struct backend *backend;
+
+	if (!(service->flags & SERVICE_BALANCED)) {
+		*address = service->address;
+		*port = service->port;
+		return true;
+	}
+	backend = service->affinity ? socket_continue(service, &client)
+				    : socket_choose(service, bpf_get_socket_cookie(ctx));
+	if (!backend)
+		return false;
+	*address = backend->address;
+	if (backend->port)
+		*port = backend->port;
+	return true;
+}
+
+/*
+ * Replaces `address` and `port` if the socket sends to a published port or to a service, and returns whether it does.
+ * Stores the socket's original destination for replies.
+ */
+static __always_inline bool socket_resolve(struct bpf_sock_addr *ctx, struct addr *address, __be16 *port)
+{
+	struct peer_key key = { .socket = bpf_get_socket_cookie(ctx) };
+	struct peer peer = { .address = *address, .port = *port };
+	const struct service *service;
+	bool virtual;
+
+	if (!socket_is_host(ctx))
+		return false;
+	virtual = is_virtual(address);
+	service = service_find(address, *port, ctx->protocol, virtual);
+	if (!service || !(virtual || is_local_address(address)))
+		return false;
+	if (addr_is4(&service->address) == addr_is4(address)) {
+		if (!socket_target(service, ctx, address, port))
+			return false;
+	} else if (addr_is_link_local6(address)) {
+		/* a container without IPv6 is reached through from_loopback, which has no link-local addresses */
+		*address = (struct addr){ .word = { 0, 0, 0, bpf_htonl(1) } };
+	} else {
+		return false;
+	}
+	key.address = *address;
+	key.port = *port;
+	bpf_map_update_elem(&weir_peer, &key, &peer, BPF_ANY);
+	return true;
+}
+
+/* Replaces a container's address by the published one that the socket uses for it. Returns whether there is one. */
+static __always_inline bool socket_restore(struct bpf_sock_addr *ctx, struct addr *address, __be16 *port)
+{
+	const struct peer_key key = {
+		.socket = bpf_get_socket_cookie(ctx),
+		.address = *address,
+		.port = *port,
+	};
+	const struct peer *peer = socket_is_host(ctx) ? bpf_map_lookup_elem(&weir_peer, &key) : 0;
+
+	if (!peer)
+		return false;
+	*address = peer->address;
+	*port = peer->port;
+	return true;
+}
+
+/*
+ * Whether a process of this host sends to the tunnel of another host, which accepts packets by their source address. Only the
+ * kernel and the datapath may do that.
+ */
+static __always_inline bool socket_is_refused(struct bpf_sock_addr *ctx, const struct addr *address)
+{
+	return ctx->protocol == IPPROTO_UDP && ctx->user_port == bpf_htons(TUNNEL_PORT) && socket_is_host(ctx) &&
+	       is_other_host(address);
+}
+
+static __always_inline int socket_translate4(struct bpf_sock_addr *ctx)
+{
+	struct addr address = addr_from4(ctx->user_ip4);
+	__be16 port = ctx->user_port;
+
+	if (socket_is_refused(ctx, &address))
+		return SOCKET_REFUSE;
+	if (docker_dns_replace(ctx, &address, &port) || socket_resolve(ctx, &address, &port))
+		socket_rewrite4(ctx, &address, port);
+	return SOCKET_PROCEED;
+}
+
+/* An IPv6 socket uses IPv4-mapped addresses for IPv4, as the maps do. */
+static __always_inline int socket_translate6(struct bpf_sock_addr *ctx)
+{
+	struct addr address = socket_address6(ctx);
+	__be16 port = ctx->user_port;
+
+	if (socket_is_refused(ctx, &address))
+		return SOCKET_REFUSE;
+	if (docker_dns_replace(ctx, &address, &port) || socket_resolve(ctx, &address, &port))
+		socket_rewrite6(ctx, &address, port);
+	return SOCKET_PROCEED;
+}
+
+static __always_inline int socket_reverse4(struct bpf_sock_addr *ctx)
+{
+	struct addr address = addr_from4(ctx->user_ip4);
+	__be16 port = ctx->user_port;
+
+	if (docker_dns_restore(&address, &port) || socket_restore(ctx, &address, &port))
+		socket_rewrite4(ctx, &address, port);
+	return SOCKET_PROCEED;
+}
+
+static __always_inline int socket_reverse6(struct bpf_sock_addr *ctx)
+{
+	struct addr address = socket_address6(ctx);
+	__be16 port = ctx->user_port;
+
+	if (docker_dns_restore(&address, &port) || socket_restore(ctx, &address, &port))
+		socket_rewrite6(ctx, &address, port);
+	return SOCKET_PROCEED;
+}

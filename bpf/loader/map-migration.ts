@@ -1,0 +1,170 @@
+/**
+ * Migrates to maps of another layout without packet loss. The current programs keep using the old maps while new maps
+ * are created and filled beside them. Then every hook gets its new program, and the old maps are deleted.
+ *
+ * The folders of the pins record the progress, so that the next process can continue after a crash at any point:
+ *   maps/        in use; the only folder unless a migration is running
+ *   next/        being filled; only valid if `swapping` exists
+ *   swapping/    some hooks may have programs that use `next`
+ *   former/      no longer in use
+ */
+import { existsSync, mkdirSync, readdirSync, renameSync, rmdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { BpfMap, KernelError } from '../../kernel/index.ts';
+import { Conversion } from './conversion.ts';
+
+/** State that the new process needs until it has restored its own. */
+const STATE = [
+  'weir_config',
+  'weir_device',
+  'weir_endpoint',
+  'weir_uplink',
+  'weir_source',
+  'weir_name',
+  'weir_metrics',
+] as const;
+/** State that only the datapath has. weir_established is missing: the next packets fill it again. */
+const FLOWS = ['weir_ct', 'weir_nat', 'weir_balance', 'weir_fragment'] as const;
+
+/** A hook with a program of an earlier process. */
+export interface Hook {
+  /** Replaces the old program by the new one. */
+  swap(): void;
+  /**
+   * For hooks that receive replies to packets of both the old and the new programs: attaches the new program in
+   * addition, after the old one, for packets that the old one does not know. Dispose the result after the old program
+   * is detached.
+   */
+  attachBeside?(): Promise<Disposable>;
+}
+
+/** The folders of pins in `root`. */
+export class PinFolders {
+  readonly maps: string;
+  readonly next: string;
+  readonly #former: string;
+  readonly #swapping: string;
+
+  constructor(root: string) {
+    this.maps = join(root, 'maps');
+    this.next = join(root, 'next');
+    this.#former = join(root, 'former');
+    this.#swapping = join(root, 'swapping');
+    this.#tidy();
+  }
+
+  /** Whether some hooks already use `next`, because an earlier process has swapped them. */
+  get isSwapping(): boolean {
+    return existsSync(this.#swapping);
+  }
+
+  begin(): void {
+    mkdirSync(this.#swapping, { recursive: true });
+  }
+
+  /** Makes `next` the maps in use. */
+  finish(): void {
+    renameSync(this.maps, this.#former);
+    this.#tidy();
+  }
+
+  /** Deletes an unfinished migration that this process cannot continue. */
+  discard(): void {
+    rmSync(this.next, { recursive: true, force: true });
+    if (this.isSwapping) rmdirSync(this.#swapping);
+  }
+
+  #tidy(): void {
+    if (!existsSync(this.maps) && existsSync(this.next)) renameSync(this.next, this.maps);
+    if (!this.isSwapping || !existsSync(this.next)) this.discard();
+    rmSync(this.#former, { recursive: true, force: true });
+  }
+}
+
+/** A migration, from loading the new programs until `run` has put them into force. */
+export class MapMigration {
+  readonly #folders: PinFolders;
+  readonly #isResumed: boolean;
+  readonly #old = new Map<string, BpfMap>();
+  readonly #map: (name: string) => BpfMap;
+  readonly #hooks = new Map<string, Hook>();
+
+  /** `map` returns a new map by name. Fills the maps that the agent reads when it starts. */
+  constructor(folders: PinFolders, map: (name: string) => BpfMap, isResumed: boolean) {
+    this.#folders = folders;
+    this.#map = map;
+    this.#isResumed = isResumed;
+    for (const name of readdirSync(folders.maps)) {
+      const old = BpfMap.openPinned(join(folders.maps, name));
+      if (old !== undefined) this.#old.set(name, old);
+    }
+    if (!isResumed) this.#copy(STATE, { onlyNew: false });
+  }
+
+  /**
+   * Defers the replacement of a program until `run`, because the new program does not have the old one's connections
+   * yet. `where` identifies the hook.
+   */
+  add(where: string, hook: Hook): void {
+    this.#hooks.set(where, hook);
+  }
+
+  /** Removes a hook whose old program was detached. */
+  drop(where: string): void {
+    this.#hooks.delete(where);
+  }
+
+  /** Runs the migration. All other state must be in the new maps. Hooks of deleted devices are skipped. */
+  async run(): Promise<void> {
+    const onlyNew = this.#isResumed;
+    this.#copy(FLOWS, { onlyNew });
+    this.#folders.begin();
+    const attached = await this.#attachBeside();
+    // no await from here to the end: meanwhile each new connection is known to only one of the two programs
+    this.#copy(FLOWS, { onlyNew });
+    const hooks = [...this.#hooks.values()];
+    hooks.filter(({ attachBeside }) => !attachBeside).forEach(swap);
+    this.#copy(FLOWS, { onlyNew: true });
+    hooks.filter((hook) => attached.has(hook)).forEach(swap);
+    for (const both of attached.values()) both[Symbol.dispose]();
+    this.#folders.finish();
+    this.close();
+  }
+
+  close(): void {
+    for (const map of this.#old.values()) map.close();
+    this.#old.clear();
+  }
+
+  async #attachBeside(): Promise<Map<Hook, Disposable>> {
+    const attached = new Map<Hook, Disposable>();
+    for (const hook of this.#hooks.values()) {
+      try {
+        const both = await hook.attachBeside?.();
+        if (both !== undefined) attached.set(hook, both);
+      } catch (error) {
+        if (!hasGone(error)) throw error;
+      }
+    }
+    return attached;
+  }
+
+  #copy(names: readonly string[], options: { onlyNew: boolean }): void {
+    for (const name of names) {
+      const old = this.#old.get(name);
+      if (old !== undefined) Conversion.between(old, this.#map(name))?.run(options);
+    }
+  }
+}
+
+function hasGone(error: unknown): boolean {
+  return error instanceof KernelError && ['ENOLINK', 'ENODEV'].includes(error.errno);
+}
+
+function swap(hook: Hook): void {
+  try {
+    hook.swap();
+  } catch (error) {
+    if (!hasGone(error)) throw error;
+  }
+}

@@ -1,0 +1,349 @@
+/**
+ * Loads the compiled datapath with its pinned maps, and attaches programs to devices with links that survive the
+ * process.
+ */
+import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync } from 'node:fs';
+import { join } from 'node:path';
+import { BugError, HostError } from '../../base/index.ts';
+import {
+  attachClsact,
+  attachTcxAsync,
+  BpfObject,
+  closeFd,
+  detachClsact,
+  detachLink,
+  hasClsact,
+  KernelError,
+  linkTarget,
+  lockFolder,
+  openPinnedLink,
+  pinObject,
+  unpin,
+  updateLink,
+} from '../../kernel/index.ts';
+import type { Direction, LoadOptions } from '../../kernel/index.ts';
+import { MAPS, openMaps } from '../maps/maps.ts';
+import type { Maps } from '../maps/maps.ts';
+import { DATAPATH_ELF } from '../object-files.ts';
+import { PinFolders, MapMigration } from './map-migration.ts';
+import type { Hook } from './map-migration.ts';
+
+export type ProgramName =
+  | 'from_container'
+  | 'to_container'
+  | 'from_overlay'
+  | 'to_overlay'
+  | 'from_proxy'
+  | 'from_docker_dns'
+  | 'to_docker_dns'
+  | UplinkProgram;
+/** For devices with Ethernet frames, for tunnels without them, and for the loopback device. */
+export type UplinkProgram = 'from_uplink' | 'from_tunnel' | 'from_loopback';
+const UPLINK_PROGRAMS: readonly ProgramName[] = ['from_uplink', 'from_tunnel', 'from_loopback'];
+
+/**
+ * Replaces dots in pin names, because a bpffs does not allow them: "eth0.100" is pinned as "eth0:100". Device names
+ * contain no colons.
+ */
+const DOT = ':';
+
+/** Suffix of a pin that is about to replace the pin without it. A crash may leave one. */
+const NEXT = ':next';
+
+export interface DatapathOptions {
+  /** Mount point of the bpffs. Pins are in its folder `weir`. */
+  bpffs: string;
+  /** Map name → number of entries, if it differs from the compiled default. */
+  maxEntries?: Record<string, number>;
+  /** Whether the kernel supports tcx (6.6 or later). */
+  tcx: boolean;
+  /** An object to load instead of the one of this version. */
+  elf?: Buffer;
+  /** The object, if it is loaded already. */
+  loaded?: BpfObject | undefined;
+}
+
+/** The loaded datapath. Maps and links are pinned, so traffic continues after `close` and after a crash. */
+export class DatapathObject {
+  readonly maps: Maps;
+  readonly #object: BpfObject;
+  readonly #links: string;
+  readonly #tcx: boolean;
+  /** Set while the pinned maps have another layout. */
+  #migration: MapMigration | undefined;
+
+  constructor(options: DatapathOptions) {
+    const root = join(options.bpffs, 'weir');
+    this.#links = join(root, 'links');
+    this.#tcx = options.tcx;
+    mkdirSync(this.#links, { recursive: true });
+    for (const name of readdirSync(this.#links)) if (name.endsWith(NEXT)) unpin(join(this.#links, name));
+    const folders = new PinFolders(root);
+    const opened = open(folders, options);
+    this.#object = opened.object;
+    if (opened.isMigration)
+      this.#migration = new MapMigration(folders, (name) => this.#object.map(name), opened.isResumed);
+    this.maps = openMaps(this.#object);
+  }
+
+  /** Whether programs of an earlier process still use maps of another layout, until `migrateMaps` is called. */
+  get isMigrating(): boolean {
+    return this.#migration !== undefined;
+  }
+
+  /**
+   * Replaces maps of another layout by the new ones, including connections. Call it when all other state is in the
+   * new maps.
+   */
+  async migrateMaps(): Promise<void> {
+    await this.#migration?.run();
+    this.#migration = undefined;
+  }
+
+  program(name: ProgramName): number {
+    return this.#object.program(name);
+  }
+
+  /**
+   * Attaches a program to a device. Replaces a program of an earlier process without a gap. The pin is named after
+   * the device; an older pin of that name for another device is replaced.
+   */
+  async attach(
+    program: ProgramName,
+    device: { name: string; ifindex: number },
+    direction: Direction,
+  ): Promise<void> {
+    if (!this.#tcx) {
+      this.attachFilter(this.program(program), device.ifindex, direction);
+      return;
+    }
+    const pin = this.#pin(device.name, direction);
+    if (this.#replace(pin, program, device)) return;
+    const link = await attachTcxAsync(this.program(program), device.ifindex, direction).catch((error) => {
+      if (!isAttachedAlready(error) || !this.#takeOver(pin, device, direction)) throw error;
+    });
+    if (link === undefined) return;
+    try {
+      pinObject(link, pin);
+    } finally {
+      closeFd(link);
+    }
+  }
+
+  /**
+   * Finds the link of a device that was renamed while no agent ran, and pins it under the device's name. Returns false if
+   * there is none.
+   */
+  #takeOver(pin: string, { ifindex }: { ifindex: number }, direction: Direction): boolean {
+    const pins = readdirSync(this.#links).filter((name) => name.endsWith(`-${direction}`));
+    const former = pins.map((name) => join(this.#links, name)).find((path) => targetOf(path) === ifindex);
+    if (former !== undefined) renameSync(former, pin);
+    return former !== undefined;
+  }
+
+  /** Attaches a program to a device as a tc filter. Replaces the filter of an earlier process. */
+  attachFilter(program: number, ifindex: number, direction: Direction): void {
+    const swap = (): void => attachClsact(program, ifindex, direction);
+    if (this.#migration === undefined || !hasClsact(ifindex, direction)) {
+      swap();
+      return;
+    }
+    const hook: Hook = { swap };
+    if (UPLINK_PROGRAMS.some((name) => program === this.program(name)))
+      hook.attachBeside = async () => {
+        attachClsact(program, ifindex, direction, 'second');
+        return { [Symbol.dispose]: () => detachClsact(ifindex, direction, 'second') };
+      };
+    this.#migration.add(`${ifindex} ${direction}`, hook);
+  }
+
+  /** Renames the pins of a device that was renamed. */
+  rename(device: string, name: string): void {
+    for (const direction of ['ingress', 'egress'] as const) {
+      const pin = this.#pin(device, direction);
+      if (existsSync(pin)) renameSync(pin, this.#pin(name, direction));
+    }
+  }
+
+  /** Removes the pins of a device that was deleted or is about to be. */
+  forget(device: string): void {
+    for (const direction of ['ingress', 'egress'] as const) unpin(this.#pin(device, direction));
+  }
+
+  /** Detaches the programs from a device. */
+  async detach(device: string): Promise<void> {
+    for (const direction of ['ingress', 'egress'] as const) {
+      const pin = this.#pin(device, direction);
+      this.#migration?.drop(pin);
+      const link = openPinnedLink(pin);
+      if (link !== undefined) await detachLink(link);
+    }
+    this.forget(device);
+  }
+
+  /** Whether there is a pinned link for a device of that name. */
+  isAttached(device: string): boolean {
+    return (['ingress', 'egress'] as const).some((direction) => existsSync(this.#pin(device, direction)));
+  }
+
+  /** Returns the names of all devices with pinned links. */
+  attached(): string[] {
+    const names = readdirSync(this.#links, { withFileTypes: true }).map((entry) => entry.name);
+    return [...new Set(names.map((name) => name.replace(/-(in|e)gress$/, '').replaceAll(DOT, '.')))];
+  }
+
+  close(): void {
+    this.#migration?.close();
+    this.#object.close();
+  }
+
+  #pin(device: string, direction: Direction): string {
+    return join(this.#links, `${device.replaceAll('.', DOT)}-${direction}`);
+  }
+
+  /**
+   * Returns false if there is no link to this device. The pinned link may belong to a deleted device of the same
+   * name.
+   */
+  #replace(pin: string, program: ProgramName, { ifindex }: { ifindex: number }): boolean {
+    const link = openPinnedLink(pin);
+    if (link === undefined) return false;
+    try {
+      const isOurs = linkTarget(link).ifindex === ifindex;
+      if (!isOurs) unpin(pin);
+      else if (this.#migration === undefined) updateLink(link, this.program(program));
+      else this.#migration.add(pin, this.#hookOf(pin, program, ifindex));
+      return isOurs;
+    } finally {
+      closeFd(link);
+    }
+  }
+
+  #hookOf(pin: string, program: ProgramName, ifindex: number): Hook {
+    if (!UPLINK_PROGRAMS.includes(program)) return { swap: () => this.#update(pin, program) };
+    let link = -1;
+    return {
+      attachBeside: async () => {
+        link = await attachTcxAsync(this.program(program), ifindex, 'ingress');
+        return { [Symbol.dispose]: () => closeFd(link) };
+      },
+      // a device accepts each program once, so the second link replaces the first
+      swap: () => {
+        pinObject(link, `${pin}${NEXT}`);
+        renameSync(`${pin}${NEXT}`, pin);
+      },
+    };
+  }
+
+  #update(pin: string, program: ProgramName): void {
+    const link = openPinnedLink(pin);
+    if (link === undefined) return;
+    try {
+      updateLink(link, this.program(program));
+    } finally {
+      closeFd(link);
+    }
+  }
+}
+
+/** Returns the interface of a pinned link. */
+function targetOf(path: string): number | undefined {
+  const link = openPinnedLink(path);
+  if (link === undefined) return undefined;
+  try {
+    return linkTarget(link).ifindex;
+  } finally {
+    closeFd(link);
+  }
+}
+
+/** Whether the device has the same program. A device accepts each program once. */
+function isAttachedAlready(error: unknown): boolean {
+  return error instanceof KernelError && error.errno === 'EEXIST';
+}
+
+interface Opened {
+  object: BpfObject;
+  /** Whether the object has new maps, beside those in use. */
+  isMigration: boolean;
+  /** Whether an earlier process has started this migration: the new maps are filled, and some programs use them. */
+  isResumed: boolean;
+}
+
+/** Loads the object with the pinned maps if they have the same layout, else with new maps beside them. */
+function open(folders: PinFolders, options: DatapathOptions): Opened {
+  const current = options.loaded ?? load(folders.maps, options);
+  if (current === undefined) {
+    // a device accepts each program once, and some may have those that the earlier process pinned
+    const resumed = folders.isSwapping ? load(folders.next, options, {}) : undefined;
+    if (resumed !== undefined) return { object: resumed, isMigration: true, isResumed: true };
+  }
+  folders.discard();
+  const object = current ?? load(folders.next, options);
+  if (object === undefined)
+    throw new BugError(`maps in ${folders.next} have another layout although they are new`);
+  return { object, isMigration: current === undefined, isResumed: false };
+}
+
+/** weir_frontend has at most one entry for each of weir_service. */
+function withFrontends(maxEntries: Record<string, number>): Record<string, number> {
+  const { weir_service: services } = maxEntries;
+  return services === undefined ? maxEntries : { ...maxEntries, weir_frontend: services };
+}
+
+type Sizes = Pick<DatapathOptions, 'maxEntries'>;
+
+function loadOptions(folder: string, { maxEntries = {} }: Sizes): LoadOptions {
+  const mapPins = Object.fromEntries(MAPS.map((name) => [name, join(folder, name)]));
+  return { name: 'weir', mapPins, maxEntries: withFrontends(maxEntries) };
+}
+
+function pinsOfPrograms(root: string): Pick<LoadOptions, 'programPins'> {
+  return { programPins: join(root, 'programs') };
+}
+
+/** What `loadEarly` has prepared. */
+export interface EarlyLoad {
+  /** Lock of weir's folder in the bpffs. */
+  lock: Disposable;
+  object: BpfObject | undefined;
+}
+
+/**
+ * Loads the object again on a worker thread, while the process does other things. Resolves to undefined if it was never
+ * loaded, or if another process uses the datapath. If it fails, `object` is undefined, and the constructor reports the error.
+ */
+export async function loadEarly(
+  options: Pick<DatapathOptions, 'bpffs'> & Sizes,
+): Promise<EarlyLoad | undefined> {
+  const root = join(options.bpffs, 'weir');
+  if (!existsSync(join(root, 'maps'))) return undefined; // a first start that fails leaves nothing behind
+  const lock = lockFolder(root);
+  if (lock === undefined) return undefined;
+  return { lock, object: await loadAgain(root, options).catch(() => undefined) };
+}
+
+async function loadAgain(root: string, options: Sizes): Promise<BpfObject> {
+  const { maps } = new PinFolders(root);
+  return BpfObject.loadAsync(readFileSync(DATAPATH_ELF), {
+    ...loadOptions(maps, options),
+    ...pinsOfPrograms(root),
+  });
+}
+
+/** Returns undefined if maps of another layout are pinned in the folder. */
+function load(
+  folder: string,
+  options: DatapathOptions,
+  pins = pinsOfPrograms(join(options.bpffs, 'weir')),
+): BpfObject | undefined {
+  try {
+    return BpfObject.load(options.elf ?? readFileSync(DATAPATH_ELF), {
+      ...loadOptions(folder, options),
+      ...pins,
+    });
+  } catch (error) {
+    if (error instanceof HostError && error.code === 'MAP_INCOMPATIBLE') return undefined;
+    throw error;
+  }
+}

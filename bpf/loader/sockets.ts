@@ -1,0 +1,131 @@
+/**
+ * Attaches the socket programs to the root cgroup with pinned links, and finds out which sockets belong to the host.
+ */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { HostError } from '../../base/index.ts';
+import {
+  attachCgroup,
+  BpfMap,
+  BpfObject,
+  CGROUP_HOOKS,
+  closeFd,
+  openCgroupRoot,
+  openPinnedLink,
+  pinObject,
+  ProbeSocket,
+  unpin,
+  updateLink,
+} from '../../kernel/index.ts';
+import type { CgroupHook } from '../../kernel/index.ts';
+import { decodeSocketProbe, encodeSocketProbe } from '../layout.gen.ts';
+import { SOCKET_ELF } from '../object-files.ts';
+
+const HOOKS = Object.keys(CGROUP_HOOKS) as CgroupHook[];
+/** Maps of the datapath that these programs read. */
+const SHARED = ['weir_config', 'weir_ipcache', 'weir_service', 'weir_backend', 'weir_agent_socket'];
+/** Published addresses that sockets use; pinned beside the links. */
+const PEER = 'weir_peer';
+const FIRST = Buffer.alloc(4);
+
+/** Folders of the pins. */
+interface Folders {
+  maps: string;
+  own: string;
+}
+
+/**
+ * Attaches the socket programs and pins them in `<bpffs>/weir`. Replaces those of an earlier process without a gap.
+ * The maps of the datapath must already be pinned.
+ *
+ * The programs do nothing until `setNetns` has written the cookie of this process's network namespace into the config
+ * map. It is called after all programs are attached: with only some of them, a socket would see the container's
+ * address instead of the published one.
+ *
+ * Throws HostError if the kernel or the cgroup hierarchy does not allow it. Programs that are already attached have
+ * no effect then.
+ */
+export function attachSockets(bpffs: string, setNetns: (netns: bigint) => void): void {
+  const root = join(bpffs, 'weir');
+  const folders = { maps: join(root, 'maps'), own: join(root, 'sockets') };
+  const object = load(folders);
+  try {
+    const group = openCgroupRoot();
+    try {
+      attach(object, group, { hook: 'connect4', folder: folders.own });
+      const netns = netnsCookie(object);
+      for (const hook of HOOKS) attach(object, group, { hook, folder: folders.own });
+      setNetns(netns);
+    } finally {
+      closeFd(group);
+    }
+  } finally {
+    object.close();
+  }
+}
+
+/** If the pinned map of socket peers has another layout, it is deleted, and its entries are lost. */
+function load(folders: Folders): BpfObject {
+  try {
+    return loadOnto(folders);
+  } catch (error) {
+    if (!(error instanceof HostError) || error.code !== 'MAP_INCOMPATIBLE') throw error;
+    unpin(join(folders.own, PEER));
+    return loadOnto(folders);
+  }
+}
+
+function loadOnto({ maps, own }: Folders): BpfObject {
+  const shared = SHARED.map((name) => [name, join(maps, name)]);
+  const mapPins = Object.fromEntries([...shared, [PEER, join(own, PEER)]]) as Record<string, string>;
+  return BpfObject.load(readFileSync(SOCKET_ELF), {
+    name: 'weir_socket',
+    mapPins,
+    maxEntries: sizesOf(maps),
+  });
+}
+
+/** Returns the sizes of the shared maps, which can be configured. */
+function sizesOf(folder: string): Record<string, number> {
+  const sizes: Record<string, number> = {};
+  for (const name of SHARED) {
+    const map = BpfMap.openPinned(join(folder, name));
+    if (map !== undefined) sizes[name] = map.maxEntries;
+    map?.close();
+  }
+  return sizes;
+}
+
+function attach(
+  object: BpfObject,
+  group: number,
+  { hook, folder }: { hook: CgroupHook; folder: string },
+): void {
+  const program = object.program(hook);
+  const pin = join(folder, hook);
+  const present = openPinnedLink(pin);
+  const link = present ?? attachCgroup(program, group, hook);
+  try {
+    if (present === undefined) pinObject(link, pin);
+    else updateLink(present, program);
+  } finally {
+    closeFd(link);
+  }
+}
+
+/** Returns the cookie of this process's network namespace, which the program for `connect` finds out. */
+function netnsCookie(object: BpfObject): bigint {
+  const map = object.map('weir_socket_probe');
+  using socket = new ProbeSocket();
+  map.update(FIRST, encodeSocketProbe({ socket: socket.cookie, netns: 0n }));
+  socket.connect();
+  const { netns } = decodeSocketProbe(map.lookup(FIRST) ?? encodeSocketProbe({ socket: 0n, netns: 0n }));
+  if (netns !== 0n) return netns;
+  throw new HostError(
+    'SOCKETS_UNSEEN',
+    'programs on the control group do not see the sockets of this process',
+    {
+      hint: 'run weir in the cgroup namespace of the host',
+    },
+  );
+}

@@ -1,0 +1,49 @@
+/**
+ * Reads the datapath's flow events by polling the ring buffer: often while events arrive, rarely while there are
+ * none.
+ */
+import type { Supervisor, Task } from '../../base/index.ts';
+import { RingBuffer } from '../../kernel/index.ts';
+import type { BpfMap } from '../../kernel/index.ts';
+import { decodeEvent, eventOffset, EventType } from '../layout.gen.ts';
+import type { Event } from '../layout.gen.ts';
+
+const BUSY_MS = 10;
+const IDLE_MS = 100;
+const LIMIT = 20_000;
+
+/** An event in the ring buffer. It is only valid during the callback, and most need not be decoded. */
+export interface RawEvent {
+  /** Whether the event reports a connection that policy allows. */
+  isAllowed: boolean;
+  decode: () => Event;
+}
+
+function isAllowed(record: Buffer): boolean {
+  const { audit, reason, type } = eventOffset;
+  return record[type] === EventType.EVENT_POLICY_VERDICT && (record[reason] === 0 || record[audit] !== 0);
+}
+
+/** Calls `onEvent` for each event until it is stopped. Use one stream per ring buffer. */
+export class EventStream {
+  readonly #ring: RingBuffer;
+  readonly #task: Task;
+
+  constructor(events: BpfMap, onEvent: (event: RawEvent) => void, supervisor: Supervisor) {
+    this.#ring = new RingBuffer(events);
+    const run = (): number => {
+      const count = this.#ring.consume(
+        (record) => onEvent({ isAllowed: isAllowed(record), decode: () => decodeEvent(record) }),
+        LIMIT,
+      );
+      if (count === LIMIT) return 0;
+      return count > 0 ? BUSY_MS : IDLE_MS;
+    };
+    this.#task = supervisor.start({ name: 'read flow events', afterMs: IDLE_MS, run });
+  }
+
+  async stop(): Promise<void> {
+    await this.#task.stop();
+    this.#ring.close();
+  }
+}

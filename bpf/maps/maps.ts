@@ -1,0 +1,156 @@
+/**
+ * All maps of the datapath with their codecs. Names follow one pattern: lib/policy/policy.h, weir_policy, `policy` here, and
+ * its packet tests.
+ */
+import { addressBytes, addressFromBytes } from '../../base/index.ts';
+import { possibleCpus } from '../../kernel/index.ts';
+import type { BpfObject } from '../../kernel/index.ts';
+import { TypedMap } from './typed-map.ts';
+import type { Codec } from './typed-map.ts';
+import * as layout from '../layout.gen.ts';
+
+/** Names of all maps. Each map is pinned under its name. */
+export const MAPS = [
+  ...['weir_config', 'weir_device', 'weir_endpoint', 'weir_ipcache', 'weir_policy', 'weir_ct', 'weir_nat'],
+  ...['weir_established', 'weir_direction', 'weir_source'],
+  ...['weir_fragment', 'weir_uplink', 'weir_epoch', 'weir_metrics', 'weir_events', 'weir_service'],
+  ...[
+    'weir_frontend',
+    'weir_backend',
+    'weir_balance',
+    'weir_recent',
+    'weir_recent_count',
+    'weir_multihome',
+    'weir_name',
+    'weir_node',
+    'weir_node_mac',
+    'weir_proxy',
+    'weir_direct',
+    'weir_handshake',
+    'weir_query',
+    'weir_agent_socket',
+  ],
+] as const;
+
+/** Maps with a configurable size (`--bpf-map-size`), without the prefix "weir_". */
+export const SIZABLE = [
+  'ct',
+  'nat',
+  'policy',
+  'ipcache',
+  'endpoint',
+  'device',
+  'service',
+  'backend',
+  'balance',
+  'fragment',
+] as const;
+export type SizableMap = (typeof SIZABLE)[number];
+
+/** The configuration before the agent has written one. */
+export const EMPTY_CONFIG = layout.decodeConfig(Buffer.alloc(layout.configSize));
+
+const number32: Codec<number> = {
+  size: 4,
+  encode(value) {
+    const bytes = Buffer.allocUnsafe(4);
+    bytes.writeUInt32LE(value);
+    return bytes;
+  },
+  decode: (bytes) => bytes.readUInt32LE(0),
+};
+
+function codec<T>(size: number, encode: (value: T) => Buffer, decode: (bytes: Buffer) => T): Codec<T> {
+  return { size, encode: (value) => encode(value), decode: (bytes) => decode(bytes) };
+}
+
+/** Returns the sum over all CPUs. */
+function decodeMetric(bytes: Buffer): layout.Metric {
+  const sum = { packets: 0n, bytes: 0n };
+  for (let cpu = 0; cpu < possibleCpus(); cpu++) {
+    const part = layout.decodeMetric(bytes, cpu * layout.metricSize);
+    sum.packets += part.packets;
+    sum.bytes += part.bytes;
+  }
+  return sum;
+}
+
+const address: Codec<string> = codec(16, addressBytes, addressFromBytes);
+const serviceKey = codec(layout.serviceKeySize, layout.encodeServiceKey, layout.decodeServiceKey);
+const service = codec(layout.serviceSize, layout.encodeService, layout.decodeService);
+const backendKey = codec(layout.backendKeySize, layout.encodeBackendKey, layout.decodeBackendKey);
+const backend = codec(layout.backendSize, layout.encodeBackend, layout.decodeBackend);
+const natKey = codec(layout.natKeySize, layout.encodeNatKey, layout.decodeNatKey);
+const natEntry = codec(layout.natEntrySize, layout.encodeNatEntry, layout.decodeNatEntry);
+const established = codec(layout.establishedSize, layout.encodeEstablished, layout.decodeEstablished);
+const clientPort = codec(layout.clientPortSize, layout.encodeClientPort, layout.decodeClientPort);
+const nameKey = codec(layout.nameKeySize, layout.encodeNameKey, layout.decodeNameKey);
+const nameEntry = codec(layout.nameEntrySize, layout.encodeNameEntry, layout.decodeNameEntry);
+const nodeMac = codec(layout.nodeMacSize, layout.encodeNodeMac, layout.decodeNodeMac);
+
+function encodeMetric(): Buffer {
+  return Buffer.alloc(layout.metricSize * possibleCpus());
+}
+
+/** Returns the maps of a loaded object, or of pins. They are closed with the object. */
+export function openMaps(object: Pick<BpfObject, 'map'>) {
+  const typed = <K, V>(
+    name: (typeof MAPS)[number],
+    ...rest: [Codec<K>, Codec<V>, (() => void)?]
+  ): TypedMap<K, V> => new TypedMap(object.map(name), ...rest);
+  const l = layout;
+  const epoch = typed('weir_epoch', number32, number32);
+  // a new epoch makes the datapath ignore cached data about endpoints
+  const startEpoch = (): void => epoch.set(0, ((epoch.get(0) ?? 0) + 1) >>> 0);
+  return {
+    config: typed('weir_config', number32, codec(l.configSize, l.encodeConfig, l.decodeConfig)),
+    device: typed('weir_device', number32, codec(l.deviceSize, l.encodeDevice, l.decodeDevice), startEpoch),
+    endpoint: typed(
+      'weir_endpoint',
+      address,
+      codec(l.endpointSize, l.encodeEndpoint, l.decodeEndpoint),
+      startEpoch,
+    ),
+    ipcache: typed(
+      'weir_ipcache',
+      codec(l.ipcacheKeySize, l.encodeIpcacheKey, l.decodeIpcacheKey),
+      codec(l.ipcacheEntrySize, l.encodeIpcacheEntry, l.decodeIpcacheEntry),
+      startEpoch,
+    ),
+    policy: typed(
+      'weir_policy',
+      codec(l.policyKeySize, l.encodePolicyKey, l.decodePolicyKey),
+      codec(l.policyEntrySize, l.encodePolicyEntry, l.decodePolicyEntry),
+    ),
+    ct: typed(
+      'weir_ct',
+      codec(l.ctKeySize, l.encodeCtKey, l.decodeCtKey),
+      codec(l.ctEntrySize, l.encodeCtEntry, l.decodeCtEntry),
+    ),
+    nat: typed('weir_nat', natKey, natEntry),
+    established: typed('weir_established', number32, established),
+    direction: typed('weir_direction', number32, number32),
+    fragment: typed(
+      'weir_fragment',
+      codec(l.fragmentKeySize, l.encodeFragmentKey, l.decodeFragmentKey),
+      codec(l.fragmentEntrySize, l.encodeFragmentEntry, l.decodeFragmentEntry),
+    ),
+    service: typed('weir_service', serviceKey, service),
+    source: typed('weir_source', codec(l.sourceKeySize, l.encodeSourceKey, l.decodeSourceKey), address),
+    frontend: typed('weir_frontend', serviceKey, service),
+    backend: typed('weir_backend', backendKey, backend),
+    balance: typed('weir_balance', natKey, natEntry),
+    name: typed('weir_name', nameKey, nameEntry),
+    node: typed('weir_node', address, codec(l.nodeSize, l.encodeNode, l.decodeNode), startEpoch),
+    nodeMac: typed('weir_node_mac', nodeMac, address, startEpoch),
+    proxy: typed('weir_proxy', number32, codec(l.proxySize, l.encodeProxy, l.decodeProxy)),
+    direct: typed('weir_direct', clientPort, number32),
+    query: typed('weir_query', clientPort, address),
+    agentSocket: typed('weir_agent_socket', number32, number32),
+    uplink: typed('weir_uplink', number32, codec(l.uplinkSize, l.encodeUplink, l.decodeUplink)),
+    metrics: typed('weir_metrics', number32, codec<layout.Metric>(l.metricSize, encodeMetric, decodeMetric)),
+    events: object.map('weir_events'),
+  };
+}
+
+export type Maps = ReturnType<typeof openMaps>;

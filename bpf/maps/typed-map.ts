@@ -1,0 +1,77 @@
+/** A BPF map with a codec, which converts keys and values between objects and the layouts in C. */
+import type { BpfMap } from '../../kernel/index.ts';
+
+export interface Codec<T> {
+  size: number;
+  encode(value: T): Buffer;
+  decode(bytes: Buffer): T;
+}
+
+/** A typed BPF map. Writes throw KernelError if the kernel refuses them. A missing key is not an error. */
+export class TypedMap<K, V> {
+  readonly map: BpfMap;
+  readonly #key: Codec<K>;
+  readonly #value: Codec<V>;
+  readonly #onChange: () => void;
+
+  /** `onChange` is called after every write through this object. */
+  constructor(map: BpfMap, key: Codec<K>, value: Codec<V>, onChange: () => void = () => {}) {
+    this.map = map;
+    this.#key = key;
+    this.#value = value;
+    this.#onChange = onChange;
+  }
+
+  get(key: K): V | undefined {
+    const value = this.map.lookup(this.#key.encode(key));
+    return value && this.#value.decode(value);
+  }
+
+  set(key: K, value: V): void {
+    this.map.update(this.#key.encode(key), this.#value.encode(value));
+    this.#onChange();
+  }
+
+  delete(key: K): boolean {
+    const wasThere = this.map.delete(this.#key.encode(key));
+    this.#onChange();
+    return wasThere;
+  }
+
+  /** Writes in batches if the kernel supports it. Not atomic: a reader may see some entries earlier than others. */
+  setAll(entries: readonly (readonly [K, V])[]): void {
+    if (entries.length === 0) return;
+    const keys = Buffer.concat(entries.map(([key]) => this.#key.encode(key)));
+    this.map.updateBatch(
+      keys,
+      Buffer.concat(entries.map(([, value]) => this.#value.encode(value))),
+      entries.length,
+    );
+    this.#onChange();
+  }
+
+  /** Ignores missing keys. */
+  deleteAll(keys: readonly K[]): void {
+    if (keys.length === 0) return;
+    this.map.deleteBatch(Buffer.concat(keys.map((key) => this.#key.encode(key))), keys.length);
+    this.#onChange();
+  }
+
+  /** Makes the map contain exactly these entries. Writes only differences. */
+  replace(entries: readonly (readonly [K, V])[]): void {
+    const wanted = new Map(entries.map((entry) => [this.#key.encode(entry[0]).toString('hex'), entry]));
+    const stale: K[] = [];
+    for (const [key, value] of [...this.entries()]) {
+      const text = this.#key.encode(key).toString('hex');
+      const next = wanted.get(text);
+      if (next === undefined) stale.push(key);
+      else if (this.#value.encode(value).equals(this.#value.encode(next[1]))) wanted.delete(text);
+    }
+    this.setAll([...wanted.values()]);
+    this.deleteAll(stale);
+  }
+
+  *entries(): Generator<[K, V]> {
+    for (const { key, value } of this.map.entries()) yield [this.#key.decode(key), this.#value.decode(value)];
+  }
+}

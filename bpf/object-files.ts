@@ -1,0 +1,3 @@
+/** The compiled programs. The paths are valid from dist/bpf and from dist/bundle. */
+export const DATAPATH_ELF = new URL('../bpf/datapath.bpf.o', import.meta.url);
+export const SOCKET_ELF = new URL('../bpf/socket.bpf.o', import.meta.url);

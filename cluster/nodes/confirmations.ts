@@ -1,0 +1,137 @@
+/**
+ * Publishes which changes are in force on this host, and waits until changes are in force on other hosts. A host reads
+ * the confirmations of others only while it waits, so that traffic does not grow with the square of the number of
+ * hosts.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Changes, monotonicClock } from '../../base/index.ts';
+import type { Entry, Store, Watch, WatchEvent } from '../../kvstore/index.ts';
+
+/** What is in force on a host. */
+export interface Applied {
+  /** Revision of the shared store up to which containers of other hosts are in the datapath. */
+  containers: number;
+  /** Revision of the policy. */
+  policy: number;
+}
+
+export interface ConfirmationsOptions {
+  store: Pick<Store, 'list' | 'watch'>;
+  /** Name of this host. */
+  node: string;
+  /** Writes an entry to the shared store that is deleted if this host disappears. */
+  put: (key: string, value: unknown) => Promise<void>;
+  /** Returns the number of hosts. */
+  count: () => number;
+}
+
+/** Which hosts have to confirm a change, and for how long to wait for them. */
+export interface Awaited {
+  /** Called repeatedly while waiting, because hosts can disappear. */
+  hosts: () => readonly string[];
+  timeoutMs: number;
+  signal?: AbortSignal;
+}
+
+const PREFIX = 'applied/';
+/**
+ * Minimum time between two writes of a host, multiplied by the number of hosts: all hosts together write at most 500
+ * times a second.
+ */
+const PAUSE_MS = 2;
+/** Interval for checking whether the awaited hosts still exist. */
+const CHECK_MS = 500;
+const READ_MS = 1_000;
+
+export class Confirmations {
+  readonly #options: ConfirmationsOptions;
+  /** Last known state of each host. */
+  readonly #known = new Map<string, Applied>();
+  #own: Applied = { containers: 0, policy: 0 };
+  #written: Applied | undefined;
+  readonly #changes = new Changes();
+  #waiting = 0;
+  #watch: Watch | undefined;
+  /** Called when `publish` has something to write. */
+  onReport: () => void = () => {};
+
+  constructor(options: ConfirmationsOptions) {
+    this.#options = options;
+  }
+
+  /** Sets what is in force on this host. */
+  report(change: Partial<Applied>): void {
+    const own = { ...this.#own, ...change };
+    if (own.containers === this.#own.containers && own.policy === this.#own.policy) return;
+    this.#own = own;
+    this.onReport();
+  }
+
+  /**
+   * Writes what was reported, if it has changed. Resolves when the next write is allowed, or when `signal` aborts.
+   * Rejects if the store is not reachable.
+   */
+  async publish(signal?: AbortSignal): Promise<void> {
+    const own = this.#own;
+    if (own === this.#written) return;
+    const { put, node, count } = this.#options;
+    await put(PREFIX + node, own);
+    this.#written = own;
+    await sleep(PAUSE_MS * count(), undefined, { ref: false, ...(signal && { signal }) }).catch(() => {});
+  }
+
+  /**
+   * Returns what is in force on each host. If the store does not answer within a second, returns the last known state.
+   */
+  async read(): Promise<ReadonlyMap<string, Applied>> {
+    const found = this.#options.store.list(PREFIX).catch(() => []);
+    const entries = await Promise.race([found, sleep(READ_MS, [], { ref: false })]);
+    for (const entry of entries) this.#set(entry);
+    return new Map([...this.#known, [this.#options.node, this.#own]]);
+  }
+
+  /** Resolves when a change is in force on all awaited hosts, or on timeout. Returns the hosts on which it is not. */
+  async wait(what: keyof Applied, revision: number, { hosts, ...limits }: Awaited): Promise<string[]> {
+    const missing = (): string[] =>
+      hosts().filter(
+        (host) => (this.#known.get(host)?.[what] ?? 0) < revision && host !== this.#options.node,
+      );
+    if (missing().length === 0) return [];
+    const end = monotonicClock.now() + limits.timeoutMs;
+    this.#open();
+    try {
+      for (let isReached = false; !isReached;) {
+        const left = end - monotonicClock.now();
+        const timeoutMs = Math.min(left, CHECK_MS);
+        isReached = await this.#changes.until(() => missing().length === 0, timeoutMs, limits.signal);
+        if (left <= CHECK_MS || limits.signal?.aborted === true) break;
+      }
+      return missing();
+    } finally {
+      this.#close();
+    }
+  }
+
+  #open(): void {
+    if (this.#waiting++ === 0)
+      this.#watch = this.#options.store.watch(PREFIX, (event) => this.#follow(event));
+  }
+
+  #close(): void {
+    if (--this.#waiting > 0) return;
+    this.#watch?.close();
+    this.#watch = undefined;
+  }
+
+  #follow(event: WatchEvent): void {
+    if (event.type === 'resync') for (const entry of event.entries) this.#set(entry);
+    else if (event.type === 'put') this.#set(event.entry);
+    this.#changes.notify();
+  }
+
+  #set({ key, value }: Entry): void {
+    const { containers, policy } = (value ?? {}) as Partial<Applied>;
+    if (typeof containers !== 'number' || typeof policy !== 'number') return;
+    this.#known.set(key.slice(PREFIX.length), { containers, policy });
+  }
+}

@@ -1,0 +1,70 @@
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { silentLog } from '../../base/index.ts';
+import { openEmbeddedStore } from '../../kvstore/index.ts';
+import type { Store } from '../../kvstore/index.ts';
+import { Nodes } from './nodes.ts';
+
+const folder = mkdtempSync(join(tmpdir(), 'weir-nodes-'));
+after(() => rmSync(folder, { recursive: true }));
+const FACTS = { address: '192.0.2.1', version: '1', subnets: [], canStore: false };
+
+function open(store: Store, name: string, id = name): Nodes {
+  const nodes = new Nodes({ store, name, id, log: silentLog });
+  nodes.open();
+  return nodes;
+}
+
+test('lists all running hosts with their latest data', async () => {
+  const store = await openEmbeddedStore({ file: join(folder, 'all.json'), log: silentLog });
+  const [one, two] = [open(store, 'one'), open(store, 'two')];
+  await one.publish(FACTS);
+  await two.publish({ ...FACTS, address: '192.0.2.2' });
+  await one.publish({ ...FACTS, version: '2' });
+  const expected = [
+    { name: 'one', isLocal: false, ...FACTS, version: '2' },
+    { name: 'two', isLocal: true, ...FACTS, address: '192.0.2.2' },
+  ];
+  assert.deepEqual(two.list(), expected);
+  await one.close();
+  assert.deepEqual(two.list(), [expected[1]]);
+  await two.close();
+  await store.close();
+});
+
+test('refuses the name of another host while that is running', async () => {
+  const store = await openEmbeddedStore({ file: join(folder, 'names.json'), log: silentLog });
+  const [first, clone] = [open(store, 'web', 'a'), open(store, 'web', 'b')];
+  await first.publish(FACTS);
+  await assert.rejects(clone.publish(FACTS), /the host at 192\.0\.2\.1 has the name "web" too/);
+  await first.publish({ ...FACTS, version: '2' });
+  await first.close();
+  await clone.publish(FACTS);
+  assert.equal(clone.namesake, undefined);
+  await clone.close();
+  await store.close();
+});
+
+test('a host is lost if it is missing for 30 seconds, also if it was never present', async () => {
+  const store = await openEmbeddedStore({ file: join(folder, 'lost.json'), log: silentLog });
+  let now = 0;
+  const nodes = new Nodes({ store, name: 'one', id: 'one', log: silentLog, clock: { now: () => now } });
+  await store.put('nodes/two', { ...FACTS, id: 'two' });
+  nodes.open();
+  await store.get('nodes/two'); // the first event arrives before
+  const lost = (): boolean[] => ['two', 'never-seen'].map((name) => nodes.isLost(name));
+  now = 20_000;
+  await store.delete('nodes/two');
+  assert.deepEqual(lost(), [false, false]);
+  now = 31_000;
+  assert.deepEqual(lost(), [false, true]);
+  now = 51_000;
+  assert.deepEqual(lost(), [true, true]);
+  await store.put('nodes/two', { ...FACTS, id: 'two' });
+  assert.deepEqual(lost(), [false, true]);
+  await nodes.close();
+  await store.close();
+});

@@ -1,0 +1,172 @@
+/** Publishes this host in the shared store, and watches the others. */
+import { describeError, monotonicClock } from '../../base/index.ts';
+import type { Clock, Log } from '../../base/index.ts';
+import type { Entry, Lease, Store, Watch, WatchEvent } from '../../kvstore/index.ts';
+
+/** What a host publishes about itself. */
+export interface NodeFacts {
+  /** Empty if it has no uplink. */
+  address: string;
+  version: string;
+  /** Subnets of its networks. */
+  subnets: string[];
+  /** Whether it can run a member of etcd. */
+  canStore: boolean;
+}
+
+export interface Node extends NodeFacts {
+  name: string;
+  /** Whether it is this host. */
+  isLocal: boolean;
+}
+
+/** The entry of a host that disappears is deleted after this time. */
+const TTL_SECONDS = 30;
+export const PREFIX = 'nodes/';
+
+/** `id` distinguishes two hosts with the same name. */
+type NodeRecord = NodeFacts & { id: string };
+
+export interface NodesOptions {
+  store: Store;
+  name: string;
+  /** Differs between hosts, and stays the same when a host restarts. */
+  id: string;
+  log: Log;
+  clock?: Clock;
+}
+
+export class Nodes {
+  readonly #options: NodesOptions;
+  readonly #others = new Map<string, NodeRecord>();
+  /** When each missing host has disappeared. */
+  readonly #missing = new Map<string, number>();
+  /** When this process has read all hosts for the first time. */
+  #followedSince: number | undefined;
+  #facts: NodeFacts = { address: '', version: '', subnets: [], canStore: false };
+  #published = '';
+  #lease: Promise<Lease> | undefined;
+  #watch: Watch | undefined;
+
+  constructor(options: NodesOptions) {
+    this.#options = options;
+  }
+
+  /** Starts to watch the other hosts. */
+  open(): void {
+    this.#watch = this.#options.store.watch(PREFIX, (event) => this.#follow(event));
+  }
+
+  /** Publishes this host if something has changed. Rejects if the store is not reachable or the name is taken. */
+  async publish(facts: NodeFacts): Promise<void> {
+    this.#facts = facts;
+    const { store, name, id } = this.#options;
+    const record: NodeRecord = { ...facts, id };
+    const text = JSON.stringify(record);
+    const other = this.namesake;
+    if (other !== undefined) throw this.#isTaken(other);
+    if (text === this.#published) return;
+    const present = (await store.get(PREFIX + name))?.value as NodeRecord | undefined;
+    if (present !== undefined && present.id !== id) throw this.#isTaken(present);
+    await this.put(PREFIX + name, record);
+    this.#published = text;
+  }
+
+  /** Writes an entry that is deleted if this host disappears. Rejects if the store is not reachable. */
+  async put(key: string, value: unknown): Promise<void> {
+    const { store } = this.#options;
+    this.#lease ??= store.lease(TTL_SECONDS).catch((error: unknown) => {
+      this.#lease = undefined;
+      throw error;
+    });
+    await store.put(key, value, { lease: await this.#lease });
+  }
+
+  /** Whether a host runs, or has run until less than 30 seconds ago. */
+  isPresent(name: string): boolean {
+    return this.#others.has(name);
+  }
+
+  /** Another host with the name of this one, if there is one. */
+  get namesake(): NodeFacts | undefined {
+    const found = this.#others.get(this.#options.name);
+    return found?.id === this.#options.id ? undefined : found;
+  }
+
+  /** Whether a host is missing for more than 30 seconds. A restart of its agent takes less. */
+  isLost(name: string): boolean {
+    if (this.#others.has(name)) return false;
+    const since = this.#missing.get(name) ?? this.#followedSince;
+    return since !== undefined && this.#now() - since > TTL_SECONDS * 1000;
+  }
+
+  /** Returns what other hosts have published. */
+  others(): NodeFacts[] {
+    return [...this.#others].filter(([name]) => name !== this.#options.name).map(([, facts]) => facts);
+  }
+
+  /** Returns all hosts, sorted by name. */
+  list(): Node[] {
+    const { name } = this.#options;
+    const others = [...this.#others].filter(([other]) => other !== name);
+    const all: Node[] = others.map(([other, { id: _id, ...facts }]) => ({
+      name: other,
+      isLocal: false,
+      ...facts,
+    }));
+    return [...all, { name, isLocal: true, ...this.#facts }].toSorted((a, b) => (a.name < b.name ? -1 : 1));
+  }
+
+  async close(): Promise<void> {
+    this.#watch?.close();
+    try {
+      await (await this.#lease)?.revoke();
+    } catch (error) {
+      this.#options.log.debug('cannot delete the entry of this host, which expires soon', {
+        reason: describeError(error),
+      });
+    }
+  }
+
+  #now(): number {
+    return (this.#options.clock ?? monotonicClock).now();
+  }
+
+  #isTaken({ address }: NodeFacts): Error {
+    const { name } = this.#options;
+    return new Error(`the host at ${address} has the name "${name}" too: set --node-name on one of them`);
+  }
+
+  #follow(event: WatchEvent): void {
+    if (event.type === 'put') this.#set(event.entry);
+    else if (event.type === 'delete') this.#remove(nameOf(event.key));
+    else {
+      this.#followedSince ??= this.#now();
+      const present = new Set(event.entries.map(({ key }) => nameOf(key)));
+      for (const name of [...this.#others.keys()]) if (!present.has(name)) this.#remove(name);
+      for (const entry of event.entries) this.#set(entry);
+    }
+    // another host had the name, or etcd has lost its data: publish again
+    if (this.#others.get(this.#options.name)?.id !== this.#options.id) this.#published = '';
+  }
+
+  #set({ key, value }: Entry): void {
+    if (!isRecord(value)) return;
+    this.#others.set(nameOf(key), value);
+    this.#missing.delete(nameOf(key));
+  }
+
+  #remove(name: string): void {
+    this.#others.delete(name);
+    this.#missing.set(name, this.#now());
+  }
+}
+
+function nameOf(key: string): string {
+  return key.slice(PREFIX.length);
+}
+
+function isRecord(value: unknown): value is NodeRecord {
+  const { id, address, subnets } = (value ?? {}) as Partial<NodeRecord>;
+  return typeof id === 'string' && typeof address === 'string' && Array.isArray(subnets);
+}

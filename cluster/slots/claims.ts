@@ -1,0 +1,166 @@
+/**
+ * Parts of a common range that this host has claimed, such as a block of identity numbers. A host claims a part once, and
+ * then uses it without communication, also while the shared store is unreachable.
+ */
+import { KeyedLock } from '../../base/index.ts';
+import type { Log } from '../../base/index.ts';
+import type { Store } from '../../kvstore/index.ts';
+
+export interface ClaimsOptions {
+  local: Store;
+  shared: Store;
+  /** Differs between hosts, and stays the same when a host restarts. */
+  id: string;
+  /** Name of this host, for messages on other hosts. */
+  name: string;
+  log: Log;
+}
+
+export interface Claim {
+  id: string;
+  name: string;
+}
+
+export const SHARED = 'claims/';
+const LOCAL = 'cluster/claims/';
+
+export class Claims {
+  readonly #options: ClaimsOptions;
+  /** Parts of this host, by range. */
+  readonly #own = new Map<string, string[]>();
+  readonly #changes = new KeyedLock();
+
+  constructor(options: ClaimsOptions) {
+    this.#options = options;
+  }
+
+  /** Restores the claims from before a restart. */
+  async load(): Promise<void> {
+    for (const { key, value } of await this.#options.local.list(LOCAL))
+      this.#own.set(key.slice(LOCAL.length), value as string[]);
+  }
+
+  /** Returns this host's parts of a range, in the order of their claims. */
+  of(range: string): readonly string[] {
+    return this.#own.get(range) ?? [];
+  }
+
+  /**
+   * Claims the first free part of `candidates`. Resolves to undefined if there is none, and rejects if the shared store is
+   * not reachable. Durable when it resolves.
+   */
+  claim(range: string, candidates: Iterable<string>): Promise<string | undefined> {
+    return this.#change(async () => {
+      const { shared, id } = this.#options;
+      const prefix = `${SHARED}${range} `;
+      const entries = await shared.list(prefix);
+      const taken = new Map(entries.map(({ key, value }) => [key.slice(prefix.length), value as Claim]));
+      const isFree = (part: string): boolean =>
+        !this.of(range).includes(part) && (taken.get(part)?.id ?? id) === id;
+      for (const part of spread(candidates, isFree)) {
+        // an earlier claim may have succeeded without a response
+        if (!taken.has(part) && !(await this.#create(range, part))) continue;
+        await this.#set(range, [...this.of(range), part]);
+        return part;
+      }
+      return undefined;
+    });
+  }
+
+  /** Whether other hosts have parts of a range, also if they are switched off. */
+  async hasOthers(range: string): Promise<boolean> {
+    const { shared, id } = this.#options;
+    return (await shared.list(`${SHARED}${range} `)).some(({ value }) => (value as Claim).id !== id);
+  }
+
+  /** Returns the name of the host that has claimed a part. */
+  async ownerOf(range: string, part: string): Promise<string | undefined> {
+    const entry = await this.#options.shared.get(`${SHARED}${range} ${part}`);
+    return (entry?.value as Claim | undefined)?.name;
+  }
+
+  /**
+   * Releases all parts of a range. Rejects if the shared store is not reachable; this host then keeps the parts that
+   * are not released yet.
+   */
+  release(range: string): Promise<void> {
+    return this.#change(async () => {
+      const { local, shared, id } = this.#options;
+      for (const part of this.of(range)) {
+        const key = `${SHARED}${range} ${part}`;
+        const owner = (await shared.get(key))?.value as Claim | undefined;
+        // removed here first, because another host can claim the part as soon as the key is deleted
+        await this.#remove(range, part);
+        if (owner?.id === id) await shared.delete(key);
+      }
+      await local.delete(LOCAL + range);
+      this.#own.delete(range);
+    });
+  }
+
+  /** Releases all ranges for which `isUnused` returns true. */
+  async releaseAll(isUnused: (range: string) => boolean = () => true): Promise<void> {
+    for (const range of [...this.#own.keys()].filter(isUnused)) await this.release(range);
+  }
+
+  /**
+   * Claims parts of this host again that are missing in the shared store, for example after it was restored from an old
+   * backup. Removes parts that another host has claimed in the meantime. Returns whether nothing was missing.
+   */
+  confirm(): Promise<boolean> {
+    return this.#change(async () => {
+      const { shared, id, log } = this.#options;
+      const present = new Map((await shared.list(SHARED)).map(({ key, value }) => [key, value as Claim]));
+      let isComplete = true;
+      for (const [range, parts] of [...this.#own])
+        for (const part of parts) {
+          const owner = present.get(`${SHARED}${range} ${part}`);
+          if (owner?.id === id) continue;
+          isComplete = false;
+          if (owner === undefined && (await this.#create(range, part))) continue;
+          log.error('another host has claimed a part of this host', { range, part, host: owner?.name ?? '' });
+          await this.#remove(range, part);
+        }
+      return isComplete;
+    });
+  }
+
+  /** Runs one change after the other, because each depends on the result of the previous one. */
+  #change<T>(task: () => Promise<T>): Promise<T> {
+    return this.#changes.run('', task);
+  }
+
+  #create(range: string, part: string): Promise<boolean> {
+    const { shared, id, name } = this.#options;
+    return shared.create(`${SHARED}${range} ${part}`, { id, name } satisfies Claim);
+  }
+
+  #remove(range: string, part: string): Promise<void> {
+    return this.#set(
+      range,
+      this.of(range).filter((other) => other !== part),
+    );
+  }
+
+  async #set(range: string, parts: string[]): Promise<void> {
+    await this.#options.local.put(LOCAL + range, parts);
+    this.#own.set(range, parts);
+  }
+}
+
+/**
+ * Yields all free parts: the first one, then random ones of a selection that doubles in size each time. So hosts that
+ * claim parts at the same time need few attempts.
+ */
+function* spread(candidates: Iterable<string>, isFree: (part: string) => boolean): Generator<string> {
+  const choice: string[] = [];
+  const take = (): string => choice.splice(Math.floor(Math.random() * choice.length), 1)[0]!;
+  let size = 1;
+  for (const part of candidates) {
+    if (isFree(part)) choice.push(part);
+    if (choice.length < size) continue;
+    yield take();
+    size *= 2;
+  }
+  while (choice.length > 0) yield take();
+}

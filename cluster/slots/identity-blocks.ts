@@ -1,0 +1,48 @@
+/** Blocks of identity numbers. Each host numbers the label sets of its containers from its own blocks. */
+import type { Store } from '../../kvstore/index.ts';
+import { SHARED } from './claims.ts';
+import type { Claim, Claims } from './claims.ts';
+
+const RANGE = 'identities';
+const SIZE = 256;
+/** Block 0 has the reserved identities. Numbers have 24 bits, as the VNI of a tunnel's packets. */
+const [FIRST, LAST] = [1, 65_535];
+
+export interface NumberRange {
+  first: number;
+  last: number;
+}
+
+export class IdentityBlocks {
+  readonly #claims: Claims;
+
+  constructor(claims: Claims) {
+    this.#claims = claims;
+  }
+
+  list(): NumberRange[] {
+    return this.#claims.of(RANGE).map((block) => {
+      const first = Number(block) * SIZE;
+      return { first, last: first + SIZE - 1 };
+    });
+  }
+
+  /** Whether the cluster has other hosts, also if they are switched off: each of them has a block. */
+  hasOtherHosts(): Promise<boolean> {
+    return this.#claims.hasOthers(RANGE);
+  }
+
+  /** Claims a further block. Resolves to false if none is free. Rejects if the shared store is not reachable. */
+  async extend(): Promise<boolean> {
+    return (await this.#claims.claim(RANGE, blocks())) !== undefined;
+  }
+}
+
+/** Whether a host of this name belongs to the cluster, also if it is switched off. */
+export async function hasBlock(store: Store, name: string): Promise<boolean> {
+  return (await store.list(`${SHARED}${RANGE} `)).some(({ value }) => (value as Claim).name === name);
+}
+
+function* blocks(): Generator<string> {
+  for (let block = FIRST; block <= LAST; block++) yield String(block);
+}

@@ -1,0 +1,58 @@
+/** Divides subnets that several hosts use into slices. Containers of a host get addresses from its own slices. */
+import { addressFromNumber, addressNumber, cidrContains, cidrSize } from '../../base/index.ts';
+import { parseCidr, prefixAround, UserError } from '../../base/index.ts';
+import type { Cidr } from '../../base/index.ts';
+import type { Claims } from './claims.ts';
+
+/** Prefix length of a slice: 32 IPv4 addresses, or more IPv6 addresses than a host needs. */
+const LENGTH = { 4: 27, 6: 80 } as const;
+/** A subnet can have more IPv6 slices than there can be hosts. */
+const MAX_SLICES = 65_536n;
+
+export class Slices {
+  readonly #claims: Claims;
+
+  constructor(claims: Claims) {
+    this.#claims = claims;
+  }
+
+  /** Returns this host's slices of a subnet. */
+  of(subnet: string): Cidr[] {
+    return this.#claims.of(subnet).map(parseCidr);
+  }
+
+  /** Claims a further slice. Resolves to false if none is free. Rejects if the shared store is not reachable. */
+  async extend(subnet: string): Promise<boolean> {
+    return (await this.#claims.claim(subnet, slicesOf(parseCidr(subnet)))) !== undefined;
+  }
+
+  /**
+   * Claims the slice that contains an address, if no host has it. Rejects with UserError ADDRESS_ELSEWHERE if another host
+   * has it.
+   */
+  async extendTo(subnet: string, address: string): Promise<void> {
+    if (this.of(subnet).some((slice) => cidrContains(slice, address))) return;
+    const cidr = parseCidr(subnet);
+    const slice = prefixAround(address, Math.max(cidr.length, LENGTH[cidr.family])).text;
+    if ((await this.#claims.claim(subnet, [slice])) !== undefined) return;
+    const owner = (await this.#claims.ownerOf(subnet, slice)) ?? 'another host';
+    const own = this.of(subnet).map(({ text }) => text);
+    throw new UserError('ADDRESS_ELSEWHERE', `addresses of ${slice} belong to ${owner}`, {
+      hint:
+        own.length === 0 ? 'use an address of another part of the subnet' : `use one of ${own.join(', ')}`,
+    });
+  }
+
+  /** Releases all slices of a subnet. */
+  release(subnet: string): Promise<void> {
+    return this.#claims.release(subnet);
+  }
+}
+
+function* slicesOf(subnet: Cidr): Generator<string> {
+  const length = Math.max(subnet.length, LENGTH[subnet.family]);
+  const size = cidrSize(parseCidr(`${subnet.address}/${length}`));
+  const count = cidrSize(subnet) / size;
+  for (let index = 0n; index < (count < MAX_SLICES ? count : MAX_SLICES); index++)
+    yield `${addressFromNumber(addressNumber(subnet.address) + index * size)}/${length}`;
+}
