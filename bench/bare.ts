@@ -72,10 +72,13 @@ async function joinDirectly({ host }: Testbed, [server, client]: [End, End]): Pr
   await host.run(['ip', 'link', 'add', INTERFACE, 'netns', server.pid, 'type', 'veth', ...peer]);
 }
 
-async function joinWithSegments({ agentPid, host }: Testbed, [server, client]: [End, End]): Promise<void> {
+async function joinWithSegments(
+  { agentPid, family, host }: Testbed,
+  [server, client]: [End, End],
+): Promise<void> {
   const netlink = Netlink.openIn(`/proc/${agentPid}/ns/net`);
   const names = { name: server.device, peer: client.device, mac: server.mac, peerMac: client.mac };
-  netlink.createVeth({ ...names, mtu: LOCAL_MTU, gso: LOCAL_GSO });
+  netlink.createVeth({ ...names, mtu: LOCAL_MTU[family], gso: LOCAL_GSO });
   netlink.close();
   for (const { device, pid } of [server, client])
     await host.run(['ip', 'link', 'set', device, 'netns', pid, 'name', INTERFACE]);

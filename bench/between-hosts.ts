@@ -3,6 +3,7 @@
  * overlay network, and between the hosts themselves.
  */
 import { LabHost, Lan, until } from '../test/index.ts';
+import { gigabits, iperfClient } from './iperf.ts';
 import { compare, paired } from './paired.ts';
 import type { Report } from './report.ts';
 import { IMAGE, MS } from './testbed.ts';
@@ -11,7 +12,6 @@ import type { Testbed } from './testbed.ts';
 const CPU = '1';
 const PORT = '7000';
 const NS_PER_US = 1000;
-const BITS_PER_GBIT = 1e9;
 const ADDRESSES = ['192.168.85.1', '192.168.85.2'] as const;
 type Routing = 'vxlan' | 'native';
 const SERVER = `traffic echo ${CPU} ${PORT} & exec iperf3 -s`;
@@ -76,9 +76,7 @@ async function roundTrip(run: Run, traffic: string, address: string): Promise<nu
 }
 
 async function stream(run: Run, address: string): Promise<number> {
-  const text = await run('iperf3', '-c', address, '-t', '1', '-A', '0,1', '-J');
-  const { end } = JSON.parse(text) as { end: { sum_received: { bits_per_second: number } } };
-  return end.sum_received.bits_per_second / BITS_PER_GBIT;
+  return gigabits(await run(...iperfClient(address, '0,1')));
 }
 
 /** Returns both measurements between containers on a network. */

@@ -10,6 +10,7 @@ import { dnsRules } from './dns-rules.ts';
 import { dockerRun } from './docker-run.ts';
 import { dockerdRestart } from './dockerd-restart.ts';
 import { footprint } from './footprint.ts';
+import { outsideStream } from './outside-stream.ts';
 import { pluginCalls } from './plugin-calls.ts';
 import { policyImport } from './policy-import.ts';
 import { policySize } from './policy-size.ts';
@@ -26,6 +27,7 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   'dockerd-restart': { run: dockerdRestart, rounds: 3 },
   'plugin-calls': { run: pluginCalls, rounds: 9 },
   stream: { run: stream, rounds: 21 },
+  'outside-stream': { run: outsideStream, rounds: 15 },
   'round-trip': { run: roundTrip, rounds: 15 },
   'connect-rate': { run: connectRate, rounds: 15 },
   'published-port': { run: publishedPort, rounds: 9 },
@@ -42,7 +44,7 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
 /** Benchmarks that do not depend on the address family, or use IPv4 from outside. */
 const IPV4_ONLY = new Set([
   ...['dockerd-restart', 'plugin-calls', 'published-port', 'service', 'service-count', 'between-hosts'],
-  ...['convergence', 'dns-rules'],
+  ...['convergence', 'dns-rules', 'outside-stream'],
 ]);
 
 const ARGUMENTS = {

@@ -5,6 +5,7 @@
  */
 import { Lan } from '../test/index.ts';
 import type { LabNamespace } from '../test/index.ts';
+import { gigabits, iperfClient } from './iperf.ts';
 import { compare, paired } from './paired.ts';
 import type { Measure } from './paired.ts';
 import type { RatioRow, Report } from './report.ts';
@@ -12,9 +13,7 @@ import { IMAGE, MS, NETWORKS } from './testbed.ts';
 import type { Testbed } from './testbed.ts';
 
 const CPU = '1';
-const SECONDS = '1';
 const NS_PER_US = 1000;
-const BITS_PER_GBIT = 1e9;
 const HOST = '192.168.77.1';
 const OUTSIDE = '192.168.77.2';
 
@@ -92,13 +91,8 @@ async function measure(client: Client, rounds: number, testbed: Testbed): Promis
     {
       what: 'stream',
       unit: 'Gbit/s',
-      of: async (side) => {
-        const to = ['-c', address, '-p', portOf(side, 'stream'), '-t', SECONDS, '-A', `${CPU},${CPU}`, '-J'];
-        const { end } = JSON.parse(await run(['iperf3', ...to])) as {
-          end: { sum_received: { bits_per_second: number } };
-        };
-        return end.sum_received.bits_per_second / BITS_PER_GBIT;
-      },
+      of: async (side) =>
+        gigabits(await run([...iperfClient(address, `${CPU},${CPU}`), '-p', portOf(side, 'stream')])),
     },
   ];
   const rows: RatioRow[] = [];

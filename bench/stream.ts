@@ -4,13 +4,12 @@
  */
 import { readFileSync } from 'node:fs';
 import { Bare } from './bare.ts';
+import { gigabits, iperfClient } from './iperf.ts';
 import { compare, paired } from './paired.ts';
 import type { Bar, RatioRow, Report } from './report.ts';
 import { onEachNetwork } from './testbed.ts';
 import type { Testbed } from './testbed.ts';
 
-const SECONDS = '1';
-const BITS_PER_GBIT = 1e9;
 /**
  * CPUs of sender and receiver. If each has its own CPU, copying limits the throughput, and a bare veth pair is as fast
  * as the bridge. The target therefore applies to a shared CPU, where the packet path is the limit.
@@ -36,14 +35,9 @@ export async function stream(testbed: Testbed, rounds: number): Promise<Report> 
     await testbed.start(`client-${name}`, network, ['sleep', '1d']);
     return testbed.start(`server-${name}`, network, SERVER);
   });
-  const veth = await Bare.start(testbed, 'veth', SERVER);
   const segments = await Bare.start(testbed, 'segments', SERVER);
-  const redirect = await Bare.start(testbed, 'redirect', SERVER);
   const received = async (client: string, address: string, way: Way): Promise<number> => {
-    const flags = ['-C', way.congestion, '-t', SECONDS, '-A', way.cpus, '-J'];
-    const said = await testbed.exec(client, 'iperf3', '-c', address, ...flags);
-    const { end } = JSON.parse(said) as { end: { sum_received: { bits_per_second: number } } };
-    return end.sum_received.bits_per_second / BITS_PER_GBIT;
+    return gigabits(await testbed.exec(client, ...iperfClient(address, way.cpus), '-C', way.congestion));
   };
   const available = readSetting('tcp_available_congestion_control').split(' ');
   const ratios: RatioRow[] = [];
@@ -54,9 +48,8 @@ export async function stream(testbed: Testbed, rounds: number): Promise<Report> 
         bridge: () => received('client-bridge', addresses.bridge, way),
         weir: () => received('client-weir', addresses.weir, way),
         again: () => received('client-again', addresses.again, way),
-        veth: () => received(veth.client, veth.address, way),
         segments: () => received(segments.client, segments.address, way),
-        redirect: () => received(redirect.client, redirect.address, way),
+        loopback: () => received('server-bridge', '127.0.0.1', way),
       });
       const against = { base: results.bridge, again: results.again };
       const row = (suffix: string, bar?: Bar) => ({
@@ -65,9 +58,8 @@ export async function stream(testbed: Testbed, rounds: number): Promise<Report> 
         ...(bar === undefined ? {} : { bar }),
       });
       ratios.push(compare(row('', bar), results.weir, against));
-      ratios.push(compare(row(': a bare veth pair'), results.veth, against));
       ratios.push(compare(row(': a bare veth pair with the same segments'), results.segments, against));
-      ratios.push(compare(row(': a bare redirect_peer'), results.redirect, against));
+      ratios.push(compare(row(': loopback in one container'), results.loopback, against));
     }
   }
   const usual = readSetting('tcp_congestion_control');

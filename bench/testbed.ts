@@ -67,14 +67,14 @@ export class Testbed implements AsyncDisposable {
     await host.docker('network', 'create', ...flags, NETWORKS.weir);
   }
 
-  async #startAgent(): Promise<void> {
-    const { pid } = await this.host.agent();
+  async #startAgent(flags: string[] = []): Promise<void> {
+    const { pid } = await this.host.agent(flags);
     this.#agentPid = pid;
   }
 
-  async restartAgent(): Promise<void> {
+  async restartAgent(flags: string[] = []): Promise<void> {
     await this.host.killAgent();
-    await this.#startAgent();
+    await this.#startAgent(flags);
   }
 
   /** Returns the title of a report, with the address family if it is IPv6. */
@@ -113,6 +113,7 @@ export class Testbed implements AsyncDisposable {
   async clear(): Promise<void> {
     const ids = (await this.host.docker('ps', '-aq')).split('\n').filter(Boolean);
     if (ids.length > 0) await this.host.docker('rm', '-f', ...ids);
+    this.flags = [];
     await sleep(500);
   }
 

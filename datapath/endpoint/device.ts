@@ -9,7 +9,7 @@ import type { Device } from './programs.ts';
 import { ROUTE_TABLE } from '../uplink/host-device.ts';
 import type { HostDevice } from '../uplink/host-device.ts';
 import type { HostProblems } from '../uplink/host-problems.ts';
-import { MAX_MTU, localSegments } from './local-segments.ts';
+import { HOST_MTU, LOCAL_GSO, MAX_MTU, localSegments } from './local-segments.ts';
 
 const FORWARDING6 = 'net.ipv6.conf.all.forwarding';
 const NAME = /^weir\d+$/;
@@ -122,7 +122,7 @@ export class EndpointDevices {
     }
   }
 
-  /** Repairs devices that were set down, deleted routes and neighbours, and IPv6 forwarding that was disabled. */
+  /** Repairs devices that were set down, their MTU, routes and neighbours, and disabled IPv6 forwarding. */
   repair(places: Place[]): void {
     const { netlink, problems } = this.#options;
     const links = new Map(netlink.links().map((link) => [link.index, link]));
@@ -132,6 +132,8 @@ export class EndpointDevices {
       const link = links.get(ifindex);
       const isOpen = link?.up === true && addresses.every((address) => isReached(address, ifindex));
       if (link !== undefined && !isOpen) this.open(place);
+      // an earlier version has created the device, but new routes in its container get the present MTU
+      if (link?.gsoSegments === LOCAL_GSO.segments && link.mtu < HOST_MTU) netlink.setMtu(ifindex, HOST_MTU);
     }
     const settings = places.flatMap(({ ifindex }) => forwarding6(links.get(ifindex)?.name));
     // the host's switch disables it on all devices at once, so it is enough to read one

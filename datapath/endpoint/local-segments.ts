@@ -1,6 +1,6 @@
 /**
  * Larger TCP segments between containers of one host. Their addresses have routes with a larger MTU, so that TCP passes
- * up to 44 × 8,948 bytes to the kernel in one piece. Towards other destinations the same 44 packets of 1,448 bytes stay
+ * up to 512 KB to the kernel in one piece. Towards other destinations, the limit of 44 packets of 1,448 bytes stays
  * below 64 KB, which every uplink can send without segmentation in software. Each piece passes the datapath's programs.
  */
 import { isKernelAtLeast } from '../../kernel/index.ts';
@@ -9,10 +9,12 @@ import type { GsoLimits } from '../../kernel/index.ts';
 /** Limits of both ends of a veth pair. The size is the largest that Linux accepts. */
 export const LOCAL_GSO: GsoLimits = { size: 524_280, segments: 44 };
 /**
- * MTU of the routes between containers: 44 such packets are as large as the limit. Their interfaces keep the MTU for other
- * destinations.
+ * MTU of the routes between containers, by family. A TCP packet has 16 KB of data then, so that the usual sizes of writes
+ * leave no remainder. The interfaces keep the MTU for other destinations.
  */
-export const LOCAL_MTU = 11_900;
+export const LOCAL_MTU = { 4: 16_436, 6: 16_456 } as const;
+/** MTU of the host's end, which drops larger packets. */
+export const HOST_MTU = LOCAL_MTU[6];
 /** With a larger MTU, 44 packets to other destinations would exceed 64 KB. */
 export const MAX_MTU = 1500;
 /** The first Linux release with a GSO limit for IPv4. */
@@ -25,5 +27,5 @@ export function hasLocalSegments(): boolean {
 
 /** Returns the additional settings for the veth pair of a container with this MTU. */
 export function localSegments(mtu: number): { hostMtu?: number; gso?: GsoLimits } {
-  return mtu > MAX_MTU ? {} : { hostMtu: LOCAL_MTU, gso: LOCAL_GSO };
+  return mtu > MAX_MTU ? {} : { hostMtu: HOST_MTU, gso: LOCAL_GSO };
 }

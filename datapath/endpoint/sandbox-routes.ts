@@ -89,7 +89,7 @@ export class SandboxRoutes {
         // packets between host and container may pass the host's loopback device, which does not limit their size
         for (const gateway of gateways.filter((address) => cidrContains(subnet, address)))
           netlink.addRoute({ ...route, destination: `${gateway}/${addressBits(subnet.family)}` });
-        netlink.addRoute({ ...route, mtu: LOCAL_MTU });
+        netlink.addRoute({ ...route, mtu: LOCAL_MTU[subnet.family] });
       }
     });
   }

@@ -16,7 +16,7 @@ test('the route to other containers has a larger MTU than the default route', ['
   await create(host, 'app');
   await start(host, 'client', { network: 'app' });
   await until('the route has the MTU', async () =>
-    /^10\.\S+ dev eth0 .*mtu 11900/m.test(await routesOf(host, 'client')),
+    /^10\.\S+ dev eth0 .*mtu 16436/m.test(await routesOf(host, 'client')),
   );
   assert.match(await routesOf(host, 'client'), /^default via \S+ dev eth0 *$/m);
 });
@@ -32,4 +32,16 @@ test('packets of every size arrive between containers and host', ['app'], async 
     await host.docker('exec', 'client', ...ping(gateway));
     await host.run(['busybox', ...ping(server)]);
   }
+});
+
+test('the device of a container of an earlier version gets the present MTU', ['app'], async (host) => {
+  await create(host, 'app');
+  const address = await start(host, 'client', { network: 'app' });
+  const [, device = ''] = /dev (\S+)/.exec(await host.run(['ip', 'route', 'get', address])) ?? [];
+  await host.killAgent();
+  await host.run(['ip', 'link', 'set', device, 'mtu', '9000']);
+  await host.agent();
+  await until('the device has the MTU', async () =>
+    (await host.run(['ip', 'link', 'show', device])).includes('mtu 16456'),
+  );
 });

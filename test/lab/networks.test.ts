@@ -119,7 +119,7 @@ test(
       // the larger MTU between containers of this host (--local-segments), with a route for the gateway
       const routes = (await host.docker('exec', name, 'ip', 'route'))
         .replace(/^\S+\.1 dev \S+ scope link.*\n?/m, '')
-        .replace(/ mtu 11900/, '')
+        .replace(/ mtu 164[35]6/, '')
         .trimEnd();
       const own = IPAM.Config[0]!.Subnet.replace(/\.0\/24$/, '');
       const all = JSON.stringify([IPAM.Config, IPAddress, IPPrefixLen, Gateway, routes.split(/\s*\n/)]);
