@@ -116,17 +116,18 @@ static __always_inline bool is_on_link(const struct context *context, const stru
 	return peer && addr_equal(&peer->gateway4, &device->gateway4) && addr_equal(&peer->gateway6, &device->gateway6);
 }
 
-static __always_inline int container_send(struct __sk_buff *skb, struct context *context, const struct device *device)
+/* Finds the real destination of a container's packet, and decides on it. Returns 0 or a drop reason. */
+static __always_inline int container_decide(struct context *context, const struct device *device)
 {
 	const struct packet *packet = &context->packet;
-	const struct addr outside = packet->destination;
-	const __be16 outside_port = packet->tuple.destination_port;
 	struct side *destination = &context->destination;
 	struct nat_entry *mapping = 0;
 	const struct endpoint *endpoint;
 	bool found = false;
 	int reason;
 
+	if (tunnel_is_forged(packet))
+		return DROP_FOREIGN_SENDER;
 	if (!is_forwardable(&packet->destination))
 		return DROP_UNKNOWN_L3_TARGET;
 	endpoint = side_resolve(&packet->destination, destination);
@@ -156,17 +157,40 @@ static __always_inline int container_send(struct __sk_buff *skb, struct context 
 	direction_store(context);
 	balance_track(context);
 	multihome_track(context);
-	fragment_store(packet, &outside, outside_port);
-	if (found && becomes_ipv6(packet))
+	context->to_ipv6 = found && becomes_ipv6(packet);
+	return 0;
+}
+
+/* As a global function, it hides its many paths from the verifier, which would check the delivery for each of them. */
+__noinline int container_admit(__u32 ifindex)
+{
+	const struct device *device = bpf_map_lookup_elem(&weir_device, &ifindex);
+	struct context *context = context_get();
+
+	return context && device ? container_decide(context, device) : DROP_NO_CONFIGURATION;
+}
+
+static __always_inline int container_send(struct __sk_buff *skb, struct context *context)
+{
+	const struct addr outside = context->packet.destination;
+	const __be16 outside_port = context->packet.tuple.destination_port;
+	const struct side *destination = &context->destination;
+	int reason = container_admit(skb->ifindex);
+
+	if (reason)
+		return reason;
+	fragment_store(&context->packet, &outside, outside_port);
+	if (context->to_ipv6)
 		return family_reply(skb);
-	if (!endpoint && destination->identity != IDENTITY_HOST && !context->link)
+	if (!destination->end.ifindex && destination->identity != IDENTITY_HOST && !context->link)
 		return is_for_overlay(context) ? overlay_send(skb) : deliver_world(skb);
-	context->hairpin = context->link || (endpoint && endpoint->container == device->endpoint.container);
+	context->hairpin =
+		context->link || (destination->end.ifindex && destination->container == context->source.container);
 	reason = container_translate(skb, context, &outside, outside_port);
 	if (reason)
 		return reason;
-	if (endpoint)
-		return deliver_local(skb, context, endpoint);
+	if (destination->end.ifindex)
+		return deliver_local(skb, context);
 	return context->link ? deliver_link(skb, context) : deliver_host(context);
 }
 
@@ -206,9 +230,7 @@ static __always_inline int container_frame(struct __sk_buff *skb, struct context
 		    (!reason && is_dns_stream(&context->packet) && proxy_takes(skb, &context->packet)))
 			return proxy_deliver(skb, context);
 	}
-	if (!reason && tunnel_is_forged(&context->packet))
-		return DROP_FOREIGN_SENDER;
 	if (!reason && (device->endpoint.flags & ENDPOINT_MULTIHOMED) && context->packet.tuple.protocol == IPPROTO_UDP)
 		reason = multihome_reply(skb);
-	return reason ? reason : container_send(skb, context, device);
+	return reason ? reason : container_send(skb, context);
 }

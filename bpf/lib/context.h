@@ -36,6 +36,17 @@ struct rewrite {
 	__u32 is_source;
 };
 
+/*
+ * Offsets of the fields of an L4 header that address translation changes. If they were on the stack, the verifier would
+ * check the translation once for each protocol.
+ */
+struct l4_fields {
+	__u32 source_port;
+	__u32 destination_port;
+	__u32 check;
+	__u32 flags; /* for bpf_l4_csum_replace */
+};
+
 /* The properties of a packet that the headers of the tunnel contain. */
 struct arrival {
 	struct addr sender; /* the other host */
@@ -81,18 +92,20 @@ struct context {
 	 * verifier of Linux 6.1 may treat a variable that is kept across a call as a constant and skip a branch.
 	 */
 	__u8 hairpin;
-	__u8 host_masqueraded;	/* forwarded and masqueraded by the host */
-	__u8 on_link;		/* from a container to another one on the same network, not through a published port */
-	__u8 is_virtual;	/* the frontend is a service's own address, not one of the host */
-	__u8 stamped;		/* the packet has extended the timeout of its connection */
-	__u8 answered;		/* struct ct_entry */
-	__u8 is_open;		/* there is an entry of the same connection, with `place` */
-	__u8 place;		/* struct ct_entry */
-	__u8 is_copy;		/* of a broadcast or multicast: has no connection */
-	__u16 backend;		/* number of the service's backend, 0 = not balanced */
-	__u32 affinity;		/* time for which the client keeps the backend, in ticks; 0 = none */
-	struct ct_entry entry;	/* scratch space for a new connection, not initialized */
-	struct arrival arrival; /* of a packet from the tunnel, else not initialized */
+	__u8 host_masqueraded;	 /* forwarded and masqueraded by the host */
+	__u8 on_link;		 /* from a container to another one on the same network, not through a published port */
+	__u8 is_virtual;	 /* the frontend is a service's own address, not one of the host */
+	__u8 stamped;		 /* the packet has extended the timeout of its connection */
+	__u8 answered;		 /* struct ct_entry */
+	__u8 is_open;		 /* there is an entry of the same connection, with `place` */
+	__u8 place;		 /* struct ct_entry */
+	__u8 to_ipv6;		 /* an IPv4 reply to an IPv6 client */
+	__u8 is_copy;		 /* of a broadcast or multicast: has no connection */
+	__u16 backend;		 /* number of the service's backend, 0 = not balanced */
+	__u32 affinity;		 /* time for which the client keeps the backend, in ticks; 0 = none */
+	struct ct_entry entry;	 /* scratch space for a new connection, not initialized */
+	struct l4_fields fields; /* scratch space for a translation */
+	struct arrival arrival;	 /* of a packet from the tunnel, else not initialized */
 };
 
 struct {

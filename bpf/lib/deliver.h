@@ -13,9 +13,9 @@
  * Delivers a packet to a container of this host. Within a network the packet keeps its TTL, as on a bridge: some
  * protocols send with TTL 1 to their neighbours, for example BGP. Returns 0 or a drop reason.
  */
-static __always_inline int deliver_local(struct __sk_buff *skb, struct context *context,
-					 const struct endpoint *endpoint)
+static __always_inline int deliver_local(struct __sk_buff *skb, struct context *context)
 {
+	const struct ct_end *end = &context->destination.end;
 	int reason = context->on_link ? 0 : ttl_decrement(skb, context->packet.is6);
 	struct ethhdr *eth;
 
@@ -24,10 +24,10 @@ static __always_inline int deliver_local(struct __sk_buff *skb, struct context *
 	eth = HEADER_AT(skb, 0, struct ethhdr);
 	if (!eth)
 		return DROP_INVALID;
-	mac_copy(eth->h_dest, endpoint->mac);
-	mac_copy(eth->h_source, endpoint->gateway_mac);
+	mac_copy(eth->h_dest, end->mac);
+	mac_copy(eth->h_source, end->gateway_mac);
 	trace_forward(context, TRACE_TO_ENDPOINT);
-	context->action = bpf_redirect_peer(endpoint->ifindex, 0);
+	context->action = bpf_redirect_peer(end->ifindex, 0);
 	return 0;
 }
 

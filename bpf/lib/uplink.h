@@ -61,7 +61,7 @@ static __always_inline int receive_reply(struct __sk_buff *skb, struct context *
 	/* the backend of a service */
 	if (!reason && context->translated)
 		reason = frontend_rewrite_source(skb, context);
-	return reason ? reason : deliver_local(skb, context, endpoint);
+	return reason ? reason : deliver_local(skb, context);
 }
 
 #define VLAN_ID 0xfff
@@ -99,7 +99,7 @@ static __always_inline int receive_request(struct __sk_buff *skb, struct context
 		return reason;
 	if (!context->translated) {
 		fragment_store(packet, &packet->destination, packet->tuple.destination_port);
-		return deliver_local(skb, context, endpoint);
+		return deliver_local(skb, context);
 	}
 	if (packet->protocol == IPPROTO_TCP && !context->reply)
 		established_store(context->destination.endpoint, &packet->source, packet->tuple.source_port,
@@ -115,7 +115,7 @@ static __always_inline int receive_request(struct __sk_buff *skb, struct context
 		reason = link_masquerade(skb);
 	else
 		reason = rewrite_destination(skb, context, &context->frontend, context->frontend_port);
-	return reason ? reason : deliver_local(skb, context, endpoint);
+	return reason ? reason : deliver_local(skb, context);
 }
 
 /*

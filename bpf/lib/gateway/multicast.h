@@ -65,7 +65,7 @@ static __always_inline int multicast_source(struct __sk_buff *skb, struct contex
  * their device numbers. The agent may change it meanwhile, so the search ends where the numbers decrease for the second
  * time. This is a global function because the verifier would check it for each of the copies.
  */
-__noinline int multicast_next(__u32 ifindex)
+__noinline long multicast_next(__u32 ifindex)
 {
 	const struct device *device = bpf_map_lookup_elem(&weir_device, &ifindex);
 	__u32 *sender = multicast_sender();
@@ -98,11 +98,12 @@ static __noinline int multicast_send(struct __sk_buff *skb)
 	if (reason)
 		return reason;
 	*sender = ifindex;
-	for (int i = 0; i < MULTICAST_MAX; i++) {
-		ifindex = multicast_next(ifindex);
-		if (!ifindex)
+	/* with 32 bits, the verifier would have twice as many instructions to check for each copy */
+	for (long i = 0, member = ifindex; i < MULTICAST_MAX; i++) {
+		member = multicast_next(member);
+		if (!member)
 			break;
-		bpf_clone_redirect(skb, ifindex, 0);
+		bpf_clone_redirect(skb, member, 0);
 	}
 	*sender = 0;
 	/* the receivers have used the context, too */

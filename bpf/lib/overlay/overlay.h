@@ -246,7 +246,7 @@ static __always_inline int overlay_deliver(struct __sk_buff *skb, struct context
 		reason = frontend_rewrite_source(skb, context);
 	/* the sender's host has decremented the TTL */
 	context->on_link = true;
-	return reason ? reason : deliver_local(skb, context, endpoint);
+	return reason ? reason : deliver_local(skb, context);
 }
 
 /* Delivers a packet from the tunnel, with the context's arrival. Returns 0 or a drop reason. */

@@ -58,8 +58,8 @@ static __always_inline struct fragment_key fragment_key_of(const struct packet *
  * Stores the ports of a first fragment. Call it only for admitted packets, because later fragments are judged by
  * these ports. `destination` is the packet's destination on arrival, before any translation.
  */
-static __always_inline void fragment_store(const struct packet *packet, const struct addr *destination,
-					   __be16 destination_port)
+static __noinline void fragment_store(const struct packet *packet, const struct addr *destination,
+				      __be16 destination_port)
 {
 	struct fragment_entry entry = {
 		.source_port = packet->tuple.source_port,

@@ -47,14 +47,6 @@ static __always_inline int ttl_decrement(struct __sk_buff *skb, bool is6)
 	return 0;
 }
 
-/* Offsets of the fields of an L4 header that address translation changes. */
-struct l4_fields {
-	__u32 source_port;
-	__u32 destination_port;
-	__u32 check;
-	__u64 flags; /* for bpf_l4_csum_replace */
-};
-
 static __always_inline int l4_fields_of(__u8 protocol, __u32 l4, struct l4_fields *fields)
 {
 	fields->source_port = l4;
@@ -159,21 +151,21 @@ static __always_inline int rewrite_transport(struct __sk_buff *skb, const struct
 }
 
 /* Rewrites address and port of a packet that is not an ICMP error. */
-static __always_inline int rewrite_packet(struct __sk_buff *skb, const struct packet *packet, struct rewrite *rewrite)
+static __always_inline int rewrite_packet(struct __sk_buff *skb, const struct packet *packet, struct rewrite *rewrite,
+					  struct l4_fields *fields)
 {
-	struct l4_fields fields;
 	int reason;
 
 	/* SCTP's checksum covers the ports, but not the addresses */
 	if (packet->protocol == IPPROTO_SCTP && rewrite->old_port == rewrite->new_port)
 		return rewrite_address(skb, packet, rewrite);
-	reason = l4_fields_of(packet->protocol, packet->l4, &fields);
+	reason = l4_fields_of(packet->protocol, packet->l4, fields);
 	if (reason)
 		return reason;
 	reason = rewrite_address(skb, packet, rewrite);
 	if (reason || packet->fragment == FRAGMENT_LATER)
 		return reason;
-	return rewrite_transport(skb, &fields, rewrite);
+	return rewrite_transport(skb, fields, rewrite);
 }
 
 /*
@@ -202,12 +194,12 @@ static __always_inline int rewrite_quoted(struct __sk_buff *skb, const struct pa
  * Rewrites an ICMP error: its own address, and address and port of the same end in the quoted packet. If a router has sent
  * it, its source stays.
  */
-static __always_inline int rewrite_error(struct __sk_buff *skb, const struct packet *packet, struct rewrite *rewrite)
+static __always_inline int rewrite_error(struct __sk_buff *skb, const struct packet *packet, struct rewrite *rewrite,
+					 struct l4_fields *fields)
 {
 	__u32 check = packet->l4 + __builtin_offsetof(struct icmphdr, checksum);
 	const bool is_outer = !rewrite->is_source || addr_equal(&packet->source, &rewrite->old_address);
-	struct l4_fields fields;
-	int reason = l4_fields_of(packet->tuple.protocol, packet->inner_l4, &fields);
+	int reason = l4_fields_of(packet->tuple.protocol, packet->inner_l4, fields);
 
 	if (!reason && is_outer)
 		reason = rewrite_address(skb, packet, rewrite);
@@ -216,7 +208,7 @@ static __always_inline int rewrite_error(struct __sk_buff *skb, const struct pac
 	if (reason)
 		return reason;
 	if (bpf_l4_csum_replace(skb, check, rewrite->old_port, rewrite->new_port, 2) < 0 ||
-	    bpf_skb_store_bytes(skb, rewrite->is_source ? fields.destination_port : fields.source_port,
+	    bpf_skb_store_bytes(skb, rewrite->is_source ? fields->destination_port : fields->source_port,
 				&rewrite->new_port, 2, 0) < 0)
 		return DROP_WRITE_ERROR;
 	return 0;
@@ -230,6 +222,6 @@ static __noinline int rewrite_apply(struct __sk_buff *skb)
 	if (!context)
 		return DROP_NO_CONFIGURATION;
 	if (context->packet.is_error)
-		return rewrite_error(skb, &context->packet, &context->rewrite);
-	return rewrite_packet(skb, &context->packet, &context->rewrite);
+		return rewrite_error(skb, &context->packet, &context->rewrite, &context->fields);
+	return rewrite_packet(skb, &context->packet, &context->rewrite, &context->fields);
 }

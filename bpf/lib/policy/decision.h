@@ -72,8 +72,8 @@ __noinline int side_decide(__u32 direction)
 	key.direction = direction;
 	key.protocol = tuple->protocol;
 	key.port = policy_port(tuple, context->reply);
-	context->verdict = policy_decide(&key, peer_class(initiator, responder, peer),
-					 context->translated && !context->is_virtual);
+	policy_decide(&key, peer_class(initiator, responder, peer), context->translated && !context->is_virtual,
+		      &context->verdict);
 	context->verdict.audit = context->verdict.reason && is_audited(context, subject);
 	/* each copy is decided again, so only denials are reported */
 	if (context->verdict.reason || !context->is_copy)

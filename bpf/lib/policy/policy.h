@@ -112,20 +112,23 @@ static __always_inline void policy_consider(const struct policy_key *key, enum c
 	result->match = policy_match_of(entry, key->peer);
 }
 
-/* Returns the verdict of one side's policy on a new connection. Without a match the reason is DROP_POLICY. */
-static __always_inline struct policy_result policy_decide(struct policy_key *key, __u32 class, bool translated)
+/*
+ * Writes the verdict of one side's policy on a new connection to `result`. Without a match the reason is DROP_POLICY.
+ * The result should be in a map: on the stack, the verifier checks each lookup for all results of the earlier ones.
+ */
+static __always_inline void policy_decide(struct policy_key *key, __u32 class, bool translated,
+					  struct policy_result *result)
 {
 	bool near = class == PEER_NETWORK || key->peer == IDENTITY_REMOTE_NODE;
 	enum connection_kind kind = (near ? CONNECTION_NEAR : CONNECTION_FAR) << (translated ? 2 : 0);
-	struct policy_result result = { .reason = DROP_POLICY };
 
+	*result = (struct policy_result){ .reason = DROP_POLICY };
 	key->prefix_length = POLICY_PREFIX_FULL;
-	policy_consider(key, kind, &result);
+	policy_consider(key, kind, result);
 	if (class != PEER_ANY && class != key->peer) {
 		key->peer = class;
-		policy_consider(key, kind, &result);
+		policy_consider(key, kind, result);
 	}
 	key->peer = PEER_ANY;
-	policy_consider(key, kind, &result);
-	return result;
+	policy_consider(key, kind, result);
 }

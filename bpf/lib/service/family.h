@@ -147,7 +147,6 @@ static __noinline int family_to_ipv4(struct __sk_buff *skb)
 {
 	struct context *context = context_get();
 	const struct device *device;
-	struct l4_fields fields;
 	struct rewrite *rewrite;
 	struct packet *packet;
 	__u32 ifindex;
@@ -169,9 +168,9 @@ static __noinline int family_to_ipv4(struct __sk_buff *skb)
 	if (!reason)
 		reason = header_to_ipv4(skb, packet, &rewrite->new_address);
 	if (!reason)
-		reason = l4_fields_of(packet->protocol, L4_OFFSET4, &fields);
+		reason = l4_fields_of(packet->protocol, L4_OFFSET4, &context->fields);
 	if (!reason)
-		reason = rewrite_transport(skb, &fields, rewrite);
+		reason = rewrite_transport(skb, &context->fields, rewrite);
 	if (reason)
 		return reason;
 	rewrite->old_address = context->frontend;
@@ -179,14 +178,13 @@ static __noinline int family_to_ipv4(struct __sk_buff *skb)
 	rewrite->new_address = packet->destination;
 	rewrite->new_port = packet->tuple.destination_port;
 	rewrite->is_source = false;
-	return rewrite_transport(skb, &fields, rewrite);
+	return rewrite_transport(skb, &context->fields, rewrite);
 }
 
 /* Translates a container's IPv4 reply to IPv6, with the published address as its source. Returns 0 or a drop reason. */
 static __noinline int family_to_ipv6(struct __sk_buff *skb)
 {
 	struct context *context = context_get();
-	struct l4_fields fields;
 	struct rewrite *rewrite;
 	struct packet *packet;
 	int reason;
@@ -203,9 +201,9 @@ static __noinline int family_to_ipv6(struct __sk_buff *skb)
 	rewrite->new_port = packet->tuple.destination_port;
 	rewrite->is_source = false;
 	if (!reason)
-		reason = l4_fields_of(packet->protocol, L4_OFFSET6, &fields);
+		reason = l4_fields_of(packet->protocol, L4_OFFSET6, &context->fields);
 	if (!reason)
-		reason = rewrite_transport(skb, &fields, rewrite);
+		reason = rewrite_transport(skb, &context->fields, rewrite);
 	if (reason)
 		return reason;
 	rewrite->old_address = packet->source;
@@ -213,7 +211,7 @@ static __noinline int family_to_ipv6(struct __sk_buff *skb)
 	rewrite->new_address = context->frontend;
 	rewrite->new_port = context->frontend_port;
 	rewrite->is_source = true;
-	return rewrite_transport(skb, &fields, rewrite);
+	return rewrite_transport(skb, &context->fields, rewrite);
 }
 
 /* Sends a reply to an IPv6 client outside the host. Returns 0 or a drop reason. */
@@ -256,16 +254,14 @@ static __always_inline int deliver_loopback(struct __sk_buff *skb, struct contex
 static __noinline int family_reply(struct __sk_buff *skb)
 {
 	struct context *context = context_get();
-	const struct endpoint *endpoint;
 	int reason;
 
 	if (!context)
 		return DROP_NO_CONFIGURATION;
-	endpoint = bpf_map_lookup_elem(&weir_endpoint, &context->packet.destination);
-	if (!endpoint && context->destination.identity != IDENTITY_HOST)
+	if (!context->destination.end.ifindex && context->destination.identity != IDENTITY_HOST)
 		return family_send(skb, context);
 	reason = family_to_ipv6(skb);
 	if (reason)
 		return reason;
-	return endpoint ? deliver_local(skb, context, endpoint) : deliver_loopback(skb, context);
+	return context->destination.end.ifindex ? deliver_local(skb, context) : deliver_loopback(skb, context);
 }

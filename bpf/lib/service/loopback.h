@@ -49,7 +49,7 @@ static __always_inline int loopback_enter(struct __sk_buff *skb, struct context 
 		reason = route_clear(skb);
 	if (!reason)
 		reason = family_to_ipv4(skb);
-	return reason ? reason : deliver_local(skb, context, endpoint);
+	return reason ? reason : deliver_local(skb, context);
 }
 
 static __always_inline int loopback_receive(struct __sk_buff *skb)
