@@ -942,6 +942,7 @@ export const DropReason = {
 /** enum config_flag */
 export const ConfigFlag = {
   CONFIG_AUDIT: 1,
+  CONFIG_DENY_ICMP: 2,
 } as const;
 
 /** enum trace_level */

@@ -268,7 +268,9 @@ export class Datapath {
       traceLevel: TraceLevel.TRACE_MEDIUM,
       natLow: first,
       natHigh: last,
-      flags: this.#options.audit === true ? ConfigFlag.CONFIG_AUDIT : 0,
+      flags:
+        (this.#options.audit === true ? ConfigFlag.CONFIG_AUDIT : 0) |
+        (this.#options.denyIcmp === true ? ConfigFlag.CONFIG_DENY_ICMP : 0),
     });
     if (before === undefined || before.natHigh === 0) return undefined;
     return { first: before.natLow, last: before.natHigh };

@@ -37,6 +37,8 @@ export interface DatapathOptions {
   declaredRules?: (labels: readonly string[]) => Rule[];
   /** Log policy denials without enforcing them, for all endpoints. Default: false. */
   audit?: boolean;
+  /** Whether containers get an ICMP error for packets that policy denies. */
+  denyIcmp?: boolean;
   /**
    * Whether containers of this host use larger TCP segments with each other, if the kernel supports them. Default: false.
    */

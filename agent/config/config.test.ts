@@ -53,6 +53,7 @@ test('has the documented defaults', () => {
     policyMode: 'default',
     policyLabels: 'on',
     cloudMetadata: 'deny',
+    policyDenyResponse: 'none',
     policyAuditMode: 'disable',
     labels: '',
     labelPrefixFile: undefined,

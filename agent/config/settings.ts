@@ -172,6 +172,12 @@ export const SETTINGS = {
     'deny',
     oneOf('deny', 'allow'),
   ),
+  policyDenyResponse: setting(
+    '<none|icmp>',
+    'response to packets of containers that policy denies on this host: with icmp, connections fail at once',
+    'none',
+    oneOf('none', 'icmp'),
+  ),
   policyAuditMode: setting(
     '<enable|disable>',
     'log policy denials without enforcing them',

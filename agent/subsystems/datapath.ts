@@ -40,6 +40,7 @@ export async function openDatapath(
       },
       declaredRules: (labels) => policyLabels.rulesOf(labels),
       audit: config.policyAuditMode === 'enable',
+      denyIcmp: config.policyDenyResponse === 'icmp',
     });
   const datapath: Datapath = await afterPredecessor(open);
   networks.onChange = () => datapath.updateNetworks();

@@ -6,7 +6,8 @@
 #define TUNNEL_PORT 8472 /* UDP port for packets between containers of different hosts */
 
 enum config_flag {
-	CONFIG_AUDIT = 1, /* log policy denials without enforcing them */
+	CONFIG_AUDIT = 1,     /* log policy denials without enforcing them */
+	CONFIG_DENY_ICMP = 2, /* reply to denied packets of containers with an ICMP error */
 };
 
 enum trace_level { TRACE_NONE = 0, TRACE_LOW = 1, TRACE_MEDIUM = 2, TRACE_MAX = 3 };

@@ -2,7 +2,7 @@
 /*
  * ICMP errors that the gateway sends to containers, as a router would: destination unreachable, so that a connection
  * fails at once, or packet too large for the route (RFC 1191, RFC 8201). The error replaces the frame and quotes its
- * IP header and the next eight bytes. Packets that policy denies get no error.
+ * IP header and the next eight bytes. Packets that policy denies get an error only with CONFIG_DENY_ICMP.
  */
 #pragma once
 #include "reply.h"
@@ -12,8 +12,14 @@ enum icmp_unreachable {
 	ICMP_HOST_UNREACHABLE = 1,
 	ICMP_PORT_UNREACHABLE = 3,
 	ICMP_FRAGMENTATION_NEEDED = 4,
+	ICMP_PROHIBITED = 13,
 };
-enum icmp6_unreachable { ICMP6_NO_ROUTE = 0, ICMP6_ADDRESS_UNREACHABLE = 3, ICMP6_PORT_UNREACHABLE = 4 };
+enum icmp6_unreachable {
+	ICMP6_NO_ROUTE = 0,
+	ICMP6_PROHIBITED = 1,
+	ICMP6_ADDRESS_UNREACHABLE = 3,
+	ICMP6_PORT_UNREACHABLE = 4,
+};
 #define ICMP6_PACKET_TOO_BIG 2
 #define ICMP6_TIME_EXCEEDED 3
 
@@ -110,6 +116,9 @@ static __noinline int icmp_error_reply(struct __sk_buff *skb, __u32 reason)
 	} else if (reason == DROP_FRAGMENTATION_NEEDED && context->mtu) {
 		code4 = ICMP_FRAGMENTATION_NEEDED;
 		type6 = ICMP6_PACKET_TOO_BIG;
+	} else if ((reason == DROP_POLICY || reason == DROP_POLICY_DENY) && (context->flags & CONFIG_DENY_ICMP)) {
+		code4 = ICMP_PROHIBITED;
+		code6 = ICMP6_PROHIBITED;
 	} else if (reason != DROP_INTERNAL_NETWORK && reason != DROP_NO_UPLINK) {
 		return 0;
 	}
