@@ -6,6 +6,7 @@ import type { Bench } from './bench.ts';
 import { betweenHosts } from './between-hosts.ts';
 import { connectRate } from './connect-rate.ts';
 import { convergence } from './convergence.ts';
+import { dnsDenial } from './dns-denial.ts';
 import { dnsRules } from './dns-rules.ts';
 import { dockerRun } from './docker-run.ts';
 import { dockerdRestart } from './dockerd-restart.ts';
@@ -35,6 +36,7 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   'service-count': { run: serviceCount, rounds: 11 },
   'between-hosts': { run: betweenHosts, rounds: 9 },
   convergence: { run: convergence, rounds: 100 },
+  'dns-denial': { run: dnsDenial, rounds: 9 },
   'dns-rules': { run: dnsRules, rounds: 9 },
   'policy-import': { run: policyImport, rounds: 15 },
   'policy-size': { run: policySize, rounds: 11 },
@@ -44,7 +46,7 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
 /** Benchmarks that do not depend on the address family, or use IPv4 from outside. */
 const IPV4_ONLY = new Set([
   ...['dockerd-restart', 'plugin-calls', 'published-port', 'service', 'service-count', 'between-hosts'],
-  ...['convergence', 'dns-rules', 'outside-stream'],
+  ...['convergence', 'dns-denial', 'dns-rules', 'outside-stream'],
 ]);
 
 const ARGUMENTS = {

@@ -1,6 +1,7 @@
 /** Private Docker hosts for benchmarks. */
 export { callApi, setPolicy } from './lab/api.ts';
 export { ClusterLab } from './lab/cluster-lab.ts';
+export { compile } from './lab/compile.ts';
 export { LabHost } from './lab/host.ts';
 export { Lan } from './lab/lan.ts';
 export type { LabNamespace } from './lab/namespace.ts';

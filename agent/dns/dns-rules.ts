@@ -90,7 +90,9 @@ export class DnsRules {
     const query = { server: peer, sameNetwork: false, protocol: UDP };
     const lists = resolvableNames(policy, subject, query, datapath.enforcement.context);
     const isAudited = (): boolean => !owner.noWorld && (owner.audit === true || datapath.audit);
+    let domains: string[] | undefined;
     return {
+      searchDomains: () => (domains ??= files.dnsServers.searchDomainsOf(owner.containerId)),
       isAllowed: (name) => isTrusted && isResolvable(lists, name),
       isAudited,
       onAnswer: (name, addresses, ttl) => {

@@ -1,8 +1,8 @@
 /** Finds the DNS servers of containers. Docker stores them when a container starts, and the container keeps them. */
-import { basename } from 'node:path';
+import { basename, join } from 'node:path';
 import { readDnsServers } from './container-file.ts';
 import type { DockerFolderSource } from './docker-folder.ts';
-import { defaultDnsServers, isLoopback, PUBLIC_SERVERS } from './resolv-conf.ts';
+import { defaultDnsServers, isLoopback, PUBLIC_SERVERS, readSearchDomains } from './resolv-conf.ts';
 import { databaseTime, readSandboxServers, type SandboxServers } from './sandbox-record.ts';
 
 /** Changes that follow each other closely can have the same time. */
@@ -45,6 +45,13 @@ export class DnsServers {
     if (stored === undefined) return undefined;
     const own = folder === undefined ? [] : readDnsServers(folder, containerId);
     return stored.isHost && own.length === 0 ? stored.servers : [];
+  }
+
+  searchDomainsOf(containerId: string): string[] {
+    const folder = this.#folder()?.path;
+    return folder === undefined
+      ? []
+      : readSearchDomains(join(folder, 'containers', containerId, 'resolv.conf'));
   }
 
   /** Parses the database only after changes. */

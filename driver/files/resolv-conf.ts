@@ -1,10 +1,13 @@
 /** The DNS servers to which Docker forwards queries of containers: those of the host, unless others are configured. */
-import { readFileSync } from 'node:fs';
+import { readFileSync, statSync } from 'node:fs';
 
 const FILE = '/etc/resolv.conf';
 const DOCKER_FILE = '/etc/docker/daemon.json';
 /** systemd-resolved writes its upstream servers here. Docker reads this file if its stub is the only server. */
 const BEHIND_STUB = '/run/systemd/resolve/resolv.conf';
+/** A container can write to its resolv.conf. */
+const MAX_BYTES = 4096;
+const MAX_DOMAINS = 32;
 const STUB = '127.0.0.53';
 /** Docker uses them if all servers of the host have loopback addresses. */
 export const PUBLIC_SERVERS = ['8.8.8.8', '8.8.4.4', '2001:4860:4860::8888', '2001:4860:4860::8844'] as const;
@@ -47,4 +50,15 @@ export function defaultDnsServers(flags?: string, read: (path: string) => string
   if (servers.length === 0) servers = serversIn(read(FILE));
   if (servers.length === 1 && servers[0] === STUB) servers = serversIn(read(BEHIND_STUB));
   return servers;
+}
+
+/** Returns the search domains in a resolv.conf, in lower case and without a dot at the end. */
+export function readSearchDomains(path: string): string[] {
+  if ((statSync(path, { throwIfNoEntry: false })?.size ?? 0) > MAX_BYTES) return [];
+  const lines = readText(path)
+    .toLowerCase()
+    .matchAll(/^[ \t]*(?:search|domain)[ \t]+([^#;\n]+)/gm);
+  return [...lines]
+    .flatMap(([, list = '']) => list.match(/[^\s.]+(\.[^\s.]+)*/g) ?? [])
+    .slice(0, MAX_DOMAINS);
 }

@@ -40,7 +40,7 @@ test('a change of DNS rules applies to open connections', async () => {
     client.write(QUERY);
     if (now === DENIED) {
       const [response] = (await once(client, 'data')) as [Buffer];
-      assert.equal(response.readUInt8(5) & 0xf, 3, 'the name does not exist');
+      assert.equal(response.readUInt8(5) & 0xf, 5, 'REFUSED');
       client.destroy();
     } else await assert.rejects(once(client, 'data'), { code: 'ECONNRESET' });
   }

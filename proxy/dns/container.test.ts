@@ -107,7 +107,7 @@ after(() => {
 /** Returns the source of the answer to a query: the server's name, "web" for the service, or "denied". */
 function sourceOf(response: Buffer): string | undefined {
   assert.equal(response.readUInt16BE(), 0x1234);
-  if ((response[3]! & 0xf) === NAME_ERROR) return 'denied';
+  if ([NAME_ERROR, REFUSED].includes(response[3]! & 0xf)) return 'denied';
   const address = [...response.subarray(-4)].join('.');
   return Object.keys(ADDRESSES).find((key) => ADDRESSES[key] === address);
 }

@@ -9,6 +9,7 @@ import { refuse, report } from './name-rules.ts';
 const SERVER = '127.0.0.53';
 const ADDRESS = Buffer.from('c00c000100010000003c0004c6336401', 'hex');
 const NAME_ERROR = 3;
+const REFUSED = 5;
 const CLIENT = { port: 4000, protocol: 17 };
 const TRUNCATED = 0x02;
 
@@ -115,7 +116,7 @@ test('a query with EDNS is refused with the reason "Prohibited"', () => {
   const asked = Buffer.concat([query(7, 'other', 'test'), Buffer.from('0000291000000080000000', 'hex')]);
   asked[11] = 1;
   const refusal = refuse(asked, rules, CLIENT)!;
-  assert.deepEqual([refusal[3]! & 0xf, refusal[11]], [NAME_ERROR, 1]);
+  assert.deepEqual([refusal[3]! & 0xf, refusal[11]], [REFUSED, 1]);
   assert.match(refusal.toString('hex'), /000f00020012$/);
 });
 

@@ -132,16 +132,20 @@ export function failureOf(query: Buffer): Buffer {
   return response;
 }
 
-/**
- * Returns the response to a query for a name that is not allowed: that it does not exist. With REFUSED, musl waits five
- * seconds for another answer, and glibc does not try further search domains. Clients with EDNS get the real reason, too.
- */
-export function refusalOf(query: Buffer, end = HEADER): Buffer {
+/** Whether an EDNS record follows the question, which ends at `end`. */
+export function hasEdnsAt(query: Buffer, end: number): boolean {
+  return query.length > end + 2 && query.readUInt16BE(end + 1) === EDNS_TYPE;
+}
+
+/** Returns the response to a query that is not allowed. Clients with EDNS also get the error "Prohibited". */
+export function refusalOf(query: Buffer, end = HEADER, code: 'refused' | 'nameError' = 'refused'): Buffer {
   const hasName = end > HEADER;
-  const hasEdns = hasName && query.length > end + 2 && query.readUInt16BE(end + 1) === EDNS_TYPE;
+  const hasEdns = hasName && hasEdnsAt(query, end);
   const response = Buffer.concat([query.subarray(0, end), hasEdns ? PROHIBITED : Buffer.alloc(0)]);
-  const code = hasName ? CODE.nameError : CODE.refused;
-  response.writeUInt16BE((query.readUInt16BE(2) & FLAG.kept) | FLAG.response | FLAG.available | code, 2);
+  response.writeUInt16BE(
+    (query.readUInt16BE(2) & FLAG.kept) | FLAG.response | FLAG.available | CODE[code],
+    2,
+  );
   response.writeUInt16BE(hasName ? 1 : 0, 4);
   response.fill(0, 6, HEADER);
   response.writeUInt16BE(hasEdns ? 1 : 0, 10);

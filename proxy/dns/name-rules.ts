@@ -1,5 +1,7 @@
 /** The DNS rules of one container for one server. */
-import { answerOf, HEADER, questionOf, refusalOf } from './message.ts';
+import { answerOf, hasEdnsAt, HEADER, questionOf, refusalOf } from './message.ts';
+
+const UDP = 17;
 
 export interface NameRules {
   /** Whether the container may resolve a name. */
@@ -10,6 +12,8 @@ export interface NameRules {
   onDenied?(name: string, client: ClientPort): void;
   /** Whether queries that are not allowed are only reported. */
   isAudited?(): boolean;
+  /** Returns the search domains of the container, in lower case. */
+  searchDomains?(): readonly string[];
 }
 
 /** The client's end of a connection to a DNS server. */
@@ -23,10 +27,20 @@ export interface ClientPort {
 export function refuse(query: Buffer, rules: NameRules, client: ClientPort): Buffer | undefined {
   if (query.length < HEADER) return Buffer.alloc(0);
   const question = questionOf(query);
-  if (question !== undefined && rules.isAllowed(question.name)) return undefined;
-  if (question !== undefined) rules.onDenied?.(question.name, client);
-  if (question !== undefined && rules.isAudited?.() === true) return undefined;
-  return refusalOf(query, question?.end);
+  if (question === undefined) return refusalOf(query);
+  const { name, end } = question;
+  if (rules.isAllowed(name)) return undefined;
+  rules.onDenied?.(name, client);
+  if (rules.isAudited?.() === true) return undefined;
+  // musl, which has no EDNS, ignores REFUSED and waits for five seconds
+  const mayBeMusl = client.protocol === UDP && !hasEdnsAt(query, end);
+  return refusalOf(query, end, mayBeMusl || isSearch(name, rules) ? 'nameError' : 'refused');
+}
+
+/** Whether a resolver may continue with another search domain, which it does not after REFUSED. */
+function isSearch(name: string, rules: NameRules): boolean {
+  const domains = rules.searchDomains?.() ?? [];
+  return domains.some((domain) => name.endsWith(`.${domain}`) || rules.isAllowed(`${name}.${domain}`));
 }
 
 /** Reports the addresses in a response. Ignores an invalid one. */

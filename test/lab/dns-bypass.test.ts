@@ -66,7 +66,7 @@ bypass.test(
     const shown = await (monitor ??= watch(host));
     for (const flag of ['+notcp', '+tcp']) {
       const query = debianProgram('dig', `@${SERVERS.dnsmasq}`, flag, 'other.example');
-      assert.match(await host.docker('exec', 'bind', ...query), /NXDOMAIN[^]*Prohibited/);
+      assert.match(await host.docker('exec', 'bind', ...query), /REFUSED[^]*Prohibited/);
     }
     await shown(`${SERVERS.dnsmasq}:53 udp other.example`, 'DNS query denied');
     await shown(`${SERVERS.dnsmasq}:53 tcp other.example`, 'DNS query denied');
@@ -84,5 +84,5 @@ bypass.test('the DNS servers of a former container with the same address do not 
     await remove(host, 'successor');
   }
   assert.match(answers[0]!, /NOERROR/);
-  assert.match(answers[1]!, /NXDOMAIN/);
+  assert.match(answers[1]!, /REFUSED/);
 });

@@ -48,7 +48,7 @@ for (const [name, address] of Object.entries(SERVERS))
     for (const text of [/ do;/, / ad;/, / cd;/, / tc /, /RRSIG/, /CNAME/, /AAAA/])
       assert.ok(name !== 'unbound' || direct.some((line) => text.test(line)), text.source);
     const denied = await dig(host, name, address, ['denied.test A']);
-    assert.match(denied.join(), /EDE: 18 \(Prohibited\).*NXDOMAIN/);
+    assert.match(denied.join(), /EDE: 18 \(Prohibited\).*REFUSED/);
     assert.deepEqual(await dig(host, name, BIND6, QUERIES), await dig(host, 'free', BIND6, QUERIES));
     const urls = ['http://api.example', 'http://www.example', 'http://six.example'];
     assert.deepEqual([...(await reachable(host, name, urls))].toSorted(), urls.toSorted());
@@ -124,7 +124,7 @@ servers.test('the monitor and the trace use the names of addresses', async (host
 
 servers.test('search domains and aliases of containers work beside DNS rules', async (host) => {
   const target = await start(host, 'target', { network: NETWORK, flags: ['--network-alias', 'alias'] });
-  const search = ['--dns-search', 'denied.test', '--dns-search', 'example'];
+  const search = ['--dns-search', 'denied.test', '--dns-search', 'example', '--dns-opt', 'edns0'];
   const labels = ['weir.egress=*.example:80, target:80'];
   await start(host, 'seeker', { network: NETWORK, labels, flags: ['--dns', SERVERS.bind, ...search] });
   const expected = { api: 'outside', 'api.example': 'outside', target: 'target', alias: 'target' };
