@@ -1,6 +1,6 @@
 import type { NameSelector } from '../rule.ts';
 
-const LABEL = /^[-a-z0-9_]+$/;
+const NAME = /^[-a-z0-9_]+(\.[-a-z0-9_]+)*$/;
 const DEEP = '**';
 
 /** Returns the selector as text. A name contains no `*`, so both kinds have different texts. */
@@ -11,9 +11,11 @@ export function selectorName({ matchName, matchPattern = '' }: NameSelector): st
 /** Whether a text of `selectorName` selects a DNS name, which is in lower case and has no dot at the end. */
 export function selectsName(selector: string, name: string): boolean {
   if (selector === '*' || selector === name) return true;
-  if (!selector.includes('*')) return false;
+  const last = selector.lastIndexOf('*');
+  if (last < 0 || !name.endsWith(selector.slice(last + 1)) || !NAME.test(name)) return false;
+  // the usual pattern, such as *.example.org
+  if (last === 0) return name.lastIndexOf('.', name.length - selector.length) < 0;
   const [patterns, labels] = [selector.split('.'), name.split('.')];
-  if (!labels.every((label) => LABEL.test(label))) return false;
   const extra = labels.length - patterns.length;
   if (patterns[0] === DEEP && patterns.length > 1) {
     if (extra < 0) return false;

@@ -9,8 +9,11 @@ export const QUESTION_END = 4;
 const RECORD_HEAD = 10;
 const LABEL_MAX = 63;
 const NAME_MAX = 255;
-/** Characters that a label cannot contain in text. */
-const UNUSUAL = /[^!-~]|[.\\]/;
+/** Each byte of a label in lower case, in the format of zone files (RFC 1035, section 5.1), which is safe to print. */
+const CHARACTERS = Array.from({ length: 256 }, (_, byte) => {
+  const character = String.fromCharCode(byte);
+  return /[^!-~]|[.\\]/.test(character) ? `\\${String(byte).padStart(3, '0')}` : character.toLowerCase();
+});
 const POINTER = 0xc0;
 const TYPE = { A: 1, AAAA: 28 } as const;
 const SIZE = { 4: 4, 6: 16 } as const;
@@ -25,7 +28,6 @@ const CODE = { serverFailure: 2, nameError: 3, refused: 5 } as const;
 const EDNS_TYPE = 41;
 /** EDNS record with the error "Prohibited" (RFC 8914). */
 const PROHIBITED = Buffer.from('00002904d0000000000006000f00020012', 'hex');
-const MAPPED = Buffer.from([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff]);
 
 export interface Question {
   /** In lower case, without a dot at the end. Unusual characters are escaped, as in "a\046b" for a dot in a label. */
@@ -38,17 +40,14 @@ export interface Question {
 export function questionOf(message: Buffer): Question | undefined {
   if (message.length < HEADER || message.readUInt16BE(4) !== 1) return undefined;
   if ((message.readUInt16BE(2) & FLAG.opcode) !== 0) return undefined;
-  const text = message.toString('latin1', HEADER, HEADER + NAME_MAX);
-  const labels: string[] = [];
-  for (let at = 0; at < text.length;) {
-    const size = text.charCodeAt(at);
-    if (size > LABEL_MAX) return undefined;
-    const start = at + 1;
-    at = start + size;
-    const label = text.slice(start, at);
-    if (size > 0) labels.push(UNUSUAL.test(label) ? escaped(label) : label);
-    else if (HEADER + at + QUESTION_END > message.length) return undefined;
-    else return { name: labels.join('.').toLowerCase(), end: HEADER + at + QUESTION_END };
+  const limit = Math.min(message.length - QUESTION_END, HEADER + NAME_MAX);
+  let name = '';
+  for (let at = HEADER; at < limit;) {
+    const size = message[at++]!;
+    if (size === 0) return { name, end: at + QUESTION_END };
+    if (size > LABEL_MAX || at + size >= limit) return undefined;
+    if (name !== '') name += '.';
+    for (const end = at + size; at < end; at++) name += CHARACTERS[message[at]!]!;
   }
   return undefined;
 }
@@ -72,12 +71,6 @@ export function withId(message: Buffer, id: number): Buffer {
   return copy;
 }
 
-/** Returns a label in the format of zone files (RFC 1035, section 5.1), which is safe to print. */
-function escaped(label: string): string {
-  const escape = (each: string): string => `\\${String(each.charCodeAt(0)).padStart(3, '0')}`;
-  return Array.from(label, (each) => (UNUSUAL.test(each) ? escape(each) : each)).join('');
-}
-
 export interface Answer {
   addresses: string[];
   /** The shortest time to live of all records, in seconds. */
@@ -98,10 +91,13 @@ export function answerOf(message: Buffer, { end }: Question): Answer {
     const size = type === TYPE.A ? SIZE[4] : type === TYPE.AAAA ? SIZE[6] : 0;
     answer.ttl = Math.min(answer.ttl, message.readUInt32BE(head + 4));
     if (size === 0 || at - data !== size) continue;
-    const bytes = message.subarray(data, at);
-    answer.addresses.push(addressFromBytes(size === SIZE[4] ? Buffer.concat([MAPPED, bytes]) : bytes));
+    answer.addresses.push(size === SIZE[4] ? ipv4At(message, data) : addressFromBytes(message, data));
   }
   return answer;
+}
+
+function ipv4At(bytes: Buffer, at: number): string {
+  return `${bytes[at]}.${bytes[at + 1]}.${bytes[at + 2]}.${bytes[at + 3]}`;
 }
 
 /** Returns the offset after a name, which may end with a pointer; undefined if the message ends before. */

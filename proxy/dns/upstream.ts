@@ -100,7 +100,7 @@ export class Upstream {
   #start(unsent: Omit<Query, 'port'>): void {
     const port = this.#nextPort(unsent.startedAt);
     if (port === undefined) return;
-    const query = { ...unsent, port };
+    const query = Object.assign(unsent, { port });
     this.#queries.set(query.question, query);
     port.queries.add(query);
     port.socket.send(withId(query.sender.query, query.id));
@@ -189,7 +189,8 @@ export class Upstream {
     report(response, sender.rules);
     const message = response.length > LARGEST ? truncate(response) : response;
     for (const client of waiting)
-      if (isEqual(client, sender)) client.reply(withId(message, client.query.readUInt16BE()));
+      if (client === sender || isEqual(client, sender))
+        client.reply(withId(message, client.query.readUInt16BE()));
       else this.send(client);
   }
 }
