@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { test } from 'node:test';
-import { defaultDnsServers } from './resolv-conf.ts';
+import { defaultDnsServers, readSearchDomains } from './resolv-conf.ts';
 
 function find(files: Record<string, string>): string[] {
   return defaultDnsServers('/cmdline', (path) => files[path] ?? '');
@@ -26,4 +29,12 @@ test('servers that Docker is configured to use replace those of the host', () =>
   assert.deepEqual(withFile('{ "debug": true }'), ['127.0.0.1']);
   assert.deepEqual(withFile('not JSON'), ['127.0.0.1']);
   assert.deepEqual(find({ ...host, '/cmdline': 'dockerd\0--dns\x00192.0.2.54\0' }), ['192.0.2.54']);
+});
+
+test('reads search domains only from the start of a file, which a container can enlarge', (context) => {
+  const folder = mkdtempSync(join(tmpdir(), 'weir-resolv-'));
+  context.after(() => rmSync(folder, { recursive: true }));
+  const path = join(folder, 'resolv.conf');
+  writeFileSync(path, `search Corp.example. lan . # old${'\n'.repeat(5000)}search late`);
+  assert.deepEqual(readSearchDomains(path), ['corp.example', 'lan']);
 });

@@ -1,5 +1,5 @@
 /** The DNS servers to which Docker forwards queries of containers: those of the host, unless others are configured. */
-import { readFileSync, statSync } from 'node:fs';
+import { closeSync, openSync, readFileSync, readSync } from 'node:fs';
 
 const FILE = '/etc/resolv.conf';
 const DOCKER_FILE = '/etc/docker/daemon.json';
@@ -54,11 +54,24 @@ export function defaultDnsServers(flags?: string, read: (path: string) => string
 
 /** Returns the search domains in a resolv.conf, in lower case and without a dot at the end. */
 export function readSearchDomains(path: string): string[] {
-  if ((statSync(path, { throwIfNoEntry: false })?.size ?? 0) > MAX_BYTES) return [];
-  const lines = readText(path)
+  const lines = readStart(path)
     .toLowerCase()
     .matchAll(/^[ \t]*(?:search|domain)[ \t]+([^#;\n]+)/gm);
   return [...lines]
     .flatMap(([, list = '']) => list.match(/[^\s.]+(\.[^\s.]+)*/g) ?? [])
     .slice(0, MAX_DOMAINS);
+}
+
+/** Returns the first bytes of a file; nothing if it cannot be read. */
+function readStart(path: string): string {
+  const bytes = Buffer.alloc(MAX_BYTES);
+  let fd: number | undefined;
+  try {
+    fd = openSync(path, 'r');
+    return bytes.toString('latin1', 0, readSync(fd, bytes));
+  } catch {
+    return '';
+  } finally {
+    if (fd !== undefined) closeSync(fd);
+  }
 }

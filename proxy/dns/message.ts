@@ -64,6 +64,16 @@ export function isFailure(response: Buffer): boolean {
   return code === CODE.serverFailure || code === CODE.refused;
 }
 
+/** Whether a message is a response without an error. Servers copy the records of a query into some errors. */
+export function isSuccess(message: Buffer): boolean {
+  return (message.readUInt16BE(2) & (FLAG.response | 0xf)) === FLAG.response;
+}
+
+/** Whether a message is a query without records in its answer section, which a server could return as its own. */
+export function isPlainQuery(message: Buffer): boolean {
+  return (message.readUInt16BE(2) & FLAG.response) === 0 && message.readUInt16BE(6) === 0;
+}
+
 /** Returns a copy of a message with another ID. */
 export function withId(message: Buffer, id: number): Buffer {
   const copy = Buffer.from(message);

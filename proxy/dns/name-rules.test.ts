@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type NameRules, refuse } from './name-rules.ts';
+import { type NameRules, refuse, report } from './name-rules.ts';
 
 const PROTOCOLS = { TCP: 6, UDP: 17 };
 const CODES = { NXDOMAIN: 3, REFUSED: 5 };
@@ -26,3 +26,23 @@ for (const [name, protocol, edns, code] of [
     const response = refuse(query, rules, { port: 40_000, protocol: PROTOCOLS[protocol] });
     assert.equal(response!.readUInt8(3) & 0xf, CODES[code]);
   });
+
+/** Returns a message about an allowed name with these flags, and with an address in its answer section. */
+function withAddress(flags: string): Buffer {
+  const name = Buffer.from('\x04wiki\x04corp\x07example\0').toString('hex');
+  return Buffer.from(`1234${flags}0001000100000000${name}00010001c00c000100010000003c0004c6336401`, 'hex');
+}
+
+test('refuses a query that contains an answer, which a server could return as its own', () => {
+  assert.equal(
+    refuse(withAddress('0100'), rules, { port: 40_000, protocol: 17 })?.readUInt8(3),
+    0x80 | CODES.REFUSED,
+  );
+});
+
+test('learns addresses only from responses without an error', () => {
+  const learned: string[] = [];
+  for (const flags of ['0100', '8101', '8105', '8180'])
+    report(withAddress(flags), { ...rules, onAnswer: () => learned.push(flags) });
+  assert.deepEqual(learned, ['8180']);
+});

@@ -1,5 +1,5 @@
 /** The DNS rules of one container for one server. */
-import { answerOf, hasEdnsAt, HEADER, questionOf, refusalOf } from './message.ts';
+import { answerOf, hasEdnsAt, HEADER, isPlainQuery, isSuccess, questionOf, refusalOf } from './message.ts';
 
 const UDP = 17;
 
@@ -27,7 +27,7 @@ export interface ClientPort {
 export function refuse(query: Buffer, rules: NameRules, client: ClientPort): Buffer | undefined {
   if (query.length < HEADER) return Buffer.alloc(0);
   const question = questionOf(query);
-  if (question === undefined) return refusalOf(query);
+  if (question === undefined || !isPlainQuery(query)) return refusalOf(query, question?.end);
   const { name, end } = question;
   if (rules.isAllowed(name)) return undefined;
   rules.onDenied?.(name, client);
@@ -46,7 +46,7 @@ function isSearch(name: string, rules: NameRules): boolean {
 /** Reports the addresses in a response. Ignores an invalid one. */
 export function report(response: Buffer, rules: NameRules): void {
   const question = questionOf(response);
-  if (question === undefined) return;
+  if (question === undefined || !isSuccess(response)) return;
   const { addresses, ttl } = answerOf(response, question);
   if (addresses.length > 0) rules.onAnswer(question.name, addresses, ttl);
 }
