@@ -35,50 +35,57 @@ function modelAllows(
 
 test('reports exactly the changes of the reference model for random policies', () => {
   const seen = { same: 0, allowed: 0, denied: 0 };
-  fc.assert(
-    fc.property(
-      fc.tuple(random.rules, random.rules, random.context),
-      fc.array(random.peer, { minLength: 1, maxLength: 3 }),
-      fc.array(random.subject, { minLength: 1, maxLength: 2 }),
-      fc.array(random.flow, { minLength: 1, maxLength: 5 }),
-      ([first, second, context], others, subjects, flows) => {
-        const [before, after] = [first, second].map((texts) => parsePolicy(JSON.stringify(texts), 'random'));
-        assert.ok(before && after);
-        const cidrs = [...new Set([...compile(before).cidrs, ...compile(after).cidrs])];
-        const identities = new Identities(cidrs);
-        const modelPeers = [...subjects, ...others];
-        const peers = new Map(modelPeers.map((peer) => identities.of(peer)).map((peer) => [peer.id, peer]));
-        const known = [...peers.values()].filter(({ cidr }) => cidr === undefined);
-        const comparison = new PolicyComparison(
-          { before, after },
-          { peers: known, context: contextOf(context) },
-        );
-        const changes = [...comparison.changes()].flat();
-        for (const source of modelPeers) {
-          for (const destination of modelPeers) {
-            for (const { protocol, port } of flows) {
-              const connection = { source, destination, protocol, port };
-              const was: boolean = modelAllows(before, connection, context);
-              const will: boolean = modelAllows(after, connection, context);
-              const expected: keyof typeof seen = was === will ? 'same' : will ? 'allowed' : 'denied';
-              const ends = [identities.of(source).labels.join(), identities.of(destination).labels.join()];
-              assert.equal(
-                verdictIn(changes, ends, { protocol, port }),
-                expected,
-                JSON.stringify(connection),
-              );
-              const live = { source: endOf(source, identities), destination: endOf(destination, identities) };
-              const verdicts = comparison.compareConnection({ ...live, protocol, port });
-              assert.deepEqual(verdicts, { before: was, after: will }, JSON.stringify(connection));
-              seen[expected]++;
+  const isVaried = (): boolean => Math.min(...Object.values(seen)) > 30;
+  for (let round = 0; round < 5 && !isVaried(); round++)
+    fc.assert(
+      fc.property(
+        fc.tuple(random.rules, random.rules, random.context),
+        fc.array(random.peer, { minLength: 1, maxLength: 3 }),
+        fc.array(random.subject, { minLength: 1, maxLength: 2 }),
+        fc.array(random.flow, { minLength: 1, maxLength: 5 }),
+        ([first, second, context], others, subjects, flows) => {
+          const [before, after] = [first, second].map((texts) =>
+            parsePolicy(JSON.stringify(texts), 'random'),
+          );
+          assert.ok(before && after);
+          const cidrs = [...new Set([...compile(before).cidrs, ...compile(after).cidrs])];
+          const identities = new Identities(cidrs);
+          const modelPeers = [...subjects, ...others];
+          const peers = new Map(modelPeers.map((peer) => identities.of(peer)).map((peer) => [peer.id, peer]));
+          const known = [...peers.values()].filter(({ cidr }) => cidr === undefined);
+          const comparison = new PolicyComparison(
+            { before, after },
+            { peers: known, context: contextOf(context) },
+          );
+          const changes = [...comparison.changes()].flat();
+          for (const source of modelPeers) {
+            for (const destination of modelPeers) {
+              for (const { protocol, port } of flows) {
+                const connection = { source, destination, protocol, port };
+                const was: boolean = modelAllows(before, connection, context);
+                const will: boolean = modelAllows(after, connection, context);
+                const expected: keyof typeof seen = was === will ? 'same' : will ? 'allowed' : 'denied';
+                const ends = [identities.of(source).labels.join(), identities.of(destination).labels.join()];
+                assert.equal(
+                  verdictIn(changes, ends, { protocol, port }),
+                  expected,
+                  JSON.stringify(connection),
+                );
+                const live = {
+                  source: endOf(source, identities),
+                  destination: endOf(destination, identities),
+                };
+                const verdicts = comparison.compareConnection({ ...live, protocol, port });
+                assert.deepEqual(verdicts, { before: was, after: will }, JSON.stringify(connection));
+                seen[expected]++;
+              }
             }
           }
-        }
-      },
-    ),
-    { numRuns: 80 },
-  );
-  assert.ok(Math.min(...Object.values(seen)) > 30, `one-sided test: ${JSON.stringify(seen)}`);
+        },
+      ),
+      { numRuns: 80 },
+    );
+  assert.ok(isVaried(), `one-sided test: ${JSON.stringify(seen)}`);
 });
 
 /** Returns the peer as in LiveConnection: external peers are addresses. */
