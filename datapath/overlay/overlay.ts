@@ -69,11 +69,15 @@ export class Overlay {
 
   /**
    * Adds or replaces the container that has an address. In force when this returns. Throws UserError POLICY_TOO_LARGE if
-   * the policy map has no space for its identity.
+   * the policy map has no space for its identity, and an error if containers with other labels have that number.
    */
   add(address: string, remote: Remote): void {
+    if (isDeepStrictEqual(this.#remotes.get(address), remote)) return;
+    // a host reuses numbers, which this one may have missed while it was not connected
+    if (this.#isAmbiguous(remote)) this.remove(address);
+    if (this.#isAmbiguous(remote))
+      throw new Error(`containers with other labels have identity ${remote.identity}`);
     const before = this.#remotes.get(address);
-    if (isDeepStrictEqual(before, remote)) return;
     this.#options.enforcement.addPeer(remote.identity, remote.labels);
     this.#options.ipcache.addRemote(address, remote);
     this.#remotes.set(address, remote);
@@ -103,6 +107,10 @@ export class Overlay {
   /** Returns the labels of an identity that containers of other hosts have. */
   labelsOf(identity: number): readonly string[] | undefined {
     return this.#identities.get(identity)?.labels;
+  }
+
+  #isAmbiguous({ identity, labels }: Remote): boolean {
+    return !isDeepStrictEqual(this.labelsOf(identity) ?? labels, labels);
   }
 
   #configure(overlay: number): void {
