@@ -10,6 +10,7 @@ import type { Parts } from './parts.ts';
 import { ShutdownHooks } from './shutdown-hooks.ts';
 import type { Environment, Subsystem } from './subsystem.ts';
 import { openCluster } from './cluster/cluster.ts';
+import { openOutageExchange } from './cluster/outage.ts';
 import { openClusterSync } from './cluster/sync.ts';
 import { openClusterContainers } from './cluster/traffic.ts';
 import { openDatapath } from './subsystems/datapath.ts';
@@ -134,6 +135,7 @@ export class Agent {
     await this.#add('plugin', openPlugin(environment, parts, dockerDns.prepare));
     const { states } = await this.#add('states of services', openServiceTasks(environment, parts));
     await this.#add('Docker events', openDockerSync(environment, { ...parts, states }));
+    await this.#add('containers during outages', openOutageExchange(environment, parts));
     await this.#add('cluster', openClusterSync(environment, parts));
   }
 

@@ -257,7 +257,7 @@ paths:
       summary: Join the cluster of a token. The agent starts again after the response
       requestBody:
         required: true
-        content: { application/json: { schema: { $ref: '#/components/schemas/JoinToken' } } }
+        content: { application/json: { schema: { $ref: '#/components/schemas/JoinRequest' } } }
       responses:
         '200': { $ref: '#/components/responses/JoinedCluster' }
         default: { $ref: '#/components/responses/Error' }
@@ -290,6 +290,8 @@ paths:
     post:
       operationId: createToken
       summary: Create a token with which other hosts can join within 24 hours
+      parameters:
+        - { name: rotate, in: query, description: Make all earlier tokens invalid, schema: { type: boolean } }
       responses:
         '200': { $ref: '#/components/responses/JoinToken' }
         default: { $ref: '#/components/responses/Error' }
@@ -1032,12 +1034,18 @@ components:
     Node:
       type: object
       additionalProperties: false
-      required: [name, address, prefixes, version, revision, routing, local]
+      required: [name, address, prefixes, state, version, revision, routing, local]
       properties:
         name: { type: string }
         address: { type: string, description: Empty if the host has no uplink }
         prefixes: { type: array, description: Subnets of its networks, items: { type: string } }
-        version: { type: string, description: Version of its agent }
+        state:
+          {
+            type: string,
+            enum: [ready, unreachable],
+            description: Whether its agent is connected to the cluster,
+          }
+        version: { type: string, description: Version of its agent; empty if it is unreachable }
         revision: { type: integer, description: Revision of the policy that it enforces }
         routing:
           { type: string, enum: [vxlan, native], description: How it gets packets of containers on this host }
@@ -1180,6 +1188,13 @@ components:
       required: [token]
       properties:
         token: { type: string, maxLength: 4096 }
+    JoinRequest:
+      type: object
+      additionalProperties: false
+      required: [token]
+      properties:
+        token: { type: string, maxLength: 4096 }
+        host: { type: string, maxLength: 300, description: Name or address of a host of the cluster }
     ClusterStatus:
       type: object
       additionalProperties: false

@@ -321,7 +321,9 @@ export interface Node {
   address: string;
   /** Subnets of its networks */
   prefixes: string[];
-  /** Version of its agent */
+  /** Whether its agent is connected to the cluster */
+  state: 'ready' | 'unreachable';
+  /** Version of its agent; empty if it is unreachable */
   version: string;
   /** Revision of the policy that it enforces */
   revision: number;
@@ -440,6 +442,11 @@ export interface ServiceSpec {
 }
 export interface JoinToken {
   token: string;
+}
+export interface JoinRequest {
+  token: string;
+  /** Name or address of a host of the cluster */
+  host?: string;
 }
 export interface ClusterStatus {
   name: string;

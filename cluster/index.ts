@@ -28,5 +28,6 @@ export { CERTIFICATE_FILES } from './managed/membership.ts';
 export { hasBlock, IdentityBlocks } from './slots/identity-blocks.ts';
 export { Nodes } from './nodes/nodes.ts';
 export type { Node, NodeFacts } from './nodes/nodes.ts';
+export { type Peer, PEER_CHANNEL_PORT, PeerChannel } from './nodes/peer-channel.ts';
 export { SharedRecords } from './shared-records.ts';
 export { Slices } from './slots/slices.ts';

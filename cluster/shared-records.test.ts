@@ -142,3 +142,36 @@ test('ignores events that are older than the last write', async () => {
   records.close();
   await store.close();
 });
+
+test('the local copy also has the records that existed before the first start', async () => {
+  const store = await openEmbeddedStore({ file: join(folder, 'before.json'), log: silentLog });
+  await store.put('things/one/a', 1);
+  const records = new SharedRecords({
+    store,
+    local: store,
+    prefix: 'things/',
+    node: 'two',
+    onChange: () => {},
+  });
+  await records.restore();
+  await records.keepCopy();
+  assert.equal((await store.get('cluster/things/one/a'))?.value, 1);
+  await store.close();
+});
+
+test('records that a host sends itself count until it has written them, but not for names of others', async () => {
+  const store = await openEmbeddedStore({ file: join(folder, 'received.json'), log: silentLog });
+  const { records, seen } = open(store, 'own');
+  await store.put('things/one/a', 1);
+  await store.put('things/two/b', 2);
+  records.receive('one', Object.entries({ b: 3, c: 4 }));
+  records.close();
+  records.open();
+  await store.put('other', 0);
+  assert.deepEqual(Object.fromEntries(seen()), { 'two/b': 2, 'one/c': 4 });
+  records.receive('one', undefined);
+  records.review();
+  await store.put('other', 0);
+  assert.deepEqual(Object.fromEntries(seen()), { 'two/b': 2, 'one/a': 1 });
+  await store.close();
+});

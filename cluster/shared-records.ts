@@ -5,13 +5,15 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import { Changes, KeyedLock } from '../base/index.ts';
+import { Changes, KeyedLock, monotonicClock } from '../base/index.ts';
 import type { Entry, Operation, Store, Watch, WatchEvent } from '../kvstore/index.ts';
 
 /** Largest number of operations in one transaction; etcd's default limit is 128. */
 const BATCH = 100;
 /** Time after which a host starts without the shared store. */
 const RESTORE_MS = 1_000;
+/** Time for which records that a host has sent itself take precedence over a list of the shared store. */
+const RECEIVED_MS = 30_000;
 
 export interface RecordsOptions<T> {
   store: Store;
@@ -45,6 +47,8 @@ export class SharedRecords<T> {
   readonly #writes = new KeyedLock();
   /** Names of records of other hosts that differ from the copy. */
   readonly #uncopied = new Set<string>();
+  /** Hosts that have sent their records themselves, with the end of their precedence. */
+  readonly #received = new Map<string, number>();
   #isWithdrawn = false;
   #watch: Watch | undefined;
   /** Revision of the last record that this host has written. */
@@ -69,7 +73,13 @@ export class SharedRecords<T> {
     const entries = store.list(prefix).catch((): Entry[] => []); // `open` reads them later
     const isLate = sleep(RESTORE_MS, [] as Entry[], { ref: false });
     for (const entry of await Promise.race([entries, isLate])) this.#set(entry);
+    for (const name of this.#others.keys()) this.#uncopied.add(name);
     return this.#others;
+  }
+
+  /** Whether this process has received the records of the shared store. */
+  get isFollowed(): boolean {
+    return this.#followed > 0;
   }
 
   /** Starts to watch the records. */
@@ -120,6 +130,37 @@ export class SharedRecords<T> {
     if ((this.#own.get(name)?.revision ?? 0) > revision) return;
     if (value === undefined) this.#own.delete(name);
     else this.#own.set(name, { value, revision });
+  }
+
+  /**
+   * Replaces the records of a host that cannot write them to the shared store. Ignores names that another host has.
+   * Undefined means that it has written them.
+   */
+  receive(node: string, records: readonly [string, T][] | undefined): void {
+    this.#received.set(node, records === undefined ? 0 : monotonicClock.now() + RECEIVED_MS);
+    if (records === undefined) return;
+    const keys = [...this.#others.keys()];
+    const taken = new Set(
+      keys.filter((key) => nodeOf(key) !== node).map((key) => key.slice(key.indexOf('/') + 1)),
+    );
+    const wanted = new Map(
+      records.filter(([name]) => !taken.has(name)).map(([name, value]) => [`${node}/${name}`, value]),
+    );
+    for (const key of new Set([...keys.filter((key) => nodeOf(key) === node), ...wanted.keys()])) {
+      if (isDeepStrictEqual(this.#others.get(key), wanted.get(key))) continue;
+      this.#setNamed(key, wanted.get(key), 0);
+      this.#uncopied.add(key);
+      this.#options.onChange(this.#others, key);
+    }
+  }
+
+  /** Lists all records again after a host has stopped to send its own, as soon as the shared store answers. */
+  review(): void {
+    const ended = [...this.#received].filter(([, end]) => end < monotonicClock.now());
+    if (ended.length === 0) return;
+    for (const [node] of ended) this.#received.delete(node);
+    this.close();
+    this.open();
   }
 
   /** Updates the copy of the others' records. Writes only differences: there may be thousands. */
@@ -179,9 +220,10 @@ export class SharedRecords<T> {
 
   #replace(entries: readonly Entry[]): void {
     const before = new Map(this.#others);
-    this.#others.clear();
+    const isListed = (key: string): boolean => !this.#received.has(nodeOf(key));
+    for (const key of before.keys()) if (isListed(key)) this.#others.delete(key);
     this.#own.clear();
-    for (const entry of entries) this.#set(entry);
+    for (const entry of entries) if (isListed(this.#nameOf(entry.key))) this.#set(entry);
     for (const name of new Set([...before.keys(), ...this.#others.keys()]))
       if (!isDeepStrictEqual(before.get(name), this.#others.get(name))) this.#uncopied.add(name);
   }
@@ -204,4 +246,8 @@ export class SharedRecords<T> {
   #nameOf(key: string): string {
     return key.slice(this.#options.prefix.length);
   }
+}
+
+function nodeOf(key: string): string {
+  return key.slice(0, key.indexOf('/'));
 }

@@ -19,6 +19,11 @@ export class ServiceCommands {
     this.#networks = networks;
   }
 
+  /** Runs a task while no command runs. */
+  exclusively<T>(task: () => Promise<T>): Promise<T> {
+    return this.#commands.run('', task);
+  }
+
   /**
    * Creates one port of a service. Does nothing if it exists with the same settings. Rejects with UserError:
    * SERVICE_INVALID, SERVICE_EXISTS, NETWORK_NOT_FOUND, PORT_IN_USE, POOL_EXHAUSTED.

@@ -92,8 +92,8 @@ export interface Member {
   networkId: string;
   containerId: string;
   containerName: string;
-  /** Whether it is on another host. */
-  isRemote?: true;
+  /** Name of its host; undefined for this one. */
+  node?: string;
   /** Labels of the container. Those of weir (`weir.…`) never come from its image. */
   labels: Readonly<Record<string, string>>;
   /** At most one per family. */

@@ -13,11 +13,14 @@ export interface Declaration {
   ports?: string;
   /** The service of Docker Swarm that the container is a task of. */
   swarmService?: string;
+  /** The labels by which defined services select the container. */
+  selected?: Record<string, string>;
 }
 
 /** Returns the labels that `Declarations` reads. */
-export function labelsOf({ ports, swarmService }: Declaration): Record<string, string> {
+export function labelsOf({ ports, swarmService, selected }: Declaration): Record<string, string> {
   return {
+    ...selected,
     ...(ports !== undefined && { [SERVICE_LABEL]: ports }),
     ...(swarmService !== undefined && { [SWARM_LABEL]: swarmService }),
   };
@@ -70,9 +73,14 @@ export class Declarations {
 
   /** Returns how the labels of a container declare services; undefined if they do not. */
   declarationOf(containerId: string): Declaration | undefined {
-    const { labels = {} } = this.members.ofContainer(containerId)[0] ?? {};
-    const { [SERVICE_LABEL]: ports, [SWARM_LABEL]: swarmService } = labels;
-    if (ports === undefined && swarmService === undefined) return undefined;
-    return { ...(ports !== undefined && { ports }), ...(swarmService !== undefined && { swarmService }) };
+    const members = this.members.ofContainer(containerId);
+    const { [SERVICE_LABEL]: ports, [SWARM_LABEL]: swarmService } = members[0]?.labels ?? {};
+    const selected = members.flatMap((member) => this.definitions.selectedLabels(member));
+    if (ports === undefined && swarmService === undefined && selected.length === 0) return undefined;
+    return {
+      ...(ports !== undefined && { ports }),
+      ...(swarmService !== undefined && { swarmService }),
+      ...(selected.length > 0 && { selected: Object.fromEntries(selected) }),
+    };
   }
 }

@@ -23,4 +23,5 @@ export { checkBackends } from './health-check.ts';
 export { type Declaration, labelsOf } from './declarations.ts';
 export { type RegistryOptions, ServiceRegistry } from './registry.ts';
 export type { VirtualService } from './sources/swarm-source.ts';
-export type { BackendView, ServiceView } from './view.ts';
+export type { Definition } from './sources/definition.ts';
+export { type BackendView, type ServiceView, viewsOfLabels } from './view.ts';

@@ -28,6 +28,8 @@ export interface RegistryOptions {
 export class ServiceRegistry {
   /** Requests the states of containers that become backends while they run. */
   refreshStates: (containerIds: readonly string[]) => Promise<void> = () => Promise.resolve();
+  /** Called after a definition or the state of a container of this host has changed. */
+  onChange: () => void = () => {};
   readonly #options: RegistryOptions;
   readonly #declared: Declarations;
   readonly #known: KnownServices;
@@ -123,17 +125,19 @@ export class ServiceRegistry {
 
   /** Sets the state of a container. In effect when it returns. */
   setContainerState(id: string, state: BackendState): void {
-    const services = this.#declared.members
-      .ofContainer(id)
-      .flatMap((member) => this.#declared.servicesOf(member));
-    if (services.length > 0 && this.#states.set(id, state))
-      for (const service of services) this.#writer.update(service);
+    const members = this.#declared.members.ofContainer(id);
+    const services = members.flatMap((member) => this.#declared.servicesOf(member));
+    // the state from another host can arrive before the definition that selects the container
+    const isRemote = members[0]?.node !== undefined;
+    if ((services.length === 0 && !isRemote) || !this.#states.set(id, state)) return;
+    for (const service of services) this.#writer.update(service);
+    if (!isRemote) this.onChange();
   }
 
   /** Returns the containers of this host that are backends. */
   containers(): string[] {
     const isHere = (id: string): boolean =>
-      this.#declared.members.ofContainer(id).some(({ isRemote }) => isRemote !== true);
+      this.#declared.members.ofContainer(id).some(({ node }) => node === undefined);
     return this.#declared.members
       .containers()
       .filter((id) => isHere(id) && this.containerState(id) !== undefined);
@@ -207,6 +211,10 @@ export class ServiceRegistry {
     });
   }
 
+  definitions(): Definition[] {
+    return this.#declared.definitions.all();
+  }
+
   definitionsOf(service: ServiceRef): Definition[] {
     return this.#declared.definitions.of(service);
   }
@@ -226,6 +234,7 @@ export class ServiceRegistry {
           ? this.#declared.definitions.delete(definition)
           : this.#declared.definitions.set(before),
       );
+      this.onChange();
     });
   }
 
@@ -233,6 +242,7 @@ export class ServiceRegistry {
   undefine(service: ServiceRef, definitions: readonly Definition[]): Promise<void> {
     return this.#change(async () => {
       for (const definition of definitions) await this.#declared.definitions.delete(definition);
+      this.onChange();
       const ports = this.#declared.portsOf(service);
       if (ports.length === 0) return this.#forget(service);
       this.#writer.update(service);

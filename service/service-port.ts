@@ -113,7 +113,7 @@ export function balancedPort(
     backends: usable.flatMap(({ addresses, port: target, weight, member }) =>
       addresses.map((address) => ({
         ...{ address, port: target, weight },
-        ...(member?.isRemote && { isRemote: member.isRemote }),
+        ...(member?.node !== undefined && { isRemote: true as const }),
       })),
     ),
   };

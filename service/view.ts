@@ -3,6 +3,7 @@ import type { BackendState, BackendStates } from './backend-states.ts';
 import type { Member, Network, Networks, ServiceName } from './contract.ts';
 import type { KnownService } from './known-services.ts';
 import type { ServicePort } from './service-port.ts';
+import { parseLabels } from './sources/labels.ts';
 import type { DeclaredBackend, Origin } from './sources/source.ts';
 
 /** Containers also resolve NAME.weir, which no container or alias of Docker hides. */
@@ -90,4 +91,34 @@ function inOrder(backends: readonly DeclaredBackend[]): DeclaredBackend[] {
 /** Docker resolves names of containers, and Compose gives replicas the name of their service as an alias. */
 function isKnownToDocker({ containerName, labels }: Member, name: string): boolean {
   return containerName === name || labels['com.docker.compose.service'] === name;
+}
+
+/** Returns the services that labels of containers declare, without the addresses and names that a host would assign. */
+export function viewsOfLabels(
+  network: string,
+  containers: Iterable<{ member: Member; state: BackendState }>,
+): ServiceView[] {
+  const views = new Map<string, ServiceView>();
+  for (const { member, state } of containers)
+    for (const { name, port, protocol, targetPort } of parseLabels(member.labels)) {
+      const key = `${name}:${port}/${protocol}`;
+      const backend = { address: member.addresses[0] ?? '', port: targetPort, weight: 1, state, member };
+      views.set(key, {
+        ...{
+          id: 0,
+          networkId: '',
+          network,
+          name,
+          port,
+          protocol,
+          addresses: [],
+          names: [],
+          hostPorts: [],
+          affinitySeconds: 0,
+        },
+        origins: ['labels'],
+        backends: [...(views.get(key)?.backends ?? []), backend],
+      });
+    }
+  return [...views.values()];
 }

@@ -16,7 +16,7 @@ import {
   serviceSpecOf,
   single,
   smallBody,
-  tokenOf,
+  joinRequestOf,
   traceRequestOf,
 } from './request.ts';
 import { selectEndpoint, selectEndpoints, selectIdentity, withLabels } from './select.ts';
@@ -175,12 +175,12 @@ function clusterRoutes(app: Express, state: AgentState): void {
     smallBody,
     respond((request) => {
       queryOf(request, []);
-      return state.joinCluster(tokenOf(request));
+      return state.joinCluster(joinRequestOf(request));
     }),
   );
   app.post(
     '/v1/cluster/tokens',
-    plain(() => state.createToken()),
+    respond((request) => state.createToken({ rotate: flag(queryOf(request, ['rotate']), 'rotate') })),
   );
 }
 

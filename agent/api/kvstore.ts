@@ -6,7 +6,7 @@ import { flag, queryOf, single } from './request.ts';
 import type { AgentState } from './state.ts';
 
 /** Private keys and join tokens of the cluster. They allow admitting hosts. */
-const SECRET = 'trust/';
+const SECRET = /^(cluster\/)?trust\//;
 /** Maximum number of unsent bytes. A client that reads too slowly is disconnected. */
 const MAX_BACKLOG = 16 * 1024 * 1024;
 
@@ -21,7 +21,7 @@ function selectionOf(state: AgentState, request: Request): Selection {
 }
 
 function shown({ key, revision, value }: Entry): api.StoreEntry {
-  return { key, revision, value: key.startsWith(SECRET) ? null : (value ?? null) };
+  return { key, revision, value: SECRET.test(key) ? null : (value ?? null) };
 }
 
 function changesOf(event: WatchEvent): api.StoreChange[] {

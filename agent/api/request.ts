@@ -147,9 +147,13 @@ export function serviceSpecOf(request: Request): api.ServiceSpec {
   return { name: textAt(name, '$.name', 256), ...Object.fromEntries(settings) };
 }
 
-/** Returns the token in the request's body. */
-export function tokenOf(request: Request): string {
-  return textAt(objectAt(jsonOf(request).value, '$', ['token'])['token'], '$.token', 4096);
+/** Returns the body of a request to join a cluster. */
+export function joinRequestOf(request: Request): api.JoinRequest {
+  const { token, host } = objectAt(jsonOf(request).value, '$', ['token', 'host']);
+  return {
+    token: textAt(token, '$.token', 4096),
+    ...(host !== undefined && { host: textAt(host, '$.host', 300) }),
+  };
 }
 
 export function backupOf(request: Request): api.ClusterBackup {

@@ -220,6 +220,7 @@ const inspect: Omit<AgentState, 'bpf' | 'flows' | `${string}Policy` | 'policy' |
       prefixes: ['10.210.1.0/24'],
       version: '0.1.0',
       revision: 2,
+      state: 'ready',
       routing: 'vxlan',
       local: true,
     },

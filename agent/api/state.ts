@@ -45,14 +45,14 @@ export interface AgentState {
   cluster(): Awaitable<api.ClusterStatus>;
   /** Creates a cluster, optionally from a backup. The agent restarts after this and the next two calls. */
   createCluster(backup?: api.ClusterBackup): Awaitable<api.JoinToken>;
-  joinCluster(token: string): Awaitable<api.JoinedCluster>;
+  joinCluster(request: api.JoinRequest): Awaitable<api.JoinedCluster>;
   leaveCluster(options: { force: boolean }): Awaitable<api.JoinedCluster>;
   /** Removes another host. Throws UserError NODE_NOT_FOUND. */
   evictMember(name: string): Awaitable<api.Eviction>;
   backUpCluster(): Awaitable<api.ClusterBackup>;
   /** Returns the store of the cluster, if there is one, or that of this host. */
   kvstore(options: { local: boolean }): Pick<Store, 'list' | 'watch' | 'probe'>;
-  createToken(): Awaitable<api.JoinToken>;
+  createToken(options: { rotate: boolean }): Awaitable<api.JoinToken>;
   /** Returns published ports and services, one item for each port. */
   services(): Awaitable<api.Service[]>;
   /** Returns all ports of the service. Resolves when it is stored and in effect. Idempotent. */

@@ -36,6 +36,11 @@ export class Announcements {
     return this.#unconfirmed;
   }
 
+  /** Whether the shared store has not taken a container in time. */
+  get isStoreLate(): boolean {
+    return this.#isStoreLate;
+  }
+
   /** Why containers start before other hosts can reach them. */
   get problems(): string[] {
     return [...this.#late.keys()].map(
@@ -61,7 +66,7 @@ export class Announcements {
     const revision = await Promise.race([published, sleep(TIMEOUT_MS, undefined, { ref: false })]);
     if (revision === undefined) {
       this.#isStoreLate = true;
-      log.warn('containers start before other hosts can reach them: the shared store does not answer');
+      log.warn('the shared store does not answer: containers are sent to the other hosts directly');
       return false;
     }
     await followed(revision, left());

@@ -47,8 +47,8 @@ test('containers of other hosts are backends while this host has containers on t
   await backends.update(containers);
   const [member] = [...members.values()];
   assert.deepEqual(
-    [member?.networkId, member?.isRemote, member?.addresses],
-    ['n1', true, ['10.210.1.2', 'fd00::2']],
+    [member?.networkId, member?.node, member?.addresses],
+    ['n1', 'host2', ['10.210.1.2', 'fd00::2']],
   );
   assert.equal(states.get('c1'), 'healthy');
   lost.add('host2');

@@ -5,8 +5,8 @@
 import { isDeepStrictEqual } from 'node:util';
 import { describeError, KeyedLock } from '../../base/index.ts';
 import type { Log } from '../../base/index.ts';
-import { labelsOf } from '../../service/index.ts';
-import type { BackendState, Declaration, Member, ServiceRegistry } from '../../service/index.ts';
+import { labelsOf, viewsOfLabels } from '../../service/index.ts';
+import type { BackendState, Declaration, Member, ServiceRegistry, ServiceView } from '../../service/index.ts';
 import type { SharedContainer } from './containers.ts';
 
 /** How a container declares services. */
@@ -19,7 +19,7 @@ export interface SharedBackend extends Declaration {
 
 export interface ClusterBackendsOptions {
   services: Pick<ServiceRegistry, 'join' | 'leave' | 'setContainerState'>;
-  /** Returns the networks of the cluster that have containers on this host: name → ID. Only these need services. */
+  /** Returns the networks of the cluster that have containers or defined services on this host: name → ID. */
   networks: () => ReadonlyMap<string, string>;
   /** Whether a host has disappeared. Its containers take no new connections. */
   isLost: (node: string) => boolean;
@@ -46,12 +46,23 @@ export class ClusterBackends {
   /** Replaces all backends of other hosts. `containers` are their containers by "NODE/ADDRESS". */
   update(containers: ReadonlyMap<string, SharedContainer>): Promise<void> {
     return this.#updates.run('', async () => {
-      const wanted = this.#backendsOf(containers);
+      const wanted = this.#backendsOf(containers, this.#options.networks());
       for (const key of this.#refused.keys()) if (!wanted.has(key)) this.#refused.delete(key);
       for (const key of this.#joined.keys()) if (!wanted.has(key)) await this.#change(key, undefined);
       for (const [key, backend] of wanted)
         if (!isDeepStrictEqual(this.#joined.get(key), backend)) await this.#change(key, backend);
     });
+  }
+
+  /** Returns the services of networks that this host does not use. They have no address here. */
+  elsewhere(containers: ReadonlyMap<string, SharedContainer>): ServiceView[] {
+    const used = this.#options.networks();
+    const names = new Set(
+      [...containers.values()].map(({ network }) => network).filter((name) => !used.has(name)),
+    );
+    return [...names].flatMap((name) =>
+      viewsOfLabels(name, this.#backendsOf(containers, new Map([[name, '']])).values()),
+    );
   }
 
   async #change(key: string, backend: Backend | undefined): Promise<void> {
@@ -77,9 +88,11 @@ export class ClusterBackends {
   }
 
   /** Containers with two addresses have two records. */
-  #backendsOf(containers: ReadonlyMap<string, SharedContainer>): Map<string, Backend> {
+  #backendsOf(
+    containers: ReadonlyMap<string, SharedContainer>,
+    networks: ReadonlyMap<string, string>,
+  ): Map<string, Backend> {
     const { isLost } = this.#options;
-    const networks = this.#options.networks();
     const found = new Map<string, Backend>();
     for (const [path, { name, network, backend }] of containers) {
       const networkId = networks.get(network);
@@ -91,7 +104,7 @@ export class ClusterBackends {
       const addresses = [...(found.get(key)?.member.addresses ?? []), address];
       const labels = labelsOf(backend);
       found.set(key, {
-        member: { key, networkId, containerId, containerName: name, labels, addresses, isRemote: true },
+        member: { key, networkId, containerId, containerName: name, labels, addresses, node },
         state: isLost(node) ? 'unhealthy' : state,
       });
     }

@@ -37,7 +37,7 @@ export async function claimAddresses({
       await onConflict();
     }
   };
-  for (const { subnet, address, container } of containers.addresses())
+  for (const { subnet, address, container } of containers.own.addresses())
     await claim(subnet, address, () =>
       conflicts.push(`recreate container ${container}: its address ${address} belongs to another host`),
     );

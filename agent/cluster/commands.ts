@@ -13,9 +13,10 @@ import {
 import type { Admitted, Membership } from '../../cluster/index.ts';
 import { openEtcdMembership } from '../../kvstore/index.ts';
 import type { EtcdMember, EtcdMembership, Store } from '../../kvstore/index.ts';
+import { hostAndPort } from '../config/value.ts';
 import type { Parts } from '../parts.ts';
 import { requireCluster } from '../views/cluster.ts';
-import { addressesOfNetworks, addressOfNode } from '../views/node.ts';
+import { addressOfNode, mdnsAddresses } from '../views/node.ts';
 import { openShared, prefixOf, prepare, repeated, SERVER_NAME } from './cluster.ts';
 
 /** Delay before the agent restarts, so that the client gets the response. */
@@ -54,10 +55,14 @@ export class ClusterCommands {
     }
   }
 
-  async join(token: string): Promise<api.JoinedCluster> {
-    const { managed, store: local } = this.#parts;
+  async join({ token, host }: api.JoinRequest): Promise<api.JoinedCluster> {
+    const { config, managed, store: local } = this.#parts;
     this.#requireNone();
-    const admitted = await managed.apply(token, this.#address(), addressesOfNetworks(this.#parts));
+    const seeds = host === undefined ? config.join : [hostAndPort(host), ...config.join];
+    const admitted = await managed.apply(token, this.#address(), {
+      seeds,
+      addresses: mdnsAddresses(this.#parts),
+    });
     const { urls, cluster } = admitted.membership;
     const store = await this.#openStore(admitted);
     try {
@@ -75,10 +80,11 @@ export class ClusterCommands {
     return { name: cluster };
   }
 
-  /** Returns a new token for other hosts. */
-  async token(): Promise<api.JoinToken> {
+  /** Returns a new token for other hosts. With `rotate`, all earlier ones become invalid. */
+  async token({ rotate }: { rotate: boolean }): Promise<api.JoinToken> {
     const { cluster } = this.#parts;
     const membership = this.#membership();
+    if (rotate) await revokeTokens(cluster!.store);
     const addresses = cluster!.nodes.list().map(({ address }) => address);
     const hosts = [...new Set([membership.address, ...addresses])].filter((address) => address !== '');
     return { token: await createToken(cluster!.store, membership, hosts) };
@@ -153,7 +159,7 @@ export class ClusterCommands {
   async #removeHost(force: boolean): Promise<void> {
     const { cluster, containers, hosts, services, config, log } = this.#parts;
     const inUse = [
-      ...containers!.addresses().map(({ address }) => address),
+      ...containers!.own.addresses().map(({ address }) => address),
       ...services.list().flatMap(({ addresses }) => addresses),
     ];
     const isUnused = (range: string): boolean =>

@@ -2,21 +2,25 @@
  * Publishes this host's containers on networks of the cluster, and connects them with those of other hosts. The local
  * store has a copy of the records of other hosts, for a start while the shared store is not reachable.
  */
-import { cidrContains, describeError, parseCidr } from '../../base/index.ts';
+import { describeError } from '../../base/index.ts';
 import type { Log } from '../../base/index.ts';
 import { CONTAINERS as PREFIX, SharedRecords } from '../../cluster/index.ts';
 import type { Datapath } from '../../datapath/index.ts';
 import type { EndpointDatapath, Networks } from '../../driver/index.ts';
-import { RESERVED } from '../../identity/index.ts';
 import type { Store } from '../../kvstore/index.ts';
+import type { ServiceView } from '../../service/index.ts';
 import { Announcements } from './announcements.ts';
+import { catchingUp } from './catch-up.ts';
 import type { Cluster } from './cluster.ts';
 import type { ClusterBackends, SharedBackend } from './backends.ts';
+import { OwnContainers } from './own-containers.ts';
 import { RemoteContainers } from './remote-containers.ts';
 
 /** A container's address, as other hosts need to know it. */
 export interface SharedContainer {
   name: string;
+  /** Further DNS names on this network. */
+  aliases?: readonly string[];
   /** Name of the network that has the address. */
   network: string;
   identity: number;
@@ -39,7 +43,9 @@ export interface ClusterContainersOptions {
   backends: ClusterBackends;
   /** Called with the labels of each container of another host: they may contain rules. */
   onLabels: (labels: readonly string[]) => void;
-  cluster: Pick<Cluster, 'confirmations' | 'nodes' | 'slices'>;
+  cluster: Pick<Cluster, 'blocks' | 'claims' | 'confirmations' | 'nodes' | 'slices'>;
+  /** Whether the present policy of the cluster is in force. */
+  hasPolicy: () => boolean;
   /** Returns the address of this host. */
   address: () => string | undefined;
   log: Log;
@@ -50,7 +56,12 @@ export class ClusterContainers {
   readonly #records: SharedRecords<SharedContainer>;
   readonly #remote: RemoteContainers;
   readonly announcements: Announcements;
+  readonly own: OwnContainers;
+  /** Called before a container starts that the shared store does not have. */
+  onUnpublished: () => Promise<void> = () => Promise.resolve();
+  #hasFailed = false;
   #isOpen = false;
+  #caughtUp: (() => Promise<void>) | undefined;
 
   constructor(options: ClusterContainersOptions) {
     this.#options = options;
@@ -63,6 +74,7 @@ export class ClusterContainers {
         if (this.#hasShared()) confirmations.report({ containers: revision });
       },
     });
+    this.own = new OwnContainers(options);
     this.#remote = new RemoteContainers(options);
     this.announcements = new Announcements({
       ...{ confirmations, log },
@@ -80,6 +92,11 @@ export class ClusterContainers {
 
   /** Starts to watch the containers of other hosts. */
   open(): void {
+    const { cluster, hasPolicy, log } = this.#options;
+    this.#caughtUp = catchingUp(
+      () => hasPolicy() && cluster.claims.isConfirmed && this.#records.isFollowed,
+      log,
+    );
     this.#isOpen = true;
     this.#records.open();
   }
@@ -104,17 +121,54 @@ export class ClusterContainers {
   }
 
   /** Publishes this host's containers. Returns the revision that has them. Rejects if the shared store is not reachable. */
-  publish(): Promise<number> {
-    return this.#records.publish(this.#own());
+  async publish(): Promise<number> {
+    await this.#caughtUp?.();
+    try {
+      if (!this.#options.cluster.claims.isConfirmed)
+        throw new Error('the shared store has not confirmed the addresses of this host');
+      const revision = await this.#records.publish(this.own.records());
+      this.#hasFailed = false;
+      return revision;
+    } catch (error) {
+      this.#hasFailed = true;
+      throw error;
+    }
+  }
+
+  /** Publishes a change in the background. */
+  publishSoon(): void {
+    if (this.#isOpen)
+      this.publish().catch((error: unknown) =>
+        this.#options.log.debug('cannot publish containers yet', { reason: describeError(error) }),
+      );
+  }
+
+  /** Returns the services that only other hosts use. */
+  servicesElsewhere(): ServiceView[] {
+    return this.#options.backends.elsewhere(this.#remote.all);
   }
 
   /**
    * Publishes the containers in the background, and updates the local copy. Starts of containers do not wait for this.
    */
   async keepPublished(): Promise<void> {
-    await this.publish();
-    await this.announcements.review();
-    await this.#records.keepCopy();
+    try {
+      await this.publish();
+      await this.announcements.review();
+    } finally {
+      this.#records.review();
+      await this.#records.keepCopy();
+    }
+  }
+
+  /** Whether the shared store may lack changes of this host's containers. */
+  get isUnpublished(): boolean {
+    return this.#hasFailed || this.announcements.isStoreLate;
+  }
+
+  /** Takes the containers that another host has sent itself; undefined when the shared store has them. */
+  receive(node: string, containers: [string, SharedContainer][] | undefined): void {
+    this.#records.receive(node, containers);
   }
 
   /** Connects the containers that could not be connected. Throws an error if that fails again. */
@@ -137,87 +191,32 @@ export class ClusterContainers {
     return {
       createEndpoint: (spec) => datapath.createEndpoint(spec),
       activateEndpoint: async (key, owner) => {
+        if (datapath.endpoints.get(key)?.owner === undefined) await this.#caughtUp?.();
         await datapath.activateEndpoint(key, owner);
-        if (!this.#isOpen || !this.#isShared(datapath.endpoints.get(key)?.networkId)) return;
+        if (!this.#isOpen || !this.own.isShared(datapath.endpoints.get(key)?.networkId)) return;
         void this.updateBackends(); // the first container of a network needs its services
         await this.announcements.announce();
+        if (this.isUnpublished) await this.onUnpublished();
       },
       publishPorts: (key, ports) => datapath.publishPorts(key, ports),
       restorePorts: (key, ports) => datapath.restorePorts(key, ports),
       unpublishPorts: (key) => datapath.unpublishPorts(key),
       removeEndpoint: async (key) => {
-        const isShared = this.#isShared(datapath.endpoints.get(key)?.networkId);
+        const isShared = this.own.isShared(datapath.endpoints.get(key)?.networkId);
         await datapath.removeEndpoint(key);
-        if (isShared)
-          this.publish().catch((error: unknown) =>
-            this.#options.log.debug('cannot withdraw a container yet', { reason: describeError(error) }),
-          );
+        if (isShared) this.publishSoon();
       },
     };
   }
 
-  #isShared(networkId: string | undefined): boolean {
-    return networkId !== undefined && this.#options.networks.find(networkId)?.isSpanned === true;
-  }
-
   /** Whether this host has containers on networks of the cluster. */
   #hasShared(): boolean {
-    return this.#options.datapath.endpoints.list().some(({ networkId }) => this.#isShared(networkId));
+    return this.#options.datapath.endpoints.list().some(({ networkId }) => this.own.isShared(networkId));
   }
 
   /** Returns the other hosts that run and have containers. */
   #hosts(): string[] {
     const names = new Set([...this.#remote.all.keys()].map((key) => key.slice(0, key.indexOf('/'))));
     return [...names].filter((name) => this.#options.cluster.nodes.isPresent(name));
-  }
-
-  /** Returns the addresses that containers of this host have on networks with slices, with their subnets. */
-  addresses(): { subnet: string; address: string; container: string }[] {
-    const { datapath, networks } = this.#options;
-    return datapath.endpoints.list().flatMap(({ addresses, networkId = '', owner }) => {
-      if (!this.#isShared(networkId)) return [];
-      const { pools: subnets = [], isOfSwarm } = networks.find(networkId) ?? {};
-      if (isOfSwarm === true) return [];
-      return addresses.flatMap((address) => {
-        const subnet = subnets.find((each) => cidrContains(parseCidr(each), address));
-        return subnet === undefined ? [] : [{ subnet, address, container: owner?.containerName ?? '' }];
-      });
-    });
-  }
-
-  /** Returns the addresses that a swarm's managers have given to containers of this host. */
-  #addressesOfSwarm(): string[] {
-    const { datapath, networks } = this.#options;
-    return datapath.endpoints
-      .list()
-      .filter(({ networkId = '' }) => networks.find(networkId)?.isOfSwarm === true)
-      .flatMap(({ addresses }) => addresses);
-  }
-
-  /** Returns the addresses of this host's containers that no other host can have. */
-  #claimed(): Set<string> {
-    const { slices } = this.#options.cluster;
-    const isOurs = ({ subnet, address }: { subnet: string; address: string }): boolean =>
-      slices.of(subnet).some((slice) => cidrContains(slice, address));
-    const claimed = this.addresses().filter(isOurs);
-    return new Set([...this.#addressesOfSwarm(), ...claimed.map(({ address }) => address)]);
-  }
-
-  /** Returns this host's containers by address. Omits addresses of other hosts, which it may have after joining. */
-  #own(): Map<string, SharedContainer> {
-    const { datapath, networks, address, backendOf } = this.#options;
-    const host = address();
-    const own = new Map<string, SharedContainer>();
-    if (host === undefined) return own;
-    const claimed = this.#claimed();
-    for (const { key, addresses, networkId = '', owner } of datapath.endpoints.list()) {
-      const network = networks.find(networkId)?.name;
-      if (network === undefined || owner === undefined || !this.#isShared(networkId)) continue;
-      const { containerName: name, identity, labels, containerId } = owner;
-      if (identity === RESERVED.init || identity === 0) continue;
-      const record = { name, network, identity, labels, host, ...backendOf(containerId, key) };
-      for (const each of addresses.filter((address) => claimed.has(address))) own.set(each, record);
-    }
-    return own;
   }
 }

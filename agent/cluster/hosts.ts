@@ -1,5 +1,5 @@
 /** Writes the tunnel addresses of the cluster's other hosts to the datapath, and publishes those of this host. */
-import { HOSTS as PREFIX, SharedRecords } from '../../cluster/index.ts';
+import { HOSTS as PREFIX, type Peer, SharedRecords } from '../../cluster/index.ts';
 import type { Datapath, HostFacts } from '../../datapath/index.ts';
 import type { Store } from '../../kvstore/index.ts';
 
@@ -17,8 +17,12 @@ export interface ClusterHostsOptions {
 const RECORD = 'links';
 
 export class ClusterHosts {
+  /** Key of this host for direct messages. */
+  publicKey = '';
+  /** The other hosts by name, also those that are switched off. */
+  peers: ReadonlyMap<string, Peer> = new Map();
   readonly #options: ClusterHostsOptions;
-  readonly #records: SharedRecords<HostFacts>;
+  readonly #records: SharedRecords<HostFacts & Peer>;
 
   constructor(options: ClusterHostsOptions) {
     this.#options = options;
@@ -49,7 +53,9 @@ export class ClusterHosts {
       address === undefined
         ? []
         : [{ address, routing, links: datapath.hosts.links(), addresses: datapath.ownAddresses() }];
-    await this.#records.publish(new Map(facts.map((each) => [RECORD, each])));
+    await this.#records.publish(
+      new Map(facts.map((each) => [RECORD, { ...each, publicKey: this.publicKey }])),
+    );
     await this.#records.keepCopy();
   }
 
@@ -64,6 +70,7 @@ export class ClusterHosts {
 
   #set(others: ReadonlyMap<string, HostFacts>): void {
     const named = [...others].map(([key, facts]) => [key.slice(0, key.lastIndexOf('/')), facts] as const);
+    this.peers = new Map(named);
     this.#options.datapath.hosts.set(new Map(named));
   }
 }

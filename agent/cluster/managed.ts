@@ -5,7 +5,7 @@ import { openEtcdMembership } from '../../kvstore/index.ts';
 import type { Parts } from '../parts.ts';
 import { backgroundTasks } from '../subsystem.ts';
 import type { Environment, Subsystem } from '../subsystem.ts';
-import { addressesOfNetworks, addressOfNode } from '../views/node.ts';
+import { addressOfNode, mdnsAddresses } from '../views/node.ts';
 import { openCertificates } from './certificates.ts';
 import type { Cluster } from './cluster.ts';
 import { ClusterMembers } from './members.ts';
@@ -38,7 +38,7 @@ export function openManagedCluster(
     serve: async () => {
       if (managed.membership === undefined) return;
       await admission.serve();
-      endAnnouncement = await managed.announce(addressesOfNetworks(parts));
+      endAnnouncement = await managed.announce(mdnsAddresses(parts));
       if (restart === undefined) return;
       opened.push(openCertificates(environment, { managed, store: cluster.store, restart, onEvicted }));
       opened.push(await openMembers(environment, parts, { cluster, restart }));

@@ -42,3 +42,31 @@ test('a member of etcd whose host has lost its address leaves etcd after 30 seco
   await members.update();
   assert.deepEqual(calls, ['remove b', 'retire', 'move to 198.51.100.7', 'restart']);
 });
+
+for (const [condition, { node = 'd', isLost = true, answers = false }, expected] of [
+  ['its agent and its etcd are gone', {}, ['c']],
+  ['only its agent is gone', { answers: true }, []],
+  ['its host has just disappeared', { isLost: false }, []],
+  ['another host is the next member', { node: 'e' }, []],
+] as [string, { node?: string; isLost?: boolean; answers?: boolean }, string[]][])
+  test(`a host ${expected.length > 0 ? 'removes' : 'keeps'} a member of etcd if ${condition}`, async () => {
+    const removed: string[] = [];
+    const members = new ClusterMembers({
+      managed: {
+        ...{ membership: { node, address: node, urls: [] }, start: async () => {}, setUrls: async () => {} },
+        peerUrl: ({ address }: Membership) => `https://${address}:2480`,
+      },
+      nodes: {
+        list: () => ['a', 'b', 'd', 'e'].map((name) => ({ name, address: name, canStore: true })),
+        isLost: () => isLost,
+      },
+      etcd: {
+        list: async () => ['a', 'b', 'c'].map((name) => memberAt(name, name)),
+        stateOf: async () => (answers ? {} : Promise.reject(new Error('no answer'))),
+        remove: async (id: string) => void removed.push(id),
+      },
+      ...{ urls: [], log: silentLog, address: () => node, restart: () => {} },
+    } as unknown as ClusterMembersOptions);
+    await members.update();
+    assert.deepEqual(removed, expected);
+  });

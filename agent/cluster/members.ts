@@ -1,6 +1,7 @@
 /**
  * Runs etcd on three hosts of a cluster that weir manages, as soon as it has three. The next member is the first host
- * in alphabetical order that has etcd installed, so hosts need no further coordination.
+ * in alphabetical order that has etcd installed, so hosts need no further coordination. That host also replaces a
+ * member that is lost.
  */
 import { networkInterfaces } from 'node:os';
 import { describeError, monotonicClock } from '../../base/index.ts';
@@ -51,7 +52,23 @@ export class ClusterMembers {
     const address = this.#newAddress(membership);
     const hasOther = members.some((member) => member !== own && !member.isLearner);
     if (address !== undefined && hasOther) await this.#move(address, own);
-    else await this.#change(membership, members, own);
+    else if (!(await this.#removeLost(membership, members))) await this.#change(membership, members, own);
+  }
+
+  /** Removes a member whose agent and etcd are gone, if this host can replace it. Returns whether it did. */
+  async #removeLost(membership: Membership, members: readonly EtcdMember[]): Promise<boolean> {
+    const { etcd, managed, nodes, log } = this.#options;
+    if (membership.etcd !== undefined || this.#candidate(members) !== membership.node) return false;
+    // a member that has never started has no name
+    const present = new Set(nodes.list().map(({ address }) => managed.peerUrl({ ...membership, address })));
+    for (const { id, name, peerUrl, clientUrl } of members) {
+      if (present.has(peerUrl) || !nodes.isLost(name)) continue;
+      if (clientUrl !== '' && (await etcd.stateOf(clientUrl).catch(() => undefined)) !== undefined) continue;
+      await etcd.remove(id);
+      log.warn('this host replaces a lost member of etcd', { host: name });
+      return true;
+    }
+    return false;
   }
 
   async #change(
@@ -118,8 +135,13 @@ export class ClusterMembers {
     const nodes = this.#options.nodes.list();
     if (nodes.length < WANTED || members.length >= WANTED || members.some(({ isLearner }) => isLearner))
       return false;
+    return this.#candidate(members) === node;
+  }
+
+  /** Returns the name of the host that becomes the next member. */
+  #candidate(members: readonly EtcdMember[]): string | undefined {
     const names = new Set(members.map(({ name }) => name));
-    return nodes.find(({ name, canStore }) => canStore && !names.has(name))?.name === node;
+    return this.#options.nodes.list().find(({ name, canStore }) => canStore && !names.has(name))?.name;
   }
 
   /**

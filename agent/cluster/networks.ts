@@ -21,6 +21,8 @@ export interface ClusterNetworksOptions {
   claim: () => Promise<string[]>;
   /** Releases this host's part of the subnet of a removed network. */
   release: (subnet: string) => Promise<void>;
+  /** Called for a network that was removed from this host, and perhaps from the cluster. */
+  onRemoved: (network: Common, isEverywhere: boolean) => Promise<void>;
   log: Log;
 }
 
@@ -58,12 +60,22 @@ export class ClusterNetworks {
     return [...networks, ...this.#conflicts];
   }
 
+  /** Returns the networks that both this host and the cluster have. */
+  list(): Common[] {
+    return [...this.#common.values()].filter(
+      ({ id, name }) => this.#wanted?.has(name) === true && this.#options.networks.find(id) !== undefined,
+    );
+  }
+
   /** Starts to watch the cluster's networks. */
-  async open(): Promise<void> {
+  async open(onChange: () => void): Promise<void> {
     const { shared, local } = this.#options;
     const known = ((await local.get(COMMON))?.value ?? []) as Common[];
     this.#common = new Map(known.map((network) => [network.name, network]));
-    this.#watch = shared.watch(PREFIX, (event) => this.#follow(event));
+    this.#watch = shared.watch(PREFIX, (event) => {
+      this.#follow(event);
+      onChange();
+    });
   }
 
   close(): void {
@@ -106,8 +118,9 @@ export class ClusterNetworks {
   }
 
   /** Removes a network from the cluster that was removed on this host, unless containers of other hosts use it. */
-  async #withdraw({ name, subnets }: Common): Promise<void> {
-    const { shared, isUsedElsewhere, release, log } = this.#options;
+  async #withdraw(network: Common): Promise<void> {
+    const { name, subnets } = network;
+    const { shared, isUsedElsewhere, onRemoved, release, log } = this.#options;
     if (this.#wanted?.has(name) === true) {
       if (isUsedElsewhere(name))
         log.warn('a removed network is created again: containers of other hosts use it', { network: name });
@@ -116,6 +129,7 @@ export class ClusterNetworks {
         this.#wanted.delete(name);
       }
     }
+    await onRemoved(network, this.#wanted?.has(name) !== true);
     for (const subnet of subnets) await release(subnet);
     this.#common.delete(name);
   }

@@ -1,4 +1,4 @@
-/** Names of containers on other hosts. Containers resolve them by their name, or by that of their Compose service. */
+/** Names of containers on other hosts. Containers resolve them by name, alias or Compose service. */
 import { describeError } from '../../base/index.ts';
 import type { ServiceName } from '../../datapath/index.ts';
 import type { ClusterContainersOptions, SharedContainer } from './containers.ts';
@@ -32,9 +32,13 @@ export class RemoteNames {
     for (const name of new Set([...before, ...names])) this.#write(name);
   }
 
-  #namesOf({ name: container, labels }: SharedContainer, group: number): Name[] {
+  #namesOf({ name: container, aliases = [], labels }: SharedContainer, group: number): Name[] {
     const service = labels.find((label) => label.startsWith(COMPOSE_SERVICE));
-    const texts = [container, ...(service === undefined ? [] : [service.slice(COMPOSE_SERVICE.length)])];
+    const texts = [
+      container,
+      ...aliases,
+      ...(service === undefined ? [] : [service.slice(COMPOSE_SERVICE.length)]),
+    ];
     return [...new Set(texts.map((text) => text.toLowerCase()))].map((name) => {
       const key = `${group} ${name}`;
       const known = this.#names.get(key) ?? { name, group, addresses: new Set() };

@@ -5,10 +5,8 @@ import type { Parts } from '../parts.ts';
 import { backgroundTasks } from '../subsystem.ts';
 import type { Environment, Subsystem } from '../subsystem.ts';
 import { nodeFacts } from '../views/node.ts';
-import { claimAddresses, confirmClaims } from './claims.ts';
-import { ClusterNetworks } from './networks.ts';
 import type { Cluster } from './cluster.ts';
-import type { ClusterContainers } from './containers.ts';
+import { openDefinitions } from './definitions.ts';
 import { followEviction, handleEviction, wasEvicted } from './eviction.ts';
 import { openManagedCluster } from './managed.ts';
 
@@ -21,9 +19,9 @@ export function openClusterSync(environment: Environment, parts: Parts): Subsyst
   const { cluster, containers, hosts, policy } = parts;
   if (cluster === undefined || containers === undefined || hosts === undefined) return {};
   const { nodes, store } = cluster;
-  const networks = clusterNetworks(environment, parts, { cluster, containers });
+  const definitions = openDefinitions(environment, parts, { cluster, containers });
   cluster.problems = () => [
-    ...networks.problems,
+    ...definitions.problems(),
     ...containers.announcements.problems,
     ...parts.managed.problems,
   ];
@@ -37,13 +35,13 @@ export function openClusterSync(environment: Environment, parts: Parts): Subsyst
     { ...retry, name: 'update the backends on other hosts', run: () => containers.updateBackends() },
     { ...repair, name: 'apply the policy of the cluster', run: () => policy.repair() },
     { ...repair, name: 'update the routes to other hosts', run: () => parts.datapath.hosts.update() },
-    { ...retry, name: 'compare networks with the cluster', run: () => networks.compare() },
   ]);
   const onEvicted = (): Promise<void> => handleEviction(environment, parts, cluster);
   const managed = openManagedCluster(environment, parts, { cluster, onEvicted });
   let eviction: Watch | undefined;
   let confirming: Task | undefined;
   return {
+    restore: () => void policy.share(store),
     serve: async () => {
       if (await wasEvicted(environment, store)) {
         await onEvicted();
@@ -53,8 +51,7 @@ export function openClusterSync(environment: Environment, parts: Parts): Subsyst
       eviction = followEviction(environment, store, onEvicted);
       await managed.serve();
       confirming = startConfirming(environment, cluster, policy);
-      policy.share(store);
-      await networks.open();
+      await definitions.serve();
       await tasks.serve();
     },
     close: async () => {
@@ -62,25 +59,9 @@ export function openClusterSync(environment: Environment, parts: Parts): Subsyst
       await managed.close();
       await tasks.close();
       await confirming?.stop();
-      networks.close();
+      await definitions.close();
     },
   };
-}
-
-function clusterNetworks(
-  environment: Environment,
-  { networks, docker, store, services }: Parts,
-  { cluster, containers }: { cluster: Cluster; containers: ClusterContainers },
-): ClusterNetworks {
-  const { slices, store: shared } = cluster;
-  return new ClusterNetworks({
-    ...{ shared, local: store, networks, docker: docker.networkSpecs },
-    isUsedElsewhere: (network) => containers.on(network).length > 0,
-    confirm: () => confirmClaims(environment, cluster),
-    claim: () => claimAddresses({ containers, slices, networks, services }),
-    release: (subnet) => slices.release(subnet),
-    log: environment.log.child('cluster'),
-  });
 }
 
 /** Publishes which changes are in force on this host, as soon as they are. */

@@ -12,21 +12,17 @@ import { ClusterHosts } from './hosts.ts';
  */
 export function openClusterContainers(
   { config, log }: Environment,
-  {
-    cluster,
-    store,
-    datapath,
-    networks,
-    services,
-    policyLabels,
-  }: Pick<Parts, 'cluster' | 'store' | 'datapath' | 'networks' | 'services' | 'policyLabels'>,
+  parts: Pick<Parts, 'cluster' | 'store' | 'datapath' | 'networks' | 'services' | 'policy' | 'policyLabels'>,
 ): Subsystem & { containers: ClusterContainers | undefined; hosts: ClusterHosts | undefined } {
+  const { cluster, store, datapath, networks, services, policy, policyLabels } = parts;
   if (cluster === undefined)
     return { containers: undefined, hosts: undefined, restore: () => disconnect(datapath) };
   const backends = new ClusterBackends({
     ...{ services, log: log.child('cluster') },
     networks: () => {
-      const used = new Set(datapath.endpoints.list().map(({ networkId }) => networkId));
+      const used = new Set(
+        [...datapath.endpoints.list(), ...services.definitions()].map(({ networkId }) => networkId),
+      );
       const shared = networks.list().filter(({ id, isSpanned }) => isSpanned === true && used.has(id));
       return new Map(shared.flatMap(({ name, id }) => (name === undefined ? [] : [[name, id] as const])));
     },
@@ -45,6 +41,7 @@ export function openClusterContainers(
   const hosts = new ClusterHosts({ ...common, routing: config.routing });
   const containers = new ClusterContainers({
     ...{ ...common, cluster, backends, backendOf, networks },
+    hasPolicy: () => policy.isCaughtUp,
     onLabels: (labels) => policyLabels.follow(policyLabels.rulesOf(labels)),
     log: log.child('cluster'),
   });

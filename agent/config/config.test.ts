@@ -38,6 +38,8 @@ test('has the documented defaults', () => {
     etcd: [],
     etcdCertificates: undefined,
     clusterName: 'default',
+    join: [],
+    noMdns: 'false',
     routing: 'vxlan',
     tunnel: 'auto',
     nativeCidr: [],
@@ -248,28 +250,24 @@ for (const { name, given, says } of [
   });
 }
 
-for (const [flag, { current, isSwitch }] of Object.entries(UNSUPPORTED)) {
-  test(`rejects --${flag} except with the value that describes the current behaviour`, () => {
-    const value = isSwitch === undefined ? 'other' : 'false';
-    assert.throws(() => load({ argv: [`--${flag}`, value] }), { code: 'NOT_SUPPORTED_YET' });
-    assert.throws(() => load(fromFile(`${flag}: ${value}`)), { code: 'NOT_SUPPORTED_YET' });
-    if (current !== '') load({ argv: [`--${flag}`, current] });
-    if (isSwitch !== undefined) load({ argv: [`--${flag}`] });
+for (const flag of UNSUPPORTED)
+  test(`rejects --${flag} as not supported yet`, () => {
+    assert.throws(() => load({ argv: [`--${flag}`, 'other'] }), { code: 'NOT_SUPPORTED_YET' });
+    assert.throws(() => load(fromFile(`${flag}: other`)), { code: 'NOT_SUPPORTED_YET' });
   });
-}
 
 test('help lists all supported settings and no unsupported ones', () => {
   const loaded = loadConfig(['--uplink', 'eth0', '--help']);
   assert.ok('help' in loaded);
   for (const name of Object.keys(SETTINGS) as SettingName[])
-    assert.match(loaded.help, new RegExp(`--${flagOf(name)} <`));
-  for (const flag of Object.keys(UNSUPPORTED)) assert.doesNotMatch(loaded.help, new RegExp(`--${flag} `));
+    assert.match(loaded.help, new RegExp(`--${flagOf(name)} [<[]`));
+  for (const flag of UNSUPPORTED) assert.doesNotMatch(loaded.help, new RegExp(`--${flag} `));
 });
 
 test('returns a configuration or a one-line error for any arguments and any file', () => {
   const flag = fc.constantFrom(
     ...Object.keys(SETTINGS).map((name) => flagOf(name as SettingName)),
-    ...Object.keys(UNSUPPORTED),
+    ...UNSUPPORTED,
   );
   const given = fc.record({
     argv: fc.array(
@@ -298,4 +296,10 @@ test('returns a configuration or a one-line error for any arguments and any file
     { numRuns: 500 },
   );
   assert.equal(typeof config?.clusterCidr, 'string');
+});
+
+test('--no-mdns needs no value, and --join takes names and addresses', () => {
+  const { noMdns, join } = load({ argv: ['--no-mdns', '--join', 'host1, 192.0.2.7:99,fd00::7'] }).config;
+  assert.deepEqual([noMdns, join], ['true', ['host1', '192.0.2.7:99', '[fd00::7]']]);
+  assert.throws(() => load({ argv: ['--join', 'https://host1'] }), /is not a host/);
 });

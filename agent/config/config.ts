@@ -45,7 +45,7 @@ interface RawValue {
 
 const host: ConfigSources = { env: process.env, readFile: (path) => readFileSync(path, 'utf8') };
 const NAMES = Object.keys(SETTINGS) as SettingName[];
-const FLAGS = [...NAMES.map(flagOf), ...Object.keys(UNSUPPORTED)];
+const FLAGS = [...NAMES.map(flagOf), ...UNSUPPORTED];
 
 function defaultOf({ fallback }: Setting<unknown>): string {
   return typeof fallback === 'string' ? fallback : fallback();
@@ -68,18 +68,15 @@ function command(): Command {
   for (const name of NAMES) {
     const { placeholder, help } = SETTINGS[name];
     const fallback = defaultOf(SETTINGS[name]);
-    parser.option(
+    const option = new Option(
       `--${flagOf(name)} ${placeholder}`,
       fallback === '' ? help : `${help} (default: ${fallback})`,
     );
-  }
-  for (const [flag, { isSwitch }] of Object.entries(UNSUPPORTED)) {
-    // For an option called --no-x, commander would create an option x with a default. `negate = false` prevents that.
-    const option = new Option(isSwitch === undefined ? `--${flag} <value>` : `--${flag} [value]`).hideHelp();
-    option.attributeName = () => flag;
+    // For an option called --no-x, commander would create an option x with a default.
     option.negate = false;
     parser.addOption(option);
   }
+  for (const flag of UNSUPPORTED) parser.addOption(new Option(`--${flag} <value>`).hideHelp());
   return parser;
 }
 
@@ -132,10 +129,10 @@ function lookupIn(flags: Map<string, string>, sources: ConfigSources): Lookup {
 }
 
 function rejectUnsupported(lookup: Lookup): void {
-  for (const [flag, { current }] of Object.entries(UNSUPPORTED)) {
+  for (const flag of UNSUPPORTED) {
     const found = lookup(flag);
-    if (found === undefined || found.text === current) continue;
-    const hint = current === '' ? 'remove it' : `remove it, or set it to ${current}`;
+    if (found === undefined || found.text === '') continue;
+    const hint = 'remove it';
     throw new UserError('NOT_SUPPORTED_YET', `${found.place} "${found.text}" is not supported yet`, { hint });
   }
 }

@@ -11,6 +11,7 @@ import {
   cidr6,
   directory,
   etcdUrl,
+  hostAndPort,
   integerIn,
   interfaceName,
   listOf,
@@ -95,6 +96,18 @@ export const SETTINGS = {
     'name of the cluster: all hosts with this name and the same etcd belong to it',
     CLUSTER_NAME,
     nodeName,
+  ),
+  join: setting(
+    '<host[:port],...>',
+    'hosts of the cluster that `weir cluster join` tries besides those in its token',
+    '',
+    listOf(hostAndPort),
+  ),
+  noMdns: setting(
+    '[true|false]',
+    'neither announce this host nor look for others with mDNS',
+    'false',
+    oneOf('true', 'false'),
   ),
   routing: setting(
     '<vxlan|native>',
@@ -203,17 +216,8 @@ export const SETTINGS = {
 
 export type SettingName = keyof typeof SETTINGS;
 
-/**
- * Settings that are not supported yet, each with the only value that is accepted because it describes current
- * behaviour.
- */
-export const UNSUPPORTED: Record<string, { current: string; isSwitch?: true }> = {
-  join: { current: '' },
-  'no-mdns': { current: 'true', isSwitch: true },
-  'metrics-listen': { current: '' },
-  'hubble-listen': { current: '' },
-  'ui-listen': { current: '' },
-};
+/** Settings that are not supported yet. */
+export const UNSUPPORTED = ['metrics-listen', 'hubble-listen', 'ui-listen'];
 
 /**
  * Returns the flag of a setting without dashes: "cluster-cidr" for "clusterCidr". The configuration file uses the same

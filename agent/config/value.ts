@@ -1,4 +1,5 @@
 /** Parsers for single settings. Each returns the value or throws an error that says what is valid. */
+import { isIPv6 } from 'node:net';
 import { parseAddress, parseCidr, UserError } from '../../base/index.ts';
 import { SIZABLE } from '../../bpf/index.ts';
 
@@ -71,6 +72,16 @@ export const etcdUrl: Reader<string> = (text) => {
   if (url !== undefined && /^https?:$/.test(url.protocol) && port !== undefined && url.pathname === '/')
     return `${url.protocol}//${url.hostname}:${port}`;
   throw invalid(`"${text}" is not the URL of an etcd member`, 'write http:// or https://, address and port');
+};
+
+/** Reads a name or an address with an optional port. Returns IPv6 addresses in brackets. */
+export const hostAndPort: Reader<string> = (text) => {
+  const host = isIPv6(text) ? `[${text}]` : text;
+  if (/^[\w.:[\]-]+$/.test(host) && URL.canParse(`https://${host}`)) return host;
+  throw invalid(
+    `"${text}" is not a host`,
+    'write a name or an address, such as 192.0.2.7 or [2001:db8::7]:2481',
+  );
 };
 
 /** sockaddr_un has 108 bytes for the path, including the terminating zero. */

@@ -59,6 +59,8 @@ export class PolicyRepository {
    */
   #followed = 0;
   #problem: string | undefined;
+  /** Whether this process has received the policy of the cluster. */
+  isCaughtUp = false;
   /** Called when another revision is in force. */
   onChange: () => void = () => {};
 
@@ -239,6 +241,7 @@ export class PolicyRepository {
       const found = entry ?? (await this.#shared?.get(KEY));
       if (found === undefined) await this.#bring();
       else if (found.revision !== this.#followed) await this.#adopt(found);
+      this.isCaughtUp = true;
     } catch (error) {
       this.#problem = describeError(error);
       this.#log?.error('the policy of the cluster is not in force on this host', { reason: this.#problem });

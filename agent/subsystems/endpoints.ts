@@ -44,6 +44,7 @@ export function openEndpoints(
   const { imageLabels } = config;
   const docker = new DockerClient({ socketPath: config.dockerSocket, imageLabels });
   const files = new DockerFiles({ folder: dockerFolder, imageLabels });
+  if (containers !== undefined) containers.own.aliasesOf = (id, network) => files.aliasesOf(id, network);
   const endpoints = new Endpoints({
     records: store,
     networks,

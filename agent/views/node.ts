@@ -14,8 +14,13 @@ export function addressOfNode({ config, datapath }: Pick<Parts, 'config' | 'data
 }
 
 /** Returns this host's IPv4 address on each of its networks. */
-export function addressesOfNetworks({ datapath }: Pick<Parts, 'datapath'>): string[] {
+function addressesOfNetworks({ datapath }: Pick<Parts, 'datapath'>): string[] {
   return datapath.uplinks.current.flatMap(({ ipv4 }) => ipv4 ?? []);
+}
+
+/** Returns the addresses from which this host uses mDNS. */
+export function mdnsAddresses(parts: Pick<Parts, 'config' | 'datapath'>): string[] {
+  return parts.config.noMdns === 'true' ? [] : addressesOfNetworks(parts);
 }
 
 /** Returns the source addresses of this host's connections to containers on other hosts. */

@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict';
-import { hostname } from 'node:os';
 import test from 'node:test';
 import type { api } from '../../base/index.ts';
 import type { EndpointView, Network } from '../../driver/index.ts';
@@ -56,6 +55,7 @@ const service: ServiceView = {
 };
 
 const parts: Parts = partsOf({
+  config: { nodeName: 'host1' },
   identities: { get: (id: number) => ({ labels: LABELS.get(id) }), list: () => [] },
   datapath: {
     ipcache: {
@@ -214,7 +214,7 @@ test('returns version and settings', async () => {
   assert.deepEqual(await state.config(), []);
 });
 
-const node = hostname();
+const node = 'host1';
 
 test('shows a published port with its container', async () => {
   const [published] = await state.services();

@@ -5,7 +5,7 @@ import type { api } from '../../base/index.ts';
 import { isCidrIdentity, NETWORK_LABEL } from '../../identity/index.ts';
 import { compile, selectRules, trace } from '../../policy/index.ts';
 import type { Rule } from '../../policy/index.ts';
-import { findNetwork } from '../../service/index.ts';
+import { findNetwork, type ServiceView } from '../../service/index.ts';
 import { selectEndpoints } from '../api/select.ts';
 import type { AgentState } from '../api/state.ts';
 import { bpfViews } from './bpf.ts';
@@ -30,6 +30,7 @@ const NETWORK_PREFIX = `${NETWORK_LABEL}=`;
 /** Returns the API's view of a running agent. Every call reads the current state. */
 export function createState(parts: Parts, settings: api.Setting[]): AgentState {
   const { policy, monitor, labelsOf } = parts;
+  const named = (view: ServiceView): api.Service => namedService(view, parts.config.nodeName);
   const clusterCommands = new ClusterCommands(parts);
   return {
     status: () => statusOf(parts),
@@ -45,7 +46,7 @@ export function createState(parts: Parts, settings: api.Setting[]): AgentState {
       await setAudit(parts.endpoints, keys, policyAuditMode === 'enable');
       return optionsOf(parts.endpoints, keys);
     },
-    identities: () => parts.identities.list().map(({ id, labels, endpoints }) => ({ id, labels, endpoints })),
+    identities: () => identityViews(parts),
     policy: (labels) => ({
       revision: policy.revision,
       rules: [...policy.select(labels), ...selectRules(shownRules(parts), labels)].map(
@@ -74,14 +75,14 @@ export function createState(parts: Parts, settings: api.Setting[]): AgentState {
     services: () => serviceViews(parts),
     cluster: () => clusterOf(parts),
     createCluster: (backup) => clusterCommands.init(backup),
-    joinCluster: (token) => clusterCommands.join(token),
+    joinCluster: (request) => clusterCommands.join(request),
     leaveCluster: (options) => clusterCommands.leave(options),
     evictMember: (name) => clusterCommands.evict(name),
     backUpCluster: () => clusterCommands.backUp(),
     kvstore: ({ local }) => (local ? parts.store : (parts.cluster?.store ?? parts.store)),
-    createToken: () => clusterCommands.token(),
-    createService: async (spec) => (await parts.serviceCommands.create(spec)).map(namedService),
-    updateService: async (spec) => (await parts.serviceCommands.update(spec)).map(namedService),
+    createToken: (options) => clusterCommands.token(options),
+    createService: async (spec) => (await parts.serviceCommands.create(spec)).map(named),
+    updateService: async (spec) => (await parts.serviceCommands.update(spec)).map(named),
     deleteService: (name, where) => parts.serviceCommands.delete(name, where),
     bpf: bpfViews(parts.datapath, labelsOf),
     flows: (filter, sink) => monitor.subscribe(filter, sink),
@@ -155,13 +156,37 @@ async function nodeViews(parts: Parts): Promise<api.Node[]> {
   const ways = datapath.hosts.list();
   const nodes = cluster?.nodes.list() ?? [{ name: config.nodeName, isLocal: true, ...nodeFacts(parts) }];
   const applied = await cluster?.confirmations.read();
-  return nodes.map(({ isLocal: local, subnets: prefixes, canStore: _canStore, ...node }) => ({
-    ...node,
-    revision: local ? policy.revision : (applied?.get(node.name)?.policy ?? 0),
-    prefixes,
-    routing: local ? config.routing : (ways.get(node.name)?.routing ?? 'vxlan'),
-    local,
+  const present = nodes.map(
+    ({ isLocal: local, subnets: prefixes, canStore: _canStore, ...node }): api.Node => ({
+      ...{ ...node, prefixes, local },
+      state: 'ready',
+      revision: local ? policy.revision : (applied?.get(node.name)?.policy ?? 0),
+      routing: local ? config.routing : (ways.get(node.name)?.routing ?? 'vxlan'),
+    }),
+  );
+  const absent = [...ways]
+    .filter(([name]) => cluster?.nodes.isPresent(name) === false)
+    .map(([name, { address, routing }]): api.Node => ({
+      ...{ name, address, routing, prefixes: [], version: '', revision: 0, local: false },
+      state: 'unreachable',
+    }));
+  return [...present, ...absent];
+}
+
+/** Returns the identities of this host, and those of containers on other hosts. */
+function identityViews({ identities, datapath }: Parts): ReturnType<Parts['identities']['list']> {
+  const remote = new Map<number, { labels: string[]; endpoints: Set<string> }>();
+  for (const { identity, labels, name, network } of datapath.overlay.list().values()) {
+    const found = remote.get(identity) ?? { labels: [...labels], endpoints: new Set() };
+    found.endpoints.add(`${name} ${network}`);
+    remote.set(identity, found);
+  }
+  const others = [...remote].map(([id, { labels, endpoints }]) => ({
+    id,
+    labels,
+    endpoints: endpoints.size,
   }));
+  return [...identities.list(), ...others].toSorted((a, b) => a.id - b.id);
 }
 
 function poolViews({ ipam, networks }: Parts): api.Pool[] {

@@ -52,7 +52,7 @@ async function readBackup(file: string): Promise<unknown> {
 function addBackup(group: Command, context: Context): void {
   group
     .command('backup')
-    .description('write the policy and the networks of the cluster to a file')
+    .description('write the policy, networks and services of the cluster to a file')
     .argument('<file>')
     .action(async (file: string, _options: object, command: Command) => {
       const backup = await context.client(command).get<api.ClusterBackup>(`${PATH}/backup`);
@@ -73,6 +73,23 @@ function addBackup(group: Command, context: Context): void {
 
 function joinText(token: string): string {
   return `On other hosts, within 24 hours:\n\n    weir cluster join ${token}\n`;
+}
+
+function addToken(group: Command, context: Context): void {
+  const print = (query: Record<string, string>) => async (_options: object, command: Command) => {
+    const { token } = await context
+      .client(command)
+      .call<api.JoinToken>(`${PATH}/tokens`, { method: 'POST', query });
+    context.io.out(joinText(token));
+  };
+  const token = group
+    .command('token')
+    .description('print the command with which other hosts join')
+    .action(print({}));
+  token
+    .command('rotate')
+    .description('make all earlier tokens invalid, and print a new one')
+    .action(print({ rotate: 'true' }));
 }
 
 function addStatus(group: Command, context: Context): void {
@@ -117,24 +134,17 @@ export function addCluster(program: Command, context: Context): void {
     .command('join')
     .description('join a cluster; its policy replaces that of this host')
     .argument('<token>', 'token of `weir cluster init` or `weir cluster token`')
-    .action(async (token: string, _options: object, command: Command) => {
+    .argument('[host]', 'name or address of a host of the cluster, if those in the token do not answer')
+    .action(async (token: string, host: string | undefined, _options: object, command: Command) => {
       const client = context.client(command);
       const { name } = await client.call<api.JoinedCluster>(`${PATH}/members`, {
         method: 'POST',
-        body: { token },
+        body: { token, host },
       });
       await restarted(client);
       context.io.out(`This host belongs to cluster ${name} now\n`);
     });
-  group
-    .command('token')
-    .description('print the command with which other hosts join')
-    .action(async (_options: object, command: Command) => {
-      const { token } = await context
-        .client(command)
-        .call<api.JoinToken>(`${PATH}/tokens`, { method: 'POST' });
-      context.io.out(joinText(token));
-    });
+  addToken(group, context);
   addStatus(group, context);
   addEvict(group, context);
   addBackup(group, context);

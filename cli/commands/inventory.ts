@@ -76,9 +76,9 @@ const nodes: List<api.Node> = {
   description: 'list the hosts of the cluster',
   human: (items) =>
     table(
-      ['NAME', 'ADDRESS', 'ROUTING', 'VERSION', 'POLICY REVISION', ''],
-      items.map(({ name, address, routing, version, revision, local }) => [
-        ...[name, address, routing, version, revision],
+      ['NAME', 'ADDRESS', 'STATE', 'ROUTING', 'VERSION', 'POLICY REVISION', ''],
+      items.map(({ name, address, state, routing, version, revision, local }) => [
+        ...[name, address, state, routing, version, revision],
         local ? 'this host' : '',
       ]),
     ),

@@ -10,7 +10,7 @@ import type { Log } from '../../base/index.ts';
 
 const TYPE = 'weir';
 /** Limit for discovered hosts, because an attacker can announce any number. */
-const MAX_HOSTS = 16;
+const MAX_HOSTS = 256;
 
 export interface DiscoveryOptions {
   /** Addresses of this host, one for each of its networks. */
@@ -43,15 +43,15 @@ export function announce(options: DiscoveryOptions & { name: string; port: numbe
   };
 }
 
-/** Returns the hosts that have answered within `waitMs`, such as "192.0.2.7:2481". */
+/** Returns the addresses from which answers have come within `waitMs`. */
 export async function discover(options: DiscoveryOptions, waitMs: number): Promise<string[]> {
   const sockets = openAll(options);
   const found = new Set<string>();
   for (const socket of sockets)
-    socket.find({ type: TYPE }, ({ txt, referer, port }) => {
+    socket.find({ type: TYPE }, ({ txt, referer }) => {
       const { authority } = (txt ?? {}) as { authority?: unknown };
       if (authority === options.authority && referer !== undefined && found.size < MAX_HOSTS)
-        found.add(`${referer.address}:${port}`);
+        found.add(referer.address);
     });
   await sleep(waitMs);
   for (const socket of sockets) socket.destroy();

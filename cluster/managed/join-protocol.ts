@@ -111,8 +111,11 @@ function limitedWarning(log: Log): (address: string, error: unknown) => void {
  */
 export async function fetchAuthority(host: string, fingerprint: string): Promise<string> {
   const authority = await call(host, { path: '/authority', rejectUnauthorized: false });
-  if (fingerprintOf(authority) === fingerprint) return authority;
-  throw new HostError('FOREIGN_CLUSTER', `${host} belongs to another cluster than the token`);
+  if (fingerprintOf(authority) !== fingerprint)
+    throw new HostError('FOREIGN_CLUSTER', `${host} belongs to another cluster than the token`);
+  // any machine can have a copy, but only hosts of the cluster have a certificate that it has signed
+  await call(host, { path: '/authority', ca: authority });
+  return authority;
 }
 
 export async function requestAdmission(
@@ -139,6 +142,8 @@ async function call(host: string, options: RequestOptions, body?: string): Promi
   const { hostname, port } = new URL(`https://${host}`);
   const outgoing = request({
     ...{ host: hostname.replace(/^\[|\]$/g, ''), port: port === '' ? JOIN_PORT : port, agent: false },
+    // the authority signs only hosts of the cluster, and they may be reached by any name or address
+    checkServerIdentity: () => undefined,
     ...options,
   });
   const late = new Error(`no complete answer within ${ANSWER_MS / 1000} s`);

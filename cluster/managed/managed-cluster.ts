@@ -11,15 +11,15 @@ import type { Log } from '../../base/index.ts';
 import type { Store } from '../../kvstore/index.ts';
 import type { KeyPair } from '../certificates/authority.ts';
 import { recordCertificate } from '../certificates/revocations.ts';
+import type { Hints } from '../discovery/find-host.ts';
 import { readmit } from '../nodes/eviction.ts';
 import { hasBlock } from '../slots/identity-blocks.ts';
 import { CLIENT_PORT, EtcdProcess, PEER_PORT, urlOf } from './etcd-process.ts';
-import { fetchRevocation, fetchAuthority, JOIN_PORT, requestAdmission } from './join-protocol.ts';
+import { fetchRevocation, JOIN_PORT, requestAdmission } from './join-protocol.ts';
 import type { Admission, JoinRequest } from './join-protocol.ts';
 import { CERTIFICATE_FILES, MembershipFolder, REVOKED_FILE } from './membership.ts';
 import type { Membership } from './membership.ts';
 import { decodeToken, encodeToken, fingerprintOf } from './token.ts';
-import type { Token } from './token.ts';
 
 export interface ManagedClusterOptions {
   stateDir: string;
@@ -42,8 +42,6 @@ const discovery = async () => import('../discovery/discovery.ts');
 const AUTHORITY = 'trust/authority';
 const SECRETS = 'trust/secrets/';
 const TOKEN_MS = 86_400_000;
-/** Time to discover hosts. They answer within a tenth of it. */
-const DISCOVERY_MS = 2_000;
 const RENEWAL_MS = 120 * 86_400_000;
 /** Time in which etcd ends if it cannot start. */
 const FAILURE_MS = 500;
@@ -143,14 +141,15 @@ export class ManagedCluster {
 
   /**
    * Requests admission to the cluster of a token. Pass the result to `enter`. `address` is that of this host in the
-   * cluster, `addresses` has one for each of its networks.
+   * cluster.
    */
-  async apply(text: string, address: string, addresses: readonly string[]): Promise<Admitted> {
+  async apply(text: string, address: string, hints: Hints): Promise<Admitted> {
     this.#requireNone();
     const { node: name } = this.#options;
     const token = decodeToken(text);
     const { cluster, secret } = token;
-    const { host, authority } = await this.#find(token, addresses);
+    const { findHost } = await import('../discovery/find-host.ts');
+    const { host, authority } = await findHost(token, hints, this.#options.log);
     const { createRequest } = await certificates();
     const { request, key } = await createRequest(name);
     const { certificate, urls } = await requestAdmission(host, authority, { secret, name, address, request });
@@ -160,40 +159,6 @@ export class ManagedCluster {
   /** Makes this host a member of the cluster. */
   enter({ membership, files }: Admitted): Promise<void> {
     return this.folder.write(membership, files);
-  }
-
-  /** Finds a host of the cluster that answers: one in the token, else one that is discovered on a network. */
-  async #find(
-    { cluster, hosts, authority: fingerprint }: Token,
-    addresses: readonly string[],
-  ): Promise<{ host: string; authority: string }> {
-    const reasons: string[] = [];
-    const firstOf = async (
-      candidates: readonly string[],
-    ): Promise<{ host: string; authority: string } | undefined> => {
-      for (const host of candidates)
-        try {
-          return { host, authority: await fetchAuthority(host, fingerprint) };
-        } catch (error) {
-          reasons.push(`${host}: ${(error as Error).message}`);
-        }
-      return undefined;
-    };
-    const discovered = async (): Promise<string[]> => {
-      const { discover } = await discovery();
-      const found = await discover(
-        { addresses, authority: fingerprint, log: this.#options.log },
-        DISCOVERY_MS,
-      );
-      return found.filter((host) => !hosts.includes(host));
-    };
-    // the hosts in the token are tried twice, because an agent restarts after it has created the cluster
-    const found = (await firstOf(hosts)) ?? (await firstOf(await discovered())) ?? (await firstOf(hosts));
-    if (found !== undefined) return found;
-    throw new HostError('CLUSTER_UNREACHABLE', `no host of cluster ${cluster} answers`, {
-      cause: new Error(reasons.join('; ')),
-      hint: `open TCP port ${JOIN_PORT} there (and UDP port 5353, to find hosts whose address has changed), or create a new token with \`weir cluster token\``,
-    });
   }
 
   /** Announces this host on its networks, so that others find it after its address has changed. */

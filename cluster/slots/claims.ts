@@ -29,6 +29,8 @@ export class Claims {
   /** Parts of this host, by range. */
   readonly #own = new Map<string, string[]>();
   readonly #changes = new KeyedLock();
+  /** Whether `confirm` has succeeded. Until then, the parts may be from an old disk, and belong to other hosts. */
+  isConfirmed = false;
 
   constructor(options: ClaimsOptions) {
     this.#options = options;
@@ -121,6 +123,7 @@ export class Claims {
           log.error('another host has claimed a part of this host', { range, part, host: owner?.name ?? '' });
           await this.#remove(range, part);
         }
+      this.isConfirmed = true;
       return isComplete;
     });
   }

@@ -9,7 +9,7 @@ import type { Entry, Watch, WatchEvent } from '../store.ts';
 import { entryOf } from './entry.ts';
 
 const FIRST_RETRY_MS = 100;
-const MAX_RETRY_MS = 5_000;
+const MAX_RETRY_MS = 1_000;
 
 export interface EtcdWatchOptions {
   keys: Namespace;

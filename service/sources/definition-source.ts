@@ -88,6 +88,13 @@ export class DefinitionSource implements ServiceSource {
     });
   }
 
+  /** Returns the labels by which definitions select a container. */
+  selectedLabels(member: Member): [string, string][] {
+    const selecting = this.all().filter((definition) => selects(definition, member));
+    const keys = new Set(selecting.flatMap(({ selector }) => selector.map((text) => text.split('=')[0])));
+    return Object.entries(member.labels).filter(([key]) => keys.has(key));
+  }
+
   servicesOf(member: Member): ServiceRef[] {
     const selecting = this.all().filter((definition) => selects(definition, member));
     return [...new Map(selecting.map((definition) => [keyOf(definition), definition])).values()];

@@ -152,9 +152,18 @@ managed.test('an evicted host leaves the cluster, and its certificate is refused
 
 managed.test('a host that was evicted while it was off leaves the cluster when it starts', async (host) => {
   const third = cluster.hosts[2]!;
-  const [, token = ''] = /cluster join (\S+)/.exec(await host.weir('cluster', 'token')) ?? [];
+  const [, old = ''] = /cluster join (\S+)/.exec(await host.weir('cluster', 'token')) ?? [];
+  const [, token = ''] = /cluster join (\S+)/.exec(await host.weir('cluster', 'token', 'rotate')) ?? [];
+  assert.match((await third.attemptWeir('cluster', 'join', old)).stderr, /token is not valid/);
+  await third.killAgent();
+  await cluster.startAgent(2, ['--no-mdns']);
+  await host.run(['ip', 'address', 'add', '192.168.80.101/24', 'dev', 'eth0']);
   assert.match((await host.attemptWeir('cluster', 'evict', 'node9')).stderr, /has no host node9/);
-  assert.match(await third.weir('cluster', 'join', token), /belongs to cluster/, 'the token is still valid');
+  assert.match(
+    await third.weir('cluster', 'join', moved(token), '192.168.80.101'),
+    /belongs to cluster/,
+    'the token is still valid',
+  );
   await until('it is in the cluster', async () => /node3/.test(await host.weir('node', 'list')));
   await third.killAgent();
   await third.attempt(['sh', '-c', 'kill -9 $(cat /var/lib/weir/cluster/etcd.pid)']);

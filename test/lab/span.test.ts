@@ -9,7 +9,7 @@ import { addressOf, IMAGE, reaches, start } from './containers.ts';
 import type { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 import { create, createOnAll, hasNetwork } from './network-tests.ts';
-import { until } from './run.ts';
+import { sleep, until } from './run.ts';
 
 let cluster: ClusterLab;
 let other: LabHost;
@@ -28,7 +28,11 @@ const span = lab(
     await createOnAll(cluster.hosts, 'shop', '--ipv6');
     await start(host, 'web', { network: 'shop', labels: ['app=web'] });
     await start(host, 'stranger', { network: 'shop', labels: ['app=stranger'] });
-    db = await start(other, 'db', { network: 'shop', labels: ['app=db'] });
+    db = await start(other, 'db', {
+      network: 'shop',
+      labels: ['app=db'],
+      flags: ['--network-alias', 'data.shop'],
+    });
     db6 = await addressOf(other, 'db', 'shop', 6);
   },
 );
@@ -50,6 +54,9 @@ span.test('containers of two hosts reach each other by address and by name', asy
   assert.equal(await reaches(host, 'stranger', db), true);
   assert.equal(await fetched(host, 'web', 'http://db/'), 'db');
   assert.equal(await fetched(other, 'db', 'http://web/'), 'web');
+  assert.equal(await fetched(host, 'web', 'http://data.shop/'), 'db');
+  const identities = await host.weirJson<{ labels: string[]; endpoints: number }[]>('identity', 'list');
+  assert.equal(identities.find(({ labels }) => labels.includes('container:app=db'))?.endpoints, 1);
   const numbers = await Promise.all(
     [host, other].map(
       async (each) => (await each.weirJson<api.Endpoint[]>('endpoint', 'list'))[0]!.identity.id,
@@ -178,10 +185,21 @@ span.test('policy by labels applies across hosts, also without agents and etcd',
   await cluster.startAgent(1);
   await expectPolicy(host, 'the agent has started without etcd');
   await start(host, 'web2', { network: 'shop', labels: ['app=web'] });
+  await until('a container that has started without etcd reaches the other host', () =>
+    reaches(host, 'web2', db),
+  );
+  await start(host, 'passing', { network: 'shop', labels: ['app=passing'] });
+  assert.equal(await fetched(other, 'db', 'http://passing/'), 'passing');
+  assert.equal(await reaches(host, 'passing', db), false);
   await other.docker('restart', '-t', '0', 'db');
   assert.equal(await addressOf(other, 'db', 'shop'), db);
   cluster.startEtcd();
-  await until('the new container is known', () => reaches(host, 'web2', db));
+  await host.docker('rm', '-f', 'passing');
+  await until('etcd has the new container', async () =>
+    (await other.attemptWeir('kvstore', 'list', 'containers/', '-o', 'json')).stdout.includes('web2'),
+  );
+  await until('the removed one is gone', async () => !(await other.weir('ip', 'list')).includes('passing'));
+  assert.equal(await reaches(host, 'web2', db), true);
 });
 
 span.test(
@@ -240,6 +258,53 @@ span.test(
     await host.docker('rm', '-f', 'site1', 'local');
   },
 );
+
+span.test(
+  'a service that one host creates selects containers of all hosts, and any host can delete it',
+  async (host) => {
+    const backends = async (on: LabHost): Promise<string> => {
+      const services = await on.weirJson<api.Service[]>('service', 'list');
+      const found = services.find(({ name }) => name === 'base')?.backends;
+      return (
+        found?.map(({ container, node, state }) => `${container} ${node} ${state}`).join() ?? 'no service'
+      );
+    };
+    await host.weir('service', 'create', 'base', '--network', 'shop', '--port', '80', '--selector', 'app=db');
+    for (const on of [other, host])
+      await until(
+        'it has both addresses of the backend',
+        async () => (await backends(on)) === 'db node2 healthy,db node2 healthy',
+      );
+    assert.equal(await fetched(host, 'web', 'http://base.weir/'), 'db');
+    await other.weir('service', 'delete', 'base');
+    await until('it is gone', async () => (await backends(host)) === 'no service');
+  },
+);
+
+span.test('a host that was away has the present policy before a container starts', async (host) => {
+  await other.killAgent();
+  const { rules } = await host.weirJson<{ rules: unknown[] }>('policy', 'get');
+  await setPolicy(host, [...rules, { endpointSelector: { matchLabels: { app: 'late' } }, egress: [{}] }]);
+  const rule = ['OUTPUT', '-p', 'tcp', '--dport', '2379', '-j', 'REJECT'];
+  await other.run(['iptables', '-A', ...rule]);
+  await cluster.startAgent(1);
+  const ping = other.attemptDocker(
+    'run',
+    '--rm',
+    '--network',
+    'shop',
+    '-l',
+    'app=late',
+    IMAGE,
+    'ping',
+    '-c1',
+    '-W1',
+    '192.168.80.9',
+  );
+  await sleep(2000);
+  await other.run(['iptables', '-D', ...rule]);
+  assert.match((await ping).stdout, /100% packet loss/);
+});
 
 span.test('drops tunnel packets from a machine outside the cluster', async (host) => {
   const machine = await cluster.segment.neighbour('span-forger', '192.168.80.66/24');

@@ -71,7 +71,15 @@ export class SimulatedHost {
     );
     const specs = new SimulatedNetworks(networks, ipam);
     const { containers, hosts } = await add(
-      openClusterContainers(environment, { cluster, store, datapath, networks, services, policyLabels }),
+      openClusterContainers(environment, {
+        cluster,
+        store,
+        datapath,
+        networks,
+        services,
+        policy,
+        policyLabels,
+      }),
     );
     const parts = {
       ...partsOf({ docker: { networkSpecs: specs } }),

@@ -1,0 +1,54 @@
+/** Background tasks that compare the networks and services of this host with those of the cluster. */
+import type { Task } from '../../base/index.ts';
+import type { Parts } from '../parts.ts';
+import type { Environment, Subsystem } from '../subsystem.ts';
+import { claimAddresses, confirmClaims } from './claims.ts';
+import type { Cluster } from './cluster.ts';
+import type { ClusterContainers } from './containers.ts';
+import { ClusterNetworks } from './networks.ts';
+import { ClusterServices } from './services.ts';
+
+const INTERVALS = { everyMs: 1_000, maxRetryMs: 250 };
+
+export function openDefinitions(
+  environment: Environment,
+  { networks, docker, store: local, services, serviceCommands: commands }: Parts,
+  { cluster, containers }: { cluster: Cluster; containers: ClusterContainers },
+): Required<Pick<Subsystem, 'serve' | 'close'>> & { problems: () => string[] } {
+  const { slices, store: shared } = cluster;
+  const common = { shared, local, log: environment.log.child('cluster') };
+  const sharedNetworks: ClusterNetworks = new ClusterNetworks({
+    ...{ ...common, networks, docker: docker.networkSpecs },
+    isUsedElsewhere: (network) => containers.on(network).length > 0,
+    confirm: () => confirmClaims(environment, cluster),
+    claim: () => claimAddresses({ containers, slices, networks, services }),
+    release: (subnet) => slices.release(subnet),
+    onRemoved: (network, isEverywhere) => sharedServices.remove(network, isEverywhere),
+  });
+  const sharedServices = new ClusterServices({
+    ...common,
+    services,
+    commands,
+    networks: () => sharedNetworks.list(),
+  });
+  const kinds = Object.entries({ networks: sharedNetworks, services: sharedServices });
+  const tasks = new Map<string, Task>();
+  services.onChange = () => {
+    tasks.get('services')?.wake();
+    containers.publishSoon();
+  };
+  return {
+    problems: () => kinds.flatMap(([, { problems }]) => problems),
+    serve: async () => {
+      for (const [kind, objects] of kinds) {
+        await objects.open(() => tasks.get(kind)?.wake());
+        const name = `compare ${kind} with the cluster`;
+        tasks.set(kind, environment.supervisor.start({ ...INTERVALS, name, run: () => objects.compare() }));
+      }
+    },
+    close: async () => {
+      for (const [, objects] of kinds) objects.close();
+      await Promise.all([...tasks.values()].map((task) => task.stop()));
+    },
+  };
+}

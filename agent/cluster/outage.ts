@@ -1,0 +1,96 @@
+/**
+ * Sends this host's containers to the other hosts while the shared store is not reachable, so that containers that start
+ * meanwhile work across hosts. Each host sends only its own, and the store replaces them when it is back.
+ */
+import type { Server } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { describeError, KeyedLock, monotonicClock } from '../../base/index.ts';
+import { PEER_CHANNEL_PORT as PORT, PeerChannel } from '../../cluster/index.ts';
+import type { Parts } from '../parts.ts';
+import { backgroundTasks } from '../subsystem.ts';
+import type { Environment, Subsystem } from '../subsystem.ts';
+import type { ClusterContainers, SharedContainer } from './containers.ts';
+import type { ClusterHosts } from './hosts.ts';
+
+const SEND_MS = 1_000;
+/** Interval for unchanged messages. Receivers return to the shared store after three times as long. */
+const REPEAT_MS = 10_000;
+/** Longest delay of a container that starts. */
+const START_MS = 200;
+
+/** Without containers: the shared store has them again. */
+interface Message {
+  containers?: [string, SharedContainer][];
+}
+
+class Sender {
+  readonly #channel: PeerChannel;
+  readonly #containers: ClusterContainers;
+  readonly #hosts: ClusterHosts;
+  /** The last message to each host during this outage. */
+  readonly #sent = new Map<string, { text: string; at: number }>();
+  /** Keeps the messages to each host in order. */
+  readonly #sending = new KeyedLock();
+  /** Why hosts have not received the last message. */
+  readonly failures = new Map<string, string>();
+
+  constructor(channel: PeerChannel, containers: ClusterContainers, hosts: ClusterHosts) {
+    this.#channel = channel;
+    this.#containers = containers;
+    this.#hosts = hosts;
+  }
+
+  /** Sends the present state to the hosts that do not have it. Never rejects. */
+  async send({ retries }: { retries: boolean }): Promise<void> {
+    const { isUnpublished, own } = this.#containers;
+    const message: Message = isUnpublished ? { containers: [...own.records()] } : {};
+    const nodes = [...(isUnpublished ? this.#hosts.peers : this.#sent).keys()].filter(
+      (node) => retries || !this.failures.has(node),
+    );
+    await Promise.all(nodes.map((node) => this.#sending.run(node, () => this.#sendTo(node, message))));
+  }
+
+  async #sendTo(node: string, message: Message): Promise<void> {
+    const [text, at, last] = [JSON.stringify(message), monotonicClock.now(), this.#sent.get(node)];
+    if (last?.text === text && at < last.at + REPEAT_MS && !this.failures.has(node)) return;
+    this.#sent.set(node, { text, at });
+    await this.#channel.send(node, PORT, message).then(
+      () => this.failures.delete(node),
+      (error: unknown) => this.failures.set(node, describeError(error)),
+    );
+    if (message.containers === undefined) for (const map of [this.#sent, this.failures]) map.delete(node);
+  }
+}
+
+export function openOutageExchange(
+  { config, supervisor }: Environment,
+  { containers, hosts, store: local }: Parts,
+): Subsystem {
+  if (containers === undefined || hosts === undefined) return {};
+  let sender: Sender | undefined;
+  let server: Server | undefined;
+  const listen = async (): Promise<void> => {
+    const channel = await PeerChannel.open({ local, node: config.nodeName, peers: () => hosts.peers });
+    hosts.publicKey = channel.publicKey;
+    sender ??= new Sender(channel, containers, hosts);
+    server = await channel.listen(PORT, (node, message) =>
+      containers.receive(node, (message as Message).containers),
+    );
+  };
+  const send = async (): Promise<void> => {
+    await sender?.send({ retries: true });
+    const [failure] = sender?.failures ?? [];
+    if (failure !== undefined) throw new Error(`TCP port ${PORT} of ${failure.join(': ')}`);
+  };
+  containers.onUnpublished = () =>
+    Promise.race([sender?.send({ retries: false }), sleep(START_MS, undefined, { ref: false })]);
+  const tasks = backgroundTasks(supervisor, [
+    { name: 'receive containers from other hosts', run: listen },
+    { name: 'send containers to other hosts', everyMs: SEND_MS, maxRetryMs: SEND_MS, run: send },
+  ]);
+  const close = async (): Promise<void> => {
+    await tasks.close();
+    server?.close();
+  };
+  return { serve: tasks.serve, close };
+}

@@ -1,0 +1,81 @@
+/** This host's containers on networks of the cluster. */
+import { cidrContains, parseCidr } from '../../base/index.ts';
+import type { Endpoint } from '../../datapath/index.ts';
+import type { ClusterContainersOptions, SharedContainer } from './containers.ts';
+
+export class OwnContainers {
+  /** Returns the aliases of a container; undefined if they are not known yet. */
+  aliasesOf: (containerId: string, network: { id: string; name: string }) => string[] | undefined = () => [];
+  readonly #options: ClusterContainersOptions;
+  readonly #aliases = new WeakMap<Endpoint, string[] | undefined>();
+
+  constructor(options: ClusterContainersOptions) {
+    this.#options = options;
+  }
+
+  isShared(networkId: string | undefined): boolean {
+    return networkId !== undefined && this.#options.networks.find(networkId)?.isSpanned === true;
+  }
+
+  /** Returns the addresses that containers of this host have on networks with slices, with their subnets. */
+  addresses(): { subnet: string; address: string; container: string }[] {
+    const { datapath, networks } = this.#options;
+    return datapath.endpoints.list().flatMap(({ addresses, networkId = '', owner }) => {
+      if (!this.isShared(networkId)) return [];
+      const { pools: subnets = [], isOfSwarm } = networks.find(networkId) ?? {};
+      if (isOfSwarm === true) return [];
+      return addresses.flatMap((address) => {
+        const subnet = subnets.find((each) => cidrContains(parseCidr(each), address));
+        return subnet === undefined ? [] : [{ subnet, address, container: owner?.containerName ?? '' }];
+      });
+    });
+  }
+
+  /** Returns the addresses that a swarm's managers have given to containers of this host. */
+  #addressesOfSwarm(): string[] {
+    const { datapath, networks } = this.#options;
+    return datapath.endpoints
+      .list()
+      .filter(({ networkId = '' }) => networks.find(networkId)?.isOfSwarm === true)
+      .flatMap(({ addresses }) => addresses);
+  }
+
+  /** Returns the addresses of this host's containers that no other host can have. */
+  #claimed(): Set<string> {
+    const { slices } = this.#options.cluster;
+    const isOurs = ({ subnet, address }: { subnet: string; address: string }): boolean =>
+      slices.of(subnet).some((slice) => cidrContains(slice, address));
+    const claimed = this.addresses().filter(isOurs);
+    return new Set([...this.#addressesOfSwarm(), ...claimed.map(({ address }) => address)]);
+  }
+
+  /** Returns this host's containers by address. Omits those with an address or identity that it has not claimed. */
+  records(): Map<string, SharedContainer> {
+    const { datapath, networks, address, backendOf } = this.#options;
+    const host = address();
+    const own = new Map<string, SharedContainer>();
+    if (host === undefined) return own;
+    const [claimed, blocks] = [this.#claimed(), this.#options.cluster.blocks.list()];
+    for (const endpoint of datapath.endpoints.list()) {
+      const { key, addresses, networkId = '', owner } = endpoint;
+      const network = networks.find(networkId)?.name;
+      if (network === undefined || owner === undefined || !this.isShared(networkId)) continue;
+      const { containerName: name, identity, labels, containerId } = owner;
+      if (!blocks.some(({ first, last }) => identity >= first && identity <= last)) continue;
+      const aliases =
+        this.#aliases.get(endpoint) ?? this.aliasesOf(containerId, { id: networkId, name: network });
+      this.#aliases.set(endpoint, aliases);
+      const record = {
+        name,
+        ...(aliases && { aliases }),
+        network,
+        identity,
+        labels,
+        host,
+        ...backendOf(containerId, key),
+      };
+      for (const each of addresses.filter((address) => claimed.has(address))) own.set(each, record);
+    }
+    return own;
+  }
+}

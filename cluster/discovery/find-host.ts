@@ -1,0 +1,47 @@
+/** Finds a host that can admit this one. Addresses are only hints: the host has to prove that it belongs to the cluster. */
+import { HostError } from '../../base/index.ts';
+import type { Log } from '../../base/index.ts';
+import { fetchAuthority, JOIN_PORT } from '../managed/join-protocol.ts';
+import type { Token } from '../managed/token.ts';
+import { discover } from './discovery.ts';
+
+/** Time to discover hosts. They answer within a tenth of it. */
+const DISCOVERY_MS = 2_000;
+
+export interface Hints {
+  /** Hosts besides those in the token. */
+  seeds: readonly string[];
+  /** Addresses of this host on the networks on which it uses mDNS. */
+  addresses: readonly string[];
+}
+
+interface Found {
+  host: string;
+  authority: string;
+}
+
+/** Returns the first host that answers. Rejects with HostError CLUSTER_UNREACHABLE. */
+export async function findHost(token: Token, { seeds, addresses }: Hints, log: Log): Promise<Found> {
+  const reasons = new Set<string>();
+  const check = async (host: string): Promise<Found> => {
+    try {
+      return { host, authority: await fetchAuthority(host, token.authority) };
+    } catch (error) {
+      reasons.add(`${host}: ${(error as Error).message}`);
+      throw error;
+    }
+  };
+  const known = [...seeds, ...token.hosts];
+  // known hosts are tried twice, because an agent restarts after it has created the cluster
+  const later = discover({ addresses, authority: token.authority, log }, DISCOVERY_MS).then((found) =>
+    Promise.any([...known, ...found].map(check)),
+  );
+  try {
+    return await Promise.any([...known.map(check), later]);
+  } catch {
+    throw new HostError('CLUSTER_UNREACHABLE', `no host of cluster ${token.cluster} answers`, {
+      cause: new Error([...reasons].slice(0, known.length + 1).join('; ')),
+      hint: `open TCP port ${JOIN_PORT} there, or add the address of a host after the token`,
+    });
+  }
+}

@@ -1,0 +1,27 @@
+import assert from 'node:assert/strict';
+import type { AddressInfo } from 'node:net';
+import { test } from 'node:test';
+import { type Peer, PeerChannel } from './peer-channel.ts';
+
+test('only hosts with a published key can send and receive messages', async (context) => {
+  const peers = new Map<string, Peer>();
+  const local = { get: async () => undefined, put: async () => 1 };
+  const open = (node: string): Promise<PeerChannel> => PeerChannel.open({ local, node, peers: () => peers });
+  const received: unknown[] = [];
+  const listen = async (channel: PeerChannel): Promise<number> => {
+    const server = await channel.listen(0, (...all) => received.push(all));
+    context.after(() => server.close());
+    return (server.address() as AddressInfo).port;
+  };
+  const hosts = { a: await open('a'), b: await open('b') };
+  for (const [name, { publicKey }] of Object.entries(hosts))
+    peers.set(name, { address: '127.0.0.1', publicKey });
+  const [port, message] = [await listen(hosts.b), { text: 'ä\n'.repeat(50_000) }];
+  await hosts.a.send('b', port, message);
+  await assert.rejects((await open('a')).send('b', port, 'forged sender'));
+  await assert.rejects((await open('c')).send('b', port, 'unknown sender'));
+  await assert.rejects(hosts.a.send('b', await listen(await open('b')), 'forged receiver'));
+  peers.delete('a');
+  await assert.rejects(hosts.a.send('b', port, 'evicted sender'));
+  assert.deepEqual(received, [['a', message]]);
+});

@@ -1,0 +1,124 @@
+/**
+ * Messages between two hosts, over TLS with a key that only these two can derive (X25519). Each host publishes its public
+ * key in the shared store. So the channel needs no certificates, which clusters with the user's etcd may not have, and it
+ * refuses a host as soon as its record is deleted.
+ */
+import {
+  createHmac,
+  createPrivateKey,
+  createPublicKey,
+  diffieHellman,
+  generateKeyPairSync,
+} from 'node:crypto';
+import type { KeyObject } from 'node:crypto';
+import { once } from 'node:events';
+import { connect, createServer } from 'node:tls';
+import type { Server, TLSSocket } from 'node:tls';
+import type { Store } from '../../kvstore/index.ts';
+
+export const PEER_CHANNEL_PORT = 2482;
+/** Key of the private key in the local store. It is deleted when the host leaves its cluster. */
+const KEY = 'cluster/trust/peer-key';
+/** TLS 1.3 would also accept a server that has a certificate in place of the key. */
+const TLS = { ciphers: 'ECDHE-PSK-CHACHA20-POLY1305', maxVersion: 'TLSv1.2' } as const;
+const TIMEOUT_MS = 2_000;
+const MAX_CONNECTIONS = 512;
+
+export interface Peer {
+  address: string;
+  /** Missing for hosts of earlier versions. */
+  publicKey?: string;
+}
+
+export interface PeerChannelOptions {
+  local: Pick<Store, 'get' | 'put'>;
+  /** Name of this host. */
+  node: string;
+  /** Returns the other hosts by name. */
+  peers: () => ReadonlyMap<string, Peer>;
+}
+
+export class PeerChannel {
+  readonly publicKey: string;
+  readonly #options: PeerChannelOptions;
+  readonly #privateKey: KeyObject;
+
+  private constructor(options: PeerChannelOptions, key: string) {
+    this.#options = options;
+    this.#privateKey = createPrivateKey(key);
+    this.publicKey = createPublicKey(key).export({ type: 'spki', format: 'pem' }).toString();
+  }
+
+  /** Creates the key of this host, if it has none. */
+  static async open(options: PeerChannelOptions): Promise<PeerChannel> {
+    const known = (await options.local.get(KEY))?.value as string | undefined;
+    const key =
+      known ?? generateKeyPairSync('x25519').privateKey.export({ type: 'pkcs8', format: 'pem' }).toString();
+    if (known === undefined) await options.local.put(KEY, key);
+    return new PeerChannel(options, key);
+  }
+
+  /** Receives messages until the caller closes the server. Rejects if the port is in use. */
+  async listen(port: number, onMessage: (node: string, message: unknown) => void): Promise<Server> {
+    const senders = new WeakMap<TLSSocket, string>();
+    const pskCallback = (socket: TLSSocket, sender: string): Buffer | null => {
+      senders.set(socket, sender);
+      return this.#keyWith(sender, sender);
+    };
+    const server = createServer({ ...TLS, pskCallback, handshakeTimeout: TIMEOUT_MS }, (socket) => {
+      const handle = async (): Promise<void> => {
+        const [message, sender] = [await readLine(socket), senders.get(socket)];
+        if (sender === undefined || !server.listening) throw new Error('a resumed or late connection');
+        onMessage(sender, JSON.parse(message));
+        socket.end('\n');
+      };
+      handle().catch(() => socket.destroy());
+    });
+    server.on('tlsClientError', (_error, socket) => socket.destroy()).maxConnections = MAX_CONNECTIONS;
+    await once(server.listen(port), 'listening');
+    return server.on('error', () => {}); // a connection was not accepted, for example without free descriptors
+  }
+
+  /** Resolves when the other host has handled the message. */
+  async send(to: string, port: number, message: unknown): Promise<void> {
+    const { node: identity, peers } = this.#options;
+    const [host, psk] = [peers().get(to)?.address, this.#keyWith(to, identity)];
+    if (host === undefined || psk === null) throw new Error('it has published no key');
+    const socket = connect({
+      ...TLS,
+      host,
+      port,
+      pskCallback: () => ({ psk, identity }),
+      checkServerIdentity: () => undefined,
+    });
+    socket.setNoDelay().write(`${JSON.stringify(message)}\n`);
+    await readLine(socket).finally(() => socket.destroy());
+  }
+
+  /** Returns the key for one direction between this host and a peer; null if that has no valid public key. */
+  #keyWith(peer: string, sender: string): Buffer | null {
+    try {
+      const publicKey = createPublicKey(this.#options.peers().get(peer)?.publicKey ?? '');
+      return createHmac('sha256', diffieHellman({ privateKey: this.#privateKey, publicKey }))
+        .update(sender)
+        .digest();
+    } catch {
+      return null;
+    }
+  }
+}
+
+function readLine(socket: TLSSocket): Promise<string> {
+  return new Promise((resolve, reject) => {
+    let text = '';
+    socket
+      .setEncoding('utf8')
+      .setTimeout(TIMEOUT_MS, () => socket.destroy())
+      .on('error', reject)
+      .on('close', () => reject(new Error('no answer')))
+      .on('data', (more: string) => {
+        text += more;
+        if (more.endsWith('\n')) resolve(text);
+      });
+  });
+}
