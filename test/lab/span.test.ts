@@ -288,22 +288,11 @@ span.test('a host that was away has the present policy before a container starts
   const rule = ['OUTPUT', '-p', 'tcp', '--dport', '2379', '-j', 'REJECT'];
   await other.run(['iptables', '-A', ...rule]);
   await cluster.startAgent(1);
-  const ping = other.attemptDocker(
-    'run',
-    '--rm',
-    '--network',
-    'shop',
-    '-l',
-    'app=late',
-    IMAGE,
-    'ping',
-    '-c1',
-    '-W1',
-    '192.168.80.9',
-  );
+  const flags = ['--rm', '--network', 'shop', '-l', 'app=late'];
+  const request = other.attemptDocker('run', ...flags, IMAGE, 'curl', '-m', '1', '192.168.80.9:1');
   await sleep(2000);
   await other.run(['iptables', '-D', ...rule]);
-  assert.match((await ping).stdout, /100% packet loss/);
+  assert.equal((await request).code, 28, 'a timeout; with the former policy, the connection is refused');
 });
 
 span.test('drops tunnel packets from a machine outside the cluster', async (host) => {
