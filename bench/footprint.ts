@@ -2,7 +2,8 @@
  * Measures the idle cost of the agent with 100 endpoints: its memory, the memory of its BPF maps, and its CPU usage.
  */
 import { readFileSync } from 'node:fs';
-import { sleep } from '../test/index.ts';
+import { ClusterLab, createOnAll, sleep } from '../test/index.ts';
+import type { LabHost } from '../test/index.ts';
 import type { Bar, FigureRow, Report } from './report.ts';
 import { spread } from './spread.ts';
 import { NETWORKS } from './testbed.ts';
@@ -72,6 +73,29 @@ export async function footprint(testbed: Testbed): Promise<Report> {
       row('agent: CPU while idle', '%', idle, { atMost: 1 }),
       row('pinned maps', 'MB', total, { atMost: 32 }),
       ...largest.map(([name, size]) => row(`pinned maps: ${name}`, 'MB', size)),
+    ],
+  };
+}
+
+/** Measures the same for a host of a cluster, and the time that another one needs to join. */
+export async function clusterFootprint(): Promise<Report> {
+  await using cluster = await ClusterLab.start('footprint1', 'footprint2');
+  const [host, other] = cluster.hosts as [LabHost, LabHost];
+  await cluster.prepare([]);
+  const token = (await host.weir('cluster', 'init')).split(' ').at(-1) ?? '';
+  const start = performance.now();
+  await other.weir('cluster', 'join', token);
+  const seconds = (performance.now() - start) / 1000;
+  await createOnAll(cluster.hosts, 'wide');
+  for (let index = 0; index < ENDPOINTS; index++)
+    await host.docker('run', '-d', '--network', 'wide', '--label', `number=${index}`, 'lab', 'sleep', '1d');
+  await sleep(SETTLE_MS);
+  return {
+    title: `Footprint in a cluster with ${ENDPOINTS} endpoints`,
+    figures: [
+      row('weir cluster join', 's', seconds, { atMost: 10 }),
+      row('agent: CPU while idle', '%', await idlePercent(host.agentPid)),
+      row('agent: resident memory', 'MB', memory(host.agentPid, 'VmRSS'), { atMost: 140 }),
     ],
   };
 }

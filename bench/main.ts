@@ -10,7 +10,7 @@ import { dnsDenial } from './dns-denial.ts';
 import { dnsRules } from './dns-rules.ts';
 import { dockerRun } from './docker-run.ts';
 import { dockerdRestart } from './dockerd-restart.ts';
-import { footprint } from './footprint.ts';
+import { clusterFootprint, footprint } from './footprint.ts';
 import { outsideStream } from './outside-stream.ts';
 import { pluginCalls } from './plugin-calls.ts';
 import { policyImport } from './policy-import.ts';
@@ -41,12 +41,13 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   'policy-import': { run: policyImport, rounds: 15 },
   'policy-size': { run: policySize, rounds: 11 },
   footprint: { run: footprint, rounds: 1 },
+  'cluster-footprint': { run: clusterFootprint, rounds: 1 },
 };
 
 /** Benchmarks that do not depend on the address family, or use IPv4 from outside. */
 const IPV4_ONLY = new Set([
   ...['dockerd-restart', 'plugin-calls', 'published-port', 'service', 'service-count', 'between-hosts'],
-  ...['convergence', 'dns-denial', 'dns-rules', 'outside-stream'],
+  ...['cluster-footprint', 'convergence', 'dns-denial', 'dns-rules', 'outside-stream'],
 ]);
 
 const ARGUMENTS = {

@@ -5,4 +5,5 @@ export { compile } from './lab/compile.ts';
 export { LabHost } from './lab/host.ts';
 export { Lan } from './lab/lan.ts';
 export type { LabNamespace } from './lab/namespace.ts';
+export { createOnAll } from './lab/network-tests.ts';
 export { run, sleep, until } from './lab/run.ts';
