@@ -298,8 +298,7 @@ for (const cast of CASTS)
       try {
         run.step();
       } catch (error) {
-        if (error instanceof Error) error.message += ` (step ${step}, WEIR_MODEL_SEED=${SEED})`;
-        throw error;
+        throw new Error(`step ${step} with WEIR_MODEL_SEED=${SEED}`, { cause: error });
       }
     }
   });

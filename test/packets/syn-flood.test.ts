@@ -74,3 +74,25 @@ test('a SYN flood on a published port does not evict a connection whose server h
   floodPublished();
   assert.notEqual(rig.maps.ct.get(key), undefined);
 });
+
+test('an idle connection to a published port continues after many short ones and an eviction', () => {
+  rig.reset();
+  rig.configure({ traceLevel: TraceLevel.TRACE_NONE });
+  const { published, call, reply } = publicationOf(CASTS[0]);
+  published()(rig);
+  const [syn, ack, fin] = ['S', 'A', 'FA'].map((flags) => call.tcp({ flags }).bytes());
+  const [synAck, finAck] = ['SA', 'FA'].map((flags) => reply.tcp({ flags }).bytes());
+  const send = (frame: Buffer | undefined, port: number): number => {
+    const isReply = frame === synAck || frame === finAck;
+    frame!.writeUInt16BE(port, isReply ? DESTINATION_PORT : SOURCE_PORT);
+    return isReply ? runOn('from_container', web.name, frame!) : runOn('from_uplink', 'uplink', frame!);
+  };
+  const idle = Array.from({ length: 20 }, (_, at) => 1 + at);
+  for (let port = 1; port < 10_000; port++)
+    for (const frame of [syn, synAck, ack, ...(port > idle.length ? [finAck, fin] : [])]) send(frame, port);
+  for (const [key] of [...rig.maps.ct.entries()]) rig.maps.ct.delete(key);
+  assert.deepEqual(
+    idle.filter((port) => send(ack, port) !== REDIRECTED),
+    [],
+  );
+});

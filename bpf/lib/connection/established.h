@@ -67,24 +67,36 @@ static __always_inline struct mark mark_of(const struct addr *remote, __be16 rem
 	return mark;
 }
 
-/* Returns the place in a part of a map. */
-static __always_inline __u32 *mark_place(void *map, const struct mark *mark, __u32 part)
+/* Returns one of the two places that a connection can have in a part of a map. */
+static __always_inline __u32 *mark_place(void *map, const struct mark *mark, __u32 part, __u32 is_second)
 {
-	__u32 index = part % ESTABLISHED_PARTS * ESTABLISHED_PART + mark->place % ESTABLISHED_PART;
+	__u32 index = part % ESTABLISHED_PARTS * ESTABLISHED_PART + (mark->place ^ is_second) % ESTABLISHED_PART;
 
 	return bpf_map_lookup_elem(map, &index);
 }
 
+static __always_inline bool mark_is_set(void *map, const struct mark *mark, __u32 part)
+{
+	const __u32 *first = mark_place(map, mark, part, false), *second = mark_place(map, mark, part, true);
+
+	return first && second && (*first == mark->value || *second == mark->value);
+}
+
 /*
  * Adds or removes a connection, depending on when it expires: only established TCP connections have a timeout of more
- * than CT_TICKS_REPLIED.
+ * than CT_TICKS_REPLIED. It replaces another one only if both places are taken, so that short connections do not replace
+ * all idle ones in the course of time.
  */
 static __always_inline void mark_set(void *map, const struct mark *mark, __u32 part, __u32 expires)
 {
-	__u32 *place = mark_place(map, mark, part);
 	bool established = expires > tick_now() + CT_TICKS_REPLIED;
+	__u32 *place = mark_place(map, mark, part, false), *second = mark_place(map, mark, part, true);
 
-	if (place && established != (*place == mark->value))
+	if (!place || !second)
+		return;
+	if (*place != mark->value && (*second == mark->value || (*place && !*second)))
+		place = second;
+	if (established != (*place == mark->value))
 		*place = established ? mark->value : 0;
 }
 
@@ -93,9 +105,8 @@ static __always_inline bool established_find(__u16 endpoint, const struct addr *
 					     __be16 local_port)
 {
 	const struct mark mark = mark_of(remote, remote_port, local_port);
-	const __u32 *place = mark_place(&weir_established, &mark, endpoint);
 
-	return place && *place == mark.value;
+	return mark_is_set(&weir_established, &mark, endpoint);
 }
 
 /* Whether any container has the connection of this mark. */
@@ -103,10 +114,9 @@ __noinline int mark_find(__u32 place, __u32 value)
 {
 	const struct mark mark = { .place = place, .value = value };
 
+#pragma unroll
 	for (int part = 0; part < ESTABLISHED_PARTS; part++) {
-		const __u32 *found = mark_place(&weir_established, &mark, part);
-
-		if (found && *found == value)
+		if (mark_is_set(&weir_established, &mark, part))
 			return true;
 	}
 	return false;
@@ -131,9 +141,8 @@ static __always_inline void established_store(__u16 endpoint, const struct addr 
 static __always_inline bool direction_find(const struct addr *responder, __be16 responder_port, __be16 initiator_port)
 {
 	const struct mark mark = mark_of(responder, responder_port, initiator_port);
-	const __u32 *place = mark_place(&weir_direction, &mark, mark.place >> 16);
 
-	return place && *place == mark.value;
+	return mark_is_set(&weir_direction, &mark, mark.place >> 16);
 }
 
 static __always_inline void direction_note(const struct addr *responder, __be16 responder_port, __be16 initiator_port,

@@ -201,6 +201,18 @@ __noinline int balance_store(void)
 	return 0;
 }
 
+/* Whether a backend is stored for the established TCP connection of a client's packet. */
+static __always_inline bool balance_is_established(const struct context *context)
+{
+	struct nat_key key = nat_key_of(&context->packet.tuple);
+	const struct nat_entry *entry;
+
+	key.local = context->frontend;
+	key.local_port = context->frontend_port;
+	entry = bpf_map_lookup_elem(&weir_balance, &key);
+	return entry && entry->expires > tick_now() + CT_TICKS_REPLIED;
+}
+
 /* Call this for each admitted packet. */
 static __always_inline void balance_track(const struct context *context)
 {
