@@ -1,4 +1,5 @@
 /** Entry point of `weir agent`: runs the daemon in the foreground until SIGTERM or SIGINT. */
+import { setFlagsFromString } from 'node:v8';
 import { createLog, describeError, Supervisor, UserError } from '../base/index.ts';
 import type { Log } from '../base/index.ts';
 import { loadEarly } from '../bpf/index.ts';
@@ -9,6 +10,9 @@ import type { AgentConfig } from './config/config.ts';
 import { VERSION } from './version.ts';
 
 const USAGE = 2;
+
+// On a host with much memory, V8 lets the heap grow to four times its live size before it collects garbage.
+setFlagsFromString('--heap-growing-percent=25');
 
 /**
  * Handles errors that no other code caught. After an unhandled rejection the agent continues, because only one

@@ -1,5 +1,5 @@
 /** This host's containers on networks of the cluster. */
-import { cidrContains, parseCidr } from '../../base/index.ts';
+import { cidrContains, familyOf, parseCidr } from '../../base/index.ts';
 import type { Endpoint } from '../../datapath/index.ts';
 import type { ClusterContainersOptions, SharedContainer } from './containers.ts';
 
@@ -19,13 +19,15 @@ export class OwnContainers {
 
   /** Returns the addresses that containers of this host have on networks with slices, with their subnets. */
   addresses(): { subnet: string; address: string; container: string }[] {
-    const { datapath, networks } = this.#options;
+    const { cluster, datapath, networks } = this.#options;
     return datapath.endpoints.list().flatMap(({ addresses, networkId = '', owner }) => {
       if (!this.isShared(networkId)) return [];
       const { pools: subnets = [], isOfSwarm } = networks.find(networkId) ?? {};
       if (isOfSwarm === true) return [];
       return addresses.flatMap((address) => {
-        const subnet = subnets.find((each) => cidrContains(parseCidr(each), address));
+        const subnet =
+          subnets.find((each) => familyOf(each) === familyOf(address) && cluster.slices.has(each, address)) ??
+          subnets.find((each) => cidrContains(parseCidr(each), address));
         return subnet === undefined ? [] : [{ subnet, address, container: owner?.containerName ?? '' }];
       });
     });
@@ -43,9 +45,7 @@ export class OwnContainers {
   /** Returns the addresses of this host's containers that no other host can have. */
   #claimed(): Set<string> {
     const { slices } = this.#options.cluster;
-    const isOurs = ({ subnet, address }: { subnet: string; address: string }): boolean =>
-      slices.of(subnet).some((slice) => cidrContains(slice, address));
-    const claimed = this.addresses().filter(isOurs);
+    const claimed = this.addresses().filter(({ subnet, address }) => slices.has(subnet, address));
     return new Set([...this.#addressesOfSwarm(), ...claimed.map(({ address }) => address)]);
   }
 

@@ -8,9 +8,12 @@ import type { Claims } from './claims.ts';
 const LENGTH = { 4: 27, 6: 80 } as const;
 /** A subnet can have more IPv6 slices than there can be hosts. */
 const MAX_SLICES = 65_536n;
+const MAX_FOUND = 4096;
 
 export class Slices {
   readonly #claims: Claims;
+  /** Addresses that were found in a list of slices. Claims replaces the list when it changes. */
+  readonly #found = new WeakMap<readonly string[], Set<string>>();
 
   constructor(claims: Claims) {
     this.#claims = claims;
@@ -19,6 +22,17 @@ export class Slices {
   /** Returns this host's slices of a subnet. */
   of(subnet: string): Cidr[] {
     return this.#claims.of(subnet).map(parseCidr);
+  }
+
+  /** Whether an address is in one of this host's slices. The agent checks all its addresses every second. */
+  has(subnet: string, address: string): boolean {
+    const slices = this.#claims.of(subnet);
+    const found = this.#found.get(slices) ?? new Set();
+    if (found.has(address)) return true;
+    if (!this.of(subnet).some((slice) => cidrContains(slice, address))) return false;
+    if (found.size >= MAX_FOUND) found.clear();
+    this.#found.set(slices, found.add(address));
+    return true;
   }
 
   /** Claims a further slice. Resolves to false if none is free. Rejects if the shared store is not reachable. */
@@ -31,7 +45,7 @@ export class Slices {
    * has it.
    */
   async extendTo(subnet: string, address: string): Promise<void> {
-    if (this.of(subnet).some((slice) => cidrContains(slice, address))) return;
+    if (this.has(subnet, address)) return;
     const cidr = parseCidr(subnet);
     const slice = prefixAround(address, Math.max(cidr.length, LENGTH[cidr.family])).text;
     if ((await this.#claims.claim(subnet, [slice])) !== undefined) return;
