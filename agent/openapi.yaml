@@ -1046,7 +1046,8 @@ components:
             description: Whether its agent is connected to the cluster,
           }
         version: { type: string, description: Version of its agent; empty if it is unreachable }
-        revision: { type: integer, description: Revision of the policy that it enforces }
+        revision:
+          { type: integer, description: Revision of the policy that it enforces; 0 if it is not known }
         routing:
           { type: string, enum: [vxlan, native], description: How it gets packets of containers on this host }
         local: { type: boolean, description: Whether it is this host }

@@ -325,7 +325,7 @@ export interface Node {
   state: 'ready' | 'unreachable';
   /** Version of its agent; empty if it is unreachable */
   version: string;
-  /** Revision of the policy that it enforces */
+  /** Revision of the policy that it enforces; 0 if it is not known */
   revision: number;
   /** How it gets packets of containers on this host */
   routing: 'vxlan' | 'native';

@@ -141,7 +141,7 @@ export class Ipam {
       (await this.#take(pool, wanted));
     while (address === undefined && (await this.#grow(pool))) address = await this.#take(pool, wanted);
     address ??= await this.#take(pool, { ...wanted, existing: NONE });
-    if (address === undefined) throw exhausted(pool, this.#pools.blockOf(pool));
+    if (address === undefined) throw exhausted(pool, this.#pools.blockOf(pool), this.slices);
     return address;
   }
 
@@ -360,7 +360,7 @@ export class Ipam {
     address ??= await this.#take(pool, ANY);
     while (address === undefined && (await this.reclaim(pool.cidr.text)))
       address = await this.#take(pool, ANY);
-    if (address === undefined) throw exhausted(pool, this.#pools.blockOf(pool));
+    if (address === undefined) throw exhausted(pool, this.#pools.blockOf(pool), this.slices);
     return address;
   }
 

@@ -2,16 +2,22 @@
 import { UserError } from '../base/index.ts';
 import type { AddressBlock } from './address-block.ts';
 import { rangeOf } from './address-number.ts';
+import type { SubnetSlices } from './contract.ts';
 import type { Pool } from './pool-id.ts';
 
-export function exhausted({ cidr, range }: Pool, block: AddressBlock): UserError {
+export function exhausted({ cidr, range }: Pool, block: AddressBlock, slices: SubnetSlices): UserError {
   const isPart = range !== undefined && range.text !== cidr.text;
   const name = isPart ? `IP range ${range.text} of pool ${cidr.text}` : `pool ${cidr.text}`;
   const { capacity } = block.count(rangeOf(range ?? cidr));
-  return new UserError('POOL_EXHAUSTED', `${name} is full: all of its ${capacity} addresses are in use`, {
-    hint: `remove containers, or create the network again with a larger ${isPart ? '--ip-range' : '--subnet'}`,
-    retryable: true,
-  });
+  const others = slices.of(cidr.text) === undefined ? '' : ' or belong to other hosts';
+  return new UserError(
+    'POOL_EXHAUSTED',
+    `${name} is full: all of its ${capacity} addresses are in use${others}`,
+    {
+      hint: `remove containers, or create the network again with a larger ${isPart ? '--ip-range' : '--subnet'}`,
+      retryable: true,
+    },
+  );
 }
 
 export function unknownPool(poolId: string): UserError {

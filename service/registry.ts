@@ -221,15 +221,15 @@ export class ServiceRegistry {
 
   /**
    * Adds or replaces a definition. Durable and in effect when it resolves. Rejects without a change with UserError
-   * PORT_IN_USE or POOL_EXHAUSTED.
+   * PORT_IN_USE or POOL_EXHAUSTED. Without `isStrict`, a host port that is taken is only reported by `unpublished`.
    */
-  define(definition: Definition): Promise<void> {
+  define(definition: Definition, isStrict = true): Promise<void> {
     return this.#change(async () => {
       const before = this.#declared.definitions.find(definition);
       const backends = new Set(this.containers());
       await this.#declared.definitions.set(definition);
       await this.refreshStates(this.containers().filter((id) => !backends.has(id)));
-      await this.#apply([definition], true, () =>
+      await this.#apply([definition], isStrict, () =>
         before === undefined
           ? this.#declared.definitions.delete(definition)
           : this.#declared.definitions.set(before),

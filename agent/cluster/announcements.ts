@@ -41,6 +41,10 @@ export class Announcements {
     return this.#isStoreLate;
   }
 
+  isLate(host: string): boolean {
+    return this.#late.has(host);
+  }
+
   /** Why containers start before other hosts can reach them. */
   get problems(): string[] {
     return [...this.#late.keys()].map(

@@ -57,8 +57,8 @@ export class ClusterContainers {
   readonly #remote: RemoteContainers;
   readonly announcements: Announcements;
   readonly own: OwnContainers;
-  /** Called before a container starts that the shared store does not have. */
-  onUnpublished: () => Promise<void> = () => Promise.resolve();
+  /** Called before a container starts on a network of the cluster. */
+  beforeStart: () => Promise<void> = () => Promise.resolve();
   #hasFailed = false;
   #isOpen = false;
   #caughtUp: (() => Promise<void>) | undefined;
@@ -166,6 +166,11 @@ export class ClusterContainers {
     return this.#hasFailed || this.announcements.isStoreLate;
   }
 
+  /** Whether another host may not receive changes from the shared store. */
+  isBehind(node: string): boolean {
+    return this.announcements.isLate(node) || this.#options.cluster.nodes.isAbsent(node);
+  }
+
   /** Takes the containers that another host has sent itself; undefined when the shared store has them. */
   receive(node: string, containers: [string, SharedContainer][] | undefined): void {
     this.#records.receive(node, containers);
@@ -196,7 +201,7 @@ export class ClusterContainers {
         if (!this.#isOpen || !this.own.isShared(datapath.endpoints.get(key)?.networkId)) return;
         void this.updateBackends(); // the first container of a network needs its services
         await this.announcements.announce();
-        if (this.isUnpublished) await this.onUnpublished();
+        await this.beforeStart();
       },
       publishPorts: (key, ports) => datapath.publishPorts(key, ports),
       restorePorts: (key, ports) => datapath.restorePorts(key, ports),

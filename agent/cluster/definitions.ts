@@ -22,6 +22,7 @@ export function openDefinitions(
     isUsedElsewhere: (network) => containers.on(network).length > 0,
     confirm: () => confirmClaims(environment, cluster),
     claim: () => claimAddresses({ containers, slices, networks, services }),
+    reserve: (subnet, isCreator) => slices.reserve(subnet, { hosts: cluster.nodes.list().length, isCreator }),
     release: (subnet) => slices.release(subnet),
     onRemoved: (network, isEverywhere) => sharedServices.remove(network, isEverywhere),
   });
@@ -29,7 +30,8 @@ export function openDefinitions(
     ...common,
     services,
     commands,
-    networks: () => sharedNetworks.list(),
+    networks: () =>
+      sharedNetworks.list().filter(({ subnets }) => subnets.every((subnet) => slices.of(subnet).length > 0)),
   });
   const kinds = Object.entries({ networks: sharedNetworks, services: sharedServices });
   const tasks = new Map<string, Task>();

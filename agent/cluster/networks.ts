@@ -19,6 +19,8 @@ export interface ClusterNetworksOptions {
   confirm: () => Promise<boolean>;
   /** Claims the parts of subnets that containers of this host use. Returns why some are not reachable from other hosts. */
   claim: () => Promise<string[]>;
+  /** Claims a part of the subnet of a new network, if there are enough. */
+  reserve: (subnet: string, isCreator: boolean) => Promise<void>;
   /** Releases this host's part of the subnet of a removed network. */
   release: (subnet: string) => Promise<void>;
   /** Called for a network that was removed from this host, and perhaps from the cluster. */
@@ -151,6 +153,7 @@ export class ClusterNetworks {
     if (!(await shared.create(PREFIX + name, spec))) return;
     this.#wanted?.set(name, spec);
     this.#common.set(name, network);
+    for (const subnet of network.subnets) await this.#options.reserve(subnet, true);
   }
 
   /** Replaces a network that has other subnets than that of the cluster. */
@@ -171,7 +174,9 @@ export class ClusterNetworks {
       this.#problems.delete(name);
     } catch (error) {
       this.#report(name, describeError(error));
+      return;
     }
+    for (const subnet of subnetsOf(spec)) await this.#options.reserve(subnet, false);
   }
 
   #report(name: string, reason: string): void {

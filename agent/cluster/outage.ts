@@ -1,5 +1,5 @@
 /**
- * Sends this host's containers to the other hosts while the shared store is not reachable, so that containers that start
+ * Sends this host's containers to the other hosts while either cannot reach the shared store, so that containers that start
  * meanwhile work across hosts. Each host sends only its own, and the store replaces them when it is back.
  */
 import type { Server } from 'node:net';
@@ -21,6 +21,8 @@ const START_MS = 200;
 /** Without containers: the shared store has them again. */
 interface Message {
   containers?: [string, SharedContainer][];
+  /** Whether the sender cannot reach the shared store, so that it needs the receiver's containers too. */
+  isCutOff?: boolean;
 }
 
 class Sender {
@@ -31,6 +33,8 @@ class Sender {
   readonly #sent = new Map<string, { text: string; at: number }>();
   /** Keeps the messages to each host in order. */
   readonly #sending = new KeyedLock();
+  /** Hosts whose last message had `isCutOff`, with its time. */
+  readonly cutOff = new Map<string, number>();
   /** Why hosts have not received the last message. */
   readonly failures = new Map<string, string>();
 
@@ -42,12 +46,20 @@ class Sender {
 
   /** Sends the present state to the hosts that do not have it. Never rejects. */
   async send({ retries }: { retries: boolean }): Promise<void> {
-    const { isUnpublished, own } = this.#containers;
-    const message: Message = isUnpublished ? { containers: [...own.records()] } : {};
-    const nodes = [...(isUnpublished ? this.#hosts.peers : this.#sent).keys()].filter(
+    const { isUnpublished: isCutOff, own } = this.#containers;
+    const behind = new Set([...this.#hosts.peers.keys()].filter((node) => isCutOff || this.#isBehind(node)));
+    const message: Message = behind.size > 0 ? { containers: [...own.records()], isCutOff } : {};
+    const nodes = [...new Set([...behind, ...this.#sent.keys()])].filter(
       (node) => retries || !this.failures.has(node),
     );
-    await Promise.all(nodes.map((node) => this.#sending.run(node, () => this.#sendTo(node, message))));
+    await Promise.all(
+      nodes.map((node) => this.#sending.run(node, () => this.#sendTo(node, behind.has(node) ? message : {}))),
+    );
+  }
+
+  #isBehind(node: string): boolean {
+    const since = this.cutOff.get(node) ?? -Infinity;
+    return this.#containers.isBehind(node) || monotonicClock.now() < since + 2 * REPEAT_MS;
   }
 
   async #sendTo(node: string, message: Message): Promise<void> {
@@ -69,20 +81,27 @@ export function openOutageExchange(
   if (containers === undefined || hosts === undefined) return {};
   let sender: Sender | undefined;
   let server: Server | undefined;
+  const receive = (node: string, message: Message): void => {
+    containers.receive(node, message.containers);
+    const isNew = message.isCutOff === true && sender?.cutOff.has(node) === false;
+    if (message.isCutOff === true) sender?.cutOff.set(node, monotonicClock.now());
+    else sender?.cutOff.delete(node);
+    if (isNew) void sender?.send({ retries: false });
+  };
   const listen = async (): Promise<void> => {
     const channel = await PeerChannel.open({ local, node: config.nodeName, peers: () => hosts.peers });
     hosts.publicKey = channel.publicKey;
     sender ??= new Sender(channel, containers, hosts);
-    server = await channel.listen(PORT, (node, message) =>
-      containers.receive(node, (message as Message).containers),
-    );
+    server = await channel.listen(PORT, (node, message) => receive(node, message as Message));
   };
   const send = async (): Promise<void> => {
     await sender?.send({ retries: true });
     const [failure] = sender?.failures ?? [];
-    if (failure !== undefined) throw new Error(`TCP port ${PORT} of ${failure.join(': ')}`);
+    // otherwise, the other host is probably switched off
+    if (failure !== undefined && containers.isUnpublished)
+      throw new Error(`TCP port ${PORT} of ${failure.join(': ')}`);
   };
-  containers.onUnpublished = () =>
+  containers.beforeStart = () =>
     Promise.race([sender?.send({ retries: false }), sleep(START_MS, undefined, { ref: false })]);
   const tasks = backgroundTasks(supervisor, [
     { name: 'receive containers from other hosts', run: listen },

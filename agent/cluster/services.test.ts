@@ -13,8 +13,8 @@ class Host {
   isRefusing = false;
   readonly #local = memoryStore();
 
-  /** Starts an agent, and compares once. Returns its problems. */
-  async compare(entries: Map<string, Entry>): Promise<string[]> {
+  /** Starts an agent, and compares once, after the network `removed` was removed everywhere. Returns its problems. */
+  async compare(entries: Map<string, Entry>, removed?: string): Promise<string[]> {
     const { networkId } = this;
     const services = new ClusterServices({
       ...{ shared: memoryStore(entries), local: this.#local, log: silentLog },
@@ -33,6 +33,7 @@ class Host {
       },
     });
     await services.open(() => {});
+    if (removed !== undefined) await services.remove({ id: removed, name: 'shop' }, true);
     await services.compare();
     return services.problems;
   }
@@ -77,4 +78,11 @@ test('a host that cannot apply a change of a service reports it, and does not re
   [one.target, two.isRefusing] = [2, true];
   assert.deepEqual(await settle(), [2, 1]);
   assert.match((await two.compare(entries)).join(), /web:80\/tcp on network shop.*port in use/);
+});
+
+test('a host that was away does not bring back the service of a network that was created again', async () => {
+  const { one, entries, settle } = await setUp();
+  [one.networkId, one.target] = ['n2', undefined];
+  await one.compare(entries, 'n1');
+  assert.deepEqual(await settle(), [undefined, undefined]);
 });

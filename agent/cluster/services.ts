@@ -14,7 +14,7 @@ export interface ClusterServicesOptions {
   local: Store;
   services: Pick<ServiceRegistry, 'definitions' | 'define' | 'undefine'>;
   commands: Pick<ServiceCommands, 'exclusively'>;
-  /** Returns the networks that both this host and the cluster have. */
+  /** Returns the networks of the cluster on which this host has addresses for services. */
   networks: () => readonly Network[];
   log: Log;
 }
@@ -81,10 +81,10 @@ export class ClusterServices {
     this.problems = problems;
   }
 
-  /** Deletes the records of a network that was removed from this host, and perhaps from the cluster. */
+  /** Deletes the services of a network that was removed from this host, and perhaps from the cluster. */
   async remove({ id, name }: Network, isEverywhere: boolean): Promise<void> {
     const { local, shared } = this.#options;
-    if (isEverywhere) for (const { key } of await shared.list(`${PREFIX}${name}/`)) await shared.delete(key);
+    if (isEverywhere) for (const { key } of await shared.list(`${PREFIX}${name}/`)) await shared.put(key, {});
     for (const { key } of await local.list(`${COMMON}${id}/`)) await this.#setCommon(key, {});
   }
 
@@ -118,7 +118,7 @@ export class ClusterServices {
     const [key, networkId] = [commonKey(network, port), network.id];
     const own = this.#ownPorts(network).get(port) ?? {};
     const former = own.definition && { networkId, ...own.definition };
-    if (wanted.definition !== undefined) await services.define({ networkId, ...wanted.definition });
+    if (wanted.definition !== undefined) await services.define({ networkId, ...wanted.definition }, false);
     else if (former !== undefined) await services.undefine(former, [former]);
     if (![wanted, this.#common.get(key) ?? {}].some((value) => isDeepStrictEqual(value, own)))
       log.warn('a change of a service is replaced by that of another host', {

@@ -1,4 +1,5 @@
 /** Checks the health of the agent and of everything it depends on. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { describeError } from '../../base/index.ts';
 import type { api } from '../../base/index.ts';
 import { withinMs } from '../../driver/index.ts';
@@ -65,7 +66,9 @@ async function kvstore({ store, cluster, containers }: Parts): Promise<api.Compo
   if (cluster === undefined) return { state: 'ok', message: 'embedded, this host only' };
   const hosts = `${cluster.nodes.list().length} hosts in cluster ${cluster.name}`;
   try {
-    await withinMs(PING_MS, () => cluster.store.probe());
+    const isLate = sleep(PING_MS, true, { ref: false });
+    if ((await Promise.race([cluster.store.probe(), isLate])) === true)
+      throw new Error('etcd does not answer');
     const problems = cluster.problems();
     return {
       state: problems.length > 0 ? 'warning' : 'ok',
@@ -76,7 +79,7 @@ async function kvstore({ store, cluster, containers }: Parts): Promise<api.Compo
     const reason = describeError(error).replace(/ \(.*/, '');
     return {
       state: 'warning',
-      message: `${reason}: the policy stays in force, but cannot be changed`,
+      message: `${reason}: the policy stays in force, but cannot be changed; start most hosts with etcd, see \`weir cluster status\``,
     };
   }
 }

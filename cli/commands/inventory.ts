@@ -78,7 +78,7 @@ const nodes: List<api.Node> = {
     table(
       ['NAME', 'ADDRESS', 'STATE', 'ROUTING', 'VERSION', 'POLICY REVISION', ''],
       items.map(({ name, address, state, routing, version, revision, local }) => [
-        ...[name, address, state, routing, version, revision],
+        ...[name, address, state, routing, version, revision === 0 ? 'unknown' : revision],
         local ? 'this host' : '',
       ]),
     ),

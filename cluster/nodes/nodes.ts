@@ -87,6 +87,11 @@ export class Nodes {
     return this.#others.has(name);
   }
 
+  /** The opposite of `isPresent`, but false until the hosts have been read. */
+  isAbsent(name: string): boolean {
+    return this.#followedSince !== undefined && !this.isPresent(name);
+  }
+
   /** Another host with the name of this one, if there is one. */
   get namesake(): NodeFacts | undefined {
     const found = this.#others.get(this.#options.name);

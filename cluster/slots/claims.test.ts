@@ -210,3 +210,10 @@ test('no part ever belongs to two hosts, even with crashes and an unreliable sto
     { numRuns: 40 },
   );
 });
+
+test('a host claims one slice in advance, but none of a subnet with few of them', async () => {
+  const claims = await (await host(await openStore(), 'a')).start();
+  for (const subnet of ['10.1.0.0/24', '10.1.0.0/24', '10.2.0.0/25'])
+    await new Slices(claims).reserve(subnet, { hosts: 3, isCreator: false });
+  assert.deepEqual([claims.of('10.1.0.0/24'), claims.of('10.2.0.0/25')], [['10.1.0.224/27'], []]);
+});

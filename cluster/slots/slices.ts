@@ -7,7 +7,7 @@ import type { Claims } from './claims.ts';
 /** Prefix length of a slice: 32 IPv4 addresses, or more IPv6 addresses than a host needs. */
 const LENGTH = { 4: 27, 6: 80 } as const;
 /** A subnet can have more IPv6 slices than there can be hosts. */
-const MAX_SLICES = 65_536n;
+const MAX_SLICES = 65_536;
 const MAX_FOUND = 4096;
 
 export class Slices {
@@ -57,16 +57,36 @@ export class Slices {
     });
   }
 
+  /**
+   * Claims the first slice of this host in advance, so that its first container also starts during an outage. Does nothing
+   * if that could leave less than half of the subnet to the hosts that need it. Only the host that has created the network
+   * begins at the low addresses, which users prefer for `--ip`.
+   */
+  async reserve(subnet: string, { hosts, isCreator }: { hosts: number; isCreator: boolean }): Promise<void> {
+    const [claims, cidr] = [this.#claims, parseCidr(subnet)];
+    // read when earlier claims have ended
+    function* candidates(): Generator<string> {
+      if (claims.of(subnet).length === 0) yield* slicesOf(cidr, !isCreator);
+    }
+    if (countOf(cidr) >= 2 * hosts) await claims.claim(subnet, candidates());
+  }
+
   /** Releases all slices of a subnet. */
   release(subnet: string): Promise<void> {
     return this.#claims.release(subnet);
   }
 }
 
-function* slicesOf(subnet: Cidr): Generator<string> {
+function countOf({ family, length }: Cidr): number {
+  return Math.min(MAX_SLICES, 2 ** Math.max(0, LENGTH[family] - length));
+}
+
+function* slicesOf(subnet: Cidr, isReversed = false): Generator<string> {
   const length = Math.max(subnet.length, LENGTH[subnet.family]);
   const size = cidrSize(parseCidr(`${subnet.address}/${length}`));
-  const count = cidrSize(subnet) / size;
-  for (let index = 0n; index < (count < MAX_SLICES ? count : MAX_SLICES); index++)
-    yield `${addressFromNumber(addressNumber(subnet.address) + index * size)}/${length}`;
+  const count = countOf(subnet);
+  for (let index = 0; index < count; index++) {
+    const offset = BigInt(isReversed ? count - 1 - index : index) * size;
+    yield `${addressFromNumber(addressNumber(subnet.address) + offset)}/${length}`;
+  }
 }

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 export interface ContainerFile {
   id: string;
   name: string;
+  hostname: string;
   /** Labels of the container, including those of its image. */
   labels: Record<string, string>;
   /** "sha256:…" */
@@ -43,7 +44,7 @@ interface Content {
   Driver: string;
   /** `Pid` is 0 if the container is created, stopped, or waiting for a restart. */
   State: { Pid: number; FinishedAt: string; Health?: object | null };
-  Config: { Labels?: Record<string, string> | null };
+  Config: { Hostname?: string; Labels?: Record<string, string> | null };
   NetworkSettings: {
     SandboxID?: string;
     Networks?: Record<string, NetworkContent | null> | null;
@@ -72,6 +73,7 @@ export function readContainerFile(folder: string, id: string): ContainerFile {
   return {
     id: content.ID,
     name: content.Name.slice(1),
+    hostname: content.Config.Hostname ?? '',
     labels: content.Config.Labels ?? {},
     image: content.Image,
     storage: content.Driver,

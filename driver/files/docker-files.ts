@@ -52,16 +52,21 @@ export class DockerFiles implements SandboxLookup {
     }
   }
 
-  /** Returns the aliases of a container on a network, except for its ID; undefined if Docker has not stored them yet. */
+  /** Returns the aliases and the hostname of a container on a network, except for its ID; undefined if Docker has not stored them yet. */
   aliasesOf(containerId: string, network: { id: string; name: string }): string[] | undefined {
     const folder = this.#options.folder()?.path;
     if (folder === undefined) return undefined;
     try {
-      const { networks } = readContainerFile(folder, containerId);
+      const { hostname, networks } = readContainerFile(folder, containerId);
       // before its first start, a container has the network as the user wrote it
       const found =
         networks.get(network.name) ?? [...networks].find(([key]) => network.id.startsWith(key))?.[1];
-      return found && [...new Set(found.aliases)].filter((alias) => alias !== containerId.slice(0, 12));
+      return (
+        found &&
+        [...new Set([...found.aliases, hostname])].filter(
+          (alias) => !['', containerId.slice(0, 12)].includes(alias),
+        )
+      );
     } catch {
       return undefined;
     }

@@ -26,6 +26,7 @@ const span = lab(
     other = cluster.hosts[1]!;
     await cluster.prepare();
     await createOnAll(cluster.hosts, 'shop', '--ipv6');
+    await createOnAll(cluster.hosts, 'unused');
     await start(host, 'web', { network: 'shop', labels: ['app=web'] });
     await start(host, 'stranger', { network: 'shop', labels: ['app=stranger'] });
     db = await start(other, 'db', {
@@ -269,7 +270,21 @@ span.test(
         found?.map(({ container, node, state }) => `${container} ${node} ${state}`).join() ?? 'no service'
       );
     };
-    await host.weir('service', 'create', 'base', '--network', 'shop', '--port', '80', '--selector', 'app=db');
+    // the port of the host is taken on the other one
+    other.machine.background(['busybox', 'httpd', '-f', '-p', '8090']);
+    await host.weir(
+      'service',
+      'create',
+      'base',
+      '--network',
+      'shop',
+      '--port',
+      '80',
+      '--selector',
+      'app=db',
+      '--publish',
+      '8090',
+    );
     for (const on of [other, host])
       await until(
         'it has both addresses of the backend',
@@ -280,6 +295,19 @@ span.test(
     await until('it is gone', async () => (await backends(host)) === 'no service');
   },
 );
+
+span.test('a host that alone has lost etcd gets the containers of the others', async (host) => {
+  const rule = ['INPUT', '-p', 'tcp', '--sport', '2379', '-j', 'DROP'];
+  await other.run(['iptables', '-A', ...rule]);
+  try {
+    await start(host, 'web3', { network: 'shop', labels: ['app=web'], flags: ['--hostname', 'third'] });
+    await until('the new container is admitted', () => reaches(host, 'web3', db));
+    assert.equal(await fetched(other, 'db', 'http://third/'), 'web3');
+    await start(other, 'first', { network: 'unused' });
+  } finally {
+    await other.run(['iptables', '-D', ...rule]);
+  }
+});
 
 span.test('a host that was away has the present policy before a container starts', async (host) => {
   await other.killAgent();
