@@ -130,11 +130,11 @@ static __always_inline bool is_for_frontend(struct context *context)
 	if (!packet->is_error && !ct_is_resumed(packet))
 		return true;
 	ct_key_of(&packet->tuple, &key);
-	if (bpf_map_lookup_elem(&weir_ct, &key))
+	/* `answered`: a backend is stored for the connection */
+	if (context->answered || bpf_map_lookup_elem(&weir_ct, &key))
 		return true;
 	if (packet->is_error ||
 	    (!established_find_any(&packet->source, packet->tuple.source_port, context->frontend_port) &&
-	     !balance_is_established(context) &&
 	     !awaited_find(&packet->source, packet->tuple.source_port, context->frontend_port)))
 		return false;
 	/* the new entry gets the flags of an established connection, as the evicted one had */

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { TraceLevel } from '../../bpf/index.ts';
-import type { CtKey } from '../../bpf/index.ts';
+import type { CtKey, NatKey } from '../../bpf/index.ts';
 import { CASTS } from '../support/cast.ts';
 import type { Cast } from '../support/cast.ts';
 import type { Packet } from '../support/packet.ts';
@@ -22,6 +22,7 @@ import { Rig } from './rig.ts';
 
 const STEPS = Number(process.env['WEIR_MODEL_STEPS'] ?? 20_000);
 const SEED = Number(process.env['WEIR_MODEL_SEED'] ?? 1);
+const TCP = 6;
 const LIVE = 300;
 const REDIRECTED = 7;
 const HOST_PORT = 8000;
@@ -78,6 +79,19 @@ class Run {
     else this.#change(connection, random.below(2000));
   }
 
+  /** Evicts the entries of a connection to a service in turn, while only its client sends. */
+  evictInTurn(): void {
+    this.#open('service');
+    const [connection] = this.#connections as [Connection];
+    for (const map of ['ct', 'balance'] as const) {
+      this.#evict(connection, map);
+      this.#request(connection, 'PA');
+    }
+    this.#evict(connection, 'ct');
+    this.#setBackends([8006]);
+    this.#request(connection, 'PA');
+  }
+
   /** `choice` is a number below 2,000. */
   #change(connection: Connection, choice: number): void {
     if (choice < 1) this.#changePolicy();
@@ -89,8 +103,7 @@ class Run {
     else this.#reply(connection, 'PA');
   }
 
-  #open(): void {
-    const kind = this.#random.pick(KINDS);
+  #open(kind = this.#random.pick(KINDS)): void {
     this.#nextPort++;
     if (this.#nextPort > LAST_PORT) this.#reusePorts();
     const connection: Connection = {
@@ -217,24 +230,19 @@ class Run {
     this.#pass(arriving, forged);
   }
 
-  #evict(connection: Connection): void {
+  #evict(connection: Connection, map = this.#random.pick(['ct', 'nat', 'balance'] as const)): void {
     const { ct, nat, balance: chosen } = rig.maps;
-    const isOwn = (ports: number[]): boolean => ports.includes(connection.port);
-    const map = this.#random.pick(['ct', 'nat', 'balance'] as const);
+    const { kind, seen, server } = connection;
+    const { from, to } = this.#known(connection);
     connection.history.push(`${map} evicted`);
     if (map === 'ct') {
-      const keys = [...ct.entries()].map(([key]) => key);
-      keys
-        .filter(({ lowPort, highPort }: CtKey) => isOwn([lowPort, highPort]))
-        .forEach((key) => ct.delete(key));
+      assert.ok(ct.delete(ctKey(from, server)) || ct.delete(ctKey(server, from)) || connection.isEvicted);
       connection.isEvicted = true;
-    } else if (map === 'nat') {
-      const own = [...nat.entries()].filter(([, { port }]) => isOwn([port])).map(([key]) => key);
-      for (const key of own) nat.delete(key);
-      if (own.length > 0) connection.isUnknown = true;
-    } else {
-      for (const [key] of [...chosen.entries()].filter(([{ remotePort }]) => isOwn([remotePort])))
-        chosen.delete(key);
+    } else if (map === 'nat' && kind === 'world') {
+      if (!connection.isUnknown) assert.ok(nat.delete(natKey(server, seen)));
+      connection.isUnknown = true;
+    } else if (map === 'balance') {
+      for (const end of [to, server]) chosen.delete(natKey(from, end));
       connection.isFragile = true;
     }
     if (!this.#isKept(connection)) this.#forget(connection);
@@ -287,6 +295,30 @@ class Run {
   }
 }
 
+type End = Flow['from'];
+
+function ctKey(low: End, high: End): CtKey {
+  return {
+    low: low.ip,
+    lowPort: low.port,
+    high: high.ip,
+    highPort: high.port,
+    protocol: TCP,
+    message: 0,
+    initiatorHigh: 0,
+  };
+}
+
+function natKey(remote: End, local: End): NatKey {
+  return {
+    remote: remote.ip,
+    remotePort: remote.port,
+    local: local.ip,
+    localPort: local.port,
+    protocol: TCP,
+  };
+}
+
 function reportOf({ kind, history }: Connection): string {
   return `${kind}: ${history.join(', ')}`;
 }
@@ -302,3 +334,7 @@ for (const cast of CASTS)
       }
     }
   });
+
+test('a connection keeps its backend through several evictions while its server is silent', () => {
+  new Run(CASTS[0]).evictInTurn();
+});

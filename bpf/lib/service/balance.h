@@ -104,6 +104,11 @@ __noinline int balance_continue(__u32 has_affinity)
 	key = nat_key_of(&packet->tuple);
 	resumed = packet->is_error || ct_is_resumed(packet);
 	entry = bpf_map_lookup_elem(&weir_balance, &key);
+	/* if the entry of an established connection was evicted, the new one has the same state */
+	if (entry && ct_is_resumed(packet) && entry->expires > context_tick(context) + CT_TICKS_REPLIED) {
+		context->ct_flags = CT_REPLIED;
+		context->answered = true;
+	}
 	/* a new connection needs a backend that takes new ones; other flows continue while they have an entry */
 	if (entry && !resumed && (entry->expires < tick_now() || !balance_is_open(entry)) &&
 	    (packet->protocol == IPPROTO_TCP || balance_fit(context, &entry->address, entry->port) != FIT_CONNECTED))
@@ -199,18 +204,6 @@ __noinline int balance_store(void)
 		bpf_map_update_elem(&weir_balance, &key, &entry, BPF_ANY);
 	}
 	return 0;
-}
-
-/* Whether a backend is stored for the established TCP connection of a client's packet. */
-static __always_inline bool balance_is_established(const struct context *context)
-{
-	struct nat_key key = nat_key_of(&context->packet.tuple);
-	const struct nat_entry *entry;
-
-	key.local = context->frontend;
-	key.local_port = context->frontend_port;
-	entry = bpf_map_lookup_elem(&weir_balance, &key);
-	return entry && entry->expires > tick_now() + CT_TICKS_REPLIED;
 }
 
 /* Call this for each admitted packet. */
