@@ -27,7 +27,9 @@ export function formerObject(): Buffer {
   const folder = mkdtempSync(join(tmpdir(), 'weir-former-'));
   try {
     cpSync(SOURCE, folder, { recursive: true });
-    const headers = readdirSync(join(folder, 'lib')).map((name) => join(folder, 'lib', name));
+    const headers = readdirSync(folder, { recursive: true, encoding: 'utf8' })
+      .filter((name) => name.endsWith('.h'))
+      .map((name) => join(folder, name));
     for (const [struct, fields] of Object.entries(FORMER_FIELDS)) {
       const path = headers.find((header) => readFileSync(header, 'utf8').includes(`\n${struct}`));
       if (path === undefined) throw new Error(`no header has ${struct}`);
