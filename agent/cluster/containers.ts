@@ -2,6 +2,7 @@
  * Publishes this host's containers on networks of the cluster, and connects them with those of other hosts. The local
  * store has a copy of the records of other hosts, for a start while the shared store is not reachable.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { describeError } from '../../base/index.ts';
 import type { Log } from '../../base/index.ts';
 import { CONTAINERS as PREFIX, SharedRecords } from '../../cluster/index.ts';
@@ -15,6 +16,8 @@ import type { Cluster } from './cluster.ts';
 import type { ClusterBackends, SharedBackend } from './backends.ts';
 import { OwnContainers } from './own-containers.ts';
 import { RemoteContainers } from './remote-containers.ts';
+
+const START_MS = 200;
 
 /** A container's address, as other hosts need to know it. */
 export interface SharedContainer {
@@ -57,8 +60,8 @@ export class ClusterContainers {
   readonly #remote: RemoteContainers;
   readonly announcements: Announcements;
   readonly own: OwnContainers;
-  /** Called before a container starts on a network of the cluster. */
-  beforeStart: () => Promise<void> = () => Promise.resolve();
+  /** A container on a network of the cluster waits for these, at most 200 ms. Background tasks repeat failed ones. */
+  readonly beforeStart: (() => Promise<void> | undefined)[] = [];
   #hasFailed = false;
   #isOpen = false;
   #caughtUp: (() => Promise<void>) | undefined;
@@ -201,7 +204,8 @@ export class ClusterContainers {
         if (!this.#isOpen || !this.own.isShared(datapath.endpoints.get(key)?.networkId)) return;
         void this.updateBackends(); // the first container of a network needs its services
         await this.announcements.announce();
-        await this.beforeStart();
+        const prepared = Promise.allSettled(this.beforeStart.map(async (prepare) => prepare()));
+        await Promise.race([prepared, sleep(START_MS, undefined, { ref: false })]);
       },
       publishPorts: (key, ports) => datapath.publishPorts(key, ports),
       restorePorts: (key, ports) => datapath.restorePorts(key, ports),

@@ -35,6 +35,8 @@ export function openDefinitions(
   });
   const kinds = Object.entries({ networks: sharedNetworks, services: sharedServices });
   const tasks = new Map<string, Task>();
+  // with its first container, a host gets addresses for the services of a network
+  containers.beforeStart.push(() => sharedServices.compare());
   services.onChange = () => {
     tasks.get('services')?.wake();
     containers.publishSoon();

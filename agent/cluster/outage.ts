@@ -3,7 +3,6 @@
  * meanwhile work across hosts. Each host sends only its own, and the store replaces them when it is back.
  */
 import type { Server } from 'node:net';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { describeError, KeyedLock, monotonicClock } from '../../base/index.ts';
 import { PEER_CHANNEL_PORT as PORT, PeerChannel } from '../../cluster/index.ts';
 import type { Parts } from '../parts.ts';
@@ -15,8 +14,6 @@ import type { ClusterHosts } from './hosts.ts';
 const SEND_MS = 1_000;
 /** Interval for unchanged messages. Receivers return to the shared store after three times as long. */
 const REPEAT_MS = 10_000;
-/** Longest delay of a container that starts. */
-const START_MS = 200;
 
 /** Without containers: the shared store has them again. */
 interface Message {
@@ -101,8 +98,7 @@ export function openOutageExchange(
     if (failure !== undefined && containers.isUnpublished)
       throw new Error(`TCP port ${PORT} of ${failure.join(': ')}`);
   };
-  containers.beforeStart = () =>
-    Promise.race([sender?.send({ retries: false }), sleep(START_MS, undefined, { ref: false })]);
+  containers.beforeStart.push(() => sender?.send({ retries: false }));
   const tasks = backgroundTasks(supervisor, [
     { name: 'receive containers from other hosts', run: listen },
     { name: 'send containers to other hosts', everyMs: SEND_MS, maxRetryMs: SEND_MS, run: send },

@@ -4,7 +4,7 @@
  * counts.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { describeError } from '../../base/index.ts';
+import { describeError, KeyedLock } from '../../base/index.ts';
 import type { Log } from '../../base/index.ts';
 import type { Entry, Store, Watch, WatchEvent } from '../../kvstore/index.ts';
 import type { Definition, ServiceCommands, ServiceRegistry } from '../../service/index.ts';
@@ -39,6 +39,7 @@ export class ClusterServices {
   /** Undefined until the entries of the shared store are known. */
   #entries: Map<string, Entry> | undefined;
   readonly #common = new Map<string, SharedPort>();
+  readonly #comparisons = new KeyedLock();
   #watch: Watch | undefined;
   /** Why services of the cluster differ on this host. */
   problems: string[] = [];
@@ -62,7 +63,11 @@ export class ClusterServices {
   }
 
   /** Publishes the changes of this host, and applies those of others. Rejects if the shared store is not reachable. */
-  async compare(): Promise<void> {
+  compare(): Promise<void> {
+    return this.#comparisons.run('', () => this.#compare());
+  }
+
+  async #compare(): Promise<void> {
     const entries = this.#entries;
     if (entries === undefined) return;
     const problems: string[] = [];

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
-import type { AddressInfo } from 'node:net';
+import { once } from 'node:events';
+import { type AddressInfo, connect } from 'node:net';
 import { test } from 'node:test';
 import { type Peer, PeerChannel } from './peer-channel.ts';
 
-test('only hosts with a published key can send and receive messages', async (context) => {
+test('only hosts with a published key can send and receive messages, also beside idle connections', async (context) => {
   const peers = new Map<string, Peer>();
   const local = { get: async () => undefined, put: async () => 1 };
   const open = (node: string): Promise<PeerChannel> => PeerChannel.open({ local, node, peers: () => peers });
@@ -17,6 +18,11 @@ test('only hosts with a published key can send and receive messages', async (con
   for (const [name, { publicKey }] of Object.entries(hosts))
     peers.set(name, { address: '127.0.0.1', publicKey });
   const [port, message] = [await listen(hosts.b), { text: 'ä\n'.repeat(50_000) }];
+  for (let idle = 0; idle < 520; idle++)
+    await once(
+      connect(port, '127.0.0.1').on('error', () => {}),
+      'connect',
+    );
   await hosts.a.send('b', port, message);
   await assert.rejects((await open('a')).send('b', port, 'forged sender'));
   await assert.rejects((await open('c')).send('b', port, 'unknown sender'));

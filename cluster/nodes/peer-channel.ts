@@ -12,6 +12,7 @@ import {
 } from 'node:crypto';
 import type { KeyObject } from 'node:crypto';
 import { once } from 'node:events';
+import type { Socket } from 'node:net';
 import { connect, createServer } from 'node:tls';
 import type { Server, TLSSocket } from 'node:tls';
 import type { Store } from '../../kvstore/index.ts';
@@ -22,10 +23,13 @@ const KEY = 'cluster/trust/peer-key';
 /** TLS 1.3 would also accept a server that has a certificate in place of the key. */
 const TLS = { ciphers: 'ECDHE-PSK-CHACHA20-POLY1305', maxVersion: 'TLSv1.2' } as const;
 const TIMEOUT_MS = 2_000;
-const MAX_CONNECTIONS = 512;
+/** Connections from one address. A host has one at a time, but its containers can open others with its address. */
+const MAX_CONNECTIONS = 64;
 
 export interface Peer {
   address: string;
+  /** Further addresses from which it may connect. */
+  addresses?: readonly string[];
   /** Missing for hosts of earlier versions. */
   publicKey?: string;
 }
@@ -42,6 +46,8 @@ export class PeerChannel {
   readonly publicKey: string;
   readonly #options: PeerChannelOptions;
   readonly #privateKey: KeyObject;
+  /** The last connections from each address. */
+  readonly #connections = new Map<string, Set<Socket>>();
 
   private constructor(options: PeerChannelOptions, key: string) {
     this.#options = options;
@@ -74,7 +80,8 @@ export class PeerChannel {
       };
       handle().catch(() => socket.destroy());
     });
-    server.on('tlsClientError', (_error, socket) => socket.destroy()).maxConnections = MAX_CONNECTIONS;
+    server.on('tlsClientError', (_error, socket) => socket.destroy());
+    server.on('connection', (socket: Socket) => this.#limit(socket));
     await once(server.listen(port), 'listening');
     return server.on('error', () => {}); // a connection was not accepted, for example without free descriptors
   }
@@ -93,6 +100,20 @@ export class PeerChannel {
     });
     socket.setNoDelay().write(`${JSON.stringify(message)}\n`);
     await readLine(socket).finally(() => socket.destroy());
+  }
+
+  /** Closes a connection that is not from a host of the cluster, or else the oldest one if its address has too many. */
+  #limit(socket: Socket): void {
+    const source = (socket.remoteAddress ?? '').replace(/^::ffff:/, '');
+    const peers = [...this.#options.peers().values()];
+    if (!peers.some(({ address, addresses = [] }) => address === source || addresses.includes(source))) {
+      socket.destroy();
+      return;
+    }
+    const open = this.#connections.get(source) ?? new Set();
+    this.#connections.set(source, open.add(socket));
+    socket.once('close', () => open.delete(socket));
+    if (open.size > MAX_CONNECTIONS) open.delete([...open][0]!.destroy());
   }
 
   /** Returns the key for one direction between this host and a peer; null if that has no valid public key. */

@@ -296,6 +296,26 @@ span.test(
   },
 );
 
+span.test('the first container of a host on a small network reaches its services', async (host) => {
+  await createOnAll(cluster.hosts, 'small', '--subnet', '10.98.0.0/26');
+  await start(other, 'only', { network: 'small', labels: ['app=only'] });
+  await other.weir(
+    'service',
+    'create',
+    'one',
+    '--network',
+    'small',
+    '--port',
+    '80',
+    '--selector',
+    'app=only',
+  );
+  assert.equal(
+    await host.docker('run', '--rm', '--network', 'small', IMAGE, 'curl', '-sS', '-m', '5', 'one.weir'),
+    'only',
+  );
+});
+
 span.test('a host that alone has lost etcd gets the containers of the others', async (host) => {
   const rule = ['INPUT', '-p', 'tcp', '--sport', '2379', '-j', 'DROP'];
   await other.run(['iptables', '-A', ...rule]);
