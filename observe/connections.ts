@@ -13,6 +13,8 @@ export interface ConnectionEnds {
   /** Networks of the container. */
   networks: readonly string[];
   peer: string;
+  /** Container ID and address, if the peer is one of the DNS names of that address. */
+  resolved?: { container: string; address: string };
 }
 
 export interface SeenConnection extends ConnectionEnds {

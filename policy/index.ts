@@ -10,6 +10,7 @@
  * everything.
  */
 export {
+  checkPolicyLabels,
   checkPolicyTexts,
   DeclaredRules,
   imageRuleLabels,

@@ -42,7 +42,7 @@ export function openClusterContainers(
   const containers = new ClusterContainers({
     ...{ ...common, cluster, backends, backendOf, networks },
     hasPolicy: () => policy.isCaughtUp,
-    onLabels: (labels) => policyLabels.follow(policyLabels.rulesOf(labels)),
+    onLabels: (labels) => void policyLabels.follow(policyLabels.rulesOf(labels)),
     log: log.child('cluster'),
   });
   const updateNetworks = networks.onChange;

@@ -67,6 +67,10 @@ export class LearnedNames {
     this.#write();
   }
 
+  all(): LearnedName[] {
+    return [...this.#entries.values()];
+  }
+
   /** Returns each address of a name once, with the latest time at which it expires. */
   list(): Omit<LearnedName, 'container'>[] {
     const entries = [...this.#entries.values()].toSorted((a, b) => a.expires - b.expires);

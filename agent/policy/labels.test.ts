@@ -50,3 +50,12 @@ test('retries a failed change of names, and no other container starts before it 
   await second;
   assert.equal(labels.hasName('db'), true);
 });
+
+test('a container with a misspelt key of a rule does not start', async () => {
+  const membership = policyLabels().before(NEXT);
+  for (const key of ['weir.egres', 'Weir.Egress'])
+    await assert.rejects(membership.join(member({ labels: { [key]: 'none' } })), {
+      hint: 'write weir.egress',
+    });
+  await membership.join(member({ labels: { 'weir.service': 'web:80', 'weir.note': '' } }));
+});

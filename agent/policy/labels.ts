@@ -7,12 +7,11 @@ import type { Log } from '../../base/index.ts';
 import type { Member, Membership, Networks } from '../../driver/index.ts';
 import { formatLabel, networkLabel } from '../../identity/index.ts';
 import {
-  checkPolicyTexts,
+  checkPolicyLabels,
   containerNamesIn,
   DeclaredRules,
   imageRuleLabels,
   POLICY_KEYS,
-  policyTextsOf,
 } from '../../policy/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import type { PolicyLabelsMode, Rule } from '../../policy/index.ts';
@@ -69,9 +68,9 @@ export class PolicyLabels {
     });
   }
 
-  /** Does the same for rules that are in force already, such as those of containers of other hosts. */
-  follow(rules: readonly Rule[]): void {
-    this.use(rules).catch((error: unknown) => {
+  /** Does the same for rules that are in force already, such as those of containers of other hosts. Never rejects. */
+  follow(rules: readonly Rule[]): Promise<void> {
+    return this.use(rules).catch((error: unknown) => {
       this.#log.error('cannot include container names in identities', { reason: describeError(error) });
     });
   }
@@ -80,7 +79,7 @@ export class PolicyLabels {
   before(next: Membership): Membership {
     return {
       join: async (member) => {
-        if (this.#mode !== 'off') checkPolicyTexts(policyTextsOf(member.labels), 'label');
+        if (this.#mode !== 'off') checkPolicyLabels(member.labels);
         await this.use(this.#rulesOfMember(member));
         await next.join(member);
       },

@@ -18,7 +18,7 @@ export function openPolicy(
       apply: (rules, revision) => {
         datapath.enforcement.apply(rules);
         revisions.add(datapath.policyMap.generation, revision, datapath.enforcement.rules);
-        policyLabels.follow(rules);
+        void policyLabels.follow(rules);
       },
     },
   });

@@ -16,11 +16,11 @@ import { previewOf } from './policy-preview.ts';
 import { reportOf } from './policy-report.ts';
 import { waitForPolicy } from './policy-wait.ts';
 import { namedService, publishedPorts, serviceViews } from './services.ts';
-import { suggestionsFor } from './suggestions.ts';
+import { suggestionsFor, withAllNames } from './suggestions.ts';
 import { statusOf } from './status.ts';
 import { ClusterCommands } from '../cluster/commands.ts';
 import { nodeFacts } from './node.ts';
-import { isAudited, labelsOfParty, networkOfParty } from './trace-party.ts';
+import { isAudited, labelsOfParty, networkOfParty, resolvedParties } from './trace-party.ts';
 import { withBackend } from './trace-service.ts';
 import { VERSION } from '../version.ts';
 
@@ -53,11 +53,7 @@ export function createState(parts: Parts, settings: api.Setting[]): AgentState {
         ({ layer: _layer, ...rule }) => rule,
       ),
     }),
-    importPolicy: async (files, options) => {
-      const { revision, imported } = await policy.import(files, options);
-      const rules = reportOf(parts, parts.datapath.enforcement.compiled, imported);
-      return { revision, count: imported.length, rules };
-    },
+    importPolicy: (files, options) => importPolicy(parts, files, options),
     deletePolicy: (which) => policy.delete(which),
     validatePolicy: (files) => {
       const { after, imported } = policy.plan(files, { replaceAll: false });
@@ -65,7 +61,7 @@ export function createState(parts: Parts, settings: api.Setting[]): AgentState {
     },
     previewPolicy: (files, options) => previewOf(parts, policy.plan(files, options)),
     suggestions: (query) => suggestionsOf(parts, query),
-    tracePolicy: (query) => traceOf(parts, withBackend(parts, query)),
+    tracePolicy: (query) => traceAddresses(parts, withBackend(parts, query)),
     waitRevision: (revision, ...limits) => waitForPolicy(parts, revision, ...limits),
     networks: () => networkViews(parts),
     ipam: () => poolViews(parts),
@@ -89,13 +85,26 @@ export function createState(parts: Parts, settings: api.Setting[]): AgentState {
   };
 }
 
+async function importPolicy(parts: Parts, ...request: Parameters<AgentState['importPolicy']>) {
+  const { revision, imported } = await parts.policy.import(...request);
+  await parts.policyLabels.follow(imported); // the report needs the identities with container names
+  return {
+    revision,
+    count: imported.length,
+    rules: reportOf(parts, parts.datapath.enforcement.compiled, imported),
+  };
+}
+
 /** Throws UserError NETWORK_NOT_FOUND. */
 function suggestionsOf(
-  { connections, networks }: Parts,
+  { connections, learnedNames, networks }: Parts,
   { network, seconds }: Parameters<AgentState['suggestions']>[0],
 ): api.PolicySuggestion[] {
   const name = network === undefined ? undefined : findNetwork(networks, network).name;
-  return suggestionsFor(connections.since(Date.now() - seconds * 1000), name);
+  return suggestionsFor(
+    withAllNames(connections.since(Date.now() - seconds * 1000), learnedNames.all()),
+    name,
+  );
 }
 
 /** Returns the settings as loaded at the start, with later changes at run time. */
@@ -234,6 +243,16 @@ function addressViews({ datapath, labelsOf }: Parts): api.Address[] {
       endpoint: 0,
     }));
   return [...local, ...others];
+}
+
+/** A DNS name that rules allow can have an address that they deny. Returns the trace of that address then. */
+function traceAddresses(parts: Parts, request: Required<api.TraceRequest>): api.TraceResult {
+  const result = traceOf(parts, request);
+  if (result.verdict === 'denied') return result;
+  const results = resolvedParties(parts, request.destination).map((destination) =>
+    traceOf(parts, { ...request, destination }),
+  );
+  return results.find(({ verdict }) => verdict === 'denied') ?? result;
 }
 
 function traceOf(parts: Parts, request: Required<api.TraceRequest>): api.TraceResult {

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { Endpoint } from '../../datapath/index.ts';
 import type { ConnectionEnds, FlowEvent, SeenConnection } from '../../observe/index.ts';
-import { endsOf, suggestionsFor } from './suggestions.ts';
+import { endsOf, suggestionsFor, withAllNames } from './suggestions.ts';
 
 const SERVICE = 'container:com.docker.compose.service=';
 
 function endpoint(endpointId: number, address: string, containerName: string, ...labels: string[]): Endpoint {
-  const owner = { containerName, labels: ['weir:network=shop', ...labels] };
+  const owner = { containerId: containerName, containerName, labels: ['weir:network=shop', ...labels] };
   return { endpointId, addresses: [address], owner } as object as Endpoint;
 }
 
@@ -15,6 +15,7 @@ const names = {
   endpoints: () => [
     endpoint(1, '10.0.0.1', 'shop_api_1', `${SERVICE}api`),
     endpoint(2, '10.0.0.2', 'bot'),
+    endpoint(4, '10.0.0.5', 'my.db'),
     endpoint(3, '10.0.0.4', ''),
   ],
   remote: (address: string) => (address === '10.0.0.3' ? { name: 'db', labels: [] } : undefined),
@@ -79,4 +80,21 @@ test('distinguishes a service and a container with the same name', () => {
   };
   const suggestions = suggestionsFor([seen, { ...seen, isService: false, port: 80 }]);
   assert.deepEqual(suggestions.map(({ egress }) => egress.join()).toSorted(), ['db:5432', 'db:80']);
+});
+
+test('suggests all names that a container has resolved to an address, and a label for a container with a dot', () => {
+  const address = '198.51.100.1';
+  const seen = [address, '10.0.0.5'].map((destination): SeenConnection => ({
+    ...ends('egress', { sourceEndpoint: 2, destination })!,
+    ...{ protocol: 6, port: 443, lastSeen: 0 },
+    direction: 'egress',
+  }));
+  const learned = Object.entries({ 'api.example.com': 'other', 'a.test': 'bot', 'b.test': 'bot' }).map(
+    ([name, container]) => ({ name, container, address }),
+  );
+  assert.deepEqual(suggestionsFor(withAllNames(seen, learned))[0]?.egress, [
+    'a.test:443',
+    'b.test:443',
+    'weir:name=my.db:443',
+  ]);
 });

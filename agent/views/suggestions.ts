@@ -5,6 +5,7 @@ import type { Endpoint } from '../../datapath/index.ts';
 import { NAME_LABEL, NETWORK_LABEL, RESERVED } from '../../identity/index.ts';
 import type { ConnectionEnds, FlowEvent, SeenConnection } from '../../observe/index.ts';
 import { ruleOfTexts } from '../../policy/index.ts';
+import type { LearnedName } from '../dns/learned-names.ts';
 
 const SERVICE_LABELS = [
   'container:com.docker.compose.service',
@@ -60,17 +61,48 @@ export function endsOf(
   const subject = names.endpoints().find(({ endpointId }) => endpointId === number)?.owner;
   if (subject === undefined || subject.containerName === '') return undefined;
   const outside = direction === 'egress' ? (names.nameOf(address) ?? bracketed(address)) : 'world';
-  const peer = identity === RESERVED.host ? 'host' : (containerAt(names, address)?.name ?? outside);
+  const peer = identity === RESERVED.host ? 'host' : (peerText(containerAt(names, address)) ?? outside);
   const { name, isService } = namedBy(subject.containerName, subject.labels);
   const networks = subject.labels.flatMap((label) =>
     label.startsWith(NETWORK) ? label.slice(NETWORK.length) : [],
   );
-  return { subject: name, isService, networks, peer };
+  return {
+    subject: name,
+    isService,
+    networks,
+    peer,
+    ...(peer === names.nameOf(address) && { resolved: { container: subject.containerId, address } }),
+  };
+}
+
+/** Returns a label for a name that would be read as an entity, an address or a DNS name. */
+function peerText(named: Named | undefined): string | undefined {
+  if (named === undefined || !/\.|^(\d+|world|host|cluster|all|none)$/.test(named.name)) return named?.name;
+  return `${named.isService ? SERVICE_LABELS[0] : NAME_LABEL}=${named.name}`;
+}
+
+/** Returns a connection for each name that its container has resolved to the address: sites often share one. */
+export function withAllNames(
+  seen: readonly SeenConnection[],
+  learned: readonly Omit<LearnedName, 'expires'>[],
+): SeenConnection[] {
+  const names = new Map<string, Set<string>>();
+  for (const { container, address, name } of learned.filter((each) =>
+    /^[-\w]+(\.[-\w]+)+$/.test(each.name),
+  )) {
+    const key = `${container} ${address}`;
+    names.set(key, (names.get(key) ?? new Set<string>()).add(name));
+  }
+  return seen.flatMap((each) => {
+    const found = each.resolved && names.get(`${each.resolved.container} ${each.resolved.address}`);
+    return [...(found ?? [each.peer])].map((peer) => ({ ...each, peer }));
+  });
 }
 
 /** Returns the items for the label of one direction. A name in a label allows the DNS queries that it needs. */
 function itemsOf(connections: readonly SeenConnection[]): string[] {
-  const isName = ({ peer }: SeenConnection): boolean => /[a-z]/i.test(peer) && peer.includes('.');
+  const isName = ({ peer }: SeenConnection): boolean =>
+    /[a-z]/i.test(peer) && peer.includes('.') && !peer.includes('=');
   const needed = connections.some(isName) ? connections.filter(({ port }) => port !== DNS_PORT) : connections;
   const items = needed.map(({ peer, port, protocol }) => `${peer}:${port}${SUFFIX[protocol] ?? ''}`);
   return [...new Set(items)].toSorted();

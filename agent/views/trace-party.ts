@@ -7,6 +7,7 @@ import { HostSnapshot } from './host-snapshot.ts';
 import type { Parts } from '../parts.ts';
 
 const ADDRESS_LABEL = 'cidr:';
+const MAX_ADDRESSES = 50;
 
 /**
  * Returns the labels. Throws UserError ENDPOINT_NOT_FOUND, ENDPOINT_AMBIGUOUS, IDENTITY_NOT_FOUND, BAD_CIDR, or
@@ -24,6 +25,24 @@ export function labelsOfParty(
   return others.length === 0 && only.startsWith(ADDRESS_LABEL)
     ? labelsAt(parts, only.slice(ADDRESS_LABEL.length))
     : labels;
+}
+
+/** Returns a party for each of the first addresses to which a DNS name has resolved; none for other parties. */
+export function resolvedParties(
+  { datapath, learnedNames }: Parts,
+  { labels = [] }: api.TraceParty,
+): api.TraceParty[] {
+  const [label = ''] = labels;
+  if (labels.length !== 1 || !label.startsWith('fqdn:')) return [];
+  const found = learnedNames.list().filter(({ name }) => `fqdn:${name}` === label.toLowerCase());
+  // addresses of the host and of containers get no names
+  return found
+    .slice(0, MAX_ADDRESSES)
+    .map(({ address }) =>
+      datapath.enforcement.namesOf(address).length > 0
+        ? { labels: [label, ADDRESS_LABEL + parseCidr(address).text] }
+        : { address },
+    );
 }
 
 /** Returns the endpoints that are given by address, endpoint or container. */
@@ -76,8 +95,8 @@ function labelsAt(parts: Parts, text: string): string[] {
   const { host, nodes, cluster } = parts.datapath.ipcache.sources;
   if (!host.includes(cidr.address) && nodes.some(({ address }) => address === cidr.address))
     return ['reserved:remote-node', ADDRESS_LABEL + cidr.text];
-  const [name] = parts.datapath.enforcement.namesOf(cidr.address);
-  if (name !== undefined) return [`fqdn:${name}`];
+  const names = parts.datapath.enforcement.namesOf(cidr.address);
+  if (names.length > 0) return [...names.map((name) => `fqdn:${name}`), ADDRESS_LABEL + cidr.text];
   const isHost = host.some((address) => address === cidr.address);
   const peer = new HostSnapshot(parts).peerAt(cidr.address, isHost ? RESERVED.host : 0);
   if (peer !== undefined) return [...peer.labels];

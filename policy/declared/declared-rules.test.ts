@@ -55,14 +55,20 @@ test('a label becomes a rule for the containers with this label', () => {
   assert.equal(declared.of(labels)[0], rule, 'the same object each time');
 });
 
-test('a DNS name also allows the queries that it needs', () => {
+test('a DNS name also allows the queries that it needs, and a container with that name', () => {
   const declared = new DeclaredRules({ mode: 'on', optionsOf: () => ({}) });
   const [rule] = declared.of(['container:weir.egress=API.example.com:443/tcp, *.pypi.org, db:80/tcp']);
   const dns = [{ matchName: 'api.example.com' }, { matchPattern: '*.pypi.org' }];
   const ports = ['UDP', 'TCP'].map((protocol) => ({ port: '53', protocol }));
   assert.deepEqual(rule?.egress?.[0]?.toFQDNs, [dns[0]]);
   assert.deepEqual(rule?.egress?.[1], { toFQDNs: [dns[1]] });
-  assert.deepEqual(rule?.egress?.slice(3), [{ toPorts: [{ ports, rules: { dns } }] }]);
+  assert.deepEqual(rule?.egress?.slice(3), [
+    { toPorts: [{ ports, rules: { dns } }] },
+    {
+      toEndpoints: [{ matchLabels: { 'weir:name': 'api.example.com' } }],
+      toPorts: rule?.egress?.[0]?.toPorts,
+    },
+  ]);
   assert.throws(
     () => checkPolicyTexts({ ingress: 'api.example.com' }, 'label'),
     /possible in weir.egress only/,

@@ -4,7 +4,8 @@
  * storage. The label itself is part of the identity, and selects the containers of the rule.
  */
 import { describeError, UserError } from '../../base/index.ts';
-import { NETWORK_LABEL, parseLabel } from '../../identity/index.ts';
+import { NAME_LABEL, NETWORK_LABEL, parseLabel } from '../../identity/index.ts';
+import { nearestName } from '../nearest-name.ts';
 import type { Direction } from '../resolve/entry.ts';
 import type { EgressItem, IngressItem, Rule } from '../rule.ts';
 import { invalidItem, parseItem, type PeerItem } from './peer-text.ts';
@@ -62,6 +63,15 @@ export function imageRuleLabels(texts: PolicyTexts): string[] {
 export function policyTextsOf(labels: Readonly<Record<string, string>>): PolicyTexts {
   const texts = DIRECTIONS.map((direction) => [direction, labels[POLICY_KEYS[direction]]] as const);
   return Object.fromEntries(texts.filter(([, text]) => text !== undefined));
+}
+
+/** Checks the labels of a container. A misspelt key is an error too, because the container would have no rules. */
+export function checkPolicyLabels(labels: Readonly<Record<string, string>>): void {
+  for (const key of Object.keys(labels).filter((each) => /^weir\./i.test(each) && !isPolicyKey(each))) {
+    const meant = nearestName(key.slice('weir.'.length), DIRECTIONS);
+    if (meant !== undefined) throw invalidItem(`label ${key} is unknown`, `write weir.${meant}`);
+  }
+  checkPolicyTexts(policyTextsOf(labels), 'label');
 }
 
 /** Throws UserError POLICY_LABEL_INVALID for the first error, with its position. `what` is "label" or "option". */
@@ -141,9 +151,20 @@ function ruleOf({ direction, label, value, text, layer }: Declaration): Rule {
   return {
     labels: [`${ORIGIN}=${origin}=${text}`],
     endpointSelector: { matchLabels: { [label]: value } },
-    ...(direction === 'ingress' ? { ingress: items.map(ingressItem) } : egressOf(items)),
+    ...(direction === 'ingress'
+      ? { ingress: items.map(ingressItem) }
+      : { egress: [...egressOf(items), ...containersOf(items).map(egressItem)] }),
     ...(layer !== undefined && { layer }),
   };
+}
+
+/** Returns items for containers whose names have dots, like DNS names. Docker resolves such a name to the container. */
+function containersOf(items: readonly PeerItem[]): PeerItem[] {
+  return items.flatMap(({ name, ...ports }) =>
+    name?.matchName === undefined
+      ? []
+      : { ...ports, endpoints: [{ matchLabels: { [NAME_LABEL]: name.matchName } }] },
+  );
 }
 
 /** Returns items for the DNS queries that a list needs: for its names, or for all if it contains ports of the world. */
@@ -165,12 +186,12 @@ export function ruleOfTexts(matchLabels: Record<string, string>, { ingress, egre
   return {
     endpointSelector: { matchLabels },
     ...(ingress !== undefined && { ingress: itemsOf(ingress, 'label', 'ingress').map(ingressItem) }),
-    ...(egress !== undefined && egressOf(itemsOf(egress, 'label', 'egress'))),
+    ...(egress !== undefined && { egress: egressOf(itemsOf(egress, 'label', 'egress')) }),
   };
 }
 
-function egressOf(items: readonly PeerItem[]): Pick<Rule, 'egress'> {
-  return { egress: [...items.map(egressItem), ...queriesOf(items)] };
+function egressOf(items: readonly PeerItem[]): EgressItem[] {
+  return [...items.map(egressItem), ...queriesOf(items)];
 }
 
 function itemsOrNone(text: string, direction: Direction): PeerItem[] {
@@ -189,7 +210,7 @@ function itemsOf(text: string, where: string, direction: Direction): PeerItem[] 
       if (parsed.name !== undefined && direction === 'ingress')
         throw invalidItem(
           'a DNS name is possible in weir.egress only',
-          'write a service, a container or an address',
+          'write a service, a container or an address; weir:name=NAME for a container with a dot',
         );
       return parsed;
     } catch (error) {

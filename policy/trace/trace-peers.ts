@@ -62,14 +62,13 @@ function onNetworks(peer: Peer, networks: string[]): Peer {
 function peerOf(policy: CompiledPolicy, texts: readonly string[], id: number): Peer {
   const labels = texts.map((text) => parseLabel(text, 'container'));
   const reserved = labels.find(({ source }) => ['reserved', 'cidr', 'fqdn'].includes(source));
-  const host = otherHostOf(policy, labels);
-  if (host !== undefined) return host;
+  const combined = otherHostOf(policy, labels) ?? namedPeer(policy, labels);
+  if (combined !== undefined) return combined;
   if (reserved !== undefined && labels.length > 1) {
     throw invalid(`${formatLabel(reserved)} cannot be combined with other labels`, 'use it alone');
   }
   if (reserved?.source === 'reserved') return reservedPeer(policy, reserved.key);
   if (reserved?.source === 'cidr') return externalPeer(policy, reserved.key);
-  if (reserved?.source === 'fqdn') return namedPeer(policy, canonicalName(reserved.key));
   // Labels without a source are container labels.
   const own = labels.map((label) =>
     /^(any|unspec)$/.test(label.source) ? { ...label, source: 'container' } : label,
@@ -102,12 +101,18 @@ function otherHostOf(policy: CompiledPolicy, [first, second, ...others]: readonl
   return cidr === undefined ? host : { ...host, cidr, range: id };
 }
 
-/** Returns the peer for the addresses of a DNS name. */
-function namedPeer(policy: CompiledPolicy, name: string): Peer {
+/** Returns the peer for DNS names, perhaps with their address; undefined for other labels. */
+function namedPeer(policy: CompiledPolicy, labels: readonly Label[]): Peer | undefined {
+  const names = labels.filter(({ source }) => source === 'fqdn').map(({ key }) => canonicalName(key));
+  const address = labels.find(({ source }) => source === 'cidr');
+  if (names.length === 0 || labels.length > names.length + (address ? 1 : 0)) return undefined;
   return {
     id: 0x100_0002,
-    labels: [`fqdn:${name}`],
-    named: { selectors: policy.names.selecting(name), within: undefined },
+    labels: names.map((name) => `fqdn:${name}`),
+    named: {
+      selectors: names.flatMap((name) => policy.names.selecting(name)),
+      within: address && externalPeer(policy, address.key).cidr,
+    },
   };
 }
 

@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { api } from '../../base/index.ts';
 import { DropReason } from '../../bpf/index.ts';
-import { callApi } from './api.ts';
+import { callApi, setPolicy } from './api.ts';
 import { IMAGE, reachable, start } from './containers.ts';
 import { debianProgram } from './debian-program.ts';
 import { BIND6, CLIENT, dnsLab, loadDns, MANY, NETWORK, SERVERS } from './dns-lab.ts';
@@ -120,14 +120,28 @@ servers.test('the monitor and the trace use the names of addresses', async (host
   const trace = ['policy', 'trace', '--src', 'container-name:bind', '--dport', '80/tcp', '--dst'];
   assert.match(await host.weir(...trace, 'www.example'), /Final verdict: ALLOWED/);
   assert.match((await host.attemptWeir(...trace, 'denied.test')).stdout, /Final verdict: DENIED/);
+  const egressDeny = [{ toCIDR: [`${SERVERS.dnsmasq}/32`] }];
+  await setPolicy(host, [{ endpointSelector: {}, enableDefaultDeny: { egress: false }, egressDeny }]);
+  const traces = await Promise.all(
+    ['www.example', SERVERS.dnsmasq].map((to) => host.attemptWeir(...trace, to)),
+  );
+  await setPolicy(host, []);
+  for (const { stdout } of traces) assert.match(stdout, /Final verdict: DENIED/, 'a rule denies the address');
 });
 
 servers.test('search domains and aliases of containers work beside DNS rules', async (host) => {
+  await start(host, 'my.db', { network: NETWORK });
   const target = await start(host, 'target', { network: NETWORK, flags: ['--network-alias', 'alias'] });
   const search = ['--dns-search', 'denied.test', '--dns-search', 'example', '--dns-opt', 'edns0'];
-  const labels = ['weir.egress=*.example:80, target:80'];
+  const labels = ['weir.egress=*.example:80, target:80, my.db:80'];
   await start(host, 'seeker', { network: NETWORK, labels, flags: ['--dns', SERVERS.bind, ...search] });
-  const expected = { api: 'outside', 'api.example': 'outside', target: 'target', alias: 'target' };
+  const expected = {
+    api: 'outside',
+    'api.example': 'outside',
+    target: 'target',
+    alias: 'target',
+    'my.db': 'my.db',
+  };
   for (const [name, content] of Object.entries({ ...expected, [target]: 'target' }))
     assert.equal(await host.docker('exec', 'seeker', ...curl(`http://${name}`)), content, name);
 });
