@@ -158,7 +158,7 @@ if (PLUGIN_FOLDER === '')
       const [network, address] = ['pier', '172.30.79.5'];
       const id = await host.docker('network', 'create', ...DRIVERS, '--subnet', '172.30.79.0/24', network);
       const pools = await callApi<api.Pool[]>(host, '/v1/ipam');
-      const pool = pools.find(({ networks }) => networks.includes(network));
+      const pool = pools.find(({ cidr }) => cidr === '172.30.79.0/24');
       await callPlugin(host, 'IpamDriver.RequestAddress', { PoolID: pool?.id, Address: address });
       const endpoint = { EndpointID: 'e'.repeat(64), Interface: { Address: `${address}/24` } };
       await callPlugin(host, 'NetworkDriver.CreateEndpoint', { NetworkID: id, ...endpoint });
