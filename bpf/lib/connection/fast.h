@@ -29,17 +29,24 @@ static __always_inline bool is_plain(__u8 protocol, const struct tcphdr *tcp, __
 		(TCP_FLAG_FIN_BIT | TCP_FLAG_SYN_BIT | TCP_FLAG_RST_BIT | TCP_FLAG_ACK_BIT)) == TCP_FLAG_ACK_BIT;
 }
 
+/* Whether the length in an IP header is right. It is 0 in TCP segments of more than 64 KiB (BIG TCP). */
+static __always_inline bool is_length(__be16 field, __u32 length, __u8 protocol)
+{
+	return bpf_ntohs(field) == length || (!field && length > 0xffff && protocol == IPPROTO_TCP);
+}
+
 /* Whether the IP header needs no decision: no options, no fragment, the TTL does not expire. */
 static __always_inline bool is_plain4(const struct iphdr *ip, __u32 length)
 {
 	return *(const __u8 *)ip == 0x45 && ip->ttl > 1 &&
 	       !(ip->frag_off & bpf_htons(IP_MORE_FRAGMENTS | IP_FRAGMENT_OFFSET)) &&
-	       bpf_ntohs(ip->tot_len) + L3_OFFSET == length;
+	       is_length(ip->tot_len, length - L3_OFFSET, ip->protocol);
 }
 
 static __always_inline bool is_plain6(const struct ipv6hdr *ip, __u32 length)
 {
-	return *(const __u8 *)ip >> 4 == 6 && ip->hop_limit > 1 && bpf_ntohs(ip->payload_len) + L4_OFFSET6 == length;
+	return *(const __u8 *)ip >> 4 == 6 && ip->hop_limit > 1 &&
+	       is_length(ip->payload_len, length - L4_OFFSET6, ip->nexthdr);
 }
 
 /* Whether the entry was validated under the current policy and endpoints, and this packet does not change it. */
