@@ -1,5 +1,5 @@
 /** Implements Docker's requests for pools and addresses. */
-import { UserError, addressBits, cidrContains, familyOf, parseAddress, systemClock } from '../base/index.ts';
+import { UserError, addressBits, cidrContains, parseAddress, systemClock } from '../base/index.ts';
 import type { Cidr } from '../base/index.ts';
 import { ANY, NONE, UNKNOWN } from './address-block.ts';
 import type { Claims } from './address-block.ts';
@@ -18,12 +18,12 @@ import type {
   SubnetSlices,
 } from './contract.ts';
 import { exhausted, unknownPool } from './pool-error.ts';
-import { allocationKey, isSamePool, newPool, parsePoolId, parseAddressSpace } from './pool-id.ts';
+import { allocationKey, isSamePool, newPool, parsePoolId } from './pool-id.ts';
 import type { Pool } from './pool-id.ts';
 import { PoolRegistry } from './pool-registry.ts';
 import type { RouteConflict } from './pool-registry.ts';
+import { parsePoolRequest } from './pool-request.ts';
 import { recordSharedPools } from './shared-pools.ts';
-import { parseRange, parseSubnet } from './subnet.ts';
 
 /** Prefix of the owner's id for addresses of services. */
 const SERVICE = 'service:';
@@ -84,7 +84,7 @@ export class Ipam {
    * anything.
    */
   async requestPool(request: PoolRequest): Promise<PoolResponse> {
-    const pool = newPool(this.#parse(request));
+    const pool = newPool(parsePoolRequest(request, this.#pools));
     const { cidr } = pool;
     if (this.#pools.isShared(pool))
       return {
@@ -295,23 +295,6 @@ export class Ipam {
     };
   }
 
-  #parse({ addressSpace, subnet, range, ipv6 }: PoolRequest): Omit<Pool, 'id'> {
-    if (subnet === '' && range !== '')
-      throw new UserError('RANGE_INVALID', `IP range ${range} has no subnet`, { hint: 'add --subnet' });
-    // Swarm managers request IPv6 subnets without the `V6` flag.
-    const family = ipv6 ? 6 : subnet === '' ? 4 : familyOf(subnet);
-    this.#pools.requireFamily(family);
-    const cidr = subnet === '' ? this.#pools.freeSubnet(family) : parseSubnet(subnet);
-    if (cidr.family !== family)
-      throw new UserError('SUBNET_INVALID', `subnet ${cidr.text} is not an IPv6 subnet`);
-    const part = parseRange(range, cidr);
-    return {
-      addressSpace: parseAddressSpace(addressSpace),
-      cidr,
-      ...(part !== undefined && { range: part }),
-    };
-  }
-
   /** Returns a pool. Throws UserError POOL_UNKNOWN. */
   #find(poolId: string): Pool {
     const pool = this.#pools.find(poolId);
@@ -353,14 +336,19 @@ export class Ipam {
 
   async #next(pool: Pool, claims: Claims): Promise<string> {
     let address = await this.#take(pool, claims);
-    while (address === undefined && (await this.#grow(pool))) address = await this.#take(pool, claims);
+    let failure: Error | undefined;
+    try {
+      while (address === undefined && (await this.#grow(pool))) address = await this.#take(pool, claims);
+    } catch (error) {
+      failure = error as Error; // a further slice needs the shared store
+    }
     // If no other address is free, uses that of a stopped container, and at last one that a container is configured
     // with.
     address ??= await this.#take(pool, { configured: claims.configured, existing: NONE });
     address ??= await this.#take(pool, ANY);
     while (address === undefined && (await this.reclaim(pool.cidr.text)))
       address = await this.#take(pool, ANY);
-    if (address === undefined) throw exhausted(pool, this.#pools.blockOf(pool), this.slices);
+    if (address === undefined) throw failure ?? exhausted(pool, this.#pools.blockOf(pool), this.slices);
     return address;
   }
 

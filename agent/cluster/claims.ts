@@ -50,3 +50,13 @@ export async function claimAddresses({
   }
   return conflicts;
 }
+
+/** Claims further identities and addresses before those of this host run out. */
+export async function claimInAdvance(
+  { blocks, nodes, slices }: Cluster,
+  { identities, ipam }: Pick<Parts, 'identities' | 'ipam'>,
+): Promise<void> {
+  await blocks.reserve(identities.list().length);
+  for (const { cidr, allocated: used } of ipam.list())
+    if (slices.of(cidr).length > 0) await slices.reserve(cidr, { hosts: nodes.list().length, used });
+}

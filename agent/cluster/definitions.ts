@@ -2,7 +2,7 @@
 import type { Task } from '../../base/index.ts';
 import type { Parts } from '../parts.ts';
 import type { Environment, Subsystem } from '../subsystem.ts';
-import { claimAddresses, confirmClaims } from './claims.ts';
+import { claimAddresses, claimInAdvance, confirmClaims } from './claims.ts';
 import type { Cluster } from './cluster.ts';
 import type { ClusterContainers } from './containers.ts';
 import { ClusterNetworks } from './networks.ts';
@@ -12,7 +12,7 @@ const INTERVALS = { everyMs: 1_000, maxRetryMs: 250 };
 
 export function openDefinitions(
   environment: Environment,
-  { networks, docker, store: local, services, serviceCommands: commands }: Parts,
+  { networks, docker, identities, ipam, store: local, services, serviceCommands: commands }: Parts,
   { cluster, containers }: { cluster: Cluster; containers: ClusterContainers },
 ): Required<Pick<Subsystem, 'serve' | 'close'>> & { problems: () => string[] } {
   const { slices, store: shared } = cluster;
@@ -21,7 +21,11 @@ export function openDefinitions(
     ...{ ...common, networks, docker: docker.networkSpecs },
     isUsedElsewhere: (network) => containers.on(network).length > 0,
     confirm: () => confirmClaims(environment, cluster),
-    claim: () => claimAddresses({ containers, slices, networks, services }),
+    claim: async () => {
+      const conflicts = await claimAddresses({ containers, slices, networks, services });
+      await claimInAdvance(cluster, { identities, ipam });
+      return conflicts;
+    },
     reserve: (subnet, isCreator) => slices.reserve(subnet, { hosts: cluster.nodes.list().length, isCreator }),
     release: (subnet) => slices.release(subnet),
     onRemoved: (network, isEverywhere) => sharedServices.remove(network, isEverywhere),

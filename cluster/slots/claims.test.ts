@@ -217,3 +217,29 @@ test('a host claims one slice in advance, but none of a subnet with few of them'
     await new Slices(claims).reserve(subnet, { hosts: 3, isCreator: false });
   assert.deepEqual([claims.of('10.1.0.0/24'), claims.of('10.2.0.0/25')], [['10.1.0.224/27'], []]);
 });
+
+test('a host claims the next slice before its own are full, up to its share of the subnet', async () => {
+  const slices = new Slices(await (await host(await openStore(), 'a')).start());
+  const counts: number[] = [];
+  for (const used of [0, 16, 17, 48, 60]) {
+    await slices.reserve('10.1.0.0/24', { hosts: 3, used });
+    counts.push(slices.of('10.1.0.0/24').length);
+  }
+  assert.deepEqual(counts, [1, 1, 2, 2, 2]);
+});
+
+test('a host claims the next block of identities before its own are full', async () => {
+  const blocks = new IdentityBlocks(await (await host(await openStore(), 'a')).start());
+  const counts: number[] = [];
+  for (const used of [0, 128, 129, 384, 385]) {
+    await blocks.reserve(used);
+    counts.push(blocks.list().length);
+  }
+  assert.deepEqual(counts, [1, 1, 2, 2, 3]);
+});
+
+test('containers that start together claim one slice', async () => {
+  const slices = new Slices(await (await host(await openStore(), 'a')).start());
+  await Promise.all([1, 2, 3].map(() => slices.extend('10.1.0.0/24')));
+  assert.equal(slices.of('10.1.0.0/24').length, 1);
+});

@@ -36,6 +36,11 @@ export class IdentityBlocks {
   async extend(): Promise<boolean> {
     return (await this.#claims.claim(RANGE, blocks())) !== undefined;
   }
+
+  /** Claims a block in advance if less than half a block is left, so that containers also start during an outage. */
+  async reserve(used: number): Promise<void> {
+    if (this.#claims.of(RANGE).length * SIZE - used < SIZE / 2) await this.extend();
+  }
 }
 
 /** Whether a host of this name belongs to the cluster, also if it is switched off. */

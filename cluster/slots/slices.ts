@@ -1,5 +1,5 @@
 /** Divides subnets that several hosts use into slices. Containers of a host get addresses from its own slices. */
-import { addressFromNumber, addressNumber, cidrContains, cidrSize } from '../../base/index.ts';
+import { addressBits, addressFromNumber, addressNumber, cidrContains, cidrSize } from '../../base/index.ts';
 import { parseCidr, prefixAround, UserError } from '../../base/index.ts';
 import type { Cidr } from '../../base/index.ts';
 import type { Claims } from './claims.ts';
@@ -10,10 +10,20 @@ const LENGTH = { 4: 27, 6: 80 } as const;
 const MAX_SLICES = 65_536;
 const MAX_FOUND = 4096;
 
+interface Demand {
+  /** Number of hosts in the cluster. */
+  hosts: number;
+  /** Number of addresses of the subnet that this host uses. */
+  used?: number;
+  isCreator?: boolean;
+}
+
 export class Slices {
   readonly #claims: Claims;
   /** Addresses that were found in a list of slices. Claims replaces the list when it changes. */
   readonly #found = new WeakMap<readonly string[], Set<string>>();
+  /** Pending claims by subnet. */
+  readonly #extending = new Map<string, Promise<string | undefined>>();
 
   constructor(claims: Claims) {
     this.#claims = claims;
@@ -35,9 +45,16 @@ export class Slices {
     return true;
   }
 
-  /** Claims a further slice. Resolves to false if none is free. Rejects if the shared store is not reachable. */
+  /**
+   * Claims a further slice, one for all overlapping calls. Resolves to false if none is free. Rejects if the shared store is
+   * not reachable.
+   */
   async extend(subnet: string): Promise<boolean> {
-    return (await this.#claims.claim(subnet, slicesOf(parseCidr(subnet)))) !== undefined;
+    const claim =
+      this.#extending.get(subnet) ??
+      this.#claims.claim(subnet, slicesOf(parseCidr(subnet))).finally(() => this.#extending.delete(subnet));
+    this.#extending.set(subnet, claim);
+    return (await claim) !== undefined;
   }
 
   /**
@@ -58,17 +75,23 @@ export class Slices {
   }
 
   /**
-   * Claims the first slice of this host in advance, so that its first container also starts during an outage. Does nothing
-   * if that could leave less than half of the subnet to the hosts that need it. Only the host that has created the network
-   * begins at the low addresses, which users prefer for `--ip`.
+   * Claims a slice in advance if this host has less than half a slice left, so that containers also start during an outage.
+   * It takes at most its share of the subnet this way, and nothing if that share is less than two slices. Only the host that
+   * has created the network begins at the low addresses, which users prefer for `--ip`.
    */
-  async reserve(subnet: string, { hosts, isCreator }: { hosts: number; isCreator: boolean }): Promise<void> {
-    const [claims, cidr] = [this.#claims, parseCidr(subnet)];
+  async reserve(subnet: string, { hosts, used = 0, isCreator = false }: Demand): Promise<void> {
+    const cidr = parseCidr(subnet);
+    const size = 2 ** (addressBits(cidr.family) - LENGTH[cidr.family]);
+    const share = Math.floor(countOf(cidr) / Math.max(1, hosts));
+    const isNeeded = (): boolean => {
+      const own = this.#claims.of(subnet).length;
+      return share >= 2 && own < share && own * size - used < size / 2;
+    };
     // read when earlier claims have ended
     function* candidates(): Generator<string> {
-      if (claims.of(subnet).length === 0) yield* slicesOf(cidr, !isCreator);
+      if (isNeeded()) yield* slicesOf(cidr, !isCreator);
     }
-    if (countOf(cidr) >= 2 * hosts) await claims.claim(subnet, candidates());
+    if (isNeeded()) await this.#claims.claim(subnet, candidates());
   }
 
   /** Releases all slices of a subnet. */

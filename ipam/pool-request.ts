@@ -1,0 +1,27 @@
+import { familyOf, UserError } from '../base/index.ts';
+import type { PoolRequest } from './contract.ts';
+import { parseAddressSpace } from './pool-id.ts';
+import type { Pool } from './pool-id.ts';
+import type { PoolRegistry } from './pool-registry.ts';
+import { parseRange, parseSubnet } from './subnet.ts';
+
+/** Returns the pool that Docker requests, with a free subnet if the request names none. Throws UserError. */
+export function parsePoolRequest(
+  { addressSpace, subnet, range, ipv6 }: PoolRequest,
+  pools: PoolRegistry,
+): Omit<Pool, 'id'> {
+  if (subnet === '' && range !== '')
+    throw new UserError('RANGE_INVALID', `IP range ${range} has no subnet`, { hint: 'add --subnet' });
+  // Swarm managers request IPv6 subnets without the `V6` flag.
+  const family = ipv6 ? 6 : subnet === '' ? 4 : familyOf(subnet);
+  pools.requireFamily(family);
+  const cidr = subnet === '' ? pools.freeSubnet(family) : parseSubnet(subnet);
+  if (cidr.family !== family)
+    throw new UserError('SUBNET_INVALID', `subnet ${cidr.text} is not an IPv6 subnet`);
+  const part = parseRange(range, cidr);
+  return {
+    addressSpace: parseAddressSpace(addressSpace),
+    cidr,
+    ...(part !== undefined && { range: part }),
+  };
+}

@@ -1,0 +1,20 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { parseCidr } from '../base/index.ts';
+import { NO_SLICES } from './contract.ts';
+import { next, pool, setUp } from './ipam.test-support.ts';
+
+test('uses the address of a stopped container if a further slice cannot be claimed', async () => {
+  await using at = await setUp();
+  const { id } = await pool(at.ipam, '10.77.0.0/24');
+  at.ipam.slices = {
+    ...NO_SLICES,
+    of: () => [parseCidr('10.77.0.32/32')],
+    extend: () => Promise.reject(new Error('not reachable')),
+  };
+  await next(at.ipam, id);
+  at.ipam.assign('10.77.0.32', { id: 'a', name: 'stopped' });
+  await at.ipam.releaseAddress(id, '10.77.0.32');
+  assert.equal(await next(at.ipam, id), '10.77.0.32/24');
+  await assert.rejects(next(at.ipam, id), /not reachable/);
+});
