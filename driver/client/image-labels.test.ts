@@ -52,6 +52,8 @@ test('ignores labels of an image that name a service of Compose or Swarm', async
   const { labels } = labelsOf({ [IMAGE]: { ...built, ...swarm, role: 'api' } }, 'count');
   const run = { ...built, ...swarm, role: 'api' };
   assert.deepEqual(await labels.without(run, IMAGE, signal), { role: 'api' });
+  const byHand = { role: 'api', 'com.docker.compose.project': 'other' };
+  assert.deepEqual(await labels.without({ ...run, ...byHand }, IMAGE, signal), byHand);
   const composed = { ...built, role: 'api', 'com.docker.compose.container-number': '1' };
   assert.deepEqual(await labels.without(composed, IMAGE, signal), composed, 'Compose has started it');
   assert.deepEqual(await labels.without(composed, 'removed', signal), composed);

@@ -8,6 +8,8 @@ type Labels = Record<string, string>;
 const WEIR = 'weir.';
 /** Compose and Swarm set labels with these prefixes, by which rules find services. */
 const MANAGERS = ['com.docker.compose.', 'com.docker.swarm.', 'com.docker.stack.'] as const;
+/** Labels of theirs that users also set by hand, for example to list a container with a project. */
+const BY_HAND = /\.(project|service|service\.name)$/;
 
 /** Whether image labels count as labels of the container (`--image-labels`). */
 export type ImageLabelsMode = 'count' | 'ignore';
@@ -35,7 +37,7 @@ export function withoutImageLabels(labels: Labels, ofImage: Labels, mode: ImageL
   const isOfImage = ([key, value]: [string, string]): boolean =>
     Object.hasOwn(ofImage, key) && ofImage[key] === value;
   const all = Object.entries(labels);
-  const own = all.filter((label) => !isOfImage(label));
+  const own = all.filter((label) => !isOfImage(label) && !BY_HAND.test(label[0]));
   const claimed = MANAGERS.filter((prefix) => own.every(([key]) => !key.startsWith(prefix)));
   const isExcluded = (key: string): boolean =>
     isIgnored(key, mode) || claimed.some((prefix) => key.startsWith(prefix));
