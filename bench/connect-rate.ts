@@ -3,9 +3,9 @@
  * server.
  */
 import { setPolicy } from '../test/index.ts';
-import { compare, paired } from './paired.ts';
+import { compare, pairedClosely } from './paired.ts';
 import type { Report } from './report.ts';
-import { MS, onEachNetwork } from './testbed.ts';
+import { onEachNetwork, SHORT_MS } from './testbed.ts';
 import type { Testbed } from './testbed.ts';
 
 const CPU = '1';
@@ -30,10 +30,10 @@ export async function connectRate(testbed: Testbed, rounds: number): Promise<Rep
   });
   await setPolicy(testbed.host, POLICY);
   const rate = async (name: keyof typeof addresses): Promise<number> => {
-    const command = ['connect', CPU, addresses[name], PORT, MS];
+    const command = ['connect', CPU, addresses[name], PORT, SHORT_MS];
     return (await testbed.measure<{ perSecond: number }>(`client-${name}`, ...command)).perSecond;
   };
-  const results = await paired(rounds, {
+  const results = await pairedClosely(rounds, {
     bridge: () => rate('bridge'),
     weir: () => rate('weir'),
     again: () => rate('again'),

@@ -1,8 +1,8 @@
 const BITS_PER_GBIT = 1e9;
 
-/** Returns the command that sends a stream for a second. `cpus` are those of sender and receiver, such as "0,1". */
-export function iperfClient(address: string, cpus: string): string[] {
-  return ['iperf3', '-c', address, '-t', '1', '-A', cpus, '-J'];
+/** Returns the command that sends a stream. `cpus` are those of sender and receiver, such as "0,1". */
+export function iperfClient(address: string, cpus: string, bytes = '1G'): string[] {
+  return ['iperf3', '-c', address, '-n', bytes, '-A', cpus, '-J'];
 }
 
 /** Returns the received Gbit/s in the output of that command. */

@@ -1,7 +1,7 @@
 /** Measures whether larger segments between containers slow down a TCP stream to another machine. */
 import { Lan } from '../test/index.ts';
 import { gigabits, iperfClient } from './iperf.ts';
-import { compare, paired } from './paired.ts';
+import { compare, pairedClosely } from './paired.ts';
 import type { RatioRow, Report } from './report.ts';
 import { NETWORKS } from './testbed.ts';
 import type { Testbed } from './testbed.ts';
@@ -20,11 +20,11 @@ export async function outsideStream(testbed: Testbed, rounds: number): Promise<R
     await testbed.start(setting, NETWORKS.weir, ['sleep', '1d']);
   }
   const from = (client: string) => async () =>
-    gigabits(await testbed.exec(client, ...iperfClient(OUTSIDE, '1,1')));
+    gigabits(await testbed.enter(client, ...iperfClient(OUTSIDE, '1,1', '256M')));
   const ratios: RatioRow[] = [];
   for (const offload of ['on', 'off']) {
     await machine.run(['ethtool', '-K', UPLINK, 'tso', offload, 'gso', offload]);
-    const { on, ...against } = await paired(rounds, {
+    const { on, ...against } = await pairedClosely(rounds, {
       base: from('off'),
       on: from('on'),
       again: from('off'),

@@ -3,9 +3,9 @@
  * bare kernel.
  */
 import { Bare } from './bare.ts';
-import { compare, paired } from './paired.ts';
+import { compare, pairedClosely } from './paired.ts';
 import type { Report } from './report.ts';
-import { MS, onEachNetwork } from './testbed.ts';
+import { onEachNetwork, SHORT_MS } from './testbed.ts';
 import type { Testbed } from './testbed.ts';
 
 const CPU = '1';
@@ -21,10 +21,10 @@ export async function roundTrip(testbed: Testbed, rounds: number): Promise<Repor
   const veth = await Bare.start(testbed, 'veth', server);
   const redirect = await Bare.start(testbed, 'redirect', server);
   const median = async (client: string, address: string): Promise<number> => {
-    const { p50 } = await testbed.measure<{ p50: number }>(client, 'rr', CPU, address, PORT, MS);
+    const { p50 } = await testbed.measure<{ p50: number }>(client, 'rr', CPU, address, PORT, SHORT_MS);
     return p50 / NS_PER_US;
   };
-  const results = await paired(rounds, {
+  const results = await pairedClosely(rounds, {
     bridge: () => median('client-bridge', addresses.bridge),
     weir: () => median('client-weir', addresses.weir),
     again: () => median('client-again', addresses.again),

@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { Bare } from './bare.ts';
 import { gigabits, iperfClient } from './iperf.ts';
-import { compare, paired } from './paired.ts';
+import { compare, pairedClosely } from './paired.ts';
 import type { Bar, RatioRow, Report } from './report.ts';
 import { onEachNetwork } from './testbed.ts';
 import type { Testbed } from './testbed.ts';
@@ -37,14 +37,14 @@ export async function stream(testbed: Testbed, rounds: number): Promise<Report> 
   });
   const segments = await Bare.start(testbed, 'segments', SERVER);
   const received = async (client: string, address: string, way: Way): Promise<number> => {
-    return gigabits(await testbed.exec(client, ...iperfClient(address, way.cpus), '-C', way.congestion));
+    return gigabits(await testbed.enter(client, ...iperfClient(address, way.cpus), '-C', way.congestion));
   };
   const available = readSetting('tcp_available_congestion_control').split(' ');
   const ratios: RatioRow[] = [];
   for (const congestion of CONGESTION.filter((name) => available.includes(name))) {
     for (const { cpus, what, bar } of PLACES) {
       const way = { congestion, cpus };
-      const results = await paired(rounds, {
+      const results = await pairedClosely(rounds, {
         bridge: () => received('client-bridge', addresses.bridge, way),
         weir: () => received('client-weir', addresses.weir, way),
         again: () => received('client-again', addresses.again, way),

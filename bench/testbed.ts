@@ -8,6 +8,8 @@ export const IMAGE = 'bench';
 
 /** Duration of one measurement in milliseconds. A short one is exact on the machine of `scripts/run-emulated`. */
 export const MS = process.env['WEIR_EMULATED'] === undefined ? '700' : '50';
+/** The same for `pairedClosely`. */
+export const SHORT_MS = '60';
 
 /** The second bridge network is for comparing the bridge with itself. */
 export const NETWORKS = { bridge: 'bench-bridge', again: 'bench-again', weir: 'bench-weir' } as const;
@@ -95,18 +97,14 @@ export class Testbed implements AsyncDisposable {
     return address;
   }
 
-  /** Runs a command in a running container and returns its output. */
-  exec(name: string, ...command: string[]): Promise<string> {
-    return this.host.docker('exec', name, ...command);
+  /** Runs a command in a running container and returns its output. `docker exec` would leave work for Docker. */
+  enter(name: string, ...command: string[]): Promise<string> {
+    return this.host.run(['nsenter', '-t', this.#pids.get(name) ?? '', '-n', '-m', '--', ...command]);
   }
 
-  /**
-   * Returns the parsed output of the traffic program in a running container. The caller defines the type. Docker is not
-   * involved, which has work to do after `docker exec`.
-   */
+  /** Returns the parsed output of the traffic program in a running container. The caller defines the type. */
   async measure<T>(name: string, ...command: string[]): Promise<T> {
-    const enter = ['nsenter', '-t', this.#pids.get(name) ?? '', '-n', '-m', '--'];
-    return JSON.parse(await this.host.run([...enter, 'traffic', ...command])) as T;
+    return JSON.parse(await this.enter(name, 'traffic', ...command)) as T;
   }
 
   /** Removes all containers and waits until the host is idle. */
