@@ -123,7 +123,7 @@ static __always_inline struct context *context_get(void)
 }
 
 /* Returns an initialized context for a new packet, or NULL if the agent has not configured the host. */
-static __always_inline struct context *context_begin(struct __sk_buff *skb, enum policy_direction direction)
+static __always_inline struct context *context_reset(enum policy_direction direction)
 {
 	const struct config *config = config_get();
 	struct context *context = context_get();
@@ -137,6 +137,16 @@ static __always_inline struct context *context_begin(struct __sk_buff *skb, enum
 	context->trace_level = config->trace_level;
 	context->flags = config->flags;
 	context->direction = direction;
+	return context;
+}
+
+/* The same, with device and length of the packet. */
+static __always_inline struct context *context_begin(struct __sk_buff *skb, enum policy_direction direction)
+{
+	struct context *context = context_reset(direction);
+
+	if (!context)
+		return 0;
 	context->ifindex = skb->ifindex;
 	context->length = skb->len;
 	return context;

@@ -123,11 +123,16 @@ __noinline int event_send(__u32 word)
 	return 0;
 }
 
+static __always_inline void trace_send(const struct context *context, enum observation_point point)
+{
+	if (context->trace_level >= TRACE_MAX || (context->trace_level == TRACE_MEDIUM && context->changed))
+		event_send(EVENT_WORD(EVENT_TRACE, point, context->direction));
+}
+
 static __always_inline void trace_forward(const struct context *context, enum observation_point point)
 {
 	metric_count(0, context->direction, context->length);
-	if (context->trace_level >= TRACE_MAX || (context->trace_level == TRACE_MEDIUM && context->changed))
-		event_send(EVENT_WORD(EVENT_TRACE, point, context->direction));
+	trace_send(context, point);
 }
 
 /* Drops the packet: counts the reason and emits an event. */

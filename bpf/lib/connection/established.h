@@ -82,14 +82,18 @@ static __always_inline bool mark_is_set(void *map, const struct mark *mark, __u3
 	return first && second && (*first == mark->value || *second == mark->value);
 }
 
-/*
- * Adds or removes a connection, depending on when it expires: only established TCP connections have a timeout of more
- * than CT_TICKS_REPLIED. It replaces another one only if both places are taken, so that short connections do not replace
- * all idle ones in the course of time.
- */
-static __always_inline void mark_set(void *map, const struct mark *mark, __u32 part, __u32 expires)
+/* Only established TCP connections have a timeout of more than CT_TICKS_REPLIED. */
+static __always_inline bool is_established(__u32 expires, __u32 now)
 {
-	bool established = expires > tick_now() + CT_TICKS_REPLIED;
+	return expires > now + CT_TICKS_REPLIED;
+}
+
+/*
+ * Adds or removes a connection. It replaces another one only if both places are taken, so that short connections do not
+ * replace all idle ones in the course of time.
+ */
+static __always_inline void mark_set(void *map, const struct mark *mark, __u32 part, bool established)
+{
 	__u32 *place = mark_place(map, mark, part, false), *second = mark_place(map, mark, part, true);
 
 	if (!place || !second)
@@ -135,7 +139,7 @@ static __always_inline void established_store(__u16 endpoint, const struct addr 
 {
 	const struct mark mark = mark_of(remote, remote_port, local_port);
 
-	mark_set(&weir_established, &mark, endpoint, expires);
+	mark_set(&weir_established, &mark, endpoint, is_established(expires, tick_now()));
 }
 
 static __always_inline bool direction_find(const struct addr *responder, __be16 responder_port, __be16 initiator_port)
@@ -146,11 +150,11 @@ static __always_inline bool direction_find(const struct addr *responder, __be16 
 }
 
 static __always_inline void direction_note(const struct addr *responder, __be16 responder_port, __be16 initiator_port,
-					   __u32 expires)
+					   bool established)
 {
 	const struct mark mark = mark_of(responder, responder_port, initiator_port);
 
-	mark_set(&weir_direction, &mark, mark.place >> 16, expires);
+	mark_set(&weir_direction, &mark, mark.place >> 16, established);
 }
 
 static __always_inline __u16 *awaited_place(const struct mark *mark)

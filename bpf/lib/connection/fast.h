@@ -10,6 +10,7 @@
 #include "../deliver.h"
 #include "../dns/dns.h"
 #include "../overlay/tunnel.h"
+#include "transition.h"
 
 #define FAST_MISS -1
 
@@ -17,16 +18,24 @@
 #define FAST_HEADERS4 (L4_OFFSET4 + sizeof(struct tcphdr))
 #define FAST_HEADERS6 (L4_OFFSET6 + sizeof(struct tcphdr))
 
-/* Whether the L4 header needs no decision: not DNS, and UDP or TCP with ACK and without SYN, FIN and RST. */
+#define TCP_CONTROL_BITS (TCP_FLAG_FIN_BIT | TCP_FLAG_SYN_BIT | TCP_FLAG_RST_BIT)
+
+static __always_inline __u8 tcp_flags_of(const struct tcphdr *tcp)
+{
+	return ((const __u8 *)tcp)[13];
+}
+
+/* Whether the L4 header needs no decision: not DNS, and UDP or TCP with ACK and at most one of SYN, FIN and RST. */
 static __always_inline bool is_plain(__u8 protocol, const struct tcphdr *tcp, __u32 l4, __u32 length)
 {
+	const __u8 control = tcp_flags_of(tcp) & TCP_CONTROL_BITS;
+
 	if (tcp->dest == bpf_htons(DNS_PORT))
 		return false;
 	if (protocol != IPPROTO_TCP)
 		return protocol == IPPROTO_UDP;
-	return tcp->doff >= 5 && l4 + tcp->doff * 4 <= length &&
-	       (((const __u8 *)tcp)[13] &
-		(TCP_FLAG_FIN_BIT | TCP_FLAG_SYN_BIT | TCP_FLAG_RST_BIT | TCP_FLAG_ACK_BIT)) == TCP_FLAG_ACK_BIT;
+	return tcp->doff >= 5 && l4 + tcp->doff * 4 <= length && (tcp_flags_of(tcp) & TCP_FLAG_ACK_BIT) &&
+	       !(control & (control - 1));
 }
 
 /* Whether the length in an IP header is right. It is 0 in TCP segments of more than 64 KiB (BIG TCP). */
@@ -49,47 +58,54 @@ static __always_inline bool is_plain6(const struct ipv6hdr *ip, __u32 length)
 	       is_length(ip->payload_len, length - L4_OFFSET6, ip->nexthdr);
 }
 
-/* Whether the entry was validated under the current policy and endpoints, and this packet does not change it. */
-static __always_inline bool is_current(const struct ct_entry *entry, bool high)
+/* Whether the entry was validated recently, under the current policy and endpoints. */
+static __always_inline bool is_current(const struct ct_entry *entry)
 {
 	const struct config *config = config_get();
 	const __u32 *epoch = epoch_get();
-	bool reply = high != (entry->flags & CT_INITIATOR_HIGH);
 
-	if (!config || !epoch || entry->stamp != ct_stamp() || entry->generation != config->generation ||
-	    entry->epoch != *epoch || config->trace_level >= TRACE_MAX)
-		return false;
-	/* the slow path records the first reply, and that the initiator continues after it */
-	return entry->acknowledged &&
-	       (reply ? entry->flags & CT_REPLIED : entry->answered || !(entry->flags & CT_REPLIED));
+	return config && epoch && entry->stamp == ct_stamp() && entry->generation == config->generation &&
+	       entry->epoch == *epoch && config->trace_level < TRACE_MAX;
 }
 
 /* A connection, with the ends of this packet. */
 struct fast {
-	const struct ct_entry *entry;
+	struct ct_entry *entry;
 	const struct ct_end *from;
 	const struct ct_end *to;
 	__u32 identity; /* of the source */
 	struct tuple tuple;
-	__u32 headers; /* length of all headers */
+	__u8 headers;	/* length of all headers */
+	__u8 tcp_flags; /* 0 for UDP */
+	bool reply;
 };
 
 /* Returns whether the packet belongs to a connection for which the fast path is possible, and fills `fast`. */
 static __always_inline bool fast_find(struct fast *fast)
 {
-	const struct ct_entry *entry;
+	struct ct_entry *entry;
 	struct ct_key key;
 	bool high = ct_key_of(&fast->tuple, &key);
 
 	entry = bpf_map_lookup_elem(&weir_ct, &key);
-	if (!entry || !is_current(entry, high))
+	if (!entry || !is_current(entry))
 		return false;
 	fast->entry = entry;
 	fast->from = high ? &entry->high : &entry->low;
 	fast->to = high ? &entry->low : &entry->high;
-	fast->identity =
-		high != (entry->flags & CT_INITIATOR_HIGH) ? entry->destination_identity : entry->source_identity;
+	fast->reply = high != (entry->flags & CT_INITIATOR_HIGH);
+	fast->identity = fast->reply ? entry->destination_identity : entry->source_identity;
 	return true;
+}
+
+/* Whether the packet changes its entry: it opens or closes, is the first reply, or the initiator's next packet. */
+static __always_inline bool fast_changes(const struct fast *fast)
+{
+	const struct ct_entry *entry = fast->entry;
+
+	if ((fast->tcp_flags & TCP_CONTROL_BITS) || !entry->acknowledged)
+		return true;
+	return entry->flags & CT_REPLIED ? !fast->reply && !entry->answered : fast->reply;
 }
 
 /* Whether a container of this host has sent the frame, to its gateway. */
@@ -118,6 +134,7 @@ static __always_inline bool fast_parse4(struct __sk_buff *skb, struct fast *fast
 		.protocol = ip->protocol,
 	};
 	fast->headers = L4_OFFSET4 + (ip->protocol == IPPROTO_TCP ? tcp->doff * 4 : sizeof(struct udphdr));
+	fast->tcp_flags = ip->protocol == IPPROTO_TCP ? tcp_flags_of(tcp) : 0;
 	return true;
 }
 
@@ -138,6 +155,7 @@ static __always_inline bool fast_parse6(struct __sk_buff *skb, struct fast *fast
 		.protocol = ip->nexthdr,
 	};
 	fast->headers = L4_OFFSET6 + (ip->nexthdr == IPPROTO_TCP ? tcp->doff * 4 : sizeof(struct udphdr));
+	fast->tcp_flags = ip->nexthdr == IPPROTO_TCP ? tcp_flags_of(tcp) : 0;
 	/* an IPv6 header with IPv4-mapped addresses must not match the entry of an IPv4 connection */
 	return !addr_is4(&fast->tuple.source);
 }
@@ -178,6 +196,29 @@ static __noinline int fast_leave(struct __sk_buff *skb, const struct fast *fast)
 	return action;
 }
 
+/* Updates the entry of a TCP connection that opens or closes. Returns false if the packet needs the slow path. */
+static __always_inline bool fast_advance(struct __sk_buff *skb, const struct fast *fast)
+{
+	struct context *context = context_get();
+	struct ct_entry *entry = fast->entry;
+
+	if (!context || !fast->tcp_flags || !fast->to->ifindex || !transition_begin())
+		return false;
+	context->ifindex = skb->ifindex;
+	context->length = skb->len;
+	context->packet.tuple = fast->tuple;
+	context->packet.tcp_flags = fast->tcp_flags;
+	context->entry = *entry;
+	context->reply = fast->reply;
+	transition_apply();
+	entry->flags |= context->entry.flags;
+	entry->acknowledged |= context->entry.acknowledged;
+	entry->answered |= context->entry.answered;
+	entry->place = context->entry.place;
+	entry->expires = context->expires;
+	return true;
+}
+
 /* Returns the tc action, or FAST_MISS if the packet needs the slow path. The packet is unchanged then. */
 static __noinline int fast_forward(struct __sk_buff *skb)
 {
@@ -188,6 +229,8 @@ static __noinline int fast_forward(struct __sk_buff *skb)
 		return FAST_MISS;
 	eth = HEADER_AT(skb, 0, struct ethhdr);
 	if (!eth || !fast_is_local(skb, eth, fast.from))
+		return FAST_MISS;
+	if (fast_changes(&fast) && !fast_advance(skb, &fast))
 		return FAST_MISS;
 	if (!fast.to->ifindex)
 		return fast.entry->path & CT_AWAY ? fast_leave(skb, &fast) : FAST_MISS;
@@ -208,7 +251,7 @@ static __noinline int fast_receive(struct __sk_buff *skb, const struct addr *sen
 	if (!fast_parse(skb, &fast) || !fast_find(&fast))
 		return FAST_MISS;
 	eth = HEADER_AT(skb, 0, struct ethhdr);
-	if (!eth || !fast.to->ifindex || !(fast.entry->path & CT_AWAY) ||
+	if (!eth || fast_changes(&fast) || !fast.to->ifindex || !(fast.entry->path & CT_AWAY) ||
 	    !addr_equal(&fast.entry->nat_address, sender) || (identity && identity != fast.identity))
 		return FAST_MISS;
 	return fast_deliver(skb, eth, fast.to, DIRECTION_INGRESS);

@@ -94,16 +94,22 @@ static __always_inline bool is_directed(const struct side *side)
 }
 
 /* Stores the initiator of a TCP connection between containers, or with another host. Call this for each admitted packet. */
-static __always_inline void direction_store(const struct context *context)
+__noinline int direction_store(void)
 {
-	const struct tuple *tuple = &context->packet.tuple;
+	struct context *context = context_get();
+	const struct tuple *tuple;
+	bool established;
 
-	if (!context->stamped || context->packet.protocol != IPPROTO_TCP || !is_directed(&context->destination))
-		return;
+	if (!context || !context->stamped || context->packet.protocol != IPPROTO_TCP ||
+	    !is_directed(&context->destination))
+		return 0;
+	tuple = &context->packet.tuple;
+	established = is_established(context->expires, context_tick(context));
 	if (context->reply)
-		direction_note(&tuple->source, tuple->source_port, tuple->destination_port, context->expires);
+		direction_note(&tuple->source, tuple->source_port, tuple->destination_port, established);
 	else
-		direction_note(&tuple->destination, tuple->destination_port, tuple->source_port, context->expires);
+		direction_note(&tuple->destination, tuple->destination_port, tuple->source_port, established);
+	return 0;
 }
 
 /*

@@ -237,7 +237,7 @@ static __always_inline int overlay_deliver(struct __sk_buff *skb, struct context
 	if (reason)
 		return reason;
 	away_store(context, &packet->source);
-	direction_store(context);
+	direction_store();
 	balance_track(context);
 	multihome_track(context);
 	fragment_store(packet, &packet->destination, packet->tuple.destination_port);

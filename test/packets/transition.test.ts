@@ -1,0 +1,52 @@
+/** TCP connections open and close in the same way on the fast path and on the slow path. */
+import assert from 'node:assert/strict';
+import { after, test } from 'node:test';
+import * as fc from 'fast-check';
+import { CASTS } from '../support/cast.ts';
+import { packetFrom } from './case.ts';
+import { Rig } from './rig.ts';
+
+const FLAGS = ['S', 'SA', 'A', 'PA', 'FA', 'RA', 'R', 'SFA', 'SRA', 'FRA'];
+const SEGMENT = fc.record({ isReply: fc.boolean(), flags: fc.constantFrom(...FLAGS) });
+
+const rig = new Rig();
+after(() => rig.close());
+
+for (const { family, web, db } of CASTS) {
+  const request = packetFrom(web, db.ip).tcp();
+  const reply = packetFrom(db, web.ip).tcp({ sourcePort: 80, destinationPort: 40000 });
+
+  /** Returns the effects of each segment after a SYN. Discards the case if a coarse clock has advanced meanwhile. */
+  function effectsOf(segments: { isReply: boolean; flags: string }[], isSlow: boolean): unknown[] {
+    for (const [key] of [...rig.maps.ct.entries()]) rig.maps.ct.delete(key);
+    const stamps = new Set<number>();
+    const start = tick();
+    const effects = [{ isReply: false, flags: 'S' }, ...segments].map(({ isReply, flags }) => {
+      if (isSlow) rig.place(web); // changes the epoch
+      const sent = rig.send(
+        'from_container',
+        (isReply ? db : web).name,
+        (isReply ? reply : request).tcp({ flags }).bytes(),
+      );
+      const [, { stamp, expires, ...entry }] = [...rig.maps.ct.entries()][0]!;
+      stamps.add(stamp);
+      const events = sent.events.map((event) => ({ ...event, time: 0 }));
+      return { ...sent, events, entry: { ...entry, epoch: 0, place: 0, timeout: expires - start } };
+    });
+    fc.pre(stamps.size === 1 && tick() === start);
+    return effects;
+  }
+
+  test(`both paths leave the same frames, entries and events, ${family}`, () => {
+    rig.reset();
+    fc.assert(
+      fc.property(fc.array(SEGMENT, { minLength: 2, maxLength: 6 }), (segments) =>
+        assert.deepEqual(effectsOf(segments, false), effectsOf(segments, true)),
+      ),
+    );
+  });
+}
+
+function tick(): number {
+  return Number(process.hrtime.bigint() >> 30n);
+}
