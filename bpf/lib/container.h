@@ -150,6 +150,9 @@ static __always_inline int container_decide(struct context *context, const struc
 	}
 	context->on_link = endpoint && !found && is_on_link(context, device);
 	reason = flow_verdict(mapping != 0);
+	/* the reset comes from the address that the client has used */
+	if (context->is_refused && context->translated)
+		frontend_undo(context);
 	if (reason)
 		return reason;
 	if (mapping)

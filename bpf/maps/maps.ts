@@ -12,7 +12,7 @@ import * as layout from '../layout.gen.ts';
 /** Names of all maps. Each map is pinned under its name. */
 export const MAPS = [
   ...['weir_config', 'weir_device', 'weir_endpoint', 'weir_ipcache', 'weir_policy', 'weir_ct', 'weir_nat'],
-  ...['weir_established', 'weir_direction', 'weir_source'],
+  ...['weir_established', 'weir_direction', 'weir_clients', 'weir_source'],
   ...['weir_fragment', 'weir_uplink', 'weir_epoch', 'weir_metrics', 'weir_events', 'weir_service'],
   ...[
     'weir_frontend',

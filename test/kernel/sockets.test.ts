@@ -4,12 +4,13 @@
  */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import { readdirSync } from 'node:fs';
 import { createSocket } from 'node:dgram';
 import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { attachSockets, DatapathObject, EMPTY_CONFIG } from '../../bpf/index.ts';
+import { attachSockets, DatapathObject, EMPTY_CONFIG, ServiceFlag } from '../../bpf/index.ts';
 import type { Maps } from '../../bpf/index.ts';
 import { hasFeature } from '../../kernel/index.ts';
 import { scratchBpffs } from './scratch.ts';
@@ -108,6 +109,27 @@ test('replies to datagrams come from the published port, on connected and unconn
       socket.close();
     }
   });
+});
+
+test('a UDP socket keeps its backend when others are added', async (context) => {
+  const key = { address: '0.0.0.0', port: PORT, protocol: PROTOCOL.udp };
+  const socket = createSocket('udp4');
+  context.after(() => {
+    socket.close();
+    maps.service.delete(key);
+  });
+  for (const [number, port] of [
+    [1, udp.address().port],
+    [2, 9],
+  ] as const) {
+    const backend = { address: BACKEND, port, number };
+    maps.backend.set({ service: 0, slot: number }, backend);
+    maps.backend.set({ service: number, slot: 0 }, backend);
+    const flags = ServiceFlag.SERVICE_BALANCED;
+    maps.service.set(key, { address: '0.0.0.0', port: 0, flags, id: number, slots: 1, affinity: 0 });
+    socket.send('ping', PORT, '127.0.0.1');
+    await once(socket, 'message', { signal: AbortSignal.timeout(10_000) });
+  }
 });
 
 test('processes of the host cannot send to the tunnel port of another host', async () => {

@@ -1,6 +1,7 @@
 /** Services: load balancing over several backends. `web` is the client, and the backends are ports of `db`. */
 import assert from 'node:assert/strict';
 import { CASTS } from '../support/cast.ts';
+import { readFrame } from '../support/frame.ts';
 import type { Packet } from '../support/packet.ts';
 import { balance, serviceAddress } from './balanced.ts';
 import { arriving, delivered, entering, leaving, packetFrom, packetTo, pass, runCases } from './case.ts';
@@ -121,6 +122,31 @@ for (const cast of CASTS) {
         packet: syn.tcp({ sourcePort: 41000 }),
         verdict: 'redirect',
         becomes: inside(syn.tcp({ sourcePort: 41000 }), 8081),
+      },
+      {
+        name: 'a container keeps its backend by affinity from its first packet on',
+        where: leaving(web),
+        given: (rig) => {
+          balance(rig, cast, [first], { affinity: 600 });
+          pass(rig, leaving(web), syn);
+          balance(rig, cast, [second], { id: 6, affinity: 600 });
+          rig.maps.backend.set({ service: 0, slot: 1 }, { ...first, number: 1 });
+        },
+        packet: syn.tcp({ sourcePort: 41000 }),
+        verdict: 'redirect',
+        becomes: inside(syn.tcp({ sourcePort: 41000 })),
+      },
+      {
+        name: 'a client whose port is in use with the only backend is refused when it repeats its SYN',
+        where: leaving(web),
+        given: serving([first], [leaving(web), packetFrom(web, db.ip).tcp({ destinationPort: 8080 })]),
+        packet: syn,
+        verdict: 'DROP_PORT_CLASH',
+        check: (rig) => {
+          const { bytes } = rig.send('from_container', web.name, syn.bytes());
+          const { ipv4, ipv6, tcp } = readFrame(bytes);
+          assert.deepEqual([(ipv4 ?? ipv6)?.source, tcp?.sourcePort, tcp?.flags], [address, 80, 'RA']);
+        },
       },
       {
         name: 'a client reaches a backend through the address of the service',

@@ -120,10 +120,17 @@ function isRight(shot: Shot, action: number, out: Buffer): boolean {
   const device = roleNamed(shot.role);
   if (where.program === 'from_uplink') return action !== REDIRECT || mayComeIn(frame, out);
   if (where.program === 'to_container') return action === SHOT || isRightEntry(device, frame);
-  if (action === SHOT || isUnreachable(out)) return !wasDroppedLate() || model.mayLeave(device, frame);
+  if (action === SHOT || isRefusal(frame, out)) return !wasDroppedLate() || model.mayLeave(device, frame);
   if (isNeighbourRequest(device, frame) && action === REDIRECT) return true;
   if (frame.readUInt16BE(12) === ARP) return action === OK && isOwnArp(device, frame);
   return isRightDeparture(device, frame, { action, out });
+}
+
+/** Whether the frame has become an ICMP error or a TCP reset to its sender. */
+function isRefusal(frame: Buffer, out: Buffer): boolean {
+  if (isUnreachable(out)) return true;
+  const isBack = readDatagram(out)?.destination === readDatagram(frame)?.source;
+  return isBack && String(readFrame(frame).tcp?.flags).includes('S') && readFrame(out).tcp?.flags === 'RA';
 }
 
 function mayComeIn(frame: Buffer, out: Buffer): boolean {

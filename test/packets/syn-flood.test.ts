@@ -6,6 +6,7 @@ import type { ProgramName } from '../../bpf/index.ts';
 import { testRun } from '../../kernel/index.ts';
 import { CASTS, partner, web } from '../support/cast.ts';
 import { arriving, leaving, pass } from './case.ts';
+import { alter, lives, only } from './connection.ts';
 import { publicationOf } from './published.ts';
 import { Rig } from './rig.ts';
 
@@ -55,6 +56,9 @@ test('clients connect to a published port during a SYN flood', () => {
     pass(rig, leaving(web), reply.tcp({ destinationPort: port }));
   }
   floodPublished();
+  const blind = (sourcePort: number): Buffer =>
+    call.tcp({ sourcePort, flags: 'A', acknowledgement: 77 }).bytes();
+  assert.ok(clients.every((port) => runOn('from_uplink', 'uplink', blind(port)) !== REDIRECTED));
   const connected = clients.filter((port) => {
     const answer = call.tcp({ sourcePort: port, flags: 'A' }).bytes();
     return runOn('from_uplink', 'uplink', answer) === REDIRECTED;
@@ -95,4 +99,19 @@ test('an idle connection to a published port continues after many short ones and
     idle.filter((port) => send(ack, port) !== REDIRECTED),
     [],
   );
+});
+
+test('a client that has not seen the SYN-ACK cannot complete the handshake', () => {
+  const { published, call, reply } = publicationOf(CASTS[0]);
+  for (const segments of [['P'], ['A'], ['R', 'S', 'A'], ['FA', 'S', 'A']]) {
+    rig.reset();
+    published([arriving, call], [leaving(web), reply.tcp({ sequence: 5000 })])(rig);
+    for (const flags of segments) pass(rig, arriving, call.tcp({ flags, sequence: 2 }));
+    alter(rig, { stamp: 0 });
+    for (const flags of ['A', 'SA']) pass(rig, leaving(web), reply.tcp({ flags, sequence: 5000 }));
+    assert.equal(only(rig)[1].answered, 0, segments.join());
+    lives(rig, 56);
+    pass(rig, arriving, call.tcp({ flags: 'A', acknowledgement: 5001 }));
+    lives(rig, 402_331);
+  }
 });

@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import * as fc from 'fast-check';
 import { CASTS } from '../support/cast.ts';
-import { packetFrom } from './case.ts';
+import { leaving, packetFrom, pass } from './case.ts';
+import { alter, lives, only, tick } from './connection.ts';
 import { Rig } from './rig.ts';
 
 const FLAGS = ['S', 'SA', 'A', 'PA', 'FA', 'RA', 'R', 'SFA', 'SRA', 'FRA'];
@@ -28,7 +29,7 @@ for (const { family, web, db } of CASTS) {
         (isReply ? db : web).name,
         (isReply ? reply : request).tcp({ flags }).bytes(),
       );
-      const [, { stamp, expires, ...entry }] = [...rig.maps.ct.entries()][0]!;
+      const [, { stamp, expires, ...entry }] = only(rig);
       stamps.add(stamp);
       const events = sent.events.map((event) => ({ ...event, time: 0 }));
       return { ...sent, events, entry: { ...entry, epoch: 0, place: 0, timeout: expires - start } };
@@ -45,8 +46,18 @@ for (const { family, web, db } of CASTS) {
       ),
     );
   });
-}
 
-function tick(): number {
-  return Number(process.hrtime.bigint() >> 30n);
+  for (const path of ['fast', 'slow'])
+    test(`a connection that two CPUs close at once gets the short timeout on the ${path} path, ${family}`, () => {
+      rig.reset();
+      pass(rig, leaving(web), request);
+      pass(rig, leaving(db), reply.tcp({ flags: 'SA' }));
+      pass(rig, leaving(web), request.tcp({ flags: 'FA' }));
+      const [, { flags, expires }] = only(rig);
+      pass(rig, leaving(db), reply.tcp({ flags: 'FA' }));
+      alter(rig, { flags, expires }); // the first CPU writes last
+      if (path === 'slow') rig.place(web);
+      pass(rig, leaving(web), request.tcp({ flags: 'A' }));
+      lives(rig, 10);
+    });
 }

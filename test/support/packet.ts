@@ -108,7 +108,7 @@ const DEFAULT_TCP: Tcp = {
   destinationPort: 80,
   flags: 'S',
   sequence: 1,
-  acknowledgement: 0,
+  acknowledgement: 2,
 };
 const DEFAULT_IP = { ttl: 64, id: 1, options: Buffer.alloc(0) };
 

@@ -5,7 +5,7 @@
  * identities and both endpoints are unchanged. Otherwise policy is evaluated again, for the original direction.
  *
  * Races: two CPUs may write the same entry at the same time. Each writes a complete and valid entry for the same
- * flow. At worst one flag is lost, and the next packet sets it again.
+ * flow. At worst one flag is lost, and the next packet sets it again (for FIN, see CT_FINISHED).
  */
 #pragma once
 #include "../packet/packet.h"
@@ -37,7 +37,15 @@ enum ct_flag {
 enum ct_path {
 	CT_ON_LINK = 1, /* both ends are on the same network: packets keep their TTL */
 	CT_AWAY = 2,	/* one end is on another host */
+	CT_GUESSED = 4, /* the initiator is not known: policy has to allow both directions */
+	CT_CLASHED = 8, /* another connection was dropped, because it has the same ends */
 };
+
+/*
+ * Value of `answered` after the initiator's FIN, and of `acknowledged` after the responder's. Both ends often close at the
+ * same time on two CPUs, and one of the flags is lost then. These bytes are not, so the last ACK restores it.
+ */
+#define CT_FINISHED 2
 
 struct ct_key {
 	struct addr low;
@@ -74,8 +82,9 @@ struct ct_entry {
 	struct addr frontend;	 /* with its port: the published address, if CT_SERVICE is set */
 	struct addr nat_address; /* with nat_port: the source that the other end sees; with CT_AWAY: the other host */
 	/*
-	 * TCP: next sequence number that a remote end sends, as this host's end has acknowledged it. Otherwise the tick of
-	 * the last reply of a service's backend.
+	 * TCP: next sequence number that a remote end sends, as this host's end has acknowledged it; during the
+	 * handshake with a client outside, the number that it has to acknowledge. Otherwise the tick of the last
+	 * reply of a service's backend.
 	 */
 	__u32 expected;
 	__u8 flags;	   /* enum ct_flag */
@@ -197,6 +206,24 @@ static __always_inline bool ct_is_closed(__u8 flags)
 	const __u8 closed = CT_FIN_INITIATOR | CT_FIN_RESPONDER;
 
 	return (flags & CT_RESET) || (flags & closed) == closed;
+}
+
+/* Returns the flags of an entry, including a lost FIN. */
+static __always_inline __u8 ct_flags_of(const struct ct_entry *entry)
+{
+	return entry->flags | (entry->answered & CT_FINISHED) * (CT_FIN_INITIATOR / CT_FINISHED) |
+	       (entry->acknowledged & CT_FINISHED) * (CT_FIN_RESPONDER / CT_FINISHED);
+}
+
+/* Records the FIN of an established connection. */
+static __always_inline void ct_finish(struct ct_entry *entry, const struct packet *packet, bool reply)
+{
+	if (!(packet->tcp_flags & TCP_FLAG_FIN_BIT) || !entry->answered)
+		return;
+	if (reply)
+		entry->acknowledged = CT_FINISHED;
+	else
+		entry->answered = CT_FINISHED;
 }
 
 /*

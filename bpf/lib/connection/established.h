@@ -30,14 +30,6 @@ struct {
 	__type(value, struct established);
 } weir_established SEC(".maps");
 
-/* The same for connections between containers: the remote end is the responder. It shows who opened a connection. */
-struct {
-	__uint(type, BPF_MAP_TYPE_ARRAY);
-	__uint(max_entries, ESTABLISHED_MAX);
-	__type(key, __u32);
-	__type(value, __u32);
-} weir_direction SEC(".maps");
-
 static __always_inline __u32 hash_address(const struct addr *address)
 {
 	return address->word[0] * 31 + address->word[1] * 17 + address->word[2] * 7 + address->word[3];
@@ -142,21 +134,6 @@ static __always_inline void established_store(__u16 endpoint, const struct addr 
 	mark_set(&weir_established, &mark, endpoint, is_established(expires, tick_now()));
 }
 
-static __always_inline bool direction_find(const struct addr *responder, __be16 responder_port, __be16 initiator_port)
-{
-	const struct mark mark = mark_of(responder, responder_port, initiator_port);
-
-	return mark_is_set(&weir_direction, &mark, mark.place >> 16);
-}
-
-static __always_inline void direction_note(const struct addr *responder, __be16 responder_port, __be16 initiator_port,
-					   bool established)
-{
-	const struct mark mark = mark_of(responder, responder_port, initiator_port);
-
-	mark_set(&weir_direction, &mark, mark.place >> 16, established);
-}
-
 static __always_inline __u16 *awaited_place(const struct mark *mark)
 {
 	__u32 index = mark->place % ESTABLISHED_MAX;
@@ -165,24 +142,27 @@ static __always_inline __u16 *awaited_place(const struct mark *mark)
 	return entry ? &entry->awaited[mark->place >> 31] : 0;
 }
 
-static __always_inline __u16 awaited_value(const struct mark *mark)
+/* `expected` is the number that the client has to acknowledge. */
+static __always_inline __u16 awaited_value(const struct mark *mark, __u32 expected)
 {
-	return mark->value ^ mark->value >> 16;
+	return mark->value ^ mark->value >> 16 ^ expected;
 }
 
-static __always_inline void awaited_store(const struct addr *client, __be16 client_port, __be16 frontend_port)
+static __always_inline void awaited_store(const struct addr *client, __be16 client_port, __be16 frontend_port,
+					  __u32 expected)
 {
 	const struct mark mark = mark_of(client, client_port, frontend_port);
 	__u16 *place = awaited_place(&mark);
 
 	if (place)
-		*place = awaited_value(&mark);
+		*place = awaited_value(&mark, expected);
 }
 
-static __always_inline bool awaited_find(const struct addr *client, __be16 client_port, __be16 frontend_port)
+static __always_inline bool awaited_find(const struct addr *client, __be16 client_port, __be16 frontend_port,
+					 __u32 expected)
 {
 	const struct mark mark = mark_of(client, client_port, frontend_port);
 	const __u16 *place = awaited_place(&mark);
 
-	return place && *place == awaited_value(&mark);
+	return place && *place && *place == awaited_value(&mark, expected);
 }

@@ -73,7 +73,6 @@ struct fast {
 	struct ct_entry *entry;
 	const struct ct_end *from;
 	const struct ct_end *to;
-	__u32 identity; /* of the source */
 	struct tuple tuple;
 	__u8 headers;	/* length of all headers */
 	__u8 tcp_flags; /* 0 for UDP */
@@ -94,8 +93,13 @@ static __always_inline bool fast_find(struct fast *fast)
 	fast->from = high ? &entry->high : &entry->low;
 	fast->to = high ? &entry->low : &entry->high;
 	fast->reply = high != (entry->flags & CT_INITIATOR_HIGH);
-	fast->identity = fast->reply ? entry->destination_identity : entry->source_identity;
 	return true;
+}
+
+/* Returns the identity of the packet's source. */
+static __always_inline __u32 fast_identity(const struct fast *fast)
+{
+	return fast->reply ? fast->entry->destination_identity : fast->entry->source_identity;
 }
 
 /* Whether the packet changes its entry: it opens or closes, is the first reply, or the initiator's next packet. */
@@ -103,7 +107,8 @@ static __always_inline bool fast_changes(const struct fast *fast)
 {
 	const struct ct_entry *entry = fast->entry;
 
-	if ((fast->tcp_flags & TCP_CONTROL_BITS) || !entry->acknowledged)
+	if ((fast->tcp_flags & TCP_CONTROL_BITS) || !entry->acknowledged ||
+	    (entry->acknowledged & entry->answered & CT_FINISHED))
 		return true;
 	return entry->flags & CT_REPLIED ? !fast->reply && !entry->answered : fast->reply;
 }
@@ -189,7 +194,7 @@ static __noinline int fast_leave(struct __sk_buff *skb, const struct fast *fast)
 		return FAST_MISS;
 	if (!(fast->entry->path & CT_ON_LINK))
 		ttl_decrement(skb, skb->protocol == bpf_htons(ETH_P_IPV6));
-	action = node_send(skb, node, fast->identity);
+	action = node_send(skb, node, fast_identity(fast));
 	if (action < 0)
 		return TC_ACT_SHOT;
 	metric_count(0, DIRECTION_EGRESS, length);
@@ -212,8 +217,11 @@ static __always_inline bool fast_advance(struct __sk_buff *skb, const struct fas
 	context->reply = fast->reply;
 	transition_apply();
 	entry->flags |= context->entry.flags;
-	entry->acknowledged |= context->entry.acknowledged;
-	entry->answered |= context->entry.answered;
+	/* another CPU may have changed the entry meanwhile */
+	if (entry->acknowledged < context->entry.acknowledged)
+		entry->acknowledged = context->entry.acknowledged;
+	if (entry->answered < context->entry.answered)
+		entry->answered = context->entry.answered;
 	entry->place = context->entry.place;
 	entry->expires = context->expires;
 	return true;
@@ -252,7 +260,7 @@ static __noinline int fast_receive(struct __sk_buff *skb, const struct addr *sen
 		return FAST_MISS;
 	eth = HEADER_AT(skb, 0, struct ethhdr);
 	if (!eth || fast_changes(&fast) || !fast.to->ifindex || !(fast.entry->path & CT_AWAY) ||
-	    !addr_equal(&fast.entry->nat_address, sender) || (identity && identity != fast.identity))
+	    !addr_equal(&fast.entry->nat_address, sender) || (identity && identity != fast_identity(&fast)))
 		return FAST_MISS;
 	return fast_deliver(skb, eth, fast.to, DIRECTION_INGRESS);
 }

@@ -6,9 +6,7 @@
  */
 #pragma once
 #include "../policy/decision.h"
-
-/* Linux chooses the ports of clients from here on. */
-#define EPHEMERAL_PORTS 32768
+#include "direction.h"
 
 /*
  * Whether packets to the world can have a published address as their source: it stands for all addresses, or is that of
@@ -87,53 +85,21 @@ static __always_inline int reverse_decide(struct context *context)
 	return reason;
 }
 
-/* Whether weir_direction stores the initiators of connections to this side: containers and other hosts. */
-static __always_inline bool is_directed(const struct side *side)
-{
-	return is_container(side) || side->identity == IDENTITY_REMOTE_NODE;
-}
-
-/* Stores the initiator of a TCP connection between containers, or with another host. Call this for each admitted packet. */
-__noinline int direction_store(void)
-{
-	struct context *context = context_get();
-	const struct tuple *tuple;
-	bool established;
-
-	if (!context || !context->stamped || context->packet.protocol != IPPROTO_TCP ||
-	    !is_directed(&context->destination))
-		return 0;
-	tuple = &context->packet.tuple;
-	established = is_established(context->expires, context_tick(context));
-	if (context->reply)
-		direction_note(&tuple->source, tuple->source_port, tuple->destination_port, established);
-	else
-		direction_note(&tuple->destination, tuple->destination_port, tuple->source_port, established);
-	return 0;
-}
-
 /*
- * Determines the initiator of a TCP connection between containers: from weir_direction, else it is the end with the
- * ephemeral port. If both ports are ephemeral, or none is, policy must allow the connection in both directions. The
- * same applies if the container seems to be the server of a client outside. Returns 0 or a drop reason.
+ * Determines the initiator of a TCP connection between containers. If it is not known, policy must allow the connection in
+ * both directions. The same applies if the container seems to be the server of a client outside. Returns 0 or a drop reason.
  */
 static __always_inline int direction_restore(struct context *context)
 {
 	const struct tuple *tuple = &context->packet.tuple;
-	const bool from = bpf_ntohs(tuple->source_port) >= EPHEMERAL_PORTS;
-	const bool to = bpf_ntohs(tuple->destination_port) >= EPHEMERAL_PORTS;
 
 	if (!ct_is_resumed(&context->packet) || !is_container(&context->source))
 		return 0;
-	if (!is_directed(&context->destination))
-		return !from && to && identity_is_world(context->destination.identity) ? reverse_decide(context) : 0;
-	if (direction_find(&tuple->destination, tuple->destination_port, tuple->source_port))
+	if (is_directed(&context->destination)) {
+		context->guessed = direction_find() ? 0 : CT_GUESSED;
 		return 0;
-	context->reply = direction_find(&tuple->source, tuple->source_port, tuple->destination_port);
-	if (context->reply)
+	}
+	if (is_ephemeral(tuple->source_port) || !is_ephemeral(tuple->destination_port))
 		return 0;
-	if (from == to)
-		return reverse_decide(context);
-	context->reply = to;
-	return 0;
+	return identity_is_world(context->destination.identity) ? reverse_decide(context) : 0;
 }

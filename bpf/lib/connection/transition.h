@@ -26,6 +26,7 @@ static __always_inline void transition_resolve(struct context *context)
 	context->packet.source = context->packet.tuple.source;
 	context->packet.destination = context->packet.tuple.destination;
 	context->packet.protocol = IPPROTO_TCP;
+	context->guessed = entry->path & CT_GUESSED;
 	context->ct_state = context->reply ? CT_REPLY : CT_ESTABLISHED;
 }
 
@@ -40,15 +41,18 @@ __noinline int transition_apply(void)
 	transition_resolve(context);
 	entry = &context->entry;
 	context->ct_flags = entry->flags;
-	entry->flags = ct_flags_after(entry->flags, &context->packet, context->reply);
+	entry->flags = ct_flags_after(ct_flags_of(entry), &context->packet, context->reply);
 	context->changed = entry->flags != context->ct_flags;
 	if (ct_is_acknowledged(&context->packet)) {
-		entry->acknowledged = true;
-		entry->answered |= !context->reply && (entry->flags & CT_REPLIED);
+		if (!entry->acknowledged)
+			entry->acknowledged = true;
+		if (!entry->answered)
+			entry->answered = !context->reply && (entry->flags & CT_REPLIED);
+		ct_finish(entry, &context->packet, context->reply);
 	}
 	context->expires = context_tick(context) + ct_lifetime(IPPROTO_TCP, entry);
 	context->stamped = true;
-	if (ct_is_closed(entry->flags) && !ct_is_closed(context->ct_flags)) {
+	if (ct_closes(entry, entry->flags, context)) {
 		ct_key_of(&context->packet.tuple, &context->key);
 		entry->place = recent_add();
 	}

@@ -28,7 +28,7 @@ static __always_inline void away_store(const struct context *context, const stru
 	if (!entry || !away || !(away->flags & IPCACHE_REMOTE))
 		return;
 	entry->nat_address = away->tunnel;
-	entry->path = CT_AWAY | (context->source.network == context->destination.network ? CT_ON_LINK : 0);
+	entry->path |= CT_AWAY | (context->source.network == context->destination.network ? CT_ON_LINK : 0);
 }
 
 /* Whether a router must not fragment the packet. */

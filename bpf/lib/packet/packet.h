@@ -73,6 +73,7 @@ union l4_start {
 #define TCP_FLAG_FIN_BIT 0x01
 #define TCP_FLAG_SYN_BIT 0x02
 #define TCP_FLAG_RST_BIT 0x04
+#define TCP_FLAG_PSH_BIT 0x08
 #define TCP_FLAG_ACK_BIT 0x10
 
 struct tuple {

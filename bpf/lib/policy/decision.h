@@ -48,6 +48,20 @@ static __always_inline __be16 policy_port(const struct tuple *tuple, bool reply)
 	return bpf_htons(tuple->protocol == IPPROTO_ICMP ? ICMP_ECHO : ICMP6_ECHO);
 }
 
+/* Looks up the policy of one side. As a global function, it is verified once, not for each kind of peer and port. */
+__noinline int side_lookup(__u32 direction, __u32 subject, __u32 peer, __u32 class, __u32 port)
+{
+	struct policy_key key = { .subject = subject, .peer = peer, .direction = direction, .port = port };
+	struct context *context = context_get();
+
+	if (!context)
+		return 0;
+	key.generation = context->generation;
+	key.protocol = context->packet.tuple.protocol;
+	policy_decide(&key, class, context->translated && !context->is_virtual, &context->verdict);
+	return 0;
+}
+
 /*
  * Evaluates the policy of one side for the flow, in the direction of its first packet, and emits the verdict. Returns
  * 0 or a drop reason.
@@ -56,24 +70,15 @@ __noinline int side_decide(__u32 direction)
 {
 	struct context *context = context_get();
 	const struct side *initiator, *responder, *subject, *peer;
-	const struct tuple *tuple;
-	struct policy_key key = {};
 
 	if (!context)
 		return DROP_NO_CONFIGURATION;
-	tuple = &context->packet.tuple;
 	initiator = initiator_of(context);
 	responder = responder_of(context);
 	subject = direction == DIRECTION_EGRESS ? initiator : responder;
 	peer = direction == DIRECTION_EGRESS ? responder : initiator;
-	key.generation = context->generation;
-	key.subject = subject->identity;
-	key.peer = peer->identity;
-	key.direction = direction;
-	key.protocol = tuple->protocol;
-	key.port = policy_port(tuple, context->reply);
-	policy_decide(&key, peer_class(initiator, responder, peer), context->translated && !context->is_virtual,
-		      &context->verdict);
+	side_lookup(direction, subject->identity, peer->identity, peer_class(initiator, responder, peer),
+		    policy_port(&context->packet.tuple, context->reply));
 	context->verdict.audit = context->verdict.reason && is_audited(context, subject);
 	/* each copy is decided again, so only denials are reported */
 	if (context->verdict.reason || !context->is_copy)

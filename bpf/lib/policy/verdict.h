@@ -18,7 +18,7 @@ static __always_inline void ct_stamp_entry(struct ct_entry *entry, struct contex
 	if (!(entry->flags & (CT_SERVICE | CT_AUDITED))) {
 		entry->low = high ? context->destination.end : context->source.end;
 		entry->high = high ? context->source.end : context->destination.end;
-		entry->path = context->on_link ? CT_ON_LINK : 0;
+		entry->path = (entry->path & (CT_GUESSED | CT_CLASHED)) | (context->on_link ? CT_ON_LINK : 0);
 	}
 	entry->expires = context_tick(context) + ct_lifetime(context->packet.tuple.protocol, entry);
 	barrier();
@@ -78,7 +78,7 @@ static __always_inline void ct_delete(const struct ct_key *key, const struct ct_
 	}
 	if (key->protocol == IPPROTO_TCP && (entry->flags & CT_SERVICE) && (entry->flags & CT_REPLIED) &&
 	    !entry->answered && !entry->source_endpoint)
-		awaited_store(initiator, initiator_port, entry->frontend_port);
+		awaited_store(initiator, initiator_port, entry->frontend_port, entry->expected);
 	bpf_map_delete_elem(&weir_ct, key);
 }
 
@@ -124,6 +124,12 @@ __noinline int recent_add(void)
 	return place;
 }
 
+/* Whether a TCP client outside has not completed the handshake, so that its address may be spoofed. */
+static __always_inline bool ct_is_unproven(const struct ct_entry *entry)
+{
+	return !entry->acknowledged && identity_is_world(entry->source_identity);
+}
+
 /* Evaluates policy for the flow and, if it is allowed, writes the connection entry. Returns 0 or a drop reason. */
 __noinline int flow_admit(void)
 {
@@ -135,7 +141,9 @@ __noinline int flow_admit(void)
 	if (!context)
 		return DROP_NO_CONFIGURATION;
 	client_resolve(context);
-	reason = flow_decide(context);
+	reason = context->guessed ? reverse_decide(context) : 0;
+	if (!reason)
+		reason = flow_decide(context);
 	if (reason)
 		return reason;
 	entry = &context->entry;
@@ -156,6 +164,7 @@ __noinline int flow_admit(void)
 	entry->is_virtual = context->is_virtual;
 	entry->backend = context->backend;
 	entry->link = context->link;
+	entry->path = context->guessed;
 	entry->flags =
 		ct_flags_after(context->ct_flags & ~(CT_INITIATOR_HIGH | CT_AUDITED), &context->packet, context->reply);
 	entry->flags |= context->audited;
@@ -169,6 +178,8 @@ __noinline int flow_admit(void)
 	/* a SYN that reopens a connection with replies may be spoofed, so it does not shorten the timeout */
 	entry->acknowledged = ct_is_acknowledged(&context->packet) ||
 			      ((entry->flags & CT_REPLIED) && (!context->reply || context->answered));
+	if (context->reply && ct_is_unproven(entry))
+		entry->expected = context->packet.sequence + 1;
 	ct_stamp_entry(entry, context);
 	context->expires = entry->expires;
 	context->changed = true;
@@ -218,35 +229,75 @@ static __always_inline void ct_acknowledge(struct ct_entry *entry, const struct 
 		entry->expected = packet->acknowledged;
 }
 
-/* Updates the connection entry for this packet. */
+/*
+ * Returns whether the packet completes the handshake with a client outside: it acknowledges the SYN-ACK, which a sender
+ * with a spoofed address has not seen, or the server sends data.
+ */
+static __always_inline bool ct_prove(struct ct_entry *entry, const struct context *context)
+{
+	const struct packet *packet = &context->packet;
+
+	if (context->reply && (packet->tcp_flags & TCP_FLAG_SYN_BIT))
+		entry->expected = packet->sequence + 1;
+	if (!ct_is_acknowledged(packet) || !(entry->flags & CT_REPLIED))
+		return false;
+	if (context->reply ? !(packet->tcp_flags & (TCP_FLAG_PSH_BIT | TCP_FLAG_FIN_BIT))
+			   : packet->acknowledged != entry->expected)
+		return false;
+	entry->expected = context->reply ? packet->acknowledged : packet->sequence;
+	return true;
+}
+
+/* Records how far the connection is established. Returns whether that has changed. */
+static __always_inline bool ct_establish(struct ct_entry *entry, const struct context *context, bool fresh)
+{
+	bool changed = !entry->acknowledged;
+
+	if (ct_is_unproven(entry) && !ct_prove(entry, context))
+		return false;
+	ct_acknowledge(entry, context);
+	if (!ct_is_acknowledged(&context->packet))
+		return false;
+	if (changed)
+		entry->acknowledged = true;
+	/* also if the responder continues after a pause: a stream that one request has started */
+	if (!entry->answered && (entry->flags & CT_REPLIED) && (!context->reply || !fresh))
+		entry->answered = changed = true;
+	ct_finish(entry, &context->packet, context->reply);
+	return changed;
+}
+
+/* Whether a connection with these flags is closed, but still has the timeout of an open one. */
+static __always_inline bool ct_closes(const struct ct_entry *entry, __u8 flags, struct context *context)
+{
+	return ct_is_closed(flags) && entry->expires > context_tick(context) + CT_TICKS_CLOSING;
+}
+
+/* Updates state and timeout of the connection. */
+static __always_inline void ct_update(struct ct_entry *entry, struct context *context, bool fresh)
+{
+	const bool is_established = ct_establish(entry, context, fresh);
+	__u8 flags = ct_flags_of(entry);
+	bool closes;
+
+	if (!ct_is_forged(entry, context))
+		flags = ct_flags_after(flags, &context->packet, context->reply);
+	closes = ct_closes(entry, flags, context);
+	context->changed = flags != entry->flags;
+	if (fresh && entry->epoch == context->epoch && !is_established && !context->changed && !closes)
+		return;
+	context->stamped = true;
+	entry->flags = flags;
+	ct_stamp_entry(entry, context);
+	if (closes)
+		entry->place = recent_add();
+}
+
+/* Updates the connection entry for this packet. ICMP errors do not change its state. */
 static __always_inline void ct_advance(struct ct_entry *entry, struct context *context, bool fresh)
 {
-	__u8 flags = ct_is_forged(entry, context) ? entry->flags
-						  : ct_flags_after(entry->flags, &context->packet, context->reply);
-
-	ct_acknowledge(entry, context);
-	/* the responder has sent before, and continues after a pause: a stream that one request has started */
-	if (!entry->answered && !fresh && context->reply && (entry->flags & CT_REPLIED) && !context->packet.is_error)
-		entry->answered = true;
-	if (!entry->answered && !context->reply && (flags & CT_REPLIED) && ct_is_acknowledged(&context->packet)) {
-		entry->answered = true;
-		fresh = false;
-	}
-	fresh = fresh && entry->epoch == context->epoch;
-	if (!entry->acknowledged && !context->packet.is_error && ct_is_acknowledged(&context->packet)) {
-		entry->acknowledged = true;
-		fresh = false;
-	}
-	if (!context->packet.is_error && (!fresh || flags != entry->flags)) {
-		const bool closes = ct_is_closed(flags) && !ct_is_closed(entry->flags);
-
-		context->changed = flags != entry->flags;
-		context->stamped = true;
-		entry->flags = flags;
-		ct_stamp_entry(entry, context);
-		if (closes)
-			entry->place = recent_add();
-	}
+	if (!context->packet.is_error)
+		ct_update(entry, context, fresh);
 	if (context->backend && context->reply && context->packet.protocol != IPPROTO_TCP)
 		entry->expected = context_tick(context);
 	context->answered = entry->answered;
@@ -290,14 +341,18 @@ __noinline int flow_verdict(__u32 is_reply)
 	}
 	context->reply = live ? high != (entry->flags & CT_INITIATOR_HIGH) : is_reply;
 	if (live && !packet->is_error && ct_is_reopened(entry->flags, packet->tcp_flags, context->reply)) {
-		context->ct_flags = context->reply ? 0 : ct_flags_reopened(entry->flags);
+		context->ct_flags = context->reply || ct_is_unproven(entry) ? 0 : ct_flags_reopened(entry->flags);
 		live = false;
 		context->reply = false;
 	}
 	if (is_reply && !context->reply)
 		return DROP_NO_CONNECTION;
-	if (live && !context->reply && !ct_frontend_matches(entry, context))
-		return DROP_PORT_CLASH; /* replies to both connections would have the same source */
+	if (live && !context->reply && !ct_frontend_matches(entry, context)) {
+		/* replies to both connections would have the same source; a short one ends before the next attempt */
+		context->is_refused = entry->path & CT_CLASHED;
+		entry->path |= CT_CLASHED;
+		return DROP_PORT_CLASH;
+	}
 	if (live && context->reply && context->translated && !ct_frontend_matches(entry, context)) {
 		/*
 		 * the responder opens a connection to a published port of the initiator, or the entry was evicted, and
@@ -309,6 +364,7 @@ __noinline int flow_verdict(__u32 is_reply)
 	if (live) {
 		context->is_open = true;
 		context->place = entry->place;
+		context->guessed = entry->path & CT_GUESSED;
 		context->ct_flags = entry->flags;
 		context->nat_port = entry->nat_port;
 		context->nat_address = entry->nat_address;

@@ -167,7 +167,7 @@ __noinline int balance_choose(__u32 service, __u32 slots, __u32 has_affinity)
 	return balance_try(service, hash % slots, true) == FIT_CONNECTED;
 }
 
-/* Stores the backend of the packet's connection. Until the client has answered, its address may be spoofed. */
+/* Stores the backend of the packet's connection. Until a client outside has answered, its address may be spoofed. */
 __noinline int balance_store(void)
 {
 	const struct context *context = context_get();
@@ -198,7 +198,7 @@ __noinline int balance_store(void)
 	entry.address = backend;
 	entry.port = backend_port;
 	bpf_map_update_elem(&weir_balance, &key, &entry, BPF_ANY);
-	if (context->affinity && context->answered) {
+	if (context->affinity && (context->answered || context->source.endpoint)) {
 		key.remote_port = 0;
 		entry.expires = tick_now() + context->affinity;
 		bpf_map_update_elem(&weir_balance, &key, &entry, BPF_ANY);
@@ -209,7 +209,8 @@ __noinline int balance_store(void)
 /* Call this for each admitted packet. */
 static __always_inline void balance_track(const struct context *context)
 {
-	if (context->backend && context->stamped && (context->reply || (context->ct_flags & CT_REPLIED)) &&
+	if (context->backend && context->stamped &&
+	    (context->reply || (context->ct_flags & CT_REPLIED) || (context->affinity && context->source.endpoint)) &&
 	    !context->packet.is_error)
 		balance_store();
 }

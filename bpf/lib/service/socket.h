@@ -31,10 +31,13 @@ struct peer {
 	struct addr address;
 	__be16 port;
 	__u16 backend; /* number of the service's backend */
-	__u32 expires; /* in ticks, only with ALL_SOCKETS */
+	__u32 expires; /* in ticks, only with ALL_SOCKETS or ONE_SOCKET */
 };
 
 #define ALL_SOCKETS (1ULL << 63)
+/* With a cookie: the backend of a UDP socket, and for how long it is kept. */
+#define ONE_SOCKET (1ULL << 62)
+#define SOCKET_TICKS 168
 
 struct {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);
@@ -121,8 +124,8 @@ static __always_inline const struct backend *socket_choose(const struct service 
 }
 
 /*
- * As socket_choose, for a service with affinity. The host is one client, so all of its sockets get the same backend for as
- * long as it takes new connections.
+ * As socket_choose, but keeps the backend for as long as it takes new connections. With affinity, the host is one client, so
+ * all of its sockets get the same one.
  */
 static __always_inline const struct backend *socket_continue(const struct service *service, const struct peer_key *key)
 {
@@ -131,13 +134,13 @@ static __always_inline const struct backend *socket_continue(const struct servic
 	struct peer next = {};
 
 	if (!backend || backend->port != last->port || !addr_equal(&backend->address, &last->address))
-		backend = socket_choose(service, 0);
+		backend = socket_choose(service, service->affinity ? 0 : key->socket);
 	if (!backend)
 		return 0;
 	next.address = backend->address;
 	next.port = backend->port;
 	next.backend = backend->number;
-	next.expires = tick_now() + service->affinity;
+	next.expires = tick_now() + (service->affinity ? service->affinity : SOCKET_TICKS);
 	bpf_map_update_elem(&weir_peer, key, &next, BPF_ANY);
 	return backend;
 }
@@ -146,7 +149,11 @@ static __always_inline const struct backend *socket_continue(const struct servic
 static __always_inline bool socket_target(const struct service *service, struct bpf_sock_addr *ctx,
 					  struct addr *address, __be16 *port)
 {
-	const struct peer_key client = { .socket = ALL_SOCKETS | ctx->protocol, .address = *address, .port = *port };
+	const __u64 cookie = bpf_get_socket_cookie(ctx);
+	const struct peer_key client = { .socket =
+						 service->affinity ? ALL_SOCKETS | ctx->protocol : ONE_SOCKET | cookie,
+					 .address = *address,
+					 .port = *port };
 	const struct backend *backend;
 
 	if (!(service->flags & SERVICE_BALANCED)) {
@@ -154,8 +161,9 @@ static __always_inline bool socket_target(const struct service *service, struct 
 		*port = service->port;
 		return true;
 	}
-	backend = service->affinity ? socket_continue(service, &client)
-				    : socket_choose(service, bpf_get_socket_cookie(ctx));
+	/* a UDP socket may name its destination for each datagram */
+	backend = service->affinity || ctx->protocol == IPPROTO_UDP ? socket_continue(service, &client)
+								    : socket_choose(service, cookie);
 	if (!backend)
 		return false;
 	*address = backend->address;
