@@ -109,6 +109,11 @@ export class EtcdServer implements AsyncDisposable {
     for (const socket of this.#sockets) socket.pause();
   }
 
+  /** Lets new connections work after `stall`. The others never answer. */
+  resumeNew(): void {
+    this.#isStalled = false;
+  }
+
   resume(): void {
     this.#isStalled = false;
     for (const socket of this.#sockets) socket.resume();

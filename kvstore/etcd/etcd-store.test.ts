@@ -171,6 +171,28 @@ test('a call over a connection without response fails with one line, and later c
   await store.close();
 });
 
+test('a connection that hangs while it opens is replaced', async (context) => {
+  server.cut();
+  await new Promise((resolve) => setTimeout(resolve, 100));
+  server.stall();
+  const store = open();
+  context.after(() => {
+    server.resume();
+    return store.close();
+  });
+  await assert.rejects(store.get('key'));
+  server.resumeNew();
+  for (
+    let tries = 0;
+    await store.probe().then(
+      () => false,
+      () => true,
+    );
+    tries++
+  )
+    assert.ok(tries < 10);
+});
+
 test('entries that are no JSON have no value, and do not interrupt a watch', async () => {
   const store = open('/damaged/');
   const seen = follow(store);

@@ -63,7 +63,14 @@ export function clientOptions({
   const members = new Members(urls, nearest);
   return {
     hosts: urls,
-    grpcOptions: { ...KEEPALIVE, ...(serverName && { 'grpc.ssl_target_name_override': serverName }) },
+    grpcOptions: {
+      ...KEEPALIVE,
+      ...(serverName && { 'grpc.ssl_target_name_override': serverName }),
+      // the client opens a channel after each failure, but channels with equal options share their connection
+      get 'weir.connection'() {
+        return members.connection;
+      },
+    },
     faultHandling: {
       global: retry(handleWhen(isUnsent), { maxAttempts: ATTEMPTS }),
       host: (url) => members.policyOf(url),

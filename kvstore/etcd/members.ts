@@ -9,6 +9,8 @@ import { monotonicClock } from '../../base/index.ts';
 
 const MIN_PAUSE_MS = 500;
 const MAX_PAUSE_MS = 30_000;
+/** Time that a connection has to open. TCP would repeat its SYN at longer and longer intervals. */
+const CONNECT_MS = 2_000;
 
 interface Pause {
   until: number;
@@ -16,6 +18,8 @@ interface Pause {
 }
 
 export class Members {
+  /** Changes while requests fail, so that they use a new connection. */
+  connection = 0;
   readonly #pauses: Map<string, Pause>;
   readonly #nearest: string | undefined;
 
@@ -50,6 +54,7 @@ export class Members {
       return result;
     } catch (error) {
       if (isRecoverableError(error as Error)) {
+        if (monotonicClock.now() - this.connection >= CONNECT_MS) this.connection = monotonicClock.now();
         const longest = url === this.#nearest ? MIN_PAUSE_MS : MAX_PAUSE_MS;
         pause.ms = Math.min(Math.max(2 * pause.ms, MIN_PAUSE_MS), longest);
         pause.until = monotonicClock.now() + pause.ms;
