@@ -30,3 +30,9 @@ export function unassignable(cidr: Cidr): bigint[] {
   const { first, last } = rangeOf(cidr);
   return cidr.family === 4 ? [first, last] : [first];
 }
+
+/** Returns the range that two prefixes have in common, if there is one. */
+export function commonRange(a: Cidr, b: Cidr): NumberRange[] {
+  const [outer, inner] = a.length <= b.length ? [rangeOf(a), rangeOf(b)] : [rangeOf(b), rangeOf(a)];
+  return inner.first >= outer.first && inner.last <= outer.last ? [inner] : [];
+}

@@ -23,8 +23,8 @@ export interface IpamOptions {
 export interface SubnetSlices {
   /** Returns this host's slices of a subnet; undefined if only this host uses the subnet. */
   of(subnet: string): readonly Cidr[] | undefined;
-  /** Adds a slice. Resolves to false if none is free. */
-  extend(subnet: string): Promise<boolean>;
+  /** Adds a slice with addresses of `range`. Resolves to false if none is free. */
+  extend(subnet: string, range?: string): Promise<boolean>;
   /** Adds the slice that contains an address. Rejects with UserError ADDRESS_ELSEWHERE if another host has it. */
   extendTo(subnet: string, address: string): Promise<void>;
 }

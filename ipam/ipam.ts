@@ -5,7 +5,7 @@ import { ANY, NONE, UNKNOWN } from './address-block.ts';
 import type { Claims } from './address-block.ts';
 import { AddressBook } from './address-book.ts';
 import type { AddressOwner, ClaimsSource } from './address-claims.ts';
-import { addressOf, numberOf, rangeOf, upperHalfOf } from './address-number.ts';
+import { addressOf, commonRange, numberOf, rangeOf, upperHalfOf } from './address-number.ts';
 import type { NumberRange } from './address-number.ts';
 import { NO_SLICES } from './contract.ts';
 import type {
@@ -345,23 +345,28 @@ export class Ipam {
     // If no other address is free, uses that of a stopped container, and at last one that a container is configured
     // with.
     address ??= await this.#take(pool, { configured: claims.configured, existing: NONE });
+    if (address === undefined && failure !== undefined) throw failure;
     address ??= await this.#take(pool, ANY);
     while (address === undefined && (await this.reclaim(pool.cidr.text)))
       address = await this.#take(pool, ANY);
-    if (address === undefined) throw failure ?? exhausted(pool, this.#pools.blockOf(pool), this.slices);
+    if (address === undefined) throw exhausted(pool, this.#pools.blockOf(pool), this.slices);
     return address;
   }
 
   /** Adds addresses to a full pool: a slice of its subnet, or a further subnet. */
   #grow(pool: Pool): Promise<boolean> {
     const subnet = pool.cidr.text;
-    return this.slices.of(subnet) === undefined ? this.#pools.grow(pool) : this.slices.extend(subnet);
+    return this.slices.of(subnet) === undefined
+      ? this.#pools.grow(pool)
+      : this.slices.extend(subnet, pool.range?.text);
   }
 
   /** Rejects with UserError POOL_UNKNOWN if the pool was released during the request. */
   #take(pool: Pool, claims: Claims, within?: readonly NumberRange[]): Promise<string | undefined> {
     const block = this.#pools.blockOf(this.#find(pool.id));
-    const slices = this.slices.of(pool.cidr.text)?.map(rangeOf);
+    const slices = this.slices
+      .of(pool.cidr.text)
+      ?.flatMap((slice) => commonRange(slice, pool.range ?? slice));
     const ranges = slices ?? within ?? (pool.range === undefined ? block.parts : [rangeOf(pool.range)]);
     return this.#book.take(pool, { block, ranges }, claims);
   }

@@ -17,4 +17,7 @@ test('uses the address of a stopped container if a further slice cannot be claim
   await at.ipam.releaseAddress(id, '10.77.0.32');
   assert.equal(await next(at.ipam, id), '10.77.0.32/24');
   await assert.rejects(next(at.ipam, id), /not reachable/);
+  await at.ipam.releaseAddress(id, '10.77.0.32');
+  at.ipam.claims = () => Promise.resolve({ existing: new Set(), configured: new Set(['10.77.0.32']) });
+  await assert.rejects(next(at.ipam, id), /not reachable/, 'the --ip of a stopped container stays free');
 });

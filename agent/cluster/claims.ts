@@ -5,6 +5,7 @@ import type { Parts } from '../parts.ts';
 import type { Environment } from '../subsystem.ts';
 import type { ClusterContainers } from './containers.ts';
 import type { Cluster } from './cluster.ts';
+import type { Common } from './networks.ts';
 
 /** Claims everything again that the store has lost. Returns false if something was lost. */
 export async function confirmClaims({ restart }: Environment, { blocks, claims }: Cluster): Promise<boolean> {
@@ -55,8 +56,14 @@ export async function claimAddresses({
 export async function claimInAdvance(
   { blocks, nodes, slices }: Cluster,
   { identities, ipam }: Pick<Parts, 'identities' | 'ipam'>,
+  networks: readonly Common[],
 ): Promise<void> {
   await blocks.reserve(identities.list().length);
-  for (const { cidr, allocated: used } of ipam.list())
-    if (slices.of(cidr).length > 0) await slices.reserve(cidr, { hosts: nodes.list().length, used });
+  if (!nodes.isKnown) return;
+  const hosts = nodes.list().length;
+  for (const { cidr, range, allocated: used } of ipam.list()) {
+    const network = networks.find(({ subnets }) => subnets.includes(cidr));
+    if (network !== undefined)
+      await slices.reserve(cidr, { hosts, used, range, isCreator: network.origin === network.id });
+  }
 }

@@ -23,10 +23,9 @@ export function openDefinitions(
     confirm: () => confirmClaims(environment, cluster),
     claim: async () => {
       const conflicts = await claimAddresses({ containers, slices, networks, services });
-      await claimInAdvance(cluster, { identities, ipam });
+      await claimInAdvance(cluster, { identities, ipam }, sharedNetworks.list());
       return conflicts;
     },
-    reserve: (subnet, isCreator) => slices.reserve(subnet, { hosts: cluster.nodes.list().length, isCreator }),
     release: (subnet) => slices.release(subnet),
     onRemoved: (network, isEverywhere) => sharedServices.remove(network, isEverywhere),
   });
@@ -44,6 +43,11 @@ export function openDefinitions(
   services.onChange = () => {
     tasks.get('services')?.wake();
     containers.publishSoon();
+  };
+  const onChange = networks.onChange;
+  networks.onChange = () => {
+    onChange();
+    tasks.get('networks')?.wake();
   };
   return {
     problems: () => kinds.flatMap(([, { problems }]) => problems),

@@ -19,8 +19,6 @@ export interface ClusterNetworksOptions {
   confirm: () => Promise<boolean>;
   /** Claims the parts of subnets that containers of this host use. Returns why some are not reachable from other hosts. */
   claim: () => Promise<string[]>;
-  /** Claims a part of the subnet of a new network, if there are enough. */
-  reserve: (subnet: string, isCreator: boolean) => Promise<void>;
   /** Releases this host's part of the subnet of a removed network. */
   release: (subnet: string) => Promise<void>;
   /** Called for a network that was removed from this host, and perhaps from the cluster. */
@@ -32,8 +30,13 @@ const PREFIX = 'networks/';
 /** Key in the local store of the networks that both this host and the cluster have. */
 const COMMON = 'cluster/networks';
 
+interface SharedNetwork extends DockerNetworkSpec {
+  /** Its ID on the host that has published it. A later network with the same name has another one. */
+  origin?: string;
+}
+
 /** A network of the cluster on this host. */
-interface Common {
+export interface Common extends Pick<SharedNetwork, 'origin'> {
   name: string;
   id: string;
   subnets: string[];
@@ -42,7 +45,7 @@ interface Common {
 export class ClusterNetworks {
   readonly #options: ClusterNetworksOptions;
   /** The cluster's networks by name; undefined until they are known. */
-  #wanted: Map<string, DockerNetworkSpec> | undefined;
+  #wanted: Map<string, SharedNetwork> | undefined;
   /** Whether the shared store may be another one than before. */
   #isNew = true;
   #common = new Map<string, Common>();
@@ -95,17 +98,22 @@ export class ClusterNetworks {
     for (const { id, name, pools: subnets, isSpanned, isOfSwarm } of networks.list())
       if (isSpanned === true && isOfSwarm !== true && name !== undefined)
         await this.#compareOne({ id, name, subnets }, wanted.get(name));
-    for (const [name, spec] of wanted) if (!this.#common.has(name)) await this.#create(spec);
+    await this.#createMissing(wanted);
     const after = [...this.#common.values()];
     if (!isDeepStrictEqual(before, after)) await local.put(COMMON, after);
     this.#conflicts = await claim();
   }
 
-  async #compareOne(network: Common, spec: DockerNetworkSpec | undefined): Promise<void> {
-    if (spec === undefined) await this.#publish(network);
-    else if (subnetsOf(spec).every((subnet) => network.subnets.includes(subnet)))
-      this.#common.set(network.name, network);
-    else await this.#replace(network.id, spec);
+  async #compareOne(network: Common, spec: SharedNetwork | undefined): Promise<void> {
+    if (spec === undefined) return this.#publish(network);
+    const known = this.#common.get(network.name);
+    const isKnown = known?.id === network.id && known.origin === spec.origin;
+    if (!subnetsOf(spec).every((subnet) => network.subnets.includes(subnet)))
+      return this.#replace(network, spec, 'another subnet');
+    if (!isKnown && !hasSameOptions(await this.#options.docker.read(network.id), spec))
+      return this.#replace(network, spec, 'other options');
+    this.#common.set(network.name, { ...network, ...originOf(spec) });
+    this.#problems.delete(network.name);
   }
 
   /** A store that has lost claims may have lost networks, too: they are published again instead of removed. */
@@ -121,9 +129,9 @@ export class ClusterNetworks {
 
   /** Removes a network from the cluster that was removed on this host, unless containers of other hosts use it. */
   async #withdraw(network: Common): Promise<void> {
-    const { name, subnets } = network;
-    const { shared, isUsedElsewhere, onRemoved, release, log } = this.#options;
-    if (this.#wanted?.has(name) === true) {
+    const { name, origin } = network;
+    const { shared, isUsedElsewhere, log } = this.#options;
+    if (this.#wanted?.has(name) === true && this.#wanted.get(name)?.origin === origin) {
       if (isUsedElsewhere(name))
         log.warn('a removed network is created again: containers of other hosts use it', { network: name });
       else {
@@ -131,9 +139,13 @@ export class ClusterNetworks {
         this.#wanted.delete(name);
       }
     }
-    await onRemoved(network, this.#wanted?.has(name) !== true);
-    for (const subnet of subnets) await release(subnet);
-    this.#common.delete(name);
+    await this.#forget(network, this.#wanted?.has(name) !== true);
+  }
+
+  async #forget(network: Common, isEverywhere: boolean): Promise<void> {
+    await this.#options.onRemoved(network, isEverywhere);
+    for (const subnet of network.subnets) await this.#options.release(subnet);
+    this.#common.delete(network.name);
   }
 
   /** Publishes a new network. Removes one that another host has removed, if no container uses it. */
@@ -141,6 +153,7 @@ export class ClusterNetworks {
     const { shared, docker, log } = this.#options;
     const { name, id } = network;
     if (this.#common.get(name)?.id === id) {
+      if ((await shared.get(PREFIX + name)) !== undefined) return; // the watch is behind
       try {
         await docker.remove(id);
         return;
@@ -149,34 +162,41 @@ export class ClusterNetworks {
         log.warn('a network that another host has removed is still in use', { network: name, reason });
       }
     }
-    const spec = await docker.read(id);
+    const spec = { ...(await docker.read(id)), origin: id };
     if (!(await shared.create(PREFIX + name, spec))) return;
     this.#wanted?.set(name, spec);
-    this.#common.set(name, network);
-    for (const subnet of network.subnets) await this.#options.reserve(subnet, true);
+    this.#common.set(name, { ...network, origin: id });
   }
 
-  /** Replaces a network that has other subnets than that of the cluster. */
-  async #replace(id: string, spec: DockerNetworkSpec): Promise<void> {
+  /** Removes a network that differs from that of the cluster, so that it is created again. */
+  async #replace(network: Common, spec: SharedNetwork, difference: string): Promise<void> {
     try {
-      await this.#options.docker.remove(id);
-      await this.#create(spec);
+      await this.#options.docker.remove(network.id);
     } catch (error) {
-      this.#report(spec.Name, `it has another subnet on this host: ${describeError(error)}`);
+      this.#report(spec.Name, `it has ${difference} on this host: ${describeError(error)}`);
+      return;
     }
+    await this.#forget(network, false);
   }
 
-  async #create(spec: DockerNetworkSpec): Promise<void> {
+  async #createMissing(wanted: ReadonlyMap<string, SharedNetwork>): Promise<void> {
+    const spanned = this.#options.networks
+      .list()
+      .filter(({ isSpanned, isOfSwarm }) => isSpanned === true && isOfSwarm !== true);
+    const present = new Set([...this.#common.keys(), ...spanned.map(({ name }) => name)]);
+    for (const [name, spec] of wanted) if (!present.has(name)) await this.#create(spec);
+  }
+
+  async #create(shared: SharedNetwork): Promise<void> {
+    const { origin: _, ...spec } = shared;
     const { Name: name } = spec;
     try {
       const id = await this.#options.docker.create(spec);
-      this.#common.set(name, { name, id, subnets: subnetsOf(spec) });
+      this.#common.set(name, { name, id, subnets: subnetsOf(spec), ...originOf(shared) });
       this.#problems.delete(name);
     } catch (error) {
       this.#report(name, describeError(error));
-      return;
     }
-    for (const subnet of subnetsOf(spec)) await this.#options.reserve(subnet, false);
   }
 
   #report(name: string, reason: string): void {
@@ -197,10 +217,23 @@ export class ClusterNetworks {
   }
 
   #want({ key, value }: Entry): void {
-    if (value !== undefined) this.#wanted?.set(key.slice(PREFIX.length), value as DockerNetworkSpec);
+    if (value !== undefined) this.#wanted?.set(key.slice(PREFIX.length), value as SharedNetwork);
   }
 }
 
 function subnetsOf({ IPAM }: DockerNetworkSpec): string[] {
   return IPAM.Config.flatMap(({ Subnet }) => (Subnet === undefined ? [] : [parseCidr(Subnet).text]));
+}
+
+function originOf({ origin }: SharedNetwork): Pick<Common, 'origin'> {
+  return origin === undefined ? {} : { origin };
+}
+
+/** Ignores the options for the address families, which only some versions of Docker add. */
+function hasSameOptions(...specs: [DockerNetworkSpec, DockerNetworkSpec]): boolean {
+  const [a, b] = specs.map(({ Internal, EnableIPv6, Options }) => {
+    const options = Object.entries(Options).filter(([key]) => !/\.enable_ipv[46]$/.test(key));
+    return [Internal, EnableIPv6, Object.fromEntries(options)];
+  });
+  return isDeepStrictEqual(a, b);
 }

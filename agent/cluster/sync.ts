@@ -28,7 +28,6 @@ export function openClusterSync(environment: Environment, parts: Parts): Subsyst
   const retry = { everyMs: PUBLISH_MS, maxRetryMs: MAX_RETRY_MS };
   const repair = { everyMs: REPAIR_MS, maxRetryMs: MAX_RETRY_MS };
   const tasks = backgroundTasks(environment.supervisor, [
-    { ...retry, name: 'publish this host in the cluster', run: () => nodes.publish(nodeFacts(parts)) },
     { ...retry, name: 'publish the addresses of this host', run: () => hosts.publish() },
     { ...retry, name: 'publish containers in the cluster', run: () => containers.keepPublished() },
     { ...retry, name: 'connect containers of other hosts', run: () => containers.retry() },
@@ -39,7 +38,7 @@ export function openClusterSync(environment: Environment, parts: Parts): Subsyst
   const onEvicted = (): Promise<void> => handleEviction(environment, parts, cluster);
   const managed = openManagedCluster(environment, parts, { cluster, onEvicted });
   let eviction: Watch | undefined;
-  let confirming: Task | undefined;
+  let publishing: Task[] = [];
   return {
     restore: () => void policy.share(store),
     serve: async () => {
@@ -50,7 +49,10 @@ export function openClusterSync(environment: Environment, parts: Parts): Subsyst
       nodes.open();
       eviction = followEviction(environment, store, onEvicted);
       await managed.serve();
-      confirming = startConfirming(environment, cluster, policy);
+      publishing = [
+        startPublishing(environment, cluster, parts),
+        startConfirming(environment, cluster, policy),
+      ];
       await definitions.serve();
       await tasks.serve();
     },
@@ -58,10 +60,24 @@ export function openClusterSync(environment: Environment, parts: Parts): Subsyst
       eviction?.close();
       await managed.close();
       await tasks.close();
-      await confirming?.stop();
+      await Promise.all(publishing.map((task) => task.stop()));
       await definitions.close();
     },
   };
+}
+
+/** Publishes this host. Others have to know a new subnet at once, or they choose the same one. */
+function startPublishing({ supervisor }: Environment, { nodes }: Cluster, parts: Parts): Task {
+  const task = supervisor.start({
+    ...{ name: 'publish this host in the cluster', run: () => nodes.publish(nodeFacts(parts)) },
+    ...{ everyMs: PUBLISH_MS, maxRetryMs: MAX_RETRY_MS },
+  });
+  const onChange = parts.networks.onChange;
+  parts.networks.onChange = () => {
+    onChange();
+    task.wake();
+  };
+  return task;
 }
 
 /** Publishes which changes are in force on this host, as soon as they are. */

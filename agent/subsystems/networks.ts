@@ -48,7 +48,7 @@ function shareSubnets(
       );
   ipam.slices = {
     of: (subnet) => (hasSlices(subnet) ? slices.of(subnet) : undefined),
-    extend: (subnet) => slices.extend(subnet),
+    extend: (subnet, range) => slices.extend(subnet, range),
     extendTo: (subnet, address) => slices.extendTo(subnet, address),
   };
   ipam.elsewhere = () => nodes.others().flatMap(({ subnets }) => subnets);

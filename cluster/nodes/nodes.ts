@@ -87,9 +87,14 @@ export class Nodes {
     return this.#others.has(name);
   }
 
+  /** Whether the hosts have been read. */
+  get isKnown(): boolean {
+    return this.#followedSince !== undefined;
+  }
+
   /** The opposite of `isPresent`, but false until the hosts have been read. */
   isAbsent(name: string): boolean {
-    return this.#followedSince !== undefined && !this.isPresent(name);
+    return this.isKnown && !this.isPresent(name);
   }
 
   /** Another host with the name of this one, if there is one. */

@@ -243,3 +243,12 @@ test('containers that start together claim one slice', async () => {
   await Promise.all([1, 2, 3].map(() => slices.extend('10.1.0.0/24')));
   assert.equal(slices.of('10.1.0.0/24').length, 1);
 });
+
+test('a host that leaves claims nothing in advance', async () => {
+  const shared = await openStore();
+  const claims = await (await host(shared, 'a')).start();
+  const [blocks, slices] = [new IdentityBlocks(claims), new Slices(claims)];
+  await Promise.all([slices.reserve('10.1.0.0/24', { hosts: 1 }), claims.releaseAll()]);
+  await blocks.reserve(0);
+  assert.deepEqual(await shared.list('claims/'), []);
+});

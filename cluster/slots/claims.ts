@@ -31,6 +31,7 @@ export class Claims {
   readonly #changes = new KeyedLock();
   /** Whether `confirm` has succeeded. Until then, the parts may be from an old disk, and belong to other hosts. */
   isConfirmed = false;
+  #isLeaving = false;
 
   constructor(options: ClaimsOptions) {
     this.#options = options;
@@ -69,6 +70,16 @@ export class Claims {
     });
   }
 
+  /** Claims a part in advance if `isNeeded`, unless the host leaves the cluster. */
+  async reserve(range: string, candidates: Iterable<string>, isNeeded: () => boolean): Promise<void> {
+    const isWanted = (): boolean => !this.#isLeaving && isNeeded();
+    // read when earlier claims have ended
+    function* wanted(): Generator<string> {
+      if (isWanted()) yield* candidates;
+    }
+    if (isWanted()) await this.claim(range, wanted());
+  }
+
   /** Whether other hosts have parts of a range, also if they are switched off. */
   async hasOthers(range: string): Promise<boolean> {
     const { shared, id } = this.#options;
@@ -100,9 +111,11 @@ export class Claims {
     });
   }
 
-  /** Releases all ranges for which `isUnused` returns true. */
+  /** Releases all ranges for which `isUnused` returns true, because the host leaves. */
   async releaseAll(isUnused: (range: string) => boolean = () => true): Promise<void> {
-    for (const range of [...this.#own.keys()].filter(isUnused)) await this.release(range);
+    this.#isLeaving = true;
+    const ranges = await this.#change(() => Promise.resolve([...this.#own.keys()]));
+    for (const range of ranges.filter(isUnused)) await this.release(range);
   }
 
   /**

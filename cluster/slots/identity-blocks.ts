@@ -39,7 +39,7 @@ export class IdentityBlocks {
 
   /** Claims a block in advance if less than half a block is left, so that containers also start during an outage. */
   async reserve(used: number): Promise<void> {
-    if (this.#claims.of(RANGE).length * SIZE - used < SIZE / 2) await this.extend();
+    await this.#claims.reserve(RANGE, blocks(), () => this.#claims.of(RANGE).length * SIZE - used < SIZE / 2);
   }
 }
 

@@ -16,6 +16,8 @@ interface Demand {
   /** Number of addresses of the subnet that this host uses. */
   used?: number;
   isCreator?: boolean;
+  /** The `--ip-range` of the network. */
+  range?: string;
 }
 
 export class Slices {
@@ -46,13 +48,15 @@ export class Slices {
   }
 
   /**
-   * Claims a further slice, one for all overlapping calls. Resolves to false if none is free. Rejects if the shared store is
+   * Claims a further slice with addresses of `range`, one for all overlapping calls. Resolves to false if none is free. Rejects if the shared store is
    * not reachable.
    */
-  async extend(subnet: string): Promise<boolean> {
+  async extend(subnet: string, range = subnet): Promise<boolean> {
     const claim =
       this.#extending.get(subnet) ??
-      this.#claims.claim(subnet, slicesOf(parseCidr(subnet))).finally(() => this.#extending.delete(subnet));
+      this.#claims
+        .claim(subnet, slicesOf(partOf(subnet, range)))
+        .finally(() => this.#extending.delete(subnet));
     this.#extending.set(subnet, claim);
     return (await claim) !== undefined;
   }
@@ -79,25 +83,30 @@ export class Slices {
    * It takes at most its share of the subnet this way, and nothing if that share is less than two slices. Only the host that
    * has created the network begins at the low addresses, which users prefer for `--ip`.
    */
-  async reserve(subnet: string, { hosts, used = 0, isCreator = false }: Demand): Promise<void> {
-    const cidr = parseCidr(subnet);
+  async reserve(
+    subnet: string,
+    { hosts, used = 0, isCreator = false, range = subnet }: Demand,
+  ): Promise<void> {
+    const cidr = partOf(subnet, range);
     const size = 2 ** (addressBits(cidr.family) - LENGTH[cidr.family]);
     const share = Math.floor(countOf(cidr) / Math.max(1, hosts));
     const isNeeded = (): boolean => {
       const own = this.#claims.of(subnet).length;
       return share >= 2 && own < share && own * size - used < size / 2;
     };
-    // read when earlier claims have ended
-    function* candidates(): Generator<string> {
-      if (isNeeded()) yield* slicesOf(cidr, !isCreator);
-    }
-    if (isNeeded()) await this.#claims.claim(subnet, candidates());
+    await this.#claims.reserve(subnet, slicesOf(cidr, !isCreator), isNeeded);
   }
 
   /** Releases all slices of a subnet. */
   release(subnet: string): Promise<void> {
     return this.#claims.release(subnet);
   }
+}
+
+/** Returns the part of a subnet that consists of the slices with addresses of a range. */
+function partOf(subnet: string, range: string): Cidr {
+  const { address, family, length } = parseCidr(range);
+  return prefixAround(address, Math.max(parseCidr(subnet).length, Math.min(length, LENGTH[family])));
 }
 
 function countOf({ family, length }: Cidr): number {

@@ -8,7 +8,15 @@ export interface DockerNetworkSpec {
   EnableIPv6: boolean;
   Internal: boolean;
   Attachable: boolean;
-  IPAM: { Driver: string; Config: { Subnet?: string; Gateway?: string }[] };
+  IPAM: {
+    Driver: string;
+    Config: {
+      Subnet?: string;
+      Gateway?: string;
+      IPRange?: string;
+      AuxiliaryAddresses?: Record<string, string>;
+    }[];
+  };
   Options: Record<string, string>;
   Labels: Record<string, string>;
 }
@@ -24,8 +32,8 @@ export class NetworkSpecs {
   async read(id: string): Promise<DockerNetworkSpec> {
     const found = (await this.#docker.getNetwork(id).inspect()) as DockerNetworkSpec;
     const { Name, Driver, EnableIPv6, Internal, Attachable, IPAM, Options, Labels } = found;
-    const Config = IPAM.Config.map(({ Subnet, Gateway }) => ({
-      ...(Subnet !== undefined && { Subnet }),
+    const Config = IPAM.Config.map(({ Gateway, ...addresses }) => ({
+      ...addresses,
       ...(Gateway !== undefined && { Gateway: Gateway.replace(/\/.*/, '') }),
     }));
     return {
