@@ -147,7 +147,8 @@ kill.test(`${KILLS} kills: no loss on allowed flows, no packet on denied ones`, 
   for (const [name] of TALKERS) talked.push(await finish<Talked>(host, name));
   const [stream, connects, refused] = talked as [Talked, Talked, Talked];
   context.diagnostic(`TCP: ${JSON.stringify({ stream, connects, refused })}`);
-  for (const { sent } of [stream, connects, refused]) assert.ok(sent > 10);
+  for (const { sent } of [stream, connects]) assert.ok(sent > 10);
+  assert.ok(refused.sent > 0); // each attempt waits for its timeout
   for (const allowed of [stream, connects])
     assert.deepEqual(allowed, { ...allowed, answered: allowed.sent, again: 0 });
   assert.equal(refused.answered, 0);
