@@ -30,6 +30,7 @@ const ITEMS = [
   ['[fd00::]/8:53/udp', { toCIDR: ['fd00::/8'], toPorts: [{ ports: [{ port: '53', protocol: 'UDP' }] }] }],
   ['[fd00::/8]:53/udp', { toCIDR: ['fd00::/8'], toPorts: [{ ports: [{ port: '53', protocol: 'UDP' }] }] }],
   ['[fd00::1]', { toCIDR: ['fd00::1/128'] }],
+  ['host.docker.internal', { toEntities: ['host'] }],
   ['none', { toEntities: ['none'] }],
 ] as const;
 
@@ -122,7 +123,11 @@ test('a label that the image has too only restricts, because an image must not a
 });
 
 test('cloud metadata is denied unless a rule contains the address', () => {
-  const declared = new DeclaredRules({ mode: 'on', deniesMetadata: true, optionsOf: () => ({}) });
+  const declared = new DeclaredRules({
+    mode: 'on',
+    deniesMetadata: true,
+    optionsOf: () => ({ egress: '169.254.169.254:80' }),
+  });
   const context: PolicyContext = { mode: 'default', groupOf: () => 0 };
   const verdictOf = (text: string | undefined, address: string, key = 'container:weir.egress'): string => {
     const labels = text === undefined ? ['container:a=b'] : [`${key}=${text}`];
@@ -136,6 +141,9 @@ test('cloud metadata is denied unless a rule contains the address', () => {
   const metadata = '169.254.169.254';
   assert.equal(verdictOf(undefined, metadata), 'denied');
   assert.equal(verdictOf(undefined, '198.51.100.1'), 'allowed');
+  assert.equal(verdictOf(undefined, '169.254.170.2'), 'denied');
+  assert.equal(verdictOf(`${metadata}:53, world`, metadata), 'denied');
+  assert.equal(verdictOf('cloud', metadata, 'weir:network'), 'allowed');
   assert.equal(verdictOf('world', metadata), 'denied');
   assert.equal(verdictOf(`${metadata}:80`, metadata), 'allowed');
   assert.equal(verdictOf('100.100.100.200, world', metadata), 'denied', 'another address');
@@ -144,6 +152,41 @@ test('cloud metadata is denied unless a rule contains the address', () => {
     'denied',
     'a label of the image',
   );
+});
+
+test('the metadata address is a DNS server like any other, as on Google Cloud', () => {
+  const declared = new DeclaredRules({ mode: 'on', deniesMetadata: true, optionsOf: () => ({}) });
+  const denied = {
+    endpointSelector: { matchLabels: { app: 'denied' } },
+    egressDeny: [{ toCIDR: ['169.254.0.0/16'] }],
+    enableDefaultDeny: { egress: false },
+  };
+  const verdicts = ['app=any', 'weir.egress=world:443', 'weir.egress=db', 'app=denied'].map((label) => {
+    const source = [`container:${label}`];
+    const query = {
+      source,
+      destination: ['cidr:169.254.169.254'],
+      dports: [{ port: 53, protocol: 'UDP' as const }],
+    };
+    return trace(compile([denied, ...declared.of(source)]), query, { mode: 'default', groupOf: () => 0 })
+      .verdict;
+  });
+  assert.deepEqual(verdicts, ['allowed', 'allowed', 'denied', 'denied']);
+});
+
+test('in a stack, a name is also that of a service of the same stack', () => {
+  const declared = new DeclaredRules({ mode: 'on', optionsOf: () => ({}) });
+  const destination = [
+    'container:com.docker.stack.namespace=shop',
+    'container:weir.ingress=api',
+    'weir:network=n',
+  ];
+  const verdicts = ['shop_api', 'blog_api'].map((service) => {
+    const source = [`container:com.docker.swarm.service.name=${service}`, 'weir:network=n'];
+    const query = { source, destination, dports: [{ port: 80, protocol: 'TCP' as const }] };
+    return trace(compile(declared.of(destination)), query, { mode: 'default', groupOf: () => 1 }).verdict;
+  });
+  assert.deepEqual(verdicts, ['allowed', 'denied']);
 });
 
 test('a label that is not valid denies its direction', () => {
@@ -163,6 +206,11 @@ for (const [text, message] of [
   [':80', /the peer is missing/],
   ['fd00::1', /an IPv6 address needs brackets \(write \[fd00::1\] or \[fd00::1\]:443\)/],
   ['300.0.0.1', /"300\.0\.0\.1" is not an address/],
+  ['role=db:80 api.example:80', /a comma is missing/],
+  ['role!=db', /"!=" is not supported/],
+  ['192.168.1.*:80', /is not an address/],
+  ['192.168.1.10-192.168.1.12', /is not an address/],
+  ['db:80/constructor', /is not a protocol/],
   ['we b', /"we b" is not a peer/],
   ['web.weir:80', /"web\.weir" is a service of weir, to which no rule applies \(write its containers: /],
   ['none:80', /"none" has no ports/],

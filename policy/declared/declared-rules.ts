@@ -7,8 +7,9 @@ import { describeError, UserError } from '../../base/index.ts';
 import { NAME_LABEL, NETWORK_LABEL, parseLabel } from '../../identity/index.ts';
 import { nearestName } from '../nearest-name.ts';
 import type { Direction } from '../resolve/entry.ts';
+import { METADATA_DNS } from '../resolve/metadata.ts';
 import type { EgressItem, IngressItem, Rule } from '../rule.ts';
-import { invalidItem, parseItem, type PeerItem } from './peer-text.ts';
+import { invalidItem, parseItem, type PeerItem, STACK_LABEL } from './peer-text.ts';
 
 /** Keys of the labels and of the network options. */
 export const POLICY_KEYS = { ingress: 'weir.ingress', egress: 'weir.egress' } as const;
@@ -20,9 +21,15 @@ export type PolicyLabelsMode = 'off' | 'narrow' | 'on';
 
 /**
  * Deny the metadata services of clouds, which give credentials of the host to every client: those of AWS, Azure, Google
- * and others, the IPv6 address of AWS, and the address of Alibaba.
+ * and others, the addresses of AWS for IPv6, ECS and EKS, and the address of Alibaba.
  */
-const DENY_METADATA = ['169.254.169.254/32', 'fd00:ec2::254/128', '100.100.100.200/32'].map((cidr): Rule => {
+const DENY_METADATA = [
+  METADATA_DNS,
+  'fd00:ec2::254/128',
+  '169.254.170.2/32',
+  '169.254.170.23/32',
+  '100.100.100.200/32',
+].map((cidr): Rule => {
   return {
     labels: [`${ORIGIN}=--cloud-metadata deny`],
     endpointSelector: {},
@@ -96,10 +103,11 @@ export class DeclaredRules {
 
   of(labels: readonly string[]): Rule[] {
     const metadata = this.#sources.deniesMetadata === true ? DENY_METADATA : [];
-    return [...metadata, ...labels.flatMap((text) => this.#ofLabel(text))];
+    const stack = labels.find((text) => text.startsWith(`${STACK_LABEL}=`))?.slice(STACK_LABEL.length + 1);
+    return [...metadata, ...labels.flatMap((text) => this.#ofLabel(text, stack))];
   }
 
-  #ofLabel(text: string): Rule[] {
+  #ofLabel(text: string, stack: string | undefined): Rule[] {
     const { source, key, value } = parseLabel(text);
     const label = `${source}:${key}`;
     if (label === NETWORK_LABEL) return this.#ofNetwork(value);
@@ -108,7 +116,7 @@ export class DeclaredRules {
     if (direction === undefined || this.#sources.mode === 'off') return [];
     const isNarrow = declared === undefined || this.#sources.mode === 'narrow';
     const layer = isNarrow ? 'labels' : undefined;
-    return [this.#rule({ direction, label, value, text: value, layer })];
+    return [this.#rule({ direction, label, value, text: value, layer, stack })];
   }
 
   #ofNetwork(network: string): Rule[] {
@@ -138,6 +146,8 @@ interface Declaration {
   /** The list of peers. */
   text: string;
   layer: string | undefined;
+  /** The Swarm stack of the endpoints. */
+  stack?: string | undefined;
 }
 
 /** Whether a rule comes from a label or a network option, so that it cannot be imported. */
@@ -145,12 +155,14 @@ export function isDeclared({ labels = [] }: Rule): boolean {
   return labels.some((label) => label.startsWith(`${ORIGIN}=`));
 }
 
-function ruleOf({ direction, label, value, text, layer }: Declaration): Rule {
+function ruleOf({ direction, label, value, text, layer, stack }: Declaration): Rule {
   const origin = label === NETWORK_LABEL ? `${layer} ${POLICY_KEYS[direction]}` : POLICY_KEYS[direction];
-  const items = itemsOrNone(text, direction);
+  const items = itemsOrNone(text, direction, stack);
   return {
     labels: [`${ORIGIN}=${origin}=${text}`],
-    endpointSelector: { matchLabels: { [label]: value } },
+    endpointSelector: {
+      matchLabels: { [label]: value, ...(stack !== undefined && { [STACK_LABEL]: stack }) },
+    },
     ...(direction === 'ingress'
       ? { ingress: items.map(ingressItem) }
       : { egress: [...egressOf(items), ...containersOf(items).map(egressItem)] }),
@@ -194,19 +206,19 @@ function egressOf(items: readonly PeerItem[]): EgressItem[] {
   return [...items.map(egressItem), ...queriesOf(items)];
 }
 
-function itemsOrNone(text: string, direction: Direction): PeerItem[] {
+function itemsOrNone(text: string, direction: Direction, stack?: string): PeerItem[] {
   try {
-    return itemsOf(text, 'label', direction);
+    return itemsOf(text, 'label', direction, stack);
   } catch {
     return [{ entity: 'none' }];
   }
 }
 
-function itemsOf(text: string, where: string, direction: Direction): PeerItem[] {
+function itemsOf(text: string, where: string, direction: Direction, stack?: string): PeerItem[] {
   return text.split(',').map((item, at) => {
     try {
       if (item.trim() === '') throw invalidItem('is empty', 'write PEER:PORT, or none to deny everything');
-      const parsed = parseItem(item.trim());
+      const parsed = parseItem(item.trim(), stack);
       if (parsed.name !== undefined && direction === 'ingress')
         throw invalidItem(
           'a DNS name is possible in weir.egress only',

@@ -13,31 +13,36 @@ export interface PeerItem {
 }
 
 const ENTITIES: readonly Entity[] = ['world', 'host', 'cluster', 'all', 'none'];
-const PROTOCOLS: Readonly<Record<string, Protocol>> = { tcp: 'TCP', udp: 'UDP', sctp: 'SCTP' };
+const PROTOCOLS: readonly Protocol[] = ['TCP', 'UDP', 'SCTP'];
 /** Protocols of a port without one. */
 const BOTH: readonly Protocol[] = ['TCP', 'UDP'];
 const NAME = /^[a-zA-Z0-9][a-zA-Z0-9_-]*$/;
 const DNS_NAME = /^([-a-z0-9_*]+\.)+[-a-z0-9_*]+\.?$/i;
+/** Includes patterns and ranges, which would pass for DNS names. */
+const LIKE_ADDRESS = /^([\d.]+|\d+\.[-\d.*]+)(\/\d*)?$/;
 const LAST_PORT = 65_535;
 
 /** Labels that hold the name of a service. */
-const SERVICE_LABELS = [
+export const SERVICE_LABELS = [
   'container:com.docker.compose.service',
   'container:com.docker.swarm.service.name',
 ] as const;
+
+export const STACK_LABEL = 'container:com.docker.stack.namespace';
 
 /** Returns what is wrong with an item, and what would be right. */
 export function invalidItem(problem: string, hint: string): UserError {
   return new UserError('POLICY_LABEL_INVALID', problem, { hint });
 }
 
-/** Throws UserError POLICY_LABEL_INVALID. */
-export function parseItem(text: string): PeerItem {
+/** `stack` is the Swarm stack of the container. Throws UserError POLICY_LABEL_INVALID. */
+export function parseItem(text: string, stack?: string): PeerItem {
+  if (/:[\d-]+(\/\w+)?\s/.test(text)) throw invalidItem('a comma is missing', 'write db:5432, web:80');
   const [, address = '', protocolText] = /^(.*?)(?:\/([a-z]+))?$/i.exec(text) ?? [];
   const [, peerText = address, portText] = /^(.*?):([^:=\]]*)$/.exec(requireBrackets(address)) ?? [];
   if (peerText === '') throw invalidItem('the peer is missing', 'write PEER:PORT, as in web:8080');
   const ports = portsOf(portText, protocolText);
-  const peer = parsePeer(peerText);
+  const peer = parsePeer(peerText === 'host.docker.internal' ? 'host' : peerText, stack);
   if (peer.entity === 'none' && ports !== undefined)
     throw invalidItem('"none" has no ports', 'write none alone, or another peer');
   return { ...peer, ...(ports !== undefined && { toPorts: [{ ports }] }) };
@@ -50,13 +55,13 @@ function requireBrackets(text: string): string {
   return text;
 }
 
-function parsePeer(text: string): PeerItem {
+function parsePeer(text: string, stack?: string): PeerItem {
   const entity = ENTITIES.find((name) => name === text);
   if (entity !== undefined) return { entity };
   if (text.includes('=')) return { endpoints: [selectorOf(text)] };
   const address = text.replace(/^\[(.*)\](\/\d+)?$/, '$1$2');
-  if (address !== text || /^[\d.]+(\/\d*)?$/.test(text)) return { cidr: cidrOf(address) };
-  if (NAME.test(text)) return { endpoints: selectorsOfName(text) };
+  if (address !== text || LIKE_ADDRESS.test(text)) return { cidr: cidrOf(address) };
+  if (NAME.test(text)) return { endpoints: selectorsOfName(text, stack) };
   if (DNS_NAME.test(text)) {
     const name = canonicalName(text);
     if (name.endsWith('.weir'))
@@ -73,13 +78,17 @@ function parsePeer(text: string): PeerItem {
 }
 
 function selectorOf(text: string): LabelSelector {
+  if (/^[^=]*!=/.test(text)) throw invalidItem('"!=" is not supported', 'list the peers that are allowed');
   const { source, key, value } = parseLabel(text, 'any');
   return { matchLabels: { [source === 'any' ? key : `${source}:${key}`]: value } };
 }
 
 /** A name is that of a Compose or Swarm service, or of a container. */
-function selectorsOfName(name: string): LabelSelector[] {
-  return [...SERVICE_LABELS, NAME_LABEL].map((key) => ({ matchLabels: { [key]: name } }));
+function selectorsOfName(name: string, stack?: string): LabelSelector[] {
+  const named = [...SERVICE_LABELS, NAME_LABEL].map((key) => ({ matchLabels: { [key]: name } }));
+  return stack === undefined
+    ? named
+    : [...named, { matchLabels: { [SERVICE_LABELS[1]]: `${stack}_${name}` } }];
 }
 
 function cidrOf(text: string): string {
@@ -112,7 +121,7 @@ function parseRange(text: string): Pick<PortSpec, 'port' | 'endPort'> {
 }
 
 function parseProtocol(text: string): Protocol {
-  const protocol = PROTOCOLS[text.toLowerCase()];
+  const protocol = PROTOCOLS.find((each) => each === text.toUpperCase());
   if (protocol !== undefined) return protocol;
-  throw invalidItem(`${JSON.stringify(text)} is not a protocol`, `use ${Object.keys(PROTOCOLS).join(', ')}`);
+  throw invalidItem(`${JSON.stringify(text)} is not a protocol`, `use ${PROTOCOLS.join(', ').toLowerCase()}`);
 }

@@ -1,10 +1,8 @@
-import type { CompiledItem, CompiledPolicy, CompiledRule } from './compile.ts';
+import type { CompiledPolicy } from './compile.ts';
 import { selectsName } from './dns-name.ts';
-import { PEER_ANY, entryCovers } from './entry.ts';
+import { PEER_ANY } from './entry.ts';
 import { type Peer, type PolicyContext, classOf } from './isolation.ts';
 import { SubjectPolicy } from './resolve.ts';
-
-const DNS_PORT = 53;
 
 export interface NameQuery {
   /** The DNS server, and whether it is on a network of the subject. */
@@ -26,24 +24,7 @@ export function resolvableNames(
 ): string[][] {
   const subjectPolicy = new SubjectPolicy(policy, subject, [server], context);
   const ids = [server.id, classOf(server, sameNetwork), PEER_ANY];
-  const ports = { protocol, port: DNS_PORT, portBits: 16 };
-  const isMatch = (item: CompiledItem, rule: CompiledRule): boolean => {
-    const peers = subjectPolicy.peersOf('egress', item, rule);
-    return ids.some((id) => peers.has(id)) && item.ports.some((set) => entryCovers(set, ports));
-  };
-  const isDenied = subjectPolicy.rules.some((rule) =>
-    rule.items.egress.some((item) => item.verdict === 'deny' && isMatch(item, rule)),
-  );
-  if (isDenied) return [[]];
-  const base = subjectPolicy.rules.filter(({ rule }) => rule.layer === undefined);
-  const enforced = subjectPolicy.isEnforced('egress', base) ? [base] : [];
-  return [...enforced, ...subjectPolicy.layersOf('egress')].map((rules) =>
-    rules.flatMap((rule) =>
-      rule.items.egress.flatMap((item) =>
-        item.verdict === 'allow' && isMatch(item, rule) ? (item.dns ?? ['*']) : [],
-      ),
-    ),
-  );
+  return subjectPolicy.namesAt(ids, protocol);
 }
 
 /** Whether the lists of `resolvableNames` allow a name. */

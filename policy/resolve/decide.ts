@@ -6,6 +6,8 @@ import {
   type PolicyEntry,
   PEER_ANY,
   PEER_DNS,
+  DNS_PORT,
+  DNS_PROTOCOLS,
   PEER_NETWORK,
   connectionsOf,
   entryCovers,
@@ -13,10 +15,7 @@ import {
 } from './entry.ts';
 import { type Peer, classOf } from './isolation.ts';
 
-const DNS_PORT = 53;
 const UDP = 17;
-/** TCP and UDP. */
-const DNS_PROTOCOLS: readonly number[] = [6, UDP];
 
 /** A new connection from or to the endpoint whose policy entries are looked up. */
 export interface Query {

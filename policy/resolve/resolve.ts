@@ -2,15 +2,19 @@ import { RESERVED } from '../../identity/index.ts';
 import type { CompiledItem, CompiledPolicy, CompiledRule, PeerSpec } from './compile.ts';
 import {
   type Direction,
+  DNS_PORT,
+  DNS_PROTOCOLS,
+  entryCovers,
   EntryTable,
   PEER_ANY,
   PEER_DNS,
   PEER_NETWORK,
+  PEER_WORLD,
   type PolicyEntry,
   type PortSet,
-  type Verdict,
 } from './entry.ts';
 import { EndpointIndex } from './endpoint-index.ts';
+import { METADATA_DNS, withoutOverridden } from './metadata.ts';
 import { intersect } from './intersect.ts';
 import {
   type Peer,
@@ -177,6 +181,35 @@ export class SubjectPolicy {
     return items.some(({ dns, peers }) => dns !== undefined || peers.names.length > 0);
   }
 
+  /** See `resolvableNames`. `ids` are the identity of the DNS server and its classes. Default rules do not apply. */
+  namesAt(ids: readonly number[], protocol: number): string[][] {
+    const ports = { protocol, port: DNS_PORT, portBits: 16 };
+    const matching = (rule: CompiledRule): CompiledItem[] =>
+      rule.items.egress.filter((item) => {
+        if (rule.rule.isDefault === true || !item.ports.some((set) => entryCovers(set, ports))) return false;
+        const peers = this.peersOf('egress', item, rule);
+        return ids.some((id) => peers.has(id));
+      });
+    if (this.rules.flatMap(matching).some(({ verdict }) => verdict === 'deny')) return [[]];
+    const base = this.rules.filter(({ rule }) => rule.layer === undefined);
+    const enforced = this.isEnforced('egress', base) ? [base] : [];
+    return [...enforced, ...this.layersOf('egress')].map((rules) =>
+      rules.flatMap(matching).flatMap(({ dns }) => dns ?? ['*']),
+    );
+  }
+
+  /** Returns entries that take DNS out of the default rule for the metadata service, if all other rules allow it. */
+  metadataEntries(): PolicyEntry[] {
+    const peer = this.#peers.cidrIds.get(METADATA_DNS);
+    const isDenied = this.rules.some(
+      ({ rule }) => rule.isDefault && rule.egressDeny?.[0]?.toCIDR?.includes(METADATA_DNS),
+    );
+    if (peer === undefined || !isDenied || this.hasNames) return [];
+    return DNS_PROTOCOLS.filter((protocol) =>
+      this.namesAt([peer, PEER_WORLD, PEER_ANY], protocol).every((names) => names.length > 0),
+    ).map((protocol) => ({ ...DNS_ENTRY, peer, protocol, port: DNS_PORT, portBits: 16 }));
+  }
+
   /** Whether endpoints with an identity reach the subject over an open network of both. */
   isOnNetwork(id: number): boolean {
     const peer = this.#peers.endpoints.get(id);
@@ -275,31 +308,18 @@ export class SubjectPolicy {
   }
 }
 
-/** Removes default rules if another rule, which does not only restrict, allows one of their address ranges by name. */
-function withoutOverridden(rules: CompiledRule[]): CompiledRule[] {
-  if (rules.every(({ rule }) => rule.isDefault !== true)) return rules;
-  const rangesOf = ({ items }: CompiledRule, wanted: Verdict): string[] =>
-    items.egress.flatMap(({ verdict, peers }) =>
-      verdict === wanted ? peers.ranges.map(({ cidr }) => cidr) : [],
-    );
-  const allowing = rules.filter(({ rule }) => rule.isDefault !== true && rule.layer === undefined);
-  const allowed = new Set(allowing.flatMap((rule) => rangesOf(rule, 'allow')));
-  const isOverridden = (rule: CompiledRule): boolean =>
-    rule.rule.isDefault === true && rangesOf(rule, 'deny').some((cidr) => allowed.has(cidr));
-  return rules.filter((rule) => !isOverridden(rule));
-}
-
 function resolveDirection(direction: Direction, policy: SubjectPolicy): PolicyEntry[] {
   const rules = policy.rules.filter(({ rule }) => rule.layer === undefined);
   const entries = new EntryTable(
     policy.isEnforced(direction, rules) ? [] : defaultEntries(direction, policy.isOnSpanned),
   );
   addRules(entries, { direction, policy, rules });
-  return policy.layersOf(direction).reduce((allowed, layer) => {
+  const resolved = policy.layersOf(direction).reduce((allowed, layer) => {
     const restricting = new EntryTable();
     addRules(restricting, { direction, policy, rules: layer });
     return intersect(allowed, restricting.list(), (id) => policy.isOnNetwork(id));
   }, entries.list());
+  return direction === 'egress' ? [...resolved, ...policy.metadataEntries()] : resolved;
 }
 
 function addRules(
