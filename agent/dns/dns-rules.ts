@@ -1,9 +1,9 @@
 /** Decides which DNS names a container may resolve with which server. */
-import { RESERVED } from '../../identity/index.ts';
-import { cidrContains, monotonicClock, parseCidr } from '../../base/index.ts';
+import { NETWORK_LABEL, RESERVED } from '../../identity/index.ts';
+import { cidrContains, monotonicClock, parseCidr, UserError } from '../../base/index.ts';
 import type { Datapath, Endpoint, Owner } from '../../datapath/index.ts';
 import type { DockerFiles } from '../../driver/index.ts';
-import { isResolvable, resolvableNames } from '../../policy/index.ts';
+import { isResolvable, resolvableNames, trace } from '../../policy/index.ts';
 import type { CompiledPolicy, Peer } from '../../policy/index.ts';
 import type { NameRules } from '../../proxy/index.ts';
 import type { DeniedQuery } from './denied-query.ts';
@@ -89,11 +89,14 @@ export class DnsRules {
     const subject = { id: owner.identity, labels: owner.labels };
     const query = { server: peer, sameNetwork: false, protocol: UDP };
     const lists = resolvableNames(policy, subject, query, datapath.enforcement.context);
+    // without default deny, any server may answer, but its addresses are not learned
+    const mayAnswer =
+      (isTrusted || (!owner.noWorld && lists.length === 0)) && !this.#isIsolated(owner, address);
     const isAudited = (): boolean => !owner.noWorld && (owner.audit === true || datapath.audit);
     let domains: string[] | undefined;
     return {
       searchDomains: () => (domains ??= files.dnsServers.searchDomainsOf(owner.containerId)),
-      isAllowed: (name) => isTrusted && isResolvable(lists, name),
+      isAllowed: (name) => mayAnswer && isResolvable(lists, name),
       isAudited,
       onAnswer: (name, addresses, ttl) => {
         if (isTrusted) learnedNames.add(name, addresses, ttl, owner.containerId);
@@ -106,6 +109,24 @@ export class DnsRules {
           server: { address, identity: peer.id },
         }),
     };
+  }
+
+  /** Whether a server is a container on another network that does not accept the client. The agent could reach it. */
+  #isIsolated({ labels: source }: Owner, address: string): boolean {
+    const { endpoints, enforcement, overlay } = this.#options.datapath;
+    const server =
+      endpoints.list().find(({ addresses }) => addresses.includes(address))?.owner ??
+      overlay.list().get(address);
+    const isShared = (label: string): boolean =>
+      label.startsWith(`${NETWORK_LABEL}=`) && source.includes(label);
+    if (server === undefined || server.labels.some(isShared)) return false;
+    const query = { source, destination: server.labels, dports: [{ port: 53, protocol: 'UDP' as const }] };
+    try {
+      return trace(enforcement.compiled, query, enforcement.context).ingress === 'denied';
+    } catch (error) {
+      if (error instanceof UserError) return true; // labels that are not known yet
+      throw error;
+    }
   }
 
   #peerAt(address: string): Peer {

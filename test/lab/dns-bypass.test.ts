@@ -1,11 +1,13 @@
 /** Tests that a container with rules by DNS name has no way around them, and that the monitor shows each attempt. */
 import assert from 'node:assert/strict';
 import type { api } from '../../base/index.ts';
+import { setPolicy } from './api.ts';
 import { reachable, remove, start } from './containers.ts';
 import { debianProgram, MOUNT } from './debian-program.ts';
 import { CONTAINER, dnsLab, EGRESS, HOST, NETWORK, SERVERS } from './dns-lab.ts';
 import { WEIR } from './host.ts';
 import type { LabHost } from './host.ts';
+import { create } from './network-tests.ts';
 import { until } from './run.ts';
 
 const bypass = dnsLab('dns-bypass');
@@ -85,4 +87,29 @@ bypass.test('the DNS servers of a former container with the same address do not 
   }
   assert.match(answers[0]!, /NOERROR/);
   assert.match(answers[1]!, /REFUSED/);
+});
+
+bypass.test('a container whose rules deny nothing may use any DNS server', async (host) => {
+  const toPorts = [{ ports: [{ port: '53', protocol: 'ANY' }], rules: { dns: [{ matchPattern: '*' }] } }];
+  const endpointSelector = { matchLabels: { app: 'free' } };
+  await setPolicy(host, [{ endpointSelector, enableDefaultDeny: { egress: false }, egress: [{ toPorts }] }]);
+  await start(host, 'learner', {
+    network: NETWORK,
+    labels: ['app=free'],
+    flags: ['--dns', SERVERS.bind, ...MOUNT],
+  });
+  assert.match(
+    await host.docker('exec', 'learner', ...debianProgram('dig', `@${SERVERS.unbound}`, 'api.example')),
+    /NOERROR/,
+  );
+});
+
+bypass.test('a name in a label does not open a DNS server on another network', async (host) => {
+  await create(host, 'private');
+  const server = await start(host, 'hidden', { network: 'private' });
+  await start(host, 'curious', { network: NETWORK, labels: [EGRESS], flags: ['--dns', server, ...MOUNT] });
+  assert.match(
+    await host.docker('exec', 'curious', ...debianProgram('dig', `@${server}`, '+tries=1', 'api.example')),
+    /REFUSED/,
+  );
 });
