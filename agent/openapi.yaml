@@ -1068,6 +1068,7 @@ components:
       properties:
         name: { type: string }
         isService: { type: boolean, description: Whether the name is that of a Compose or Swarm service }
+        project: { type: string, description: Its Compose project or Swarm stack }
         ingress: { type: array, items: { type: string }, description: Items for the label weir.ingress }
         egress: { type: array, items: { type: string }, description: Items for the label weir.egress }
         rule: { $ref: '#/components/schemas/Rule' }

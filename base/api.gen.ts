@@ -345,6 +345,8 @@ export interface PolicySuggestion {
   name: string;
   /** Whether the name is that of a Compose or Swarm service */
   isService: boolean;
+  /** Its Compose project or Swarm stack */
+  project?: string;
   /** Items for the label weir.ingress */
   ingress: string[];
   /** Items for the label weir.egress */

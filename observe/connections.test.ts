@@ -16,7 +16,7 @@ function open() {
       destination === '10.0.0.9'
         ? undefined
         : {
-            ...{ subject: 'web', isService: true, networks: ['shop'] },
+            ...{ subject: 'web', isService: true, selector: {}, networks: ['shop'] },
             peer: direction === 'egress' ? destination : source,
           },
   });
@@ -58,4 +58,13 @@ test('limits its size and the number of events per second', () => {
   assert.equal(ready.length, 2_000);
   state.now += 1_000;
   assert.equal(log.countEvent(), true);
+});
+
+test('clients outside are one entry, and a busy container replaces its own entries', () => {
+  const { log, add, list } = open();
+  add({ sourceEndpoint: 7, destination: '10.0.0.7', destinationPort: 80 });
+  for (const source of ['192.0.2.1', '192.0.2.2']) add({ direction: INGRESS, source, sourceIdentity: 2 });
+  assert.equal(log.since(0).length, 2);
+  for (let port = 1; port <= 10_010; port++) add({ sourceEndpoint: 8, destinationPort: port });
+  assert.ok(list().includes('egress 10.0.0.7 6 80'));
 });

@@ -3,6 +3,7 @@
  * connections between the same ends, with the same protocol and port, are one entry.
  */
 import { CtState, EventType, PolicyDirection } from '../bpf/index.ts';
+import { isOutside } from '../policy/index.ts';
 import type { FlowEvent } from './event.ts';
 
 /** Names of both ends, as in rules. */
@@ -10,10 +11,14 @@ export interface ConnectionEnds {
   /** Name of the container, or of its service. */
   subject: string;
   isService: boolean;
+  /** Its Compose project or Swarm stack. */
+  project?: string;
+  /** Labels that select it and no other one. */
+  selector: Record<string, string>;
   /** Networks of the container. */
   networks: readonly string[];
   peer: string;
-  /** Container ID and address, if the peer is one of the DNS names of that address. */
+  /** Container ID and address, if the peer is outside: the container may resolve names to it, also later. */
   resolved?: { container: string; address: string };
 }
 
@@ -34,6 +39,8 @@ export interface ConnectionLogOptions {
 }
 
 const CAPACITY = 10_000;
+/** If the log is full, endpoints with more entries lose theirs first. */
+const SHARE = 100;
 /**
  * Maximum number of events per second. Further ones are skipped, because frequent connections cause more events later.
  */
@@ -43,8 +50,9 @@ const PORTS = new Set([6, 17, 132]);
 
 export class ConnectionLog {
   readonly #options: ConnectionLogOptions;
-  /** Sorted by the last connection, oldest first. Undefined if no rule can contain one of the ends. */
-  readonly #seen = new Map<string, SeenConnection | undefined>();
+  /** By endpoint, sorted by the last connection, oldest first. Undefined if no rule can contain one of the ends. */
+  readonly #seen = new Map<number, Map<string, SeenConnection | undefined>>();
+  #size = 0;
   #second = 0;
   #events = 0;
 
@@ -66,20 +74,32 @@ export class ConnectionLog {
     const isEgress = event.direction === PolicyDirection.DIRECTION_EGRESS;
     const [subject, peer] = isEgress
       ? [event.sourceEndpoint, event.destination]
-      : [event.destinationEndpoint, event.source];
-    const key = `${isEgress} ${subject} ${peer} ${event.protocol} ${event.destinationPort}`;
-    const known = this.#seen.has(key) ? this.#seen.get(key) : this.#describe(event, isEgress);
-    this.#seen.delete(key);
-    this.#seen.set(key, known && { ...known, lastSeen: this.#options.now() });
-    const [oldest] = this.#seen.keys();
-    if (this.#seen.size > CAPACITY && oldest !== undefined) this.#seen.delete(oldest);
+      : [event.destinationEndpoint, isOutside(event.sourceIdentity) ? 'world' : event.source];
+    const key = `${isEgress} ${peer} ${event.protocol} ${event.destinationPort}`;
+    const own = this.#seen.get(subject) ?? new Map<string, SeenConnection | undefined>();
+    const known = own.has(key) ? own.get(key) : this.#describe(event, isEgress);
+    if (!own.delete(key)) this.#size++;
+    own.set(key, known && { ...known, lastSeen: this.#options.now() });
+    this.#seen.delete(subject);
+    this.#seen.set(subject, own);
+    this.#trim();
   }
 
   /** Returns the connections observed since a time. */
   since(time: number): SeenConnection[] {
-    return [...this.#seen.values()].filter(
-      (seen) => seen !== undefined && seen.lastSeen >= time,
-    ) as SeenConnection[];
+    const all = [...this.#seen.values()].flatMap((own) => [...own.values()]);
+    return all.flatMap((seen) => (seen !== undefined && seen.lastSeen >= time ? seen : []));
+  }
+
+  /** Removes the oldest entry of an endpoint with many, or else of the one that has been silent the longest. */
+  #trim(): void {
+    if (this.#size <= CAPACITY) return;
+    const all = [...this.#seen];
+    const [endpoint, own] = all.find(([, { size }]) => size > SHARE) ?? all[0]!;
+    const [oldest = ''] = own.keys();
+    own.delete(oldest);
+    if (own.size === 0) this.#seen.delete(endpoint);
+    this.#size--;
   }
 
   #describe(event: FlowEvent, isEgress: boolean): SeenConnection | undefined {

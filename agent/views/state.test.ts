@@ -67,7 +67,11 @@ const parts: Parts = partsOf({
     hosts: { mtu: () => 1500 },
     endpoints: {
       list: () => [
-        { ...view, addresses: ['10.210.0.9', 'fd00::9'], owner: { identity: 300, containerName: 'web' } },
+        {
+          ...view,
+          addresses: ['10.210.0.9', 'fd00::9'],
+          owner: { identity: 300, containerName: 'web', labels: [] },
+        },
         { ...view, addresses: ['10.210.0.8'], endpointId: 8 },
       ],
     },

@@ -16,7 +16,7 @@ import { previewOf } from './policy-preview.ts';
 import { reportOf } from './policy-report.ts';
 import { waitForPolicy } from './policy-wait.ts';
 import { namedService, publishedPorts, serviceViews } from './services.ts';
-import { suggestionsFor, withAllNames } from './suggestions.ts';
+import { namedBy, suggestionsFor, withAllNames } from './suggestions.ts';
 import { statusOf } from './status.ts';
 import { ClusterCommands } from '../cluster/commands.ts';
 import { nodeFacts } from './node.ts';
@@ -97,13 +97,18 @@ async function importPolicy(parts: Parts, ...request: Parameters<AgentState['imp
 
 /** Throws UserError NETWORK_NOT_FOUND. */
 function suggestionsOf(
-  { connections, learnedNames, networks }: Parts,
+  { connections, datapath, learnedNames, networks }: Parts,
   { network, seconds }: Parameters<AgentState['suggestions']>[0],
 ): api.PolicySuggestion[] {
   const name = network === undefined ? undefined : findNetwork(networks, network).name;
   return suggestionsFor(
     withAllNames(connections.since(Date.now() - seconds * 1000), learnedNames.all()),
     name,
+    datapath.endpoints
+      .list()
+      .flatMap(({ owner }) =>
+        owner === undefined || owner.containerName === '' ? [] : namedBy(owner.containerName, owner.labels),
+      ),
   );
 }
 

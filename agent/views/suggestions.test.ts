@@ -2,9 +2,10 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { Endpoint } from '../../datapath/index.ts';
 import type { ConnectionEnds, FlowEvent, SeenConnection } from '../../observe/index.ts';
-import { endsOf, suggestionsFor, withAllNames } from './suggestions.ts';
+import { endsOf, namedBy, suggestionsFor, withAllNames } from './suggestions.ts';
 
 const SERVICE = 'container:com.docker.compose.service=';
+const API = namedBy('shop_api_1', ['weir:network=shop', `${SERVICE}api`]);
 
 function endpoint(endpointId: number, address: string, containerName: string, ...labels: string[]): Endpoint {
   const owner = { containerId: containerName, containerName, labels: ['weir:network=shop', ...labels] };
@@ -36,7 +37,7 @@ test('finds names for both ends that are valid in rules', () => {
   assert.equal(ends('ingress', { source: '198.51.100.1' })?.peer, 'world');
   assert.equal(ends('ingress', { source: '10.0.0.254', sourceIdentity: 1 })?.peer, 'host');
   assert.deepEqual(ends('ingress', { source: '10.0.0.1' }), {
-    ...{ subject: 'api', isService: true, networks: ['shop'], peer: 'api' },
+    ...{ ...API, peer: 'api' },
   });
   for (const unknown of [3, 9])
     assert.equal(ends('egress', { sourceEndpoint: unknown, destination: '10.0.0.1' }), undefined);
@@ -44,7 +45,7 @@ test('finds names for both ends that are valid in rules', () => {
 
 test('suggests one rule for each service, for which the labels are valid', () => {
   const seen = (change: Partial<SeenConnection>): SeenConnection => ({
-    ...{ subject: 'api', isService: true, networks: ['shop'], peer: 'db', direction: 'egress' },
+    ...{ ...API, peer: 'db', direction: 'egress' },
     ...{ protocol: 6, port: 5432, lastSeen: 0, ...change },
   });
   const all = [
@@ -52,7 +53,7 @@ test('suggests one rule for each service, for which the labels are valid', () =>
     seen({ peer: 'api.example.com', port: 443 }),
     seen({ peer: '192.0.2.53', port: 53, protocol: 17 }),
     seen({ direction: 'ingress', peer: 'world', port: 80 }),
-    seen({ subject: 'bot', isService: false, networks: ['lab'], peer: '192.0.2.53', port: 53, protocol: 17 }),
+    seen({ ...namedBy('bot', ['weir:network=lab']), peer: '192.0.2.53', port: 53, protocol: 17 }),
   ];
   const suggestions = suggestionsFor(all);
   assert.deepEqual(
@@ -63,6 +64,7 @@ test('suggests one rule for each service, for which the labels are valid', () =>
     ],
   );
   assert.deepEqual(suggestions[1]?.rule, {
+    labels: ['suggested=bot', 'container=bot'],
     endpointSelector: { matchLabels: { 'weir:name': 'bot' } },
     ingress: [{ fromEntities: ['none'] }],
     egress: [{ toCIDR: ['192.0.2.53/32'], toPorts: [{ ports: [{ port: '53', protocol: 'UDP' }] }] }],
@@ -75,7 +77,7 @@ test('suggests one rule for each service, for which the labels are valid', () =>
 
 test('distinguishes a service and a container with the same name', () => {
   const seen: SeenConnection = {
-    ...{ subject: 'api', isService: true, networks: ['shop'], peer: 'db', direction: 'egress' },
+    ...{ ...API, peer: 'db', direction: 'egress' },
     ...{ protocol: 6, port: 5432, lastSeen: 0 },
   };
   const suggestions = suggestionsFor([seen, { ...seen, isService: false, port: 80 }]);
@@ -97,4 +99,37 @@ test('suggests all names that a container has resolved to an address, and a labe
     'b.test:443',
     'weir:name=my.db:443',
   ]);
+});
+
+test('rules select the services of one project or stack, also those without connections', () => {
+  const named = (...labels: string[]) =>
+    namedBy('any', ['weir:network=shop', ...labels.map((each) => `container:com.docker.${each}`)]);
+  const seen = {
+    ...named('compose.service=db', 'compose.project=shop'),
+    peer: 'api',
+    protocol: 6,
+    port: 80,
+    lastSeen: 0,
+  };
+  const idle = [
+    named('compose.service=db', 'compose.project=blog'),
+    named('swarm.service.name=st_web', 'stack.namespace=st'),
+  ];
+  const found = suggestionsFor([{ ...seen, direction: 'ingress' }], 'shop', idle);
+  assert.deepEqual(
+    found.map(({ project, name, ingress }) => `${project} ${name} ${ingress.join()}`).toSorted(),
+    ['blog db ', 'shop db api:80', 'st web '],
+  );
+  assert.deepEqual(found[2]?.rule['endpointSelector'], {
+    matchLabels: {
+      'container:com.docker.swarm.service.name': 'st_web',
+      'container:com.docker.stack.namespace': 'st',
+    },
+  });
+});
+
+test('a peer on another network is named by that network', () => {
+  const remote = () => ({ name: 'db', labels: ['weir:network=back'] });
+  const event = { sourceEndpoint: 1, destination: '10.0.1.2' } as FlowEvent;
+  assert.equal(endsOf({ ...names, remote }, event, 'egress')?.peer, 'weir:network=back');
 });

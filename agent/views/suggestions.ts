@@ -4,21 +4,14 @@ import type { api } from '../../base/index.ts';
 import type { Endpoint } from '../../datapath/index.ts';
 import { NAME_LABEL, NETWORK_LABEL, RESERVED } from '../../identity/index.ts';
 import type { ConnectionEnds, FlowEvent, SeenConnection } from '../../observe/index.ts';
-import { ruleOfTexts } from '../../policy/index.ts';
+import { ruleOfTexts, SERVICE_LABELS, STACK_LABEL } from '../../policy/index.ts';
 import type { LearnedName } from '../dns/learned-names.ts';
 
-const SERVICE_LABELS = [
-  'container:com.docker.compose.service',
-  'container:com.docker.swarm.service.name',
-] as const;
-const NETWORK = `${NETWORK_LABEL}=`;
+const PROJECT_LABEL = 'container:com.docker.compose.project';
 const DNS_PORT = 53;
 const SUFFIX: Record<number, string> = { 17: '/udp', 132: '/sctp' };
 
-interface Named {
-  name: string;
-  isService: boolean;
-}
+type Named = Omit<ConnectionEnds, 'peer' | 'resolved'>;
 
 export interface EndNames {
   endpoints: () => readonly Endpoint[];
@@ -28,12 +21,21 @@ export interface EndNames {
   nameOf: (address: string) => string | undefined;
 }
 
-function namedBy(containerName: string, labels: readonly string[]): Named {
-  for (const key of SERVICE_LABELS) {
-    const label = labels.find((each) => each.startsWith(`${key}=`));
-    if (label !== undefined) return { name: label.slice(key.length + 1), isService: true };
+/** Returns how rules name a container: as its service, if it has one. */
+export function namedBy(containerName: string, labels: readonly string[]): Named {
+  const valuesOf = (key: string): string[] =>
+    labels.flatMap((label) => (label.startsWith(`${key}=`) ? label.slice(key.length + 1) : []));
+  const networks = valuesOf(NETWORK_LABEL);
+  for (const [serviceKey, projectKey] of [
+    [SERVICE_LABELS[0], PROJECT_LABEL],
+    [SERVICE_LABELS[1], STACK_LABEL],
+  ] as const) {
+    const [[subject], [project]] = [valuesOf(serviceKey), valuesOf(projectKey)];
+    if (subject === undefined) continue;
+    const selector = { [serviceKey]: subject, ...(project !== undefined && { [projectKey]: project }) };
+    return { subject, isService: true, selector, networks, ...(project !== undefined && { project }) };
   }
-  return { name: containerName, isService: false };
+  return { subject: containerName, isService: false, selector: { [NAME_LABEL]: containerName }, networks };
 }
 
 function bracketed(address: string): string {
@@ -60,25 +62,23 @@ export function endsOf(
       : [event.destinationEndpoint, event.source, event.sourceIdentity];
   const subject = names.endpoints().find(({ endpointId }) => endpointId === number)?.owner;
   if (subject === undefined || subject.containerName === '') return undefined;
-  const outside = direction === 'egress' ? (names.nameOf(address) ?? bracketed(address)) : 'world';
-  const peer = identity === RESERVED.host ? 'host' : (peerText(containerAt(names, address)) ?? outside);
-  const { name, isService } = namedBy(subject.containerName, subject.labels);
-  const networks = subject.labels.flatMap((label) =>
-    label.startsWith(NETWORK) ? label.slice(NETWORK.length) : [],
-  );
+  const own = namedBy(subject.containerName, subject.labels);
+  if (identity === RESERVED.host) return { ...own, peer: 'host' };
+  const container = containerAt(names, address);
+  if (container !== undefined) return { ...own, peer: peerText(container, own) };
+  if (direction === 'ingress') return { ...own, peer: 'world' };
   return {
-    subject: name,
-    isService,
-    networks,
-    peer,
-    ...(peer === names.nameOf(address) && { resolved: { container: subject.containerId, address } }),
+    ...own,
+    peer: names.nameOf(address) ?? bracketed(address),
+    resolved: { container: subject.containerId, address },
   };
 }
 
-/** Returns a label for a name that would be read as an entity, an address or a DNS name. */
-function peerText(named: Named | undefined): string | undefined {
-  if (named === undefined || !/\.|^(\d+|world|host|cluster|all|none)$/.test(named.name)) return named?.name;
-  return `${named.isService ? SERVICE_LABELS[0] : NAME_LABEL}=${named.name}`;
+/** Returns a label for a container on another network, or whose name would be read as an entity, address or DNS name. */
+function peerText({ subject: name, selector, networks }: Named, own: Named): string {
+  if (networks.length > 0 && !networks.some((network) => own.networks.includes(network)))
+    return `${NETWORK_LABEL}=${networks[0]}`;
+  return /\.|^(\d+|world|host|cluster|all|none)$/.test(name) ? `${Object.keys(selector)[0]}=${name}` : name;
 }
 
 /** Returns a connection for each name that its container has resolved to the address: sites often share one. */
@@ -108,25 +108,46 @@ function itemsOf(connections: readonly SeenConnection[]): string[] {
   return [...new Set(items)].toSorted();
 }
 
-/** Returns a suggestion for each container or service with connections, sorted by name. */
-export function suggestionsFor(seen: readonly SeenConnection[], network?: string): api.PolicySuggestion[] {
+/**
+ * Returns a suggestion for each container or service with connections, sorted by name. If a network is given and has some,
+ * also for the others of `running` on it.
+ */
+export function suggestionsFor(
+  seen: readonly SeenConnection[],
+  network?: string,
+  running: readonly Named[] = [],
+): api.PolicySuggestion[] {
   const found = seen.filter(({ networks }) => network === undefined || networks.includes(network));
-  const subjects = new Map(found.map((each) => [`${each.isService} ${each.subject}`, each]));
-  return [...subjects.values()]
-    .map(({ subject: name, isService }) => {
-      const own = found.filter((each) => each.subject === name && each.isService === isService);
-      const [ingress, egress] = (['ingress', 'egress'] as const).map((direction) =>
-        itemsOf(own.filter((each) => each.direction === direction)),
-      ) as [string[], string[]];
-      const selector = { [isService ? SERVICE_LABELS[0] : NAME_LABEL]: name };
-      const texts = { ingress: ingress.join() || 'none', egress: egress.join() || 'none' };
-      return {
-        name,
-        isService,
-        ingress,
-        egress,
-        rule: { ...ruleOfTexts(selector, texts) },
-      };
-    })
+  const others = running.filter(({ networks }) => found.length > 0 && networks.includes(network ?? ''));
+  const keyOf = ({ isService, project, subject }: Named): string => `${isService} ${project} ${subject}`;
+  return [...new Map([...others, ...found].map((each) => [keyOf(each), each]))]
+    .map(([key, named]) =>
+      suggestionFor(
+        named,
+        found.filter((each) => keyOf(each) === key),
+      ),
+    )
     .toSorted((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+function suggestionFor(
+  { subject, isService, project, selector }: Named,
+  own: readonly SeenConnection[],
+): api.PolicySuggestion {
+  const [ingress, egress] = (['ingress', 'egress'] as const).map((direction) =>
+    itemsOf(own.filter((each) => each.direction === direction)),
+  ) as [string[], string[]];
+  const texts = { ingress: ingress.join() || 'none', egress: egress.join() || 'none' };
+  // as in the file of the stack
+  const name = STACK_LABEL in selector ? subject.replace(`${project}_`, '') : subject;
+  // an import replaces the rule with the same labels
+  const labels = [`suggested=${project ?? name}`, `${isService ? 'service' : 'container'}=${name}`];
+  return {
+    name,
+    isService,
+    ...(project !== undefined && { project }),
+    ingress,
+    egress,
+    rule: { labels, ...ruleOfTexts(selector, texts) },
+  };
 }

@@ -22,16 +22,25 @@ function timeOf(text: string): number {
 
 const textOf = (items: readonly string[]): string => printable(items.join(', ') || 'none');
 
+function serviceLines({ name, ingress, egress }: api.PolicySuggestion): string[] {
+  return [
+    `  ${printable(name)}:`,
+    '    labels:',
+    `      weir.ingress: '${textOf(ingress)}'`,
+    `      weir.egress: '${textOf(egress)}'`,
+  ];
+}
+
 /** Returns labels for a Compose file, and flags for containers that Compose has not started. */
 function labelsText(suggestions: readonly api.PolicySuggestion[]): string {
   if (suggestions.length === 0)
     return 'No connections were seen. Use the containers for a while, then try again.\n';
   const services = suggestions.filter(({ isService }) => isService);
-  const compose = services.flatMap(({ name, ingress, egress }) => [
-    `  ${printable(name)}:`,
-    '    labels:',
-    `      weir.ingress: '${textOf(ingress)}'`,
-    `      weir.egress: '${textOf(egress)}'`,
+  const projects = [...new Set(services.map(({ project }) => project))];
+  const compose = projects.flatMap((project) => [
+    ...(projects.length > 1 ? [`--- # ${printable(project ?? 'without a project')}`] : []),
+    'services:',
+    ...services.filter((each) => each.project === project).flatMap(serviceLines),
   ]);
   const containers = suggestions
     .filter(({ isService }) => !isService)
@@ -39,7 +48,7 @@ function labelsText(suggestions: readonly api.PolicySuggestion[]): string {
       ({ name, ingress, egress }) =>
         `docker run --name ${printable(name)} -l weir.ingress='${textOf(ingress)}' -l weir.egress='${textOf(egress)}' …`,
     );
-  return [...(compose.length > 0 ? ['services:', ...compose] : []), ...containers, ''].join('\n');
+  return [...compose, ...containers, ''].join('\n');
 }
 
 export function addSuggest(group: Command, context: Context): void {

@@ -156,8 +156,9 @@ names.test(
         { toPorts: [{ ports: [{ port: '53', protocol: 'ANY' }], rules: { dns: [{ matchPattern: '*' }] } }] },
       ],
     };
-    await setPolicy(host, [learn]);
     await start(host, 'learner', { network: 'shop', labels: ['app=learner'], flags: ['--dns', SERVER] });
+    assert.equal(await get(host, 'learner', 'http://other.example'), '404', 'before the rule');
+    await setPolicy(host, [learn]);
     assert.equal(await get(host, 'learner', 'http://other.example'), '404');
     assert.equal(await get(host, 'learner', `http://${SERVER}`), '404', 'nothing is denied');
     const suggested = async (): Promise<string | undefined> => {
