@@ -70,3 +70,18 @@ for (const { family, webBack: web, db } of CASTS)
       assert.ok(send(server, client, 'A') && send(client, server, 'A'));
     });
   }
+
+test('a server that connects from a low port, as for FTP, keeps its idle clients', () => {
+  const { client: server, stranger: client } = CASTS[0];
+  rig.reset();
+  const ends = [
+    { ...client, port: 42_000 },
+    { ...server, port: 21 },
+  ] as const;
+  rig.place(client, { network: server.network, groups: [server.network] });
+  connect(...ends);
+  connect({ ...server, port: 20 }, { ...client, port: 45_000 });
+  rig.policy(selecting(client.identity, 'ingress', []), 8);
+  evict();
+  assert.ok(send(...ends, 'A'));
+});

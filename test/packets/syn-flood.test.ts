@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { TraceLevel } from '../../bpf/index.ts';
 import type { ProgramName } from '../../bpf/index.ts';
+import { RESERVED } from '../../identity/index.ts';
 import { testRun } from '../../kernel/index.ts';
 import { CASTS, partner, web } from '../support/cast.ts';
 import { arriving, leaving, pass } from './case.ts';
@@ -114,4 +115,20 @@ test('a client that has not seen the SYN-ACK cannot complete the handshake', () 
     pass(rig, arriving, call.tcp({ flags: 'A', acknowledgement: 5001 }));
     lives(rig, 402_331);
   }
+});
+
+test('no number completes a handshake without a SYN-ACK', () => {
+  const { published, call, reply } = publicationOf(CASTS[0]);
+  rig.reset();
+  published([arriving, call], [leaving(web), reply.tcp({ flags: 'A' })])(rig);
+  pass(rig, arriving, call.tcp({ flags: 'A', acknowledgement: 0 }));
+  lives(rig, 56);
+});
+
+test('the handshake of another host with a published port is recorded as that of the world', () => {
+  const { published, call, reply } = publicationOf(CASTS[0]);
+  rig.reset();
+  rig.prefix(CASTS[0].world.ip, RESERVED['remote-node']);
+  published([arriving, call], [leaving(web), reply.tcp({ sequence: 5000 })])(rig);
+  assert.equal(only(rig)[1].expected, 5001);
 });

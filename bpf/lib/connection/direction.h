@@ -79,14 +79,9 @@ __noinline int direction_store(void)
 	    !is_directed(&context->destination))
 		return 0;
 	tuple = &context->packet.tuple;
-	if (is_ephemeral(tuple->source_port) != is_ephemeral(tuple->destination_port)) {
-		__u8 *is_unusual = unusual_of(clients, tuple);
-
-		if (is_ephemeral(context->reply ? tuple->source_port : tuple->destination_port))
-			*is_unusual = true;
-		if (!*is_unusual)
-			return 0;
-	}
+	if (is_ephemeral(tuple->source_port) == context->reply &&
+	    is_ephemeral(tuple->destination_port) != context->reply)
+		*unusual_of(clients, tuple) = true;
 	if (!clients->secret)
 		clients->secret = bpf_get_prandom_u32();
 	mark = direction_mark(tuple, context->reply, clients->secret);
@@ -102,6 +97,15 @@ static __always_inline bool direction_is_marked(const struct tuple *tuple, bool 
 	return mark_is_set(&weir_direction, &mark, mark.place >> 16);
 }
 
+/* Whether an earlier version, whose marks had no secret, has marked the connection before an upgrade. */
+static __always_inline bool direction_was_marked(const struct addr *responder, __be16 responder_port,
+						 __be16 initiator_port)
+{
+	const struct mark mark = mark_of(responder, responder_port, initiator_port);
+
+	return mark_is_set(&weir_direction, &mark, mark.place >> 16);
+}
+
 /* Sets `reply` for a packet without an entry. Returns false if the initiator is not known. */
 __noinline int direction_find(void)
 {
@@ -113,6 +117,9 @@ __noinline int direction_find(void)
 	if (!context || !clients)
 		return false;
 	tuple = &context->packet.tuple;
+	context->reply = direction_was_marked(&tuple->source, tuple->source_port, tuple->destination_port);
+	if (context->reply != direction_was_marked(&tuple->destination, tuple->destination_port, tuple->source_port))
+		return true;
 	if (is_ephemeral(tuple->source_port) != is_ephemeral(tuple->destination_port) && !*unusual_of(clients, tuple)) {
 		context->reply = is_ephemeral(tuple->destination_port);
 		return true;

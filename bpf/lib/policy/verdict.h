@@ -77,7 +77,7 @@ static __always_inline void ct_delete(const struct ct_key *key, const struct ct_
 		translation_delete(&weir_balance, &translation, &entry->frontend, entry->frontend_port);
 	}
 	if (key->protocol == IPPROTO_TCP && (entry->flags & CT_SERVICE) && (entry->flags & CT_REPLIED) &&
-	    !entry->answered && !entry->source_endpoint)
+	    !entry->answered && !entry->source_endpoint && entry->expected)
 		awaited_store(initiator, initiator_port, entry->frontend_port, entry->expected);
 	bpf_map_delete_elem(&weir_ct, key);
 }
@@ -127,7 +127,8 @@ __noinline int recent_add(void)
 /* Whether a TCP client outside has not completed the handshake, so that its address may be spoofed. */
 static __always_inline bool ct_is_unproven(const struct ct_entry *entry)
 {
-	return !entry->acknowledged && identity_is_world(entry->source_identity);
+	return !entry->acknowledged && !entry->source_endpoint &&
+	       ((entry->flags & CT_SERVICE) || identity_is_world(entry->source_identity));
 }
 
 /* Evaluates policy for the flow and, if it is allowed, writes the connection entry. Returns 0 or a drop reason. */
@@ -178,7 +179,7 @@ __noinline int flow_admit(void)
 	/* a SYN that reopens a connection with replies may be spoofed, so it does not shorten the timeout */
 	entry->acknowledged = ct_is_acknowledged(&context->packet) ||
 			      ((entry->flags & CT_REPLIED) && (!context->reply || context->answered));
-	if (context->reply && ct_is_unproven(entry))
+	if (context->reply && (context->packet.tcp_flags & TCP_FLAG_SYN_BIT) && ct_is_unproven(entry))
 		entry->expected = context->packet.sequence + 1;
 	ct_stamp_entry(entry, context);
 	context->expires = entry->expires;
@@ -242,7 +243,7 @@ static __always_inline bool ct_prove(struct ct_entry *entry, const struct contex
 	if (!ct_is_acknowledged(packet) || !(entry->flags & CT_REPLIED))
 		return false;
 	if (context->reply ? !(packet->tcp_flags & (TCP_FLAG_PSH_BIT | TCP_FLAG_FIN_BIT))
-			   : packet->acknowledged != entry->expected)
+			   : !entry->expected || packet->acknowledged != entry->expected)
 		return false;
 	entry->expected = context->reply ? packet->acknowledged : packet->sequence;
 	return true;
