@@ -1,5 +1,5 @@
 /** Decides which DNS names a container may resolve with which server. */
-import { NETWORK_LABEL, RESERVED } from '../../identity/index.ts';
+import { RESERVED } from '../../identity/index.ts';
 import { cidrContains, monotonicClock, parseCidr, UserError } from '../../base/index.ts';
 import type { Datapath, Endpoint, Owner } from '../../datapath/index.ts';
 import type { DockerFiles } from '../../driver/index.ts';
@@ -89,10 +89,10 @@ export class DnsRules {
     const subject = { id: owner.identity, labels: owner.labels };
     const query = { server: peer, sameNetwork: false, protocol: UDP };
     const lists = resolvableNames(policy, subject, query, datapath.enforcement.context);
+    const isOpen = !owner.noWorld && this.#accepts(address, owner, isTrusted);
     // without default deny, any server may answer, but its addresses are not learned
-    const mayAnswer =
-      (isTrusted || (!owner.noWorld && lists.length === 0)) && !this.#isIsolated(owner, address);
-    const isAudited = (): boolean => !owner.noWorld && (owner.audit === true || datapath.audit);
+    const mayAnswer = isOpen && (isTrusted || lists.length === 0);
+    const isAudited = (): boolean => isOpen && (owner.audit === true || datapath.audit);
     let domains: string[] | undefined;
     return {
       searchDomains: () => (domains ??= files.dnsServers.searchDomainsOf(owner.containerId)),
@@ -111,20 +111,22 @@ export class DnsRules {
     };
   }
 
-  /** Whether a server is a container on another network that does not accept the client. The agent could reach it. */
-  #isIsolated({ labels: source }: Owner, address: string): boolean {
-    const { endpoints, enforcement, overlay } = this.#options.datapath;
-    const server =
-      endpoints.list().find(({ addresses }) => addresses.includes(address))?.owner ??
-      overlay.list().get(address);
-    const isShared = (label: string): boolean =>
-      label.startsWith(`${NETWORK_LABEL}=`) && source.includes(label);
-    if (server === undefined || server.labels.some(isShared)) return false;
-    const query = { source, destination: server.labels, dports: [{ port: 53, protocol: 'UDP' as const }] };
+  /** Whether a server accepts the client. The agent forwards queries as the host, which reaches more servers. */
+  #accepts(address: string, { labels: source }: Owner, isTrusted: boolean): boolean {
+    const { audit, endpoints, enforcement, overlay, uplinks } = this.#options.datapath;
+    const local = endpoints.list().find(({ addresses }) => addresses.includes(address))?.owner;
+    const server = local ?? overlay.list().get(address);
+    if (server === undefined) return isTrusted || !uplinks.leadsInside(address);
+    const query = {
+      source,
+      destination: server.labels,
+      destinationAudited: audit || local?.audit === true,
+      dports: [{ port: 53, protocol: 'UDP' as const }],
+    };
     try {
-      return trace(enforcement.compiled, query, enforcement.context).ingress === 'denied';
+      return trace(enforcement.compiled, query, enforcement.context).ingress !== 'denied';
     } catch (error) {
-      if (error instanceof UserError) return true; // labels that are not known yet
+      if (error instanceof UserError) return false; // labels that are not known yet
       throw error;
     }
   }

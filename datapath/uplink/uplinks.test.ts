@@ -54,7 +54,13 @@ class Rig {
       },
       attached: () => this.pinned,
     };
-    const netlink = { links: () => this.host.links, addresses: () => this.host.addresses, routes: () => [] };
+    const netlink = {
+      links: () => this.host.links,
+      addresses: () => this.host.addresses,
+      routes: () => [],
+      link: () => undefined,
+      routeTo: () => undefined,
+    };
     return (this.uplinks = new Uplinks({ netlink, object, tcx: true, log: silentLog, names: [] }));
   }
 

@@ -11,7 +11,7 @@ import type { Uplink } from './choice.ts';
 import { sourcesOf, writeSources } from './sources.ts';
 
 export interface UplinkOptions {
-  netlink: Pick<Netlink, 'links' | 'addresses' | 'routes'>;
+  netlink: Pick<Netlink, 'link' | 'routeTo' | 'links' | 'addresses' | 'routes'>;
   object: Pick<DatapathObject, 'attach' | 'detach' | 'rename' | 'attached' | 'maps'>;
   /** Whether the kernel supports tcx. Otherwise the programs are tc filters. */
   tcx: boolean;
@@ -50,13 +50,23 @@ export class Uplinks {
   /** Returns all addresses that other machines may use. Other hosts have bridges with the same addresses as this one. */
   addresses(): string[] {
     const { netlink } = this.#options;
-    const isInside = ({ index, name, kind }: Link): boolean =>
-      OWN_DEVICE.test(name) || (kind === 'bridge' && !has(this.#current, { ifindex: index }));
-    const inside = new Set(netlink.links().flatMap((link) => (isInside(link) ? link.index : [])));
+    const inside = new Set(netlink.links().flatMap((link) => (this.#isInside(link) ? link.index : [])));
     return netlink
       .addresses()
       .filter(({ ifindex, scope }) => !inside.has(ifindex) && scope === 'global')
       .map(({ address }) => address);
+  }
+
+  /** Whether the route to an address leads to containers or virtual machines instead of an uplink. */
+  leadsInside(address: string): boolean {
+    const { netlink } = this.#options;
+    const ifindex = netlink.routeTo(address)?.ifindex;
+    const link = ifindex === undefined ? undefined : netlink.link(ifindex);
+    return link !== undefined && this.#isInside(link);
+  }
+
+  #isInside({ index, name, kind }: Link): boolean {
+    return OWN_DEVICE.test(name) || (kind === 'bridge' && !has(this.#current, { ifindex: index }));
   }
 
   /**

@@ -113,3 +113,23 @@ bypass.test('a name in a label does not open a DNS server on another network', a
     /REFUSED/,
   );
 });
+
+bypass.test(
+  'forwarded queries reach no server that is closed for the client, also in audit mode',
+  async (host) => {
+    await start(host, 'auditor', { network: NETWORK, labels: [EGRESS], flags: MOUNT });
+    await host.weir('endpoint', 'config', 'auditor', 'PolicyAuditMode=enable');
+    await create(host, 'apart');
+    await host.docker('network', 'create', 'bridged');
+    const closed = await start(host, 'closed', { network: NETWORK, labels: ['weir.ingress=host'] });
+    await start(host, 'trusting', { network: NETWORK, labels: [EGRESS], flags: ['--dns', closed, ...MOUNT] });
+    for (const [client, server] of [
+      ['trusting', closed],
+      ['auditor', await start(host, 'apart', { network: 'apart' })],
+      ['auditor', await start(host, 'bridged', { network: 'bridged' })],
+    ] as const) {
+      const dig = debianProgram('dig', `@${server}`, '+tries=1', 'api.example');
+      assert.match(await host.docker('exec', client, ...dig), /REFUSED/, server);
+    }
+  },
+);
