@@ -143,6 +143,8 @@ test('cloud metadata is denied unless a rule contains the address', () => {
   assert.equal(verdictOf(undefined, '198.51.100.1'), 'allowed');
   assert.equal(verdictOf(undefined, '169.254.170.2'), 'denied');
   assert.equal(verdictOf(`${metadata}:53, world`, metadata), 'denied');
+  assert.equal(verdictOf(`${metadata}:123/udp, world`, metadata), 'denied');
+  assert.equal(verdictOf(undefined, 'fd00:ec2::23'), 'denied');
   assert.equal(verdictOf('cloud', metadata, 'weir:network'), 'allowed');
   assert.equal(verdictOf('world', metadata), 'denied');
   assert.equal(verdictOf(`${metadata}:80`, metadata), 'allowed');
@@ -228,3 +230,17 @@ for (const [text, message] of [
     );
   });
 }
+
+test('a rule can allow the time server at the metadata address', () => {
+  const declared = new DeclaredRules({ mode: 'on', deniesMetadata: true, optionsOf: () => ({}) });
+  const source = ['container:weir.egress=169.254.169.254:123/udp'];
+  const query = {
+    source,
+    destination: ['cidr:169.254.169.254'],
+    dports: [{ port: 123, protocol: 'UDP' as const }],
+  };
+  assert.equal(
+    trace(compile(declared.of(source)), query, { mode: 'default', groupOf: () => 0 }).verdict,
+    'allowed',
+  );
+});

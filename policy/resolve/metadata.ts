@@ -1,21 +1,36 @@
 /** Exceptions to the default rules, which deny the metadata services of clouds. */
 import type { CompiledItem, CompiledRule } from './compile.ts';
-import { DNS_PORT } from './entry.ts';
+import { DNS_PORT, entryCovers, portSet } from './entry.ts';
 
 /** On Google Cloud and Oracle Cloud, the metadata service is also the DNS server. */
 export const METADATA_DNS = '169.254.169.254/32';
 
-/** Removes default rules if another rule allows one of their addresses by name. Labels that only restrict do not count. */
+/** The TCP port on which all these services give credentials, and further ones of some. */
+const CREDENTIALS = [80, 443, 8080].map((port) => portSet(6, { port, bits: 16 }));
+
+/**
+ * Removes default rules if another rule allows one of their addresses by name. If it allows other ports only, such as that of
+ * the time server, those for credentials stay denied. Labels that only restrict do not count.
+ */
 export function withoutOverridden(rules: CompiledRule[]): CompiledRule[] {
   if (rules.every(({ rule }) => rule.isDefault !== true)) return rules;
-  const items = rules.flatMap(({ rule, items }) => (rule.layer === 'labels' ? [] : items.egress));
-  const allowed = rangesOf(
-    items.filter(({ verdict, ports }) => verdict === 'allow' && ports.some(({ port }) => port !== DNS_PORT)),
-  );
-  return rules.filter(
-    ({ rule, items }) =>
-      rule.isDefault !== true || !rangesOf(items.egress).some((cidr) => allowed.includes(cidr)),
-  );
+  const allowing = rules
+    .flatMap(({ rule, items }) => (rule.layer === 'labels' ? [] : items.egress))
+    .filter(({ verdict, peers }) => verdict === 'allow' && peers.ranges.length > 0);
+  return rules.flatMap((rule) => (rule.rule.isDefault === true ? remainderOf(rule, allowing) : rule));
+}
+
+function remainderOf(rule: CompiledRule, allowing: readonly CompiledItem[]): CompiledRule[] {
+  const denied = rangesOf(rule.items.egress);
+  const named = allowing
+    .filter((item) => rangesOf([item]).some((cidr) => denied.includes(cidr)))
+    .flatMap(({ ports }) => ports);
+  if (named.every(({ port }) => port === DNS_PORT)) return [rule];
+  const ports = CREDENTIALS.filter((port) => !named.some((set) => entryCovers(set, port)));
+  if (ports[0] !== CREDENTIALS[0]) return [];
+  return [
+    { ...rule, items: { ...rule.items, egress: rule.items.egress.map((item) => ({ ...item, ports })) } },
+  ];
 }
 
 function rangesOf(items: readonly CompiledItem[]): string[] {
