@@ -1,4 +1,5 @@
 /** Implements Docker's requests for pools and addresses. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { UserError, addressBits, cidrContains, parseAddress, systemClock } from '../base/index.ts';
 import type { Cidr } from '../base/index.ts';
 import { ANY, NONE, UNKNOWN } from './address-block.ts';
@@ -27,6 +28,8 @@ import { recordSharedPools } from './shared-pools.ts';
 
 /** Prefix of the owner's id for addresses of services. */
 const SERVICE = 'service:';
+/** Time after which the address of a stopped container is preferred to waiting for a further slice. */
+const GROW_MS = 1_000;
 
 export class Ipam {
   /** Called for each container address that is not specified in the request. */
@@ -337,20 +340,31 @@ export class Ipam {
   async #next(pool: Pool, claims: Claims): Promise<string> {
     let address = await this.#take(pool, claims);
     let failure: Error | undefined;
+    const ofStopped = { configured: claims.configured, existing: NONE };
     try {
-      while (address === undefined && (await this.#grow(pool))) address = await this.#take(pool, claims);
+      address ??= await this.#takeFurther(pool, claims, ofStopped);
     } catch (error) {
       failure = error as Error; // a further slice needs the shared store
     }
     // If no other address is free, uses that of a stopped container, and at last one that a container is configured
     // with.
-    address ??= await this.#take(pool, { configured: claims.configured, existing: NONE });
+    address ??= await this.#take(pool, ofStopped);
     if (address === undefined && failure !== undefined) throw failure;
     address ??= await this.#take(pool, ANY);
     while (address === undefined && (await this.reclaim(pool.cidr.text)))
       address = await this.#take(pool, ANY);
     if (address === undefined) throw exhausted(pool, this.#pools.blockOf(pool), this.slices);
     return address;
+  }
+
+  /** Takes an address that is added to a full pool, or one of `fallback` if the shared store is slow. */
+  async #takeFurther(pool: Pool, claims: Claims, fallback: Claims): Promise<string | undefined> {
+    const grown = this.#grow(pool);
+    const isShared = this.slices.of(pool.cidr.text) !== undefined;
+    const isLate = isShared && (await Promise.race([grown, sleep(GROW_MS)])) === undefined;
+    const address = isLate ? await this.#take(pool, fallback) : undefined;
+    if (address !== undefined || !(await grown)) return address;
+    return (await this.#take(pool, claims)) ?? this.#takeFurther(pool, claims, fallback);
   }
 
   /** Adds addresses to a full pool: a slice of its subnet, or a further subnet. */

@@ -18,6 +18,14 @@ test('uses the address of a stopped container if a further slice cannot be claim
   assert.equal(await next(at.ipam, id), '10.77.0.32/24');
   await assert.rejects(next(at.ipam, id), /not reachable/);
   await at.ipam.releaseAddress(id, '10.77.0.32');
+  const { slices } = at.ipam;
+  at.ipam.slices = { ...slices, extend: () => new Promise(() => {}) };
+  await next(at.ipam, id);
+  at.ipam.assign('10.77.0.32', { id: 'b', name: 'other' });
+  await at.ipam.releaseAddress(id, '10.77.0.32');
+  assert.equal(await next(at.ipam, id), '10.77.0.32/24', 'also if the claim gets no answer');
+  await at.ipam.releaseAddress(id, '10.77.0.32');
+  at.ipam.slices = slices;
   at.ipam.claims = () => Promise.resolve({ existing: new Set(), configured: new Set(['10.77.0.32']) });
   await assert.rejects(next(at.ipam, id), /not reachable/, 'the --ip of a stopped container stays free');
 });

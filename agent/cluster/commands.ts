@@ -102,6 +102,7 @@ export class ClusterCommands {
       managed.isLeaving = false;
       containers!.resume();
       hosts!.resume();
+      this.#parts.cluster!.claims.resume();
       throw error;
     }
     await managed.leave();

@@ -3,7 +3,7 @@
  * there when it is removed anywhere while no container uses it.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { describeError, parseCidr } from '../../base/index.ts';
+import { addressFromNumber, addressNumber, describeError, parseCidr } from '../../base/index.ts';
 import type { Log } from '../../base/index.ts';
 import type { DockerNetworkSpec, Networks, NetworkSpecs } from '../../driver/index.ts';
 import type { Entry, Store, Watch, WatchEvent } from '../../kvstore/index.ts';
@@ -29,6 +29,8 @@ export interface ClusterNetworksOptions {
 const PREFIX = 'networks/';
 /** Key in the local store of the networks that both this host and the cluster have. */
 const COMMON = 'cluster/networks';
+/** Label of the networks that the agent has created. It may end before it has stored their IDs. */
+const COPY_LABEL = 'weir.copy';
 
 interface SharedNetwork extends DockerNetworkSpec {
   /** Its ID on the host that has published it. A later network with the same name has another one. */
@@ -107,11 +109,20 @@ export class ClusterNetworks {
   async #compareOne(network: Common, spec: SharedNetwork | undefined): Promise<void> {
     if (spec === undefined) return this.#publish(network);
     const known = this.#common.get(network.name);
-    const isKnown = known?.id === network.id && known.origin === spec.origin;
+    const isShared = known?.id === network.id;
+    const own = isShared && known.origin === spec.origin ? spec : await this.#options.docker.read(network.id);
+    if (!hasSameOptions(own, spec))
+      // the user may have created it with restrictions that the cluster's network lacks
+      return isShared || COPY_LABEL in own.Labels
+        ? this.#replace(network, spec, 'other options')
+        : this.#report(
+            network.name,
+            'it has other options on this host: remove it here to get those of the cluster',
+          );
     if (!subnetsOf(spec).every((subnet) => network.subnets.includes(subnet)))
       return this.#replace(network, spec, 'another subnet');
-    if (!isKnown && !hasSameOptions(await this.#options.docker.read(network.id), spec))
-      return this.#replace(network, spec, 'other options');
+    if (!isDeepStrictEqual(addressesOf(own), addressesOf(spec)))
+      return this.#replace(network, spec, 'another gateway or address range');
     this.#common.set(network.name, { ...network, ...originOf(spec) });
     this.#problems.delete(network.name);
   }
@@ -176,6 +187,10 @@ export class ClusterNetworks {
       this.#report(spec.Name, `it has ${difference} on this host: ${describeError(error)}`);
       return;
     }
+    this.#options.log.warn('a network is replaced by that of the cluster', {
+      network: spec.Name,
+      difference,
+    });
     await this.#forget(network, false);
   }
 
@@ -191,7 +206,10 @@ export class ClusterNetworks {
     const { origin: _, ...spec } = shared;
     const { Name: name } = spec;
     try {
-      const id = await this.#options.docker.create(spec);
+      const id = await this.#options.docker.create({
+        ...spec,
+        Labels: { ...spec.Labels, [COPY_LABEL]: 'true' },
+      });
       this.#common.set(name, { name, id, subnets: subnetsOf(spec), ...originOf(shared) });
       this.#problems.delete(name);
     } catch (error) {
@@ -223,6 +241,16 @@ export class ClusterNetworks {
 
 function subnetsOf({ IPAM }: DockerNetworkSpec): string[] {
   return IPAM.Config.flatMap(({ Subnet }) => (Subnet === undefined ? [] : [parseCidr(Subnet).text]));
+}
+
+/** Returns the settings of each subnet. Docker does not always show a default gateway. */
+function addressesOf({ IPAM }: DockerNetworkSpec): Set<unknown> {
+  const settings = IPAM.Config.flatMap(({ Subnet, Gateway, IPRange, AuxiliaryAddresses }) => {
+    if (Subnet === undefined) return [];
+    const gateway = Gateway || addressFromNumber(addressNumber(parseCidr(Subnet).address) + 1n);
+    return { gateway, range: IPRange ?? '', auxiliary: AuxiliaryAddresses ?? {} };
+  });
+  return new Set(settings);
 }
 
 function originOf({ origin }: SharedNetwork): Pick<Common, 'origin'> {

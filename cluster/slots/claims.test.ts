@@ -251,4 +251,7 @@ test('a host that leaves claims nothing in advance', async () => {
   await Promise.all([slices.reserve('10.1.0.0/24', { hosts: 1 }), claims.releaseAll()]);
   await blocks.reserve(0);
   assert.deepEqual(await shared.list('claims/'), []);
+  claims.resume();
+  await blocks.reserve(0);
+  assert.equal(blocks.list().length, 1);
 });

@@ -111,6 +111,11 @@ export class Claims {
     });
   }
 
+  /** Claims in advance again, because the host could not leave. */
+  resume(): void {
+    this.#isLeaving = false;
+  }
+
   /** Releases all ranges for which `isUnused` returns true, because the host leaves. */
   async releaseAll(isUnused: (range: string) => boolean = () => true): Promise<void> {
     this.#isLeaving = true;
