@@ -9,7 +9,7 @@ const [VERDICT, TRACE] = [5, 4];
 const [INGRESS, EGRESS] = [1, 2];
 
 function open() {
-  const state = { now: 1_000 };
+  const state = { now: 1_000, name: '' };
   const log = new ConnectionLog({
     now: () => state.now,
     describe: ({ source, destination }, direction) =>
@@ -17,7 +17,7 @@ function open() {
         ? undefined
         : {
             ...{ subject: 'web', isService: true, selector: {}, networks: ['shop'] },
-            peer: direction === 'egress' ? destination : source,
+            peer: state.name || (direction === 'egress' ? destination : source),
           },
   });
   const add = (change: Partial<FlowEvent>): void =>
@@ -67,4 +67,13 @@ test('clients outside are one entry, and a busy container replaces its own entri
   assert.equal(log.since(0).length, 2);
   for (let port = 1; port <= 10_010; port++) add({ sourceEndpoint: 8, destinationPort: port });
   assert.ok(list().includes('egress 10.0.0.7 6 80'));
+});
+
+test('containers that have one address after each other are different peers', () => {
+  const { state, add, list } = open();
+  for (const name of ['migrate', 'backup']) {
+    Object.assign(state, { name, now: state.now + 300 });
+    add({ direction: INGRESS, source: '10.0.0.3', destinationPort: 80 });
+  }
+  assert.deepEqual(list(), ['ingress migrate 6 80', 'ingress backup 6 80']);
 });

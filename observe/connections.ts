@@ -45,13 +45,18 @@ const SHARE = 100;
  * Maximum number of events per second. Further ones are skipped, because frequent connections cause more events later.
  */
 const MAX_EVENTS = 2_000;
+/** Repeated connections are skipped within this interval. Later, their address may belong to another container. */
+const INTERVAL_MS = 200;
 const SECOND = 1_000;
 const PORTS = new Set([6, 17, 132]);
 
 export class ConnectionLog {
   readonly #options: ConnectionLogOptions;
-  /** By endpoint, sorted by the last connection, oldest first. Undefined if no rule can contain one of the ends. */
-  readonly #seen = new Map<number, Map<string, SeenConnection | undefined>>();
+  /** By endpoint, sorted by the last connection, oldest first. */
+  readonly #seen = new Map<number, Map<string, SeenConnection>>();
+  /** Kinds of connections, by address, that were added in the current interval. */
+  readonly #recent = new Set<string>();
+  #interval = 0;
   #size = 0;
   #second = 0;
   #events = 0;
@@ -75,11 +80,16 @@ export class ConnectionLog {
     const [subject, peer] = isEgress
       ? [event.sourceEndpoint, event.destination]
       : [event.destinationEndpoint, isOutside(event.sourceIdentity) ? 'world' : event.source];
-    const key = `${isEgress} ${peer} ${event.protocol} ${event.destinationPort}`;
-    const own = this.#seen.get(subject) ?? new Map<string, SeenConnection | undefined>();
-    const known = own.has(key) ? own.get(key) : this.#describe(event, isEgress);
+    const port = `${isEgress} ${event.protocol} ${event.destinationPort}`;
+    const seen = this.#isRepeated(`${subject} ${peer} ${port}`) ? undefined : this.#describe(event, isEgress);
+    if (seen !== undefined) this.#store(subject, port, seen);
+  }
+
+  #store(subject: number, port: string, seen: SeenConnection): void {
+    const key = `${seen.subject} ${seen.peer} ${seen.resolved?.address} ${port}`;
+    const own = this.#seen.get(subject) ?? new Map<string, SeenConnection>();
     if (!own.delete(key)) this.#size++;
-    own.set(key, known && { ...known, lastSeen: this.#options.now() });
+    own.set(key, seen);
     this.#seen.delete(subject);
     this.#seen.set(subject, own);
     this.#trim();
@@ -88,7 +98,16 @@ export class ConnectionLog {
   /** Returns the connections observed since a time. */
   since(time: number): SeenConnection[] {
     const all = [...this.#seen.values()].flatMap((own) => [...own.values()]);
-    return all.flatMap((seen) => (seen !== undefined && seen.lastSeen >= time ? seen : []));
+    return all.filter(({ lastSeen }) => lastSeen >= time);
+  }
+
+  #isRepeated(kind: string): boolean {
+    const interval = Math.floor(this.#options.now() / INTERVAL_MS);
+    if (interval !== this.#interval) this.#recent.clear();
+    this.#interval = interval;
+    const isRepeated = this.#recent.has(kind);
+    this.#recent.add(kind);
+    return isRepeated;
   }
 
   /** Removes the oldest entry of an endpoint with many, or else of the one that has been silent the longest. */
@@ -106,6 +125,6 @@ export class ConnectionLog {
     const direction = isEgress ? 'egress' : 'ingress';
     const ends = this.#options.describe(event, direction);
     const { protocol, destinationPort: port } = event;
-    return ends && { ...ends, direction, protocol, port, lastSeen: 0 };
+    return ends && { ...ends, direction, protocol, port, lastSeen: this.#options.now() };
   }
 }

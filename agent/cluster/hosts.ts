@@ -1,5 +1,5 @@
 /** Writes the tunnel addresses of the cluster's other hosts to the datapath, and publishes those of this host. */
-import { HOSTS as PREFIX, type Peer, SharedRecords } from '../../cluster/index.ts';
+import { HOSTS as PREFIX, type Peer, type PeerChannel, SharedRecords } from '../../cluster/index.ts';
 import type { Datapath, HostFacts } from '../../datapath/index.ts';
 import type { Store } from '../../kvstore/index.ts';
 
@@ -17,8 +17,8 @@ export interface ClusterHostsOptions {
 const RECORD = 'links';
 
 export class ClusterHosts {
-  /** Key of this host for direct messages. */
-  publicKey = '';
+  /** Direct messages to the other hosts; undefined until the agent has started. */
+  channel: PeerChannel | undefined;
   /** The other hosts by name, also those that are switched off. */
   peers: ReadonlyMap<string, Peer> = new Map();
   readonly #options: ClusterHostsOptions;
@@ -54,7 +54,7 @@ export class ClusterHosts {
         ? []
         : [{ address, routing, links: datapath.hosts.links(), addresses: datapath.ownAddresses() }];
     await this.#records.publish(
-      new Map(facts.map((each) => [RECORD, { ...each, publicKey: this.publicKey }])),
+      new Map(facts.map((each) => [RECORD, { ...each, publicKey: this.channel?.publicKey ?? '' }])),
     );
     await this.#records.keepCopy();
   }

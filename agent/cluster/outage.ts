@@ -8,6 +8,7 @@ import { PEER_CHANNEL_PORT as PORT, PeerChannel } from '../../cluster/index.ts';
 import type { Parts } from '../parts.ts';
 import { backgroundTasks } from '../subsystem.ts';
 import type { Environment, Subsystem } from '../subsystem.ts';
+import { type ObservationQuery, observationsOf } from '../views/observations.ts';
 import type { ClusterContainers, SharedContainer } from './containers.ts';
 import type { ClusterHosts } from './hosts.ts';
 
@@ -71,10 +72,8 @@ class Sender {
   }
 }
 
-export function openOutageExchange(
-  { config, supervisor }: Environment,
-  { containers, hosts, store: local }: Parts,
-): Subsystem {
+export function openOutageExchange({ config, supervisor }: Environment, parts: Parts): Subsystem {
+  const { containers, hosts, store: local } = parts;
   if (containers === undefined || hosts === undefined) return {};
   let sender: Sender | undefined;
   let server: Server | undefined;
@@ -87,9 +86,12 @@ export function openOutageExchange(
   };
   const listen = async (): Promise<void> => {
     const channel = await PeerChannel.open({ local, node: config.nodeName, peers: () => hosts.peers });
-    hosts.publicKey = channel.publicKey;
+    hosts.channel = channel;
     sender ??= new Sender(channel, containers, hosts);
-    server = await channel.listen(PORT, (node, message) => receive(node, message as Message));
+    server = await channel.listen(PORT, (node, message) => {
+      const { observe } = message as { observe?: ObservationQuery };
+      return observe === undefined ? receive(node, message as Message) : observationsOf(parts, observe);
+    });
   };
   const send = async (): Promise<void> => {
     await sender?.send({ retries: true });

@@ -9,6 +9,7 @@ import { backgroundTasks } from '../subsystem.ts';
 import type { Environment, Subsystem } from '../subsystem.ts';
 import { lostEvents } from '../views/bpf.ts';
 import { flowNames } from '../views/flow-names.ts';
+import { endNamesOf } from '../views/observations.ts';
 import { endsOf } from '../views/suggestions.ts';
 
 /** Interval at which subscribers get the number of events lost because the ring buffer was full. */
@@ -38,11 +39,7 @@ export function openMonitor(
     revisions,
   );
   const monitor = new Monitor(names);
-  const ends = {
-    endpoints: () => datapath.endpoints.list(),
-    remote: (address: string) => datapath.overlay.list().get(address),
-    nameOf: (address: string) => datapath.enforcement.namesOf(address)[0],
-  };
+  const ends = endNamesOf(datapath);
   const connections = new ConnectionLog({
     describe: (event, direction) => endsOf(ends, event, direction),
     now: Date.now,

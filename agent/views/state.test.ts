@@ -59,6 +59,7 @@ const parts: Parts = partsOf({
   config: { nodeName: 'host1' },
   identities: { get: (id: number) => ({ labels: LABELS.get(id) }), list: () => [] },
   datapath: {
+    conntrack: { list: () => Promise.resolve([]) },
     ipcache: {
       rangeOf: (id: number) => (id === RANGE ? '192.0.2.0/24' : undefined),
       sources: { host: [], nodes: [], cluster: [] },
@@ -169,9 +170,9 @@ test('lists addresses of all endpoints before the other entries of the datapath'
   );
 });
 
-test('refuses to suggest rules for an unknown network', () => {
-  assert.deepEqual(state.suggestions({ network: 'inner', seconds: 60 }), []);
-  assert.throws(() => state.suggestions({ network: 'iner', seconds: 60 }), {
+test('refuses to suggest rules for an unknown network', async () => {
+  assert.deepEqual(await state.suggestions({ network: 'inner', seconds: 60 }), []);
+  await assert.rejects(async () => state.suggestions({ network: 'iner', seconds: 60 }), {
     message: 'weir has no network "iner"',
   });
 });

@@ -5,7 +5,7 @@ import type { api } from '../../base/index.ts';
 import { isCidrIdentity, NETWORK_LABEL } from '../../identity/index.ts';
 import { compile, selectRules, trace } from '../../policy/index.ts';
 import type { Rule } from '../../policy/index.ts';
-import { findNetwork, type ServiceView } from '../../service/index.ts';
+import type { ServiceView } from '../../service/index.ts';
 import { selectEndpoints } from '../api/select.ts';
 import type { AgentState } from '../api/state.ts';
 import { bpfViews } from './bpf.ts';
@@ -16,7 +16,7 @@ import { previewOf } from './policy-preview.ts';
 import { reportOf } from './policy-report.ts';
 import { waitForPolicy } from './policy-wait.ts';
 import { namedService, publishedPorts, serviceViews } from './services.ts';
-import { namedBy, suggestionsFor, withAllNames } from './suggestions.ts';
+import { suggestionsOf } from './observations.ts';
 import { statusOf } from './status.ts';
 import { ClusterCommands } from '../cluster/commands.ts';
 import { nodeFacts } from './node.ts';
@@ -93,23 +93,6 @@ async function importPolicy(parts: Parts, ...request: Parameters<AgentState['imp
     count: imported.length,
     rules: reportOf(parts, parts.datapath.enforcement.compiled, imported),
   };
-}
-
-/** Throws UserError NETWORK_NOT_FOUND. */
-function suggestionsOf(
-  { connections, datapath, learnedNames, networks }: Parts,
-  { network, seconds }: Parameters<AgentState['suggestions']>[0],
-): api.PolicySuggestion[] {
-  const name = network === undefined ? undefined : findNetwork(networks, network).name;
-  return suggestionsFor(
-    withAllNames(connections.since(Date.now() - seconds * 1000), learnedNames.all()),
-    name,
-    datapath.endpoints
-      .list()
-      .flatMap(({ owner }) =>
-        owner === undefined || owner.containerName === '' ? [] : namedBy(owner.containerName, owner.labels),
-      ),
-  );
 }
 
 /** Returns the settings as loaded at the start, with later changes at run time. */

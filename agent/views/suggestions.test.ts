@@ -24,7 +24,7 @@ const names = {
 };
 
 function ends(direction: 'ingress' | 'egress', change: Partial<FlowEvent>): ConnectionEnds | undefined {
-  const event = { sourceEndpoint: 1, destinationEndpoint: 1, sourceIdentity: 300, destinationIdentity: 300 };
+  const event = { sourceEndpoint: 1, destinationEndpoint: 1, sourceIdentity: 2, destinationIdentity: 2 };
   return endsOf(names, { ...event, ...change } as FlowEvent, direction);
 }
 
@@ -39,6 +39,7 @@ test('finds names for both ends that are valid in rules', () => {
   assert.deepEqual(ends('ingress', { source: '10.0.0.1' }), {
     ...{ ...API, peer: 'api' },
   });
+  assert.equal(ends('ingress', { source: '10.0.0.99', sourceIdentity: 300 }), undefined, 'has ended');
   for (const unknown of [3, 9])
     assert.equal(ends('egress', { sourceEndpoint: unknown, destination: '10.0.0.1' }), undefined);
 });

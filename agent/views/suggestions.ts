@@ -2,7 +2,7 @@
 import { familyOf } from '../../base/index.ts';
 import type { api } from '../../base/index.ts';
 import type { Endpoint } from '../../datapath/index.ts';
-import { NAME_LABEL, NETWORK_LABEL, RESERVED } from '../../identity/index.ts';
+import { isEndpointIdentity, NAME_LABEL, NETWORK_LABEL, RESERVED } from '../../identity/index.ts';
 import type { ConnectionEnds, FlowEvent, SeenConnection } from '../../observe/index.ts';
 import { ruleOfTexts, SERVICE_LABELS, STACK_LABEL } from '../../policy/index.ts';
 import type { LearnedName } from '../dns/learned-names.ts';
@@ -11,7 +11,7 @@ const PROJECT_LABEL = 'container:com.docker.compose.project';
 const DNS_PORT = 53;
 const SUFFIX: Record<number, string> = { 17: '/udp', 132: '/sctp' };
 
-type Named = Omit<ConnectionEnds, 'peer' | 'resolved'>;
+export type Named = Omit<ConnectionEnds, 'peer' | 'resolved'>;
 
 export interface EndNames {
   endpoints: () => readonly Endpoint[];
@@ -53,7 +53,7 @@ function containerAt({ endpoints, remote }: EndNames, address: string): Named | 
 /** Returns the names of both ends of a connection; undefined if a container is not known yet. */
 export function endsOf(
   names: EndNames,
-  event: FlowEvent,
+  event: Pick<FlowEvent, `${'source' | 'destination'}${'' | 'Endpoint' | 'Identity'}`>,
   direction: SeenConnection['direction'],
 ): ConnectionEnds | undefined {
   const [number, address, identity] =
@@ -66,7 +66,9 @@ export function endsOf(
   if (identity === RESERVED.host) return { ...own, peer: 'host' };
   const container = containerAt(names, address);
   if (container !== undefined) return { ...own, peer: peerText(container, own) };
-  if (direction === 'ingress') return { ...own, peer: 'world' };
+  if (isEndpointIdentity(identity)) return undefined; // the container has ended
+  if (direction === 'ingress')
+    return { ...own, peer: identity === RESERVED['remote-node'] ? 'remote-node' : 'world' };
   return {
     ...own,
     peer: names.nameOf(address) ?? bracketed(address),
@@ -78,7 +80,9 @@ export function endsOf(
 function peerText({ subject: name, selector, networks }: Named, own: Named): string {
   if (networks.length > 0 && !networks.some((network) => own.networks.includes(network)))
     return `${NETWORK_LABEL}=${networks[0]}`;
-  return /\.|^(\d+|world|host|cluster|all|none)$/.test(name) ? `${Object.keys(selector)[0]}=${name}` : name;
+  return /\.|^(\d+|world|host|remote-node|cluster|all|none)$/.test(name)
+    ? `${Object.keys(selector)[0]}=${name}`
+    : name;
 }
 
 /** Returns a connection for each name that its container has resolved to the address: sites often share one. */

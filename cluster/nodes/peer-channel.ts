@@ -23,6 +23,8 @@ const KEY = 'cluster/trust/peer-key';
 /** TLS 1.3 would also accept a server that has a certificate in place of the key. */
 const TLS = { ciphers: 'ECDHE-PSK-CHACHA20-POLY1305', maxVersion: 'TLSv1.2' } as const;
 const TIMEOUT_MS = 2_000;
+/** Time that the receiver of a request has for its answer. */
+const ANSWER_MS = 15_000;
 /** Connections from one address. A host has one at a time, but its containers can open others with its address. */
 const MAX_CONNECTIONS = 64;
 
@@ -64,8 +66,8 @@ export class PeerChannel {
     return new PeerChannel(options, key);
   }
 
-  /** Receives messages until the caller closes the server. Rejects if the port is in use. */
-  async listen(port: number, onMessage: (node: string, message: unknown) => void): Promise<Server> {
+  /** Receives messages until the caller closes the server. `onMessage` returns the answer. Rejects if the port is in use. */
+  async listen(port: number, onMessage: (node: string, message: unknown) => unknown): Promise<Server> {
     const senders = new WeakMap<TLSSocket, string>();
     const pskCallback = (socket: TLSSocket, sender: string): Buffer | null => {
       senders.set(socket, sender);
@@ -75,8 +77,9 @@ export class PeerChannel {
       const handle = async (): Promise<void> => {
         const [message, sender] = [await readLine(socket), senders.get(socket)];
         if (sender === undefined || !server.listening) throw new Error('a resumed or late connection');
-        onMessage(sender, JSON.parse(message));
-        socket.end('\n');
+        socket.setTimeout(ANSWER_MS);
+        const answer = await onMessage(sender, JSON.parse(message));
+        socket.end(`${JSON.stringify(answer) ?? ''}\n`);
       };
       handle().catch(() => socket.destroy());
     });
@@ -88,6 +91,11 @@ export class PeerChannel {
 
   /** Resolves when the other host has handled the message. */
   async send(to: string, port: number, message: unknown): Promise<void> {
+    await this.request(to, port, message, TIMEOUT_MS);
+  }
+
+  /** Resolves to the answer of the other host; undefined if it has none. */
+  async request(to: string, port: number, message: unknown, timeoutMs = ANSWER_MS): Promise<unknown> {
     const { node: identity, peers } = this.#options;
     const [host, psk] = [peers().get(to)?.address, this.#keyWith(to, identity)];
     if (host === undefined || psk === null) throw new Error('it has published no key');
@@ -99,7 +107,8 @@ export class PeerChannel {
       checkServerIdentity: () => undefined,
     });
     socket.setNoDelay().write(`${JSON.stringify(message)}\n`);
-    await readLine(socket).finally(() => socket.destroy());
+    const answer = await readLine(socket, timeoutMs).finally(() => socket.destroy());
+    return answer === '\n' ? undefined : JSON.parse(answer);
   }
 
   /** Closes a connection that is not from a host of the cluster, or else the oldest one if its address has too many. */
@@ -129,12 +138,12 @@ export class PeerChannel {
   }
 }
 
-function readLine(socket: TLSSocket): Promise<string> {
+function readLine(socket: TLSSocket, timeoutMs = TIMEOUT_MS): Promise<string> {
   return new Promise((resolve, reject) => {
     let text = '';
     socket
       .setEncoding('utf8')
-      .setTimeout(TIMEOUT_MS, () => socket.destroy())
+      .setTimeout(timeoutMs, () => socket.destroy())
       .on('error', reject)
       .on('close', () => reject(new Error('no answer')))
       .on('data', (more: string) => {

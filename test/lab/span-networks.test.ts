@@ -1,8 +1,11 @@
 /** Tests that hosts agree on the networks of their cluster. */
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
+import type { api } from '../../base/index.ts';
+import { setPolicy } from './api.ts';
 import { ClusterLab } from './cluster-lab.ts';
-import { start } from './containers.ts';
+import { reaches, start } from './containers.ts';
+import { WEIR } from './host.ts';
 import type { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 import { create, createOnAll } from './network-tests.ts';
@@ -58,3 +61,61 @@ networks.test('--ip-range and --aux-address apply on every host', async () => {
   for (const host of cluster.hosts) addresses.push(await start(host, 'inside', { network: 'part' }));
   assert.deepEqual(addresses, ['10.61.0.128', '10.61.0.161']);
 });
+
+networks.test('a host that was away gets the new gateway of a network', async (host) => {
+  const subnet = ['--subnet', '10.63.0.0/24'];
+  await createOnAll(cluster.hosts, 'gate', ...subnet);
+  await cluster.hosts[1]!.killAgent();
+  await host.docker('network', 'rm', 'gate');
+  await create(host, 'gate', ...SPAN, ...subnet, '--gateway', '10.63.0.224');
+  await cluster.startAgent(1);
+  await until('it has the gateway', async () =>
+    (await cluster.hosts[1]!.attemptDocker('network', 'inspect', 'gate')).stdout.includes('10.63.0.224'),
+  );
+});
+
+networks.test(
+  'a network that the user has created with other options stays, and is reported',
+  async (host) => {
+    const [other, subnet] = [cluster.hosts[1]!, ['--subnet', '10.64.0.0/24']];
+    const isReported = (text: string) => async () =>
+      (await other.attempt([WEIR, 'status'])).stdout.includes(text);
+    await create(other, 'obstacle', ...subnet); // so that the user is faster than the agent
+    await create(host, 'strict', ...SPAN, ...subnet);
+    await until('the subnet is in use', isReported('network strict of the cluster'));
+    await create(other, 'strict', ...SPAN, '--internal');
+    await until('the difference is reported', isReported('other options'));
+    assert.equal(await isInternal(other, 'strict'), true);
+  },
+);
+
+networks.test(
+  'suggested rules allow the connections of all hosts, also those that began earlier',
+  async (host) => {
+    const other = cluster.hosts[1]!;
+    await createOnAll(cluster.hosts, 'seen');
+    const [near, far] = [
+      await start(host, 'db', { network: 'seen' }),
+      await start(other, 'db', { network: 'seen' }),
+    ];
+    await start(host, 'pool', { network: 'seen' });
+    await start(other, 'job', { network: 'seen' });
+    await host.docker('exec', '-d', 'pool', 'sh', '-c', `sleep 60 | nc ${near} 80`);
+    const suggest = (since: string) =>
+      host.weirJson<api.PolicySuggestion[]>('policy', 'suggest', '--network', 'seen', '--since', since);
+    const connect = async (): Promise<void> => {
+      assert.equal(await reaches(other, 'job', far), true);
+      await other.run(['curl', '-s', '-m', '5', near]);
+    };
+    await connect();
+    await sleep(2000);
+    assert.deepEqual((await suggest('1s'))[0]?.ingress, ['pool:80']);
+    const all = await suggest('1h');
+    assert.deepEqual(all[0]?.ingress, ['job:80', 'pool:80', 'remote-node:80']);
+    await setPolicy(
+      host,
+      all.map(({ rule }) => rule),
+    );
+    await connect();
+  },
+);

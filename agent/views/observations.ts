@@ -1,0 +1,102 @@
+/** Collects the connections for which rules are suggested. Rules apply on all hosts, so it includes those of all. */
+import { HostError } from '../../base/index.ts';
+import type { api } from '../../base/index.ts';
+import { PEER_CHANNEL_PORT } from '../../cluster/index.ts';
+import type { Datapath } from '../../datapath/index.ts';
+import type { SeenConnection } from '../../observe/index.ts';
+import { isOutside } from '../../policy/index.ts';
+import { findNetwork } from '../../service/index.ts';
+import type { Parts } from '../parts.ts';
+import { type EndNames, endsOf, type Named, namedBy, suggestionsFor, withAllNames } from './suggestions.ts';
+
+/** IANA numbers of TCP, UDP and SCTP. */
+const WITH_PORTS = new Set([6, 17, 132]);
+
+export interface ObservationQuery {
+  network: string | undefined;
+  seconds: number;
+}
+
+interface Observations {
+  seen: SeenConnection[];
+  running: Named[];
+}
+
+export function endNamesOf(datapath: Datapath): EndNames {
+  return {
+    endpoints: () => datapath.endpoints.list(),
+    remote: (address) => datapath.overlay.list().get(address),
+    nameOf: (address) => datapath.enforcement.namesOf(address)[0],
+  };
+}
+
+/** Rejects with UserError NETWORK_NOT_FOUND, or with HostError CLUSTER_UNREACHABLE if a running host does not answer. */
+export async function suggestionsOf(parts: Parts, query: ObservationQuery): Promise<api.PolicySuggestion[]> {
+  const network = query.network === undefined ? undefined : findNetwork(parts.networks, query.network).name;
+  const others = parts.cluster?.nodes.list().filter(({ isLocal }) => !isLocal) ?? [];
+  const all = await Promise.all([
+    observationsOf(parts, { ...query, network }),
+    ...others.map(({ name }) => requestFrom(parts, name, { ...query, network })),
+  ]);
+  return suggestionsFor(
+    all.flatMap(({ seen }) => seen),
+    network,
+    all.flatMap(({ running }) => running),
+  );
+}
+
+async function requestFrom({ hosts }: Parts, node: string, observe: ObservationQuery): Promise<Observations> {
+  try {
+    const answer = await hosts?.channel?.request(node, PEER_CHANNEL_PORT, { observe });
+    if (answer === undefined) throw new Error('no answer');
+    return answer as Observations;
+  } catch (cause) {
+    throw new HostError('CLUSTER_UNREACHABLE', `read the connections of host ${node}`, {
+      cause,
+      hint: `it needs this version of weir, and TCP port ${PEER_CHANNEL_PORT}`,
+    });
+  }
+}
+
+/** Returns the connections and containers of this host. */
+export async function observationsOf(
+  { connections, datapath, learnedNames }: Parts,
+  { network, seconds }: ObservationQuery,
+): Promise<Observations> {
+  const isWanted = ({ networks }: Named): boolean => network === undefined || networks.includes(network);
+  const seen = [...connections.since(Date.now() - seconds * 1000), ...(await openConnections(datapath))];
+  const running = datapath.endpoints
+    .list()
+    .flatMap(({ owner }) =>
+      owner === undefined || owner.containerName === '' ? [] : namedBy(owner.containerName, owner.labels),
+    );
+  return { seen: withAllNames(seen.filter(isWanted), learnedNames.all()), running: running.filter(isWanted) };
+}
+
+/** Returns one of each kind. Those of a pool may have begun long ago. */
+async function openConnections(datapath: Datapath): Promise<SeenConnection[]> {
+  const kinds = (await datapath.conntrack.list())
+    .filter(({ replied, closing, protocol }) => replied && !closing && WITH_PORTS.has(protocol))
+    .map((each) => {
+      const client = isOutside(each.sourceIdentity) ? 'world' : each.source;
+      return [`${client} ${each.destination} ${each.protocol} ${each.destinationPort}`, each] as const;
+    });
+  const numbers = new Map(
+    datapath.endpoints
+      .list()
+      .flatMap(({ addresses, endpointId }) => addresses.map((address) => [address, endpointId])),
+  );
+  const names = endNamesOf(datapath);
+  return [...new Map(kinds).values()].flatMap((connection) => {
+    const { source, destination, protocol, destinationPort: port } = connection;
+    const flow = {
+      ...connection,
+      sourceEndpoint: numbers.get(source) ?? 0,
+      destinationEndpoint: numbers.get(destination) ?? 0,
+    };
+    return (['ingress', 'egress'] as const).flatMap((direction) => {
+      const ends = endsOf(names, flow, direction);
+      return ends === undefined ? [] : { ...ends, direction, protocol, port, lastSeen: Date.now() };
+    });
+  });
+}
