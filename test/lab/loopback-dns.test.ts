@@ -249,7 +249,7 @@ names.test('rules for a DNS server in a container apply also if it starts later'
   assert.equal(await get(host, 'early', 'http://api.example'), 'exit 6');
   const flags = ['--pid-file=', '--user=root', '--conf-file=/dev/null', '--no-resolv'];
   await start(host, 'resolver', {
-    ...{ network, labels: ['weir.ingress=host:53'], flags: ['--ip', address, ...MOUNT] },
+    ...{ network, labels: ['weir.ingress=early:53, host:53'], flags: ['--ip', address, ...MOUNT] },
     command: debianProgram('dnsmasq', '-k', ...flags, `--address=/api.example/${SERVER}`),
   });
   const lookup = ['exec', 'early', 'nslookup', 'api.example'];
