@@ -93,6 +93,7 @@ static __always_inline int host_frame(struct __sk_buff *skb, struct context *con
 	reason = flow_verdict(false);
 	if (reason)
 		return reason;
+	direction_store();
 	multihome_track(context);
 	fragment_store(packet, &packet->destination, packet->tuple.destination_port);
 	trace_forward(context, TRACE_TO_ENDPOINT);

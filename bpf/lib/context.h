@@ -100,10 +100,12 @@ struct context {
 	__u8 is_open;		 /* there is an entry of the same connection, with `place` */
 	__u8 place;		 /* struct ct_entry */
 	__u8 guessed;		 /* CT_GUESSED or 0 */
+	__u8 is_unproven;	 /* the entry's handshake is not complete; it has `expected` */
 	__u8 is_refused;	 /* a dropped SYN gets a reset */
 	__u8 to_ipv6;		 /* an IPv4 reply to an IPv6 client */
 	__u8 is_copy;		 /* of a broadcast or multicast: has no connection */
 	__u16 backend;		 /* number of the service's backend, 0 = not balanced */
+	__u32 expected;		 /* struct ct_entry */
 	__u32 affinity;		 /* time for which the client keeps the backend, in ticks; 0 = none */
 	struct ct_entry entry;	 /* scratch space for a new connection, not initialized */
 	struct l4_fields fields; /* scratch space for a translation */

@@ -3,11 +3,11 @@ import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { CASTS } from '../support/cast.ts';
 import type { Role } from '../support/cast.ts';
-import { packetFrom } from './case.ts';
+import { packetFrom, packetTo } from './case.ts';
 import { selecting } from './policy-entries.ts';
 import { Rig } from './rig.ts';
 
-const REDIRECTED = 7;
+const [PASSED, REDIRECTED] = [0, 7];
 const PORTS = [
   [20_002, 50_051],
   [61_004, 5432],
@@ -84,4 +84,51 @@ test('a server that connects from a low port, as for FTP, keeps its idle clients
   rig.policy(selecting(client.identity, 'ingress', []), 8);
   evict();
   assert.ok(send(...ends, 'A'));
+});
+
+for (const { family, web, host } of CASTS)
+  for (const [from, to] of PORTS)
+    for (const isClient of [true, false])
+      test(`a connection ${isClient ? 'to' : 'from'} the host, port ${from} to ${to}, keeps its direction, ${family}`, () => {
+        const [own, other] = isClient ? [from, to] : [to, from];
+        const up = (flags: string): boolean => {
+          const packet = packetFrom(web, host.ip).tcp({ sourcePort: own, destinationPort: other, flags });
+          return rig.send('from_container', web.name, packet.bytes()).action === PASSED;
+        };
+        const down = (flags: string): boolean => {
+          const packet = packetTo(web, host.ip).tcp({ sourcePort: other, destinationPort: own, flags });
+          return rig.send('to_container', web.name, packet.bytes()).action === PASSED;
+        };
+        const [client, server] = isClient ? [up, down] : [down, up];
+        rig.reset();
+        assert.ok(client('S') && server('SA') && client('A'));
+        evict();
+        rig.policy(selecting(web.identity, 'egress', []), 8);
+        assert.deepEqual([server('A'), client('A'), server('A')], [false, !isClient, !isClient]);
+      });
+
+test('a SYN of the server reverses a denied connection only if the client accepts it', () => {
+  const [client, server] = [
+    { ...CASTS[0].webBack, port: 43_000 },
+    { ...CASTS[0].db, port: 4444 },
+  ];
+  rig.reset();
+  connect(client, server);
+  rig.policy(selecting(server.identity, 'ingress', []), 8);
+  assert.equal(send(client, server, 'SA'), false);
+  assert.ok(send(server, client, 'S'));
+  assert.deepEqual([send(client, server, 'A'), send(server, client, 'A')], [false, false]);
+  connect(server, client);
+});
+
+test('ordinary connections have no mark, and the marks of a client are in one part of the map', () => {
+  const { webBack, db } = CASTS[0];
+  const partsAfter = (serverPort: number): number => {
+    const before = new Map(rig.maps.direction.entries());
+    for (let port = 44_000; port < 44_100; port++) connect({ ...webBack, port }, { ...db, port: serverPort });
+    const changed = [...rig.maps.direction.entries()].filter(([at, mark]) => mark !== before.get(at));
+    return new Set(changed.map(([at]) => Math.floor(at / 16_384))).size;
+  };
+  rig.reset();
+  assert.deepEqual([partsAfter(3000), partsAfter(50_051)], [0, 1]);
 });

@@ -132,3 +132,24 @@ test('the handshake of another host with a published port is recorded as that of
   published([arriving, call], [leaving(web), reply.tcp({ sequence: 5000 })])(rig);
   assert.equal(only(rig)[1].expected, 5001);
 });
+
+test('a change of policy does not complete a handshake', () => {
+  const { published, call, reply } = publicationOf(CASTS[0]);
+  rig.reset();
+  published([arriving, call], [leaving(web), reply.tcp({ sequence: 5000 })])(rig);
+  alter(rig, { generation: 0 });
+  pass(rig, arriving, call.tcp({ flags: 'P' }));
+  lives(rig, 56);
+  alter(rig, { generation: 0 });
+  pass(rig, arriving, call.tcp({ flags: 'A', acknowledgement: 5001 }));
+  lives(rig, 402_331);
+});
+
+test('a client whose hash is zero does not match the empty places of established connections', () => {
+  const { published, toUplink } = publicationOf(CASTS[0]);
+  rig.reset();
+  published()(rig);
+  const packet = toUplink('207.74.130.152').tcp({ sourcePort: 5000, destinationPort: 8080, flags: 'P' });
+  rig.send('from_uplink', 'uplink', packet.bytes());
+  assert.deepEqual([...rig.maps.ct.entries()], []);
+});

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Which end has opened a TCP connection between containers, in case its entry is evicted. Usually the ports show it: only
- * the initiator's is ephemeral. Otherwise its mark does. A container can remove its own marks, but forge none.
+ * Which end has opened a TCP connection between containers and hosts, in case its entry is evicted. Usually the ports
+ * show it: only the initiator's is ephemeral. Otherwise its mark does. A container can remove its own marks, but forge
+ * none.
  */
 #pragma once
 #include "../context.h"
@@ -10,6 +11,13 @@
 /* Linux chooses the ports of clients from here on. */
 #define EPHEMERAL_PORTS 32768
 #define CLIENT_PLACES 16384
+
+/*
+ * Bits of `is_unusual`, at the hashes of an address without and with its port. Both must be set: one client can fill the
+ * second ones, and the first ones alone would include all servers of an address, such as that of FTP.
+ */
+#define UNUSUAL_ADDRESS 1
+#define UNUSUAL_PORT 2
 
 /* Marks, as in weir_established. */
 struct {
@@ -21,7 +29,7 @@ struct {
 
 struct clients {
 	__u32 secret; /* of the marks; random */
-	/* by the hash of an address: it has connected from a low port to an ephemeral one, so its ports show nothing */
+	/* Ends that have connected from a low port to an ephemeral one, so that their ports show nothing. */
 	__u8 is_unusual[CLIENT_PLACES];
 };
 
@@ -37,10 +45,10 @@ static __always_inline bool is_ephemeral(__be16 port)
 	return bpf_ntohs(port) >= EPHEMERAL_PORTS;
 }
 
-/* Whether the initiators of connections to this side are stored: containers and other hosts. */
+/* Whether the initiators of connections to this side are stored: containers and hosts. */
 static __always_inline bool is_directed(const struct side *side)
 {
-	return is_container(side) || side->identity == IDENTITY_REMOTE_NODE;
+	return is_container(side) || side->identity == IDENTITY_HOST || side->identity == IDENTITY_REMOTE_NODE;
 }
 
 static __always_inline struct clients *clients_get(void)
@@ -50,12 +58,37 @@ static __always_inline struct clients *clients_get(void)
 	return bpf_map_lookup_elem(&weir_clients, &zero);
 }
 
-/* Returns `is_unusual` of the end whose port is not ephemeral. */
-static __always_inline __u8 *unusual_of(struct clients *clients, const struct tuple *tuple)
+/* Whether the ports of the packet show the initiator. `is_admitted`: `reply` is known, so an exception is recorded. */
+__noinline int ports_show_direction(__u32 is_admitted)
 {
-	const struct addr *low = is_ephemeral(tuple->source_port) ? &tuple->destination : &tuple->source;
+	struct context *context = context_get();
+	struct clients *clients = clients_get();
+	const struct tuple *tuple;
+	__u8 *address, *port;
+	bool is_request;
+	__u32 hash;
 
-	return &clients->is_unusual[hash_mix(hash_address(low) * 0x9e3779b1u) % CLIENT_PLACES];
+	if (!context || !clients)
+		return false;
+	tuple = &context->packet.tuple;
+	is_request = is_ephemeral(tuple->source_port);
+	if (is_request == is_ephemeral(tuple->destination_port))
+		return false;
+	hash = hash_mix(hash_address(is_request ? &tuple->destination : &tuple->source) * 0x9e3779b1u);
+	address = &clients->is_unusual[hash % CLIENT_PLACES];
+	hash = hash_mix(hash + (is_request ? tuple->destination_port : tuple->source_port));
+	port = &clients->is_unusual[hash % CLIENT_PLACES];
+	if (is_admitted && is_request == context->reply) {
+		*address |= UNUSUAL_ADDRESS;
+		*port |= UNUSUAL_PORT;
+	}
+	return !(*address & UNUSUAL_ADDRESS) || !(*port & UNUSUAL_PORT);
+}
+
+/* The initiator's address selects a part of the map, so that one with very many connections replaces its own marks. */
+static __always_inline __u32 direction_part(const struct tuple *tuple, bool reply)
+{
+	return bpf_ntohl(reply ? tuple->destination.word[3] : tuple->source.word[3]);
 }
 
 static __always_inline struct mark direction_mark(const struct tuple *tuple, bool reply, __u32 secret)
@@ -76,16 +109,14 @@ __noinline int direction_store(void)
 	struct mark mark;
 
 	if (!context || !clients || !context->stamped || context->guessed || context->packet.protocol != IPPROTO_TCP ||
-	    !is_directed(&context->destination))
+	    !is_directed(&context->source) || !is_directed(&context->destination) || ports_show_direction(true))
 		return 0;
 	tuple = &context->packet.tuple;
-	if (is_ephemeral(tuple->source_port) == context->reply &&
-	    is_ephemeral(tuple->destination_port) != context->reply)
-		*unusual_of(clients, tuple) = true;
 	if (!clients->secret)
 		clients->secret = bpf_get_prandom_u32();
 	mark = direction_mark(tuple, context->reply, clients->secret);
-	mark_set(&weir_direction, &mark, mark.place >> 16, is_established(context->expires, context_tick(context)));
+	mark_set(&weir_direction, &mark, direction_part(tuple, context->reply),
+		 is_established(context->expires, context_tick(context)));
 	return 0;
 }
 
@@ -94,16 +125,7 @@ static __always_inline bool direction_is_marked(const struct tuple *tuple, bool 
 {
 	const struct mark mark = direction_mark(tuple, reply, secret);
 
-	return mark_is_set(&weir_direction, &mark, mark.place >> 16);
-}
-
-/* Whether an earlier version, whose marks had no secret, has marked the connection before an upgrade. */
-static __always_inline bool direction_was_marked(const struct addr *responder, __be16 responder_port,
-						 __be16 initiator_port)
-{
-	const struct mark mark = mark_of(responder, responder_port, initiator_port);
-
-	return mark_is_set(&weir_direction, &mark, mark.place >> 16);
+	return mark_is_set(&weir_direction, &mark, direction_part(tuple, reply));
 }
 
 /* Sets `reply` for a packet without an entry. Returns false if the initiator is not known. */
@@ -117,10 +139,7 @@ __noinline int direction_find(void)
 	if (!context || !clients)
 		return false;
 	tuple = &context->packet.tuple;
-	context->reply = direction_was_marked(&tuple->source, tuple->source_port, tuple->destination_port);
-	if (context->reply != direction_was_marked(&tuple->destination, tuple->destination_port, tuple->source_port))
-		return true;
-	if (is_ephemeral(tuple->source_port) != is_ephemeral(tuple->destination_port) && !*unusual_of(clients, tuple)) {
+	if (ports_show_direction(false)) {
 		context->reply = is_ephemeral(tuple->destination_port);
 		return true;
 	}

@@ -71,7 +71,8 @@ static __always_inline bool mark_is_set(void *map, const struct mark *mark, __u3
 {
 	const __u32 *first = mark_place(map, mark, part, false), *second = mark_place(map, mark, part, true);
 
-	return first && second && (*first == mark->value || *second == mark->value);
+	/* 0 is an empty place, and a sender can choose the address for it */
+	return first && second && mark->value && (*first == mark->value || *second == mark->value);
 }
 
 /* Only established TCP connections have a timeout of more than CT_TICKS_REPLIED. */

@@ -86,18 +86,23 @@ static __always_inline int reverse_decide(struct context *context)
 }
 
 /*
- * Determines the initiator of a TCP connection between containers. If it is not known, policy must allow the connection in
- * both directions. The same applies if the container seems to be the server of a client outside. Returns 0 or a drop reason.
+ * Determines the initiator of a TCP connection between containers and hosts. If it is not known, policy must allow the
+ * connection in both directions. The same applies if the container seems to be the server of a client outside. Returns
+ * 0 or a drop reason.
  */
 static __always_inline int direction_restore(struct context *context)
 {
 	const struct tuple *tuple = &context->packet.tuple;
 
-	if (!ct_is_resumed(&context->packet) || !is_container(&context->source))
+	if (!ct_is_resumed(&context->packet) || !is_directed(&context->source))
 		return 0;
 	if (is_directed(&context->destination)) {
 		context->guessed = direction_find() ? 0 : CT_GUESSED;
-		return 0;
+		if (!context->reply || context->guessed ||
+		    (is_container(&context->source) && is_container(&context->destination)))
+			return 0;
+		/* hosts may connect by default, so ports alone must not make a denied packet a reply */
+		return reverse_decide(context);
 	}
 	if (is_ephemeral(tuple->source_port) || !is_ephemeral(tuple->destination_port))
 		return 0;

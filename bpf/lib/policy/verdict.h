@@ -131,6 +131,25 @@ static __always_inline bool ct_is_unproven(const struct ct_entry *entry)
 	       ((entry->flags & CT_SERVICE) || identity_is_world(entry->source_identity));
 }
 
+/*
+ * Returns whether the packet completes the handshake with a client outside: it acknowledges the SYN-ACK, which a sender
+ * with a spoofed address has not seen, or the server sends data.
+ */
+static __always_inline bool ct_prove(struct ct_entry *entry, const struct context *context)
+{
+	const struct packet *packet = &context->packet;
+
+	if (context->reply && (packet->tcp_flags & TCP_FLAG_SYN_BIT))
+		entry->expected = packet->sequence + 1;
+	if (!ct_is_acknowledged(packet) || !(entry->flags & CT_REPLIED))
+		return false;
+	if (context->reply ? !(packet->tcp_flags & (TCP_FLAG_PSH_BIT | TCP_FLAG_FIN_BIT))
+			   : !entry->expected || packet->acknowledged != entry->expected)
+		return false;
+	entry->expected = context->reply ? packet->acknowledged : packet->sequence;
+	return true;
+}
+
 /* Evaluates policy for the flow and, if it is allowed, writes the connection entry. Returns 0 or a drop reason. */
 __noinline int flow_admit(void)
 {
@@ -179,8 +198,9 @@ __noinline int flow_admit(void)
 	/* a SYN that reopens a connection with replies may be spoofed, so it does not shorten the timeout */
 	entry->acknowledged = ct_is_acknowledged(&context->packet) ||
 			      ((entry->flags & CT_REPLIED) && (!context->reply || context->answered));
-	if (context->reply && (context->packet.tcp_flags & TCP_FLAG_SYN_BIT) && ct_is_unproven(entry))
-		entry->expected = context->packet.sequence + 1;
+	entry->expected = context->expected;
+	if (context->is_unproven || ct_is_unproven(entry))
+		entry->acknowledged = ct_prove(entry, context);
 	ct_stamp_entry(entry, context);
 	context->expires = entry->expires;
 	context->changed = true;
@@ -228,25 +248,6 @@ static __always_inline void ct_acknowledge(struct ct_entry *entry, const struct 
 	if ((packet->tcp_flags & TCP_FLAG_ACK_BIT) && !packet->is_error && !context->destination.endpoint &&
 	    entry->expected != packet->acknowledged)
 		entry->expected = packet->acknowledged;
-}
-
-/*
- * Returns whether the packet completes the handshake with a client outside: it acknowledges the SYN-ACK, which a sender
- * with a spoofed address has not seen, or the server sends data.
- */
-static __always_inline bool ct_prove(struct ct_entry *entry, const struct context *context)
-{
-	const struct packet *packet = &context->packet;
-
-	if (context->reply && (packet->tcp_flags & TCP_FLAG_SYN_BIT))
-		entry->expected = packet->sequence + 1;
-	if (!ct_is_acknowledged(packet) || !(entry->flags & CT_REPLIED))
-		return false;
-	if (context->reply ? !(packet->tcp_flags & (TCP_FLAG_PSH_BIT | TCP_FLAG_FIN_BIT))
-			   : !entry->expected || packet->acknowledged != entry->expected)
-		return false;
-	entry->expected = context->reply ? packet->acknowledged : packet->sequence;
-	return true;
 }
 
 /* Records how far the connection is established. Returns whether that has changed. */
@@ -314,6 +315,36 @@ static __always_inline bool ct_frontend_matches(const struct ct_entry *entry, co
 	       addr_equal(&entry->frontend, &context->frontend);
 }
 
+/* Whether a SYN is from the responder of a direct connection between containers whose sockets may still exist. */
+static __always_inline bool ct_may_be_open(const struct ct_entry *entry, const struct context *context)
+{
+	return context->reply && entry->answered && !context->translated && !(entry->flags & CT_SERVICE) &&
+	       is_container(&context->source) && is_container(&context->destination);
+}
+
+/*
+ * Decides on such a SYN. The entry keeps its direction until a SYN-ACK follows, or else one SYN would let a denied
+ * connection continue. Returns 0 or a drop reason.
+ */
+static __always_inline int reversal_admit(struct ct_entry *entry, struct context *context)
+{
+	int reason;
+
+	context->reply = false;
+	reason = packet_decide();
+	if (reason)
+		return reason;
+	entry->path |= CT_REVERSING;
+	entry->stamp = 0; /* the answer takes the slow path */
+	return 0;
+}
+
+static __always_inline bool reversal_is_accepted(const struct ct_entry *entry, const struct context *context)
+{
+	return (entry->path & CT_REVERSING) && !context->reply && !context->translated && !context->packet.is_error &&
+	       (context->packet.tcp_flags & TCP_FLAG_SYN_BIT) && (context->packet.tcp_flags & TCP_FLAG_ACK_BIT);
+}
+
 /*
  * Returns the verdict on the packet in the context: 0 or a drop reason. `is_reply` means that the packet matched a
  * masquerade mapping, so it must be a reply.
@@ -342,9 +373,15 @@ __noinline int flow_verdict(__u32 is_reply)
 	}
 	context->reply = live ? high != (entry->flags & CT_INITIATOR_HIGH) : is_reply;
 	if (live && !packet->is_error && ct_is_reopened(entry->flags, packet->tcp_flags, context->reply)) {
+		if (ct_may_be_open(entry, context))
+			return reversal_admit(entry, context);
 		context->ct_flags = context->reply || ct_is_unproven(entry) ? 0 : ct_flags_reopened(entry->flags);
 		live = false;
 		context->reply = false;
+	} else if (live && reversal_is_accepted(entry, context)) {
+		context->reply = true;
+		context->ct_state = CT_REPLY;
+		return flow_admit();
 	}
 	if (is_reply && !context->reply)
 		return DROP_NO_CONNECTION;
@@ -384,6 +421,9 @@ __noinline int flow_verdict(__u32 is_reply)
 			ct_advance(entry, context, fresh);
 			return 0;
 		}
+		context->is_unproven = ct_is_unproven(entry);
+		if (context->is_unproven)
+			context->expected = entry->expected;
 	} else if (packet->is_error || (packet->tuple.is_reply && !is_reply) ||
 		   (is_reply && (becomes_ipv6(packet) || addr_is_link_local6(&packet->destination)))) {
 		/*
