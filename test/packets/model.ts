@@ -253,13 +253,18 @@ export class Model {
     return true;
   }
 
-  /** Whether a container that serves another may continue a TCP connection the datapath does not know. */
+  /**
+   * Whether a server may continue a TCP connection that the datapath does not know. If one end is the host, policy must
+   * also allow a connection from the server.
+   */
   #isServers(datagram: Datagram): boolean {
     const { protocol, from, to, isOpening } = datagram;
     const isMidway = protocol === 6 && !isOpening && from.port < EPHEMERAL && to.port >= EPHEMERAL;
-    const isBetweenContainers = [from, to].every(({ ip }) => this.#roleAt(ip) !== undefined);
+    const others = [from, to].filter(({ ip }) => this.#roleAt(ip) === undefined);
     const request = turned(datagram);
-    if (!isMidway || !isBetweenContainers || !this.#mayOpen({ ...request, isPublished: false })) return false;
+    if (!isMidway || !others.every(({ ip }) => this.#isHosts(ip))) return false;
+    const required = others.length === 0 ? [request] : [request, datagram];
+    if (!required.every((flow) => this.#mayOpen({ ...flow, isPublished: false }))) return false;
     this.#admitted.add(nameOf(request));
     return true;
   }
