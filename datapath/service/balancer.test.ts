@@ -166,6 +166,19 @@ test('a backend that takes no new connections is no longer active', () => {
   assert.deepEqual([active(fake), leads(fake)], [[], { '10.210.1.9:80/6': '' }]);
 });
 
+test('clients with affinity do not keep their backend through a port that the service has given up', () => {
+  const { fake, balancer: services } = balancer();
+  services.set({ ...WEB, hostPorts: [8080] });
+  const before = active(fake);
+  services.set({ ...WEB, hostPorts: [8080, 8081] });
+  assert.deepEqual(active(fake), before);
+  services.set({ ...WEB, hostPorts: [8081] });
+  assert.deepEqual(
+    active(fake).map((number) => before.includes(number)),
+    [false, false],
+  );
+});
+
 test('an IPv6 address of a service leads to containers with IPv4, but not to other machines', () => {
   for (const [address, slots] of [
     ['10.210.0.5', 1],

@@ -109,6 +109,9 @@ export class Balancer {
         port.key,
         entry.frontends.map(({ key }) => key),
       );
+    // with new numbers, clients with affinity do not keep these backends when another service gets the port
+    else if (before.port.hostPorts.some((each) => !port.hostPorts.includes(each)))
+      this.#numbers.release(port.key);
     try {
       this.#write(entry);
     } catch (error) {
