@@ -1,13 +1,18 @@
 /** A client tries to continue a denied connection as one that its server has opened. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { CASTS } from '../support/cast.ts';
 import type { Role } from '../support/cast.ts';
-import { packetFrom, packetTo } from './case.ts';
+import { leaving, packetFrom, packetTo, pass } from './case.ts';
+import { readDatagram } from './datagram.ts';
 import { selecting } from './policy-entries.ts';
+import { publicationOf } from './published.ts';
 import { Rig } from './rig.ts';
 
 const [PASSED, REDIRECTED] = [0, 7];
+/** An entry is updated at least after this time. */
+const STAMP_MS = 330;
 const PORTS = [
   [20_002, 50_051],
   [61_004, 5432],
@@ -132,3 +137,105 @@ test('ordinary connections have no mark, and the marks of a client are in one pa
   rig.reset();
   assert.deepEqual([partsAfter(3000), partsAfter(50_051)], [0, 1]);
 });
+
+/** Makes the entry of a connection that does not exist yet, with the server as its initiator. */
+async function prepare(client: End, server: End): Promise<void> {
+  connect({ ...client, port: 47_000 }, client);
+  send(client, server, 'A');
+  await sleep(STAMP_MS);
+  send(client, server, 'A');
+}
+
+/** Opens a connection with a packet between the fragments of the SYN. */
+function connectInFragments(client: End, server: End): void {
+  const ports = { sourcePort: client.port, destinationPort: server.port };
+  const syn = packetFrom(client, server.ip).tcp(ports).ip({ id: 7 }).payload(Buffer.alloc(12));
+  pass(rig, leaving(client), syn.fragment(0, 24));
+  send(client, server, 'A');
+  pass(rig, leaving(client), syn.fragment(24, 8));
+  assert.ok(send(server, client, 'SA') && send(client, server, 'A'));
+}
+
+for (const port of [20_002, 61_004])
+  test(`a client with port ${port} does not become the responder with a SYN in fragments`, async () => {
+    const [client, server] = [
+      { ...CASTS[0].webBack, port },
+      { ...CASTS[0].db, port: 50_051 },
+    ];
+    rig.reset();
+    await prepare(client, server);
+    connectInFragments(client, server);
+    rig.policy(selecting(server.identity, 'ingress', []), 8);
+    assert.deepEqual([send(client, server, 'A'), send(server, client, 'A')], [false, false]);
+    evict();
+    assert.deepEqual([send(client, server, 'A'), send(server, client, 'A')], [false, false]);
+  });
+
+for (const [from, to] of [
+  [61_004, 50_051],
+  [800, 2049],
+] as const) {
+  const [client, server] = [
+    { ...CASTS[0].webBack, port: from },
+    { ...CASTS[0].db, port: to },
+  ];
+
+  test(`an allowed connection from port ${from} to ${to} continues after it has lost entry and mark`, () => {
+    rig.reset();
+    rig.policy(selecting(client.identity, 'ingress', []), 8);
+    connect(client, server);
+    rig.forgetFlows();
+    assert.ok(send(server, client, 'A') && send(client, server, 'A'));
+  });
+
+  test(`a client with a server on its port ${from} stays denied after it has lost entry and mark`, () => {
+    rig.reset();
+    connect({ ...client, port: from + 1 }, client);
+    connect(client, server);
+    rig.forgetFlows();
+    rig.policy(selecting(server.identity, 'ingress', []), 8);
+    assert.deepEqual([send(server, client, 'A'), send(client, server, 'A')], [false, false]);
+  });
+}
+
+for (const cast of CASTS) {
+  const { family, web, client, uplink } = cast;
+  const { published, call, reply, hairpin } = publicationOf(cast);
+
+  for (const port of [5000, 45_000]) {
+    const request = (flags: string): boolean =>
+      rig.send('from_uplink', 'uplink', call.tcp({ sourcePort: port, flags }).bytes()).action === REDIRECTED;
+    const answer = (flags: string): boolean =>
+      rig.send('from_container', web.name, reply.tcp({ destinationPort: port, flags }).bytes()).action ===
+      REDIRECTED;
+
+    for (const flags of ['SA', 'PA'])
+      test(`a published server that sends ${flags} to port ${port} without entry and mark is not the initiator, ${family}`, () => {
+        rig.reset();
+        published()(rig);
+        assert.ok(answer(flags) && request('A') && answer('PA'));
+        rig.policy(selecting(web.identity, 'ingress', []), 8);
+        assert.deepEqual([answer('PA'), request('PA')], [false, false]);
+      });
+
+    test(`a published server that may not connect to the world continues with port ${port} after an eviction, ${family}`, () => {
+      rig.reset();
+      published()(rig);
+      rig.policy(selecting(web.identity, 'egress', []), 8);
+      assert.ok(request('S') && answer('SA') && request('A'));
+      evict();
+      assert.ok(answer('PA') && request('A'));
+    });
+  }
+
+  test(`a server keeps its published port towards another container after an eviction, ${family}`, () => {
+    const answer = packetFrom(web, client.ip).tcp({ sourcePort: 80, destinationPort: 5000, flags: 'SA' });
+    const ack = hairpin(client).tcp({ flags: 'A' });
+    rig.reset();
+    published([leaving(client), hairpin(client)], [leaving(web), answer], [leaving(client), ack])(rig);
+    evict();
+    const { bytes } = rig.send('from_container', web.name, answer.tcp({ flags: 'PA' }).bytes());
+    assert.deepEqual(readDatagram(bytes)?.from, { ip: uplink.ip, port: 8080 });
+    pass(rig, leaving(client), ack);
+  });
+}

@@ -247,8 +247,8 @@ export class Model {
     const translated = this.#translate(datagram);
     if (!translated.isPublished && !datagram.isOpening && this.#isReply(datagram)) return true;
     if (datagram.isReply) return this.#isKnown(translated);
-    if (!translated.isPublished && this.#isServers(datagram)) return true;
-    if (!this.#mayOpen(translated)) return false;
+    const isServers = !translated.isPublished && this.#isServers(datagram);
+    if (!this.#mayOpen(translated)) return isServers;
     (translated.isPublished ? this.#published : this.#admitted).add(nameOf(translated));
     return true;
   }
@@ -259,7 +259,7 @@ export class Model {
    */
   #isServers(datagram: Datagram): boolean {
     const { protocol, from, to, isOpening } = datagram;
-    const isMidway = protocol === 6 && !isOpening && from.port < EPHEMERAL && to.port >= EPHEMERAL;
+    const isMidway = protocol === 6 && !isOpening && (from.port < EPHEMERAL || to.port >= EPHEMERAL);
     const others = [from, to].filter(({ ip }) => this.#roleAt(ip) === undefined);
     const request = turned(datagram);
     if (!isMidway || !others.every(({ ip }) => this.#isHosts(ip))) return false;

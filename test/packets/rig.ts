@@ -5,8 +5,15 @@
 import { rmSync } from 'node:fs';
 import { DatapathObject, decodeEvent, EMPTY_CONFIG, TraceLevel } from '../../bpf/index.ts';
 import type { Device, Endpoint, Event, Maps, ProgramName } from '../../bpf/index.ts';
-import type { BpfMap } from '../../kernel/index.ts';
-import { hasFeature, Netlink, requireBpffs, RingBuffer, testRun, writeSysctl } from '../../kernel/index.ts';
+import {
+  BpfMap,
+  hasFeature,
+  Netlink,
+  requireBpffs,
+  RingBuffer,
+  testRun,
+  writeSysctl,
+} from '../../kernel/index.ts';
 import { CASTS, GATEWAY, NAT, ROLES, router, uplink } from '../support/cast.ts';
 import type { Role } from '../support/cast.ts';
 import { is6 } from '../support/packet.ts';
@@ -89,6 +96,7 @@ export class Rig {
   reset(): void {
     const { maps } = this;
     this.forgetFlows();
+    this.#forgetClients();
     for (const map of [maps.endpoint, maps.device, maps.ipcache]) clear(map.map);
     for (const map of [maps.policy, maps.uplink, maps.source]) clear(map.map);
     for (const map of [maps.service, maps.frontend, maps.backend, maps.name]) clear(map.map);
@@ -119,6 +127,12 @@ export class Rig {
     const { ct, nat, balance, established, direction, fragment } = this.maps;
     for (const map of [ct, nat, balance, fragment]) clear(map.map);
     for (const { map } of [established, direction]) map.updateBatch(...emptyArray(map));
+  }
+
+  #forgetClients(): void {
+    const map = BpfMap.openPinned(`${this.#folder}/weir/maps/weir_clients`)!;
+    map.update(Buffer.alloc(map.keySize), Buffer.alloc(map.valueSize));
+    map.close();
   }
 
   configure(change: Partial<NonNullable<ReturnType<Maps['config']['get']>>>): void {

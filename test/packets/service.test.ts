@@ -217,6 +217,22 @@ for (const cast of CASTS) {
         becomes: delivered(queryInside, web),
       },
       {
+        name: 'further datagrams of a container that has sent first also have the published port as their source',
+        where: leaving(web),
+        given: published([leaving(web), datagramReply], [leaving(web), datagramReply], [arriving, query]),
+        packet: datagramReply,
+        verdict: 'redirect',
+        becomes: datagramReply.ip({ source: uplink.ip, ttl: 63 }).udp({ sourcePort: 5353 }),
+      },
+      {
+        name: 'a container completes the handshake of a connection that it opens from its published port',
+        where: leaving(web),
+        given: published([leaving(web), reply.tcp({ flags: 'S' })], [arriving, call.tcp({ flags: 'SA' })]),
+        packet: reply.tcp({ flags: 'A' }),
+        verdict: 'redirect',
+        becomes: reply.ip({ source: uplink.ip, ttl: 63 }).tcp({ sourcePort: PORT, flags: 'A' }),
+      },
+      {
         name: 'a connection that the container opens from its published port has that port as its source',
         where: leaving(web),
         given: published(),

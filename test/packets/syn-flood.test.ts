@@ -8,6 +8,7 @@ import { testRun } from '../../kernel/index.ts';
 import { CASTS, partner, web } from '../support/cast.ts';
 import { arriving, leaving, pass } from './case.ts';
 import { alter, lives, only } from './connection.ts';
+import { selecting } from './policy-entries.ts';
 import { publicationOf } from './published.ts';
 import { Rig } from './rig.ts';
 
@@ -46,9 +47,10 @@ function floodPublished(): void {
   }
 }
 
-test('clients connect to a published port during a SYN flood', () => {
+test('clients connect to a published port during a SYN flood, also after a repeated SYN-ACK', () => {
   rig.reset();
   rig.configure({ traceLevel: TraceLevel.TRACE_NONE });
+  rig.policy(selecting(web.identity, 'egress', []));
   const { published, call, reply } = publicationOf(CASTS[0]);
   published()(rig);
   const clients = Array.from({ length: 100 }, (_, at) => 5000 + at);
@@ -61,6 +63,8 @@ test('clients connect to a published port during a SYN flood', () => {
     call.tcp({ sourcePort, flags: 'A', acknowledgement: 77 }).bytes();
   assert.ok(clients.every((port) => runOn('from_uplink', 'uplink', blind(port)) !== REDIRECTED));
   const connected = clients.filter((port) => {
+    const repeated = reply.tcp({ destinationPort: port }).bytes();
+    if (port % 2 === 0 && runOn('from_container', web.name, repeated) !== REDIRECTED) return false;
     const answer = call.tcp({ sourcePort: port, flags: 'A' }).bytes();
     return runOn('from_uplink', 'uplink', answer) === REDIRECTED;
   });

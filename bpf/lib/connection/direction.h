@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
  * Which end has opened a TCP connection between containers and hosts, in case its entry is evicted. Usually the ports
- * show it: only the initiator's is ephemeral. Otherwise its mark does. A container can remove its own marks, but forge
- * none.
+ * show it: only the initiator's is ephemeral. Otherwise its mark does, and if other connections have replaced that, the
+ * end that is known as a server. A container can make the direction of its connections unknown, but cannot reverse it.
  */
 #pragma once
 #include "../context.h"
@@ -13,11 +13,14 @@
 #define CLIENT_PLACES 16384
 
 /*
- * Bits of `is_unusual`, at the hashes of an address without and with its port. Both must be set: one client can fill the
- * second ones, and the first ones alone would include all servers of an address, such as that of FTP.
+ * What is known about an end. Each role has two bits, at the hashes of the address without and with the port, and they
+ * are never cleared. Both must be set: one client can fill the second ones, and the first ones alone would include all
+ * ports of an address.
  */
-#define UNUSUAL_ADDRESS 1
-#define UNUSUAL_PORT 2
+enum role {
+	ROLE_LOW_CLIENT = 1, /* has connected from a low port to an ephemeral one, as FTP does */
+	ROLE_SERVER = 4,     /* was the responder of a connection whose ports were both low or both ephemeral */
+};
 
 /* Marks, as in weir_established. */
 struct {
@@ -28,9 +31,8 @@ struct {
 } weir_direction SEC(".maps");
 
 struct clients {
-	__u32 secret; /* of the marks; random */
-	/* Ends that have connected from a low port to an ephemeral one, so that their ports show nothing. */
-	__u8 is_unusual[CLIENT_PLACES];
+	__u32 secret;		   /* of the marks; random */
+	__u8 roles[CLIENT_PLACES]; /* enum role */
 };
 
 struct {
@@ -58,31 +60,42 @@ static __always_inline struct clients *clients_get(void)
 	return bpf_map_lookup_elem(&weir_clients, &zero);
 }
 
-/* Whether the ports of the packet show the initiator. `is_admitted`: `reply` is known, so an exception is recorded. */
-__noinline int ports_show_direction(__u32 is_admitted)
+/* Whether the packet's source or destination has a role. `is_added` gives it the role first. */
+__noinline int role_find(__u32 role, __u32 is_source, __u32 is_added)
 {
 	struct context *context = context_get();
 	struct clients *clients = clients_get();
 	const struct tuple *tuple;
 	__u8 *address, *port;
-	bool is_request;
 	__u32 hash;
 
 	if (!context || !clients)
 		return false;
 	tuple = &context->packet.tuple;
-	is_request = is_ephemeral(tuple->source_port);
-	if (is_request == is_ephemeral(tuple->destination_port))
-		return false;
-	hash = hash_mix(hash_address(is_request ? &tuple->destination : &tuple->source) * 0x9e3779b1u);
-	address = &clients->is_unusual[hash % CLIENT_PLACES];
-	hash = hash_mix(hash + (is_request ? tuple->destination_port : tuple->source_port));
-	port = &clients->is_unusual[hash % CLIENT_PLACES];
-	if (is_admitted && is_request == context->reply) {
-		*address |= UNUSUAL_ADDRESS;
-		*port |= UNUSUAL_PORT;
+	hash = hash_mix(hash_address(is_source ? &tuple->source : &tuple->destination) * 0x9e3779b1u);
+	address = &clients->roles[hash % CLIENT_PLACES];
+	hash = hash_mix(hash + (is_source ? tuple->source_port : tuple->destination_port));
+	port = &clients->roles[hash % CLIENT_PLACES];
+	if (is_added) {
+		*address |= role;
+		*port |= role << 1;
 	}
-	return !(*address & UNUSUAL_ADDRESS) || !(*port & UNUSUAL_PORT);
+	return (*address & role) && (*port & role << 1);
+}
+
+static __always_inline bool ports_are_alike(const struct tuple *tuple)
+{
+	return is_ephemeral(tuple->source_port) == is_ephemeral(tuple->destination_port);
+}
+
+/* Records the role of an end of an admitted packet. Returns whether the ports show the initiator. */
+static __always_inline bool role_store(const struct tuple *tuple, bool reply)
+{
+	const bool is_source_low = !is_ephemeral(tuple->source_port);
+
+	if (ports_are_alike(tuple))
+		return !role_find(ROLE_SERVER, reply, true);
+	return !role_find(ROLE_LOW_CLIENT, is_source_low, is_source_low != reply);
 }
 
 /* The initiator's address selects a part of the map, so that one with very many connections replaces its own marks. */
@@ -107,16 +120,21 @@ __noinline int direction_store(void)
 	struct clients *clients = clients_get();
 	const struct tuple *tuple;
 	struct mark mark;
+	bool opens;
 
-	if (!context || !clients || !context->stamped || context->guessed || context->packet.protocol != IPPROTO_TCP ||
-	    !is_directed(&context->source) || !is_directed(&context->destination) || ports_show_direction(true))
+	if (!context || !clients || context->packet.protocol != IPPROTO_TCP || context->packet.is_error)
 		return 0;
 	tuple = &context->packet.tuple;
+	opens = !ct_is_resumed(&context->packet);
+	if ((!opens && (!context->stamped || context->guessed)) || !is_directed(&context->source) ||
+	    !is_directed(&context->destination) || role_store(tuple, context->reply))
+		return 0;
 	if (!clients->secret)
 		clients->secret = bpf_get_prandom_u32();
-	mark = direction_mark(tuple, context->reply, clients->secret);
-	mark_set(&weir_direction, &mark, direction_part(tuple, context->reply),
-		 is_established(context->expires, context_tick(context)));
+	/* a SYN removes the mark of the opposite direction */
+	mark = direction_mark(tuple, context->reply != opens, clients->secret);
+	mark_set(&weir_direction, &mark, direction_part(tuple, context->reply != opens),
+		 !opens && is_established(context->expires, context_tick(context)));
 	return 0;
 }
 
@@ -139,11 +157,14 @@ __noinline int direction_find(void)
 	if (!context || !clients)
 		return false;
 	tuple = &context->packet.tuple;
-	if (ports_show_direction(false)) {
-		context->reply = is_ephemeral(tuple->destination_port);
+	context->reply = is_ephemeral(tuple->destination_port);
+	if (!ports_are_alike(tuple) && !role_find(ROLE_LOW_CLIENT, context->reply, false))
 		return true;
-	}
 	is_request = direction_is_marked(tuple, false, clients->secret);
 	context->reply = direction_is_marked(tuple, true, clients->secret);
+	if (!is_request && !context->reply && ports_are_alike(tuple)) {
+		is_request = role_find(ROLE_SERVER, false, false);
+		context->reply = role_find(ROLE_SERVER, true, false);
+	}
 	return is_request != context->reply;
 }

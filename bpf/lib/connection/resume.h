@@ -25,10 +25,30 @@ static __always_inline bool is_default_source(const struct addr *address)
 	return uplink && (addr_equal(address, &uplink->ip4) || addr_equal(address, &uplink->ip6));
 }
 
+/* Whether a client outside has opened the connection of a server's packet, through this port of the host. */
+static __always_inline bool client_is_known(const struct context *context, __be16 port)
+{
+	const struct packet *packet = &context->packet;
+	const struct tuple *tuple = &packet->tuple;
+
+	if (packet->tcp_flags & TCP_FLAG_SYN_BIT)
+		return awaited_find(&tuple->destination, tuple->destination_port, port, packet->sequence + 1);
+	return established_find(context->source.endpoint, &tuple->destination, tuple->destination_port, port);
+}
+
+/* Whether connections that a container opens from the port behind a frontend have the frontend as their source. */
+static __always_inline bool frontend_is_source(const struct context *context, const struct service *frontend)
+{
+	/* without masquerading, they keep the container's address */
+	return is_default_source(&frontend->address) && !(context->source.flags & ENDPOINT_ROUTED) &&
+	       !(context->destination.ipcache_flags & IPCACHE_NATIVE);
+}
+
 /*
  * Sets the published port that a container's packet to the world gets as its source, if the container's port has one
  * and the packet belongs to no known connection. Either the container sends first, or its client has opened the
- * connection and the entry was evicted: then policy decides on the client's connection.
+ * connection and the entry was evicted: then policy decides on the client's connection. If no mark proves that, policy
+ * has to allow both directions.
  */
 __noinline int frontend_restore(void)
 {
@@ -36,7 +56,7 @@ __noinline int frontend_restore(void)
 	const struct service *frontend;
 	struct service_key key = {};
 	const struct tuple *tuple;
-	bool reply;
+	bool reply, is_known;
 
 	if (!context)
 		return 0;
@@ -51,13 +71,11 @@ __noinline int frontend_restore(void)
 	frontend = bpf_map_lookup_elem(&weir_frontend, &key);
 	if (!frontend)
 		return 0;
-	reply = ct_is_resumed(&context->packet) && established_find(context->source.endpoint, &tuple->destination,
-								    tuple->destination_port, frontend->port);
-	if (!reply && !is_default_source(&frontend->address))
-		return 0;
-	/* without masquerading, connections that the container opens keep its own address */
-	if (!reply &&
-	    ((context->source.flags & ENDPOINT_ROUTED) || (context->destination.ipcache_flags & IPCACHE_NATIVE)))
+	reply = ct_is_resumed(&context->packet);
+	is_known = reply && client_is_known(context, frontend->port);
+	if (reply && !is_known)
+		context->guessed = CT_GUESSED;
+	if (!is_known && !frontend_is_source(context, frontend))
 		return 0;
 	context->reply = reply;
 	context->translated = true;
@@ -104,7 +122,9 @@ static __always_inline int direction_restore(struct context *context)
 		/* hosts may connect by default, so ports alone must not make a denied packet a reply */
 		return reverse_decide(context);
 	}
-	if (is_ephemeral(tuple->source_port) || !is_ephemeral(tuple->destination_port))
-		return 0;
-	return identity_is_world(context->destination.identity) ? reverse_decide(context) : 0;
+	/* clients outside choose their port, and reach a container without masquerading directly */
+	if (identity_is_world(context->destination.identity) && !is_ephemeral(tuple->source_port) &&
+	    (is_ephemeral(tuple->destination_port) || (context->source.flags & ENDPOINT_ROUTED)))
+		context->guessed = CT_GUESSED;
+	return 0;
 }

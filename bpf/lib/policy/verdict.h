@@ -12,13 +12,17 @@
  */
 static __always_inline void ct_stamp_entry(struct ct_entry *entry, struct context *context)
 {
+	const __u8 was = entry->path;
+	const __u8 path = (was & (CT_GUESSED | CT_CLASHED)) | (context->on_link ? CT_ON_LINK : 0);
 	const bool high = context->high;
 
 	/* without ends the fast path skips the entry: it can neither translate addresses nor check the audit mode */
 	if (!(entry->flags & (CT_SERVICE | CT_AUDITED))) {
 		entry->low = high ? context->destination.end : context->source.end;
 		entry->high = high ? context->source.end : context->destination.end;
-		entry->path = (entry->path & (CT_GUESSED | CT_CLASHED)) | (context->on_link ? CT_ON_LINK : 0);
+		/* another CPU may be setting a flag */
+		if (path != was)
+			entry->path = path;
 	}
 	entry->expires = context_tick(context) + ct_lifetime(context->packet.tuple.protocol, entry);
 	barrier();
@@ -65,7 +69,7 @@ static __always_inline void ct_delete(const struct ct_key *key, const struct ct_
 		translation.local_port = entry->nat_port;
 		translation_delete(&weir_nat, &translation, initiator, initiator_port);
 	}
-	if (entry->backend) {
+	if (entry->backend || ((entry->flags & CT_SERVICE) && entry->source_endpoint)) {
 		translation.remote = *initiator;
 		translation.remote_port = initiator_port;
 		translation.local = entry->frontend;
@@ -306,13 +310,20 @@ static __always_inline void ct_advance(struct ct_entry *entry, struct context *c
 	context->expires = entry->expires;
 }
 
+/* Whether a container has opened the connection from its own published port, so that only replies are sent there. */
+static __always_inline bool ct_is_from_frontend(const struct ct_entry *entry)
+{
+	return entry->source_endpoint && !entry->destination_endpoint && !entry->backend;
+}
+
 /* Whether the packet uses the same published address as its connection, or none if the connection uses none. */
 static __always_inline bool ct_frontend_matches(const struct ct_entry *entry, const struct context *context)
 {
 	if (!(entry->flags & CT_SERVICE))
 		return !context->translated;
-	return context->translated && entry->frontend_port == context->frontend_port &&
-	       addr_equal(&entry->frontend, &context->frontend);
+	if (!context->translated)
+		return ct_is_from_frontend(entry);
+	return entry->frontend_port == context->frontend_port && addr_equal(&entry->frontend, &context->frontend);
 }
 
 /* Whether a SYN is from the responder of a direct connection between containers whose sockets may still exist. */
@@ -324,7 +335,8 @@ static __always_inline bool ct_may_be_open(const struct ct_entry *entry, const s
 
 /*
  * Decides on such a SYN. The entry keeps its direction until a SYN-ACK follows, or else one SYN would let a denied
- * connection continue. Returns 0 or a drop reason.
+ * connection continue. Meanwhile policy has to allow both directions, because another packet can hide the SYN-ACK.
+ * Returns 0 or a drop reason.
  */
 static __always_inline int reversal_admit(struct ct_entry *entry, struct context *context)
 {
@@ -334,7 +346,7 @@ static __always_inline int reversal_admit(struct ct_entry *entry, struct context
 	reason = packet_decide();
 	if (reason)
 		return reason;
-	entry->path |= CT_REVERSING;
+	entry->path |= CT_REVERSING | CT_GUESSED;
 	entry->stamp = 0; /* the answer takes the slow path */
 	return 0;
 }
@@ -435,7 +447,7 @@ __noinline int flow_verdict(__u32 is_reply)
 		return DROP_HOST_MASQUERADED;
 	} else if (!context->translated && !balance_restore() && !is_reply) {
 		frontend_restore();
-		reason = entry ? 0 : direction_restore(context);
+		reason = entry || context->translated ? 0 : direction_restore(context);
 		if (reason)
 			return reason;
 	}

@@ -193,6 +193,8 @@ __noinline int balance_store(void)
 	entry.port = context->frontend_port;
 	if (context->answered)
 		bpf_map_update_elem(&weir_balance, &key, &entry, BPF_ANY);
+	if (!context->backend)
+		return 0;
 	key.local = context->frontend;
 	key.local_port = context->frontend_port;
 	entry.address = backend;
@@ -206,10 +208,13 @@ __noinline int balance_store(void)
 	return 0;
 }
 
-/* Call this for each admitted packet. */
+/* Call this for each admitted packet. Between containers, the way back to a published port is stored, too. */
 static __always_inline void balance_track(const struct context *context)
 {
-	if (context->backend && context->stamped &&
+	const bool is_stored =
+		context->backend || (context->translated && context->source.endpoint && context->destination.endpoint);
+
+	if (is_stored && context->stamped &&
 	    (context->reply || (context->ct_flags & CT_REPLIED) || (context->affinity && context->source.endpoint)) &&
 	    !context->packet.is_error)
 		balance_store();
