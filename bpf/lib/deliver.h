@@ -258,6 +258,13 @@ static __always_inline int rewrite_destination(struct __sk_buff *skb, struct con
 	return rewrite_apply(skb);
 }
 
+/* Whether the published address is not chosen yet, or the container has sent first and the host has lost that address. */
+static __always_inline bool frontend_needs_address(const struct context *context)
+{
+	return addr_is_none(&context->frontend) ||
+	       (!context->reply && !context->backend && !is_host(&context->frontend));
+}
+
 /* Stores the published address of the context in the connection entry. */
 __noinline int frontend_store(void)
 {
@@ -300,7 +307,7 @@ static __noinline int deliver_world(struct __sk_buff *skb)
 		      !(context->source.flags & ENDPOINT_ROUTED);
 	if (!uplink || (opens && uplink_is_bridge(uplink)))
 		return DROP_NO_UPLINK;
-	if (context->translated && addr_is_none(&context->frontend)) {
+	if (context->translated && frontend_needs_address(context)) {
 		context->frontend = *preferred_address(&context->packet, ifindex, uplink);
 		if (addr_is_none(&context->frontend))
 			return DROP_NAT_NO_MAPPING;

@@ -134,7 +134,8 @@ static __always_inline bool is_for_frontend(struct context *context)
 	if (context->answered || bpf_map_lookup_elem(&weir_ct, &key))
 		return true;
 	if (packet->is_error ||
-	    (!established_find_any(&packet->source, packet->tuple.source_port, context->frontend_port) &&
+	    (!direction_is_outward(true) &&
+	     !established_find_any(&packet->source, packet->tuple.source_port, context->frontend_port) &&
 	     !awaited_find(&packet->source, packet->tuple.source_port, context->frontend_port, packet->acknowledged)))
 		return false;
 	/* the new entry gets the flags of an established connection, as the evicted one had */

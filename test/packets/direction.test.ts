@@ -2,9 +2,10 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { EndpointFlag } from '../../bpf/index.ts';
 import { CASTS } from '../support/cast.ts';
 import type { Role } from '../support/cast.ts';
-import { leaving, packetFrom, packetTo, pass } from './case.ts';
+import { arriving, leaving, packetFrom, packetTo, pass } from './case.ts';
 import { readDatagram } from './datagram.ts';
 import { selecting } from './policy-entries.ts';
 import { publicationOf } from './published.ts';
@@ -239,3 +240,39 @@ for (const cast of CASTS) {
     pass(rig, leaving(client), ack);
   });
 }
+
+test('an idle client continues after its server has connected from its listening port', () => {
+  const { webBack, db } = CASTS[0];
+  const [client, server] = [
+    { ...webBack, port: 42_000 },
+    { ...db, port: 4001 },
+  ];
+  rig.reset();
+  connect(client, server);
+  connect(server, { ...client, port: 45_000 });
+  rig.policy(selecting(client.identity, 'ingress', []), 8);
+  evict();
+  assert.ok(send(client, server, 'A'));
+});
+
+for (const isRouted of [false, true])
+  test(`a connection that a container opens from ${isRouted ? 'a low port without masquerading' : 'its published port'} continues after an eviction`, () => {
+    const { web } = CASTS[0];
+    const { published, call, reply: own } = publicationOf(CASTS[0]);
+    const peer = isRouted ? call.ip({ destination: web.ip }).tcp({ destinationPort: 80 }) : call;
+    const packets = [
+      [leaving(web), own.tcp({ flags: 'A' })],
+      [arriving, peer.tcp({ flags: 'A' })],
+    ] as const;
+    rig.reset();
+    if (isRouted) rig.place(web, { flags: EndpointFlag.ENDPOINT_ROUTED });
+    else published()(rig);
+    rig.policy(selecting(web.identity, 'ingress', []), 8);
+    pass(rig, leaving(web), own.tcp({ flags: 'S' }));
+    pass(rig, arriving, peer.tcp({ flags: 'SA' }));
+    pass(rig, ...packets[0]);
+    for (const [{ program, device }, packet] of packets) {
+      evict();
+      assert.equal(rig.send(program, device, packet.bytes()).action, REDIRECTED, program);
+    }
+  });

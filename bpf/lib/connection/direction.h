@@ -19,7 +19,7 @@
  */
 enum role {
 	ROLE_LOW_CLIENT = 1, /* has connected from a low port to an ephemeral one, as FTP does */
-	ROLE_SERVER = 4,     /* was the responder of a connection whose ports were both low or both ephemeral */
+	ROLE_SERVER = 4,     /* was the responder of a connection that was not from an ephemeral port to a low one */
 };
 
 /* Marks, as in weir_established. */
@@ -88,14 +88,31 @@ static __always_inline bool ports_are_alike(const struct tuple *tuple)
 	return is_ephemeral(tuple->source_port) == is_ephemeral(tuple->destination_port);
 }
 
-/* Records the role of an end of an admitted packet. Returns whether the ports show the initiator. */
-static __always_inline bool role_store(const struct tuple *tuple, bool reply)
+/* Whether the ports of a packet show the initiator: they differ, unless the ends have had the opposite roles. */
+static __always_inline bool ports_show_direction(const struct tuple *tuple)
 {
 	const bool is_source_low = !is_ephemeral(tuple->source_port);
 
-	if (ports_are_alike(tuple))
-		return !role_find(ROLE_SERVER, reply, true);
-	return !role_find(ROLE_LOW_CLIENT, is_source_low, is_source_low != reply);
+	return !ports_are_alike(tuple) &&
+	       !(role_find(ROLE_LOW_CLIENT, is_source_low, false) && role_find(ROLE_SERVER, !is_source_low, false));
+}
+
+/* Records the roles of the ends of an admitted packet, unless they are the usual ones. */
+static __always_inline void roles_store(const struct tuple *tuple, bool reply)
+{
+	if (!ports_are_alike(tuple)) {
+		if (is_ephemeral(tuple->source_port) != reply)
+			return;
+		role_find(ROLE_LOW_CLIENT, !reply, true);
+	}
+	role_find(ROLE_SERVER, reply, true);
+}
+
+/* Whether a container connects to the world from a port that could be that of a server: a low or published one. */
+static __always_inline bool is_from_server_port(const struct context *context)
+{
+	return context->source.endpoint && !context->reply && !context->backend &&
+	       (context->translated || !is_ephemeral(context->packet.tuple.source_port));
 }
 
 /* The initiator's address selects a part of the map, so that one with very many connections replaces its own marks. */
@@ -120,21 +137,30 @@ __noinline int direction_store(void)
 	struct clients *clients = clients_get();
 	const struct tuple *tuple;
 	struct mark mark;
-	bool opens;
+	bool opens, is_set;
 
 	if (!context || !clients || context->packet.protocol != IPPROTO_TCP || context->packet.is_error)
 		return 0;
 	tuple = &context->packet.tuple;
 	opens = !ct_is_resumed(&context->packet);
-	if ((!opens && (!context->stamped || context->guessed)) || !is_directed(&context->source) ||
-	    !is_directed(&context->destination) || role_store(tuple, context->reply))
+	if (!opens && (!context->stamped || context->guessed))
 		return 0;
+	if (is_directed(&context->source) && is_directed(&context->destination)) {
+		roles_store(tuple, context->reply);
+		if (ports_show_direction(tuple))
+			return 0;
+	} else if (!is_from_server_port(context)) {
+		return 0;
+	}
 	if (!clients->secret)
 		clients->secret = bpf_get_prandom_u32();
+	is_set = !opens && is_established(context->expires, context_tick(context));
+	/* a restored connection keeps its mark while it waits for the other end */
+	if (!opens && !is_set && context->expires > context_tick(context) + CT_TICKS_CLOSING)
+		return 0;
 	/* a SYN removes the mark of the opposite direction */
 	mark = direction_mark(tuple, context->reply != opens, clients->secret);
-	mark_set(&weir_direction, &mark, direction_part(tuple, context->reply != opens),
-		 !opens && is_established(context->expires, context_tick(context)));
+	mark_set(&weir_direction, &mark, direction_part(tuple, context->reply != opens), is_set);
 	return 0;
 }
 
@@ -144,6 +170,15 @@ static __always_inline bool direction_is_marked(const struct tuple *tuple, bool 
 	const struct mark mark = direction_mark(tuple, reply, secret);
 
 	return mark_is_set(&weir_direction, &mark, direction_part(tuple, reply));
+}
+
+/* Whether a container has opened the connection of a packet to the world, or of a `reply` from there. */
+__noinline int direction_is_outward(__u32 reply)
+{
+	const struct context *context = context_get();
+	const struct clients *clients = clients_get();
+
+	return context && clients && direction_is_marked(&context->packet.tuple, reply, clients->secret);
 }
 
 /* Sets `reply` for a packet without an entry. Returns false if the initiator is not known. */
@@ -158,7 +193,7 @@ __noinline int direction_find(void)
 		return false;
 	tuple = &context->packet.tuple;
 	context->reply = is_ephemeral(tuple->destination_port);
-	if (!ports_are_alike(tuple) && !role_find(ROLE_LOW_CLIENT, context->reply, false))
+	if (ports_show_direction(tuple))
 		return true;
 	is_request = direction_is_marked(tuple, false, clients->secret);
 	context->reply = direction_is_marked(tuple, true, clients->secret);

@@ -61,7 +61,7 @@ __noinline int frontend_restore(void)
 	if (!context)
 		return 0;
 	tuple = &context->packet.tuple;
-	if (!context->source.endpoint || context->destination.endpoint ||
+	if (context->translated || !context->source.endpoint || context->destination.endpoint ||
 	    (context->destination.ipcache_flags & IPCACHE_REMOTE) || context->destination.identity == IDENTITY_HOST ||
 	    becomes_ipv6(&context->packet))
 		return 0;
@@ -71,7 +71,7 @@ __noinline int frontend_restore(void)
 	frontend = bpf_map_lookup_elem(&weir_frontend, &key);
 	if (!frontend)
 		return 0;
-	reply = ct_is_resumed(&context->packet);
+	reply = ct_is_resumed(&context->packet) && !direction_is_outward(false);
 	is_known = reply && client_is_known(context, frontend->port);
 	if (reply && !is_known)
 		context->guessed = CT_GUESSED;
@@ -84,21 +84,13 @@ __noinline int frontend_restore(void)
 	return 0;
 }
 
-/* Evaluates policy for the flow without an entry for the connection. Returns 0 or a drop reason. */
-__noinline int packet_decide(void)
-{
-	struct context *context = context_get();
-
-	return context ? flow_decide(context) : DROP_NO_CONFIGURATION;
-}
-
 /* Whether policy allows the flow with the other end as its initiator. */
 static __always_inline int reverse_decide(struct context *context)
 {
 	int reason;
 
 	context->reply = !context->reply;
-	reason = packet_decide();
+	reason = flow_decide();
 	context->reply = !context->reply;
 	return reason;
 }
@@ -108,11 +100,19 @@ static __always_inline int reverse_decide(struct context *context)
  * connection in both directions. The same applies if the container seems to be the server of a client outside. Returns
  * 0 or a drop reason.
  */
-static __always_inline int direction_restore(struct context *context)
+__noinline int direction_restore(void)
 {
-	const struct tuple *tuple = &context->packet.tuple;
+	struct context *context = context_get();
+	const struct tuple *tuple;
 
-	if (!ct_is_resumed(&context->packet) || !is_directed(&context->source))
+	if (!context)
+		return DROP_NO_CONFIGURATION;
+	tuple = &context->packet.tuple;
+	if (!ct_is_resumed(&context->packet))
+		return 0;
+	if (!is_directed(&context->source) && !context->backend)
+		context->reply = direction_is_outward(true);
+	if (context->translated || !is_directed(&context->source))
 		return 0;
 	if (is_directed(&context->destination)) {
 		context->guessed = direction_find() ? 0 : CT_GUESSED;
@@ -124,7 +124,8 @@ static __always_inline int direction_restore(struct context *context)
 	}
 	/* clients outside choose their port, and reach a container without masquerading directly */
 	if (identity_is_world(context->destination.identity) && !is_ephemeral(tuple->source_port) &&
-	    (is_ephemeral(tuple->destination_port) || (context->source.flags & ENDPOINT_ROUTED)))
+	    (is_ephemeral(tuple->destination_port) || (context->source.flags & ENDPOINT_ROUTED)) &&
+	    !direction_is_outward(false))
 		context->guessed = CT_GUESSED;
 	return 0;
 }

@@ -97,11 +97,20 @@ static __always_inline struct dns_buffers *dns_buffers_get(void)
 
 #define DNS_BELOW_WEIR 0x100
 
-/* Whether the four characters are "weir" in any case. */
-static __always_inline bool dns_is_weir(const __u8 *label)
+/* Whether the label at this offset of the question is "weir" in any case. Global, so that it is verified once. */
+__noinline int dns_is_weir(__u32 offset)
 {
-	return (label[0] | 0x20) == 'w' && (label[1] | 0x20) == 'e' && (label[2] | 0x20) == 'i' &&
-	       (label[3] | 0x20) == 'r';
+	const struct dns_buffers *buffers = dns_buffers_get();
+	const __u8 *label;
+	__u64 at = offset;
+
+	/* Linux 5.10 loses the limit if clang extends the number after the comparison */
+	asm volatile("" : "+r"(at));
+	if (!buffers || at >= NAME_SIZE)
+		return false;
+	label = buffers->query.question + at;
+	return label[0] == 4 && (label[1] | 0x20) == 'w' && (label[2] | 0x20) == 'e' && (label[3] | 0x20) == 'i' &&
+	       (label[4] | 0x20) == 'r';
 }
 
 /*
@@ -123,8 +132,7 @@ __noinline int dns_name_measure(void)
 		__u8 size = labels[at];
 
 		if (!size)
-			return at + 1 +
-			       (last && labels[last] == 4 && dns_is_weir(labels + last + 1) ? DNS_BELOW_WEIR : 0);
+			return at + 1 + (last && dns_is_weir(last) ? DNS_BELOW_WEIR : 0);
 		if (size > DNS_LABEL_MAX)
 			return 0;
 		last = at;

@@ -99,6 +99,7 @@ static __noinline int multicast_send(struct __sk_buff *skb)
 		return reason;
 	*sender = ifindex;
 	/* with 32 bits, the verifier would have twice as many instructions to check for each copy */
+#pragma unroll 8
 	for (long i = 0, member = ifindex; i < MULTICAST_MAX; i++) {
 		member = multicast_next(member);
 		if (!member)
@@ -141,7 +142,7 @@ __noinline int multicast_receive(__u32 otherwise)
 		return DROP_MULTICAST;
 	context->on_link = true;
 	context->is_copy = true;
-	reason = packet_decide();
+	reason = flow_decide();
 	if (!reason)
 		trace_forward(context, TRACE_TO_ENDPOINT);
 	return reason;

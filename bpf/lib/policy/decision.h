@@ -105,11 +105,16 @@ static __always_inline bool is_internal(const struct side *initiator, const stru
 }
 
 /* Evaluates the policies of both sides for a flow, whichever of them sent this packet. Returns 0 or a drop reason. */
-static __always_inline int flow_decide(struct context *context)
+__noinline int flow_decide(void)
 {
-	const struct side *initiator = initiator_of(context), *responder = responder_of(context);
+	struct context *context = context_get();
+	const struct side *initiator, *responder;
 	int reason = 0;
 
+	if (!context)
+		return DROP_NO_CONFIGURATION;
+	initiator = initiator_of(context);
+	responder = responder_of(context);
 	if (!initiator->identity || !responder->identity)
 		return DROP_INVALID_IDENTITY;
 	if (is_internal(initiator, responder))

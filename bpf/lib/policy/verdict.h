@@ -167,7 +167,7 @@ __noinline int flow_admit(void)
 	client_resolve(context);
 	reason = context->guessed ? reverse_decide(context) : 0;
 	if (!reason)
-		reason = flow_decide(context);
+		reason = flow_decide();
 	if (reason)
 		return reason;
 	entry = &context->entry;
@@ -343,7 +343,7 @@ static __always_inline int reversal_admit(struct ct_entry *entry, struct context
 	int reason;
 
 	context->reply = false;
-	reason = packet_decide();
+	reason = flow_decide();
 	if (reason)
 		return reason;
 	entry->path |= CT_REVERSING | CT_GUESSED;
@@ -445,9 +445,9 @@ __noinline int flow_verdict(__u32 is_reply)
 		return DROP_NO_CONNECTION;
 	} else if (context->host_masqueraded) {
 		return DROP_HOST_MASQUERADED;
-	} else if (!context->translated && !balance_restore() && !is_reply) {
+	} else if ((context->translated || !balance_restore()) && !is_reply) {
 		frontend_restore();
-		reason = entry || context->translated ? 0 : direction_restore(context);
+		reason = entry ? 0 : direction_restore();
 		if (reason)
 			return reason;
 	}

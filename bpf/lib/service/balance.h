@@ -167,6 +167,15 @@ __noinline int balance_choose(__u32 service, __u32 slots, __u32 has_affinity)
 	return balance_try(service, hash % slots, true) == FIT_CONNECTED;
 }
 
+/* Whether there is something to store. Between containers, that includes the way back to a published port. */
+static __always_inline bool balance_is_due(const struct context *context)
+{
+	if (context->packet.is_error ||
+	    !(context->backend || (context->source.endpoint && context->destination.endpoint)))
+		return false;
+	return context->reply || (context->ct_flags & CT_REPLIED) || (context->affinity && context->source.endpoint);
+}
+
 /* Stores the backend of the packet's connection. Until a client outside has answered, its address may be spoofed. */
 __noinline int balance_store(void)
 {
@@ -177,7 +186,7 @@ __noinline int balance_store(void)
 	struct addr backend;
 	__be16 backend_port;
 
-	if (!context)
+	if (!context || !balance_is_due(context))
 		return 0;
 	packet = &context->packet;
 	key.protocol = packet->tuple.protocol;
@@ -208,15 +217,10 @@ __noinline int balance_store(void)
 	return 0;
 }
 
-/* Call this for each admitted packet. Between containers, the way back to a published port is stored, too. */
+/* Call this for each admitted packet. */
 static __always_inline void balance_track(const struct context *context)
 {
-	const bool is_stored =
-		context->backend || (context->translated && context->source.endpoint && context->destination.endpoint);
-
-	if (is_stored && context->stamped &&
-	    (context->reply || (context->ct_flags & CT_REPLIED) || (context->affinity && context->source.endpoint)) &&
-	    !context->packet.is_error)
+	if (context->translated && context->stamped)
 		balance_store();
 }
 
