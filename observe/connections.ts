@@ -18,8 +18,11 @@ export interface ConnectionEnds {
   /** Networks of the container. */
   networks: readonly string[];
   peer: string;
-  /** Container ID and address, if the peer is outside: the container may resolve names to it, also later. */
-  resolved?: { container: string; address: string };
+  /**
+   * Container ID and address, if the peer is outside: the container may resolve names to it, also later. `name` is one
+   * that was known when the connection began.
+   */
+  resolved?: { container: string; address: string; name?: string };
 }
 
 export interface SeenConnection extends ConnectionEnds {
@@ -86,7 +89,7 @@ export class ConnectionLog {
   }
 
   #store(subject: number, port: string, seen: SeenConnection): void {
-    const key = `${seen.subject} ${seen.peer} ${seen.resolved?.address} ${port}`;
+    const key = `${seen.subject} ${seen.peer} ${seen.resolved?.address} ${seen.resolved?.name} ${port}`;
     const own = this.#seen.get(subject) ?? new Map<string, SeenConnection>();
     if (!own.delete(key)) this.#size++;
     own.set(key, seen);

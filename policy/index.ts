@@ -22,7 +22,7 @@ export {
   policyTextsOf,
   ruleOfTexts,
 } from './declared/declared-rules.ts';
-export { SERVICE_LABELS, STACK_LABEL } from './declared/peer-text.ts';
+export { isPeerName, SERVICE_LABELS, STACK_LABEL } from './declared/peer-text.ts';
 export { type CompiledPolicy, compile, withCidrs, withoutRules, withRules } from './resolve/compile.ts';
 export { EndpointIndex } from './resolve/endpoint-index.ts';
 export {

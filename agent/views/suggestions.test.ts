@@ -32,8 +32,9 @@ test('finds names for both ends that are valid in rules', () => {
   const peers = ['10.0.0.2', '10.0.0.3', '198.51.100.1', '198.51.100.2', 'fd00::9'];
   assert.deepEqual(
     peers.map((destination) => ends('egress', { destination })?.peer),
-    ['bot', 'db', 'api.example.com', '198.51.100.2', '[fd00::9]'],
+    ['bot', 'db', '198.51.100.1', '198.51.100.2', '[fd00::9]'],
   );
+  assert.equal(ends('egress', { destination: '198.51.100.1' })?.resolved?.name, 'api.example.com');
   assert.equal(ends('ingress', { source: '198.51.100.1' })?.peer, 'world');
   assert.equal(ends('ingress', { source: '10.0.0.254', sourceIdentity: 1 })?.peer, 'host');
   assert.deepEqual(ends('ingress', { source: '10.0.0.1' }), {
@@ -133,4 +134,16 @@ test('a peer on another network is named by that network', () => {
   const remote = () => ({ name: 'db', labels: ['weir:network=back'] });
   const event = { sourceEndpoint: 1, destination: '10.0.1.2' } as FlowEvent;
   assert.equal(endsOf({ ...names, remote }, event, 'egress')?.peer, 'weir:network=back');
+});
+
+test('suggests the address instead of a resolved name that a label would read as something else', () => {
+  const address = '198.51.100.1';
+  const crafted = ['a,all,b.example', "k='$(id)'.example", 'x!.example', '*.example', 'all', '10.0.0.1'];
+  for (const name of [...crafted, '1.2', 'web.weir', 'host.docker.internal', 'a.example:22']) {
+    const event = { sourceEndpoint: 2, destination: address, destinationIdentity: 2 } as FlowEvent;
+    const found = endsOf({ ...names, nameOf: () => name }, event, 'egress')!;
+    const seen = [{ ...found, direction: 'egress' as const, protocol: 6, port: 443, lastSeen: 0 }];
+    const [suggestion] = suggestionsFor(withAllNames(seen, [{ name, address, container: 'bot' }]));
+    assert.deepEqual(suggestion?.egress, [`${address}:443`], name);
+  }
 });

@@ -4,7 +4,7 @@ import type { api } from '../../base/index.ts';
 import type { Endpoint } from '../../datapath/index.ts';
 import { isEndpointIdentity, NAME_LABEL, NETWORK_LABEL, RESERVED } from '../../identity/index.ts';
 import type { ConnectionEnds, FlowEvent, SeenConnection } from '../../observe/index.ts';
-import { ruleOfTexts, SERVICE_LABELS, STACK_LABEL } from '../../policy/index.ts';
+import { isPeerName, ruleOfTexts, SERVICE_LABELS, STACK_LABEL } from '../../policy/index.ts';
 import type { LearnedName } from '../dns/learned-names.ts';
 
 const PROJECT_LABEL = 'container:com.docker.compose.project';
@@ -69,11 +69,9 @@ export function endsOf(
   if (isEndpointIdentity(identity)) return undefined; // the container has ended
   if (direction === 'ingress')
     return { ...own, peer: identity === RESERVED['remote-node'] ? 'remote-node' : 'world' };
-  return {
-    ...own,
-    peer: names.nameOf(address) ?? bracketed(address),
-    resolved: { container: subject.containerId, address },
-  };
+  const name = names.nameOf(address);
+  const resolved = { container: subject.containerId, address, ...(name !== undefined && { name }) };
+  return { ...own, peer: bracketed(address), resolved };
 }
 
 /** Returns a label for a container on another network, or whose name would be read as an entity, address or DNS name. */
@@ -85,29 +83,31 @@ function peerText({ subject: name, selector, networks }: Named, own: Named): str
     : name;
 }
 
-/** Returns a connection for each name that its container has resolved to the address: sites often share one. */
+/**
+ * Returns a connection for each name that its container has resolved to the address: sites often share one. Containers
+ * choose these names, so only plain DNS names count. Without any, the peer stays the address.
+ */
 export function withAllNames(
   seen: readonly SeenConnection[],
   learned: readonly Omit<LearnedName, 'expires'>[],
 ): SeenConnection[] {
   const names = new Map<string, Set<string>>();
-  for (const { container, address, name } of learned.filter((each) =>
-    /^[-\w]+(\.[-\w]+)+$/.test(each.name),
-  )) {
+  for (const { container, address, name } of learned) {
     const key = `${container} ${address}`;
     names.set(key, (names.get(key) ?? new Set<string>()).add(name));
   }
   return seen.flatMap((each) => {
-    const found = each.resolved && names.get(`${each.resolved.container} ${each.resolved.address}`);
-    return [...(found ?? [each.peer])].map((peer) => ({ ...each, peer }));
+    if (each.resolved === undefined) return each;
+    const { container, address, name = '' } = each.resolved;
+    const found = [...(names.get(`${container} ${address}`) ?? [name])].filter(isPeerName);
+    return (found.length > 0 ? found : [each.peer]).map((peer) => ({ ...each, peer }));
   });
 }
 
 /** Returns the items for the label of one direction. A name in a label allows the DNS queries that it needs. */
 function itemsOf(connections: readonly SeenConnection[]): string[] {
-  const isName = ({ peer }: SeenConnection): boolean =>
-    /[a-z]/i.test(peer) && peer.includes('.') && !peer.includes('=');
-  const needed = connections.some(isName) ? connections.filter(({ port }) => port !== DNS_PORT) : connections;
+  const hasNames = connections.some(({ peer }) => isPeerName(peer));
+  const needed = hasNames ? connections.filter(({ port }) => port !== DNS_PORT) : connections;
   const items = needed.map(({ peer, port, protocol }) => `${peer}:${port}${SUFFIX[protocol] ?? ''}`);
   return [...new Set(items)].toSorted();
 }

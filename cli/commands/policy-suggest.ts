@@ -20,14 +20,19 @@ function timeOf(text: string): number {
   return Number(count) * SECONDS[unit]!;
 }
 
-const textOf = (items: readonly string[]): string => printable(items.join(', ') || 'none');
+type Quote = (text: string) => string;
+
+const forYaml: Quote = (text) => `'${printable(text).replaceAll("'", "''")}'`;
+const forShell: Quote = (text) => `'${printable(text).replaceAll("'", "'\\''")}'`;
+const nameOf = (name: string, quote: Quote): string => (/^\w[-\w.]*$/.test(name) ? name : quote(name));
+const textOf = (items: readonly string[], quote: Quote): string => quote(items.join(', ') || 'none');
 
 function serviceLines({ name, ingress, egress }: api.PolicySuggestion): string[] {
   return [
-    `  ${printable(name)}:`,
+    `  ${nameOf(name, forYaml)}:`,
     '    labels:',
-    `      weir.ingress: '${textOf(ingress)}'`,
-    `      weir.egress: '${textOf(egress)}'`,
+    `      weir.ingress: ${textOf(ingress, forYaml)}`,
+    `      weir.egress: ${textOf(egress, forYaml)}`,
   ];
 }
 
@@ -46,7 +51,7 @@ function labelsText(suggestions: readonly api.PolicySuggestion[]): string {
     .filter(({ isService }) => !isService)
     .map(
       ({ name, ingress, egress }) =>
-        `docker run --name ${printable(name)} -l weir.ingress='${textOf(ingress)}' -l weir.egress='${textOf(egress)}' …`,
+        `docker run --name ${nameOf(name, forShell)} -l weir.ingress=${textOf(ingress, forShell)} -l weir.egress=${textOf(egress, forShell)} …`,
     );
   return [...compose, ...containers, ''].join('\n');
 }

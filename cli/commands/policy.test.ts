@@ -23,6 +23,9 @@ const ANSWERS: Answers = {
     { name: 'bot', isService: false, ingress: [], egress: ['api:80'], rule: { description: 'bot' } },
   ],
   'GET /v1/policy/suggestions?seconds=600&network=lab': [],
+  'GET /v1/policy/suggestions?seconds=60': [true, false].map((isService) => ({
+    ...{ name: 'a: $(id)', isService, ingress: [], egress: ["k='$(id)':80"], rule: {} },
+  })),
   'GET /v1/policy/wait?revision=3&timeoutMs=360000': { revision: 3, reached: true, missing: [] },
   'GET /v1/policy/wait?revision=9&timeoutMs=1000': { revision: 3, reached: false, missing: ['node2'] },
 };
@@ -58,6 +61,16 @@ docker run --name bot -l weir.ingress='none' -l weir.egress='api:80' …`,
   {
     line: 'policy suggest --since 10m --network lab',
     out: '\nNo connections were seen. Use the containers for a while, then try again.',
+  },
+  {
+    line: 'policy suggest --since 1m',
+    out: `
+services:
+  'a: $(id)':
+    labels:
+      weir.ingress: 'none'
+      weir.egress: 'k=''$(id)'':80'
+docker run --name 'a: $(id)' -l weir.ingress='none' -l weir.egress='k='\\''$(id)'\\'':80' …`,
   },
   { line: 'policy wait 3', out: '\nRevision: 3' },
   {

@@ -48,6 +48,15 @@ export function parseItem(text: string, stack?: string): PeerItem {
   return { ...peer, ...(ports !== undefined && { toPorts: [{ ports }] }) };
 }
 
+/** Whether a label reads a text as exactly this DNS name, and not as a pattern, an address or another peer. */
+export function isPeerName(text: string): boolean {
+  try {
+    return parseItem(text).name?.matchName === text;
+  } catch {
+    return false;
+  }
+}
+
 /** A port after an IPv6 address without brackets is ambiguous: both contain colons. */
 function requireBrackets(text: string): string {
   if (/^[\da-f]*:[\da-f]*:[\da-f:./]*$/i.test(text))
