@@ -71,6 +71,11 @@ export class LearnedNames {
     return [...this.#entries.values()];
   }
 
+  /** Whether a container has resolved a name to an address. */
+  has(entry: Omit<LearnedName, 'expires'>): boolean {
+    return this.#entries.has(keyOf(entry));
+  }
+
   /** Returns each address of a name once, with the latest time at which it expires. */
   list(): Omit<LearnedName, 'container'>[] {
     const entries = [...this.#entries.values()].toSorted((a, b) => a.expires - b.expires);
@@ -204,6 +209,6 @@ function pairOf({ name, address }: Pick<LearnedName, 'name' | 'address'>): strin
   return `${name} ${address}`;
 }
 
-function keyOf(entry: LearnedName): string {
+function keyOf(entry: Omit<LearnedName, 'expires'>): string {
   return `${entry.container} ${pairOf(entry)}`;
 }

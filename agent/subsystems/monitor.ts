@@ -22,8 +22,9 @@ export function openMonitor(
     ipam,
     revisions,
     labelsOf,
+    learnedNames,
     services,
-  }: Pick<Parts, 'datapath' | 'ipam' | 'revisions' | 'labelsOf' | 'services'>,
+  }: Pick<Parts, 'datapath' | 'learnedNames' | 'ipam' | 'revisions' | 'labelsOf' | 'services'>,
 ): Subsystem & Pick<Parts, 'monitor' | 'connections'> {
   const netlink = Netlink.open();
   const names = flowNames(
@@ -39,7 +40,7 @@ export function openMonitor(
     revisions,
   );
   const monitor = new Monitor(names);
-  const ends = endNamesOf(datapath);
+  const ends = endNamesOf({ datapath, learnedNames });
   const connections = new ConnectionLog({
     describe: (event, direction) => endsOf(ends, event, direction),
     now: Date.now,

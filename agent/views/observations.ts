@@ -2,7 +2,6 @@
 import { HostError } from '../../base/index.ts';
 import type { api } from '../../base/index.ts';
 import { PEER_CHANNEL_PORT } from '../../cluster/index.ts';
-import type { Datapath } from '../../datapath/index.ts';
 import type { SeenConnection } from '../../observe/index.ts';
 import { isOutside } from '../../policy/index.ts';
 import { findNetwork } from '../../service/index.ts';
@@ -22,11 +21,14 @@ interface Observations {
   running: Named[];
 }
 
-export function endNamesOf(datapath: Datapath): EndNames {
+type NameSources = Pick<Parts, 'datapath' | 'learnedNames'>;
+
+export function endNamesOf({ datapath, learnedNames }: NameSources): EndNames {
   return {
     endpoints: () => datapath.endpoints.list(),
     remote: (address) => datapath.overlay.list().get(address),
-    nameOf: (address) => datapath.enforcement.namesOf(address)[0],
+    nameOf: (address, container) =>
+      datapath.enforcement.namesOf(address).find((name) => learnedNames.has({ container, name, address })),
   };
 }
 
@@ -64,7 +66,10 @@ export async function observationsOf(
   { network, seconds }: ObservationQuery,
 ): Promise<Observations> {
   const isWanted = ({ networks }: Named): boolean => network === undefined || networks.includes(network);
-  const seen = [...connections.since(Date.now() - seconds * 1000), ...(await openConnections(datapath))];
+  const seen = [
+    ...connections.since(Date.now() - seconds * 1000),
+    ...(await openConnections({ datapath, learnedNames })),
+  ];
   const running = datapath.endpoints
     .list()
     .flatMap(({ owner }) =>
@@ -74,7 +79,7 @@ export async function observationsOf(
 }
 
 /** Returns one of each kind. Those of a pool may have begun long ago. */
-async function openConnections(datapath: Datapath): Promise<SeenConnection[]> {
+async function openConnections({ datapath, learnedNames }: NameSources): Promise<SeenConnection[]> {
   const kinds = (await datapath.conntrack.list())
     .filter(({ replied, closing, protocol }) => replied && !closing && WITH_PORTS.has(protocol))
     .map((each) => {
@@ -86,7 +91,7 @@ async function openConnections(datapath: Datapath): Promise<SeenConnection[]> {
       .list()
       .flatMap(({ addresses, endpointId }) => addresses.map((address) => [address, endpointId])),
   );
-  const names = endNamesOf(datapath);
+  const names = endNamesOf({ datapath, learnedNames });
   return [...new Map(kinds).values()].flatMap((connection) => {
     const { source, destination, protocol, destinationPort: port } = connection;
     const flow = {

@@ -2,6 +2,8 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { Endpoint } from '../../datapath/index.ts';
 import type { ConnectionEnds, FlowEvent, SeenConnection } from '../../observe/index.ts';
+import { partsOf } from '../parts.test-support.ts';
+import { endNamesOf } from './observations.ts';
 import { endsOf, namedBy, suggestionsFor, withAllNames } from './suggestions.ts';
 
 const SERVICE = 'container:com.docker.compose.service=';
@@ -146,4 +148,20 @@ test('suggests the address instead of a resolved name that a label would read as
     const [suggestion] = suggestionsFor(withAllNames(seen, [{ name, address, container: 'bot' }]));
     assert.deepEqual(suggestion?.egress, [`${address}:443`], name);
   }
+});
+
+test('does not suggest a name that only another container has resolved', () => {
+  const event = { sourceEndpoint: 2, destination: '198.51.100.1', destinationIdentity: 2 } as FlowEvent;
+  const named = ['bot', 'other'].map((resolver) => {
+    const parts = partsOf({
+      datapath: {
+        endpoints: { list: names.endpoints },
+        overlay: { list: () => new Map() },
+        enforcement: { namesOf: () => ['api.example.com'] },
+      },
+      learnedNames: { has: ({ container }) => container === resolver },
+    });
+    return endsOf(endNamesOf(parts), event, 'egress')?.resolved?.name;
+  });
+  assert.deepEqual(named, ['api.example.com', undefined]);
 });

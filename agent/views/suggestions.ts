@@ -17,8 +17,8 @@ export interface EndNames {
   endpoints: () => readonly Endpoint[];
   /** Returns a container of another host. */
   remote: (address: string) => { name: string; labels: readonly string[] } | undefined;
-  /** Returns the DNS name that has resolved to an address. */
-  nameOf: (address: string) => string | undefined;
+  /** Returns a DNS name that the container with this ID has resolved to an address. */
+  nameOf: (address: string, container: string) => string | undefined;
 }
 
 /** Returns how rules name a container: as its service, if it has one. */
@@ -69,7 +69,7 @@ export function endsOf(
   if (isEndpointIdentity(identity)) return undefined; // the container has ended
   if (direction === 'ingress')
     return { ...own, peer: identity === RESERVED['remote-node'] ? 'remote-node' : 'world' };
-  const name = names.nameOf(address);
+  const name = names.nameOf(address, subject.containerId);
   const resolved = { container: subject.containerId, address, ...(name !== undefined && { name }) };
   return { ...own, peer: bracketed(address), resolved };
 }
