@@ -19,10 +19,10 @@ export interface ConnectionEnds {
   networks: readonly string[];
   peer: string;
   /**
-   * Container ID and address, if the peer is outside: the container may resolve names to it, also later. `name` is one
-   * that was known when the connection began.
+   * Container ID and address, if the peer is a host or outside: the container may resolve names to it, also later.
+   * `name` is one that was known when the connection began.
    */
-  resolved?: { container: string; address: string; name?: string };
+  resolved?: { container: string; address: string; isHost: boolean; name?: string };
 }
 
 export interface SeenConnection extends ConnectionEnds {

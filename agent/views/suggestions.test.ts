@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { Endpoint } from '../../datapath/index.ts';
+import { RESERVED } from '../../identity/index.ts';
 import type { ConnectionEnds, FlowEvent, SeenConnection } from '../../observe/index.ts';
 import { partsOf } from '../parts.test-support.ts';
 import { endNamesOf } from './observations.ts';
@@ -164,4 +165,17 @@ test('does not suggest a name that only another container has resolved', () => {
     return endsOf(endNamesOf(parts), event, 'egress')?.resolved?.name;
   });
   assert.deepEqual(named, ['api.example.com', undefined]);
+});
+
+test('suggests a host together with the name by which a container has reached it', () => {
+  const address = '192.0.2.1';
+  const egress = [RESERVED.host, RESERVED['remote-node']].map((destinationIdentity) => {
+    const found = ends('egress', { sourceEndpoint: 2, destination: address, destinationIdentity })!;
+    const seen = [{ ...found, direction: 'egress' as const, protocol: 6, port: 80, lastSeen: 0 }];
+    return suggestionsFor(withAllNames(seen, [{ name: 'my.example', address, container: 'bot' }]))[0]?.egress;
+  });
+  assert.deepEqual(egress, [
+    ['host:80', 'my.example:80'],
+    ['192.0.2.1:80', 'my.example:80'],
+  ]);
 });

@@ -9,6 +9,7 @@ import type { LearnedName } from '../dns/learned-names.ts';
 
 const PROJECT_LABEL = 'container:com.docker.compose.project';
 const DNS_PORT = 53;
+const HOSTS: Record<number, string> = { [RESERVED.host]: 'host', [RESERVED['remote-node']]: 'remote-node' };
 const SUFFIX: Record<number, string> = { 17: '/udp', 132: '/sctp' };
 
 export type Named = Omit<ConnectionEnds, 'peer' | 'resolved'>;
@@ -63,15 +64,24 @@ export function endsOf(
   const subject = names.endpoints().find(({ endpointId }) => endpointId === number)?.owner;
   if (subject === undefined || subject.containerName === '') return undefined;
   const own = namedBy(subject.containerName, subject.labels);
-  if (identity === RESERVED.host) return { ...own, peer: 'host' };
-  const container = containerAt(names, address);
+  const container = identity === RESERVED.host ? undefined : containerAt(names, address);
   if (container !== undefined) return { ...own, peer: peerText(container, own) };
   if (isEndpointIdentity(identity)) return undefined; // the container has ended
-  if (direction === 'ingress')
-    return { ...own, peer: identity === RESERVED['remote-node'] ? 'remote-node' : 'world' };
-  const name = names.nameOf(address, subject.containerId);
-  const resolved = { container: subject.containerId, address, ...(name !== undefined && { name }) };
-  return { ...own, peer: bracketed(address), resolved };
+  if (direction === 'ingress') return { ...own, peer: HOSTS[identity] ?? 'world' };
+  return { ...own, ...destinationOf(names, subject.containerId, { address, identity }) };
+}
+
+/** Returns the peer for a destination that is not a container. */
+function destinationOf(
+  names: EndNames,
+  container: string,
+  { address, identity }: { address: string; identity: number },
+): Pick<ConnectionEnds, 'peer' | 'resolved'> {
+  const name = names.nameOf(address, container);
+  return {
+    peer: identity === RESERVED.host ? 'host' : bracketed(address),
+    resolved: { container, address, isHost: identity in HOSTS, ...(name !== undefined && { name }) },
+  };
 }
 
 /** Returns a label for a container on another network, or whose name would be read as an entity, address or DNS name. */
@@ -98,9 +108,10 @@ export function withAllNames(
   }
   return seen.flatMap((each) => {
     if (each.resolved === undefined) return each;
-    const { container, address, name = '' } = each.resolved;
+    const { container, address, isHost, name = '' } = each.resolved;
     const found = [...(names.get(`${container} ${address}`) ?? [name])].filter(isPeerName);
-    return (found.length > 0 ? found : [each.peer]).map((peer) => ({ ...each, peer }));
+    // a name does not allow the address of a host, only the query for it
+    return (isHost || found.length === 0 ? [each.peer, ...found] : found).map((peer) => ({ ...each, peer }));
   });
 }
 
