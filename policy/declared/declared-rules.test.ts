@@ -244,3 +244,20 @@ test('a rule can allow the time server at the metadata address', () => {
     'allowed',
   );
 });
+
+test('a rule of an image that would need many policy entries denies its direction', () => {
+  const declared = new DeclaredRules({ mode: 'on', optionsOf: () => ({}) });
+  const list = (length: number, item: (at: number) => string): string =>
+    Array.from({ length }, (_, at) => item(at)).join();
+  const isNone = (label: string): boolean => declared.of([label])[0]?.egress?.[0]?.toEntities?.[0] === 'none';
+  for (const text of [
+    list(300, (at) => `peer${at}`),
+    list(10, (at) => `11.0.0.${at}:2-65534`),
+    `11.0.0.0/8:2-65534,${list(10, (at) => `11.0.0.${at}`)}`,
+  ])
+    assert.deepEqual(
+      [isNone(`weir:image-egress=${text}`), isNone(`container:weir.egress=${text}`)],
+      [true, false],
+    );
+  assert.equal(isNone(`weir:image-egress=${list(100, (at) => `n${at}.example:443`)}`), false);
+});

@@ -9,6 +9,7 @@ import { nearestName } from '../nearest-name.ts';
 import type { Direction } from '../resolve/entry.ts';
 import { METADATA_DNS } from '../resolve/metadata.ts';
 import type { EgressItem, IngressItem, Rule } from '../rule.ts';
+import { isTooLarge } from './image-limit.ts';
 import { invalidItem, parseItem, type PeerItem, STACK_LABEL } from './peer-text.ts';
 
 /** Keys of the labels and of the network options. */
@@ -52,6 +53,7 @@ export interface DeclaredSources {
 export type PolicyTexts = Partial<Record<Direction, string>>;
 
 const DIRECTIONS: readonly Direction[] = ['ingress', 'egress'];
+const NONE: PeerItem[] = [{ entity: 'none' }];
 /** Keys of the identity labels for rules that may come from the image of a container. */
 const IMAGE_LABELS = { ingress: 'weir:image-ingress', egress: 'weir:image-egress' } as const;
 
@@ -91,8 +93,8 @@ export function checkPolicyTexts(texts: PolicyTexts, what: string): void {
 }
 
 /**
- * Derives the rules for the labels of an identity. Returns the same objects for the same texts. A text that is not valid
- * denies everything in its direction.
+ * Derives the rules for the labels of an identity. Returns the same objects for the same texts. A text that is not valid,
+ * or too large for an image, denies everything in its direction.
  */
 export class DeclaredRules {
   readonly #sources: DeclaredSources;
@@ -158,7 +160,8 @@ export function isDeclared({ labels = [] }: Rule): boolean {
 
 function ruleOf({ direction, label, value, text, layer, stack }: Declaration): Rule {
   const origin = label === NETWORK_LABEL ? `${layer} ${POLICY_KEYS[direction]}` : POLICY_KEYS[direction];
-  const items = itemsOrNone(text, direction, stack);
+  const listed = itemsOrNone(text, direction, stack);
+  const items = label === IMAGE_LABELS[direction] && isTooLarge(listed) ? NONE : listed;
   return {
     labels: [`${ORIGIN}=${origin}=${text}`],
     endpointSelector: {
@@ -211,7 +214,7 @@ function itemsOrNone(text: string, direction: Direction, stack?: string): PeerIt
   try {
     return itemsOf(text, 'label', direction, stack);
   } catch {
-    return [{ entity: 'none' }];
+    return NONE;
   }
 }
 

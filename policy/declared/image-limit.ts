@@ -1,0 +1,19 @@
+/** Limits the rules of images. All containers share the policy map, and no image may fill it. */
+import { cidrContains, parseCidr } from '../../base/index.ts';
+import { portSetsOf } from '../resolve/item-ports.ts';
+import type { PeerItem } from './peer-text.ts';
+
+const MAX_ENTRIES = 256;
+
+/** Whether a list needs more entries than an image may use, if each of its peers has one identity. */
+export function isTooLarge(items: readonly PeerItem[]): boolean {
+  if (items.length > MAX_ENTRIES) return true;
+  const ranges = items.flatMap(({ cidr }) => (cidr === undefined ? [] : parseCidr(cidr)));
+  const entries = items.map(({ cidr, toPorts = [] }) => {
+    const outer = cidr === undefined ? undefined : parseCidr(cidr);
+    // the ports of a range are repeated for each range inside it
+    const peers = outer === undefined ? 1 : ranges.filter((range) => cidrContains(outer, range)).length;
+    return peers * Math.max(1, portSetsOf({ toPorts }).length);
+  });
+  return entries.reduce((sum, count) => sum + count, 0) > MAX_ENTRIES;
+}
