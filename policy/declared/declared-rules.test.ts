@@ -261,3 +261,14 @@ test('a rule of an image that would need many policy entries denies its directio
     );
   assert.equal(isNone(`weir:image-egress=${list(100, (at) => `n${at}.example:443`)}`), false);
 });
+
+test('a label opens the metadata service only if the rule of its network contains the address too', () => {
+  const verdicts = ['world:80', '169.254.169.254:123/udp, world:80', '169.254.169.254:80'].map((egress) => {
+    const declared = new DeclaredRules({ mode: 'on', deniesMetadata: true, optionsOf: () => ({ egress }) });
+    const source = ['container:weir.egress=169.254.169.254:80', 'weir:network=sandbox'];
+    const dports = [{ port: 80, protocol: 'TCP' as const }];
+    const query = { source, destination: ['cidr:169.254.169.254'], dports };
+    return trace(compile(declared.of(source)), query, { mode: 'default', groupOf: () => 1 }).verdict;
+  });
+  assert.deepEqual(verdicts, ['denied', 'denied', 'allowed']);
+});

@@ -10,14 +10,28 @@ const CREDENTIALS = [80, 443, 8080].map((port) => portSet(6, { port, bits: 16 })
 
 /**
  * Removes default rules if another rule allows one of their addresses by name. If it allows other ports only, such as that of
- * the time server, those for credentials stay denied. Labels that only restrict do not count.
+ * the time server, those for credentials stay denied. Labels that only restrict do not count. If networks have
+ * rules, each of them must allow the address by name.
  */
 export function withoutOverridden(rules: CompiledRule[]): CompiledRule[] {
   if (rules.every(({ rule }) => rule.isDefault !== true)) return rules;
-  const allowing = rules
-    .flatMap(({ rule, items }) => (rule.layer === 'labels' ? [] : items.egress))
+  const ofNetworks = rules.filter(
+    ({ rule: { layer }, enforces }) => layer !== undefined && layer !== 'labels' && enforces.egress,
+  );
+  const sources =
+    ofNetworks.length > 0
+      ? ofNetworks.map((rule) => [rule])
+      : [rules.filter(({ rule }) => rule.layer === undefined)];
+  const allowing = sources.map(allowedRanges);
+  return rules.flatMap((rule) =>
+    rule.rule.isDefault === true ? [...new Set(allowing.flatMap((items) => remainderOf(rule, items)))] : rule,
+  );
+}
+
+function allowedRanges(rules: readonly CompiledRule[]): CompiledItem[] {
+  return rules
+    .flatMap(({ items }) => items.egress)
     .filter(({ verdict, peers }) => verdict === 'allow' && peers.ranges.length > 0);
-  return rules.flatMap((rule) => (rule.rule.isDefault === true ? remainderOf(rule, allowing) : rule));
 }
 
 function remainderOf(rule: CompiledRule, allowing: readonly CompiledItem[]): CompiledRule[] {
