@@ -272,3 +272,21 @@ test('a label opens the metadata service only if the rule of its network contain
   });
   assert.deepEqual(verdicts, ['denied', 'denied', 'allowed']);
 });
+
+test('the IPv6 metadata addresses of Google and Oracle are denied, except for DNS', () => {
+  const source = ['container:app=any'];
+  const policy = compile(
+    new DeclaredRules({ mode: 'on', deniesMetadata: true, optionsOf: () => ({}) }).of(source),
+  );
+  for (const address of ['fd20:ce::254', 'fd00:c1::a9fe:a9fe']) {
+    const verdicts = [80, 53].map((port) => {
+      const query = {
+        source,
+        destination: [`cidr:${address}`],
+        dports: [{ port, protocol: 'TCP' as const }],
+      };
+      return trace(policy, query, { mode: 'default', groupOf: () => 0 }).verdict;
+    });
+    assert.deepEqual(verdicts, ['denied', 'allowed'], address);
+  }
+});

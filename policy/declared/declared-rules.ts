@@ -7,7 +7,7 @@ import { describeError, UserError } from '../../base/index.ts';
 import { NAME_LABEL, NETWORK_LABEL, parseLabel } from '../../identity/index.ts';
 import { nearestName } from '../nearest-name.ts';
 import type { Direction } from '../resolve/entry.ts';
-import { METADATA_DNS } from '../resolve/metadata.ts';
+import { METADATA } from '../resolve/metadata.ts';
 import type { EgressItem, IngressItem, Rule } from '../rule.ts';
 import { isTooLarge } from './image-limit.ts';
 import { invalidItem, parseItem, type PeerItem, STACK_LABEL } from './peer-text.ts';
@@ -20,18 +20,7 @@ const ORIGIN = 'weir:from';
 /** `narrow`: labels only restrict what is allowed without them. */
 export type PolicyLabelsMode = 'off' | 'narrow' | 'on';
 
-/**
- * Deny the metadata services of clouds, which give credentials of the host to every client: those of AWS, Azure, Google
- * and others, the addresses of AWS for IPv6, ECS and EKS, and the address of Alibaba.
- */
-const DENY_METADATA = [
-  METADATA_DNS,
-  'fd00:ec2::254/128',
-  '169.254.170.2/32',
-  '169.254.170.23/32',
-  'fd00:ec2::23/128',
-  '100.100.100.200/32',
-].map((cidr): Rule => {
+const DENY_METADATA = METADATA.map((cidr): Rule => {
   return {
     labels: [`${ORIGIN}=--cloud-metadata deny`],
     endpointSelector: {},

@@ -198,11 +198,11 @@ export class SubjectPolicy {
     );
   }
 
-  /** Returns entries that take DNS out of the default rule for the metadata service, if all other rules allow it. */
-  metadataEntries(): PolicyEntry[] {
-    const peer = this.#peers.cidrIds.get(METADATA_DNS);
+  /** Returns entries that take DNS out of the default rule for a metadata address, if all other rules allow it. */
+  metadataEntries(cidr: string): PolicyEntry[] {
+    const peer = this.#peers.cidrIds.get(cidr);
     const isDenied = this.rules.some(
-      ({ rule }) => rule.isDefault && rule.egressDeny?.[0]?.toCIDR?.includes(METADATA_DNS),
+      ({ rule }) => rule.isDefault && rule.egressDeny?.[0]?.toCIDR?.includes(cidr),
     );
     if (peer === undefined || !isDenied || this.hasNames) return [];
     return DNS_PROTOCOLS.filter((protocol) =>
@@ -319,7 +319,8 @@ function resolveDirection(direction: Direction, policy: SubjectPolicy): PolicyEn
     addRules(restricting, { direction, policy, rules: layer });
     return intersect(allowed, restricting.list(), (id) => policy.isOnNetwork(id));
   }, entries.list());
-  return direction === 'egress' ? [...resolved, ...policy.metadataEntries()] : resolved;
+  if (direction === 'ingress') return resolved;
+  return [...resolved, ...METADATA_DNS.flatMap((cidr) => policy.metadataEntries(cidr))];
 }
 
 function addRules(
