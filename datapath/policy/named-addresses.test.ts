@@ -137,6 +137,7 @@ test('a name cannot open addresses of containers, hosts, loopback or metadata', 
   enforcement.apply(rulesOf('*'));
   const addresses = ['10.210.1.2', '192.0.2.1', '127.0.0.1', '169.254.169.254', '::1', 'fe80::1'];
   addresses.push('0.0.0.0', '255.255.255.255', '224.0.0.251', '::', 'ff02::1');
+  addresses.push('100.100.100.200', 'fd00:ec2::254', 'fd20:ce::254');
   // NAT64 gateways translate these to 169.254.169.254 and 192.0.2.1
   addresses.push('64:ff9b::a9fe:a9fe', '64:ff9b::c000:201');
   enforcement.addNames('evil.example', addresses);

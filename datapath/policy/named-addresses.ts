@@ -5,11 +5,11 @@
 import { addressBytes, cidrContains, parseCidr } from '../../base/index.ts';
 import type { Cidr } from '../../base/index.ts';
 import type { CidrIdentities } from '../../identity/index.ts';
-import type { CompiledPolicy, Peer } from '../../policy/index.ts';
+import { type CompiledPolicy, METADATA, type Peer } from '../../policy/index.ts';
 import type { Ipcache } from './ipcache.ts';
 
 /**
- * Ranges that no external name can have: this host, multicast, and link-local addresses, such as those of cloud
+ * Ranges that no external name can have: this host, multicast, link-local addresses, and those of cloud
  * metadata. Containers have identities of their own.
  */
 const NEVER = [
@@ -20,6 +20,7 @@ const NEVER = [
   '::/127',
   'fe80::/10',
   'ff00::/8',
+  ...METADATA,
 ].map(parseCidr);
 
 /** Addresses that NAT64 gateways translate to the IPv4 address in their last bytes (RFC 6052). */
