@@ -290,3 +290,17 @@ test('the IPv6 metadata addresses of Google and Oracle are denied, except for DN
     assert.deepEqual(verdicts, ['denied', 'allowed'], address);
   }
 });
+
+test('the world allows a DNS server on the host, with and without a port', () => {
+  const declared = new DeclaredRules({ mode: 'on', optionsOf: () => ({}) });
+  for (const text of ['world:80', 'world']) {
+    const source = [`container:weir.egress=${text}`];
+    const query = {
+      source,
+      destination: ['reserved:host'],
+      dports: [{ port: 53, protocol: 'UDP' as const }],
+    };
+    const { verdict } = trace(compile(declared.of(source)), query, { mode: 'default', groupOf: () => 0 });
+    assert.equal(verdict, 'allowed', text);
+  }
+});

@@ -172,12 +172,12 @@ function containersOf(items: readonly PeerItem[]): PeerItem[] {
   );
 }
 
-/** Returns items for the DNS queries that a list needs: for its names, or for all if it contains ports of the world. */
+/** Returns items for the DNS queries that a list needs: for its names, or for all if it contains the world. */
 function queriesOf(items: readonly PeerItem[]): EgressItem[] {
   const dns = items.flatMap(({ name }) => name ?? []);
   const ports = (['UDP', 'TCP'] as const).map((protocol) => ({ port: '53', protocol }));
   const isWorld = items.some(
-    ({ entity, toPorts }) => (entity === 'world' || entity === 'all') && toPorts !== undefined,
+    ({ entity, toPorts }) => entity === 'world' || (entity === 'all' && toPorts !== undefined),
   );
   const queries: EgressItem[] = [];
   if (dns.length > 0) queries.push({ toPorts: [{ ports, rules: { dns } }] });
