@@ -34,7 +34,7 @@ export {
 } from './resolve/isolation.ts';
 export { CONNECTIONS, type Direction, type Match, PEER_DNS, type PolicyEntry } from './resolve/entry.ts';
 export { allowsDns } from './resolve/decide.ts';
-export { isResolvable, resolvableNames } from './resolve/decide-name.ts';
+export { acceptsQuery, isResolvable, resolvableNames } from './resolve/decide-name.ts';
 export { METADATA } from './resolve/metadata.ts';
 export { deleteRules, mergeRules, selectRules } from './merge.ts';
 export { parsePolicy } from './parse/parse.ts';

@@ -14,15 +14,21 @@ import { type DeniedQuery, deniedQueryEvent } from './denied-query.ts';
 import { DnsRules } from './dns-rules.ts';
 
 const DNS_PORT = 53;
+const [TCP, UDP] = [6, 17];
 /** For a container whose rules have changed since it sent a query. */
 const UNRESTRICTED: NameRules = { isAllowed: () => true, onAnswer: () => {} };
+
+type Used = Pick<
+  Parts,
+  'datapath' | 'endpoints' | 'files' | 'learnedNames' | 'monitor' | 'policyLabels' | 'revisions'
+>;
 
 /**
  * While it is not running, queries go directly to the DNS server, and those of containers with DNS rules are dropped.
  */
 export function openDnsProxy(
   { config, supervisor }: Environment,
-  parts: Pick<Parts, 'datapath' | 'endpoints' | 'files' | 'learnedNames' | 'monitor' | 'revisions'>,
+  parts: Used,
 ): Subsystem & { dnsRules: DnsRules } {
   const { datapath, endpoints, monitor, revisions } = parts;
   const { names, object } = datapath;
@@ -41,10 +47,10 @@ export function openDnsProxy(
       return redirect.openDatagramsOf(server);
     },
     serverOf: (client) => redirect?.serverOf(client),
-    rulesOf: (client, server) => rules.of(client, server) ?? UNRESTRICTED,
+    rulesOf: (client, server) => rules.of(client, server, UDP) ?? UNRESTRICTED,
   });
   const proxy = new DnsProxy({
-    rulesOf: (client, server) => rules.of(client, server),
+    rulesOf: (client, server) => rules.of(client, server, TCP),
     resolverOf: (client) => {
       const groups = object.maps.endpoint.get(client)?.groups ?? [];
       return (name) => names.resolve(name, groups);

@@ -1,16 +1,15 @@
 /** Decides which DNS names a container may resolve with which server. */
-import { RESERVED } from '../../identity/index.ts';
-import { cidrContains, monotonicClock, parseCidr, UserError } from '../../base/index.ts';
+import { monotonicClock } from '../../base/index.ts';
 import type { Datapath, Endpoint, Owner } from '../../datapath/index.ts';
 import type { DockerFiles } from '../../driver/index.ts';
-import { isResolvable, resolvableNames, trace } from '../../policy/index.ts';
-import type { CompiledPolicy, Peer } from '../../policy/index.ts';
+import { acceptsQuery, isResolvable, resolvableNames, withRules } from '../../policy/index.ts';
+import type { CompiledPolicy } from '../../policy/index.ts';
 import type { NameRules } from '../../proxy/index.ts';
+import type { PolicyLabels } from '../policy/labels.ts';
 import type { DeniedQuery } from './denied-query.ts';
+import { type DnsServer, serversAt } from './dns-server.ts';
 import type { LearnedNames } from './learned-names.ts';
 
-/** IANA number. The rules are the same for both protocols, as rules for DNS contain both. */
-const UDP = 17;
 const MAX_CACHED = 10_000;
 /** The server can be a container that starts, ends or changes its labels. */
 const MAX_AGE_MS = 1000;
@@ -19,6 +18,7 @@ export interface DnsRulesOptions {
   datapath: Datapath;
   files: Pick<DockerFiles, 'dnsServers'>;
   learnedNames: LearnedNames;
+  policyLabels: Pick<PolicyLabels, 'rulesOf'>;
   /** Called for each query that is not allowed. */
   onDenied: (query: DeniedQuery) => void;
 }
@@ -35,6 +35,8 @@ interface Cached {
 interface Query extends Omit<Cached, 'resolvedAt' | 'rules'> {
   client: string;
   server: string;
+  /** IANA number. */
+  protocol: number;
 }
 
 export class DnsRules {
@@ -46,19 +48,19 @@ export class DnsRules {
   }
 
   /** Returns undefined if no rule for the container with this address contains DNS names. */
-  of(client: string, server: string): NameRules | undefined {
-    const { owner, rules } = this.#find(client, server) ?? {};
+  of(client: string, server: string, protocol: number): NameRules | undefined {
+    const { owner, rules } = this.#find(client, server, protocol) ?? {};
     return owner && this.#options.datapath.enforcement.hasNames(owner.identity) ? rules : undefined;
   }
 
   /** Returns the rules for queries that the agent forwards from the host; undefined if the container does not exist. */
-  ofForwarded(client: string, server: string): NameRules | undefined {
-    return this.#find(client, server)?.rules;
+  ofForwarded(client: string, server: string, protocol: number): NameRules | undefined {
+    return this.#find(client, server, protocol)?.rules;
   }
 
-  #find(client: string, server: string): Pick<Cached, 'owner' | 'rules'> | undefined {
+  #find(client: string, server: string, protocol: number): Pick<Cached, 'owner' | 'rules'> | undefined {
     const { endpoints, enforcement } = this.#options.datapath;
-    const key = `${client} ${server}`;
+    const key = `${client} ${server} ${protocol}`;
     const cached = this.#cache.get(key);
     if (cached !== undefined && this.#isValid(cached)) return cached;
     const endpoint = endpoints.list().find(({ addresses }) => addresses.includes(client));
@@ -66,7 +68,7 @@ export class DnsRules {
     if (endpoint === undefined || owner === undefined) return undefined;
     if (this.#cache.size >= MAX_CACHED) this.#cache.clear();
     const subject = { endpoint, owner, policy: enforcement.compiled };
-    const rules = this.#resolve({ client, server, ...subject });
+    const rules = this.#resolve({ client, server, protocol, ...subject });
     this.#cache.set(key, { ...subject, resolvedAt: monotonicClock.now(), rules });
     return { owner, rules };
   }
@@ -81,15 +83,19 @@ export class DnsRules {
     );
   }
 
-  #resolve({ client, endpoint, owner, policy, server }: Query): NameRules {
+  #resolve(query: Query): NameRules {
+    const { client, endpoint, owner, policy, protocol, server } = query;
     const { datapath, files, learnedNames, onDenied } = this.#options;
     const isTrusted = !owner.noWorld && files.dnsServers.of(owner.containerId).includes(server);
     const [address = ''] = server.split('%'); // of a link-local address, without its device
-    const peer = this.#peerAt(address);
+    // any backend of a service can get the query, so the rules must allow all
+    const servers = serversAt(datapath, address, protocol);
     const subject = { id: owner.identity, labels: owner.labels };
-    const query = { server: peer, sameNetwork: false, protocol: UDP };
-    const lists = resolvableNames(policy, subject, query, datapath.enforcement.context);
-    const isOpen = !owner.noWorld && this.#accepts(address, owner, isTrusted);
+    const lists = servers.flatMap((each) => {
+      const to = { server: each.peer, sameNetwork: isOnNetwork(owner, each), protocol, port: each.port };
+      return resolvableNames(policy, subject, to, datapath.enforcement.context);
+    });
+    const isOpen = !owner.noWorld && servers.every((each) => this.#accepts(each, query, isTrusted));
     // without default deny, any server may answer, but its addresses are not learned
     const mayAnswer = isOpen && (isTrusted || lists.length === 0);
     const isAudited = (): boolean => isOpen && (owner.audit === true || datapath.audit);
@@ -106,38 +112,35 @@ export class DnsRules {
           name,
           isAudited: isAudited(),
           client: { ...port, address: client, endpoint },
-          server: { address, identity: peer.id },
+          server: { address, identity: servers[0]!.peer.id },
         }),
     };
   }
 
   /** Whether a server accepts the client. The agent forwards queries as the host, which reaches more servers. */
-  #accepts(address: string, { labels: source }: Owner, isTrusted: boolean): boolean {
-    const { audit, endpoints, enforcement, overlay, uplinks } = this.#options.datapath;
-    const local = endpoints.list().find(({ addresses }) => addresses.includes(address))?.owner;
-    const server = local ?? overlay.list().get(address);
-    if (server === undefined) return isTrusted || !uplinks.leadsInside(address);
-    const query = {
-      source,
-      destination: server.labels,
-      destinationAudited: audit || local?.audit === true,
-      dports: [{ port: 53, protocol: 'UDP' as const }],
-    };
-    try {
-      return trace(enforcement.compiled, query, enforcement.context).ingress !== 'denied';
-    } catch (error) {
-      if (error instanceof UserError) return false; // labels that are not known yet
-      throw error;
-    }
+  #accepts(server: DnsServer, query: Query, isTrusted: boolean): boolean {
+    const { audit, uplinks } = this.#options.datapath;
+    if (server.container === undefined) return isTrusted || !uplinks.leadsInside(server.address);
+    return audit || server.container.audit === true || this.#isAllowedBy(server, query);
   }
 
-  #peerAt(address: string): Peer {
-    const { endpoints, ipcache, enforcement } = this.#options.datapath;
-    const owner = endpoints.list().find(({ addresses }) => addresses.includes(address))?.owner;
-    if (owner !== undefined) return { id: owner.identity, labels: owner.labels };
-    if (ipcache.sources.host.includes(address)) return { id: RESERVED.host, labels: ['reserved:host'] };
-    const around = enforcement.ranges.filter(({ cidr }) => cidrContains(parseCidr(cidr), address));
-    const closest = around.toSorted((a, b) => parseCidr(b.cidr).length - parseCidr(a.cidr).length)[0];
-    return closest ?? { id: RESERVED.world, labels: ['reserved:world'] };
+  /** Whether the ingress policy of a container allows the client. */
+  #isAllowedBy(server: DnsServer, { owner, policy, protocol }: Query): boolean {
+    const { datapath, policyLabels } = this.#options;
+    const { peer, port, published } = server;
+    // the policy of this host lacks the rules in the labels of containers on other hosts
+    const known = new Set(policy.rules.flatMap(({ rule, isRetired }) => (isRetired ? [] : rule)));
+    const missing = policyLabels.rulesOf(peer.labels).filter((rule) => !known.has(rule));
+    const complete = missing.length === 0 ? policy : withRules(policy, missing);
+    const from = {
+      peer: { id: owner.identity, labels: owner.labels },
+      sameNetwork: isOnNetwork(owner, server),
+    };
+    return acceptsQuery(complete, peer, { ...from, protocol, port, published }, datapath.enforcement.context);
   }
+}
+
+/** Whether a client is on the network of a server's address, and that network is not closed. */
+function isOnNetwork({ groups }: Owner, { container }: DnsServer): boolean {
+  return container !== undefined && container.network !== 0 && groups.includes(container.network);
 }

@@ -161,9 +161,9 @@ class DockerDns {
       sockets: replaceDockerDns(path, agentSocket),
       isOfDocker: (name) => files.resolves(owner.containerId, name),
       resolve: (name) => datapath.names.resolve(name, groups()),
-      routesOf: () =>
+      routesOf: (protocol) =>
         (hasRules ? servers : []).flatMap((server) => {
-          const rules = dnsRules.ofForwarded(address, server);
+          const rules = dnsRules.ofForwarded(address, server, protocol);
           return rules === undefined ? [] : { server, rules };
         }),
       ...{ docker: DOCKER_DNS, port: PORT },

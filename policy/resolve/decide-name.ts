@@ -1,8 +1,9 @@
 import type { CompiledPolicy } from './compile.ts';
+import { decide, type Query } from './decide.ts';
 import { selectsName } from './dns-name.ts';
 import { PEER_ANY } from './entry.ts';
 import { type Peer, type PolicyContext, classOf } from './isolation.ts';
-import { SubjectPolicy } from './resolve.ts';
+import { resolve, SubjectPolicy } from './resolve.ts';
 
 export interface NameQuery {
   /** The DNS server, and whether it is on a network of the subject. */
@@ -10,6 +11,8 @@ export interface NameQuery {
   sameNetwork: boolean;
   /** IANA number. */
   protocol: number;
+  /** Port of the server, if port 53 of the host or of a service leads to another one. Rules for both ports count. */
+  port?: number;
 }
 
 /**
@@ -19,15 +22,26 @@ export interface NameQuery {
 export function resolvableNames(
   policy: CompiledPolicy,
   subject: Peer,
-  { server, sameNetwork, protocol }: NameQuery,
+  { server, sameNetwork, protocol, port }: NameQuery,
   context: PolicyContext,
 ): string[][] {
   const subjectPolicy = new SubjectPolicy(policy, subject, [server], context);
   const ids = [server.id, classOf(server, sameNetwork), PEER_ANY];
-  return subjectPolicy.namesAt(ids, protocol);
+  return subjectPolicy.namesAt(ids, protocol, port);
 }
 
 /** Whether the lists of `resolvableNames` allow a name. */
 export function isResolvable(lists: readonly string[][], name: string): boolean {
   return lists.every((selectors) => selectors.some((selector) => selectsName(selector, name)));
+}
+
+/** Whether the ingress policy of a server allows a query of `peer`, as if the agent did not forward it. */
+export function acceptsQuery(
+  policy: CompiledPolicy,
+  server: Peer,
+  query: Omit<Query, 'direction'>,
+  context: PolicyContext,
+): boolean {
+  const { entries } = resolve(policy, server, [query.peer], context);
+  return decide(entries, { ...query, direction: 'ingress' }).verdict === 'allow';
 }

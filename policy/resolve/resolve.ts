@@ -182,11 +182,12 @@ export class SubjectPolicy {
   }
 
   /** See `resolvableNames`. `ids` are the identity of the DNS server and its classes. Default rules do not apply. */
-  namesAt(ids: readonly number[], protocol: number): string[][] {
-    const ports = { protocol, port: DNS_PORT, portBits: 16 };
+  namesAt(ids: readonly number[], protocol: number, serverPort = DNS_PORT): string[][] {
+    const covers = (set: PortSet): boolean =>
+      [DNS_PORT, serverPort].some((port) => entryCovers(set, { protocol, port, portBits: 16 }));
     const matching = (rule: CompiledRule): CompiledItem[] =>
       rule.items.egress.filter((item) => {
-        if (rule.rule.isDefault === true || !item.ports.some((set) => entryCovers(set, ports))) return false;
+        if (rule.rule.isDefault === true || !item.ports.some(covers)) return false;
         const peers = this.peersOf('egress', item, rule);
         return ids.some((id) => peers.has(id));
       });

@@ -39,8 +39,8 @@ export interface ContainerDnsOptions {
   /** Docker's DNS server, and the port of all servers. */
   docker: string;
   port: number;
-  /** Returns the servers for names that the container's DNS rules allow; none if it has no rules. */
-  routesOf: () => readonly Route[];
+  /** Returns the servers for names that the container's DNS rules allow; none if it has no rules. Takes an IANA number. */
+  routesOf: (protocol: number) => readonly Route[];
   /** Open a socket for queries to Docker's server, and a connection to either. They throw if the container has ended. */
   openDatagrams: () => Datagrams;
   connect: (server: string) => Socket;
@@ -122,7 +122,7 @@ export class ContainerDns {
     if (isOfDocker(name)) return toDocker;
     const response = answerQuery(withLength(query), resolve);
     if (response !== undefined) return response.subarray(PREFIX);
-    const routes = routesOf();
+    const routes = routesOf(client.protocol);
     const allowed = routes.filter(({ rules }) => rules.isAllowed(name));
     const candidates = allowed.length > 0 ? allowed : routes;
     const [route] = candidates;

@@ -1,0 +1,100 @@
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import { compile, DeclaredRules, parsePolicy } from '../../policy/index.ts';
+import type { NameRules } from '../../proxy/index.ts';
+import { partsOf } from '../parts.test-support.ts';
+import { DnsRules } from './dns-rules.ts';
+
+const [TCP, UDP] = [6, 17];
+const [CLIENT, LOCAL, REMOTE, SERVICE] = ['10.0.0.1', '10.0.0.2', '10.0.0.3', '10.0.0.4'];
+const [HOST, OUTSIDE] = ['192.0.2.1', '198.51.100.53'];
+/** All addresses that lead to a container with the label app=dns. */
+const SERVERS = [LOCAL, REMOTE, SERVICE, HOST, '127.0.0.1'];
+const toPorts = [{ ports: [{ port: '53', protocol: 'ANY' }], rules: { dns: [{ matchPattern: '*' }] } }];
+const LEARN = { enableDefaultDeny: { egress: false }, egress: [{ toPorts }] };
+
+interface Setup {
+  /** The rule for the client. */
+  rule: object;
+  /** The label weir.ingress of the servers. */
+  ingress?: string;
+}
+
+function rig({ rule, ingress }: Setup) {
+  const declared = new DeclaredRules({ mode: 'on', optionsOf: () => ({}) });
+  const onNetwork = { network: 1, groups: [1] };
+  const labels = ['container:app=dns', 'weir:network=n'];
+  if (ingress !== undefined) labels.push(`container:weir.ingress=${ingress}`);
+  const client = { ...onNetwork, identity: 300, labels: ['container:app=bot', 'weir:network=n'] };
+  const server = { ...onNetwork, identity: 301, labels };
+  const endpoints = [
+    { endpointId: 1, addresses: [CLIENT], owner: client },
+    { endpointId: 2, addresses: [LOCAL], owner: server },
+  ];
+  const text = JSON.stringify([{ endpointSelector: { matchLabels: { app: 'bot' } }, ...rule }]);
+  const parts = partsOf({
+    datapath: {
+      endpoints: { list: () => endpoints, get: () => undefined },
+      overlay: { list: () => new Map([[REMOTE, { ...server, name: 'far', host: '192.0.2.2' }]]) },
+      services: {
+        list: () => [{ protocol: 'udp', hostAddress: '0.0.0.0', hostPort: 53, address: LOCAL, port: 5353 }],
+      },
+      balancer: {
+        list: () => [
+          {
+            protocol: 'udp',
+            addresses: [SERVICE],
+            port: 53,
+            hostPorts: [],
+            backends: [{ address: LOCAL, port: 53 }],
+          },
+        ],
+      },
+      ipcache: { sources: { host: [HOST], nodes: [] } },
+      uplinks: { leadsInside: () => false },
+      enforcement: { ranges: [], context: { mode: 'default', groupOf: () => 1 } },
+    },
+    files: { dnsServers: { of: () => [...SERVERS, OUTSIDE] } },
+    policyLabels: { rulesOf: (each) => declared.of(each) },
+  });
+  Object.assign(parts.datapath.enforcement, { compiled: compile(parsePolicy(text, 'test')) });
+  const rules = new DnsRules({ ...parts, onDenied: () => {} });
+  const at = (address: string, protocol = UDP): NameRules => rules.ofForwarded(CLIENT, address, protocol)!;
+  return { at };
+}
+
+/** Returns the servers that may answer the client. */
+function answering(setup: Setup, servers = SERVERS): string[] {
+  const { at } = rig(setup);
+  return servers.filter((address) => at(address).isAllowed('api.example'));
+}
+
+for (const selector of [{}, { matchLabels: { app: 'dns' } }]) {
+  const toEndpoints = [selector];
+  test(`DNS rules for ${JSON.stringify(selector)} allow a container on any host, behind a port or a service`, () => {
+    assert.deepEqual(
+      answering({ rule: { egress: [{ toEndpoints, toPorts }] } }, [...SERVERS, OUTSIDE]),
+      SERVERS,
+    );
+  });
+  test(`a deny rule for ${JSON.stringify(selector)} covers a container on any host, behind a port or a service`, () => {
+    const rule = { ...LEARN, egressDeny: [{ toEndpoints }] };
+    assert.deepEqual(answering({ rule }, [...SERVERS, OUTSIDE]), [OUTSIDE]);
+  });
+}
+
+test('the label of a DNS server must allow the client, whichever way leads to it', () => {
+  assert.deepEqual(answering({ rule: LEARN, ingress: 'host, remote-node' }), []);
+  assert.deepEqual(answering({ rule: LEARN, ingress: 'app=bot' }), SERVERS);
+  assert.deepEqual(answering({ rule: LEARN, ingress: 'app=bot:53' }), [LOCAL, REMOTE, SERVICE]);
+});
+
+test('a deny rule for TCP port 53 refuses only queries over TCP', () => {
+  const { at } = rig({
+    rule: { ...LEARN, egressDeny: [{ toPorts: [{ ports: [{ port: '53', protocol: 'TCP' }] }] }] },
+  });
+  assert.deepEqual(
+    [UDP, TCP].map((protocol) => at(OUTSIDE, protocol).isAllowed('api.example')),
+    [true, false],
+  );
+});
