@@ -18,14 +18,16 @@ interface Setup {
   rule: object;
   /** The label weir.ingress of the servers. */
   ingress?: string;
+  /** Whether the client is on an internal network. */
+  noWorld?: boolean;
 }
 
-function rig({ rule, ingress }: Setup) {
+function rig({ rule, ingress, noWorld }: Setup) {
   const declared = new DeclaredRules({ mode: 'on', optionsOf: () => ({}) });
   const onNetwork = { network: 1, groups: [1] };
   const labels = ['container:app=dns', 'weir:network=n'];
   if (ingress !== undefined) labels.push(`container:weir.ingress=${ingress}`);
-  const client = { ...onNetwork, identity: 300, labels: ['container:app=bot', 'weir:network=n'] };
+  const client = { ...onNetwork, noWorld, identity: 300, labels: ['container:app=bot', 'weir:network=n'] };
   const server = { ...onNetwork, identity: 301, labels };
   const endpoints = [
     { endpointId: 1, addresses: [CLIENT], owner: client },
@@ -97,4 +99,9 @@ test('a deny rule for TCP port 53 refuses only queries over TCP', () => {
     [UDP, TCP].map((protocol) => at(OUTSIDE, protocol).isAllowed('api.example')),
     [true, false],
   );
+});
+
+test('a client on an internal network uses only DNS servers on its network', () => {
+  for (const rule of [LEARN, { egress: [{ toPorts }] }])
+    assert.deepEqual(answering({ rule, noWorld: true }, [...SERVERS, OUTSIDE]), [LOCAL, REMOTE, SERVICE]);
 });

@@ -86,7 +86,7 @@ export class DnsRules {
   #resolve(query: Query): NameRules {
     const { client, endpoint, owner, policy, protocol, server } = query;
     const { datapath, files, learnedNames, onDenied } = this.#options;
-    const isTrusted = !owner.noWorld && files.dnsServers.of(owner.containerId).includes(server);
+    const isTrusted = files.dnsServers.of(owner.containerId).includes(server);
     const [address = ''] = server.split('%'); // of a link-local address, without its device
     // any backend of a service can get the query, so the rules must allow all
     const servers = serversAt(datapath, address, protocol);
@@ -95,7 +95,7 @@ export class DnsRules {
       const to = { server: each.peer, sameNetwork: isOnNetwork(owner, each), protocol, port: each.port };
       return resolvableNames(policy, subject, to, datapath.enforcement.context);
     });
-    const isOpen = !owner.noWorld && servers.every((each) => this.#accepts(each, query, isTrusted));
+    const isOpen = servers.every((each) => this.#accepts(each, query, isTrusted));
     // without default deny, any server may answer, but its addresses are not learned
     const mayAnswer = isOpen && (isTrusted || lists.length === 0);
     const isAudited = (): boolean => isOpen && (owner.audit === true || datapath.audit);
@@ -105,7 +105,7 @@ export class DnsRules {
       isAllowed: (name) => mayAnswer && isResolvable(lists, name),
       isAudited,
       onAnswer: (name, addresses, ttl) => {
-        if (isTrusted) learnedNames.add(name, addresses, ttl, owner.containerId);
+        if (isTrusted && !owner.noWorld) learnedNames.add(name, addresses, ttl, owner.containerId);
       },
       onDenied: (name, port) =>
         onDenied({
@@ -120,6 +120,7 @@ export class DnsRules {
   /** Whether a server accepts the client. The agent forwards queries as the host, which reaches more servers. */
   #accepts(server: DnsServer, query: Query, isTrusted: boolean): boolean {
     const { audit, uplinks } = this.#options.datapath;
+    if (query.owner.noWorld && !isNeighbour(query.owner, server)) return false;
     if (server.container === undefined) return isTrusted || !uplinks.leadsInside(server.address);
     return audit || server.container.audit === true || this.#isAllowedBy(server, query);
   }
@@ -143,4 +144,9 @@ export class DnsRules {
 /** Whether a client is on the network of a server's address, and that network is not closed. */
 function isOnNetwork({ groups }: Owner, { container }: DnsServer): boolean {
   return container !== undefined && container.network !== 0 && groups.includes(container.network);
+}
+
+/** Whether a client reaches a container over a network of both, and not through a port of the host. */
+function isNeighbour({ groups }: Owner, { container, published }: DnsServer): boolean {
+  return !published && container?.groups.some((group) => group !== 0 && groups.includes(group)) === true;
 }
