@@ -85,10 +85,12 @@ export class ConnectionLog {
       : [event.destinationEndpoint, isOutside(event.sourceIdentity) ? 'world' : event.source];
     const port = `${isEgress} ${event.protocol} ${event.destinationPort}`;
     const seen = this.#isRepeated(`${subject} ${peer} ${port}`) ? undefined : this.#describe(event, isEgress);
-    if (seen !== undefined) this.#store(subject, port, seen);
+    if (seen !== undefined) this.store(subject, seen);
   }
 
-  #store(subject: number, port: string, seen: SeenConnection): void {
+  /** Adds a connection without an event. It counts for the share of the endpoint with the number `subject`. */
+  store(subject: number, seen: SeenConnection): void {
+    const port = `${seen.direction} ${seen.protocol} ${seen.port}`;
     const key = `${seen.subject} ${seen.peer} ${seen.resolved?.address} ${seen.resolved?.name} ${port}`;
     const own = this.#seen.get(subject) ?? new Map<string, SeenConnection>();
     if (!own.delete(key)) this.#size++;

@@ -10,8 +10,10 @@ import { BugError } from '../../base/index.ts';
 import type { Parts } from '../parts.ts';
 import { backgroundTasks } from '../subsystem.ts';
 import type { Environment, Subsystem } from '../subsystem.ts';
+import { endNamesOf } from '../views/observations.ts';
+import { endsOfQuery } from '../views/suggestions.ts';
 import { type DeniedQuery, deniedQueryEvent } from './denied-query.ts';
-import { DnsRules } from './dns-rules.ts';
+import { DnsRules, type DnsRulesOptions } from './dns-rules.ts';
 
 const DNS_PORT = 53;
 const [TCP, UDP] = [6, 17];
@@ -20,7 +22,14 @@ const UNRESTRICTED: NameRules = { isAllowed: () => true, onAnswer: () => {} };
 
 type Used = Pick<
   Parts,
-  'datapath' | 'endpoints' | 'files' | 'learnedNames' | 'monitor' | 'policyLabels' | 'revisions'
+  | 'connections'
+  | 'datapath'
+  | 'endpoints'
+  | 'files'
+  | 'learnedNames'
+  | 'monitor'
+  | 'policyLabels'
+  | 'revisions'
 >;
 
 /**
@@ -39,7 +48,7 @@ export function openDnsProxy(
     const revision = revisions.revisionOf(object.maps.config.get(0)?.generation ?? 0);
     monitor.publish({ ...deniedQueryEvent(query), revision });
   };
-  const rules = new DnsRules({ ...parts, onDenied });
+  const rules = new DnsRules({ ...parts, onDenied, onUsed: recorderOf(parts) });
   const datagrams = new DatagramProxy({
     port: DNS_PORT,
     listen: (server) => {
@@ -82,5 +91,16 @@ export function openDnsProxy(
       await tasks.close();
       stop();
     },
+  };
+}
+
+/** Returns a function that records forwarded queries, so that suggested rules allow them. */
+function recorderOf(
+  parts: Pick<Parts, 'connections' | 'datapath' | 'learnedNames'>,
+): DnsRulesOptions['onUsed'] {
+  const names = endNamesOf(parts);
+  return (client, { address, peer, port }, protocol) => {
+    for (const ends of endsOfQuery(names, client, { address, identity: peer.id }))
+      parts.connections.store(client.endpointId, { ...ends, protocol, port, lastSeen: Date.now() });
   };
 }

@@ -3,6 +3,7 @@ import test from 'node:test';
 import { compile, DeclaredRules, parsePolicy } from '../../policy/index.ts';
 import type { NameRules } from '../../proxy/index.ts';
 import { partsOf } from '../parts.test-support.ts';
+import type { DeniedQuery } from './denied-query.ts';
 import { DnsRules } from './dns-rules.ts';
 
 const [TCP, UDP] = [6, 17];
@@ -20,9 +21,11 @@ interface Setup {
   ingress?: string;
   /** Whether the client is on an internal network. */
   noWorld?: boolean;
+  /** Whether the server on this host is in audit mode. */
+  audit?: true;
 }
 
-function rig({ rule, ingress, noWorld }: Setup) {
+function rig({ rule, ingress, noWorld, audit }: Setup) {
   const declared = new DeclaredRules({ mode: 'on', optionsOf: () => ({}) });
   const onNetwork = { network: 1, groups: [1] };
   const labels = ['container:app=dns', 'weir:network=n'];
@@ -31,7 +34,7 @@ function rig({ rule, ingress, noWorld }: Setup) {
   const server = { ...onNetwork, identity: 301, labels };
   const endpoints = [
     { endpointId: 1, addresses: [CLIENT], owner: client },
-    { endpointId: 2, addresses: [LOCAL], owner: server },
+    { endpointId: 2, addresses: [LOCAL], owner: { ...server, audit } },
   ];
   const text = JSON.stringify([{ endpointSelector: { matchLabels: { app: 'bot' } }, ...rule }]);
   const parts = partsOf({
@@ -60,9 +63,15 @@ function rig({ rule, ingress, noWorld }: Setup) {
     policyLabels: { rulesOf: (each) => declared.of(each) },
   });
   Object.assign(parts.datapath.enforcement, { compiled: compile(parsePolicy(text, 'test')) });
-  const rules = new DnsRules({ ...parts, onDenied: () => {} });
+  const [denied, used]: [DeniedQuery[], string[]] = [[], []];
+  const rules = new DnsRules({
+    ...parts,
+    onDenied: (query) => denied.push(query),
+    onUsed: (from, { address, port }, protocol) =>
+      used.push(`${from.endpointId} ${address} ${port} ${protocol}`),
+  });
   const at = (address: string, protocol = UDP): NameRules => rules.ofForwarded(CLIENT, address, protocol)!;
-  return { at };
+  return { at, denied, used };
 }
 
 /** Returns the servers that may answer the client. */
@@ -104,4 +113,14 @@ test('a deny rule for TCP port 53 refuses only queries over TCP', () => {
 test('a client on an internal network uses only DNS servers on its network', () => {
   for (const rule of [LEARN, { egress: [{ toPorts }] }])
     assert.deepEqual(answering({ rule, noWorld: true }, [...SERVERS, OUTSIDE]), [LOCAL, REMOTE, SERVICE]);
+});
+
+test('reports the server that a client uses, and a query that only audit mode of the server allows', () => {
+  const audited = ['app=bot', 'host'].map((ingress) => {
+    const { at, denied, used } = rig({ rule: LEARN, ingress, audit: true });
+    at(HOST).onForwarded?.('api.example', { port: 40_000, protocol: UDP });
+    assert.deepEqual(used, [`1 ${LOCAL} 5353 ${UDP}`]);
+    return denied.map(({ direction, isAudited, server }) => `${direction} ${isAudited} ${server.address}`);
+  });
+  assert.deepEqual(audited, [[], [`ingress true ${LOCAL}`]]);
 });

@@ -4,12 +4,13 @@ import type { Datapath, Endpoint, Owner } from '../../datapath/index.ts';
 import type { DockerFiles } from '../../driver/index.ts';
 import { acceptsQuery, isResolvable, resolvableNames, withRules } from '../../policy/index.ts';
 import type { CompiledPolicy } from '../../policy/index.ts';
-import type { NameRules } from '../../proxy/index.ts';
+import type { ClientPort, NameRules } from '../../proxy/index.ts';
 import type { PolicyLabels } from '../policy/labels.ts';
 import type { DeniedQuery } from './denied-query.ts';
 import { type DnsServer, serversAt } from './dns-server.ts';
 import type { LearnedNames } from './learned-names.ts';
 
+const DNS_PORT = 53;
 const MAX_CACHED = 10_000;
 /** The server can be a container that starts, ends or changes its labels. */
 const MAX_AGE_MS = 1000;
@@ -21,6 +22,8 @@ export interface DnsRulesOptions {
   policyLabels: Pick<PolicyLabels, 'rulesOf'>;
   /** Called for each query that is not allowed. */
   onDenied: (query: DeniedQuery) => void;
+  /** Called about once a second while queries of a client are forwarded to a server. */
+  onUsed: (client: Endpoint, server: DnsServer, protocol: number) => void;
 }
 
 /** Valid for a short time, as long as the endpoint exists, and its owner and the policy are the same. */
@@ -110,19 +113,44 @@ export class DnsRules {
       onDenied: (name, port) =>
         onDenied({
           name,
+          direction: 'egress',
           isAudited: isAudited(),
           client: { ...port, address: client, endpoint },
-          server: { address, identity: servers[0]!.peer.id },
+          server: { address, port: DNS_PORT, identity: servers[0]!.peer.id },
         }),
+      onForwarded: this.#reporterOf(servers, query),
     };
+  }
+
+  /** Returns a function that reports forwarded queries. The datapath sees only the host as their client. */
+  #reporterOf(servers: readonly DnsServer[], query: Query): (name: string, port: ClientPort) => void {
+    const { onDenied, onUsed } = this.#options;
+    const { client: address, endpoint, protocol } = query;
+    const audited = servers.filter((each) => this.#isAudited(each) && !this.#isAllowedBy(each, query));
+    let isReported = false;
+    return (name, port) => {
+      if (!isReported) for (const server of servers) onUsed(endpoint, server, protocol);
+      isReported = true;
+      for (const each of audited) {
+        const [client, server] = [
+          { ...port, address, endpoint },
+          { ...each, identity: each.peer.id },
+        ];
+        onDenied({ name, direction: 'ingress', isAudited: true, client, server });
+      }
+    };
+  }
+
+  #isAudited({ container }: DnsServer): boolean {
+    return container !== undefined && (container.audit === true || this.#options.datapath.audit);
   }
 
   /** Whether a server accepts the client. The agent forwards queries as the host, which reaches more servers. */
   #accepts(server: DnsServer, query: Query, isTrusted: boolean): boolean {
-    const { audit, uplinks } = this.#options.datapath;
+    const { uplinks } = this.#options.datapath;
     if (query.owner.noWorld && !isNeighbour(query.owner, server)) return false;
     if (server.container === undefined) return isTrusted || !uplinks.leadsInside(server.address);
-    return audit || server.container.audit === true || this.#isAllowedBy(server, query);
+    return this.#isAudited(server) || this.#isAllowedBy(server, query);
   }
 
   /** Whether the ingress policy of a container allows the client. */

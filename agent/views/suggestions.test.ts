@@ -5,7 +5,7 @@ import { RESERVED } from '../../identity/index.ts';
 import type { ConnectionEnds, FlowEvent, SeenConnection } from '../../observe/index.ts';
 import { partsOf } from '../parts.test-support.ts';
 import { endNamesOf } from './observations.ts';
-import { endsOf, namedBy, suggestionsFor, withAllNames } from './suggestions.ts';
+import { endsOf, endsOfQuery, namedBy, suggestionsFor, withAllNames } from './suggestions.ts';
 
 const SERVICE = 'container:com.docker.compose.service=';
 const API = namedBy('shop_api_1', ['weir:network=shop', `${SERVICE}api`]);
@@ -22,7 +22,8 @@ const names = {
     endpoint(4, '10.0.0.5', 'my.db'),
     endpoint(3, '10.0.0.4', ''),
   ],
-  remote: (address: string) => (address === '10.0.0.3' ? { name: 'db', labels: [] } : undefined),
+  remote: (address: string) =>
+    address === '10.0.0.3' ? { name: 'db', labels: ['weir:network=shop'] } : undefined,
   nameOf: (address: string) => (address === '198.51.100.1' ? 'api.example.com' : undefined),
 };
 
@@ -178,4 +179,16 @@ test('suggests a host together with the name by which a container has reached it
     ['host:80', 'my.example:80'],
     ['192.0.2.1:80', 'my.example:80'],
   ]);
+});
+
+test('suggests rules for both ends of a DNS query that the agent has forwarded', () => {
+  const suggested = (address: string, identity: number): string[] => {
+    const found = endsOfQuery(names, endpoint(2, '10.0.0.2', 'bot'), { address, identity });
+    const seen = found.map((each) => ({ ...each, protocol: 17, port: 53, lastSeen: 0 }));
+    return suggestionsFor(withAllNames(seen, [])).map(
+      ({ name, ingress, egress }) => `${name} <${ingress.join()} >${egress.join()}`,
+    );
+  };
+  assert.deepEqual(suggested('10.0.0.3', 300), ['bot < >db:53/udp', 'db <bot:53/udp >']);
+  assert.deepEqual(suggested('198.51.100.1', 2), ['bot < >198.51.100.1:53/udp']);
 });

@@ -71,6 +71,25 @@ export function endsOf(
   return { ...own, ...destinationOf(names, subject.containerId, { address, identity }) };
 }
 
+/** Returns the ends of a DNS query that the agent forwards: for the client, and for the server if it is a container. */
+export function endsOfQuery(
+  names: EndNames,
+  { owner }: Endpoint,
+  { address, identity }: { address: string; identity: number },
+): (ConnectionEnds & Pick<SeenConnection, 'direction'>)[] {
+  if (owner === undefined || owner.containerName === '') return [];
+  const [client, server] = [namedBy(owner.containerName, owner.labels), containerAt(names, address)];
+  if (server === undefined)
+    return [
+      { ...client, direction: 'egress', peer: identity === RESERVED.host ? 'host' : bracketed(address) },
+    ];
+  if (server.subject === '') return [];
+  return [
+    { ...client, direction: 'egress', peer: peerText(server, client) },
+    { ...server, direction: 'ingress', peer: peerText(client, server) },
+  ];
+}
+
 /** Returns the peer for a destination that is not a container. */
 function destinationOf(
   names: EndNames,

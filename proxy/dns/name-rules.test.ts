@@ -46,3 +46,17 @@ test('learns addresses only from responses without an error', () => {
     report(withAddress(flags), { ...rules, onAnswer: () => learned.push(flags) });
   assert.deepEqual(learned, ['8180']);
 });
+
+test('reports the queries that are forwarded, also those that only audit mode allows', () => {
+  const forwarded: string[] = [];
+  const query = Buffer.from('id\x01\0\0\x01\0\0\0\0\0\0\x01a\0\0\x01\0\x01', 'latin1');
+  for (const verdict of ['allowed', 'audited', 'denied']) {
+    const decided = { isAllowed: () => verdict === 'allowed', isAudited: () => verdict === 'audited' };
+    refuse(
+      query,
+      { ...rules, ...decided, onForwarded: () => forwarded.push(verdict) },
+      { port: 1, protocol: 17 },
+    );
+  }
+  assert.deepEqual(forwarded, ['allowed', 'audited']);
+});

@@ -10,6 +10,8 @@ export interface NameRules {
   onAnswer(name: string, addresses: string[], ttlSeconds: number): void;
   /** Called with the name of a query that is not allowed. */
   onDenied?(name: string, client: ClientPort): void;
+  /** Called with the name of a query that is sent to the server. */
+  onForwarded?(name: string, client: ClientPort): void;
   /** Whether queries that are not allowed are only reported. */
   isAudited?(): boolean;
   /** Returns the search domains of the container, in lower case. */
@@ -29,12 +31,20 @@ export function refuse(query: Buffer, rules: NameRules, client: ClientPort): Buf
   const question = questionOf(query);
   if (question === undefined || !isPlainQuery(query)) return refusalOf(query, question?.end);
   const { name, end } = question;
-  if (rules.isAllowed(name)) return undefined;
-  rules.onDenied?.(name, client);
-  if (rules.isAudited?.() === true) return undefined;
+  if (passes(name, rules, client)) {
+    rules.onForwarded?.(name, client);
+    return undefined;
+  }
   // musl, which has no EDNS, ignores REFUSED and waits for five seconds
   const mayBeMusl = client.protocol === UDP && !hasEdnsAt(query, end);
   return refusalOf(query, end, mayBeMusl || isSearch(name, rules) ? 'nameError' : 'refused');
+}
+
+/** Whether a query is allowed or only audited. Reports one that is not allowed. */
+function passes(name: string, rules: NameRules, client: ClientPort): boolean {
+  if (rules.isAllowed(name)) return true;
+  rules.onDenied?.(name, client);
+  return rules.isAudited?.() === true;
 }
 
 /** Whether a resolver may continue with another search domain, which it does not after REFUSED. */
