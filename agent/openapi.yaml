@@ -1450,7 +1450,10 @@ components:
         dnsName: { type: string, description: 'The name in a DNS query that was refused' }
         ctState: { type: string, enum: [new, established, reply, related] }
         rule: { type: integer, description: 'Position in the rule list, starting at 1; 0 means no rule' }
-        ruleLabels: { type: array, items: { type: string } }
+        ruleLabels:
+          type: array
+          items: { type: string }
+          description: For a denial without a rule, the labels and network options that turn on default deny
         policyLog: { type: string, description: 'The log value of the rule; absent if it has none' }
         policyRevision: { type: integer }
         length: { type: integer, description: Bytes }

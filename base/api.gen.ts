@@ -590,6 +590,7 @@ export interface Flow {
   ctState: 'new' | 'established' | 'reply' | 'related';
   /** Position in the rule list, starting at 1; 0 means no rule */
   rule: number;
+  /** For a denial without a rule, the labels and network options that turn on default deny */
   ruleLabels: string[];
   /** The log value of the rule; absent if it has none */
   policyLog?: string;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { CtState } from '../bpf/index.ts';
+import { CtState, DropReason, PolicyDirection } from '../bpf/index.ts';
 import { enrich } from './flow.ts';
 import { sampleEvent, sampleNames } from './sample.test-support.ts';
 
@@ -181,4 +181,20 @@ test('names the service through which a client reaches a container, also for rep
   assert.deepEqual([request.source.serviceName, request.destination.serviceName], [undefined, 'shop']);
   const reply = enrich(sampleEvent({ service, ctState: CtState.CT_REPLY }), sampleNames);
   assert.deepEqual([reply.source.serviceName, reply.destination.serviceName], ['shop', undefined]);
+});
+
+test('a denial without a rule has the labels that turn on default deny for its direction', () => {
+  const names = {
+    ...sampleNames,
+    defaultDeny: (identity: number, direction: string) => [`${identity} ${direction}`],
+  };
+  const changes = [
+    {},
+    { direction: PolicyDirection.DIRECTION_EGRESS, reason: DropReason.DROP_DNS_NAME },
+    { reason: DropReason.DROP_STALE_OR_UNROUTABLE },
+  ];
+  assert.deepEqual(
+    changes.map((change) => enrich(sampleEvent(change), names).ruleLabels),
+    [['264 ingress'], ['261 egress'], []],
+  );
 });

@@ -17,6 +17,8 @@ export interface FlowNames {
   lastContainer(address: string): api.LastContainer | undefined;
   identityLabels(identity: number): string[];
   ruleLabels(rule: number, revision: number): string[];
+  /** Returns the origins of the labels and network options that turn on default deny for an identity. */
+  defaultDeny(identity: number, direction: 'ingress' | 'egress'): string[];
   /** Returns the log text that the rule attaches to its flows. */
   ruleLog(rule: number, revision: number): string | undefined;
   interfaceName(ifindex: number): string;
@@ -70,6 +72,15 @@ function outcomeOf(event: FlowEvent, names: FlowNames): Outcome {
   return { type: 'policy-verdict', verdict: 'allowed', reason: match, reasonCode: 0 };
 }
 
+/** Returns the labels that have caused a denial for which no rule matched. */
+function defaultDenyLabels(event: FlowEvent, names: FlowNames): string[] {
+  const isDenied = event.reason === DropReason.DROP_POLICY || event.reason === DropReason.DROP_DNS_NAME;
+  if (!isDenied || event.ctState === CtState.CT_REPLY) return [];
+  return DIRECTIONS[event.direction] === 'egress'
+    ? names.defaultDeny(event.sourceIdentity, 'egress')
+    : names.defaultDeny(event.destinationIdentity, 'ingress');
+}
+
 function hostPort(address: string, port: number | undefined): string {
   if (port === undefined) return address;
   return address.includes(':') ? `[${address}]:${port}` : `${address}:${port}`;
@@ -115,7 +126,8 @@ export function enrich(event: FlowEvent, names: FlowNames): api.Flow {
     ...packet,
     ctState: CT_STATES[event.ctState] ?? 'new',
     rule: event.rule,
-    ruleLabels: event.rule === 0 ? [] : names.ruleLabels(event.rule, event.revision),
+    ruleLabels:
+      event.rule === 0 ? defaultDenyLabels(event, names) : names.ruleLabels(event.rule, event.revision),
     ...(policyLog !== undefined && { policyLog }),
     policyRevision: event.revision,
     length: event.length,

@@ -41,6 +41,7 @@ export const sampleNames: FlowNames = {
     address === '10.210.0.9' ? { name: 'old', stoppedAt: '2026-01-01T00:00:00.000Z' } : undefined,
   identityLabels: (identity) => (identity === 2 ? ['reserved:world'] : [`container:id=${identity}`]),
   ruleLabels: (rule, revision) => [`container:rule=${rule}`, `container:revision=${revision}`],
+  defaultDeny: () => [],
   ruleLog: (rule) => (rule === 9 ? 'ticket 9' : undefined),
   interfaceName: (ifindex) => `weir${ifindex}`,
   dropReason: (code) => (code === 133 ? 'Policy denied' : `code ${code}`),

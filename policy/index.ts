@@ -42,5 +42,6 @@ export { PeerIndex, type Resolution, resolve, resolver } from './resolve/resolve
 export { type RuleReport, containerNamesIn, labelKeysOf, reportRules } from './report/rule-report.ts';
 export type { HostState } from './report/rule-warning.ts';
 export type { Rule } from './rule.ts';
+export { defaultDenyOf } from './trace/default-deny.ts';
 export { type TracePort, type TraceQuery, type TraceResult, trace } from './trace/trace.ts';
 export { PolicyComparison, type VerdictChange } from './trace/verdict-change.ts';

@@ -61,6 +61,7 @@ async function startServer(): Promise<TestServer> {
     lastContainer: () => undefined,
     identityLabels: () => [],
     ruleLabels: () => [],
+    defaultDeny: () => [],
     ruleLog: () => undefined,
     interfaceName: () => 'weir1',
     dropReason: () => 'Policy denied',

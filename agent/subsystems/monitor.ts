@@ -4,6 +4,7 @@ import { EventStream } from '../../bpf/index.ts';
 import type { RawEvent } from '../../bpf/index.ts';
 import { Netlink } from '../../kernel/index.ts';
 import { ConnectionLog, Monitor } from '../../observe/index.ts';
+import { defaultDenyOf } from '../../policy/index.ts';
 import type { Parts } from '../parts.ts';
 import { backgroundTasks } from '../subsystem.ts';
 import type { Environment, Subsystem } from '../subsystem.ts';
@@ -35,6 +36,10 @@ export function openMonitor(
       lastOwner: (address) => ipam.lastOwner(address),
       serviceAt: (address) => services.serviceAt(address),
       dnsNames: (address) => datapath.enforcement.namesOf(address),
+      defaultDeny: (id, direction) => {
+        const { compiled, context } = datapath.enforcement;
+        return defaultDenyOf(compiled, { id, labels: labelsOf(id) }, direction, context);
+      },
       remoteName: (address) => datapath.overlay.list().get(address)?.name,
     },
     revisions,

@@ -40,6 +40,7 @@ const sources = {
   labelsOf: (identity: number) => [`container:id=${identity}`],
   interfaceName: (ifindex: number) => `eth${ifindex}`,
   dnsNames: () => [],
+  defaultDeny: () => [],
   serviceAt: () => undefined,
   remoteName: () => undefined,
   lastOwner: (address: string) =>

@@ -17,6 +17,7 @@ export interface FlowNameSources {
   lastOwner: Ipam['lastOwner'];
   serviceAt: ServiceRegistry['serviceAt'];
   dnsNames: FlowNames['dnsNames'];
+  defaultDeny: FlowNames['defaultDeny'];
 }
 
 export function flowNames(sources: FlowNameSources, revisions: PolicyRevisions): FlowNames {
@@ -35,6 +36,7 @@ export function flowNames(sources: FlowNameSources, revisions: PolicyRevisions):
     },
     identityLabels: sources.labelsOf,
     ruleLabels: (rule, revision) => revisions.ruleLabels(rule, revision),
+    defaultDeny: sources.defaultDeny,
     ruleLog: (rule, revision) => revisions.ruleLog(rule, revision),
     // Most packets are seen at an endpoint's device; the names of other devices come from the kernel.
     interfaceName: (ifindex) =>

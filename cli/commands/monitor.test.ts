@@ -29,6 +29,11 @@ for (const { name, record, numeric = false, verbose = false, want } of [
     want: 'xx drop (Policy denied) flow from endpoint 4, identity 261->2 (app3->world): s, rule 2 (container:name=x)',
   },
   {
+    name: 'a drop by the default deny of a label',
+    record: { ...drop, destination: world, summary: 's', ruleLabels: ['weir:from=weir.egress=db'] },
+    want: 'xx drop (Policy denied) flow from endpoint 4, identity 261->2 (app3->world): s, default deny by weir:from=weir.egress=db',
+  },
+  {
     name: 'a drop to an address with DNS names',
     record: { ...drop, destination: { ...world, dnsNames: ['api.example', 'www.example'] }, summary: 's' },
     want: 'xx drop (Policy denied) flow from endpoint 4, identity 261->2 (app3->api.example and others): s',

@@ -31,7 +31,7 @@ function endpointOf({ source, destination }: api.Flow): string {
 }
 
 function ruleOf({ rule, ruleLabels }: api.Flow): string {
-  if (rule === 0) return '';
+  if (rule === 0) return ruleLabels.length === 0 ? '' : `, default deny by ${ruleLabels.join(' and ')}`;
   return ruleLabels.length === 0 ? `, rule ${rule}` : `, rule ${rule} (${ruleLabels.join(' ')})`;
 }
 

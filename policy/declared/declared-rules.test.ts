@@ -304,3 +304,13 @@ test('the world allows a DNS server on the host, with and without a port', () =>
     assert.equal(verdict, 'allowed', text);
   }
 });
+
+test('a trace names the label that turns on default deny', () => {
+  const source = ['container:weir.egress=db:80', 'container:weir.ingress=web'];
+  const policy = compile(new DeclaredRules({ mode: 'on', optionsOf: () => ({}) }).of(source));
+  const query = { source, destination: ['reserved:world'], dports: [{ port: 80, protocol: 'TCP' as const }] };
+  assert.equal(
+    trace(policy, query, { mode: 'default', groupOf: () => 0 }).reason,
+    'egress 80/TCP: no rule allows it (Policy denied); default deny by weir:from=weir.egress=db:80',
+  );
+});

@@ -36,7 +36,7 @@ function reasonOf(side: SideTrace, decision: Decision): string {
   const audited = side.audited ? '; allowed because PolicyAuditMode is on' : '';
   if (decision.match === 'none') {
     const subject = isEnforced(side) ? 'no rule allows' : 'the default isolation does not allow';
-    const hint = isEnforced(side) ? '' : publishedPortHint(side);
+    const hint = isEnforced(side) ? defaultDenyHint(side) : publishedPortHint(side);
     return `${subject} it (Policy denied)${hint}${audited}`;
   }
   if (decision.verdict === 'deny') {
@@ -45,6 +45,10 @@ function reasonOf(side: SideTrace, decision: Decision): string {
   if (decision.published) return 'the default isolation allows published ports';
   const allower = decision.rule === 0 ? 'the default isolation' : `rule ${decision.rule}`;
   return `${allower} allows it (${decision.match})`;
+}
+
+function defaultDenyHint({ defaultDeny }: SideTrace): string {
+  return defaultDeny.length === 0 ? '' : `; default deny by ${defaultDeny.join(' and ')}`;
 }
 
 /** Explains to an external client why the port is not reachable. */

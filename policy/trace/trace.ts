@@ -11,6 +11,7 @@ import {
 } from '../resolve/isolation.ts';
 import { LabelIndex } from '../resolve/label-index.ts';
 import { type Resolution, resolve } from '../resolve/resolve.ts';
+import { defaultDenyOf } from './default-deny.ts';
 import { type TracePeers, tracePeersOf } from './trace-peers.ts';
 import { type Outcome, explain, reasonFor } from './explain.ts';
 
@@ -82,6 +83,8 @@ export interface SideTrace {
   peer: Peer;
   /** Undefined if the subject has no policy: the host, the world. */
   resolution: Resolution | undefined;
+  /** The labels and network options that turn on default deny. */
+  defaultDeny: string[];
   /** One decision for each port of the query. */
   decisions: Decision[];
   verdict: SideVerdict;
@@ -171,6 +174,7 @@ function evaluate(policy: CompiledPolicy, peers: TracePeers, evaluation: Evaluat
   const ingress = sideOf('ingress', destination, source, published);
   for (const side of [egress, ingress]) {
     side.sameNetwork = sameNetwork;
+    side.defaultDeny = defaultDenyOf(policy, side.subject, side.direction, context);
     if (hasPolicy(side.subject)) side.resolution = resolve(policy, side.subject, [side.peer], context);
   }
   for (const probe of probes) {
@@ -201,6 +205,7 @@ function sideOf(direction: Direction, subject: Peer, peer: Peer, published: Read
     subject,
     peer,
     resolution: undefined,
+    defaultDeny: [],
     decisions: [],
     verdict: 'none',
     sameNetwork: false,
