@@ -1080,6 +1080,9 @@ components:
         name: { type: string }
         address: { type: string }
         expires: { type: string, format: date-time, description: Addresses in use stay longer }
+        isIgnored:
+          type: boolean
+          description: Set if no name can allow the address, such as one of a host or a container
     Service:
       type: object
       description: One port of a service, or a published port of a container

@@ -358,6 +358,8 @@ export interface ResolvedName {
   address: string;
   /** Addresses in use stay longer */
   expires: string;
+  /** Set if no name can allow the address, such as one of a host or a container */
+  isIgnored?: boolean;
 }
 /** One port of a service, or a published port of a container */
 export interface Service {

@@ -207,8 +207,14 @@ function shownRules({ datapath }: Parts): Rule[] {
   return datapath.enforcement.declared.filter(({ isDefault }) => isDefault !== true);
 }
 
-function nameViews({ learnedNames }: Parts): api.ResolvedName[] {
-  return learnedNames.list().map((entry) => ({ ...entry, expires: new Date(entry.expires).toISOString() }));
+function nameViews({ datapath, learnedNames }: Parts): api.ResolvedName[] {
+  return learnedNames
+    .list()
+    .map((entry) => ({
+      ...entry,
+      expires: new Date(entry.expires).toISOString(),
+      ...(datapath.enforcement.namesOf(entry.address).length === 0 && { isIgnored: true }),
+    }));
 }
 
 function addressViews({ datapath, labelsOf }: Parts): api.Address[] {

@@ -210,3 +210,22 @@ test('service create and update send only the given settings', async () => {
 });
 
 printsJson(ANSWERS, [{ line: 'service list', want: [published, web] }]);
+
+const resolved = { name: 'a.example', expires: '2026-12-24T08:00:00.000Z' };
+prints(
+  {
+    'GET /v1/names': [
+      { ...resolved, address: '198.51.100.1' },
+      { ...resolved, address: '127.0.0.1', isIgnored: true },
+    ],
+  },
+  [
+    {
+      line: 'fqdn cache list',
+      out: `
+NAME        ADDRESS                             EXPIRES
+a.example   198.51.100.1                        2026-12-24T08:00:00.000Z
+a.example   127.0.0.1 (ignored: not external)   2026-12-24T08:00:00.000Z`,
+    },
+  ],
+);

@@ -106,7 +106,11 @@ const names: List<api.ResolvedName> = {
   human: (items) =>
     table(
       ['NAME', 'ADDRESS', 'EXPIRES'],
-      items.map(({ name, address, expires }) => [name, address, expires]),
+      items.map(({ name, address, expires, isIgnored }) => [
+        name,
+        isIgnored === true ? `${address} (ignored: not external)` : address,
+        expires,
+      ]),
     ),
 };
 

@@ -80,6 +80,8 @@ names.test('a container reaches the names in its label and nothing else', async 
   assert.equal(await get(host, 'bot', 'http://other.example'), 'exit 6');
   assert.equal(await get(host, 'bot', `http://${OTHER}`), 'exit 28');
   assert.equal(await get(host, 'bot', 'http://rebound.example'), 'exit 28', 'the host');
+  const list = await host.weir('fqdn', 'cache', 'list');
+  assert.deepEqual(list.match(/\S+ \(ignored/g), [`${HOST} (ignored`]);
 });
 
 names.test(
