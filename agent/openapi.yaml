@@ -878,13 +878,17 @@ components:
         except: { type: array, items: { type: string }, description: 'Protocols that are excluded from any' }
         ports: { type: string, description: 'any, one port or message type, or first-last' }
         after: { $ref: '#/components/schemas/ChangedVerdict' }
+        ruleLabels:
+          type: array
+          items: { type: string }
+          description: Labels of the rules that match, in the old policy and in the new one
     PreviewPeer:
       type: object
-      description: Containers with the same labels, the host, the world, or a CIDR
+      description: Containers with the same labels, the host, the world, a CIDR, or DNS names
       additionalProperties: false
       required: [identity, labels, containers]
       properties:
-        identity: { type: integer, description: 0 for a CIDR }
+        identity: { type: integer, description: 0 for a CIDR or DNS names }
         labels: { type: array, items: { type: string } }
         containers:
           {
@@ -903,6 +907,10 @@ components:
         destination: { $ref: '#/components/schemas/FlowPeer' }
         before: { $ref: '#/components/schemas/ChangedVerdict' }
         after: { $ref: '#/components/schemas/ChangedVerdict' }
+        ruleLabels:
+          type: array
+          items: { type: string }
+          description: Labels of the rules that match, in the old policy and in the new one
     TraceParty:
       type: object
       description: Exactly one of these properties

@@ -193,10 +193,12 @@ export interface VerdictChange {
   /** any, one port or message type, or first-last */
   ports: string;
   after: ChangedVerdict;
+  /** Labels of the rules that match, in the old policy and in the new one */
+  ruleLabels?: string[];
 }
-/** Containers with the same labels, the host, the world, or a CIDR */
+/** Containers with the same labels, the host, the world, a CIDR, or DNS names */
 export interface PreviewPeer {
-  /** 0 for a CIDR */
+  /** 0 for a CIDR or DNS names */
   identity: number;
   labels: string[];
   /** Container names; empty for peers outside of this host */
@@ -209,6 +211,8 @@ export interface ConnectionChange {
   destination: FlowPeer;
   before: ChangedVerdict;
   after: ChangedVerdict;
+  /** Labels of the rules that match, in the old policy and in the new one */
+  ruleLabels?: string[];
 }
 export interface FlowPeer {
   ip: string;

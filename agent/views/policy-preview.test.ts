@@ -15,6 +15,8 @@ const LABELS = new Map([
   [302, ['container:id=inner', 'weir:network=inner']],
 ]);
 const ADDRESSES = { web: '10.210.0.1', client: '10.210.0.2', twin: '10.210.0.3', inner: '10.210.0.4' };
+/** The address of api.example. */
+const NAMED = '203.0.113.7';
 const IDENTITIES = { web: 300, client: 301, twin: 301, inner: 302 };
 const NAMES = ['web', 'client', 'twin', 'inner'] as const;
 
@@ -43,9 +45,11 @@ function partsWith(connections: Connection[]): Parts {
       ipcache: { sources: { cluster: ['10.210.0.0/16'], nodes: [] } },
       enforcement: {
         declared: [],
+        namesOf: () => ['api.example'],
         context: { mode: 'default', groupOf: (name: string) => groups[name] ?? 0 },
       },
     },
+    learnedNames: { list: () => [{ name: 'api.example', address: NAMED }] },
     policy: { revision: 8 },
     identities: { list: () => [300, 301, 302].map((id) => ({ id, labels: LABELS.get(id), endpoints: 1 })) },
     networks: { list: () => [{ name: 'app' }, { name: 'inner' }] },
@@ -132,6 +136,40 @@ test('matches the external address of a connection with the CIDRs of the new pol
   assert.deepEqual(
     connections.map(({ destination }) => destination.ip),
     ['192.0.2.1'],
+  );
+});
+
+const BY_NAME = `{labels: [name=sites], endpointSelector: {matchLabels: {id: web}}, egress: [
+  {toFQDNs: [{matchName: api.example}, {matchPattern: '*.test'}], toPorts: [{ports: [{port: 80, protocol: TCP}]}]}]}`;
+
+for (const [peer, denied] of [
+  ['toEntities: [world]', ['fqdn:api.example', 'fqdn:*.test']],
+  ['toCIDR: [203.0.113.0/24]', ['fqdn:api.example cidr:203.0.113.0/24']],
+] as const)
+  test(`lists the DNS names and their connections that a deny rule with ${peer} ends, and both rules`, async () => {
+    const deny = `{labels: [name=stop], endpointSelector: {matchLabels: {id: web}}, egressDeny: [{${peer}}]}`;
+    const open = connection({
+      source: ADDRESSES.web,
+      sourceIdentity: 300,
+      destination: NAMED,
+      destinationIdentity: 2,
+    });
+    const { changes, connections } = await preview(`[${BY_NAME}, ${deny}]`, [open], `[${BY_NAME}]`);
+    assert.deepEqual(
+      changes.map(({ destination }) => destination.labels.join(' ')),
+      denied,
+    );
+    assert.equal(connections.length, 1);
+    for (const { after, ruleLabels } of [...changes, ...connections])
+      assert.match(`${after} ${ruleLabels?.join()}`, /^denied \S*name=sites,\S*name=stop$/);
+  });
+
+test('lists no change for a DNS name that a wider pattern still allows', async () => {
+  const wider = BY_NAME.replace('*.test', '**.test');
+  const { changes } = await preview(`[${wider}]`, [], `[${BY_NAME}]`);
+  assert.deepEqual(
+    changes.map(({ destination, after }) => `${destination.labels.join()} ${after}`),
+    ['fqdn:**.test allowed'],
   );
 });
 

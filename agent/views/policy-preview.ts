@@ -40,6 +40,7 @@ export async function previewOf(parts: Parts, plan: PolicyPlan): Promise<api.Pol
     peers: snapshot.peers,
     context: parts.datapath.enforcement.context,
     published: snapshot.published,
+    resolved: resolvedOf(parts),
   });
   const changes = new LimitedList<api.VerdictChange>();
   for (const batch of comparison.changes()) {
@@ -49,9 +50,13 @@ export async function previewOf(parts: Parts, plan: PolicyPlan): Promise<api.Pol
   const connections = new LimitedList<api.ConnectionChange>();
   for (const [at, connection] of (await parts.datapath.conntrack.list()).entries()) {
     if (at % BATCH === 0) await setImmediate();
-    const verdicts = comparison.compareConnection(endsOf(connection, snapshot));
+    const ends = endsOf(connection, snapshot);
+    const verdicts = comparison.compareConnection(ends);
     if (verdicts.before !== verdicts.after)
-      connections.add(() => connectionView(connection, snapshot, verdicts.after));
+      connections.add(() => ({
+        ...connectionView(connection, snapshot, verdicts.after),
+        ruleLabels: comparison.ruleLabelsOf(ends),
+      }));
   }
   return {
     revision: plan.revision,
@@ -63,6 +68,17 @@ export async function previewOf(parts: Parts, plan: PolicyPlan): Promise<api.Pol
     connections: connections.listed,
     moreConnections: connections.more,
   };
+}
+
+/** Returns the DNS names of each address that a name can allow. */
+function resolvedOf({ datapath, learnedNames }: Parts): Map<string, string[]> {
+  const resolved = new Map<string, string[]>();
+  for (const { name, address } of learnedNames.list()) {
+    const names = resolved.get(address) ?? [];
+    names.push(name);
+    if (datapath.enforcement.namesOf(address).length > 0) resolved.set(address, names);
+  }
+  return resolved;
 }
 
 /** Keeps the first items and counts the others. */
@@ -95,7 +111,7 @@ function canConnect(snapshot: HostSnapshot, { source, destination }: VerdictChan
 }
 
 function viewOf(change: VerdictChange, snapshot: HostSnapshot): api.VerdictChange {
-  const { protocol, except, first, last, after } = change;
+  const { protocol, except, first, last, after, ruleLabels } = change;
   const isWhole = first === 0 && last === LAST_PORT;
   return {
     source: peerView(change.source, snapshot),
@@ -104,6 +120,7 @@ function viewOf(change: VerdictChange, snapshot: HostSnapshot): api.VerdictChang
     except: except.map(nameOf),
     ports: isWhole ? 'any' : first === last ? String(first) : `${first}-${last}`,
     after,
+    ruleLabels,
   };
 }
 

@@ -208,13 +208,11 @@ function shownRules({ datapath }: Parts): Rule[] {
 }
 
 function nameViews({ datapath, learnedNames }: Parts): api.ResolvedName[] {
-  return learnedNames
-    .list()
-    .map((entry) => ({
-      ...entry,
-      expires: new Date(entry.expires).toISOString(),
-      ...(datapath.enforcement.namesOf(entry.address).length === 0 && { isIgnored: true }),
-    }));
+  return learnedNames.list().map((entry) => ({
+    ...entry,
+    expires: new Date(entry.expires).toISOString(),
+    ...(datapath.enforcement.namesOf(entry.address).length === 0 && { isIgnored: true }),
+  }));
 }
 
 function addressViews({ datapath, labelsOf }: Parts): api.Address[] {

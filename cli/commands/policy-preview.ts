@@ -8,9 +8,10 @@ const MAX_NAMES = 3;
 
 const rules = (count: number): string => `${count} ${count === 1 ? 'rule' : 'rules'}`;
 
-/** Returns the container names, or the name of a reserved identity, or the CIDR. */
+/** Returns the container names, the name of a reserved identity, the CIDR, or the DNS names. */
 function nameOf({ containers, labels }: api.PreviewPeer): string {
-  if (containers.length === 0) return labels.map((label) => label.replace(/^(reserved|cidr):/, '')).join(' ');
+  if (containers.length === 0)
+    return labels.map((label) => label.replace(/^(reserved|cidr|fqdn):/, '')).join(' ');
   const more = containers.length - MAX_NAMES;
   const named = containers.slice(0, MAX_NAMES).join(', ');
   return more > 0 ? `${named} and ${more} more` : named;
@@ -28,6 +29,16 @@ function endOf({ ip, port, containerName }: api.FlowPeer): string {
   return containerName === undefined ? place : `${place} (${containerName})`;
 }
 
+/** Returns a table with a last column for the labels of the rules, if there are any. */
+function tableOf(headers: string[], rows: string[][], changes: readonly { ruleLabels?: string[] }[]): string {
+  const labels = changes.map(({ ruleLabels = [] }) => ruleLabels);
+  if (labels.flat().length === 0) return table(headers, rows);
+  return table(
+    [...headers, 'RULES'],
+    rows.map((row, at) => [...row, labels[at] ?? []]),
+  );
+}
+
 function connectionsText({ connections, moreConnections }: api.PolicyPreview): string {
   if (connections.length === 0) return 'No verdict changes for open connections.\n';
   const rows = connections.map(({ protocol, source, destination, after }) => [
@@ -37,7 +48,7 @@ function connectionsText({ connections, moreConnections }: api.PolicyPreview): s
     protocol,
   ]);
   const more = moreConnections === 0 ? '' : `… and ${moreConnections} more\n`;
-  return `Changes for open connections, from their next packet on:\n${table(['VERDICT', 'FROM', 'TO', 'PROTOCOL'], rows)}${more}`;
+  return `Changes for open connections, from their next packet on:\n${tableOf(['VERDICT', 'FROM', 'TO', 'PROTOCOL'], rows, connections)}${more}`;
 }
 
 function changesText({ changes, moreChanges }: api.PolicyPreview): string {
@@ -49,7 +60,7 @@ function changesText({ changes, moreChanges }: api.PolicyPreview): string {
     portsOf(change),
   ]);
   const more = moreChanges === 0 ? '' : `… and ${moreChanges} more\n`;
-  return `Changes for new connections:\n${table(['VERDICT', 'FROM', 'TO', 'TRAFFIC'], rows)}${more}`;
+  return `Changes for new connections:\n${tableOf(['VERDICT', 'FROM', 'TO', 'TRAFFIC'], rows, changes)}${more}`;
 }
 
 export function previewText(preview: api.PolicyPreview): string {

@@ -138,3 +138,11 @@ test('a dry run sends the import request and reports that no verdict changes', a
   const body = { files: [{ name: 'stdin', text: '[]' }], replaceAll: true };
   assert.deepEqual(agent.requests, [{ line: 'POST /v1/policy/preview', body }]);
 });
+
+test('a dry run prints DNS names, and the labels of the rules that decide', async () => {
+  const destination = { identity: 0, labels: ['fqdn:api.example'], containers: [] };
+  const changes = [{ ...preview.changes[0], destination, ruleLabels: ['weir:from=weir.egress=api.example'] }];
+  await using agent = await fakeAgent({ 'POST /v1/policy/preview': { ...preview, changes } });
+  const { out } = await agent.weir('policy import - --dry-run', { stdin: '[]' });
+  assert.match(out, /TRAFFIC +RULES\ndenied +world +api\.example .* weir:from=weir\.egress=api\.example\n/);
+});

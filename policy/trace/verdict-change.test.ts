@@ -160,6 +160,7 @@ test('reports all protocols without rules as one change with exceptions', () => 
     first: 0,
     last: 65_535,
     after: 'denied',
+    ruleLabels: [],
   });
 });
 

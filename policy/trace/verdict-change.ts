@@ -10,8 +10,10 @@ import {
   isOtherMachine,
   openGroupsOf,
 } from '../resolve/isolation.ts';
+import { NameSelectors } from '../resolve/name-selectors.ts';
 import { resolver } from '../resolve/resolve.ts';
 import type { Rule } from '../rule.ts';
+import { NamedPeers } from './named-peers.ts';
 
 /** A port range for which two policies have different verdicts on new connections between two peers. */
 export interface VerdictChange {
@@ -24,6 +26,8 @@ export interface VerdictChange {
   first: number;
   last: number;
   after: 'allowed' | 'denied';
+  /** Labels of the rules that match the connections, in the old policy and in the new one. */
+  ruleLabels: string[];
 }
 
 /** Represents all protocols without entries of their own. */
@@ -31,11 +35,12 @@ const OTHER_PROTOCOL = 255;
 const LAST_PORT = 65_535;
 
 /**
- * Compares the verdicts of two policies for endpoints, reserved identities, and the CIDRs in either policy. Does not
+ * Compares the verdicts of two policies for endpoints, reserved identities, and the CIDRs and DNS names in either policy. Does not
  * change the policy in force.
  */
 export class PolicyComparison {
   readonly #cidrs: CidrLookup;
+  readonly #named: NamedPeers;
   readonly #peers: readonly Peer[];
   readonly #published: ReadonlyMap<number, readonly Port[]>;
   readonly #before: EntryIndex;
@@ -47,9 +52,17 @@ export class PolicyComparison {
 
   constructor(policies: { before: readonly Rule[]; after: readonly Rule[] }, host: ComparedHost) {
     const [before, after] = [compile(policies.before), compile(policies.after)];
-    const cidrs = new CidrIdentities().replace([...new Set([...before.cidrs, ...after.cidrs])]);
+    const identities = new CidrIdentities();
+    const cidrs = identities.replace([...new Set([...before.cidrs, ...after.cidrs])]);
     this.#cidrs = new CidrLookup(cidrs);
-    this.#peers = [...host.peers, ...cidrs];
+    this.#named = new NamedPeers({
+      selectors: new NameSelectors([...before.names, ...after.names]),
+      resolved: host.resolved ?? new Map(),
+      identities,
+      rangeOf: (address) => this.#cidrs.longestMatch(address)?.cidr,
+      everywhere: cidrs.find(({ cidr }) => cidr === '0.0.0.0/0')?.cidr,
+    });
+    this.#peers = [...host.peers, ...cidrs, ...this.#named.list()];
     this.#published = host.published ?? new Map();
     this.#before = new EntryIndex(withCidrs(before, after.cidrs), this.#peers, host.context);
     this.#after = new EntryIndex(withCidrs(after, before.cidrs), this.#peers, host.context);
@@ -62,7 +75,7 @@ export class PolicyComparison {
    * apply to the longer prefixes inside it, which have changes of their own.
    */
   *changes(): Generator<VerdictChange[], void> {
-    for (const source of this.#peers) {
+    for (const source of this.#peers.filter(({ named }) => named === undefined)) {
       yield this.#peers.flatMap((destination) => this.#compare(source, destination));
     }
   }
@@ -74,8 +87,15 @@ export class PolicyComparison {
     return { before: isAllowedBy(this.#before), after: isAllowedBy(this.#after) };
   }
 
+  /** Returns the labels of the rules that match a connection, in the old policy and in the new one. */
+  ruleLabelsOf({ source, destination, ...flow }: LiveConnection): string[] {
+    const [from, to] = [this.#peerOf(source), this.#peerOf(destination)];
+    return ruleLabelsOf([...this.#before.sidesOf(from, to), ...this.#after.sidesOf(from, to)], flow);
+  }
+
   #peerOf(end: Peer | string): Peer {
-    if (typeof end === 'string') return this.#cidrs.longestMatch(end) ?? WORLD;
+    if (typeof end === 'string')
+      return this.#named.byAddress.get(end) ?? this.#cidrs.longestMatch(end) ?? WORLD;
     const range = end.cidr === undefined ? undefined : this.#cidrs.longestMatch(end.cidr);
     return range === undefined ? end : { ...end, cidr: range.cidr, range: range.id };
   }
@@ -86,6 +106,9 @@ export class PolicyComparison {
     const before = this.#before.sidesOf(source, destination);
     const after = this.#after.sidesOf(source, destination);
     if (!before.some(({ keys }) => keys.some((key) => this.#changedKeys.has(key)))) return [];
+    // for a source without rules for a name, its addresses are part of the world
+    const entries = [...before, ...after].flatMap((side) => side.entries);
+    if (destination.named !== undefined && entries.every(({ peer }) => peer !== destination.id)) return [];
     const published = isOtherMachine(source.id) ? (this.#published.get(destination.id) ?? []) : [];
     return comparePorts(before, after, published).map((change) => ({ source, destination, ...change }));
   }
@@ -98,6 +121,8 @@ export interface ComparedHost {
   context: PolicyContext;
   /** Published container ports by identity. */
   published?: ReadonlyMap<number, readonly Port[]>;
+  /** The DNS names that have resolved to each external address. */
+  resolved?: ReadonlyMap<string, readonly string[]>;
 }
 
 interface Port {
@@ -156,11 +181,13 @@ function hasPolicy({ id }: Peer): boolean {
 /** The policy entries of all endpoints under one policy, by "<subject> <direction> <peer>". */
 class EntryIndex {
   readonly #entries = new Map<string, PolicyEntry[]>();
+  readonly #policy: CompiledPolicy;
   readonly #context: PolicyContext;
   /** Caches the network groups of each identity. */
   readonly #groupsById = new Map<number, number[]>();
 
   constructor(policy: CompiledPolicy, peers: readonly Peer[], context: PolicyContext) {
+    this.#policy = policy;
     this.#context = context;
     const resolveOne = resolver(policy, peers, context);
     for (const subject of peers.filter(hasPolicy)) {
@@ -197,7 +224,7 @@ class EntryIndex {
     const peerIds = [...new Set([peer.id, classOf(peer, sameNetwork), PEER_ANY])];
     const keys = peerIds.map((id) => `${subject.id} ${direction} ${id}`);
     const entries = keys.flatMap((key) => this.#entries.get(key) ?? []);
-    return { direction, subject, peer, sameNetwork, keys, entries };
+    return { direction, subject, peer, sameNetwork, keys, entries, rules: this.#policy.rules };
   }
 
   /** Whether two identities have a network group in common, closed networks excluded. */
@@ -222,16 +249,24 @@ interface SideEntries {
   /** Keys of the entries in the index. */
   keys: string[];
   entries: PolicyEntry[];
+  rules: CompiledPolicy['rules'];
 }
 
-function isAllowed(
-  sides: SideEntries[],
-  flow: Pick<LiveConnection, 'protocol' | 'port' | 'published'>,
-): boolean {
+type Flow = Pick<LiveConnection, 'protocol' | 'port' | 'published'>;
+
+function isAllowed(sides: SideEntries[], flow: Flow): boolean {
   return sides.every(({ direction, subject, peer, sameNetwork, entries }) => {
     if (!hasPolicy(subject)) return true;
     return decide(entries, { direction, peer, sameNetwork, ...flow }).verdict === 'allow';
   });
+}
+
+function ruleLabelsOf(sides: SideEntries[], flow: Flow): string[] {
+  const labels = sides.flatMap(({ direction, peer, sameNetwork, entries, rules }) => {
+    const { rule } = decide(entries, { direction, peer, sameNetwork, ...flow });
+    return rules[rule - 1]?.rule.labels ?? [];
+  });
+  return [...new Set(labels)];
 }
 
 type PortChange = Omit<VerdictChange, 'source' | 'destination'>;
@@ -248,8 +283,11 @@ function comparePorts(before: SideEntries[], after: SideEntries[], published: re
     if (isAllowed(before, flow) === isAllowedAfter) continue;
     const verdict = isAllowedAfter ? 'allowed' : 'denied';
     const previous = changes.at(-1);
-    if (previous?.after === verdict && isAdjacent(previous, range)) previous.last = range.last;
-    else changes.push({ ...range, after: verdict });
+    const ruleLabels = ruleLabelsOf([...before, ...after], flow);
+    if (previous?.after === verdict && isAdjacent(previous, range)) {
+      previous.last = range.last;
+      previous.ruleLabels = [...new Set([...previous.ruleLabels, ...ruleLabels])];
+    } else changes.push({ ...range, after: verdict, ruleLabels });
   }
   return changes;
 }
