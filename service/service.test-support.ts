@@ -30,6 +30,8 @@ export class FakeBalancer implements Balancer {
   /** Addresses that answer pings to a service, by the key of the service. */
   readonly pings = new Map<string, string[]>();
   readonly taken = new Set<number>();
+  /** Keys of the ports that this process has written. Sockets of an earlier one no longer reserve host ports. */
+  readonly own = new Set<string>();
   writes = 0;
 
   set(port: BalancedPort): void {
@@ -40,12 +42,13 @@ export class FakeBalancer implements Balancer {
       );
       return;
     }
-    const others = [...this.ports.values()].filter(({ key }) => key !== port.key);
+    const others = [...this.ports.values()].filter(({ key }) => key !== port.key && this.own.has(key));
     const used = others.flatMap(({ protocol, hostPorts }) => (protocol === port.protocol ? hostPorts : []));
     const conflict = port.hostPorts.find((hostPort) => this.taken.has(hostPort) || used.includes(hostPort));
     if (conflict !== undefined)
       throw new UserError('PORT_IN_USE', `port ${conflict}/${port.protocol} is in use by nginx (pid 812)`);
     this.writes++;
+    this.own.add(port.key);
     this.ports.set(port.key, structuredClone(port));
   }
 
@@ -110,6 +113,7 @@ export async function serviceHost(): Promise<Host> {
     ...{ registry: create(), records, balancer, names: [], networks, reserved, capacity: Infinity, clock },
     reservedFor: (key) => [...reserved].find(([, service]) => key.startsWith(`${service}:`))?.[0],
     async restart(members = []) {
+      balancer.own.clear();
       host.registry = create();
       await host.registry.load();
       for (const member of members) await host.registry.join(member);
