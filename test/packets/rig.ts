@@ -42,6 +42,7 @@ function clear(map: BpfMap): void {
   for (const key of [...map.keys()]) map.delete(key);
 }
 
+const FIRST = Buffer.alloc(4);
 let indexes: Buffer | undefined;
 
 /** Returns keys, values and number of entries of an array map of zeros. All such maps have the same number of entries. */
@@ -55,6 +56,7 @@ export class Rig {
   readonly maps: Maps;
   readonly #object: DatapathObject;
   readonly #ring: RingBuffer;
+  readonly #clients: BpfMap;
   readonly #folder = `${BPFFS}/weir-test-${process.pid}`;
   readonly #netlink: Netlink;
   readonly #index = new Map<string, number>();
@@ -67,12 +69,14 @@ export class Rig {
     this.#makeDevices();
     this.#object = new DatapathObject({ bpffs: this.#folder, tcx: hasFeature('tcx'), maxEntries });
     this.maps = this.#object.maps;
+    this.#clients = BpfMap.openPinned(`${this.#folder}/weir/maps/weir_clients`)!;
     this.#ring = new RingBuffer(this.maps.events);
     this.reset();
   }
 
   close(): void {
     this.#ring.close();
+    this.#clients.close();
     this.#object.close();
     this.#netlink.close();
     rmSync(this.#folder, { recursive: true });
@@ -96,7 +100,7 @@ export class Rig {
   reset(): void {
     const { maps } = this;
     this.forgetFlows();
-    this.#forgetClients();
+    this.#clients.update(FIRST, Buffer.alloc(this.#clients.valueSize));
     for (const map of [maps.endpoint, maps.device, maps.ipcache]) clear(map.map);
     for (const map of [maps.policy, maps.uplink, maps.source]) clear(map.map);
     for (const map of [maps.service, maps.frontend, maps.backend, maps.name]) clear(map.map);
@@ -126,13 +130,10 @@ export class Rig {
   forgetFlows(): void {
     const { ct, nat, balance, established, direction, fragment } = this.maps;
     for (const map of [ct, nat, balance, fragment]) clear(map.map);
-    for (const { map } of [established, direction]) map.updateBatch(...emptyArray(map));
-  }
-
-  #forgetClients(): void {
-    const map = BpfMap.openPinned(`${this.#folder}/weir/maps/weir_clients`)!;
-    map.update(Buffer.alloc(map.keySize), Buffer.alloc(map.valueSize));
-    map.close();
+    // clearing an array is slow; the first mark of a direction creates the secret
+    const hasMarks = this.#clients.lookup(FIRST)?.readUInt32LE() !== 0;
+    for (const { map } of hasMarks ? [established, direction] : [established])
+      map.updateBatch(...emptyArray(map));
   }
 
   configure(change: Partial<NonNullable<ReturnType<Maps['config']['get']>>>): void {
