@@ -44,6 +44,8 @@ export interface Cluster {
 const LOCAL = 'cluster/';
 /** Key of the host's id in its own store. */
 const ID = 'node/id';
+/** Key of the name that the host had when it got its id. */
+const NAME = 'node/name';
 type Certificates = NonNullable<EtcdOptions['certificates']>;
 
 /** How this host reaches the shared store. */
@@ -112,11 +114,17 @@ export async function repeated(call: () => Promise<void>, ms = START_MS): Promis
     }
 }
 
-async function idOf(local: Store): Promise<string> {
+/**
+ * Returns the id of this host. It gets a new one if it enters a cluster with another name than before, because its disk
+ * may be a copy. With the same name, it gets the claims back that it has kept when it left.
+ */
+async function idOf(local: Store, name: string): Promise<string> {
   const id = (await local.get(ID))?.value as string | undefined;
-  if (id !== undefined) return id;
+  const isSameHost = (await local.get(NAME))?.value === name || (await local.list(LOCAL)).length > 0;
+  if (id !== undefined && isSameHost) return id;
   const created = randomUUID();
   await local.put(ID, created);
+  await local.put(NAME, name);
   return created;
 }
 
@@ -125,7 +133,7 @@ export async function openClaims(
   { config, log }: Pick<Environment, 'config' | 'log'>,
   { local, shared }: { local: Store; shared: Store },
 ): Promise<{ id: string; claims: Claims; blocks: IdentityBlocks }> {
-  const id = await idOf(local);
+  const id = await idOf(local, config.nodeName);
   const claims = new Claims({ local, shared, id, name: config.nodeName, log: log.child('cluster') });
   await claims.load();
   return { id, claims, blocks: new IdentityBlocks(claims) };

@@ -1,0 +1,26 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { silentLog } from '../../base/index.ts';
+import type { Entry } from '../../kvstore/index.ts';
+import { partsOf } from '../parts.test-support.ts';
+import { openClaims } from './cluster.ts';
+import { memoryStore } from './memory-store.test-support.ts';
+
+function open(nodeName: string, disk: Map<string, Entry>): ReturnType<typeof openClaims> {
+  const { config } = partsOf({ config: { nodeName } });
+  return openClaims({ config, log: silentLog }, { local: memoryStore(disk), shared: memoryStore() });
+}
+
+test('a copy of a host that has left a cluster joins with a new id, and the host itself with its former one', async () => {
+  const disk = new Map<string, Entry>();
+  const { id } = await open('template', disk);
+  assert.notEqual((await open('copy', new Map(disk))).id, id);
+  assert.equal((await open('template', disk)).id, id);
+});
+
+test('a host that has claims keeps its id when its name changes', async () => {
+  const disk = new Map<string, Entry>();
+  const { id, blocks } = await open('before', disk);
+  await blocks.extend();
+  assert.equal((await open('after', disk)).id, id);
+});
