@@ -2,6 +2,7 @@
 import type { Task } from '../../base/index.ts';
 import type { Parts } from '../parts.ts';
 import type { Environment, Subsystem } from '../subsystem.ts';
+import { addressOfNode } from '../views/node.ts';
 import { claimAddresses, claimInAdvance, confirmClaims } from './claims.ts';
 import type { Cluster } from './cluster.ts';
 import type { ClusterContainers } from './containers.ts';
@@ -12,15 +13,20 @@ const INTERVALS = { everyMs: 1_000, maxRetryMs: 250 };
 
 export function openDefinitions(
   environment: Environment,
-  { networks, docker, identities, ipam, store: local, services, serviceCommands: commands }: Parts,
+  parts: Parts,
   { cluster, containers }: { cluster: Cluster; containers: ClusterContainers },
 ): Required<Pick<Subsystem, 'serve' | 'close'>> & { problems: () => string[] } {
+  const { networks, docker, identities, ipam, store: local, services, serviceCommands: commands } = parts;
   const { slices, store: shared } = cluster;
   const common = { shared, local, log: environment.log.child('cluster') };
   const sharedNetworks: ClusterNetworks = new ClusterNetworks({
     ...{ ...common, networks, docker: docker.networkSpecs },
     isUsedElsewhere: (network) => containers.on(network).length > 0,
-    confirm: () => confirmClaims(environment, cluster),
+    confirm: async () => {
+      // without confirmed claims, a copy of another host publishes no containers
+      await cluster.nodes.requireUnique(addressOfNode(parts));
+      return confirmClaims(environment, cluster);
+    },
     claim: async () => {
       const conflicts = await claimAddresses({ containers, slices, networks, services });
       await claimInAdvance(cluster, { identities, ipam }, sharedNetworks.list());

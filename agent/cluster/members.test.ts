@@ -16,6 +16,7 @@ test('a member of etcd whose host has lost its address leaves etcd after 30 seco
   const etcd = { peers: '', state: 'new' } as const;
   const membership: Membership = { cluster: 'shop', node: 'b', address: '198.51.100.2', urls: [], etcd };
   const calls: string[] = [];
+  let isCopy = true;
   // a part of the cluster and of etcd is enough, and their classes have private fields
   const members = new ClusterMembers({
     managed: {
@@ -29,6 +30,7 @@ test('a member of etcd whose host has lost its address leaves etcd after 30 seco
       list: async () => [memberAt('a', '198.51.100.1'), memberAt('b', '198.51.100.2')],
       remove: async (id: string) => void calls.push(`remove ${id}`),
     },
+    nodes: { requireUnique: () => (isCopy ? Promise.reject(new Error('a copy')) : Promise.resolve()) },
     ...{ urls: ['https://198.51.100.1:2479'], log: silentLog, address: () => '198.51.100.7' },
     move: async (address: string) => void calls.push(`move to ${address}`),
     restart: () => calls.push('restart'),
@@ -39,6 +41,12 @@ test('a member of etcd whose host has lost its address leaves etcd after 30 seco
   await members.update();
   assert.deepEqual(calls, []);
   clock.mock.mockImplementation(() => 31_000);
+  await assert.rejects(
+    members.update(),
+    /a copy/,
+    'a copy of a host does not remove the member of the original',
+  );
+  isCopy = false;
   await members.update();
   assert.deepEqual(calls, ['remove b', 'retire', 'move to 198.51.100.7', 'restart']);
 });

@@ -124,7 +124,8 @@ export class ClusterMembers {
 
   /** Removes this host from the members of etcd. With the new address, it can become one again. */
   async #move(address: string, own: EtcdMember | undefined): Promise<void> {
-    const { managed, etcd, move, restart } = this.#options;
+    const { managed, etcd, nodes, move, restart } = this.#options;
+    await nodes.requireUnique(address); // on a copy of a host, `own` is the member of the original
     if (own !== undefined) await etcd.remove(own.id);
     if (managed.membership?.etcd !== undefined) await managed.retire();
     await move(address);

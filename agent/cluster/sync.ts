@@ -4,7 +4,7 @@ import type { Watch } from '../../kvstore/index.ts';
 import type { Parts } from '../parts.ts';
 import { backgroundTasks } from '../subsystem.ts';
 import type { Environment, Subsystem } from '../subsystem.ts';
-import { nodeFacts } from '../views/node.ts';
+import { addressOfNode, nodeFacts } from '../views/node.ts';
 import type { Cluster } from './cluster.ts';
 import { openDefinitions } from './definitions.ts';
 import { followEviction, handleEviction, wasEvicted } from './eviction.ts';
@@ -27,8 +27,12 @@ export function openClusterSync(environment: Environment, parts: Parts): Subsyst
   ];
   const retry = { everyMs: PUBLISH_MS, maxRetryMs: MAX_RETRY_MS };
   const repair = { everyMs: REPAIR_MS, maxRetryMs: MAX_RETRY_MS };
+  const publishAddresses = async (): Promise<void> => {
+    await nodes.requireUnique(addressOfNode(parts));
+    await hosts.publish();
+  };
   const tasks = backgroundTasks(environment.supervisor, [
-    { ...retry, name: 'publish the addresses of this host', run: () => hosts.publish() },
+    { ...retry, name: 'publish the addresses of this host', run: publishAddresses },
     { ...retry, name: 'publish containers in the cluster', run: () => containers.keepPublished() },
     { ...retry, name: 'connect containers of other hosts', run: () => containers.retry() },
     { ...retry, name: 'update the backends on other hosts', run: () => containers.updateBackends() },

@@ -68,3 +68,27 @@ test('a host is lost if it is missing for 30 seconds, also if it was never prese
   await nodes.close();
   await store.close();
 });
+
+for (const name of ['original', 'copy'])
+  test(`refuses a copy of a running host that has the name "${name}"`, async () => {
+    const store = await openEmbeddedStore({ file: join(folder, `${name}.json`), log: silentLog });
+    const [original, copy] = [open(store, 'original', 'a'), open(store, name, 'a')];
+    await original.publish(FACTS);
+    await original.publish({ ...FACTS, address: '192.0.2.3' });
+    const facts = { ...FACTS, address: '192.0.2.2' };
+    await assert.rejects(copy.publish(facts), /host original at 192\.0\.2\.3 has the id of this host/);
+    await original.publish(FACTS);
+    await original.close();
+    await copy.publish(facts);
+    await copy.close();
+    await store.close();
+  });
+
+test('a host whose name has changed is no copy of itself while its former entry exists', async () => {
+  const store = await openEmbeddedStore({ file: join(folder, 'renamed.json'), log: silentLog });
+  const [killed, renamed] = [open(store, 'before', 'a'), open(store, 'after', 'a')];
+  await killed.publish(FACTS);
+  await renamed.publish(FACTS);
+  await Promise.all([killed.close(), renamed.close()]);
+  await store.close();
+});

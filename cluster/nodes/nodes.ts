@@ -45,6 +45,8 @@ export class Nodes {
   #followedSince: number | undefined;
   #facts: NodeFacts = { address: '', version: '', subnets: [], canStore: false };
   #published = '';
+  /** Addresses that this process has published. */
+  readonly #addresses = new Set<string>();
   #lease: Promise<Lease> | undefined;
   #watch: Watch | undefined;
 
@@ -57,7 +59,7 @@ export class Nodes {
     this.#watch = this.#options.store.watch(PREFIX, (event) => this.#follow(event));
   }
 
-  /** Publishes this host if something has changed. Rejects if the store is not reachable or the name is taken. */
+  /** Publishes this host if something has changed. Rejects if the store is not reachable, or the name or id is taken. */
   async publish(facts: NodeFacts): Promise<void> {
     this.#facts = facts;
     const { store, name, id } = this.#options;
@@ -65,11 +67,27 @@ export class Nodes {
     const text = JSON.stringify(record);
     const other = this.namesake;
     if (other !== undefined) throw this.#isTaken(other);
+    await this.requireUnique(facts.address);
     if (text === this.#published) return;
     const present = (await store.get(PREFIX + name))?.value as NodeRecord | undefined;
     if (present !== undefined && present.id !== id) throw this.#isTaken(present);
+    this.#addresses.add(facts.address);
     await this.put(PREFIX + name, record);
     this.#published = text;
+  }
+
+  /**
+   * Rejects if a host runs at another address with the id of this one. Then one disk is a copy of the other, and both
+   * hosts would use the same addresses and identities.
+   */
+  async requireUnique(address = ''): Promise<void> {
+    const { store, id } = this.#options;
+    const hosts = this.isKnown ? this.#others : await runningHosts(store);
+    for (const [name, other] of hosts)
+      if (other.id === id && ![address, '', ...this.#addresses].includes(other.address))
+        throw new Error(
+          `host ${name} at ${other.address} has the id of this host: on the machine that is a copy, stop the agent and run \`weir cleanup\``,
+        );
   }
 
   /** Writes an entry that is deleted if this host disappears. Rejects if the store is not reachable. */
@@ -170,6 +188,12 @@ export class Nodes {
     this.#others.delete(name);
     this.#missing.set(name, this.#now());
   }
+}
+
+/** Returns the hosts that run, by name. */
+async function runningHosts(store: Store): Promise<Map<string, NodeRecord>> {
+  const entries = await store.list(PREFIX);
+  return new Map(entries.flatMap(({ key, value }) => (isRecord(value) ? [[nameOf(key), value]] : [])));
 }
 
 function nameOf(key: string): string {
