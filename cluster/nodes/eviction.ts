@@ -1,15 +1,18 @@
 /** Evicts a host that cannot leave the cluster itself. If the host starts again, it detects that it was evicted. */
-import type { Store, Watch } from '../../kvstore/index.ts';
+import type { Entry, Store, Watch } from '../../kvstore/index.ts';
 import { SHARED as CLAIMS } from '../slots/claims.ts';
 import type { Claim } from '../slots/claims.ts';
-import { PREFIX as NODES } from './nodes.ts';
+import { PREFIX as NODES, runningHosts } from './nodes.ts';
 
 const EVICTED = 'evicted/';
 /** Key prefixes of the records about containers and about the addresses of hosts. The name of the host follows. */
 export const CONTAINERS = 'containers/';
 export const HOSTS = 'hosts/';
 
-/** Deletes all claims and records of a host. Resolves to false if it has none. */
+/**
+ * Deletes all claims and records of a host. Resolves to false if it has none. If the host runs with another name now, it
+ * keeps its claims.
+ */
 export async function evict(store: Store, name: string): Promise<boolean> {
   const claims = (await store.list(CLAIMS)).filter(({ value }) => (value as Claim).name === name);
   const lists = [CONTAINERS, HOSTS].map((prefix) => store.list(`${prefix}${name}/`));
@@ -17,9 +20,21 @@ export async function evict(store: Store, name: string): Promise<boolean> {
   const node = await store.get(NODES + name);
   if (claims.length === 0 && records.length === 0 && node === undefined) return false;
   await store.put(EVICTED + name, true);
-  for (const { key } of [...records, ...claims]) await store.delete(key);
+  for (const { key } of records) await store.delete(key);
+  await releaseClaims(store, name, claims);
   await store.delete(NODES + name);
   return true;
+}
+
+async function releaseClaims(store: Store, evicted: string, claims: readonly Entry[]): Promise<void> {
+  const others = [...(await runningHosts(store))].filter(([name]) => name !== evicted);
+  const names = new Map(others.map(([name, { id }]) => [id, name]));
+  for (const { key, value, revision } of claims) {
+    const { id } = value as Claim;
+    const name = names.get(id);
+    if (name === undefined) await store.delete(key);
+    else await store.compareAndSwap(key, { id, name } satisfies Claim, revision);
+  }
 }
 
 /** Allows an evicted host to join again. Idempotent. */

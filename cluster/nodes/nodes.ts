@@ -191,7 +191,7 @@ export class Nodes {
 }
 
 /** Returns the hosts that run, by name. */
-async function runningHosts(store: Store): Promise<Map<string, NodeRecord>> {
+export async function runningHosts(store: Store): Promise<Map<string, NodeRecord>> {
   const entries = await store.list(PREFIX);
   return new Map(entries.flatMap(({ key, value }) => (isRecord(value) ? [[nameOf(key), value]] : [])));
 }

@@ -179,6 +179,15 @@ test('an evicted host loses its claims, and cannot take those of others when it 
   assert.equal(await other.confirm(), true);
 });
 
+test('a running host keeps its claims when its former name is evicted', async () => {
+  const shared = await openStore();
+  const claims = await (await host(shared, 'a')).start();
+  await claims.claim('range', ['1']);
+  await shared.put('nodes/renamed', { id: 'a', address: '192.0.2.1', subnets: [] });
+  assert.equal(await evict(shared, 'host-a'), true);
+  assert.equal(await claims.ownerOf('range', '1'), 'renamed');
+});
+
 test('no part ever belongs to two hosts, even with crashes and an unreliable store', async () => {
   const HOSTS = ['a', 'b', 'c'];
   const step = fc.record({
