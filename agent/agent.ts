@@ -9,7 +9,7 @@ import { enlargeMap } from './map-size.ts';
 import type { Parts } from './parts.ts';
 import { ShutdownHooks } from './shutdown-hooks.ts';
 import type { Environment, Subsystem } from './subsystem.ts';
-import { openCluster } from './cluster/cluster.ts';
+import { openCluster, withName } from './cluster/cluster.ts';
 import { openOutageExchange } from './cluster/outage.ts';
 import { openClusterSync } from './cluster/sync.ts';
 import { openClusterContainers } from './cluster/traffic.ts';
@@ -80,9 +80,9 @@ export class Agent {
   }
 
   async #open(loading?: Promise<EarlyLoad | undefined>): Promise<void> {
-    const environment = this.#options;
-    const { store } = await this.#add('store', openStore(environment));
-    const { cluster, managed } = await this.#add('store of the cluster', openCluster(environment, store));
+    const { store } = await this.#add('store', openStore(this.#options));
+    const { cluster, managed } = await this.#add('store of the cluster', openCluster(this.#options, store));
+    const environment = withName(this.#options, cluster?.node);
     const { identities } = await this.#add('identities', openIdentities(environment, { store, cluster }));
     const { networks, ipam } = await this.#add('networks', openNetworks(environment, { store, cluster }));
     const policyLabels = new PolicyLabels(environment.config, networks, environment.log.child('policy'));

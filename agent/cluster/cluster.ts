@@ -22,6 +22,8 @@ import type { Environment, Subsystem } from '../subsystem.ts';
 export interface Cluster {
   /** Unique id of this host. */
   id: string;
+  /** Name of this host in the cluster. It can differ from the configured one. */
+  node: string;
   access: Access;
   name: string;
   /** URLs of the members of etcd. */
@@ -153,6 +155,11 @@ async function claimFirst(blocks: IdentityBlocks): Promise<void> {
   if (blocks.list().length === 0) await repeated(async () => void (await blocks.extend()));
 }
 
+/** Returns the environment with the name that this host has in its cluster. */
+export function withName<T extends Environment>(environment: T, nodeName = environment.config.nodeName): T {
+  return { ...environment, config: { ...environment.config, nodeName } };
+}
+
 /** Rejects if the host is new in the cluster and the shared store is not reachable. */
 export async function openCluster(
   environment: Environment,
@@ -166,12 +173,14 @@ export async function openCluster(
     for (const { key } of await local.list(LOCAL)) await local.delete(key);
     return { cluster: undefined, managed };
   }
+  const node = config.kvstore === 'etcd' ? nodeName : managed.node;
+  if (node !== nodeName) log.warn('this host keeps the name with which it has joined', { name: node });
   await managed.start();
   const store = await openShared(access, log.child('etcd'));
-  const { id, claims, blocks } = await openClaims(environment, { local, shared: store });
-  const nodes = new Nodes({ store, name: nodeName, id, log: log.child('cluster') });
+  const { id, claims, blocks } = await openClaims(withName(environment, node), { local, shared: store });
+  const nodes = new Nodes({ store, name: node, id, log: log.child('cluster') });
   const confirmations = new Confirmations({
-    ...{ store, node: nodeName, put: (key, value) => nodes.put(key, value) },
+    ...{ store, node, put: (key, value) => nodes.put(key, value) },
     count: () => nodes.list().length,
   });
   await claimFirst(blocks);
@@ -182,6 +191,7 @@ export async function openCluster(
   const { urls, cluster: name } = access;
   const cluster = {
     id,
+    node,
     access,
     name,
     urls,

@@ -23,7 +23,7 @@ import { decodeToken, encodeToken, fingerprintOf } from './token.ts';
 
 export interface ManagedClusterOptions {
   stateDir: string;
-  /** Name of this host. */
+  /** Name with which this host creates or joins a cluster. */
   node: string;
   log: Log;
 }
@@ -67,6 +67,11 @@ export class ManagedCluster {
     return this.folder.read();
   }
 
+  /** Name of this host. A member keeps the one with which it has joined, because its certificate and records have it. */
+  get node(): string {
+    return this.membership?.node ?? this.#options.node;
+  }
+
   /** Starts etcd if this host is a member. */
   async start(): Promise<void> {
     const { membership } = this;
@@ -75,10 +80,15 @@ export class ManagedCluster {
     await this.#etcd.start(membership);
   }
 
-  /** Why etcd does not run on this host, if it should. */
+  /** Why etcd does not run on this host, if it should, and why the configured name has no effect. */
   get problems(): string[] {
     const { problem } = this.#etcd;
-    return problem === undefined ? [] : [`etcd ends after each start: ${problem}`];
+    const [node, configured] = [this.node, this.#options.node];
+    const renamed = `this host keeps the name ${node} instead of ${configured}: set --node-name ${node}, or leave and join again`;
+    return [
+      ...(problem === undefined ? [] : [`etcd ends after each start: ${problem}`]),
+      ...(node === configured ? [] : [renamed]),
+    ];
   }
 
   /** Makes etcd refuse clients with these certificates. */
@@ -163,10 +173,10 @@ export class ManagedCluster {
 
   /** Announces this host on its networks, so that others find it after its address has changed. */
   async announce(addresses: readonly string[]): Promise<() => void> {
-    const { node: name, log } = this.#options;
+    const { log } = this.#options;
     const { announce } = await discovery();
     const authority = fingerprintOf(this.ownPair().authority);
-    return announce({ addresses, authority, log, name, port: JOIN_PORT });
+    return announce({ addresses, authority, log, name: this.node, port: JOIN_PORT });
   }
 
   /** Returns the URL for clients of etcd on a host. */

@@ -177,6 +177,18 @@ managed.test('a host that was evicted while it was off leaves the cluster when i
   assert.match((await third.attemptWeir('cluster', 'join', token)).stderr, /token is not valid/);
 });
 
+managed.test('a host keeps its name in the cluster when its host name changes', async () => {
+  const second = cluster.hosts[1]!;
+  await second.killAgent();
+  await second.agent(['--node-name', 'renamed']);
+  await until('the status shows both names', async () =>
+    /node2, 192.*keeps the name node2 instead of renamed/s.test((await second.attemptWeir('status')).stdout),
+  );
+  assert.doesNotMatch(await second.weir('node', 'list'), /renamed/);
+  await second.killAgent();
+  await cluster.startAgent(1, []);
+});
+
 managed.test('one etcd member is enough to continue in a new cluster', async (host) => {
   const [, second, third] = cluster.hosts;
   const db = await second!.docker(
