@@ -1273,6 +1273,9 @@ components:
       required: [name]
       properties:
         name: { type: string }
+        replacedRules:
+          type: integer
+          description: After joining, the number of this host's rules if the cluster has another policy
     Deletion:
       type: object
       additionalProperties: false

@@ -499,6 +499,8 @@ export interface Eviction {
 }
 export interface JoinedCluster {
   name: string;
+  /** After joining, the number of this host's rules if the cluster has another policy */
+  replacedRules?: number;
 }
 export interface Deletion {
   count: number;

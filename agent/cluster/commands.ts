@@ -35,7 +35,7 @@ export class ClusterCommands {
 
   /** Creates a cluster with this host, and with the entries of a backup. Returns a token for others. */
   async init(backup?: api.ClusterBackup): Promise<api.JoinToken> {
-    const { managed, config, store: local } = this.#parts;
+    const { managed, config, policy, store: local } = this.#parts;
     this.#requireNone();
     const authority = await managed.init(backup?.cluster ?? config.clusterName, this.#address());
     const membership = managed.membership!;
@@ -44,6 +44,7 @@ export class ClusterCommands {
       await prepare(this.#parts, { local, shared: store });
       await keepAuthority(store, authority);
       for (const { key, value } of backup?.entries ?? []) await store.put(key, value);
+      await policy.initialize(store);
       const token = await createToken(store, membership, [membership.address]);
       this.#restart();
       return { token };
@@ -56,7 +57,7 @@ export class ClusterCommands {
   }
 
   async join({ token, host }: api.JoinRequest): Promise<api.JoinedCluster> {
-    const { config, managed, store: local } = this.#parts;
+    const { config, managed, policy, store: local } = this.#parts;
     this.#requireNone();
     const seeds = host === undefined ? config.join : [hostAndPort(host), ...config.join];
     const admitted = await managed.apply(token, this.#address(), {
@@ -65,8 +66,11 @@ export class ClusterCommands {
     });
     const { urls, cluster } = admitted.membership;
     const store = await this.#openStore(admitted);
+    let replacedRules: number;
     try {
       await prepare(this.#parts, { local, shared: store }, JOIN_MS);
+      // the host has its claims now, so only a warning is lost
+      replacedRules = await policy.countReplaced(store).catch(() => 0);
     } catch (cause) {
       throw new HostError('CLUSTER_UNREACHABLE', `the data of cluster ${cluster} does not answer`, {
         cause,
@@ -77,7 +81,7 @@ export class ClusterCommands {
     }
     await managed.enter(admitted);
     this.#restart();
-    return { name: cluster };
+    return { name: cluster, replacedRules };
   }
 
   /** Returns a new token for other hosts. With `rotate`, all earlier ones become invalid. */

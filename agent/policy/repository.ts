@@ -105,6 +105,21 @@ export class PolicyRepository {
     });
   }
 
+  /**
+   * Writes this host's policy to the store of a new cluster, unless that has one. Writes an empty policy too: otherwise,
+   * the first host that joins with rules would publish them.
+   */
+  async initialize(store: Store): Promise<void> {
+    await store.create(KEY, this.#state);
+  }
+
+  /** Returns the number of this host's rules if the store of a cluster has other ones, and otherwise 0. */
+  async countReplaced(store: Store): Promise<number> {
+    const { rules } = this.#state;
+    const shared = ((await store.get(KEY))?.value as Partial<PolicyState> | undefined)?.rules ?? rules;
+    return JSON.stringify(shared) === JSON.stringify(rules) ? 0 : rules.length;
+  }
+
   /** Tries again to apply the shared policy if that has failed. */
   repair(): Promise<void> {
     if (this.#problem === undefined || this.#shared === undefined) return Promise.resolve();

@@ -137,12 +137,16 @@ export function addCluster(program: Command, context: Context): void {
     .argument('[host]', 'name or address of a host of the cluster, if those in the token do not answer')
     .action(async (token: string, host: string | undefined, _options: object, command: Command) => {
       const client = context.client(command);
-      const { name } = await client.call<api.JoinedCluster>(`${PATH}/members`, {
+      const { name, replacedRules = 0 } = await client.call<api.JoinedCluster>(`${PATH}/members`, {
         method: 'POST',
         body: { token, host },
       });
       await restarted(client);
       context.io.out(`This host belongs to cluster ${name} now\n`);
+      if (replacedRules > 0)
+        context.io.err(
+          `Warning: the policy of the cluster has replaced the ${replacedRules} rules of this host.\n`,
+        );
     });
   addToken(group, context);
   addStatus(group, context);

@@ -12,6 +12,8 @@ import { create, createOnAll, hasNetwork } from './network-tests.ts';
 import { exitCode, until } from './run.ts';
 
 let cluster: ClusterLab;
+/** Warnings of `weir cluster join` on the second host, which had a policy. */
+let warnings = '';
 
 const managed = lab(
   async () => {
@@ -36,6 +38,7 @@ managed.test(
     await create(host, 'own');
     const own = await start(host, 'before', { network: 'own' });
     await start(host, 'beside', { network: 'own' });
+    await setPolicy(second!, [{ endpointSelector: { matchLabels: { app: 'former' } }, ingress: [{}] }]);
     const blocker = host.machine.background(['busybox', 'nc', '-l', '-p', '2480']);
     assert.match(
       (await host.attemptWeir('cluster', 'init')).stderr,
@@ -45,7 +48,9 @@ managed.test(
     await exitCode(blocker);
     const [, token = ''] = /cluster join (\S+)/.exec(await host.weir('cluster', 'init')) ?? [];
     assert.equal(await reaches(host, 'beside', own), true, 'containers from before still work');
-    assert.match(await second!.weir('cluster', 'join', token), /belongs to cluster/);
+    const { stdout, stderr } = await second!.attemptWeir('cluster', 'join', token);
+    assert.match(stdout, /belongs to cluster/, stderr);
+    warnings = stderr;
     await second!.killAgent();
     const refused = await host.attemptWeir('cluster', 'leave');
     assert.match(refused.stderr, /has its data only on node1 \(let the other hosts leave first/);
@@ -78,6 +83,14 @@ managed.test(
     assert.match(joined, /token is not valid/);
   },
 );
+
+managed.test('the empty policy of the first host replaces that of a host that joins', async () => {
+  for (const host of cluster.hosts)
+    await until('the host has no rules', async () =>
+      / 0 rules/.test((await host.attemptWeir('status')).stdout),
+    );
+  assert.match(warnings, /policy of the cluster has replaced the 1 rules of this host/);
+});
 
 managed.test('with three hosts, the cluster survives the loss of the first one', async (host) => {
   const [, second, third] = cluster.hosts;
