@@ -78,7 +78,8 @@ export class ClusterContainers {
       },
     });
     this.own = new OwnContainers(options);
-    this.#remote = new RemoteContainers(options);
+    this.#remote = new RemoteContainers({ ...options, isAbsent: (name) => cluster.nodes.isAbsent(name) });
+    cluster.nodes.onPresence = () => this.#remote.updateNames();
     this.announcements = new Announcements({
       ...{ confirmations, log },
       publish: () => this.publish(),

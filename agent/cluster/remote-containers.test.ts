@@ -35,7 +35,14 @@ function open() {
       void calls.push(`backends ${[...declaring.keys()].join()}`),
   } as Partial<ClusterBackends> as ClusterBackends;
   const all = new Map<string, SharedContainer>();
-  const remote = new RemoteContainers({ datapath, networks, backends, onLabels: () => {}, log: silentLog });
+  const remote = new RemoteContainers({
+    datapath,
+    networks,
+    backends,
+    onLabels: () => {},
+    isAbsent: () => false,
+    log: silentLog,
+  });
   const change = async (key: string, next: SharedContainer | undefined): Promise<string[]> => {
     if (next === undefined) all.delete(key);
     else all.set(key, next);

@@ -9,7 +9,10 @@ const NETWORK = `${NETWORK_LABEL}=`;
 type RemoteOptions = Pick<
   ClusterContainersOptions,
   'datapath' | 'networks' | 'backends' | 'onLabels' | 'log'
->;
+> & {
+  /** Whether a host is unreachable. */
+  isAbsent: (node: string) => boolean;
+};
 
 export class RemoteContainers {
   readonly #options: RemoteOptions;
@@ -28,7 +31,9 @@ export class RemoteContainers {
 
   constructor(options: RemoteOptions) {
     this.#options = options;
-    this.#names = new RemoteNames(options);
+    this.#names = new RemoteNames(options, (address) =>
+      options.isAbsent(this.#keys.get(address)?.split('/')[0] ?? ''),
+    );
   }
 
   /** All containers of other hosts, by "NODE/ADDRESS". */
@@ -59,6 +64,11 @@ export class RemoteContainers {
     if (size > 0) throw new Error(`${size} have no connection to this host; see the log for reasons`);
   }
 
+  /** Resolves names to containers of reachable hosts, if there are any. */
+  updateNames(): void {
+    this.#names.reorder();
+  }
+
   /** Uses containers of other hosts as backends of services. */
   updateBackends(): Promise<void> {
     return this.#options.backends.update(this.#declaring);
@@ -82,7 +92,6 @@ export class RemoteContainers {
     if (container?.backend === undefined) this.#declaring.delete(key);
     else this.#declaring.set(key, container);
     if (container === undefined && this.#keys.get(address) !== key) return;
-    this.#names.set(address, container, groups);
     if (container !== undefined) {
       this.#options.onLabels(container.labels);
       this.#keys.set(address, key);
@@ -93,6 +102,7 @@ export class RemoteContainers {
       this.#failed.delete(address);
       this.#removed.add(address);
     }
+    this.#names.set(address, container, groups);
   }
 
   #add(address: string, container: SharedContainer, known: ReadonlyMap<string, number>): void {

@@ -27,7 +27,12 @@ function open() {
     else map.set(`${group} ${name}`, addresses.join());
   };
   const { datapath } = partsOf({ datapath: { names: { setContainer } } });
-  return { map, names: new RemoteNames({ datapath, log: silentLog }) };
+  const absent = new Set<string>();
+  return {
+    map,
+    absent,
+    names: new RemoteNames({ datapath, log: silentLog }, (address) => absent.has(address)),
+  };
 }
 
 test('containers have their own name and that of their Compose service, in lower case', () => {
@@ -57,4 +62,17 @@ test('names follow their containers', () => {
   assert.deepEqual(Object.fromEntries(map), { '8 web': '10.0.0.3', '8 other': '10.0.0.3' });
   names.set('10.0.0.3', container('other', 'web'), new Map());
   assert.equal(map.size, 0);
+});
+
+test('a name resolves to a container of an unreachable host only if no other one has it', () => {
+  const { map, absent, names } = open();
+  absent.add('10.0.0.2');
+  names.set('10.0.0.2', container('db'), GROUPS);
+  assert.equal(map.get('7 db'), '10.0.0.2');
+  names.set('10.0.0.3', container('db'), GROUPS);
+  assert.equal(map.get('7 db'), '10.0.0.3,10.0.0.2');
+  absent.clear();
+  absent.add('10.0.0.3');
+  names.reorder();
+  assert.equal(map.get('7 db'), '10.0.0.2,10.0.0.3');
 });

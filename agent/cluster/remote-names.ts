@@ -15,9 +15,20 @@ export class RemoteNames {
   readonly #names = new Map<string, Name>();
   /** Address → names. */
   readonly #ofAddress = new Map<string, Name[]>();
+  readonly #isAbsent: (address: string) => boolean;
 
-  constructor(options: Pick<ClusterContainersOptions, 'datapath' | 'log'>) {
+  /** `isAbsent` returns whether the host of an address is unreachable. */
+  constructor(
+    options: Pick<ClusterContainersOptions, 'datapath' | 'log'>,
+    isAbsent: (address: string) => boolean,
+  ) {
     this.#options = options;
+    this.#isAbsent = isAbsent;
+  }
+
+  /** Chooses again among containers with the same name. Call it after a host has appeared or disappeared. */
+  reorder(): void {
+    for (const name of this.#names.values()) if (name.addresses.size > 1) this.#write(name);
   }
 
   /** Sets the container that has an address, or none. `groups` are the network groups by network. */
@@ -49,8 +60,10 @@ export class RemoteNames {
 
   #write({ name, group, addresses }: Name): void {
     if (addresses.size === 0) this.#names.delete(`${group} ${name}`);
+    // the datapath answers with the first address of each family
+    const ordered = [...addresses].toSorted((a, b) => Number(this.#isAbsent(a)) - Number(this.#isAbsent(b)));
     try {
-      this.#options.datapath.names.setContainer({ name, group, addresses: [...addresses] });
+      this.#options.datapath.names.setContainer({ name, group, addresses: ordered });
     } catch (error) {
       const reason = describeError(error);
       this.#options.log.error('cannot update the name of a container on another host', { name, reason });

@@ -29,8 +29,10 @@ test('lists all running hosts with their latest data', async () => {
     { name: 'two', isLocal: true, ...FACTS, address: '192.0.2.2' },
   ];
   assert.deepEqual(two.list(), expected);
+  let changes = 0;
+  two.onPresence = () => changes++;
   await one.close();
-  assert.deepEqual(two.list(), [expected[1]]);
+  assert.deepEqual([two.list(), changes], [[expected[1]], 1]);
   await two.close();
   await store.close();
 });

@@ -49,6 +49,8 @@ export class Nodes {
   readonly #addresses = new Set<string>();
   #lease: Promise<Lease> | undefined;
   #watch: Watch | undefined;
+  /** Called when hosts may have appeared or disappeared. */
+  onPresence: () => void = () => {};
 
   constructor(options: NodesOptions) {
     this.#options = options;
@@ -166,6 +168,7 @@ export class Nodes {
   }
 
   #follow(event: WatchEvent): void {
+    const count = this.#others.size;
     if (event.type === 'put') this.#set(event.entry);
     else if (event.type === 'delete') this.#remove(nameOf(event.key));
     else {
@@ -176,6 +179,7 @@ export class Nodes {
     }
     // another host had the name, or etcd has lost its data: publish again
     if (this.#others.get(this.#options.name)?.id !== this.#options.id) this.#published = '';
+    if (event.type === 'resync' || this.#others.size !== count) this.onPresence();
   }
 
   #set({ key, value }: Entry): void {
