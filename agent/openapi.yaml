@@ -1000,7 +1000,11 @@ components:
         reached: { type: boolean }
         missing:
           type: array
-          description: names of the running hosts that do not enforce the requested revision
+          description: names of the hosts that have not confirmed the requested revision
+          items: { type: string }
+        unreachable:
+          type: array
+          description: in a cluster, those of them that are unreachable
           items: { type: string }
     Network:
       type: object

@@ -288,8 +288,10 @@ export interface Wait {
   /** of this host */
   revision: number;
   reached: boolean;
-  /** names of the running hosts that do not enforce the requested revision */
+  /** names of the hosts that have not confirmed the requested revision */
   missing: string[];
+  /** in a cluster, those of them that are unreachable */
+  unreachable?: string[];
 }
 export interface Network {
   /** Docker's network id */

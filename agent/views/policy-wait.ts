@@ -1,10 +1,13 @@
-/** Waits until a revision of the policy is enforced, in a cluster on all hosts that run. */
+/**
+ * Waits until a revision of the policy is enforced, in a cluster on all hosts. That includes unreachable ones, because
+ * their containers may still run with an earlier policy.
+ */
 import { monotonicClock } from '../../base/index.ts';
 import type { api } from '../../base/index.ts';
 import type { Parts } from '../parts.ts';
 
 export async function waitForPolicy(
-  { policy, cluster, config }: Pick<Parts, 'policy' | 'cluster' | 'config'>,
+  { policy, cluster, config, hosts }: Pick<Parts, 'policy' | 'cluster' | 'config' | 'hosts'>,
   revision: number,
   timeoutMs: number,
   signal: AbortSignal,
@@ -12,10 +15,19 @@ export async function waitForPolicy(
   const end = monotonicClock.now() + timeoutMs;
   const own = await policy.wait(revision, timeoutMs, signal);
   const others = await cluster?.confirmations.wait('policy', revision, {
-    hosts: () => cluster.nodes.list().flatMap(({ name, isLocal }) => (isLocal ? [] : name)),
+    hosts: () => {
+      const running = cluster.nodes.list().flatMap(({ name, isLocal }) => (isLocal ? [] : name));
+      return [...new Set([...running, ...(hosts?.peers.keys() ?? [])])];
+    },
     timeoutMs: Math.max(0, end - monotonicClock.now()),
     signal,
   });
   const missing = [...(own.reached ? [] : [config.nodeName]), ...(others ?? [])];
-  return { revision: policy.revision, reached: missing.length === 0, missing };
+  const unreachable = others?.filter((name) => cluster?.nodes.isAbsent(name));
+  return {
+    revision: policy.revision,
+    reached: missing.length === 0,
+    missing,
+    ...(unreachable && { unreachable }),
+  };
 }

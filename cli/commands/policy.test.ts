@@ -28,6 +28,12 @@ const ANSWERS: Answers = {
   })),
   'GET /v1/policy/wait?revision=3&timeoutMs=360000': { revision: 3, reached: true, missing: [] },
   'GET /v1/policy/wait?revision=9&timeoutMs=1000': { revision: 3, reached: false, missing: ['node2'] },
+  'GET /v1/policy/wait?revision=3&timeoutMs=1000': {
+    revision: 3,
+    reached: false,
+    missing: ['node2'],
+    unreachable: ['node2'],
+  },
 };
 
 prints(ANSWERS, [
@@ -77,6 +83,13 @@ docker run --name 'a: $(id)' -l weir.ingress='none' -l weir.egress='k='\\''$(id)
     line: 'policy wait 9 --max-wait-time 1',
     code: 1,
     out: '\nRevision 9 is not enforced on node2 yet; the current revision is 3',
+  },
+  {
+    line: 'policy wait 3 --max-wait-time 1',
+    code: 1,
+    out: `
+Revision 3 is not enforced on node2 yet; the current revision is 3
+node2 is unreachable: start its agent and check its connection to etcd, or run \`weir cluster evict node2\``,
   },
   { line: `policy wait 3 -o jsonpath={.revision}`, out: '\n3' },
   {

@@ -94,6 +94,14 @@ function addDelete(group: Command, context: Context): void {
     });
 }
 
+function timeoutText(wanted: number, { revision, missing, unreachable = [] }: api.Wait): string {
+  const hints = unreachable.map(
+    (name) =>
+      `${name} is unreachable: start its agent and check its connection to etcd, or run \`weir cluster evict ${name}\`\n`,
+  );
+  return `Revision ${wanted} is not enforced on ${missing.join(', ')} yet; the current revision is ${revision}\n${hints.join('')}`;
+}
+
 function addWait(group: Command, context: Context): void {
   withOutput(group.command('wait'))
     .description(
@@ -106,9 +114,7 @@ function addWait(group: Command, context: Context): void {
       const call = { query: { revision, timeoutMs }, timeoutMs: timeoutMs + GRACE_MS };
       const answer = await context.client(command).call<api.Wait>('/v1/policy/wait', call);
       await show(context.io, options, answer, (now) =>
-        now.reached
-          ? revisionLine(now)
-          : `Revision ${revision} is not enforced on ${now.missing.join(', ')} yet; the current revision is ${now.revision}\n`,
+        now.reached ? revisionLine(now) : timeoutText(revision, now),
       );
       if (!answer.reached) context.exitCode = FAILED;
     });

@@ -1,0 +1,25 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { partsOf } from '../parts.test-support.ts';
+import { waitForPolicy } from './policy-wait.ts';
+
+test('waits for the policy on unreachable hosts too, and names them', async () => {
+  const parts = partsOf({
+    config: { nodeName: 'own' },
+    policy: { revision: 3, wait: async () => ({ reached: true }) },
+    hosts: { peers: new Map(['slow', 'away'].map((name) => [name, { address: '192.0.2.1' }])) },
+    cluster: {
+      nodes: {
+        list: () => [{ name: 'own', isLocal: true }, { name: 'slow' }],
+        isAbsent: (name) => name === 'away',
+      },
+      confirmations: { wait: async (_what, _revision, { hosts }) => [...hosts()] },
+    },
+  });
+  assert.deepEqual(await waitForPolicy(parts, 3, 0, new AbortController().signal), {
+    revision: 3,
+    reached: false,
+    missing: ['slow', 'away'],
+    unreachable: ['away'],
+  });
+});
