@@ -41,7 +41,8 @@ export function openPlugin(
   const calls = hasDescriptorStore() ? undefined : new UnfinishedCalls({ folder, log: driverLog });
   const { scope } = config;
   const isClustered = cluster !== undefined;
-  const driver = { networks, endpoints, scope, isClustered, onStarting, log: driverLog, calls };
+  const hasPool = (subnet: string): boolean => ipam.list().some(({ cidr }) => cidr === subnet);
+  const driver = { networks, endpoints, scope, isClustered, hasPool, onStarting, log: driverLog, calls };
   const app = createPluginApp({
     networkDriver: createNetworkDriver(driver),
     ipamDriver: createIpamDriver(ipam, { log: log.child('ipam'), calls }),

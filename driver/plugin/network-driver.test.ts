@@ -17,3 +17,17 @@ test('reports that a container starts before Docker gets the response and starts
   order.push(text);
   assert.deepEqual(order, ['starting', '{"Value":{}}']);
 });
+
+test('refuses a network of the cluster whose addresses come from another IPAM driver', async () => {
+  const networks = { create: async () => ({}) } as unknown as Networks;
+  const hasPool = (subnet: string): boolean => subnet === '10.210.1.0/24';
+  const driver = { networks, endpoints: {} as Endpoints, log: silentLog, isClustered: true, hasPool };
+  const app = express().use(createNetworkDriver(driver));
+  const create = async (Pool: string): Promise<string> => {
+    const Options = { 'com.docker.network.generic': { 'weir.span': 'cluster' } };
+    const body = JSON.stringify({ NetworkID: 'a'.repeat(64), Options, IPv4Data: [{ Pool }], IPv6Data: [] });
+    return (await request(app).post('/NetworkDriver.CreateNetwork').send(body)).text;
+  };
+  assert.equal(await create('10.210.1.0/24'), '{}');
+  assert.match(await create('172.18.0.0/16'), /--ipam-driver weir/);
+});

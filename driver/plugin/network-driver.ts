@@ -20,6 +20,8 @@ export interface NetworkDriverOptions extends PluginContext {
   scope?: 'local' | 'global';
   /** Whether networks can span several hosts. Default: false. */
   isClustered?: boolean;
+  /** Whether a subnet is a pool of weir's IPAM driver. Default: every subnet is. */
+  hasPool?: (subnet: string) => boolean;
   /**
    * Called before a container starts. Since Docker 28, its network namespace is complete then; earlier versions create it
    * later.
@@ -40,7 +42,7 @@ export function createNetworkDriver(options: NetworkDriverOptions): Router {
 type Methods = Record<string, (body: PluginBody) => object | Promise<object>>;
 
 function networkMethods(options: NetworkDriverOptions): Methods {
-  const { networks, endpoints, scope = 'local', isClustered = false, log } = options;
+  const { networks, endpoints, scope = 'local', isClustered = false, hasPool = () => true, log } = options;
   return {
     GetCapabilities: () => ({ Scope: scope, ConnectivityScope: 'global' }),
     CreateNetwork: async (body) => {
@@ -49,6 +51,14 @@ function networkMethods(options: NetworkDriverOptions): Methods {
         throw new UserError('NO_CLUSTER', 'weir.span=cluster: this host belongs to no cluster', {
           hint: 'start the agent with --kvstore etcd, see docs/cluster.md',
         });
+      if (request.options.isSpanned === true && scope === 'local' && !request.pools.every(hasPool))
+        throw new UserError(
+          'IPAM_REQUIRED',
+          'weir.span=cluster: another IPAM driver would assign the same addresses on each host',
+          {
+            hint: 'create the network with --ipam-driver weir',
+          },
+        );
       // all networks of the global scope belong to the swarm, and the hosts of the cluster connect them
       if (scope === 'global' && isClustered)
         request.options = { ...request.options, isSpanned: true, isOfSwarm: true };
