@@ -83,6 +83,12 @@ export class AddressBlock {
     return { capacity, held: amountIn(range, this.#held), quarantined };
   }
 
+  /** Returns whether no address of a range is allocated, or kept for an existing container. */
+  isVacant(range: NumberRange, { existing }: Claims): boolean {
+    const owners = [...this.#free([range])].flatMap(([, { owner }]) => owner ?? []);
+    return amountIn(range, this.#held) === 0 && !owners.some(({ id }) => existing.has(id));
+  }
+
   /** Returns the address for a container; undefined if all others are allocated or kept for existing containers. */
   choose(ranges: readonly NumberRange[], claims: Claims): bigint | undefined {
     const own = this.#ownOf(ranges, claims);

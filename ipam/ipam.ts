@@ -1,6 +1,6 @@
 /** Implements Docker's requests for pools and addresses. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { UserError, addressBits, cidrContains, parseAddress, systemClock } from '../base/index.ts';
+import { UserError, addressBits, cidrContains, parseAddress, parseCidr, systemClock } from '../base/index.ts';
 import type { Cidr } from '../base/index.ts';
 import { ANY, NONE, UNKNOWN } from './address-block.ts';
 import type { Claims } from './address-block.ts';
@@ -28,6 +28,8 @@ import { recordSharedPools } from './shared-pools.ts';
 
 /** Prefix of the owner's id for addresses of services. */
 const SERVICE = 'service:';
+/** A name that no container can have. Without a name, `claims` searches for a container that starts. */
+const NO_CONTAINER = 'no container';
 /** Time after which the address of a stopped container is preferred to waiting for a further slice. */
 const GROW_MS = 1_000;
 
@@ -146,6 +148,18 @@ export class Ipam {
     address ??= await this.#take(pool, { ...wanted, existing: NONE });
     if (address === undefined) throw exhausted(pool, this.#pools.blockOf(pool), this.slices);
     return address;
+  }
+
+  /**
+   * Returns a function that checks whether a slice of a subnet has no address of a service or of a container, running or
+   * not. If Docker's state is unknown, no slice is unused.
+   */
+  async unusedCheck(subnet: string): Promise<(slice: Cidr) => boolean> {
+    const claims = await this.claims(subnet, NO_CONTAINER);
+    return (slice) =>
+      claims !== undefined &&
+      ![...claims.configured].some((address) => cidrContains(slice, address)) &&
+      this.#book.block(parseCidr(subnet))?.isVacant(rangeOf(slice), claims) === true;
   }
 
   /** Frees the address of a service. Idempotent. */

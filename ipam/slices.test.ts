@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseCidr } from '../base/index.ts';
 import { NO_SLICES } from './contract.ts';
-import { next, pool, setUp } from './ipam.test-support.ts';
+import { exact, next, pool, setUp } from './ipam.test-support.ts';
 
 test('uses the address of a stopped container if a further slice cannot be claimed', async () => {
   await using at = await setUp();
@@ -28,4 +28,20 @@ test('uses the address of a stopped container if a further slice cannot be claim
   at.ipam.slices = slices;
   at.ipam.claims = () => Promise.resolve({ existing: new Set(), configured: new Set(['10.77.0.32']) });
   await assert.rejects(next(at.ipam, id), /not reachable/, 'the --ip of a stopped container stays free');
+});
+
+test('a slice is unused only without addresses of running, stopped and configured containers', async () => {
+  await using at = await setUp();
+  const { id } = await pool(at.ipam, '10.77.0.0/24');
+  const isUnused = async (existing: string[], configured: string[] = []): Promise<boolean> => {
+    at.ipam.claims = async () => ({ existing: new Set(existing), configured: new Set(configured) });
+    return (await at.ipam.unusedCheck('10.77.0.0/24'))(parseCidr('10.77.0.32/27'));
+  };
+  await exact(at.ipam, id, '10.77.0.40');
+  at.ipam.assign('10.77.0.40', { id: 'a', name: 'job' });
+  assert.equal(await isUnused([]), false);
+  await at.ipam.releaseAddress(id, '10.77.0.40');
+  assert.equal(await isUnused(['a']), false);
+  assert.equal(await isUnused([], ['10.77.0.41']), false);
+  assert.equal(await isUnused(['b'], ['10.77.0.2']), true);
 });

@@ -67,3 +67,15 @@ export async function claimInAdvance(
       await slices.reserve(cidr, { hosts, used, range, isCreator: network.origin === network.id });
   }
 }
+
+/** Releases parts of subnets that this host has needed for containers that do not exist any more. */
+export async function releaseUnused(
+  { nodes, slices }: Cluster,
+  { ipam }: Pick<Parts, 'ipam'>,
+  networks: readonly Common[],
+): Promise<void> {
+  const hosts = nodes.list().length;
+  for (const { cidr, range } of ipam.list())
+    if (networks.some(({ subnets }) => subnets.includes(cidr)))
+      await slices.trim(cidr, { hosts, range }, () => ipam.unusedCheck(cidr));
+}

@@ -3,7 +3,7 @@ import type { Task } from '../../base/index.ts';
 import type { Parts } from '../parts.ts';
 import type { Environment, Subsystem } from '../subsystem.ts';
 import { addressOfNode } from '../views/node.ts';
-import { claimAddresses, claimInAdvance, confirmClaims } from './claims.ts';
+import { claimAddresses, claimInAdvance, confirmClaims, releaseUnused } from './claims.ts';
 import type { Cluster } from './cluster.ts';
 import type { ClusterContainers } from './containers.ts';
 import { ClusterNetworks } from './networks.ts';
@@ -30,6 +30,7 @@ export function openDefinitions(
     claim: async () => {
       const conflicts = await claimAddresses({ containers, slices, networks, services });
       await claimInAdvance(cluster, { identities, ipam }, sharedNetworks.list());
+      await releaseUnused(cluster, { ipam }, sharedNetworks.list());
       return conflicts;
     },
     release: (subnet) => slices.release(subnet),

@@ -264,3 +264,25 @@ test('a host that leaves claims nothing in advance', async () => {
   await blocks.reserve(0);
   assert.equal(blocks.list().length, 1);
 });
+
+test('a host releases unused slices beyond its share of a subnet, and keeps at least one', async () => {
+  const shared = await openStore();
+  const [one, two] = [await host(shared, 'a'), await host(shared, 'b')];
+  const [first, second] = [new Slices(await one.start()), new Slices(await two.start())];
+  const subnet = '10.1.0.0/25';
+  while (await first.extend(subnet));
+  const trim = async (hosts: number, ...used: string[]): Promise<string[]> => {
+    await first.trim(
+      subnet,
+      { hosts },
+      async () =>
+        ({ address }) =>
+          !used.includes(address),
+    );
+    return new Slices(await one.start()).of(subnet).map(({ address }) => address);
+  };
+  assert.equal((await trim(1)).length, 4);
+  assert.deepEqual(await trim(2, '10.1.0.96'), ['10.1.0.0', '10.1.0.96']);
+  assert.equal(await second.extend(subnet), true);
+  assert.deepEqual(await trim(9), ['10.1.0.0']);
+});

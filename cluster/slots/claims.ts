@@ -93,19 +93,22 @@ export class Claims {
   }
 
   /**
-   * Releases all parts of a range. Rejects if the shared store is not reachable; this host then keeps the parts that
-   * are not released yet.
+   * Releases the parts of a range for which `isUnused` returns true, the newest first. `of` omits a part from the moment
+   * of that check. Rejects if the shared store is not reachable; this host then keeps the parts that are not released yet.
    */
-  release(range: string): Promise<void> {
+  release(range: string, isUnused: (part: string) => boolean = () => true): Promise<void> {
     return this.#change(async () => {
       const { local, shared, id } = this.#options;
-      for (const part of this.of(range)) {
+      for (const part of this.of(range).toReversed()) {
+        if (!isUnused(part)) continue;
         const key = `${SHARED}${range} ${part}`;
         const owner = (await shared.get(key))?.value as Claim | undefined;
+        if (!isUnused(part)) continue; // a container may have started meanwhile
         // removed here first, because another host can claim the part as soon as the key is deleted
         await this.#remove(range, part);
         if (owner?.id === id) await shared.delete(key);
       }
+      if (this.of(range).length > 0) return;
       await local.delete(LOCAL + range);
       this.#own.delete(range);
     });
@@ -156,11 +159,11 @@ export class Claims {
     return shared.create(`${SHARED}${range} ${part}`, { id, name } satisfies Claim);
   }
 
-  #remove(range: string, part: string): Promise<void> {
-    return this.#set(
-      range,
-      this.of(range).filter((other) => other !== part),
-    );
+  /** Takes effect before it is written, so that no container gets an address of the part meanwhile. */
+  async #remove(range: string, part: string): Promise<void> {
+    const parts = this.of(range).filter((other) => other !== part);
+    this.#own.set(range, parts);
+    await this.#set(range, parts);
   }
 
   async #set(range: string, parts: string[]): Promise<void> {

@@ -89,12 +89,28 @@ export class Slices {
   ): Promise<void> {
     const cidr = partOf(subnet, range);
     const size = 2 ** (addressBits(cidr.family) - LENGTH[cidr.family]);
-    const share = Math.floor(countOf(cidr) / Math.max(1, hosts));
+    const share = shareOf(cidr, hosts);
     const isNeeded = (): boolean => {
       const own = this.#claims.of(subnet).length;
       return share >= 2 && own < share && own * size - used < size / 2;
     };
     await this.#claims.reserve(subnet, slicesOf(cidr, !isCreator), isNeeded);
+  }
+
+  /**
+   * Releases unused slices beyond this host's share of the subnet, so that other hosts get addresses. It keeps one for
+   * the services of the network. `unusedCheck` is called only if the host has more than that.
+   */
+  async trim(
+    subnet: string,
+    { hosts, range = subnet }: Demand,
+    unusedCheck: () => Promise<(slice: Cidr) => boolean>,
+  ): Promise<void> {
+    const kept = Math.max(1, shareOf(partOf(subnet, range), hosts));
+    const hasMore = (): boolean => this.#claims.of(subnet).length > kept;
+    if (!hasMore()) return;
+    const isUnused = await unusedCheck();
+    await this.#claims.release(subnet, (slice) => hasMore() && isUnused(parseCidr(slice)));
   }
 
   /** Releases all slices of a subnet. */
@@ -107,6 +123,11 @@ export class Slices {
 function partOf(subnet: string, range: string): Cidr {
   const { address, family, length } = parseCidr(range);
   return prefixAround(address, Math.max(parseCidr(subnet).length, Math.min(length, LENGTH[family])));
+}
+
+/** Returns the number of slices that each host can have. */
+function shareOf(cidr: Cidr, hosts: number): number {
+  return Math.floor(countOf(cidr) / Math.max(1, hosts));
 }
 
 function countOf({ family, length }: Cidr): number {
