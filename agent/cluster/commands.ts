@@ -167,8 +167,8 @@ export class ClusterCommands {
       ...containers!.own.addresses().map(({ address }) => address),
       ...services.list().flatMap(({ addresses }) => addresses),
     ];
-    const isUnused = (range: string): boolean =>
-      !range.includes('/') || !inUse.some((address) => cidrContains(parseCidr(range), address));
+    const isUnused = (part: string): boolean =>
+      !part.includes('/') || !inUse.some((address) => cidrContains(parseCidr(part), address));
     const steps = [
       () => this.#leaveEtcd(),
       // etcd may have to elect a leader first

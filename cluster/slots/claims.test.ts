@@ -253,6 +253,17 @@ test('containers that start together claim one slice', async () => {
   assert.equal(slices.of('10.1.0.0/24').length, 1);
 });
 
+test('a host that leaves keeps only the parts that it uses', async () => {
+  const shared = await openStore();
+  const claims = await (await host(shared, 'a')).start();
+  for (const part of ['1', '2']) await claims.claim('range', [part]);
+  await claims.releaseAll((part) => part !== '2');
+  assert.deepEqual(
+    [await claims.ownerOf('range', '1'), await claims.ownerOf('range', '2')],
+    [undefined, 'host-a'],
+  );
+});
+
 test('a host that leaves claims nothing in advance', async () => {
   const shared = await openStore();
   const claims = await (await host(shared, 'a')).start();

@@ -119,11 +119,11 @@ export class Claims {
     this.#isLeaving = false;
   }
 
-  /** Releases all ranges for which `isUnused` returns true, because the host leaves. */
-  async releaseAll(isUnused: (range: string) => boolean = () => true): Promise<void> {
+  /** Releases all parts for which `isUnused` returns true, because the host leaves. */
+  async releaseAll(isUnused?: (part: string) => boolean): Promise<void> {
     this.#isLeaving = true;
     const ranges = await this.#change(() => Promise.resolve([...this.#own.keys()]));
-    for (const range of ranges.filter(isUnused)) await this.release(range);
+    for (const range of ranges) await this.release(range, isUnused);
   }
 
   /**
