@@ -27,6 +27,8 @@ export interface SubnetSlices {
   extend(subnet: string, range?: string): Promise<boolean>;
   /** Adds the slice that contains an address. Rejects with UserError ADDRESS_ELSEWHERE if another host has it. */
   extendTo(subnet: string, address: string): Promise<void>;
+  /** Returns the names of the other hosts that have slices of a subnet. */
+  otherOwners(subnet: string): Promise<string[]>;
 }
 
 /** A pool request from Docker. Options that the user has not set are "". */
@@ -83,4 +85,5 @@ export const NO_SLICES: SubnetSlices = {
   of: () => undefined,
   extend: () => Promise.resolve(false),
   extendTo: () => Promise.resolve(),
+  otherOwners: () => Promise.resolve([]),
 };

@@ -122,6 +122,7 @@ test('on a subnet that several hosts use, containers get addresses of this hostâ
   await gateway(at.ipam, id);
   const slices = [parseCidr('10.77.0.32/31')];
   at.ipam.slices = {
+    otherOwners: async () => ['host2'],
     of: (subnet) => (subnet === '10.77.0.0/24' ? slices : undefined),
     extend: () => Promise.resolve(slices.length < 2 && slices.push(parseCidr('10.77.0.64/31')) > 0),
     extendTo: (_, address) =>

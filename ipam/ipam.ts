@@ -146,7 +146,7 @@ export class Ipam {
       (await this.#take(pool, wanted));
     while (address === undefined && (await this.#grow(pool))) address = await this.#take(pool, wanted);
     address ??= await this.#take(pool, { ...wanted, existing: NONE });
-    if (address === undefined) throw exhausted(pool, this.#pools.blockOf(pool), this.slices);
+    if (address === undefined) throw await exhausted(pool, this.#pools.blockOf(pool), this.slices);
     return address;
   }
 
@@ -367,7 +367,7 @@ export class Ipam {
     address ??= await this.#take(pool, ANY);
     while (address === undefined && (await this.reclaim(pool.cidr.text)))
       address = await this.#take(pool, ANY);
-    if (address === undefined) throw exhausted(pool, this.#pools.blockOf(pool), this.slices);
+    if (address === undefined) throw await exhausted(pool, this.#pools.blockOf(pool), this.slices);
     return address;
   }
 

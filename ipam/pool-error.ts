@@ -5,16 +5,27 @@ import { rangeOf } from './address-number.ts';
 import type { SubnetSlices } from './contract.ts';
 import type { Pool } from './pool-id.ts';
 
-export function exhausted({ cidr, range }: Pool, block: AddressBlock, slices: SubnetSlices): UserError {
+/** Maximum number of hosts in a message. */
+const MAX_OWNERS = 8;
+
+export async function exhausted(
+  { cidr, range }: Pool,
+  block: AddressBlock,
+  slices: SubnetSlices,
+): Promise<UserError> {
   const isPart = range !== undefined && range.text !== cidr.text;
   const name = isPart ? `IP range ${range.text} of pool ${cidr.text}` : `pool ${cidr.text}`;
   const { capacity } = block.count(rangeOf(range ?? cidr));
-  const others = slices.of(cidr.text) === undefined ? '' : ' or belong to other hosts';
+  const owners =
+    slices.of(cidr.text) === undefined ? [] : await slices.otherOwners(cidr.text).catch(() => []);
+  const names = owners.length > MAX_OWNERS ? [...owners.slice(0, MAX_OWNERS), '…'] : owners;
+  const others = owners.length === 0 ? '' : ` or belong to other hosts: ${names.join(', ')}`;
+  const eviction = owners.length === 0 ? '' : ' there, run `weir cluster evict` for a host that has left';
   return new UserError(
     'POOL_EXHAUSTED',
     `${name} is full: all of its ${capacity} addresses are in use${others}`,
     {
-      hint: `remove containers, or create the network again with a larger ${isPart ? '--ip-range' : '--subnet'}`,
+      hint: `remove containers${eviction}, or create the network again with a larger ${isPart ? '--ip-range' : '--subnet'}`,
       retryable: true,
     },
   );

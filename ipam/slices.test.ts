@@ -45,3 +45,13 @@ test('a slice is unused only without addresses of running, stopped and configure
   assert.equal(await isUnused([], ['10.77.0.41']), false);
   assert.equal(await isUnused(['b'], ['10.77.0.2']), true);
 });
+
+test('the error for a full subnet names the hosts that have its slices', async () => {
+  await using at = await setUp();
+  const { id } = await pool(at.ipam, '10.77.0.0/24');
+  at.ipam.slices = { ...NO_SLICES, of: () => [], otherOwners: async () => ['host2', 'host3'] };
+  await assert.rejects(next(at.ipam, id), {
+    message: /other hosts: host2, host3$/,
+    hint: /weir cluster evict/,
+  });
+});

@@ -50,6 +50,7 @@ function shareSubnets(
     of: (subnet) => (hasSlices(subnet) ? slices.of(subnet) : undefined),
     extend: (subnet, range) => slices.extend(subnet, range),
     extendTo: (subnet, address) => slices.extendTo(subnet, address),
+    otherOwners: (subnet) => slices.otherOwners(subnet),
   };
   ipam.elsewhere = () => nodes.others().flatMap(({ subnets }) => subnets);
 }

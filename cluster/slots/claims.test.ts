@@ -112,6 +112,7 @@ test('a subnet is divided into slices, each of one host', async () => {
   });
   for (let slice = 2; slice < 8; slice++) assert.equal(await first.extend('10.210.5.0/24'), true);
   assert.equal(await second.extend('10.210.5.0/24'), false);
+  assert.deepEqual(await second.otherOwners('10.210.5.0/24'), ['host-a']);
   await first.release('10.210.5.0/24');
   assert.equal(await second.extend('10.210.5.0/24'), true);
 });

@@ -80,10 +80,11 @@ export class Claims {
     if (isWanted()) await this.claim(range, wanted());
   }
 
-  /** Whether other hosts have parts of a range, also if they are switched off. */
-  async hasOthers(range: string): Promise<boolean> {
+  /** Returns the names of the other hosts that have parts of a range, also if they are switched off. */
+  async otherOwners(range: string): Promise<string[]> {
     const { shared, id } = this.#options;
-    return (await shared.list(`${SHARED}${range} `)).some(({ value }) => (value as Claim).id !== id);
+    const claims = (await shared.list(`${SHARED}${range} `)).map(({ value }) => value as Claim);
+    return [...new Set(claims.filter((claim) => claim.id !== id).map(({ name }) => name))].toSorted();
   }
 
   /** Returns the name of the host that has claimed a part. */

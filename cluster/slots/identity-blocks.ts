@@ -28,8 +28,8 @@ export class IdentityBlocks {
   }
 
   /** Whether the cluster has other hosts, also if they are switched off: each of them has a block. */
-  hasOtherHosts(): Promise<boolean> {
-    return this.#claims.hasOthers(RANGE);
+  async hasOtherHosts(): Promise<boolean> {
+    return (await this.#claims.otherOwners(RANGE)).length > 0;
   }
 
   /** Claims a further block. Resolves to false if none is free. Rejects if the shared store is not reachable. */

@@ -113,6 +113,11 @@ export class Slices {
     await this.#claims.release(subnet, (slice) => hasMore() && isUnused(parseCidr(slice)));
   }
 
+  /** Returns the names of the other hosts that have slices of a subnet. Rejects if the shared store is not reachable. */
+  otherOwners(subnet: string): Promise<string[]> {
+    return this.#claims.otherOwners(subnet);
+  }
+
   /** Releases all slices of a subnet. */
   release(subnet: string): Promise<void> {
     return this.#claims.release(subnet);
