@@ -45,6 +45,8 @@ export class Ipam {
   reclaim: (subnet: string) => Promise<boolean> = () => Promise.resolve(false);
   /** In a cluster: the slices of subnets that several hosts use. */
   slices: SubnetSlices = NO_SLICES;
+  /** Returns the prefixes that the host routes, without weir's own routes. */
+  readonly hostRoutes: () => Cidr[];
   readonly #book: AddressBook;
   readonly #pools: PoolRegistry;
   /** Pools and allocations from before weir or Docker started, or whose release failed. Only these can be leaked. */
@@ -55,6 +57,7 @@ export class Ipam {
   private constructor(options: IpamOptions) {
     const { store, clusters, hostRoutes = () => [], onConflict, claims, clock = systemClock } = options;
     this.claims = claims ?? (() => Promise.resolve(undefined));
+    this.hostRoutes = hostRoutes;
     this.#book = new AddressBook(store, clock);
     this.#pools = new PoolRegistry({ store, book: this.#book, clusters, hostRoutes, onConflict });
   }

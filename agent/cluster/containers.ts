@@ -46,6 +46,8 @@ export interface ClusterContainersOptions {
   backends: ClusterBackends;
   /** Called with the labels of each container of another host: they may contain rules. */
   onLabels: (labels: readonly string[]) => void;
+  /** Whether this host uses an address otherwise than for a network of the cluster with this name. */
+  isLocal: (address: string, network: string) => boolean;
   cluster: Pick<Cluster, 'blocks' | 'claims' | 'confirmations' | 'nodes' | 'slices'>;
   /** Whether the present policy of the cluster is in force. */
   hasPolicy: () => boolean;

@@ -35,7 +35,10 @@ function open() {
       void calls.push(`backends ${[...declaring.keys()].join()}`),
   } as Partial<ClusterBackends> as ClusterBackends;
   const all = new Map<string, SharedContainer>();
+  /** Addresses that this host uses otherwise. */
+  const local = new Set<string>();
   const remote = new RemoteContainers({
+    isLocal: (address) => local.has(address),
     datapath,
     networks,
     backends,
@@ -50,7 +53,7 @@ function open() {
     await remote.settle();
     return calls.splice(0);
   };
-  return { all, remote, calls, change, full };
+  return { all, remote, calls, change, full, local };
 }
 
 test('a change of one container processes no other container', async () => {
@@ -99,4 +102,19 @@ test('a container that could not be connected is tried again until it works or i
   remote.retry();
   remote.retry();
   assert.deepEqual(calls, ['add web 10.0.0.2 7 7']);
+});
+
+test('a container is not connected while this host uses its address otherwise', async () => {
+  const { remote, calls, change, local } = open();
+  const refresh = async (): Promise<string[]> => {
+    remote.refresh();
+    await remote.settle();
+    return calls.splice(0);
+  };
+  local.add('10.0.0.2');
+  assert.deepEqual(await change('one/10.0.0.2', container('web')), ['backends ']);
+  local.clear();
+  assert.deepEqual(await refresh(), ['add web 10.0.0.2 7 7', 'backends ']);
+  local.add('10.0.0.2');
+  assert.deepEqual(await refresh(), ['backends ', 'remove 10.0.0.2']);
 });

@@ -8,7 +8,7 @@ const NETWORK = `${NETWORK_LABEL}=`;
 
 type RemoteOptions = Pick<
   ClusterContainersOptions,
-  'datapath' | 'networks' | 'backends' | 'onLabels' | 'log'
+  'datapath' | 'networks' | 'backends' | 'onLabels' | 'isLocal' | 'log'
 > & {
   /** Whether a host is unreachable. */
   isAbsent: (node: string) => boolean;
@@ -88,7 +88,10 @@ export class RemoteContainers {
 
   #connect(key: string, groups: ReadonlyMap<string, number>): void {
     const address = key.slice(key.indexOf('/') + 1);
-    const container = this.#all.get(key);
+    const found = this.#all.get(key);
+    // otherwise, packets for a bridge or another network of this host would go to the other host
+    const container =
+      found !== undefined && this.#options.isLocal(address, found.network) ? undefined : found;
     if (container?.backend === undefined) this.#declaring.delete(key);
     else this.#declaring.set(key, container);
     if (container === undefined && this.#keys.get(address) !== key) return;

@@ -6,13 +6,17 @@ import { ClusterBackends } from './backends.ts';
 import type { SharedBackend } from './backends.ts';
 import { ClusterContainers } from './containers.ts';
 import { ClusterHosts } from './hosts.ts';
+import { localAddresses } from './local-addresses.ts';
 
 /**
  * Connects containers of this host with those of other hosts. Without a cluster, removes leaked state of a former one.
  */
 export function openClusterContainers(
   { config, log }: Environment,
-  parts: Pick<Parts, 'cluster' | 'store' | 'datapath' | 'networks' | 'services' | 'policy' | 'policyLabels'>,
+  parts: Pick<
+    Parts,
+    'cluster' | 'store' | 'datapath' | 'networks' | 'ipam' | 'services' | 'policy' | 'policyLabels'
+  >,
 ): Subsystem & { containers: ClusterContainers | undefined; hosts: ClusterHosts | undefined } {
   const { cluster, store, datapath, networks, services, policy, policyLabels } = parts;
   if (cluster === undefined)
@@ -41,6 +45,7 @@ export function openClusterContainers(
   const hosts = new ClusterHosts({ ...common, routing: config.routing });
   const containers = new ClusterContainers({
     ...{ ...common, cluster, backends, backendOf, networks },
+    isLocal: localAddresses(parts),
     hasPolicy: () => policy.isCaughtUp,
     onLabels: (labels) => void policyLabels.follow(policyLabels.rulesOf(labels)),
     log: log.child('cluster'),

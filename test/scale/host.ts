@@ -76,6 +76,7 @@ export class SimulatedHost {
         store,
         datapath,
         networks,
+        ipam,
         services,
         policy,
         policyLabels,
