@@ -3,8 +3,14 @@
  * there when it is removed anywhere while no container uses it.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { addressFromNumber, addressNumber, describeError, parseCidr } from '../../base/index.ts';
-import type { Log } from '../../base/index.ts';
+import {
+  addressFromNumber,
+  addressNumber,
+  describeError,
+  monotonicClock,
+  parseCidr,
+} from '../../base/index.ts';
+import type { Clock, Log } from '../../base/index.ts';
 import type { DockerNetworkSpec, Networks, NetworkSpecs } from '../../driver/index.ts';
 import type { Entry, Store, Watch, WatchEvent } from '../../kvstore/index.ts';
 
@@ -24,6 +30,7 @@ export interface ClusterNetworksOptions {
   /** Called for a network that was removed from this host, and perhaps from the cluster. */
   onRemoved: (network: Common, isEverywhere: boolean) => Promise<void>;
   log: Log;
+  clock?: Clock;
 }
 
 const PREFIX = 'networks/';
@@ -31,6 +38,8 @@ const PREFIX = 'networks/';
 const COMMON = 'cluster/networks';
 /** Label of the networks that the agent has created. It may end before it has stored their IDs. */
 const COPY_LABEL = 'weir.copy';
+/** Delays between attempts to create a network whose subnet is in use. Each attempt causes a warning in the log. */
+const [FIRST_RETRY_MS, MAX_RETRY_MS] = [1_000, 60_000];
 
 interface SharedNetwork extends DockerNetworkSpec {
   /** Its ID on the host that has published it. A later network with the same name has another one. */
@@ -52,6 +61,8 @@ export class ClusterNetworks {
   #isNew = true;
   #common = new Map<string, Common>();
   readonly #problems = new Map<string, string>();
+  /** When to create networks again whose subnet was in use. A changed network has no entry. */
+  readonly #retries = new WeakMap<SharedNetwork, { at: number; delayMs: number }>();
   #conflicts: string[] = [];
   #watch: Watch | undefined;
 
@@ -205,6 +216,7 @@ export class ClusterNetworks {
   async #create(shared: SharedNetwork): Promise<void> {
     const { origin: _, ...spec } = shared;
     const { Name: name } = spec;
+    if (this.#now() < (this.#retries.get(shared)?.at ?? -Infinity)) return;
     try {
       const id = await this.#options.docker.create({
         ...spec,
@@ -213,8 +225,24 @@ export class ClusterNetworks {
       this.#common.set(name, { name, id, subnets: subnetsOf(spec), ...originOf(shared) });
       this.#problems.delete(name);
     } catch (error) {
-      this.#report(name, describeError(error));
+      const reason = describeError(error);
+      this.#report(name, reason.includes('POOL_OVERLAP') ? await this.#postpone(shared, reason) : reason);
     }
+  }
+
+  /** Delays the next attempt to create a network whose subnet is in use. Returns the reason for the user. */
+  async #postpone(spec: SharedNetwork, reason: string): Promise<string> {
+    const last = this.#retries.get(spec);
+    const delayMs = last === undefined ? FIRST_RETRY_MS : Math.min(2 * last.delayMs, MAX_RETRY_MS);
+    this.#retries.set(spec, { at: this.#now() + delayMs, delayMs });
+    const [other] = await this.#options.docker.overlapping(subnetsOf(spec)).catch(() => []);
+    return other === undefined
+      ? reason
+      : `its subnet overlaps network ${other} of this host: remove one of them`;
+  }
+
+  #now(): number {
+    return (this.#options.clock ?? monotonicClock).now();
   }
 
   #report(name: string, reason: string): void {

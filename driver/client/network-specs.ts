@@ -1,4 +1,5 @@
 /** Reads, creates and removes networks with Docker's API, to create a network of another host on this one. */
+import { cidrsOverlap, parseCidr } from '../../base/index.ts';
 import type { Docker } from './dockerode.ts';
 
 /** The settings of `docker network create`. */
@@ -45,6 +46,14 @@ export class NetworkSpecs {
   /** Returns the id of the new network. */
   async create(spec: DockerNetworkSpec): Promise<string> {
     return (await this.#docker.createNetwork({ ...spec, CheckDuplicate: true })).id;
+  }
+
+  /** Returns the names of the networks of any driver that overlap one of these subnets. */
+  async overlapping(subnets: readonly string[]): Promise<string[]> {
+    const overlaps = ({ Subnet }: { Subnet?: string | undefined }): boolean =>
+      Subnet !== undefined && subnets.some((subnet) => cidrsOverlap(parseCidr(subnet), parseCidr(Subnet)));
+    const all = await this.#docker.listNetworks();
+    return all.filter(({ IPAM }) => IPAM?.Config?.some(overlaps) === true).map(({ Name }) => Name);
   }
 
   /** Rejects if the network has containers. */

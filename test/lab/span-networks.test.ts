@@ -82,7 +82,10 @@ networks.test(
       (await other.attempt([WEIR, 'status'])).stdout.includes(text);
     await create(other, 'obstacle', ...subnet); // so that the user is faster than the agent
     await create(host, 'strict', ...SPAN, ...subnet);
-    await until('the subnet is in use', isReported('network strict of the cluster'));
+    await until(
+      'the subnet is in use',
+      isReported('network strict of the cluster: its subnet overlaps network obstacle'),
+    );
     await create(other, 'strict', ...SPAN, '--internal');
     await until('the difference is reported', isReported('other options'));
     assert.equal(await isInternal(other, 'strict'), true);

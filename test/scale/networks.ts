@@ -42,6 +42,10 @@ export class SimulatedNetworks implements Pick<NetworkSpecs, keyof NetworkSpecs>
     return id;
   }
 
+  async overlapping(): Promise<string[]> {
+    return [];
+  }
+
   async remove(id: string): Promise<void> {
     await this.#networks.remove(id);
     this.#specs.delete(id);

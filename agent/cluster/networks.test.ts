@@ -1,0 +1,64 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { silentLog } from '../../base/index.ts';
+import type { DockerNetworkSpec } from '../../driver/index.ts';
+import { partsOf } from '../parts.test-support.ts';
+import { memoryStore } from './memory-store.test-support.ts';
+import { ClusterNetworks } from './networks.ts';
+
+const SUBNET = '10.1.0.0/24';
+
+function specOf(name: string): DockerNetworkSpec {
+  return {
+    ...{ Name: name, Driver: 'weir', EnableIPv6: false, Internal: false, Attachable: false },
+    ...{ IPAM: { Driver: 'weir', Config: [{ Subnet: SUBNET }] }, Options: {}, Labels: {} },
+  };
+}
+
+/** A host in a cluster that has the network "shop". */
+async function open() {
+  const host = { now: 0, attempts: 0, obstacles: [] as string[], released: [] as string[] };
+  /** Its networks by ID. */
+  const specs = new Map<string, DockerNetworkSpec>();
+  const list = () =>
+    [...specs].map(([id, { Name: name }]) => ({ id, name, pools: [SUBNET], isSpanned: true as const }));
+  const create = async (spec: DockerNetworkSpec): Promise<string> => {
+    const id = `id${++host.attempts}`;
+    if (host.obstacles.length > 0) throw new Error('the subnet overlaps a route [POOL_OVERLAP]');
+    specs.set(id, spec);
+    return id;
+  };
+  const { networks, docker } = partsOf({
+    networks: { list, find: (id) => list().find((network) => network.id === id) },
+    docker: {
+      networkSpecs: {
+        ...{ create, overlapping: async () => host.obstacles },
+        read: async (id) => specs.get(id)!,
+        remove: async (id) => void specs.delete(id),
+      },
+    },
+  });
+  const shared = memoryStore();
+  await shared.put('networks/shop', specOf('shop'));
+  const options = { shared, networks, docker: docker.networkSpecs, log: silentLog };
+  const cluster = new ClusterNetworks({
+    ...{ ...options, local: memoryStore(), clock: { now: () => host.now } },
+    ...{ isUsedElsewhere: () => false, confirm: async () => true, claim: async () => [] },
+    release: async (subnet) => void host.released.push(subnet),
+    onRemoved: async () => {},
+  });
+  await cluster.open(() => {});
+  return { host, specs, cluster, options };
+}
+
+test('retries a network whose subnet is in use with growing delays, and names the other network', async () => {
+  const { host, specs, cluster } = await open();
+  host.obstacles = ['legacy'];
+  for (; host.now < 300_000; host.now += 1000) await cluster.compare();
+  assert.ok(host.attempts < 12, `${host.attempts} attempts`);
+  assert.match(cluster.problems.join(), /network shop of the cluster: .* network legacy of this host/);
+  host.obstacles = [];
+  host.now += 60_000;
+  await cluster.compare();
+  assert.deepEqual([specs.size, cluster.problems], [1, []]);
+});
