@@ -18,6 +18,7 @@ import type { Parts } from '../parts.ts';
 import { requireCluster } from '../views/cluster.ts';
 import { addressOfNode, mdnsAddresses } from '../views/node.ts';
 import { openShared, prefixOf, prepare, repeated, SERVER_NAME } from './cluster.ts';
+import { removeStaleCopies } from './networks.ts';
 
 /** Delay before the agent restarts, so that the client gets the response. */
 const RESTART_MS = 100;
@@ -57,7 +58,7 @@ export class ClusterCommands {
   }
 
   async join({ token, host }: api.JoinRequest): Promise<api.JoinedCluster> {
-    const { config, managed, policy, store: local } = this.#parts;
+    const { config, docker, log, managed, networks, policy, store: local } = this.#parts;
     this.#requireNone();
     const seeds = host === undefined ? config.join : [hostAndPort(host), ...config.join];
     const admitted = await managed.apply(token, this.#address(), {
@@ -71,6 +72,7 @@ export class ClusterCommands {
       await prepare(this.#parts, { local, shared: store }, JOIN_MS);
       // the host has its claims now, so only a warning is lost
       replacedRules = await policy.countReplaced(store).catch(() => 0);
+      await removeStaleCopies({ shared: store, networks, docker: docker.networkSpecs, log });
     } catch (cause) {
       throw new HostError('CLUSTER_UNREACHABLE', `the data of cluster ${cluster} does not answer`, {
         cause,

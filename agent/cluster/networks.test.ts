@@ -4,7 +4,7 @@ import { silentLog } from '../../base/index.ts';
 import type { DockerNetworkSpec } from '../../driver/index.ts';
 import { partsOf } from '../parts.test-support.ts';
 import { memoryStore } from './memory-store.test-support.ts';
-import { ClusterNetworks } from './networks.ts';
+import { ClusterNetworks, removeStaleCopies } from './networks.ts';
 
 const SUBNET = '10.1.0.0/24';
 
@@ -61,4 +61,13 @@ test('retries a network whose subnet is in use with growing delays, and names th
   host.now += 60_000;
   await cluster.compare();
   assert.deepEqual([specs.size, cluster.problems], [1, []]);
+});
+
+test('a host that joins removes its copies of networks that the cluster does not have', async () => {
+  const { specs, options } = await open();
+  for (const name of ['shop', 'removed'])
+    specs.set(name, { ...specOf(name), Labels: { 'weir.copy': 'true' } });
+  specs.set('own', specOf('own'));
+  await removeStaleCopies(options);
+  assert.deepEqual([...specs.keys()], ['shop', 'own']);
 });

@@ -69,6 +69,7 @@ managed.test(
     const again = await second!.attemptWeir('cluster', 'join', token);
     assert.match(again.stderr, /belongs to cluster default already/);
     await createOnAll([third!, host, second!], 'shop');
+    await createOnAll(cluster.hosts, 'old');
     const db = await start(second!, 'db', { network: 'shop' });
     await start(host, 'web', { network: 'shop' });
     assert.equal(await reaches(host, 'web', db), true);
@@ -170,6 +171,8 @@ managed.test('a host that was evicted while it was off leaves the cluster when i
   assert.match((await third.attemptWeir('cluster', 'join', old)).stderr, /token is not valid/);
   await third.killAgent();
   await cluster.startAgent(2, ['--no-mdns']);
+  await host.docker('network', 'rm', 'old');
+  await until('the network is removed', async () => !(await hasNetwork(cluster.hosts[1]!, 'old')));
   await host.run(['ip', 'address', 'add', '192.168.80.101/24', 'dev', 'eth0']);
   assert.match((await host.attemptWeir('cluster', 'evict', 'node9')).stderr, /has no host node9/);
   assert.match(
@@ -189,6 +192,13 @@ managed.test('a host that was evicted while it was off leaves the cluster when i
   );
   assert.match((await third.attemptWeir('cluster', 'join', token)).stderr, /token is not valid/);
 });
+
+managed.test(
+  'a host that has joined again does not bring back a network that was removed meanwhile',
+  async () => {
+    for (const host of cluster.hosts) assert.equal(await hasNetwork(host, 'old'), false);
+  },
+);
 
 managed.test('a host keeps its name in the cluster when its host name changes', async () => {
   const second = cluster.hosts[1]!;
