@@ -71,3 +71,15 @@ test('a host that joins removes its copies of networks that the cluster does not
   await removeStaleCopies(options);
   assert.deepEqual([...specs.keys()], ['shop', 'own']);
 });
+
+test('keeps the slices of a network that was removed and created again with the same subnet', async () => {
+  const { host, specs, cluster } = await open();
+  await cluster.compare();
+  specs.clear();
+  specs.set('again', specOf('shop'));
+  await cluster.compare();
+  assert.deepEqual(host.released, []);
+  specs.clear();
+  await cluster.compare();
+  assert.deepEqual(host.released, [SUBNET]);
+});

@@ -166,7 +166,14 @@ export class ClusterNetworks {
 
   async #forget(network: Common, isEverywhere: boolean): Promise<void> {
     await this.#options.onRemoved(network, isEverywhere);
-    for (const subnet of network.subnets) await this.#options.release(subnet);
+    // containers of a new network with the same subnet may have addresses of the slices already
+    const isUsed = (subnet: string): boolean =>
+      this.#options.networks
+        .list()
+        .some(
+          ({ id, isSpanned, pools }) => id !== network.id && isSpanned === true && pools.includes(subnet),
+        );
+    for (const subnet of network.subnets) if (!isUsed(subnet)) await this.#options.release(subnet);
     this.#common.delete(network.name);
   }
 
