@@ -38,6 +38,7 @@ function open() {
   /** Addresses that this host uses otherwise. */
   const local = new Set<string>();
   const remote = new RemoteContainers({
+    address: () => '192.0.2.9',
     isLocal: (address) => local.has(address),
     datapath,
     networks,
@@ -117,4 +118,9 @@ test('a container is not connected while this host uses its address otherwise', 
   assert.deepEqual(await refresh(), ['add web 10.0.0.2 7 7', 'backends ']);
   local.add('10.0.0.2');
   assert.deepEqual(await refresh(), ['backends ', 'remove 10.0.0.2']);
+});
+
+test('containers that this host has published with a former name are not connected', async () => {
+  const { change } = open();
+  assert.deepEqual(await change('former/10.0.0.2', container('web', { host: '192.0.2.9' })), ['backends ']);
 });

@@ -8,7 +8,7 @@ const NETWORK = `${NETWORK_LABEL}=`;
 
 type RemoteOptions = Pick<
   ClusterContainersOptions,
-  'datapath' | 'networks' | 'backends' | 'onLabels' | 'isLocal' | 'log'
+  'datapath' | 'networks' | 'backends' | 'onLabels' | 'address' | 'isLocal' | 'log'
 > & {
   /** Whether a host is unreachable. */
   isAbsent: (node: string) => boolean;
@@ -88,10 +88,7 @@ export class RemoteContainers {
 
   #connect(key: string, groups: ReadonlyMap<string, number>): void {
     const address = key.slice(key.indexOf('/') + 1);
-    const found = this.#all.get(key);
-    // otherwise, packets for a bridge or another network of this host would go to the other host
-    const container =
-      found !== undefined && this.#options.isLocal(address, found.network) ? undefined : found;
+    const container = this.#remoteOf(key, address);
     if (container?.backend === undefined) this.#declaring.delete(key);
     else this.#declaring.set(key, container);
     if (container === undefined && this.#keys.get(address) !== key) return;
@@ -106,6 +103,18 @@ export class RemoteContainers {
       this.#removed.add(address);
     }
     this.#names.set(address, container, groups);
+  }
+
+  /**
+   * Returns the container of a key. Omits those that this host has published with a former name, and those whose address
+   * belongs to a bridge or another network of this host.
+   */
+  #remoteOf(key: string, address: string): SharedContainer | undefined {
+    const { address: ofHost, isLocal } = this.#options;
+    const found = this.#all.get(key);
+    return found === undefined || found.host === ofHost() || isLocal(address, found.network)
+      ? undefined
+      : found;
   }
 
   #add(address: string, container: SharedContainer, known: ReadonlyMap<string, number>): void {
