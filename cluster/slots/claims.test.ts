@@ -298,3 +298,15 @@ test('a host releases unused slices beyond its share of a subnet, and keeps at l
   assert.equal(await second.extend(subnet), true);
   assert.deepEqual(await trim(9), ['10.1.0.0']);
 });
+
+test('slices of fixed addresses outside of the range do not replace the one inside', async () => {
+  const slices = new Slices(await (await host(await openStore(), 'a')).start());
+  const [subnet, range] = ['10.1.0.0/24', '10.1.0.128/25'];
+  for (const address of ['10.1.0.53', '10.1.0.80']) await slices.extendTo(subnet, address);
+  await slices.reserve(subnet, { hosts: 2, used: 2, range });
+  await slices.trim(subnet, { hosts: 2, range }, async () => () => true);
+  assert.deepEqual(
+    slices.of(subnet).map(({ address }) => address),
+    ['10.1.0.32', '10.1.0.64', '10.1.0.224'],
+  );
+});

@@ -91,7 +91,7 @@ export class Slices {
     const size = 2 ** (addressBits(cidr.family) - LENGTH[cidr.family]);
     const share = shareOf(cidr, hosts);
     const isNeeded = (): boolean => {
-      const own = this.#claims.of(subnet).length;
+      const own = this.#countIn(subnet, cidr);
       return share >= 2 && own < share && own * size - used < size / 2;
     };
     await this.#claims.reserve(subnet, slicesOf(cidr, !isCreator), isNeeded);
@@ -106,8 +106,9 @@ export class Slices {
     { hosts, range = subnet }: Demand,
     unusedCheck: () => Promise<(slice: Cidr) => boolean>,
   ): Promise<void> {
-    const kept = Math.max(1, shareOf(partOf(subnet, range), hosts));
-    const hasMore = (): boolean => this.#claims.of(subnet).length > kept;
+    const cidr = partOf(subnet, range);
+    const kept = Math.max(1, shareOf(cidr, hosts));
+    const hasMore = (): boolean => this.#countIn(subnet, cidr) > kept;
     if (!hasMore()) return;
     const isUnused = await unusedCheck();
     await this.#claims.release(subnet, (slice) => hasMore() && isUnused(parseCidr(slice)));
@@ -121,6 +122,11 @@ export class Slices {
   /** Releases all slices of a subnet. */
   release(subnet: string): Promise<void> {
     return this.#claims.release(subnet);
+  }
+
+  /** Returns the number of this host's slices in a part of a subnet. Others are only for fixed addresses. */
+  #countIn(subnet: string, part: Cidr): number {
+    return this.of(subnet).filter(({ address }) => cidrContains(part, address)).length;
   }
 }
 
