@@ -24,3 +24,13 @@ test('a host that has claims keeps its id when its name changes', async () => {
   await blocks.extend();
   assert.equal((await open('after', disk)).id, id);
 });
+
+test('a host that has joined with an earlier version keeps its id when it leaves and joins again', async () => {
+  const disk = new Map<string, Entry>();
+  const { id, blocks, claims } = await open('node', disk);
+  await blocks.extend();
+  disk.delete('node/name');
+  await open('node', disk);
+  await claims.releaseAll();
+  assert.equal((await open('node', disk)).id, id);
+});

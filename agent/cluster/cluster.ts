@@ -46,7 +46,7 @@ export interface Cluster {
 const LOCAL = 'cluster/';
 /** Key of the host's id in its own store. */
 const ID = 'node/id';
-/** Key of the name that the host had when it got its id. */
+/** Key of the name with which the host has last used its id. */
 const NAME = 'node/name';
 type Certificates = NonNullable<EtcdOptions['certificates']>;
 
@@ -122,12 +122,13 @@ export async function repeated(call: () => Promise<void>, ms = START_MS): Promis
  */
 async function idOf(local: Store, name: string): Promise<string> {
   const id = (await local.get(ID))?.value as string | undefined;
-  const isSameHost = (await local.get(NAME))?.value === name || (await local.list(LOCAL)).length > 0;
-  if (id !== undefined && isSameHost) return id;
-  const created = randomUUID();
-  await local.put(ID, created);
-  await local.put(NAME, name);
-  return created;
+  const isRenamed = (await local.get(NAME))?.value !== name;
+  const isSameHost = !isRenamed || (await local.list(LOCAL)).length > 0;
+  const kept = id !== undefined && isSameHost ? id : randomUUID();
+  if (kept !== id) await local.put(ID, kept);
+  // also for a host from an earlier version; a full disk must not keep it from starting
+  if (isRenamed) await local.put(NAME, name).catch(() => {});
+  return kept;
 }
 
 /** Opens the claims of this host. */

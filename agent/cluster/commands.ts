@@ -172,6 +172,8 @@ export class ClusterCommands {
     const isUnused = (part: string): boolean =>
       !part.includes('/') || !inUse.some((address) => cidrContains(parseCidr(part), address));
     const steps = [
+      // a copy would remove the records and claims of its original
+      () => cluster!.nodes.requireUnique(addressOfNode(this.#parts)),
       () => this.#leaveEtcd(),
       // etcd may have to elect a leader first
       () => repeated(() => containers!.withdraw()),
@@ -183,7 +185,7 @@ export class ClusterCommands {
       try {
         await step();
       } catch (error) {
-        if (!force) throw error;
+        if (!force || (error instanceof UserError && error.code === 'NODE_IS_COPY')) throw error;
         log.warn('left a cluster that may still list this host', { reason: describeError(error) });
       }
   }

@@ -55,7 +55,7 @@ export function openClusterSync(environment: Environment, parts: Parts): Subsyst
       await managed.serve();
       publishing = [
         startPublishing(environment, cluster, parts),
-        startConfirming(environment, cluster, policy),
+        startConfirming(environment, cluster, parts),
       ];
       await definitions.serve();
       await tasks.serve();
@@ -85,13 +85,14 @@ function startPublishing({ supervisor }: Environment, { nodes }: Cluster, parts:
 }
 
 /** Publishes which changes are in force on this host, as soon as they are. */
-function startConfirming(
-  { supervisor }: Environment,
-  { confirmations }: Cluster,
-  policy: Parts['policy'],
-): Task {
+function startConfirming({ supervisor }: Environment, { confirmations, nodes }: Cluster, parts: Parts): Task {
+  const { policy } = parts;
+  const run = async (signal: AbortSignal): Promise<void> => {
+    await nodes.requireUnique(addressOfNode(parts));
+    await confirmations.publish(signal);
+  };
   const task = supervisor.start({
-    ...{ name: 'confirm changes of the cluster', run: (signal) => confirmations.publish(signal) },
+    ...{ name: 'confirm changes of the cluster', run },
     ...{ everyMs: PUBLISH_MS, maxRetryMs: MAX_RETRY_MS },
   });
   confirmations.onReport = () => task.wake();

@@ -84,7 +84,7 @@ export class ManagedCluster {
   get problems(): string[] {
     const { problem } = this.#etcd;
     const [node, configured] = [this.node, this.#options.node];
-    const renamed = `this host keeps the name ${node} instead of ${configured}: set --node-name ${node}, or leave and join again`;
+    const renamed = `this host keeps the name ${node} instead of ${configured}: set --node-name ${node}`;
     return [
       ...(problem === undefined ? [] : [`etcd ends after each start: ${problem}`]),
       ...(node === configured ? [] : [renamed]),

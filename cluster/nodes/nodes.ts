@@ -1,5 +1,5 @@
 /** Publishes this host in the shared store, and watches the others. */
-import { describeError, monotonicClock } from '../../base/index.ts';
+import { describeError, monotonicClock, UserError } from '../../base/index.ts';
 import type { Clock, Log } from '../../base/index.ts';
 import type { Entry, Lease, Store, Watch, WatchEvent } from '../../kvstore/index.ts';
 
@@ -79,17 +79,17 @@ export class Nodes {
   }
 
   /**
-   * Rejects if a host runs at another address with the id of this one. Then one disk is a copy of the other, and both
-   * hosts would use the same addresses and identities.
+   * Rejects with UserError NODE_IS_COPY if a host runs at another address with the id of this one. Then one disk is a
+   * copy of the other, and both hosts would use the same addresses and identities.
    */
   async requireUnique(address = ''): Promise<void> {
     const { store, id } = this.#options;
     const hosts = this.isKnown ? this.#others : await runningHosts(store);
     for (const [name, other] of hosts)
       if (other.id === id && ![address, '', ...this.#addresses].includes(other.address))
-        throw new Error(
-          `host ${name} at ${other.address} has the id of this host: on the machine that is a copy, stop the agent and run \`weir cleanup\``,
-        );
+        throw new UserError('NODE_IS_COPY', `host ${name} at ${other.address} has the id of this host`, {
+          hint: `if this host had that address, wait ${TTL_SECONDS} s; if it is a copy of that machine, stop the agent and run \`weir cleanup\``,
+        });
   }
 
   /** Writes an entry that is deleted if this host disappears. Rejects if the store is not reachable. */

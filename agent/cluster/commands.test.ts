@@ -1,0 +1,28 @@
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import { silentLog, UserError } from '../../base/index.ts';
+import { partsOf } from '../parts.test-support.ts';
+import { ClusterCommands } from './commands.ts';
+
+for (const force of [false, true])
+  test(`a copy of a host does not remove the original from the cluster${force ? ', also with force' : ''}`, async () => {
+    const done: string[] = [];
+    const records = { withdraw: async () => void done.push('withdraw'), resume: () => {} };
+    const parts = partsOf({
+      config: { nodeAddress: '192.0.2.2' },
+      log: silentLog,
+      datapath: { uplinks: { current: [] } },
+      managed: { membership: { cluster: 'weir' }, leave: async () => void done.push('leave') },
+      containers: { ...records, own: { addresses: () => [] } },
+      hosts: records,
+      services: { list: () => [] },
+      cluster: {
+        nodes: {
+          requireUnique: () => Promise.reject(new UserError('NODE_IS_COPY', 'another host has this id')),
+        },
+        claims: { resume: () => {} },
+      },
+    });
+    await assert.rejects(new ClusterCommands(parts).leave({ force }), { code: 'NODE_IS_COPY' });
+    assert.deepEqual(done, []);
+  });
