@@ -61,7 +61,11 @@ export class RemoteNames {
   #write({ name, group, addresses }: Name): void {
     if (addresses.size === 0) this.#names.delete(`${group} ${name}`);
     // the datapath answers with the first address of each family
-    const ordered = [...addresses].toSorted((a, b) => Number(this.#isAbsent(a)) - Number(this.#isAbsent(b)));
+    const all = [...addresses];
+    const first = [false, true].flatMap(
+      (is6) => all.find((each) => each.includes(':') === is6 && !this.#isAbsent(each)) ?? [],
+    );
+    const ordered = [...first, ...all.filter((each) => !first.includes(each))];
     try {
       this.#options.datapath.names.setContainer({ name, group, addresses: ordered });
     } catch (error) {
