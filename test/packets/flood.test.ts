@@ -12,8 +12,8 @@ import { Rig } from './rig.ts';
 import { mapping } from './translation.ts';
 
 const CONNECTIONS = 200;
-/** The tables have a quarter of their usual sizes, which are 65,536 and 45,056. So smaller floods fill them. */
-const SIZES = { weir_ct: 16_384, weir_nat: 11_264 };
+/** The tables have a quarter of their usual sizes, which are 65,536 and 44,032. So smaller floods fill them. */
+const SIZES = { weir_ct: 16_384, weir_nat: 11_008 };
 const FLOOD = 1.5 * SIZES.weir_ct;
 /** New connections between two packets of an active one. */
 const BETWEEN = 5_000;

@@ -39,7 +39,7 @@ static __always_inline struct nat_key nat_key_of(const struct tuple *tuple)
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);
-	__uint(max_entries, 45056);
+	__uint(max_entries, 44032);
 	__type(key, struct nat_key);
 	__type(value, struct nat_entry);
 } weir_nat SEC(".maps");
