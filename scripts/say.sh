@@ -16,7 +16,10 @@ fail() {
 }
 
 # has COMMAND…: whether all these commands are installed.
-has() { command -v "$@" >/dev/null 2>&1; }
+has() {
+  local program
+  for program in "$@"; do command -v "$program" >/dev/null 2>&1 || return 1; done
+}
 
 # need_root [ARGUMENT…]: fails unless the script runs as root. The arguments are those of the script.
 need_root() {
