@@ -162,3 +162,13 @@ export function checkEndpointOptions(given: Record<string, unknown>): string[] {
     (name) => `${name}=${String(given[name])}`,
   );
 }
+
+const SYSCTLS = 'com.docker.network.endpoint.sysctls';
+
+/** Returns whether the options of an endpoint have a sysctl that removes the IPv6 address from its interface. */
+export function disablesIpv6(given: Record<string, unknown>): boolean {
+  const list = given[SYSCTLS];
+  const settings = typeof list === 'string' ? list.split(',') : [];
+  const last = settings.findLast((setting) => /^net\.ipv6\.conf\.[^.]+\.disable_ipv6=/.test(setting));
+  return last !== undefined && Number(last.split('=')[1]) !== 0;
+}

@@ -17,7 +17,7 @@ import {
 } from '../../base/index.ts';
 import type { PortRequest } from '../contract.ts';
 import { parsePortRequests } from './port-request.ts';
-import { checkIpv6Mtu, type NetworkOptions, parseNetworkOptions } from '../network/options.ts';
+import { checkIpv6Mtu, disablesIpv6, type NetworkOptions, parseNetworkOptions } from '../network/options.ts';
 
 export interface NetworkRequest {
   id: string;
@@ -182,6 +182,14 @@ function addressesIn(given: PluginBody): EndpointAddresses {
   return addresses;
 }
 
+/** Docker 29 releases such an IPv6 address while the container runs, and does not tell the network driver. */
+function withoutIpv6({ ipv6: _ipv6, onLink6: _onLink6, ...rest }: EndpointAddresses): EndpointAddresses {
+  if (rest.ipv4 !== undefined) return rest;
+  throw new UserError('OPTION_INVALID', 'the sysctl disable_ipv6 leaves the endpoint without an address', {
+    hint: 'remove it, or use a network with IPv4',
+  });
+}
+
 export function parseEndpointRequest(body: PluginBody): EndpointRequest {
   const networkId = idOf(body, 'NetworkID');
   const endpointId = idOf(body, 'EndpointID');
@@ -189,10 +197,11 @@ export function parseEndpointRequest(body: PluginBody): EndpointRequest {
   // Rejects invalid port requests before the endpoint is created.
   parsePortRequests(body);
   const mac = bodyString(given, 'MacAddress');
+  const addresses = addressesIn(given);
   return {
     networkId,
     endpointId,
-    addresses: addressesIn(given),
+    addresses: disablesIpv6(bodyObject(body, 'Options')) ? withoutIpv6(addresses) : addresses,
     ...(mac === '' ? {} : { mac: macOf(mac) }),
   };
 }
