@@ -18,10 +18,23 @@ export function freeSubnet(cluster: Cidr, length: number, taken: readonly Number
   const all = rangeOf(cluster);
   const most = { first: all.first, last: all.last - cidrSize(cluster) / 4n };
   const smaller = Math.min(length + SMALLER_BITS, addressBits(cluster.family) - MIN_HOST_BITS);
-  const sorted = taken.toSorted((a, b) => (a.first < b.first ? -1 : 1));
+  const sorted = inOrder(taken);
   return (
     lowestFree(most, { cluster, length }, sorted) ?? lowestFree(all, { cluster, length: smaller }, sorted)
   );
+}
+
+/** Returns the lowest free subnet with exactly this prefix length; undefined if there is none. */
+export function freeSubnetOfLength(
+  cluster: Cidr,
+  length: number,
+  taken: readonly NumberRange[],
+): Cidr | undefined {
+  return lowestFree(rangeOf(cluster), { cluster, length }, inOrder(taken));
+}
+
+function inOrder(ranges: readonly NumberRange[]): NumberRange[] {
+  return ranges.toSorted((a, b) => (a.first < b.first ? -1 : 1));
 }
 
 /** Returns the lowest free subnet. `taken` must be sorted by first address. */

@@ -25,7 +25,10 @@ import { PoolRegistry } from './pool-registry.ts';
 import type { RouteConflict } from './pool-registry.ts';
 import { parsePoolRequest } from './pool-request.ts';
 import { recordSharedPools } from './shared-pools.ts';
+import { wantedLength } from './subnet.ts';
 
+/** Earlier versions of Docker would list a network with the subnet 0.0.0.0/26, not with the one that it got. */
+const SIZES_SINCE = 29;
 /** Prefix of the owner's id for addresses of services. */
 const SERVICE = 'service:';
 /** A name that no container can have. Without a name, `claims` searches for a container that starts. */
@@ -43,6 +46,8 @@ export class Ipam {
 
   /** Called when a subnet is full. Resolves to whether it has released an address of a service. */
   reclaim: (subnet: string) => Promise<boolean> = () => Promise.resolve(false);
+  /** Resolves to the major version of dockerd. */
+  dockerVersion: () => Promise<number> = () => Promise.resolve(0);
   /** In a cluster: the slices of subnets that several hosts use. */
   slices: SubnetSlices = NO_SLICES;
   /** Returns the prefixes that the host routes, without weir's own routes. */
@@ -92,7 +97,9 @@ export class Ipam {
    * anything.
    */
   async requestPool(request: PoolRequest): Promise<PoolResponse> {
-    const pool = newPool(parsePoolRequest(request, this.#pools));
+    const wanted = wantedLength(request.subnet);
+    const length = wanted !== undefined && (await this.dockerVersion()) >= SIZES_SINCE ? wanted : undefined;
+    const pool = newPool(parsePoolRequest(request, this.#pools, length));
     const { cidr } = pool;
     if (this.#pools.isShared(pool))
       return {
@@ -102,7 +109,7 @@ export class Ipam {
       };
     const id = this.#replayed(pool);
     if (id !== undefined) return { id, cidr: cidr.text };
-    await this.#pools.open(pool, request.subnet === '' ? { grows: true } : {});
+    await this.#pools.open(pool, request.subnet === '' || length === 0 ? { grows: true } : {});
     return { id: pool.id, cidr: cidr.text };
   }
 

@@ -5,7 +5,7 @@ import type { Store } from '../kvstore/index.ts';
 import type { AddressBlock } from './address-block.ts';
 import type { AddressBook } from './address-book.ts';
 import { addressOf, numberOf, rangeOf } from './address-number.ts';
-import { freeSubnet } from './free-subnet.ts';
+import { freeSubnet, freeSubnetOfLength } from './free-subnet.ts';
 import { parsePoolId } from './pool-id.ts';
 import type { Pool } from './pool-id.ts';
 import { POOLS } from './records.ts';
@@ -146,10 +146,10 @@ export class PoolRegistry {
     this.#clusterOf(family);
   }
 
-  /** Returns a free subnet. Throws UserError POOL_OVERLAP or POOLS_EXHAUSTED, or HostError IPV6_UNAVAILABLE. */
-  freeSubnet(family: Family): Cidr {
+  /** Returns a free subnet, with this prefix length if one is given. Throws UserError POOL_OVERLAP or POOLS_EXHAUSTED, or HostError IPV6_UNAVAILABLE. */
+  freeSubnet(family: Family, length?: number): Cidr {
     const { cidr } = this.#clusterOf(family);
-    const found = this.#findSubnet(family);
+    const found = this.#findSubnet(family, length);
     if (found !== undefined) return found;
     const route = this.#options.hostRoutes().find((other) => other.length > 0 && cidrContains(other, cidr));
     const flag = clusterFlag(family);
@@ -161,7 +161,8 @@ export class PoolRegistry {
           hint: `create the network with a --subnet, or start the agent with another ${flag}`,
         },
       );
-    throw new UserError('POOLS_EXHAUSTED', `cluster CIDR ${cidr.text} has no free subnet`, {
+    const size = length === undefined ? '' : ` of size /${length}`;
+    throw new UserError('POOLS_EXHAUSTED', `cluster CIDR ${cidr.text} has no free subnet${size}`, {
       hint: `remove networks, create this one with a --subnet outside of it, or start the agent with a larger ${flag}`,
     });
   }
@@ -232,7 +233,7 @@ export class PoolRegistry {
     });
   }
 
-  #findSubnet(family: Family): Cidr | undefined {
+  #findSubnet(family: Family, length?: number): Cidr | undefined {
     const cluster = this.#clusters.find(({ cidr }) => cidr.family === family);
     if (cluster === undefined) return undefined;
     const routes = this.#options.hostRoutes().filter((route) => route.length > 0);
@@ -243,6 +244,7 @@ export class PoolRegistry {
       ...this.#nodePrefixes(),
     ];
     const taken = subnets.filter((other) => other.family === family).map(rangeOf);
+    if (length !== undefined) return freeSubnetOfLength(cluster.cidr, length, taken);
     return freeSubnet(cluster.cidr, cluster.subnetLength, taken);
   }
 

@@ -18,15 +18,32 @@ const HOST_BITS = 2;
 /** Parses --subnet. Throws UserError SUBNET_INVALID. */
 export function parseSubnet(text: string): Cidr {
   const cidr = parseCidr(text);
+  const size = 'write the address of a subnet; only --subnet of Docker 29 or newer can give just a size';
   const unusable = UNUSABLE.find(([prefix]) => cidrsOverlap(prefix, cidr));
   if (unusable !== undefined)
-    throw new UserError('SUBNET_INVALID', `subnet ${cidr.text} overlaps ${unusable[0].text}, ${unusable[1]}`);
+    throw new UserError(
+      'SUBNET_INVALID',
+      `subnet ${cidr.text} overlaps ${unusable[0].text}, ${unusable[1]}`,
+      {
+        ...(wantedLength(text) !== undefined && { hint: size }),
+      },
+    );
+  requireSpace(cidr);
+  return cidr;
+}
+
+/** Returns 26 for "0.0.0.0/26", which asks for any subnet of this size, as "::/80" does; undefined for other subnets. */
+export function wantedLength(text: string): number | undefined {
+  return /^(0\.0\.0\.0|::)\//.test(text) ? parseCidr(text).length : undefined;
+}
+
+/** Throws UserError SUBNET_INVALID if a subnet has no space for a gateway and a container. */
+export function requireSpace(cidr: Cidr): void {
   const longest = addressBits(cidr.family) - HOST_BITS;
   if (cidr.length > longest)
     throw new UserError('SUBNET_INVALID', `subnet ${cidr.text} is too small`, {
       hint: `a /${longest} is the smallest`,
     });
-  return cidr;
 }
 
 /** Parses --ip-range; undefined for "". */
