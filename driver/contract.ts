@@ -89,8 +89,6 @@ export interface Container {
   name: string;
   /** Those that configure weir (`weir.…`) never come from the image. */
   labels: Record<string, string>;
-  /** Whether labels that name a service may come from the image. Only Docker's API can show this. */
-  isUncertain?: true;
   /** Keys of labels that configure weir but may come from the image, so they have no effect. Missing if there are none. */
   ignoredLabels?: string[];
   /** Rules in labels that may come from the image, so they can only restrict. Missing if there are none. */

@@ -3,8 +3,8 @@
  * names, labels and events that the protocol does not provide.
  *
  * Guarantees: a call is answered after its result is stored and active in the datapath. A call that fails changes
- * nothing. Calls can be repeated. No call waits longer than 200 ms for Docker's API. A container whose labels are
- * unknown has the identity `init`.
+ * nothing. Calls can be repeated. No call waits longer than 200 ms for Docker's API while dockerd starts, or 5 s later. A
+ * container whose labels are unknown has the identity `init`.
  *
  * Caution: dockerd locks a container during driver calls, so a request for that container's details would never return.
  */
@@ -29,7 +29,7 @@ export { ContainerStates, type ContainerState } from './client/container-states.
 export { DockerClient } from './client/docker-client.ts';
 export type { DockerNetworkSpec, NetworkSpecs } from './client/network-specs.ts';
 export { readSwarmServices } from './client/swarm-services.ts';
-export { AddressClaimants, DockerFiles, type DockerFolder } from './files/index.ts';
+export { AddressClaimants, DockerFiles, DockerImageFiles, type DockerFolder } from './files/index.ts';
 export type { EndpointState, EndpointView } from './endpoint/endpoint.ts';
 export { Endpoints, type EndpointsOptions } from './endpoint/endpoints.ts';
 export { createNetworkDriver, type NetworkDriverOptions } from './plugin/network-driver.ts';
@@ -37,3 +37,5 @@ export { type Network, Networks } from './network/networks.ts';
 export { createPluginApp, type PluginAppOptions } from './plugin/app.ts';
 export { Reconciler, type ReconcilerOptions } from './client/reconciler.ts';
 export { withinMs } from './client/time-limit.ts';
+export { LabelSync } from './labels/label-sync.ts';
+export { OwnLabels } from './labels/own-labels.ts';

@@ -1,12 +1,14 @@
-/** Finds Docker's data folder without using its API. */
+/** Finds the data folders of dockerd and containerd without using their APIs. */
 import { existsSync } from 'node:fs';
 import type { DockerFolder } from '../../driver/index.ts';
 import { processFolder } from '../../kernel/index.ts';
 
 /** Every version of dockerd keeps this file open while it runs. */
 const OPEN_FILE = '/volumes/metadata.db';
+const CONTAINERD_FILE = '/io.containerd.metadata.v1.bolt/meta.db';
 
 let known: DockerFolder | undefined;
+let knownContainerd: string | undefined;
 
 /** Returns dockerd's data folder as a path that this process can open; undefined while dockerd does not run. */
 export function dockerFolder(): DockerFolder | undefined {
@@ -14,4 +16,11 @@ export function dockerFolder(): DockerFolder | undefined {
   const found = processFolder('dockerd', OPEN_FILE);
   known = found && { path: found.path, mounts: `/proc/${found.pid}/mountinfo` };
   return known;
+}
+
+/** Returns containerd's data folder as a path that this process can open; undefined while containerd does not run. */
+export function containerdFolder(): string | undefined {
+  if (knownContainerd === undefined || !existsSync(knownContainerd))
+    knownContainerd = processFolder('containerd', CONTAINERD_FILE)?.path;
+  return knownContainerd;
 }

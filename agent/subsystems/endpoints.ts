@@ -3,16 +3,36 @@ import { dirname, join } from 'node:path';
 import { monotonicClock } from '../../base/index.ts';
 import { SandboxRoutes } from '../../datapath/index.ts';
 import { AddressClaimants, DockerClient, DockerFiles, Endpoints, Reconciler } from '../../driver/index.ts';
+import { DockerImageFiles, LabelSync, OwnLabels, withinMs } from '../../driver/index.ts';
 import type { ContainerStates } from '../../driver/index.ts';
 import { LabelFilter } from '../../identity/index.ts';
 import type { Parts } from '../parts.ts';
 import { backgroundTasks } from '../subsystem.ts';
 import type { Environment, Subsystem } from '../subsystem.ts';
 import { checkDockerFiles } from './docker-files-check.ts';
-import { dockerFolder } from './docker-folder.ts';
+import { containerdFolder, dockerFolder } from './docker-folder.ts';
 import { releaseLostAddresses } from './lost-addresses.ts';
 
+const VERSION_MS = 5_000;
+
 type DockerParts = Pick<Parts, 'docker' | 'files' | 'endpoints' | 'claimants'>;
+
+function openDocker(
+  { config, log }: Pick<Environment, 'config' | 'log'>,
+  records: Parts['store'],
+): Pick<Parts, 'docker' | 'files'> {
+  const images = new DockerImageFiles({ folder: dockerFolder, containerdFolder });
+  const labels = new OwnLabels({
+    records,
+    files: images,
+    mode: config.imageLabels,
+    log: log.child('driver'),
+  });
+  return {
+    docker: new DockerClient({ socketPath: config.dockerSocket, labels }),
+    files: new DockerFiles({ folder: dockerFolder, labels }),
+  };
+}
 
 export function openEndpoints(
   { config, log }: Environment,
@@ -41,9 +61,7 @@ export function openEndpoints(
     | 'policyLabels'
   >,
 ): Subsystem & DockerParts {
-  const { imageLabels } = config;
-  const docker = new DockerClient({ socketPath: config.dockerSocket, imageLabels });
-  const files = new DockerFiles({ folder: dockerFolder, imageLabels });
+  const { docker, files } = openDocker({ config, log }, store);
   if (containers !== undefined) containers.own.aliasesOf = (id, network) => files.aliasesOf(id, network);
   const endpoints = new Endpoints({
     records: store,
@@ -62,9 +80,11 @@ export function openEndpoints(
   });
   const claimants = new AddressClaimants({ docker, folder: dockerFolder, networks, endpoints });
   ipam.claims = (subnet, containerName) => claimants.find(subnet, containerName);
+  ipam.dockerVersion = () => withinMs(VERSION_MS, (signal) => docker.majorVersion(signal));
   datapath.onLinkChange = () => endpoints.completeRoutes();
   const restore = async (): Promise<void> => {
     await endpoints.restore();
+    await docker.labels.load(endpoints.containers());
     await services.open();
     // The policy and all endpoints are restored, so any other entry in the datapath is leaked and is removed here.
     await datapath.commit();
@@ -87,14 +107,19 @@ export function openDockerSync(
     states,
   }: DockerParts & Pick<Parts, 'networks' | 'ipam'> & { states: ContainerStates },
 ): Subsystem {
+  const labels = new LabelSync({ docker, labels: docker.labels, supervisor, log: log.child('driver') });
   const reconciler = new Reconciler({
     docker,
     networks,
     endpoints,
-    onConnect: () => states.handleConnect(),
+    onConnect: () => {
+      states.handleConnect();
+      labels.handleConnect();
+    },
     onContainerEvent: (event) => {
       states.handleEvent(event);
       claimants.handleEvent(event);
+      void labels.handleEvent(event);
     },
     onEndpointLost: ({ ipv4, ipv6 }) => ipam.releaseLost([ipv4, ipv6]),
     log: log.child('driver'),
@@ -111,6 +136,7 @@ export function openDockerSync(
   const close = async (): Promise<void> => {
     await tasks.close();
     await reconciler.stop();
+    await labels.stop();
   };
   return { serve, close };
 }

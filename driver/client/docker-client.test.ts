@@ -4,12 +4,13 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { ownLabels } from '../labels/own-labels.test-support.ts';
 import { DockerClient, type DockerEvent } from './docker-client.ts';
 
 type Handler = (request: IncomingMessage, response: ServerResponse) => void;
 
 /** Starts a Docker API on its own socket. `requests` contains the requested URLs. */
-async function fakeApi(handler: Handler, imageLabels?: 'ignore') {
+async function fakeApi(handler: Handler, mode: 'count' | 'ignore' = 'count') {
   const socketPath = join(mkdtempSync(join(tmpdir(), 'weir-docker-')), 'docker.sock');
   const requests: string[] = [];
   const server: Server = createServer((request, response) => {
@@ -18,7 +19,7 @@ async function fakeApi(handler: Handler, imageLabels?: 'ignore') {
   });
   await new Promise<void>((resolve) => server.listen(socketPath, resolve));
   return {
-    client: new DockerClient({ socketPath, ...(imageLabels && { imageLabels }) }),
+    client: new DockerClient({ socketPath, labels: ownLabels({ mode }) }),
     requests,
     server,
     async [Symbol.asyncDispose]() {
@@ -156,7 +157,7 @@ test("includes Docker's error message", async () => {
 });
 
 test('includes the path of a missing socket in the hint', async () => {
-  const client = new DockerClient({ socketPath: '/nonexistent/docker.sock' });
+  const client = new DockerClient({ socketPath: '/nonexistent/docker.sock', labels: ownLabels() });
   await assert.rejects(client.networks(forever()), {
     code: 'DOCKER_UNREACHABLE',
     hint: /\/nonexistent\/docker\.sock/,

@@ -13,9 +13,12 @@ import { type AddressesInUse, addressesInUse, type NetworkAddresses } from './ad
 import type { Container, EndpointFacts, EndpointLookup } from '../contract.ts';
 import type { ContainerDetails } from './container-states.ts';
 import { type Docker, Dockerode } from './dockerode.ts';
-import { ignoredOf, ImageLabels, type ImageLabelsMode } from './image-labels.ts';
+import { type DockerEvent, EVENT_FILTERS, eventsOf } from './events.ts';
+import type { LabelledContainer, OwnLabels } from '../labels/own-labels.ts';
 import { NetworkSpecs } from './network-specs.ts';
 import { withinMs } from './time-limit.ts';
+
+export type { DockerEvent };
 
 export interface DockerNetwork {
   id: string;
@@ -36,15 +39,6 @@ export interface SwarmService {
   addresses: string[];
   /** Endpoints of its running tasks, on all nodes. */
   endpoints: string[];
-}
-
-export interface DockerEvent {
-  type: string;
-  action: string;
-  id: string;
-  /** Wall time in milliseconds. */
-  time: number;
-  attributes: Record<string, string>;
 }
 
 interface NetworkResponse extends NetworkAddresses {
@@ -74,25 +68,11 @@ interface DetailsResponse {
 }
 
 interface ImageResponse {
+  Os?: string;
   Config?: { Labels?: Record<string, string> | null } | null;
 }
 
-interface EventResponse {
-  Type?: string;
-  Action?: string;
-  timeNano?: number;
-  Actor?: { ID?: string; Attributes?: Record<string, string> };
-}
-
 type Query = Record<string, string>;
-
-const EVENT_FILTERS = {
-  type: ['container', 'network'],
-  event: [
-    ...['create', 'connect', 'disconnect', 'destroy', 'rename', 'start', 'stop', 'archive-path'],
-    ...['kill', 'die', 'pause', 'unpause', 'health_status'],
-  ],
-};
 
 /** Interval at which `watch` checks whether Docker's socket still exists. */
 const SOCKET_MS = 100;
@@ -130,39 +110,24 @@ function filterFor({ containerId, containerName }: DockerEndpoint): Query {
   return { all: 'true', filters: JSON.stringify(filter) };
 }
 
-function eventOf(line: string): DockerEvent {
-  const { Type = '', Action = '', Actor = {}, timeNano = 0 } = JSON.parse(line) as EventResponse;
-  return {
-    type: Type,
-    action: Action,
-    id: Actor.ID ?? '',
-    time: timeNano / 1e6,
-    attributes: Actor.Attributes ?? {},
-  };
-}
-
-async function* linesOf(stream: Readable): AsyncGenerator<string> {
-  let rest = '';
-  for await (const text of stream.setEncoding('utf8') as AsyncIterable<string>) {
-    const lines = (rest + text).split('\n');
-    rest = lines.pop() ?? '';
-    yield* lines.filter((line) => line !== '');
-  }
+function labelledOf({ Id, Names, Labels, ImageID = '' }: ContainerResponse): LabelledContainer {
+  // further names are those of links, such as "/web/db"
+  const name = Names?.find((each) => each.lastIndexOf('/') === 0)?.slice(1) ?? '';
+  return { id: Id, name, labels: Labels ?? {}, image: ImageID };
 }
 
 export class DockerClient implements EndpointLookup {
   readonly #docker: Docker;
   readonly #socketPath: string;
-  readonly #imageLabels: ImageLabels;
+  readonly labels: OwnLabels;
   readonly networkSpecs: NetworkSpecs;
   #isWatching = false;
 
-  constructor({ socketPath, imageLabels = 'count' }: { socketPath: string; imageLabels?: ImageLabelsMode }) {
+  constructor({ socketPath, labels }: { socketPath: string; labels: OwnLabels }) {
     this.#socketPath = socketPath;
     this.#docker = new Dockerode({ socketPath });
     this.networkSpecs = new NetworkSpecs(this.#docker);
-    const fetchLabels = (image: string, signal: AbortSignal) => this.#labelsOfImage(image, signal);
-    this.#imageLabels = new ImageLabels(fetchLabels, imageLabels);
+    this.labels = labels;
   }
 
   /** Whether `watch` receives events, so Docker's API responds. False while dockerd starts. */
@@ -209,6 +174,12 @@ export class DockerClient implements EndpointLookup {
     const query = { all: 'true', filters: JSON.stringify({ id: [containerId] }) };
     for (let request = 0; request < LATER_REQUESTS; request++)
       await this.#get('/containers/json', query, signal);
+  }
+
+  /** Returns the major version of dockerd, for example 29. */
+  async majorVersion(signal: AbortSignal): Promise<number> {
+    const { Version } = (await this.#get('/version', {}, signal)) as { Version: string };
+    return Number.parseInt(Version, 10);
   }
 
   /** Returns all Docker networks of any driver. */
@@ -275,7 +246,7 @@ export class DockerClient implements EndpointLookup {
     try {
       this.#isWatching = true;
       onOpen();
-      for await (const line of linesOf(stream)) onEvent(eventOf(line));
+      for await (const event of eventsOf(stream)) onEvent(event);
     } finally {
       this.#isWatching = false;
       clearInterval(timer);
@@ -310,24 +281,29 @@ export class DockerClient implements EndpointLookup {
     const networks = Object.keys(found.NetworkSettings?.Networks ?? {}).filter(
       (name) => !NO_NETWORKS.has(name),
     );
-    const { Id: id, ImageID = '' } = found;
-    const all = found.Labels ?? {};
-    const labels = await this.#imageLabels.without(all, ImageID, signal);
-    return { id, name: containerName, labels, ...ignoredOf(all, labels), networks };
+    const labels = await this.labels.of(labelledOf(found), (image) => this.imageLabels(image, signal));
+    return { id: found.Id, name: containerName, ...labels, networks };
+  }
+
+  /** Returns the container with this ID, or all containers, running or not. */
+  async containers(id: string | undefined, signal: AbortSignal): Promise<LabelledContainer[]> {
+    const query = { all: 'true', ...(id !== undefined && { filters: JSON.stringify({ id: [id] }) }) };
+    return ((await this.#get('/containers/json', query, signal)) as ContainerResponse[]).map(labelledOf);
   }
 
   /**
    * Returns the labels of an image; undefined if it does not exist. Works during Join too, because it requests no
    * container.
    */
-  async #labelsOfImage(image: string, signal: AbortSignal): Promise<Record<string, string> | undefined> {
+  async imageLabels(image: string, signal: AbortSignal): Promise<Record<string, string> | undefined> {
     try {
       const response = (await this.#get(
         `/images/${encodeURIComponent(image)}/json`,
         {},
         signal,
       )) as ImageResponse;
-      return response.Config?.Labels ?? {};
+      // containerd's store also lists images whose content it does not have
+      return response.Os === '' ? undefined : (response.Config?.Labels ?? {});
     } catch (error) {
       if (isMissing(error)) return undefined;
       throw error;

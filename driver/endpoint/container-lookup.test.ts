@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { silentLog } from '../../base/index.ts';
 import type { Container } from '../contract.ts';
 import { ContainerLookup } from './container-lookup.ts';
@@ -7,31 +8,19 @@ import type { Endpoint } from './endpoint.ts';
 
 const ENDPOINT = { key: 'endpoint', networkId: 'n' } as Partial<Endpoint> as Endpoint;
 
-function containerOf(change: Partial<Container>): Container {
-  return { id: 'c', name: 'web', labels: {}, networks: ['shop'], ...change };
-}
+const CONTAINER: Container = { id: 'c', name: 'web', labels: {}, networks: ['shop'] };
 
-test('requests uncertain labels from Docker, and uses those of the files only without a response', async () => {
-  const claimed = containerOf({ labels: { service: 'api' } });
-  const verified = containerOf({});
-  const labelsFor = async (
-    isUncertain: boolean,
-    answers: boolean,
-  ): Promise<Container['labels'] | undefined> => {
-    const lookup = new ContainerLookup({
-      files: { containerIn: async () => ({ ...claimed, ...(isUncertain && { isUncertain }) }) },
-      docker: {
-        identify: () =>
-          answers
-            ? Promise.resolve({ networkName: 'shop', container: verified })
-            : Promise.reject(new Error('busy')),
-      },
+test('waits for a slow API, but not while dockerd starts', async () => {
+  const find = (isWatching: boolean): Promise<Container | undefined> => {
+    const identify = (_network: string, _key: string, signal: AbortSignal) =>
+      sleep(20, { networkName: 'shop', container: CONTAINER }, { signal });
+    const options = {
+      docker: { identify, isWatching },
       setNetworkName: async () => {},
+      lookupMs: 1,
       log: silentLog,
-    });
-    return (await lookup.find(ENDPOINT, 'sandbox', true))?.labels;
+    };
+    return new ContainerLookup(options).find(ENDPOINT, 'sandbox', true);
   };
-  assert.deepEqual(await labelsFor(true, true), {});
-  assert.deepEqual(await labelsFor(true, false), claimed.labels);
-  assert.deepEqual(await labelsFor(false, true), claimed.labels);
+  assert.deepEqual([await find(true), await find(false)], [CONTAINER, undefined]);
 });

@@ -3,6 +3,7 @@
  */
 import { KeyedLock, UserError } from '../../base/index.ts';
 import type {
+  Container,
   EndpointDatapath,
   EndpointFacts,
   IdentitySource,
@@ -247,6 +248,11 @@ export class Endpoints {
     });
   }
 
+  /** Returns the known containers, once for each endpoint. */
+  containers(): Container[] {
+    return this.#table.all().flatMap(({ container }) => container ?? []);
+  }
+
   /** Returns the path of the network namespace of the container with this address. */
   sandboxOf(address: string): string | undefined {
     return this.#table.withAddress(address)?.sandbox;
@@ -342,7 +348,7 @@ export class Endpoints {
     if (found !== undefined) endpoint.container = found;
   }
 
-  async #setContainer(endpoint: Endpoint, container: NonNullable<Endpoint['container']>): Promise<void> {
+  async #setContainer(endpoint: Endpoint, container: Container): Promise<void> {
     endpoint.container = container;
     this.#reportOwner(endpoint);
     await this.#steps.attempt(`add container ${container.name} to its services`, () =>

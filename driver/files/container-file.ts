@@ -10,6 +10,8 @@ export interface ContainerFile {
   labels: Record<string, string>;
   /** "sha256:…" */
   image: string;
+  /** Digest of the image's manifest for the container's platform; empty unless containerd stores the images. */
+  manifest: string;
   /** Storage driver, for example "overlay2". */
   storage: string;
   /** Whether dockerd counts it as running. The process may have ended already. */
@@ -41,6 +43,7 @@ interface Content {
   ID: string;
   Name: string;
   Image: string;
+  ImageManifest?: { digest?: string } | null;
   Driver: string;
   /** `Pid` is 0 if the container is created, stopped, or waiting for a restart. */
   State: { Pid: number; FinishedAt: string; Health?: object | null };
@@ -76,6 +79,7 @@ export function readContainerFile(folder: string, id: string): ContainerFile {
     hostname: content.Config.Hostname ?? '',
     labels: content.Config.Labels ?? {},
     image: content.Image,
+    manifest: content.ImageManifest?.digest ?? '',
     storage: content.Driver,
     isRunning: content.State.Pid !== 0,
     hasEnded: content.State.Pid !== 0 && !existsSync(`/proc/${content.State.Pid}`),

@@ -3,10 +3,18 @@ import { appendFileSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { describeError, HostError } from '../../base/index.ts';
+import { ownLabels } from '../labels/own-labels.test-support.ts';
 import { FakeDockerFolder, idOf } from './docker.test-support.ts';
 import { DockerFiles } from './docker-files.ts';
+import type { DockerFolderSource } from './docker-folder.ts';
+import { DockerImageFiles } from './image-files.ts';
 
 const SANDBOX = '4abca04ebaa7';
+
+function filesIn(folder: DockerFolderSource, mode: 'count' | 'ignore' = 'count'): DockerFiles {
+  const files = new DockerImageFiles({ folder, containerdFolder: () => `${folder()?.path}/service` });
+  return new DockerFiles({ folder, labels: ownLabels({ files, mode }) });
+}
 
 /** Creates Docker's folder with a container `web` on the networks `app` and `none`. */
 function docker(context: TestContext): FakeDockerFolder {
@@ -21,7 +29,7 @@ function docker(context: TestContext): FakeDockerFolder {
 
 test('finds a container with its labels by its network namespace', async (context) => {
   const folder = docker(context);
-  const files = new DockerFiles({ folder: () => folder });
+  const files = filesIn(() => folder);
   assert.deepEqual(await files.containerIn(`/run/docker/netns/${SANDBOX}`), {
     id: idOf('web'),
     name: 'web',
@@ -32,22 +40,33 @@ test('finds a container with its labels by its network namespace', async (contex
 
 test('ignores labels of the image if configured', async (context) => {
   const folder = docker(context);
-  const files = new DockerFiles({ folder: () => folder, imageLabels: 'ignore' });
+  const files = filesIn(() => folder, 'ignore');
   assert.deepEqual((await files.containerIn(SANDBOX))?.labels, { role: 'server' });
   rmSync(join(folder.path, 'image'), { recursive: true });
-  assert.equal(await files.containerIn(SANDBOX), undefined, 'the API is used if the image is unknown');
+  assert.deepEqual((await files.containerIn(SANDBOX))?.labels, { role: 'server' }, 'it is decided once');
 });
 
-test('a service is uncertain if the labels of the image cannot be read', async (context) => {
+test('leaves a container to the API if it names a service and no file has its image', async (context) => {
   const folder = docker(context);
-  const labels = { 'com.docker.compose.service': 'api' };
-  folder.container('web', { image: 'sha256:2f', labels });
-  const files = new DockerFiles({ folder: () => folder });
-  assert.equal((await files.containerIn(SANDBOX))?.isUncertain, undefined);
-  rmSync(join(folder.path, 'image'), { recursive: true });
-  const found = await files.containerIn(SANDBOX);
-  assert.deepEqual([found?.labels, found?.isUncertain], [labels, true]);
+  folder.container('web', { image: 'sha256:3f', labels: { 'com.docker.compose.service': 'api' } });
+  assert.equal(await filesIn(() => folder).containerIn(SANDBOX), undefined);
 });
+
+for (const [which, root] of [
+  ['that dockerd has started', 'containerd/daemon'],
+  ['that is a service', 'service'],
+])
+  test(`reads the labels of an image from a containerd ${which}`, async (context) => {
+    const folder = docker(context);
+    const labels = { 'weir.service': 'web:80', 'weir.publish': '22:80' };
+    folder.container('web', { image: 'sha256:3f', manifest: 'sha256:4f', labels });
+    const blobs = `${root}/io.containerd.content.v1.content/blobs/sha256`;
+    folder.write(`${blobs}/4f`, { config: { digest: 'sha256:5f' } });
+    folder.write(`${blobs}/5f`, { config: { Labels: { 'weir.publish': '22:80' } } });
+    assert.deepEqual((await filesIn(() => folder).containerIn(SANDBOX))?.labels, {
+      'weir.service': 'web:80',
+    });
+  });
 
 test('warns about labels for weir that are ignored because the image has them too', async (context) => {
   const folder = docker(context);
@@ -56,7 +75,7 @@ test('warns about labels for weir that are ignored because the image has them to
   folder.write('image/overlay2/imagedb/content/sha256/2f', {
     config: { Labels: { maker: 'x', 'weir.service': 'web:80' } },
   });
-  const found = await new DockerFiles({ folder: () => folder }).containerIn(SANDBOX);
+  const found = await filesIn(() => folder).containerIn(SANDBOX);
   assert.deepEqual(found?.ignoredLabels, ['weir.service']);
 });
 
@@ -68,7 +87,7 @@ test('finds containers with rules in their labels that another network bypasses'
   folder.container('both', { isRunning: true, labels, networks: { app: ours, bridge: other } });
   folder.container('stopped', { isRunning: false, labels, networks: { bridge: other } });
   folder.container('plain', { isRunning: true, labels: {}, networks: { bridge: other } });
-  const files = new DockerFiles({ folder: () => folder });
+  const files = filesIn(() => folder);
   assert.deepEqual(
     files.unprotected((id) => id === 'n-app'),
     ['both'],
@@ -82,17 +101,17 @@ test('finds containers with rules in their labels that another network bypasses'
 
 test('returns undefined for an unknown namespace, without dockerd, or for a removed container', async (context) => {
   const folder = docker(context);
-  const files = new DockerFiles({ folder: () => folder });
+  const files = filesIn(() => folder);
   assert.equal(await files.containerIn('000000000000'), undefined);
   assert.equal(await files.containerIn('1-abc'), undefined);
-  assert.equal(await new DockerFiles({ folder: () => undefined }).containerIn(SANDBOX), undefined);
+  assert.equal(await filesIn(() => undefined).containerIn(SANDBOX), undefined);
   rmSync(join(folder.path, 'containers'), { recursive: true });
   assert.equal(await files.containerIn(SANDBOX), undefined);
 });
 
 test('a container whose process has ended is not usable, although Docker has not stored its end', (context) => {
   const folder = docker(context);
-  const files = new DockerFiles({ folder: () => folder });
+  const files = filesIn(() => folder);
   const read = (): boolean[] => [files.isUsable(idOf('web')), files.hasEnded(idOf('web'))];
   assert.deepEqual(read(), [false, false], 'it was not started');
   folder.container('web', { isRunning: true, pid: process.pid });
@@ -103,7 +122,7 @@ test('a container whose process has ended is not usable, although Docker has not
 
 test("reports why Docker's files cannot be used", (context) => {
   const folder = docker(context);
-  const files = new DockerFiles({ folder: () => folder });
+  const files = filesIn(() => folder);
   const refusal = (message: RegExp): void =>
     assert.throws(
       () => files.verify(),
@@ -119,7 +138,7 @@ test("reports why Docker's files cannot be used", (context) => {
   refusal(/no network namespace in the network database/);
   rmSync(join(folder.path, 'containers'), { recursive: true });
   refusal(/ENOENT.*containers/);
-  assert.throws(() => new DockerFiles({ folder: () => undefined }).verify(), {
+  assert.throws(() => filesIn(() => undefined).verify(), {
     code: 'DOCKER_FILES_UNREADABLE',
     hint: /CAP_SYS_PTRACE/,
   });
@@ -128,7 +147,7 @@ test("reports why Docker's files cannot be used", (context) => {
 test('finds containers whose DNS queries Docker forwards from the host', (context) => {
   const folder = docker(context);
   let isRunning = true;
-  const files = new DockerFiles({ folder: () => (isRunning ? folder : undefined) });
+  const files = filesIn(() => (isRunning ? folder : undefined));
   const serversOf = (name: string, sandbox: string): readonly string[] | undefined =>
     files.dnsServers.hostServersOf(`/run/docker/netns/${sandbox}`, idOf(name));
   assert.equal(serversOf('web', SANDBOX), undefined, 'the container starts');
@@ -160,7 +179,7 @@ test('finds containers whose DNS queries Docker forwards from the host', (contex
 
 test('a container keeps the DNS servers from its start', (context) => {
   const folder = docker(context);
-  const files = new DockerFiles({ folder: () => folder });
+  const files = filesIn(() => folder);
   const defaults = files.dnsServers.of(idOf('web'));
   const servers = ['192.0.2.53', '2001:db8::53'];
   const ExtDNS2 = servers.map((IPStr) => ({ IPStr, HostLoopback: false }));
@@ -178,7 +197,7 @@ test('knows the DNS names that Docker resolves for a container', (context) => {
   folder.container('web', { networks: { app } });
   folder.container('db', { networks: { app: { NetworkID: 'n-app' } } });
   folder.container('far', { networks: { other: { NetworkID: 'n-other' } } });
-  const files = new DockerFiles({ folder: () => folder });
+  const files = filesIn(() => folder);
   for (const name of ['web', 'web.app', 'mock.example', '3.2.1.10.in-addr.arpa'])
     assert.equal(files.resolves(idOf('db'), name), true, name);
   for (const name of ['far', 'api.example', '4.2.1.10.in-addr.arpa'])

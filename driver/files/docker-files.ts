@@ -1,18 +1,11 @@
 /** Finds containers in Docker's data folder. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { HostError, monotonicClock } from '../../base/index.ts';
 import type { Container, SandboxLookup } from '../contract.ts';
 import { isPolicyKey } from '../../policy/index.ts';
 import { NO_NETWORKS } from '../client/docker-client.ts';
-import {
-  ignoredOf,
-  type ImageLabelsMode,
-  namesService,
-  needsImage,
-  withoutImageLabels,
-} from '../client/image-labels.ts';
+import type { OwnLabels } from '../labels/own-labels.ts';
 import { containerFile, type ContainerFile, readContainerFile } from './container-file.ts';
 import { ContainerList } from './container-list.ts';
 import { DnsServers } from './dns-servers.ts';
@@ -22,7 +15,7 @@ import { readSandboxes } from './sandbox-record.ts';
 
 export interface DockerFilesOptions {
   folder: DockerFolderSource;
-  imageLabels?: ImageLabelsMode;
+  labels: Pick<OwnLabels, 'of'>;
 }
 
 const ACCESS = 'run the agent as root with CAP_SYS_PTRACE, in the network and process namespaces of dockerd';
@@ -151,28 +144,14 @@ export class DockerFiles implements SandboxLookup {
       throw new Error(`no network namespace in the network database in ${path}`);
   }
 
-  /**
-   * Rejects if it depends on labels of an image that cannot be read. If these could only claim a service of Compose or Swarm,
-   * the result is uncertain instead.
-   */
-  async #labels(folder: string, file: ContainerFile): Promise<Pick<Container, 'labels' | 'isUncertain'>> {
-    const { imageLabels: mode = 'count' } = this.#options;
-    const { labels } = file;
-    const isNeeded = needsImage(labels, mode);
-    if (!isNeeded && !namesService(labels)) return { labels };
-    try {
-      return { labels: withoutImageLabels(labels, await imageLabelsOf(folder, file), mode) };
-    } catch (error) {
-      if (isNeeded) throw error;
-      return { labels, isUncertain: true };
-    }
-  }
-
+  /** Rejects if the labels depend on an image that only Docker's API can provide. */
   async #container(folder: string, id: string): Promise<Container> {
     const file = readContainerFile(folder, id);
-    const found = await this.#labels(folder, file);
+    const found = await this.#options.labels.of(file, () =>
+      Promise.reject(new Error('no file has the image')),
+    );
     const networks = [...file.networks.keys()].filter((name) => !NO_NETWORKS.has(name));
-    return { id, name: file.name, ...found, ...ignoredOf(file.labels, found.labels), networks };
+    return { id, name: file.name, ...found, networks };
   }
 }
 
@@ -180,19 +159,4 @@ function unreadable(cause: unknown, hint: string): HostError {
   const effect =
     'containers may get another address when they restart, and have no labels while dockerd starts';
   return new HostError('DOCKER_FILES_UNREADABLE', effect, { cause, hint });
-}
-
-/**
- * Returns the labels of an image. Rejects if Docker does not store the images itself, for example with containerd's
- * image store.
- */
-async function imageLabelsOf(
-  folder: string,
-  { image, storage }: ContainerFile,
-): Promise<Record<string, string>> {
-  const path = join(folder, 'image', storage, 'imagedb/content', image.replace(':', '/'));
-  const { config } = JSON.parse(await readFile(path, 'utf8')) as {
-    config?: { Labels?: Record<string, string> | null } | null;
-  };
-  return config?.Labels ?? {};
 }

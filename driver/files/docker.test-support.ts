@@ -16,6 +16,7 @@ interface ContainerOptions {
   networks?: Record<string, NetworkOptions | null>;
   labels?: Record<string, string>;
   image?: string;
+  manifest?: string;
   storage?: string;
   /** Wall time in milliseconds. */
   finishedAt?: number;
@@ -55,6 +56,7 @@ export class FakeDockerFolder implements DockerFolder {
       ID: id,
       Name: `/${name}`,
       Image: image,
+      ImageManifest: options.manifest === undefined ? null : { digest: options.manifest },
       Driver: storage,
       State: { Pid: isRunning ? pid : 0, FinishedAt: new Date(finishedAt).toISOString() },
       Config: { Labels: labels },

@@ -11,3 +11,4 @@
 export { AddressClaimants } from './address-claimants.ts';
 export { DockerFiles } from './docker-files.ts';
 export type { DockerFolder } from './docker-folder.ts';
+export { DockerImageFiles } from './image-files.ts';

@@ -1,0 +1,51 @@
+/** Docker's stream of events. */
+import type { Readable } from 'node:stream';
+
+export interface DockerEvent {
+  type: string;
+  action: string;
+  id: string;
+  /** Wall time in milliseconds. */
+  time: number;
+  attributes: Record<string, string>;
+}
+
+interface EventResponse {
+  Type?: string;
+  Action?: string;
+  timeNano?: number;
+  Actor?: { ID?: string; Attributes?: Record<string, string> };
+}
+
+export const EVENT_FILTERS = {
+  type: ['container', 'network'],
+  event: [
+    ...['create', 'connect', 'disconnect', 'destroy', 'rename', 'start', 'stop', 'archive-path'],
+    ...['kill', 'die', 'pause', 'unpause', 'health_status'],
+  ],
+};
+
+function eventOf(line: string): DockerEvent {
+  const { Type = '', Action = '', Actor = {}, timeNano = 0 } = JSON.parse(line) as EventResponse;
+  return {
+    type: Type,
+    action: Action,
+    id: Actor.ID ?? '',
+    time: timeNano / 1e6,
+    attributes: Actor.Attributes ?? {},
+  };
+}
+
+async function* linesOf(stream: Readable): AsyncGenerator<string> {
+  let rest = '';
+  for await (const text of stream.setEncoding('utf8') as AsyncIterable<string>) {
+    const lines = (rest + text).split('\n');
+    rest = lines.pop() ?? '';
+    yield* lines.filter((line) => line !== '');
+  }
+}
+
+/** Parses the response to GET /events. */
+export async function* eventsOf(stream: Readable): AsyncGenerator<DockerEvent> {
+  for await (const line of linesOf(stream)) yield eventOf(line);
+}

@@ -1,0 +1,73 @@
+/** Reads the labels of images from Docker's own image store, or from containerd's. */
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Labels } from '../labels/image-labels.ts';
+import type { ImageFiles } from '../labels/own-labels.ts';
+import { type ContainerFile, readContainerFile } from './container-file.ts';
+import type { DockerFolderSource } from './docker-folder.ts';
+
+/** The folder of a containerd that dockerd has started, in Docker's data folder. */
+const OWN_CONTAINERD = 'containerd/daemon';
+const BLOBS = 'io.containerd.content.v1.content/blobs';
+
+interface ImageConfig {
+  config?: { Labels?: Labels | null } | null;
+}
+
+export interface DockerImageFilesOptions {
+  folder: DockerFolderSource;
+  /** Returns the data folder of a containerd that runs as a service of its own. */
+  containerdFolder?: () => string | undefined;
+}
+
+export class DockerImageFiles implements ImageFiles {
+  readonly #options: DockerImageFilesOptions;
+
+  constructor(options: DockerImageFilesOptions) {
+    this.#options = options;
+  }
+
+  async imageLabelsOf(containerId: string): Promise<Labels | undefined> {
+    const folder = this.#options.folder()?.path;
+    const file = this.#file(containerId);
+    if (folder === undefined || file === undefined) return undefined;
+    const { image, storage, manifest } = file;
+    const found =
+      (await readDigest<ImageConfig>(join(folder, 'image', storage, 'imagedb/content'), image)) ??
+      (await configIn(join(folder, OWN_CONTAINERD), manifest)) ??
+      (await configIn(this.#options.containerdFolder?.(), manifest));
+    return found && (found.config?.Labels ?? {});
+  }
+
+  namesOf(containerId: string): ReadonlyMap<string, string[]> {
+    const networks = [...(this.#file(containerId)?.networks ?? [])];
+    return new Map(networks.map(([name, { aliases }]) => [name, aliases]));
+  }
+
+  #file(containerId: string): ContainerFile | undefined {
+    const folder = this.#options.folder()?.path;
+    try {
+      return folder === undefined ? undefined : readContainerFile(folder, containerId);
+    } catch {
+      return undefined;
+    }
+  }
+}
+
+/** Files are named by the hash of their content, so the store of any containerd gives the same result. */
+async function configIn(containerd: string | undefined, manifest: string): Promise<ImageConfig | undefined> {
+  if (containerd === undefined) return undefined;
+  const blobs = join(containerd, BLOBS);
+  const found = await readDigest<{ config?: { digest?: string } }>(blobs, manifest);
+  return readDigest(blobs, found?.config?.digest ?? '');
+}
+
+/** Returns the JSON file with a digest such as "sha256:…"; undefined if it cannot be read. */
+async function readDigest<T>(folder: string, digest: string): Promise<T | undefined> {
+  if (!/^\w+:\w+$/.test(digest)) return undefined;
+  try {
+    return JSON.parse(await readFile(join(folder, digest.replace(':', '/')), 'utf8')) as T;
+  } catch {
+    return undefined;
+  }
+}

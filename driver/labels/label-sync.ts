@@ -1,0 +1,75 @@
+/**
+ * Keeps a decision on own labels for every container of Docker. It is made when the container is created, because its image
+ * may be gone when it starts or joins a weir network.
+ */
+import { describeError, type Log, type Supervisor, type Task } from '../../base/index.ts';
+import type { DockerClient, DockerEvent } from '../client/docker-client.ts';
+import { withinMs } from '../client/time-limit.ts';
+import type { OwnLabels } from './own-labels.ts';
+
+const REQUEST_MS = 10_000;
+const PERIOD_MS = 60_000;
+
+export interface LabelSyncOptions {
+  docker: Pick<DockerClient, 'containers' | 'imageLabels' | 'isWatching'>;
+  labels: OwnLabels;
+  supervisor: Supervisor;
+  log: Log;
+}
+
+export class LabelSync {
+  readonly #options: LabelSyncOptions;
+  #task: Task | undefined;
+
+  constructor(options: LabelSyncOptions) {
+    this.#options = options;
+  }
+
+  /** Call it when events start to arrive: earlier ones may have been missed. */
+  handleConnect(): void {
+    const name = 'separate the labels of containers and images';
+    const run = (signal: AbortSignal): Promise<void> => this.#compare(signal);
+    if (this.#task === undefined)
+      this.#task = this.#options.supervisor.start({ name, everyMs: PERIOD_MS, run });
+    else this.#task.wake();
+  }
+
+  async stop(): Promise<void> {
+    await this.#task?.stop();
+  }
+
+  /** Never rejects: the task repeats what fails. */
+  async handleEvent({ action, id }: Pick<DockerEvent, 'action' | 'id'>): Promise<void> {
+    const { labels, log } = this.#options;
+    try {
+      if (action === 'create') await this.#decide(id);
+      else if (action === 'destroy') await labels.forget(id);
+    } catch (error) {
+      log.debug('cannot update the labels of a container', { container: id, reason: describeError(error) });
+    }
+  }
+
+  async #compare(signal: AbortSignal): Promise<void> {
+    const { docker, labels } = this.#options;
+    if (!docker.isWatching) return;
+    const known = labels.ids(); // before Docker's list, so that a container that is created meanwhile stays
+    const present = await this.#decide(undefined, signal);
+    for (const id of known) if (!present.has(id)) await labels.forget(id);
+  }
+
+  /** Decides for one container or for all, and returns their IDs. */
+  async #decide(id: string | undefined, stop?: AbortSignal): Promise<Set<string>> {
+    const { docker, labels, log } = this.#options;
+    const containers = await withinMs(REQUEST_MS, (signal) => docker.containers(id, signal), stop);
+    const request = (image: string) =>
+      withinMs(REQUEST_MS, (signal) => docker.imageLabels(image, signal), stop);
+    for (const container of containers.filter((each) => Object.keys(each.labels).length > 0))
+      await labels.decide(container, request).catch((error: unknown) => {
+        log.debug('cannot read the image of a container', {
+          container: container.name,
+          reason: describeError(error),
+        });
+      });
+    return new Set(containers.map((container) => container.id));
+  }
+}

@@ -1,0 +1,9 @@
+import { silentLog } from '../../base/index.ts';
+import { FakeRecords } from '../driver.test-support.ts';
+import { OwnLabels, type OwnLabelsOptions } from './own-labels.ts';
+
+/** By default, it has an empty store and no files. */
+export function ownLabels(change: Partial<OwnLabelsOptions> = {}): OwnLabels {
+  const files = { imageLabelsOf: () => Promise.resolve(undefined), namesOf: () => new Map() };
+  return new OwnLabels({ records: new FakeRecords(), files, mode: 'count', log: silentLog, ...change });
+}

@@ -1,0 +1,126 @@
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import { FakeRecords } from '../driver.test-support.ts';
+import type { ImageLabelsMode, Labels } from './image-labels.ts';
+import { ownLabels } from './own-labels.test-support.ts';
+import type { ImageRequest, LabelledContainer } from './own-labels.ts';
+
+const BUILT = { 'com.docker.compose.project': 'shop', 'com.docker.compose.service': 'api' };
+const COMPOSED = { ...BUILT, 'com.docker.compose.container-number': '1' };
+const WEIR = { 'weir.service': 'web:80', 'weir.publish': '8080:80' };
+
+const containerOf = (labels: Labels, name = 'web'): LabelledContainer => ({
+  id: 'c',
+  name,
+  labels,
+  image: 'sha256:1',
+});
+const imageOf =
+  (labels: Labels | undefined): ImageRequest =>
+  () =>
+    Promise.resolve(labels);
+const gone = imageOf(undefined);
+const silent: ImageRequest = () => Promise.reject(new Error('no answer'));
+
+async function counted(
+  all: Labels,
+  ofImage: Labels | undefined,
+  mode: ImageLabelsMode = 'count',
+): Promise<Labels> {
+  return (await ownLabels({ mode }).of(containerOf(all), imageOf(ofImage))).labels;
+}
+
+test('removes labels of the image, but keeps labels that the container overrides', async () => {
+  const all = { role: 'admin', maker: 'me', team: 'x' };
+  assert.deepEqual(await counted(all, { role: 'admin', maker: 'x' }, 'ignore'), { maker: 'me', team: 'x' });
+});
+
+test('does not request the image if no label depends on it', async () => {
+  assert.deepEqual(await ownLabels({ mode: 'ignore' }).of(containerOf({}), silent), { labels: {} });
+  assert.deepEqual(await ownLabels().of(containerOf({ role: 'admin' }), silent), {
+    labels: { role: 'admin' },
+  });
+});
+
+test('rejects if all labels of an image that does not exist are to be ignored', async () => {
+  await assert.rejects(counted({ role: 'admin' }, undefined, 'ignore'), { code: 'IMAGE_UNKNOWN' });
+});
+
+test('labels that configure weir never come from the image', async () => {
+  const all = { ...WEIR, role: 'admin' };
+  assert.deepEqual(await counted(all, { ...all, 'weir.publish': '22:80' }), {
+    'weir.publish': '8080:80',
+    role: 'admin',
+  });
+  assert.deepEqual(await counted(all, undefined), { role: 'admin' });
+});
+
+test('ignores labels of an image that name a service of Compose or Swarm', async () => {
+  const image = { ...BUILT, 'com.docker.swarm.service.name': 'api', role: 'api' };
+  assert.deepEqual(await counted(image, image), { role: 'api' });
+  const byHand = { role: 'api', 'com.docker.compose.project': 'other' };
+  assert.deepEqual(await counted({ ...image, ...byHand }, image), byHand);
+  assert.deepEqual(await counted(COMPOSED, image), COMPOSED, 'Compose has started it');
+});
+
+test('the decision outlasts the image and the agent, until the container is removed', async () => {
+  const records = new FakeRecords();
+  const container = containerOf({ ...WEIR, ...BUILT, maker: 'x' });
+  await ownLabels({ records }).decide(container, imageOf({ ...BUILT, maker: 'x' }));
+  for (const [mode, labels] of [
+    ['count', { ...WEIR, maker: 'x' }],
+    ['ignore', WEIR],
+  ] as const) {
+    const next = ownLabels({ records, mode });
+    await next.load([]);
+    assert.deepEqual(await next.of(container, silent), { labels });
+  }
+  assert.equal(records.writes, 1);
+  const last = ownLabels({ records });
+  await last.load([]);
+  await last.forget(container.id);
+  assert.deepEqual([last.ids(), records.kept.size], [[], 0]);
+});
+
+test('decides nothing while Docker does not answer', async () => {
+  const labels = ownLabels();
+  await assert.rejects(labels.of(containerOf(BUILT), silent), /no answer/);
+  assert.deepEqual(labels.ids(), []);
+});
+
+test('a full disk does not stop the container, and the decision is stored later', async () => {
+  const records = new FakeRecords();
+  const labels = ownLabels({ records });
+  records.failing = true;
+  assert.deepEqual(await labels.of(containerOf(WEIR), imageOf({})), { labels: WEIR });
+  records.failing = false;
+  await labels.decide(containerOf(WEIR), gone);
+  assert.deepEqual([...records.kept.values()], [{ own: Object.keys(WEIR) }]);
+});
+
+test('without the image, a service counts only if the names of the container confirm it', async () => {
+  const task = { 'com.docker.swarm.service.name': 'api', 'com.docker.swarm.task.id': 'k3' };
+  const labelsOf = async (all: Labels, name: string, network = 'other'): Promise<Labels> => {
+    const files = {
+      imageLabelsOf: () => Promise.resolve(undefined),
+      namesOf: () => new Map([[network, ['api']]]),
+    };
+    return (await ownLabels({ files }).of(containerOf(all, name), gone)).labels;
+  };
+  assert.deepEqual(await labelsOf({ ...COMPOSED, ...task }, 'web'), {});
+  for (const name of ['shop-api-1', 'shop_api_1']) assert.deepEqual(await labelsOf(COMPOSED, name), COMPOSED);
+  assert.deepEqual(await labelsOf(COMPOSED, 'named', 'shop_default'), COMPOSED);
+  assert.deepEqual(await labelsOf(task, 'api.1.k3'), task);
+});
+
+test('a container that runs at the upgrade keeps the labels that were verified at its start', async () => {
+  const after = async (all: Labels, before: Labels, mode: ImageLabelsMode = 'count'): Promise<Labels> => {
+    const labels = ownLabels({ mode });
+    await labels.load([{ id: 'c', name: 'web', labels: before, networks: [] }]);
+    return (await labels.of(containerOf(all), gone)).labels;
+  };
+  assert.deepEqual(await after({ ...WEIR, ...BUILT }, WEIR), WEIR);
+  assert.deepEqual(await after({ ...WEIR, ...COMPOSED }, { ...WEIR, ...COMPOSED }), { ...WEIR, ...COMPOSED });
+  assert.deepEqual(await after(COMPOSED, COMPOSED), {}, 'it may have started without its image');
+  assert.deepEqual(await after({ role: 'a', maker: 'x' }, { role: 'a' }, 'ignore'), { role: 'a' });
+});

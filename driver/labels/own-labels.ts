@@ -1,0 +1,156 @@
+/**
+ * Decides once for each container which of its labels are its own, and stores that until the container is removed. The
+ * decision needs the image, which can vanish before the container: containerd's image store deletes it when its tag moves
+ * to a new build.
+ */
+import { describeError, HostError, KeyedLock, type Log } from '../../base/index.ts';
+import type { Container, Records } from '../contract.ts';
+import {
+  configuresWeir,
+  confirmedKeys,
+  countedLabels,
+  isOfManager,
+  needsImage,
+  ownKeys,
+} from './image-labels.ts';
+import type { CountedLabels, ImageLabelsMode, Labels } from './image-labels.ts';
+
+const PREFIX = 'own-labels/';
+
+/** A container with all labels that Docker lists for it. */
+export interface LabelledContainer {
+  id: string;
+  name: string;
+  labels: Labels;
+  /** "sha256:…" */
+  image: string;
+}
+
+export interface ImageFiles {
+  /** Returns the labels of a container's image; undefined if the files do not have them. */
+  imageLabelsOf(containerId: string): Promise<Labels | undefined>;
+  /** Returns the DNS names of a container by network name. */
+  namesOf(containerId: string): ReadonlyMap<string, string[]>;
+}
+
+/** Resolves to the labels of an image, or to undefined if it does not exist. Rejects if that is not known. */
+export type ImageRequest = (image: string) => Promise<Labels | undefined>;
+
+interface Decision {
+  own: string[];
+  /** Whether the image was gone, so that more labels may be the container's own. */
+  isIncomplete?: true;
+}
+
+export interface OwnLabelsOptions {
+  records: Records;
+  files: ImageFiles;
+  mode: ImageLabelsMode;
+  log: Log;
+}
+
+export class OwnLabels {
+  readonly #options: OwnLabelsOptions;
+  readonly #decisions = new Map<string, Decision>();
+  /** Containers whose decision is only in memory. */
+  readonly #unstored = new Set<string>();
+  /** The labels that counted for containers without a decision, as older versions leave them. */
+  readonly #running = new Map<string, Labels>();
+  readonly #writes = new KeyedLock();
+
+  constructor(options: OwnLabelsOptions) {
+    this.#options = options;
+  }
+
+  /** `running` are the containers of the stored endpoints. */
+  async load(running: readonly Container[]): Promise<void> {
+    for (const { key, value } of await this.#options.records.list(PREFIX))
+      this.#decisions.set(key.slice(PREFIX.length), value as Decision);
+    for (const { id, labels } of running) if (!this.#decisions.has(id)) this.#running.set(id, labels);
+  }
+
+  /** Returns the IDs of all containers with a decision. */
+  ids(): string[] {
+    return [...this.#decisions.keys()];
+  }
+
+  /**
+   * Returns the labels that count. Rejects as `request` does, and with HostError IMAGE_UNKNOWN if all labels of the image
+   * are to be ignored but were never known.
+   */
+  async of(container: LabelledContainer, request: ImageRequest): Promise<CountedLabels> {
+    const { mode } = this.#options;
+    const { labels, image } = container;
+    if (!needsImage(labels, mode)) return { labels };
+    const { own, isIncomplete } = await this.decide(container, request);
+    if (mode === 'ignore' && isIncomplete === true) throw unknown(image);
+    return countedLabels(labels, own, mode);
+  }
+
+  /** Makes the decision unless there is one. Uses `request` only if the files do not have the image, and rejects as it does. */
+  async decide(container: LabelledContainer, request: ImageRequest): Promise<Decision> {
+    const { id } = container;
+    const decision = this.#decisions.get(id) ?? (await this.#examine(container, request));
+    if (!this.#decisions.has(id)) {
+      this.#decisions.set(id, decision);
+      this.#unstored.add(id);
+    }
+    await this.#store(id);
+    return this.#decisions.get(id) ?? decision;
+  }
+
+  /** Call it when the container is removed. Idempotent. */
+  forget(id: string): Promise<void> {
+    return this.#writes.run(id, async () => {
+      if (this.#decisions.has(id)) await this.#options.records.delete(PREFIX + id);
+      for (const known of [this.#decisions, this.#unstored, this.#running]) known.delete(id);
+    });
+  }
+
+  async #examine(container: LabelledContainer, request: ImageRequest): Promise<Decision> {
+    const { id, labels, image } = container;
+    const ofImage = (await this.#options.files.imageLabelsOf(id)) ?? (await request(image));
+    return ofImage === undefined ? this.#withoutImage(container) : { own: ownKeys(labels, ofImage) };
+  }
+
+  /** Accepts only labels for which there is other evidence. */
+  #withoutImage({ id, name, labels }: LabelledContainer): Decision {
+    const { files, mode, log } = this.#options;
+    const counted = Object.keys(this.#running.get(id) ?? {});
+    if (mode === 'ignore' && this.#running.has(id)) return { own: counted };
+    // A label that configures weir has counted only if the image was read at the container's start.
+    const verified = counted.some(configuresWeir) ? counted : [];
+    const confirmed = confirmedKeys(labels, name, files.namesOf(id));
+    const claims = Object.keys(labels).filter((key) => configuresWeir(key) || isOfManager(key));
+    const own = claims.filter((key) => verified.includes(key) || confirmed.includes(key));
+    if (own.length < claims.length)
+      log.warn('labels cannot be verified: the image of the container was removed', {
+        ...{ container: name, labels: claims.filter((key) => !own.includes(key)).join() },
+        hint: 'create the container again',
+      });
+    return { own, isIncomplete: true };
+  }
+
+  /** A failure does not stop the container. The next use of the decision repeats the write. */
+  #store(id: string): Promise<void> {
+    const { records, log } = this.#options;
+    return this.#writes.run(id, async () => {
+      if (!this.#unstored.has(id)) return;
+      try {
+        await records.put(PREFIX + id, this.#decisions.get(id));
+        this.#unstored.delete(id);
+      } catch (error) {
+        log.warn('cannot store the labels of a container yet', {
+          container: id.slice(0, 12),
+          reason: describeError(error),
+        });
+      }
+    });
+  }
+}
+
+function unknown(image: string): HostError {
+  return new HostError('IMAGE_UNKNOWN', `Docker no longer has image ${image.slice(0, 19)}`, {
+    hint: 'its labels cannot be separated from those of the container: create the container again',
+  });
+}
