@@ -19,6 +19,8 @@ export interface HostOptions {
   /** Connects the host's eth0 to this LAN, with these addresses (such as 192.168.77.1/24) and gateways. */
   lan?: { segment: Lan; address: string; gateway?: string; address6?: string; gateway6?: string };
   dockerdFlags?: string[];
+  /** Uses containerd's image store, whatever the other tests use. It needs dockerd 28 or newer. */
+  hasContainerdStore?: true;
   /** The host's /etc/resolv.conf. Default: that of this machine. */
   resolvConf?: string;
 }
@@ -36,19 +38,29 @@ interface LabAgent {
 export const CHECKOUT = fileURLToPath(new URL('../../..', import.meta.url));
 export const WEIR = join(CHECKOUT, 'bin/weir');
 
+/** Whether all hosts use containerd's image store, the default of Docker 29 (`scripts/test --containerd`). */
+const CONTAINERD_STORE = process.env['WEIR_TEST_CONTAINERD'] !== undefined;
+/** Unpacked by scripts/setup if this machine's dockerd is older. */
+const DOCKERD_28 = '/var/cache/weir/dockerd-28';
+
 export class LabHost implements AsyncDisposable {
   readonly machine: LabNamespace;
   #dockerd: ChildProcess | undefined;
   readonly #plugin = new AgentPlugin(this);
   #agent: LabAgent | undefined;
 
-  private constructor(machine: LabNamespace) {
+  readonly #hasContainerdStore: boolean;
+
+  private constructor(machine: LabNamespace, hasContainerdStore: boolean) {
     this.machine = machine;
+    this.#hasContainerdStore = hasContainerdStore;
   }
 
   /** Starts the host and its dockerd. Stops both if anything fails. */
   static async start(options: HostOptions): Promise<LabHost> {
-    const host = new LabHost(await LabNamespace.start(options.name));
+    const { name, hasContainerdStore = CONTAINERD_STORE } = options;
+    const dockerd = DOCKERD === '' && hasContainerdStore && existsSync(DOCKERD_28) ? DOCKERD_28 : DOCKERD;
+    const host = new LabHost(await LabNamespace.start(name, dockerd), hasContainerdStore);
     try {
       if (options.lan !== undefined) await host.#join(options.lan);
       if (options.resolvConf !== undefined) await host.setResolvConf(options.resolvConf);
@@ -102,7 +114,8 @@ export class LabHost implements AsyncDisposable {
    * version 1.
    */
   compose(...command: string[]): Promise<string> {
-    const own = DOCKERD === '' ? 'docker-compose' : '/usr/libexec/docker/cli-plugins/docker-compose';
+    const own =
+      this.machine.dockerd === '' ? 'docker-compose' : '/usr/libexec/docker/cli-plugins/docker-compose';
     const env = { DOCKER_HOST: `unix://${this.dockerSocket}`, COMPOSE_COMPATIBILITY: 'true' };
     return this.run([own, ...command], { env });
   }
@@ -114,7 +127,7 @@ export class LabHost implements AsyncDisposable {
 
   /** Returns the client that belongs to this dockerd, which may not be the first on the PATH. */
   #client(): string[] {
-    return [DOCKERD === '' ? 'docker' : '/usr/bin/docker', '-H', `unix://${this.dockerSocket}`];
+    return [this.machine.dockerd === '' ? 'docker' : '/usr/bin/docker', '-H', `unix://${this.dockerSocket}`];
   }
 
   weir(...command: string[]): Promise<string> {
@@ -185,7 +198,8 @@ export class LabHost implements AsyncDisposable {
       `/${folder.split('/').at(-1)}`,
     ];
     const sockets = ['-H', `unix://${this.dockerSocket}`, '-H', 'unix:///run/docker.sock'];
-    const child = this.machine.background(['dockerd', ...files, ...groups, ...sockets, ...flags]);
+    const store = this.#hasContainerdStore ? ['--feature', 'containerd-snapshotter=true'] : [];
+    const child = this.machine.background(['dockerd', ...files, ...groups, ...sockets, ...store, ...flags]);
     const log = createWriteStream(join(folder, 'dockerd.log'), { flags: 'a' });
     child.stderr?.pipe(log);
     child.stdout?.resume();

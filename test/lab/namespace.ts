@@ -41,16 +41,19 @@ export class LabNamespace implements AsyncDisposable {
   readonly folder: string;
   /** Process ID of the holder, which identifies both namespaces. */
   readonly pid: number;
+  /** See `DOCKERD`. */
+  readonly dockerd: string;
   readonly #holder: ChildProcess;
 
-  private constructor(name: string, folder: string, holder: ChildProcess) {
+  private constructor(name: string, folder: string, holder: ChildProcess, dockerd: string) {
+    this.dockerd = dockerd;
     this.name = name;
     this.folder = folder;
     this.#holder = holder;
     this.pid = holder.pid ?? 0;
   }
 
-  static async start(name: string): Promise<LabNamespace> {
+  static async start(name: string, dockerd = DOCKERD): Promise<LabNamespace> {
     cleared ??= clearLeftovers();
     await cleared;
     const folder = claimFolder(name);
@@ -65,7 +68,7 @@ export class LabNamespace implements AsyncDisposable {
       SETUP,
       'hold',
       folder,
-      DOCKERD,
+      dockerd,
     ]);
     await new Promise<void>((resolve, reject) => {
       let said = '';
@@ -73,7 +76,7 @@ export class LabNamespace implements AsyncDisposable {
       holder.stdout?.once('data', () => resolve());
       holder.once('exit', () => reject(new Error(`start lab machine ${name}: ${said}`)));
     });
-    return new LabNamespace(name, folder, holder);
+    return new LabNamespace(name, folder, holder, dockerd);
   }
 
   /** Returns the command line that runs `command` inside. */
