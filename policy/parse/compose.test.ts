@@ -71,6 +71,38 @@ test('rules at the top level get no label without a project name', () => {
 });
 
 const RULE = '{ingress: [{}]}';
+
+test('a service has the rules that it gets from an alias or a merge key', () => {
+  const text = `
+name: shop
+x-weir-closed: &closed ${RULE}
+x-base: &base {x-weir-policy: *closed}
+services:
+  web: &web {<<: *base}
+  api: *web
+  job: {<<: [*web], x-weir-policy: {egress: [{}]}}`;
+  assert.deepEqual(parsePolicy(text, 'f'), [
+    { labels: [STACK], endpointSelector: serviceOf('web'), ingress: [{}] },
+    { labels: [STACK], endpointSelector: serviceOf('api'), ingress: [{}] },
+    { labels: [STACK], endpointSelector: serviceOf('job'), egress: [{}] },
+  ]);
+});
+
+test('ignores tags of Compose and keys without a value outside of the rules', () => {
+  const text = `
+name: shop
+services:
+  web: !override
+    ports: !reset []
+    build: !reset
+    environment: {TOKEN}
+    x-weir-policy: ${RULE}
+  old: !reset null`;
+  assert.deepEqual(parsePolicy(text, 'f'), [
+    { labels: [STACK], endpointSelector: serviceOf('web'), ingress: [{}] },
+  ]);
+});
+
 rejects(
   [
     { name: 'no rules', text: 'services: {web: {image: a}}', says: 'f:1:1: $: has no x-weir-policy; add it' },
@@ -82,7 +114,7 @@ rejects(
     {
       name: 'a project name with a variable',
       text: `{name: "\${STACK}", x-weir-policy: ${RULE}}`,
-      says: '$.name: "${STACK}" is not a valid project name',
+      says: '$.name: "${STACK}" contains a variable',
     },
     {
       name: 'a project name that is not a valid label value',
@@ -110,24 +142,14 @@ rejects(
       says: '$.services.web.deploy[0]["x-weir-policy"]: is not allowed here',
     },
     {
-      name: 'x-weir-policy in an extension field for merge keys',
-      text: `{x-base: &base {x-weir-policy: ${RULE}}, services: {web: {<<: *base}}}`,
+      name: 'x-weir-policy in an extension field that no service merges',
+      text: `{x-base: &base {x-weir-policy: ${RULE}}, services: {web: {image: a}}}`,
       says: '$["x-base"]["x-weir-policy"]: is not allowed here',
     },
     {
-      name: 'a service that is an alias of a service with rules',
-      text: `{name: a, services: {web: &web {x-weir-policy: ${RULE}}, api: *web}}`,
-      says: '$.services.api: inherits the x-weir-policy of another service',
-    },
-    {
-      name: 'a service that merges a service with rules',
-      text: `{name: a, services: {web: &web {x-weir-policy: ${RULE}}, api: {<<: [*web]}}}`,
-      says: '$.services.api["<<"][0]: inherits',
-    },
-    {
-      name: 'rules that are an alias',
-      text: `{x-rules: &rules [{endpointSelector: {}, ingress: [{}]}], x-weir-policy: *rules}`,
-      says: '$["x-weir-policy"]: is an alias; write the value out',
+      name: 'a tag of Compose in the rules',
+      text: `{name: a, services: {web: {x-weir-policy: {ingress: !reset [{}]}}}}`,
+      says: '.ingress: has the tag !reset',
     },
     {
       name: 'a service name that is not a valid label value',

@@ -14,8 +14,8 @@ export function isCompose(field: Field): boolean {
 
 /**
  * Returns the rules of a Compose file, from `x-weir-policy` at the top level and in services. Rules in a service
- * apply to that service. If the file has a project name, the rules get it as a label, so that the next import of the
- * file replaces them all. Other parts of the file are ignored.
+ * apply to that service, also if it has them from an alias or a merge key. If the file has a project name, the rules
+ * get it as a label, so that the next import of the file replaces them all. Other parts of the file are ignored.
  */
 export function parseCompose(file: Field): Rule[] {
   const nameField = memberOf(file, 'name');
@@ -25,8 +25,7 @@ export function parseCompose(file: Field): Rule[] {
   const policies = [topLevel, ...services.map(({ policy }) => policy)].filter(
     (policy) => policy !== undefined,
   );
-  rejectMisplacedPolicies(file, new Set(policies.map(({ path }) => path)));
-  rejectInheritedPolicies(services);
+  rejectMisplacedPolicies(file, policies, true);
   if (policies.length === 0) return file.fail(`has no ${POLICY}`, 'add it at the top level or in a service');
   const rules = [
     ...(topLevel === undefined ? [] : parseRules(topLevel, { subject: parseSelector, peer: parseSelector })),
@@ -37,14 +36,13 @@ export function parseCompose(file: Field): Rule[] {
 
 interface Service {
   name: string;
-  field: Field;
   policy: Field | undefined;
 }
 
 function servicesOf(file: Field): Service[] {
   const services = memberOf(file, 'services');
   if (services === undefined || !services.isObject()) return [];
-  return services.entries().map(([name, field]) => ({ name, field, policy: memberOf(field, POLICY) }));
+  return services.children().map(([name, field]) => ({ name, policy: memberOf(field, POLICY) }));
 }
 
 function parseProject(field: Field): string {
@@ -76,37 +74,15 @@ function parseRules(field: Field, dialect: Dialect): Rule[] {
 }
 
 function memberOf(field: Field, name: string): Field | undefined {
-  if (!field.isObject()) return undefined;
-  return field.entries().find(([key]) => key.toLowerCase() === name)?.[1];
+  return field.children().find(([key]) => key.toLowerCase() === name)?.[1];
 }
 
-/** Rejects policy in other places of the file, which would be ignored silently. */
-function rejectMisplacedPolicies(field: Field, read: ReadonlySet<string>): void {
-  if (read.has(field.path)) return;
-  if (field.isObject()) {
-    for (const [key, value] of field.entries()) {
-      if (key.toLowerCase().startsWith('x-weir') && !read.has(value.path)) {
-        value.fail('is not allowed here', `put ${POLICY} at the top level or in a service`);
-      }
-      rejectMisplacedPolicies(value, read);
-    }
-  } else if (field.isList()) {
-    for (const item of field.list()) rejectMisplacedPolicies(item, read);
-  }
-}
-
-/** Rejects YAML aliases and merge keys that copy the policy of one service to another. */
-function rejectInheritedPolicies(services: Service[]): void {
-  const owners = services.flatMap(({ field, policy }) => (policy === undefined ? [] : [field.anchor]));
-  const anchors = new Set(owners.filter((anchor) => anchor !== undefined));
-  for (const { field } of services) {
-    const merged = memberOf(field, '<<');
-    for (const source of [field, ...(merged?.isList() ? merged.list() : [merged])]) {
-      if (source?.alias === undefined || !anchors.has(source.alias)) continue;
-      source.fail(
-        `inherits the ${POLICY} of another service`,
-        'write the rules in each service, or at the top level',
-      );
-    }
+/** Rejects policy in other places of the file, which would be ignored silently. The top level may define anchors. */
+function rejectMisplacedPolicies(field: Field, read: readonly Field[], isTopLevel = false): void {
+  for (const [key, value] of field.children()) {
+    const name = key.toLowerCase();
+    if (!name.startsWith('x-weir')) rejectMisplacedPolicies(value, read);
+    else if (name === POLICY ? !read.some((each) => each.isSame(value)) : !(isTopLevel && value.hasAlias()))
+      value.fail('is not allowed here', `put ${POLICY} at the top level or in a service`);
   }
 }

@@ -1,6 +1,9 @@
-import type { CST, Document } from 'yaml';
+import type { CST, Document, YAMLError } from 'yaml';
 import { UserError, yaml } from '../../base/index.ts';
+import { MAX_EXPANSION } from './aliases.ts';
 import { Field, MAX_DEPTH, Source } from './field.ts';
+import { VARIABLE, VARIABLE_HINT } from './mistakes.ts';
+import { COMPOSE_TAGS, offsetOf } from './view.ts';
 
 /**
  * Parses a JSON text many times faster than `readDocuments`, but without positions for error messages. Returns
@@ -26,14 +29,27 @@ function withoutWhitespace(text: string): string {
 export function readDocuments(text: string, file: string): Field[] {
   const source = new Source(file);
   const documents = compose(text, source);
-  for (const { errors, warnings } of documents) {
-    const [error] = [...errors, ...warnings];
-    if (error !== undefined) throw source.error(error.pos[0], '$', `${error.message}; write JSON or YAML`);
+  for (const { errors, warnings, contents } of documents) {
+    const [error] = [...errors, ...warnings.filter(({ pos }) => !COMPOSE_TAGS.includes(text.slice(...pos)))];
+    if (error !== undefined)
+      throw source.error(error.pos[0], '$', `${error.message}; ${syntaxHint(error, text)}`);
+    source.aliases.add(contents);
+  }
+  if (source.aliases.excess !== undefined) {
+    const problem = `its aliases stand for more than ${MAX_EXPANSION / 2 ** 20} MiB of text`;
+    throw source.error(offsetOf(source.aliases.excess) ?? 0, '$', `${problem}; use fewer aliases of aliases`);
   }
   // Ignores empty documents, which templates often create.
   const present = documents.filter(({ contents }) => !(yaml().isScalar(contents) && contents.source === ''));
   if (present.length === 0) throw source.error(0, '$', 'is empty; write [] for no rules');
   return present.map(({ contents }) => new Field({ source, node: contents, path: '$', offset: 0, depth: 0 }));
+}
+
+function syntaxHint({ code, pos: [at] }: YAMLError, text: string): string {
+  const line = text.slice(text.lastIndexOf('\n', at - 1) + 1).split('\n', 1)[0] ?? '';
+  if (VARIABLE.test(line) || /^[ \t]*\{\{/m.test(text)) return VARIABLE_HINT;
+  if (code === 'TAB_AS_INDENT') return 'indent with spaces';
+  return code === 'BAD_ALIAS' ? 'put a text that starts with * or & in quotes' : 'write JSON or YAML';
 }
 
 function compose(text: string, source: Source): Document.Parsed[] {

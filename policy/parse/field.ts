@@ -1,12 +1,16 @@
-import type { LineCounter, Node } from 'yaml';
+import type { LineCounter } from 'yaml';
 import { isYamlNode, UserError, yaml } from '../../base/index.ts';
+import { Aliases } from './aliases.ts';
+import { hintFor, VARIABLE, VARIABLE_HINT } from './mistakes.ts';
+import { COMPOSE_TAGS, isMergeKey, offsetOf, type View, view } from './view.ts';
 
 /** Maximum nesting. A rule needs eight levels; without a limit, a malicious file could overflow the stack. */
 export const MAX_DEPTH = 40;
 
-/** The name and line positions of a policy file, for error messages. */
+/** The name, line positions and aliases of a policy file. */
 export class Source {
   readonly file: string;
+  readonly aliases = new Aliases();
   #lines: LineCounter | undefined;
 
   constructor(file: string) {
@@ -30,32 +34,6 @@ export function quote(text: string): string {
   return JSON.stringify(text.length > 60 ? `${text.slice(0, 57)}...` : text);
 }
 
-type View =
-  | { kind: 'object'; entries: [key: unknown, value: unknown][] }
-  | { kind: 'list'; items: unknown[] }
-  | { kind: 'scalar'; value: unknown; source: string }
-  | { kind: 'alias' };
-
-/** Returns a uniform view of a YAML node or a value from JSON.parse. */
-function view(node: unknown): View {
-  return isYamlNode(node) ? viewOfYaml(node) : viewOfJson(node);
-}
-
-function viewOfYaml(node: Node): View {
-  const { isMap, isScalar, isSeq } = yaml();
-  if (isMap(node)) return { kind: 'object', entries: node.items.map((pair) => [pair.key, pair.value]) };
-  if (isSeq(node)) return { kind: 'list', items: node.items };
-  if (isScalar(node)) return { kind: 'scalar', value: node.value, source: node.source ?? String(node.value) };
-  return { kind: 'alias' };
-}
-
-function viewOfJson(node: unknown): View {
-  if (typeof node === 'string') return { kind: 'scalar', value: node, source: node };
-  if (Array.isArray(node)) return { kind: 'list', items: node };
-  if (typeof node === 'object' && node !== null) return { kind: 'object', entries: Object.entries(node) };
-  return { kind: 'scalar', value: node ?? null, source: String(node) };
-}
-
 export interface FieldPlace {
   source: Source;
   node: unknown;
@@ -68,7 +46,7 @@ export interface FieldPlace {
 
 /**
  * A value of the document with its path. Its methods return the value, or throw UserError POLICY_INVALID with the
- * position.
+ * position. YAML aliases and merge keys are resolved.
  */
 export class Field {
   readonly path: string;
@@ -77,20 +55,26 @@ export class Field {
   readonly #source: Source;
   readonly #offset: number;
   readonly #depth: number;
+  /** The text that a caller has read. A later failure is about this text. */
+  #read: string | undefined;
 
   constructor({ source, node, path, offset, depth }: FieldPlace) {
     this.#source = source;
-    this.#node = node;
-    this.#view = view(node);
+    this.#node = source.aliases.resolve(node);
+    this.#view = view(this.#node);
     this.path = path;
-    this.#offset = (node as { range?: number[] } | null | undefined)?.range?.[0] ?? offset;
+    this.#offset = offsetOf(node) ?? offset;
     this.#depth = depth;
     if (depth > MAX_DEPTH) this.fail('is nested too deeply', 'a rule has at most eight levels');
   }
 
   /** Throws UserError POLICY_INVALID with the problem and a hint how to fix it. */
   fail(problem: string, hint: string): never {
-    throw this.#source.error(this.#offset, this.path, `${problem}; ${hint}`);
+    const text = this.#read ?? '';
+    const message = VARIABLE.test(text)
+      ? `${quote(text)} contains a variable; ${VARIABLE_HINT}`
+      : `${problem}; ${hintFor(this.path, text) ?? hint}`;
+    throw this.#source.error(this.#offset, this.path, message);
   }
 
   /** Returns the value as JSON, or undefined if it is from a YAML file. */
@@ -106,47 +90,75 @@ export class Field {
     return this.#view.kind === 'list';
   }
 
-  /** The YAML anchor of this value (`&name`). */
-  get anchor(): string | undefined {
-    return isYamlNode(this.#node) && !yaml().isAlias(this.#node) ? this.#node.anchor : undefined;
+  /** Whether the value is null or left out, as in `matchLabels:`. */
+  isEmpty(): boolean {
+    return this.#view.kind === 'scalar' && this.#view.value === null;
   }
 
-  /** The anchor that this YAML alias refers to (`*name`). */
-  get alias(): string | undefined {
-    return isYamlNode(this.#node) && yaml().isAlias(this.#node) ? this.#node.source : undefined;
+  /** Whether both fields are the same object or list of the file, directly or through aliases. */
+  isSame(other: Field): boolean {
+    return this.#view.kind === 'scalar' ? this.path === other.path : this.#node === other.#node;
+  }
+
+  /** Whether a YAML alias refers to this value. */
+  hasAlias(): boolean {
+    return this.#source.aliases.isUsed(this.#node);
   }
 
   /** Returns the keys in lower case; empty if the value is not an object. */
   names(): string[] {
     if (this.#view.kind !== 'object') return [];
-    return this.#view.entries.map(([keyNode]) => {
-      const key = view(keyNode);
+    return this.#view.entries.flatMap(([keyNode, value]) => {
+      if (isMergeKey(keyNode)) return this.#merged(value).flatMap((other) => other.names());
+      const key = view(this.#source.aliases.resolve(keyNode));
       return key.kind === 'scalar' ? key.source.toLowerCase() : '';
     });
   }
 
   list(): Field[] {
+    this.#rejectTag();
     if (this.#view.kind !== 'list') return this.#reject('write a list, [...]');
     return this.#view.items.map((item, at) => this.#child(item, `[${at}]`));
   }
 
-  /** Returns keys and values in their original order and case. Throws for duplicate keys. */
+  /** Returns no items for a list that is left empty. */
+  listOrEmpty(): Field[] {
+    return this.isEmpty() ? [] : this.list();
+  }
+
+  /** Returns keys and values in their original order and case, merged ones last. Throws for duplicate keys. */
   entries(): [key: string, value: Field][] {
-    if (this.#view.kind !== 'object') return this.#reject('write an object, {...}');
-    const seen = new Set<string>();
-    return this.#view.entries.map(([keyNode, valueNode]) => {
+    this.#rejectTag();
+    return this.#view.kind === 'object' ? this.children() : this.#reject('write an object, {...}');
+  }
+
+  /** Returns the entries of an object or the numbered items of a list, also with a tag of Compose; otherwise none. */
+  children(): [key: string, value: Field][] {
+    if (this.#view.kind === 'list')
+      return this.#view.items.map((item, at) => [String(at), this.#child(item, `[${at}]`)]);
+    if (this.#view.kind !== 'object') return [];
+    const found = new Map<string, Field>();
+    const merged: Field[] = [];
+    for (const [keyNode, valueNode] of this.#view.entries) {
+      if (isMergeKey(keyNode)) {
+        if (merged.length > 0) this.#child(keyNode, '').fail('has two merge keys', 'write <<: [*a, *b]');
+        merged.push(...this.#merged(valueNode));
+        continue;
+      }
       const key = this.#keyOf(keyNode);
-      const value = this.#child(valueNode ?? keyNode, pathStep(key));
-      if (valueNode === null) value.fail('is empty (null)', 'remove the key, or add a value');
-      if (seen.has(key)) value.fail('is a duplicate key', 'remove one of them');
-      seen.add(key);
-      return [key, value];
-    });
+      const value = this.#child(valueNode, pathStep(key), offsetOf(keyNode));
+      if (found.has(key)) value.fail('is a duplicate key', 'remove one of them');
+      found.set(key, value);
+    }
+    for (const [key, value] of merged.flatMap((other) => other.children()))
+      if (!found.has(key)) found.set(key, value);
+    return [...found];
   }
 
   text(): string {
     const { value, source } = this.#scalar();
-    return typeof value === 'string' ? value : this.#reject(`write a string, ${quote(source)}`);
+    if (typeof value === 'string') return (this.#read = value);
+    return this.#reject(value === null ? 'write a value' : `write a string, ${quote(source)}`);
   }
 
   boolean(): boolean {
@@ -157,17 +169,40 @@ export class Field {
   /** Returns a string, or a number exactly as written in the file (0x50 and 0120 are not converted). */
   numberOrText(): string {
     const { value, source } = this.#scalar();
-    if (typeof value === 'string') return value;
+    if (typeof value === 'string') return (this.#read = value);
     return typeof value === 'number' ? source : this.#reject('write a number or a string');
   }
 
   #scalar(): { value: unknown; source: string } {
+    this.#rejectTag();
     return this.#view.kind === 'scalar' ? this.#view : this.#reject('write a single value');
+  }
+
+  /** Returns the objects of a merge key. The keys of earlier ones take precedence. */
+  #merged(node: unknown): Field[] {
+    const value = this.#child(node, '');
+    const objects =
+      value.#view.kind === 'list' ? value.#view.items.map((item) => this.#child(item, '')) : [value];
+    return objects.map((each) =>
+      each.isObject() ? each : each.#reject('<< takes an object or a list of objects'),
+    );
+  }
+
+  #rejectTag(): void {
+    const tag = isYamlNode(this.#node) ? this.#node.tag : undefined;
+    if (tag !== undefined && COMPOSE_TAGS.includes(tag))
+      this.fail(`has the tag ${tag}`, 'remove it: weir reads each file on its own');
   }
 
   #reject(hint: string): never {
     const found = this.#view;
-    if (found.kind === 'alias') return this.fail('is an alias', 'write the value out');
+    if (found.kind === 'alias') {
+      const fix = `define &${found.name} earlier in this document, or put a text that starts with * in quotes`;
+      return this.fail(`the alias ${quote(`*${found.name}`)} has no anchor`, fix);
+    }
+    // YAML reads {{ name }} as an object whose key is an object.
+    if (found.kind === 'object' && view(found.entries[0]?.[0]).kind === 'object')
+      return this.fail('is a template', VARIABLE_HINT);
     if (found.kind === 'object') return this.fail('is an object', hint);
     if (found.kind === 'list') return this.fail('is a list', hint);
     if (found.value === null) return this.fail('is empty (null)', hint);
@@ -175,14 +210,15 @@ export class Field {
   }
 
   #keyOf(node: unknown): string {
-    const key = view(node);
+    const key = view(this.#source.aliases.resolve(node));
+    if (key.kind === 'object') return this.#reject('write the key as a string');
     if (key.kind === 'scalar') return typeof key.value === 'string' ? key.value : key.source;
     return this.#child(node, '').fail('has a key that is not a string', 'write the key as a string');
   }
 
-  #child(node: unknown, suffix: string): Field {
+  #child(node: unknown, suffix: string, offset = this.#offset): Field {
     const [path, depth] = [this.path + suffix, this.#depth + 1];
-    return new Field({ source: this.#source, node, path, offset: this.#offset, depth });
+    return new Field({ source: this.#source, node, path, offset, depth });
   }
 }
 

@@ -22,7 +22,7 @@ type PolicyType = (typeof TYPES)[number];
  */
 export function parseNetworkPolicy(spec: Field, network: string | undefined): Rule {
   const parts = members(spec, { known: ['podSelector', 'policyTypes', 'ingress', 'egress'] });
-  if (parts.podSelector === undefined) {
+  if (parts.podSelector === undefined || parts.podSelector.isEmpty()) {
     return spec.fail('has no podSelector', 'add one; {} selects every container of the network');
   }
   const endpointSelector = readSubjects(parts.podSelector, network);
@@ -37,7 +37,7 @@ export function parseNetworkPolicy(spec: Field, network: string | undefined): Ru
 }
 
 function parseTypes(field: Field | undefined): PolicyType[] | undefined {
-  const types = (field?.list() ?? []).map((each) => {
+  const types = (field?.listOrEmpty() ?? []).map((each) => {
     const text = each.text();
     return (
       TYPES.find((type) => type === text) ??
@@ -49,7 +49,7 @@ function parseTypes(field: Field | undefined): PolicyType[] | undefined {
 
 /** Without policyTypes, an empty egress list does not deny egress. */
 function defaultTypes(egress: Field | undefined): PolicyType[] {
-  return (egress?.list() ?? []).length > 0 ? ['Ingress', 'Egress'] : ['Ingress'];
+  return (egress?.listOrEmpty() ?? []).length > 0 ? ['Ingress', 'Egress'] : ['Ingress'];
 }
 
 function sectionOf<Item>(
@@ -58,7 +58,7 @@ function sectionOf<Item>(
   types: PolicyType[],
   parseItem: (field: Field) => Item[],
 ): (Item | Record<string, never>)[] | undefined {
-  const items = field?.list() ?? [];
+  const items = field?.listOrEmpty() ?? [];
   if (types.includes(type)) return items.length === 0 ? [{}] : items.flatMap(parseItem);
   if (items.length === 0) return undefined;
   return field?.fail(

@@ -73,7 +73,6 @@ rejects([
     text: rule({}, { enableDefaultDeny: { ingress: 'no' } }),
     says: 'write true or false',
   },
-  { name: 'alias', text: 'endpointSelector: &a {}\ningress: [{fromEndpoints: [*a]}]', says: 'is an alias' },
   { name: 'unknown tag', text: '!x {endpointSelector: {}}', says: 'Unresolved tag' },
   { name: 'deep nesting', text: '['.repeat(100_000), says: 'is nested too deeply' },
   {

@@ -62,7 +62,7 @@ function parseSubjects(
     field?.fail('is not allowed in a service: the rule applies to the service', 'remove it');
     return fixedSubject;
   }
-  if (field !== undefined) return subject(field);
+  if (field !== undefined && !field.isEmpty()) return subject(field);
   return rule.fail('has no endpointSelector', 'add one; {} selects every endpoint');
 }
 
@@ -72,7 +72,7 @@ function section<Name extends string>(
   parseItem: (field: Field) => object,
 ): Partial<Record<Name, object[]>> {
   if (field === undefined) return {};
-  const items = field.list();
+  const items = field.listOrEmpty();
   if (items.length === 0) return field.fail('is empty', 'write [{}] to allow no peer, or remove it');
   const parsed = items.map(parseItem);
   if (name.endsWith('Deny')) for (const [at, item] of parsed.entries()) checkDenial(items[at] ?? field, item);
@@ -112,7 +112,7 @@ function parseLog(field: Field): { value: string } {
 }
 
 function parseRuleLabels(field: Field): string[] {
-  return canonicalLabels(field.list().map(parseRuleLabel));
+  return canonicalLabels(field.listOrEmpty().map(parseRuleLabel));
 }
 
 /** Parses `source:key=value` or `{key, value, source}`. */

@@ -26,14 +26,14 @@ export function readSelector(field: Field, translate: KeyTranslator): LabelSelec
   return {
     ...(matchLabels && { matchLabels: parseMatchLabels(matchLabels, keyOf) }),
     ...(matchExpressions && {
-      matchExpressions: matchExpressions.list().map((each) => parseExpression(each, keyOf)),
+      matchExpressions: matchExpressions.listOrEmpty().map((each) => parseExpression(each, keyOf)),
     }),
   };
 }
 
 function parseMatchLabels(field: Field, keyOf: KeyTranslator): Record<string, string> {
   const labels = new Map<string, string>();
-  for (const [written, value] of field.entries()) {
+  for (const [written, value] of field.isEmpty() ? [] : field.entries()) {
     const key = keyOf(value, written);
     if (labels.has(key)) value.fail(`is a duplicate of ${quote(key)}`, 'remove one of them');
     labels.set(key, parseValue(value, parseKey(value, key)));
@@ -48,7 +48,7 @@ function parseExpression(field: Field, keyOf: KeyTranslator): LabelExpression {
   const key = keyOf(parts.key, parts.key.text());
   const label = parseKey(parts.key, key);
   const operator = parseOperator(field, parts.operator);
-  const values = parts.values?.list().map((value) => parseValue(value, label)) ?? [];
+  const values = parts.values?.listOrEmpty().map((value) => parseValue(value, label)) ?? [];
   if (operator === 'In' || operator === 'NotIn') {
     if (values.length > 0) return { key, operator, values };
     return (parts.values ?? field).fail(`has no values for ${operator}`, 'add at least one');

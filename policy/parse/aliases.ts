@@ -1,0 +1,54 @@
+/** Finds the values that the aliases of YAML documents refer to. */
+import type { Alias, Node } from 'yaml';
+import { yaml } from '../../base/index.ts';
+
+/** Characters that the aliases of a file may stand for. Aliases of aliases grow exponentially. */
+export const MAX_EXPANSION = 16 * 1024 * 1024;
+
+export class Aliases {
+  readonly #targets = new Map<unknown, Node>();
+  /** The anchors of the current document, with the length of their values if the aliases in them are written out. */
+  readonly #anchors = new Map<string, { node: Node; length: number }>();
+  #expansion = 0;
+  /** The first alias that exceeds MAX_EXPANSION. */
+  excess: Alias | undefined;
+
+  /** Reads the anchors and aliases of a document, in time proportional to its text. */
+  add(root: unknown): void {
+    this.#anchors.clear();
+    this.#visit(root);
+  }
+
+  /** Returns the value of an alias. Returns other nodes unchanged, and aliases without an earlier anchor. */
+  resolve(node: unknown): unknown {
+    return this.#targets.get(node) ?? node;
+  }
+
+  /** Whether an alias refers to the node. */
+  isUsed(node: unknown): boolean {
+    return [...this.#targets.values()].some((target) => target === node);
+  }
+
+  #visit(node: unknown): void {
+    const { isAlias, isCollection, isNode, isPair } = yaml();
+    if (isPair(node)) for (const part of [node.key, node.value]) this.#visit(part);
+    else if (isAlias(node)) this.#link(node);
+    else if (isNode(node)) {
+      const { anchor, range } = node;
+      const before = this.#expansion;
+      if (anchor !== undefined) this.#anchors.delete(anchor); // a value cannot contain itself
+      if (isCollection(node)) for (const item of node.items) this.#visit(item);
+      if (anchor === undefined || this.#anchors.has(anchor)) return; // the later anchor of a name counts
+      const length = (range ? range[1] - range[0] : 0) + this.#expansion - before;
+      this.#anchors.set(anchor, { node, length });
+    }
+  }
+
+  #link(alias: Alias): void {
+    const anchor = this.#anchors.get(alias.source);
+    if (anchor === undefined) return;
+    this.#targets.set(alias, anchor.node);
+    this.#expansion += anchor.length;
+    if (this.#expansion > MAX_EXPANSION) this.excess ??= alias;
+  }
+}
