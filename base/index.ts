@@ -12,6 +12,7 @@ export * from './http.ts';
 export * from './keyed-lock.ts';
 export * from './log.ts';
 export * from './plugin-request.ts';
+export * from './split-list.ts';
 export * from './supervisor.ts';
 export * from './unfinished-calls.ts';
 export * from './yaml.ts';

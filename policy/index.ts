@@ -13,6 +13,7 @@ export {
   checkPolicyLabels,
   checkPolicyTexts,
   DeclaredRules,
+  doubtsAbout,
   imageRuleLabels,
   isDeclared,
   isPolicyKey,

@@ -53,9 +53,43 @@ test('retries a failed change of names, and no other container starts before it 
 
 test('a container with a misspelt key of a rule does not start', async () => {
   const membership = policyLabels().before(NEXT);
-  for (const key of ['weir.egres', 'Weir.Egress'])
-    await assert.rejects(membership.join(member({ labels: { [key]: 'none' } })), {
-      hint: 'write weir.egress',
-    });
-  await membership.join(member({ labels: { 'weir.service': 'web:80', 'weir.note': '' } }));
+  const keys = ['weir.egres', 'Weir.Egress', 'weir-egress', 'WEIR_EGRESS', 'weirEgress', 'weir/egress'];
+  for (const key of [...keys, 'wier.egress', 'weir-egres', 'io.weir.egress', 'weir.policy.egress'])
+    await assert.rejects(
+      membership.join(member({ labels: { [key]: 'none' } })),
+      { hint: 'write weir.egress' },
+      key,
+    );
+  await assert.rejects(membership.join(member({ labels: { 'weir.ingress:api:80': '' } })), {
+    hint: 'write weir.ingress',
+  });
+});
+
+test('a container starts with similar labels of other tools, and with spaces in the value of a peer', async () => {
+  const labels = {
+    ...{
+      'weir.service': 'web:80',
+      'weir.note': '',
+      'weir-version': '3',
+      'weir-express': 'none',
+      weir: 'none',
+    },
+    ...{ 'weir-ingress-class': 'nginx', 'web.ingress': 'api:80', egress: 'none', 'weird.egress': 'yes' },
+    ...{ 'weir.egress': 'title=My App:80', 'weir.ingress': 'None' },
+  };
+  await assert.doesNotReject(policyLabels().before(NEXT).join(member({ labels })));
+});
+
+test('a running container with a mistake in its labels stays in its services until it stops', async () => {
+  const labels = policyLabels();
+  const joined: string[] = [];
+  const membership = labels.before({ ...NEXT, join: async ({ key }) => void joined.push(key) });
+  const running = member({ labels: { 'weir-egress': 'none' } });
+  labels.isRestoring = true;
+  await membership.join(running);
+  labels.isRestoring = false;
+  await membership.join(running);
+  assert.deepEqual(joined, ['e', 'e']);
+  await membership.leave('e');
+  await assert.rejects(membership.join(running), { code: 'POLICY_LABEL_INVALID' });
 });

@@ -10,6 +10,7 @@ import {
   checkPolicyLabels,
   containerNamesIn,
   DeclaredRules,
+  doubtsAbout,
   imageRuleLabels,
   POLICY_KEYS,
 } from '../../policy/index.ts';
@@ -19,6 +20,10 @@ import type { PolicyLabelsMode, Rule } from '../../policy/index.ts';
 export class PolicyLabels {
   /** Called with names that rules contain for the first time. Resolves when the identities contain them. */
   onNames: (names: readonly string[]) => Promise<void> = () => Promise.resolve();
+  /** Set while the agent restores the containers that run already. */
+  isRestoring = false;
+  /** The endpoints of these containers. A mistake in their labels must not remove them from their services. */
+  readonly #restored = new Set<string>();
   readonly #mode: PolicyLabelsMode;
   readonly #networks: Pick<Networks, 'find' | 'policyOf'>;
   readonly #declared: DeclaredRules;
@@ -79,12 +84,31 @@ export class PolicyLabels {
   before(next: Membership): Membership {
     return {
       join: async (member) => {
-        if (this.#mode !== 'off') checkPolicyLabels(member.labels);
+        if (this.isRestoring) this.#restored.add(member.key);
+        if (this.#mode !== 'off') this.#check(member);
         await this.use(this.#rulesOfMember(member));
         await next.join(member);
       },
-      leave: (key) => next.leave(key),
+      leave: (key) => {
+        this.#restored.delete(key);
+        return next.leave(key);
+      },
     };
+  }
+
+  #check({ key, labels, containerName: container }: Member): void {
+    try {
+      checkPolicyLabels(labels);
+    } catch (error) {
+      if (!this.#restored.has(key)) throw error;
+      const reason = describeError(error);
+      this.#log.warn('a running container has a mistake in its labels, and cannot start again', {
+        container,
+        reason,
+      });
+    }
+    for (const reason of doubtsAbout(labels))
+      this.#log.warn('a label may have a mistake', { container, reason });
   }
 
   #rulesOfMember({ labels, imageRules = {}, networkId }: Member): Rule[] {

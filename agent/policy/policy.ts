@@ -25,9 +25,14 @@ export function openPolicy(
   datapath.enforcement.onDeclared = () =>
     revisions.add(datapath.policyMap.generation, policy.revision, datapath.enforcement.rules);
   const restore = async (): Promise<void> => {
+    policyLabels.isRestoring = true;
     await policy.load();
+    if (policy.problem !== undefined) log.warn(policy.problem);
     const excluded = excludedLabels(policy.rules, config.labels);
     if (excluded !== undefined) log.warn(excluded);
   };
-  return { policy, revisions, restore };
+  const serve = (): void => {
+    policyLabels.isRestoring = false;
+  };
+  return { policy, revisions, restore, serve };
 }

@@ -195,6 +195,19 @@ test('a label that is not valid denies its direction', () => {
   assert.deepEqual(egressOf('db:x'), { toEntities: ['none'] });
 });
 
+test('a list can have one peer a line, comment lines and further commas', () => {
+  const declared = new DeclaredRules({ mode: 'on', optionsOf: () => ({}) });
+  const egress = (text: string): unknown => declared.of([`container:weir.egress=${text}`])[0]?.egress;
+  for (const text of ['db:1, web:2,', 'db:1\nweb:2\n', 'db:1,\r\n web:2', '# a, b\n- db:1\n\n- web:2']) {
+    checkPolicyTexts({ egress: text }, 'label');
+    assert.deepEqual(egress(text), egress('db:1, web:2'), text);
+  }
+});
+
+test('an item that only new containers may not have leaves the other items in force', () => {
+  assert.deepEqual(egressOf('host, World:443, role=db role=cache'), { toEntities: ['host'] });
+});
+
 for (const [text, message] of [
   [
     'db:5432, web:99999',
@@ -204,7 +217,20 @@ for (const [text, message] of [
   ['web:http', /"http" is not a port/],
   ['web:80/icmp', /"icmp" is not a protocol \(use tcp, udp, sctp\)/],
   ['', /item 1 "": is empty \(write PEER:PORT, or none to deny everything\)/],
-  ['web:80,', /item 2 "": is empty/],
+  [' ,\n', /item 1 "": is empty/],
+  ['World:443', /"world" must be in lower case \(write world:443, or weir:name=World:443 for a container/],
+  ['role=db role=cache', /a comma is missing/],
+  ['role=db;role=cache', /has a semicolon/],
+  ['role==db', /write role=db/],
+  ['"role=db"', /has quotes/],
+  ['[db:80, web:80]', /has quotes or brackets/],
+  ['db:80; web:80', /has a semicolon/],
+  ['https://api.test/v1', /is a URL \(write api\.test:443\)/],
+  ['postgres://user@db:5432/shop', /is a URL \(write db:5432\)/],
+  ['api.test/v1', /has a path/],
+  ['api.test:80,443', /item 2 "443": is a port without a peer \(.* api\.test:443\)/],
+  ['db:80, 8000-8100', /is a port without a peer \(.* db:8000-8100\)/],
+  ['${OFFICE}:22', /contains a variable/],
   [':80', /the peer is missing/],
   ['fd00::1', /an IPv6 address needs brackets \(write \[fd00::1\] or \[fd00::1\]:443\)/],
   ['300.0.0.1', /"300\.0\.0\.1" is not an address/],

@@ -3,13 +3,14 @@
  * names. They are derived from the labels of identities, so they apply as soon as a container has one, and need no
  * storage. The label itself is part of the identity, and selects the containers of the rule.
  */
-import { describeError, UserError } from '../../base/index.ts';
+import { describeError, splitList, UserError } from '../../base/index.ts';
 import { NAME_LABEL, NETWORK_LABEL, parseLabel } from '../../identity/index.ts';
-import { nearestName } from '../nearest-name.ts';
 import type { Direction } from '../resolve/entry.ts';
 import { METADATA } from '../resolve/metadata.ts';
 import type { EgressItem, IngressItem, Rule } from '../rule.ts';
 import { isTooLarge } from './image-limit.ts';
+import { meantDirection } from './misspelt-key.ts';
+import { doubtAbout, explain, rejectMistake } from './peer-mistakes.ts';
 import { invalidItem, parseItem, type PeerItem, STACK_LABEL } from './peer-text.ts';
 
 /** Keys of the labels and of the network options. */
@@ -66,9 +67,9 @@ export function policyTextsOf(labels: Readonly<Record<string, string>>): PolicyT
 
 /** Checks the labels of a container. A misspelt key is an error too, because the container would have no rules. */
 export function checkPolicyLabels(labels: Readonly<Record<string, string>>): void {
-  for (const key of Object.keys(labels).filter((each) => /^weir\./i.test(each) && !isPolicyKey(each))) {
-    const meant = nearestName(key.slice('weir.'.length), DIRECTIONS);
-    if (meant !== undefined) throw invalidItem(`label ${key} is unknown`, `write weir.${meant}`);
+  for (const [key, value] of Object.entries(labels)) {
+    const meant = isPolicyKey(key) ? undefined : meantDirection(key, value);
+    if (meant !== undefined) throw invalidItem(`label ${key} is unknown`, `write ${POLICY_KEYS[meant]}`);
   }
   checkPolicyTexts(policyTextsOf(labels), 'label');
 }
@@ -77,8 +78,22 @@ export function checkPolicyLabels(labels: Readonly<Record<string, string>>): voi
 export function checkPolicyTexts(texts: PolicyTexts, what: string): void {
   for (const direction of DIRECTIONS) {
     const text = texts[direction];
-    if (text !== undefined) itemsOf(text, `${what} ${POLICY_KEYS[direction]}`, direction);
+    if (text === undefined) continue;
+    mapItems(text, `${what} ${POLICY_KEYS[direction]}`, (item) => {
+      rejectMistake(item);
+      return itemOf(item, direction);
+    });
   }
+}
+
+/** Returns a line for each item in the labels of a container that is valid, but probably means something else. */
+export function doubtsAbout(labels: Readonly<Record<string, string>>): string[] {
+  return Object.values(POLICY_KEYS).flatMap((key) =>
+    splitList(labels[key] ?? '').flatMap((item) => {
+      const doubt = doubtAbout(item);
+      return doubt === undefined ? [] : `label ${key}: ${doubt}`;
+    }),
+  );
 }
 
 /**
@@ -152,7 +167,7 @@ function ruleOf({ direction, label, value, text, layer, stack }: Declaration): R
   const listed = itemsOrNone(text, direction, stack);
   const items = label === IMAGE_LABELS[direction] && isTooLarge(listed) ? NONE : listed;
   return {
-    labels: [`${ORIGIN}=${origin}=${text}`],
+    labels: [`${ORIGIN}=${origin}=${/[\r\n]/.test(text) ? splitList(text).join(', ') : text}`],
     endpointSelector: {
       matchLabels: { [label]: value, ...(stack !== undefined && { [STACK_LABEL]: stack }) },
     },
@@ -208,22 +223,29 @@ function itemsOrNone(text: string, direction: Direction, stack?: string): PeerIt
 }
 
 function itemsOf(text: string, where: string, direction: Direction, stack?: string): PeerItem[] {
-  return text.split(',').map((item, at) => {
+  return mapItems(text, where, (item) => itemOf(item, direction, stack));
+}
+
+function itemOf(text: string, direction: Direction, stack?: string): PeerItem {
+  if (text === '') throw invalidItem('is empty', 'write PEER:PORT, or none to deny everything');
+  const item = parseItem(text, stack);
+  if (item.name === undefined || direction === 'egress') return item;
+  throw invalidItem(
+    'a DNS name is possible in weir.egress only',
+    'write a service, a container or an address; weir:name=NAME for a container with a dot',
+  );
+}
+
+/** Parses each item of a list. An error gets the position of the item, and its likely cause. */
+function mapItems(text: string, where: string, parse: (item: string) => PeerItem): PeerItem[] {
+  const items = splitList(text);
+  return (items.length === 0 ? [''] : items).map((item, at) => {
     try {
-      if (item.trim() === '') throw invalidItem('is empty', 'write PEER:PORT, or none to deny everything');
-      const parsed = parseItem(item.trim(), stack);
-      if (parsed.name !== undefined && direction === 'ingress')
-        throw invalidItem(
-          'a DNS name is possible in weir.egress only',
-          'write a service, a container or an address; weir:name=NAME for a container with a dot',
-        );
-      return parsed;
+      return parse(item);
     } catch (error) {
       if (!(error instanceof UserError)) throw error;
-      const position = `${where}, item ${at + 1} ${JSON.stringify(item.trim())}`;
-      throw new UserError('POLICY_LABEL_INVALID', `${position}: ${error.message}`, {
-        hint: error.hint ?? describeError(error),
-      });
+      const { message, hint = describeError(error) } = explain(item, items.slice(0, at)) ?? error;
+      throw invalidItem(`${where}, item ${at + 1} ${JSON.stringify(item)}: ${message}`, hint);
     }
   });
 }

@@ -12,7 +12,7 @@ export interface PeerItem {
   toPorts?: PortRule[];
 }
 
-const ENTITIES: readonly Entity[] = ['world', 'host', 'remote-node', 'cluster', 'all', 'none'];
+export const ENTITIES: readonly Entity[] = ['world', 'host', 'remote-node', 'cluster', 'all', 'none'];
 const PROTOCOLS: readonly Protocol[] = ['TCP', 'UDP', 'SCTP'];
 /** Protocols of a port without one. */
 const BOTH: readonly Protocol[] = ['TCP', 'UDP'];

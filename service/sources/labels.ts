@@ -1,10 +1,10 @@
 /**
  * Parses the labels with which a container declares services:
  *
- *     weir.service=web:80,metrics:9100:9101/udp   NAME:PORT[:TARGETPORT][/PROTOCOL], separated by commas
+ *     weir.service=web:80,metrics:9100:9101/udp   NAME:PORT[:TARGETPORT][/PROTOCOL], separated by commas or lines
  *     weir.publish=8080:80                        HOSTPORT:PORT[/PROTOCOL], a port of one of these services
  */
-import type { Log } from '../../base/index.ts';
+import { type Log, splitList } from '../../base/index.ts';
 import type { Member, Protocol } from '../contract.ts';
 import { invalid, parseName, parsePort, parseProtocol, requireSamePort } from '../port.ts';
 
@@ -12,6 +12,7 @@ export const SERVICE_LABEL = 'weir.service';
 const PUBLISH = 'weir.publish';
 /** With those of `policy/declared`. */
 const KNOWN: readonly string[] = [SERVICE_LABEL, PUBLISH, 'weir.ingress', 'weir.egress'];
+const LIKE_KNOWN = /^weir(\.|[-_:/]?(service|publish)$|.*(in|e)gress)/i;
 
 /** A port of a service, and the port of the container behind it. */
 export interface LabelledPort {
@@ -42,16 +43,16 @@ export function warnAboutLabels({ labels, containerName: container }: Member, lo
 
 /** Returns labels that look like those of weir but have no meaning. */
 export function unknownLabels(labels: Member['labels']): string[] {
-  return Object.keys(labels).filter((key) => key.startsWith('weir.') && !KNOWN.includes(key));
+  return Object.keys(labels).filter((key) => LIKE_KNOWN.test(key) && !KNOWN.includes(key));
 }
 
 /** Returns the items of a label, and how errors refer to them. */
 function itemsOf(labels: Member['labels'], label: string): { text: string; where: string }[] {
   const value = labels[label];
   if (value === undefined) return [];
-  return value
-    .split(',')
-    .map((item) => ({ text: item.trim(), where: `label ${label}=${value.slice(0, 200)}` }));
+  const where = `label ${label}=${value.slice(0, 200)}`;
+  const items = splitList(value);
+  return (items.length === 0 ? [''] : items).map((text) => ({ text, where }));
 }
 
 function parseService(text: string, where: string): LabelledPort {

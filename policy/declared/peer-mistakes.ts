@@ -1,0 +1,84 @@
+/** Recognizes common mistakes in the items of `weir.ingress` and `weir.egress`. */
+import type { UserError } from '../../base/index.ts';
+import { ENTITIES, invalidItem } from './peer-text.ts';
+
+const PORT = /^\d+(-\d+)?(\/[a-z]+)?$/i;
+const URL_PARTS = /^([a-z][a-z\d+]*):\/\/(?:[^/@]*@)?(\[[^\]]*\]|[^/:?#]+)(?::(\d+))?/i;
+const DEFAULT_PORTS = new Map([
+  ['http', '80'],
+  ['https', '443'],
+]);
+/** `None` is not among them: as the name of a container, it allows nothing too. */
+const KEYWORDS = [...ENTITIES.filter((name) => name !== 'none'), 'host.docker.internal'];
+/** Names that are seldom those of containers. */
+const LIKE_KEYWORD =
+  /^(any(where)?|internet|external|localhost|dns|tcp|udp|icmp|true|false|allow|deny|world-ipv[46]|remote_?node)$/i;
+
+/** Returns an item without its port and protocol. */
+function peerOf(item: string): string {
+  return item.replace(/(:[\d-]+)?(\/[a-z]+)?$/i, '');
+}
+
+/**
+ * Throws UserError POLICY_LABEL_INVALID for an item that is valid, but would select other peers than it is meant to.
+ * Only new containers and networks are checked: the other items of a running container must stay in force.
+ */
+export function rejectMistake(item: string): void {
+  const peer = peerOf(item);
+  const keyword = KEYWORDS.find((name) => name !== peer && name === peer.toLowerCase());
+  if (keyword !== undefined) {
+    const hint = `write ${keyword}${item.slice(peer.length)}, or weir:name=${item} for a container with this name`;
+    throw invalidItem(`"${keyword}" must be in lower case`, hint);
+  }
+  if (/^\d+-\d+$/.test(item.replace(/\/[a-z]+$/i, '')))
+    throw invalidItem('the peer is missing', 'write PEER:PORT');
+  if (/^[^=]+=.*[\s;&|][\w./:-]+=/.test(item))
+    throw invalidItem('a comma is missing', 'write role=db, role=cache; a peer has one label');
+  if (/^[^=]+==/.test(item)) throw invalidItem('"==" is not supported', `write ${item.replace('==', '=')}`);
+  if (/^["']|^\[[^=\]]*=|^[^=]+=.*\s#/.test(item)) throw invalidItem('is not a peer', 'write key=value');
+}
+
+/** Returns the cause why an item was refused, if it is a common one. `before` are the earlier items of the list. */
+export function explain(item: string, before: readonly string[]): UserError | undefined {
+  if (/\$[{(a-z_]|\{\{/i.test(item))
+    return invalidItem('contains a variable', 'weir does not replace variables: write the value');
+  const [, scheme, host, port] = URL_PARTS.exec(item) ?? [];
+  if (scheme !== undefined)
+    return invalidItem(
+      'is a URL',
+      `write ${host}:${port ?? DEFAULT_PORTS.get(scheme.toLowerCase()) ?? 'PORT'}`,
+    );
+  if (PORT.test(item)) {
+    const peer = peerOf(before.findLast((each) => !PORT.test(each)) ?? 'world');
+    return invalidItem('is a port without a peer', `write the peer before each port, as in ${peer}:${item}`);
+  }
+  const found = CAUSES.find(([pattern]) => pattern.test(item));
+  return found && invalidItem(found[1], found[2]);
+}
+
+const CAUSES: readonly [item: RegExp, problem: string, hint: string][] = [
+  [/^["']|["']$|^\[(?![\da-f:.]+(\/\d+)?\])/i, 'has quotes or brackets', 'write the list without them'],
+  [/\s#/, 'has a comment', 'write comments on lines of their own'],
+  [/;/, 'has a semicolon', 'separate peers with commas'],
+  [
+    /^[\w.*-]+\.[a-z]+(:\d+)?\/(?!(tcp|udp|sctp|icmp)\b)/i,
+    'has a path',
+    'write HOST:PORT: rules do not see paths',
+  ],
+  [/^\*(:|$)/, '"*" is not a peer', 'write world for external addresses, or all for every peer'],
+  [/^\.[a-z]/i, 'starts with a dot', 'write *.example.com for the names below a domain'],
+  [
+    /^(\w[\w.-]*:)?\d+:\d+(\/\w+)?$/,
+    'has two ports',
+    "write PEER:PORT with the container's port, or a range such as 8000-8100",
+  ],
+];
+
+/** Returns how an item is read if that may be a surprise, but may also be intended. */
+export function doubtAbout(item: string): string | undefined {
+  const peer = peerOf(item);
+  if (LIKE_KEYWORD.test(peer))
+    return `"${peer}" means a service or container with this name; other peers are ${ENTITIES.join(', ')}`;
+  const value = /=(.*[\s;|"'*].*)/.exec(peer)?.[1];
+  return value === undefined ? undefined : `${JSON.stringify(value)} is read as one exact label value`;
+}
