@@ -1,6 +1,7 @@
 /** The agent's REST API. A test checks that routes and responses match openapi.yaml. */
 import express, { type Express, type Request, type Response } from 'express';
 import { UserError, type api, type Log } from '../../base/index.ts';
+import { parseIfLarge } from '../policy/large-files.ts';
 import { rejectUnknownPath, respondWithError, badRequest } from './error.ts';
 import { kvstoreRoutes } from './kvstore.ts';
 import { streamFlows } from './monitor.ts';
@@ -250,10 +251,10 @@ function policyRoutes(app: Express, state: AgentState): void {
   app.put(
     '/v1/policy',
     policyBody,
-    respond((request) => {
+    respond(async (request) => {
       queryOf(request, []);
       const { files, replaceAll } = importRequestOf(request);
-      return state.importPolicy(files, { replaceAll });
+      return state.importPolicy(await parseIfLarge(files), { replaceAll });
     }),
   );
   app.delete(
@@ -263,18 +264,18 @@ function policyRoutes(app: Express, state: AgentState): void {
   app.post(
     '/v1/policy/validate',
     policyBody,
-    respond((request) => {
+    respond(async (request) => {
       queryOf(request, []);
-      return state.validatePolicy(importRequestOf(request).files);
+      return state.validatePolicy(await parseIfLarge(importRequestOf(request).files));
     }),
   );
   app.post(
     '/v1/policy/preview',
     policyBody,
-    respond((request) => {
+    respond(async (request) => {
       queryOf(request, []);
       const { files, replaceAll } = importRequestOf(request);
-      return state.previewPolicy(files, { replaceAll });
+      return state.previewPolicy(await parseIfLarge(files), { replaceAll });
     }),
   );
   app.post(

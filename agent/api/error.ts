@@ -19,6 +19,8 @@ export function badRequest(message: string, hint?: string): UserError {
 interface HttpError extends Error {
   status: number;
   type?: string;
+  /** Of a body that is too large, in bytes. */
+  limit?: number;
 }
 
 function isHttpError(error: unknown): error is HttpError {
@@ -34,6 +36,8 @@ function statusOf(error: unknown): number {
 }
 
 function bodyOf(error: unknown): api.Error {
+  if (isHttpError(error) && error.limit !== undefined)
+    return { code: 'REQUEST_INVALID', message: `the body is larger than the limit of ${error.limit} bytes` };
   if (isHttpError(error)) return { code: 'REQUEST_INVALID', message: oneLine(error.message) };
   const hint = error instanceof WeirError ? error.hint : undefined;
   const code = error instanceof WeirError ? error.code : 'INTERNAL';

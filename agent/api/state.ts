@@ -2,6 +2,7 @@
 import type { api } from '../../base/index.ts';
 import type { Store } from '../../kvstore/index.ts';
 import type { FlowFilter, FlowSink, FlowSubscription } from '../../observe/index.ts';
+import type { PolicyFile } from '../policy/large-files.ts';
 
 export type Awaitable<T> = T | Promise<T>;
 
@@ -24,13 +25,13 @@ export interface AgentState {
   /** Returns the rules that have all of `labels`; all rules if `labels` is empty. */
   policy(labels: string[]): Awaitable<api.Policy>;
   /** Imports all files or none. Resolves when the revision is enforced and stored. */
-  importPolicy(files: api.PolicySource[], options: { replaceAll: boolean }): Awaitable<api.Import>;
+  importPolicy(files: PolicyFile[], options: { replaceAll: boolean }): Awaitable<api.Import>;
   /** Deletes the rules that have all of `labels`. Throws UserError POLICY_NOT_FOUND if there is none. */
   deletePolicy(which: { labels: string[] } | 'all'): Awaitable<api.Revision>;
   /** Throws the same errors as `importPolicy`. */
-  validatePolicy(files: api.PolicySource[]): Awaitable<api.Validation>;
+  validatePolicy(files: PolicyFile[]): Awaitable<api.Validation>;
   /** Returns what an import would change. Throws the same errors as `importPolicy`. */
-  previewPolicy(files: api.PolicySource[], options: { replaceAll: boolean }): Awaitable<api.PolicyPreview>;
+  previewPolicy(files: PolicyFile[], options: { replaceAll: boolean }): Awaitable<api.PolicyPreview>;
   /** Returns rules for the connections of the last seconds. */
   suggestions(options: { network: string | undefined; seconds: number }): Awaitable<api.PolicySuggestion[]>;
   /** An empty `dports` means any port. */

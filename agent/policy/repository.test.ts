@@ -157,3 +157,26 @@ test('wait resolves on timeout or when the client aborts', async () => {
   assert.deepEqual(await waiting, { revision: 1, reached: false });
   assert.deepEqual(await repository.wait(9, 60_000, client.signal), { revision: 1, reached: false });
 });
+
+test('warns about a stored rule whose meaning was corrected, until it is imported again', async () => {
+  const rig = new Rig();
+  const subject = (id: string): object => ({
+    labels: [`unspec:${id}`],
+    endpointSelector: { matchLabels: { id } },
+  });
+  const requires = { fromRequires: [{ matchLabels: { env: 'prod' } }] };
+  const rules = [
+    { ...subject('same'), ingress: [requires, { fromEndpoints: [{}] }] },
+    { ...subject('changed'), ingress: [requires, { fromEntities: ['host'] }] },
+  ];
+  const problemAfterRestart = async (): Promise<string | undefined> => {
+    await rig.restart().load();
+    return rig.repository.problem;
+  };
+  rig.records.set('policy/rules', { revision: 2, rules });
+  assert.match((await problemAfterRestart()) ?? '', /^rule 2 may deny more .* fromRequires/);
+  await rig.repository.import([file('other')], ADD);
+  assert.match((await problemAfterRestart()) ?? '', /^rule 2 /);
+  await rig.repository.import([{ name: 'f', text: JSON.stringify(rules) }], ADD);
+  assert.deepEqual([rig.repository.problem, await problemAfterRestart()], [undefined, undefined]);
+});

@@ -9,6 +9,8 @@ import type { Log } from '../../base/index.ts';
 import type { Entry, Store, Watch, WatchEvent } from '../../kvstore/index.ts';
 import { deleteRules, isDeclared, mergeRules, parsePolicy, selectRules } from '../../policy/index.ts';
 import type { Rule } from '../../policy/index.ts';
+import { correctedRules, correctionWarning, MEANING } from './corrections.ts';
+import type { PolicyFile } from './large-files.ts';
 
 /** The part of the store that is used here. */
 export interface PolicyRecords {
@@ -31,7 +33,7 @@ export interface PolicyPlan {
   imported: readonly Rule[];
 }
 
-type Files = { name: string; text: string }[];
+type Files = readonly PolicyFile[];
 type Changed = { revision: number; count: number };
 type Imported = { revision: number; imported: readonly Rule[] };
 
@@ -59,6 +61,8 @@ export class PolicyRepository {
    */
   #followed = 0;
   #problem: string | undefined;
+  /** Stored rules that have another meaning in this version. An import replaces the objects, which ends the warning. */
+  #corrected: ReadonlySet<Rule> = new Set();
   /** Whether this process has received the policy of the cluster. */
   isCaughtUp = false;
   /** Called when another revision is in force. */
@@ -70,9 +74,9 @@ export class PolicyRepository {
     this.#log = options.log;
   }
 
-  /** The reason why the cluster's policy is not in force on this host. */
+  /** The reason why the cluster's policy is not in force on this host, or a warning about corrected rules. */
   get problem(): string | undefined {
-    return this.#problem;
+    return this.#problem ?? correctionWarning(this.#state.rules, this.#corrected);
   }
 
   get revision(): number {
@@ -86,7 +90,9 @@ export class PolicyRepository {
   /** Restores the policy from before a restart. */
   async load(): Promise<void> {
     const record = await this.#records.get(KEY);
-    if (record !== undefined) this.#state = record.value as PolicyState;
+    const { meaning, ...state } = (record?.value ?? this.#state) as PolicyState & { meaning?: number };
+    this.#state = state;
+    this.#corrected = new Set(correctedRules(state.rules, meaning));
     this.#target.apply(this.#state.rules, this.#state.revision);
   }
 
@@ -133,7 +139,9 @@ export class PolicyRepository {
    * POLICY_INVALID for the first error.
    */
   parse(files: Files): Rule[] {
-    return files.flatMap((file) => parsePolicy(file.text, file.name)).filter((rule) => !isDeclared(rule));
+    return files
+      .flatMap((file) => file.rules ?? parsePolicy(file.text, file.name))
+      .filter((rule) => !isDeclared(rule));
   }
 
   /** Returns the rules that have all of `labels`. */
@@ -192,7 +200,7 @@ export class PolicyRepository {
     const next = { revision: this.#state.revision + 1, rules };
     this.#target.apply(rules, next.revision);
     try {
-      await this.#records.put(KEY, next);
+      await this.#store(next);
     } catch (error) {
       this.#target.apply(this.#state.rules, this.#state.revision);
       throw error;
@@ -234,6 +242,12 @@ export class PolicyRepository {
       if (isDeepStrictEqual(found?.value, next)) return true;
       throw error;
     }
+  }
+
+  /** Writes the policy to the store of this host. Omits `meaning` as long as the next start has to warn again. */
+  #store(state: PolicyState): Promise<unknown> {
+    const isConfirmed = !state.rules.some((rule) => this.#corrected.has(rule));
+    return this.#records.put(KEY, isConfirmed ? { ...state, meaning: MEANING } : state);
   }
 
   #install(state: PolicyState): void {
@@ -288,7 +302,7 @@ export class PolicyRepository {
   /** Never rejects: the shared store has the policy. */
   async #keepCopy(state: PolicyState): Promise<void> {
     try {
-      await this.#records.put(KEY, state);
+      await this.#store(state);
     } catch (error) {
       this.#log?.warn('cannot keep a copy of the policy', { reason: describeError(error) });
     }

@@ -1,0 +1,26 @@
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import { UserError } from '../../base/index.ts';
+import { parsePolicy } from '../../policy/index.ts';
+import { parseIfLarge } from './large-files.ts';
+
+const RULES = Array.from(
+  { length: 1500 },
+  (_, at) => `- {endpointSelector: {matchLabels: {id: a${at}}}, ingress: [{}]}\n`,
+).join('');
+
+test('a thread parses large files to the same rules', async () => {
+  const files = [RULES, '{endpointSelector: {}, egress: [{}]}'].map((text) => ({ name: 'f', text }));
+  assert.deepEqual(
+    (await parseIfLarge(files)).map(({ rules }) => rules),
+    files.map(({ text }) => parsePolicy(text, 'f')),
+  );
+});
+
+test('an error in a large file has its code and position', async () => {
+  await assert.rejects(
+    parseIfLarge([{ name: 'f', text: `${RULES}- ingres: []` }]),
+    (error) =>
+      error instanceof UserError && error.code === 'POLICY_INVALID' && error.message.startsWith('f:1501:'),
+  );
+});

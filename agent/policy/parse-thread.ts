@@ -1,0 +1,21 @@
+/** The thread that parses large policy files. It sends a ParseResult and ends. */
+import { parentPort, workerData } from 'node:worker_threads';
+import { type api, UserError } from '../../base/index.ts';
+import { parsePolicy } from '../../policy/index.ts';
+
+/** For each file its rules, each as JSON so that the receiver can decode them in steps; or the first error. */
+export type ParseResult = { files: string[][] } | { code: string; message: string };
+
+function parseAll(files: readonly api.PolicySource[]): ParseResult {
+  try {
+    return {
+      files: files.map(({ name, text }) => parsePolicy(text, name).map((rule) => JSON.stringify(rule))),
+    };
+  } catch (error) {
+    if (error instanceof UserError) return { code: error.code, message: error.message };
+    throw error;
+  }
+}
+
+// oxlint-disable-next-line unicorn/require-post-message-target-origin -- a thread has no origin
+parentPort?.postMessage(parseAll(workerData as api.PolicySource[]));
