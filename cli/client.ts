@@ -10,12 +10,14 @@ const RESPONSE_TIMEOUT_MS = 60_000;
 /** Query parameters. Undefined ones are omitted; an array becomes a repeated parameter. */
 export type Query = Record<string, string | number | readonly string[] | undefined>;
 
-interface Call {
+export interface Call {
   method?: 'GET' | 'PUT' | 'POST' | 'PATCH' | 'DELETE';
   query?: Query;
   body?: unknown;
   /** Longest time without data; 0 for a stream. */
   timeoutMs?: number;
+  /** For a change: how to learn whether it took effect if no response arrives. */
+  outcomeHint?: string;
 }
 
 /** Returns the socket path of an address: unix:///path or /path. */
@@ -74,7 +76,7 @@ export class Client {
 
   async #open(path: string, call: Call, signal?: AbortSignal): Promise<IncomingMessage> {
     const { request } = process.getBuiltinModule('node:http'); // see base/http.ts
-    const { method = 'GET', query, body, timeoutMs = RESPONSE_TIMEOUT_MS } = call;
+    const { method = 'GET', query, body, timeoutMs = RESPONSE_TIMEOUT_MS, outcomeHint: hint } = call;
     const options: RequestOptions = {
       socketPath: this.#socketPath,
       agent: false,
@@ -85,9 +87,9 @@ export class Client {
     return new Promise((resolve, reject) => {
       const outgoing = request(signal === undefined ? options : { ...options, signal }, resolve);
       outgoing.on('timeout', () =>
-        outgoing.destroy(new CommandError(`weir agent at ${this.#socketPath} does not respond`)),
+        outgoing.destroy(new CommandError(`weir agent at ${this.#socketPath} does not respond`, { hint })),
       );
-      outgoing.on('error', (error) => reject(this.#unreachable(error)));
+      outgoing.on('error', (error) => reject(this.#unreachable(error, hint)));
       if (body !== undefined) outgoing.setHeader('content-type', 'application/json');
       outgoing.end(body === undefined ? undefined : JSON.stringify(body));
     });
@@ -111,7 +113,7 @@ export class Client {
     });
   }
 
-  #unreachable(error: Error): Error {
+  #unreachable(error: Error, outcomeHint: string | undefined): Error {
     if (error instanceof CommandError) return error;
     const { code } = error as NodeJS.ErrnoException;
     if (code === 'ENOENT' || code === 'ECONNREFUSED') {
@@ -120,6 +122,10 @@ export class Client {
     }
     if (code === 'EACCES')
       return new CommandError(`no permission to open ${this.#socketPath}`, { hint: 'run it as root' });
+    if (code === 'ECONNRESET' && outcomeHint !== undefined)
+      return new CommandError(`weir agent at ${this.#socketPath} has stopped before it responded`, {
+        hint: outcomeHint,
+      });
     return new CommandError(`cannot connect to weir agent at ${this.#socketPath}: ${error.message}`);
   }
 }

@@ -6,6 +6,26 @@ import { CommandError, usage } from '../command-error.ts';
 import type { Io } from '../io.ts';
 
 const POLICY_FILE = /^[^.].*\.(json|ya?ml)$/i;
+const MIB = 1024 * 1024;
+/** The agent's limit for a request. */
+const MAX_BYTES = 16 * MIB;
+
+function requireSize(bytes: number, what: string): void {
+  if (bytes <= MAX_BYTES) return;
+  const size = (Math.ceil((bytes / MIB) * 10) / 10).toFixed(1);
+  throw new CommandError(`${what} ${size} MiB, but the limit is ${MAX_BYTES / MIB} MiB`, {
+    hint: 'split the rules, and import one part at a time',
+  });
+}
+
+/** Reads UTF-8, or UTF-16 with a byte order mark, which Windows PowerShell writes. */
+async function readText(path: string): Promise<string> {
+  requireSize((await stat(path)).size, `${path} has`);
+  const bytes = await readFile(path);
+  const mark = bytes.length % 2 === 0 ? bytes.toString('hex', 0, 2) : '';
+  if (mark === 'feff') bytes.swap16();
+  return mark === 'feff' || mark === 'fffe' ? bytes.toString('utf16le', 2) : bytes.toString('utf8');
+}
 
 /** Returns the policy files in a folder and its subfolders, sorted by path. Ignores hidden files. */
 async function filesUnder(folder: string): Promise<string[]> {
@@ -24,7 +44,7 @@ async function read(path: string): Promise<api.PolicySource[]> {
     throw new CommandError(`no policy files in ${path}`, {
       hint: 'their names must end in .json, .yaml or .yml',
     });
-  return Promise.all(paths.map(async (name) => ({ name, text: await readFile(name, 'utf8') })));
+  return Promise.all(paths.map(async (name) => ({ name, text: await readText(name) })));
 }
 
 const REASONS: Record<string, string> = {
@@ -37,7 +57,10 @@ const REASONS: Record<string, string> = {
 export async function readPolicyFiles(paths: string[], io: Io): Promise<api.PolicySource[]> {
   const duplicate = paths.find((path, at) => paths.indexOf(path) !== at);
   if (duplicate !== undefined) throw usage(`${duplicate} is given twice`, 'give each source once');
-  return (await Promise.all(paths.map((path) => readSource(path, io)))).flat();
+  const files = (await Promise.all(paths.map((path) => readSource(path, io)))).flat();
+  const request: api.ImportRequest = { files, replaceAll: false };
+  requireSize(Buffer.byteLength(JSON.stringify(request)), 'encoded for the agent, the policy has');
+  return files;
 }
 
 async function readSource(path: string, io: Io): Promise<api.PolicySource[]> {

@@ -1,6 +1,7 @@
 /** weir policy: shows and changes the policy. */
 import { InvalidArgumentError, type Command } from 'commander';
 import type { api } from '../../base/index.ts';
+import type { Call } from '../client.ts';
 import { FAILED, usage } from '../command-error.ts';
 import type { Context } from '../context.ts';
 import { show, withOutput, type OutputOptions } from '../output/output.ts';
@@ -12,8 +13,10 @@ import { addTrace } from './policy-trace.ts';
 
 const SOURCES = 'file, folder with .json, .yaml and .yml files, or - for standard input';
 const GRACE_MS = 10_000;
-/** A preview compares all pairs of identities, which takes long on a large host. */
-const PREVIEW_MS = 120_000;
+/** A large policy takes minutes on a busy host, and a preview compares all pairs of identities. */
+const POLICY_MS = 30 * 60_000;
+const NOTICE_MS = 20_000;
+const OUTCOME = 'the change may still take effect: `weir policy get` shows the rules and their revision';
 
 interface ImportOptions extends OutputOptions {
   replaceAll?: boolean;
@@ -25,6 +28,21 @@ const revisionLine = ({ revision }: { revision: number }): string => `Revision: 
 function wholeNumber(text: string): number {
   if (!/^\d{1,15}$/.test(text)) throw new InvalidArgumentError('It must be a whole number.');
   return Number(text);
+}
+
+/** Changes the policy. If that takes long, tells the user that an interruption does not undo it. */
+async function change<T>(context: Context, command: Command, call: Call): Promise<T> {
+  const notice = setTimeout(
+    () => context.io.err(`Waiting for the agent. If you interrupt, ${OUTCOME}\n`),
+    NOTICE_MS,
+  );
+  try {
+    return await context
+      .client(command)
+      .call<T>('/v1/policy', { ...call, timeoutMs: POLICY_MS, outcomeHint: OUTCOME });
+  } finally {
+    clearTimeout(notice);
+  }
 }
 
 function addImport(group: Command, context: Context): void {
@@ -40,11 +58,11 @@ function addImport(group: Command, context: Context): void {
       const files = await readPolicyFiles(paths, context.io);
       const body: api.ImportRequest = { files, replaceAll: options.replaceAll === true };
       if (options.dryRun === true) {
-        const call = { method: 'POST', body, timeoutMs: PREVIEW_MS } as const;
+        const call = { method: 'POST', body, timeoutMs: POLICY_MS } as const;
         const preview = await context.client(command).call<api.PolicyPreview>('/v1/policy/preview', call);
         return show(context.io, options, preview, previewText);
       }
-      const answer = await context.client(command).call<api.Import>('/v1/policy', { method: 'PUT', body });
+      const answer = await change<api.Import>(context, command, { method: 'PUT', body });
       return show(context.io, options, answer, (now) => revisionLine(now) + reportText(now.rules));
     });
 }
@@ -57,7 +75,7 @@ function addValidate(group: Command, context: Context): void {
       const body: api.ImportRequest = { files: await readPolicyFiles(paths, context.io) };
       const answer = await context
         .client(command)
-        .call<api.Validation>('/v1/policy/validate', { method: 'POST', body });
+        .call<api.Validation>('/v1/policy/validate', { method: 'POST', body, timeoutMs: POLICY_MS });
       await show(
         context.io,
         options,
@@ -87,9 +105,7 @@ function addDelete(group: Command, context: Context): void {
     .action(async (labels: string[], options: OutputOptions & { all?: boolean }, command: Command) => {
       if (labels.length > 0 === (options.all === true)) throw usage('give either rule labels or --all');
       const query = options.all === true ? { all: 'true' } : { labels };
-      const revision = await context
-        .client(command)
-        .call<api.Revision>('/v1/policy', { method: 'DELETE', query });
+      const revision = await change<api.Revision>(context, command, { method: 'DELETE', query });
       await show(context.io, options, revision, revisionLine);
     });
 }
