@@ -16,6 +16,7 @@ import { openClusterContainers } from './cluster/traffic.ts';
 import { openDatapath } from './subsystems/datapath.ts';
 import { openDnsProxy } from './dns/dns-proxy.ts';
 import { openDockerDns } from './dns/docker-dns.ts';
+import { openDockerSocket } from './subsystems/docker-socket.ts';
 import { openDockerSync, openEndpoints } from './subsystems/endpoints.ts';
 import { openIdentities } from './subsystems/identities.ts';
 import { openLearnedNames } from './dns/learned-names.ts';
@@ -132,6 +133,7 @@ export class Agent {
       openDockerDns(environment, { ...parts, dnsRules }),
     );
     await this.#add('API', openApi(environment, parts, environment.settings));
+    await this.#add("Docker's API", openDockerSocket(environment, parts));
     await this.#add('plugin', openPlugin(environment, parts, dockerDns.prepare));
     const { states } = await this.#add('states of services', openServiceTasks(environment, parts));
     await this.#add('Docker events', openDockerSync(environment, { ...parts, states }));

@@ -8,6 +8,7 @@ import { lockFolder, Netlink } from '../kernel/index.ts';
 import { isListening } from './api/listen.ts';
 import { CALLS_FOLDER, NAMES_FILE, STORE_FILE } from './config/config.ts';
 import type { AgentConfig } from './config/config.ts';
+import { removeDockerSocket } from './subsystems/docker-socket.ts';
 
 /** Error codes of rmdir for a folder that is not empty or is a mount point. */
 const NOT_REMOVABLE = new Set(['ENOTEMPTY', 'EEXIST', 'EBUSY']);
@@ -31,6 +32,7 @@ export async function cleanUp(config: AgentConfig): Promise<string[]> {
     await tearDownHost(netlink);
     releasePorts(config.masqueradePorts);
     for (const path of [pins, config.pluginSocket]) rmSync(path, { recursive: true, force: true });
+    await removeDockerSocket(config);
     removeFiles(
       config.runDir,
       (name) => name === 'weir.sock' || name === CALLS_FOLDER || name.startsWith(NAMES_FILE),

@@ -8,6 +8,7 @@ import { connectRate } from './connect-rate.ts';
 import { convergence } from './convergence.ts';
 import { dnsDenial } from './dns-denial.ts';
 import { dnsRules } from './dns-rules.ts';
+import { dockerApi } from './docker-api.ts';
 import { dockerRun } from './docker-run.ts';
 import { dockerdRestart } from './dockerd-restart.ts';
 import { clusterFootprint, footprint } from './footprint.ts';
@@ -25,6 +26,7 @@ import { stream } from './stream.ts';
 
 const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   'docker-run': { run: dockerRun, rounds: 15 },
+  'docker-api': { run: dockerApi, rounds: 301 },
   'dockerd-restart': { run: dockerdRestart, rounds: 3 },
   'plugin-calls': { run: pluginCalls, rounds: 9 },
   stream: { run: stream, rounds: 21 },
@@ -47,7 +49,7 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
 /** Benchmarks that do not depend on the address family, or use IPv4 from outside. */
 const IPV4_ONLY = new Set([
   ...['dockerd-restart', 'plugin-calls', 'published-port', 'service', 'service-count', 'between-hosts'],
-  ...['cluster-footprint', 'convergence', 'dns-denial', 'dns-rules', 'outside-stream'],
+  ...['cluster-footprint', 'convergence', 'dns-denial', 'dns-rules', 'outside-stream', 'docker-api'],
 ]);
 
 const ARGUMENTS = {

@@ -39,3 +39,4 @@ export { Reconciler, type ReconcilerOptions } from './client/reconciler.ts';
 export { withinMs } from './client/time-limit.ts';
 export { LabelSync } from './labels/label-sync.ts';
 export { OwnLabels } from './labels/own-labels.ts';
+export * from './socket/index.ts';

@@ -7,5 +7,8 @@
 # Container labels that are part of the identity in policy rules (default: all labels except those of common tools):
 # labels: "team app !build"
 
+# Docker's API with the ports of weir networks, on /run/weir/docker.sock (on or off):
+# docker-api-proxy: on
+
 # Log level (debug, info, warn or error):
 # log-level: info

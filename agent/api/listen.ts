@@ -1,9 +1,9 @@
 /** Serves an app on a Unix socket that only root can open. */
 import { once } from 'node:events';
-import type { RequestListener, Server } from 'node:http';
-import { connect } from 'node:net';
+import type { RequestListener } from 'node:http';
+import { connect, type Server } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { mkdirSync } from 'node:fs';
+import { chmodSync, mkdirSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { HostError, http } from '../../base/index.ts';
@@ -56,7 +56,8 @@ export async function requireUnusedSocket(path: string): Promise<void> {
 /** Creates the folder of a socket. Throws HostError SOCKET_FAILED. */
 export function makeSocketFolder(path: string): void {
   try {
-    mkdirSync(dirname(path), { recursive: true });
+    // whatever the umask is: the mode of each socket decides who can open it
+    if (mkdirSync(dirname(path), { recursive: true }) !== undefined) chmodSync(dirname(path), 0o755);
   } catch (error) {
     throw new HostError('SOCKET_FAILED', `listen on ${path}`, { cause: error });
   }

@@ -50,6 +50,7 @@ test('has the documented defaults', () => {
     runDir: '/run/weir',
     pluginSocket: '/run/docker/plugins/weir.sock',
     dockerSocket: '/var/run/docker.sock',
+    dockerApiProxy: 'on',
     bpffs: '/sys/fs/bpf',
     scope: 'local',
     policyMode: 'default',

@@ -154,6 +154,12 @@ export const SETTINGS = {
     socketPath,
   ),
   dockerSocket: setting('<path>', "socket of Docker's API", '/var/run/docker.sock', socketPath),
+  dockerApiProxy: setting(
+    '<on|off>',
+    "serve Docker's API with the ports of weir networks, as docker.sock in --run-dir",
+    'on',
+    oneOf('on', 'off'),
+  ),
   bpffs: setting('<path>', 'BPF file system for maps and programs', '/sys/fs/bpf', directory),
   bpfMapSize: setting(
     '<map=n,...>',
