@@ -1,8 +1,10 @@
+import { NETWORK_LABEL } from '../../identity/index.ts';
 import type { Field } from './field.ts';
 import { parseIcmpRule } from './icmps.ts';
 import { parseCidrRange, parseCidrText, parseEntity } from './peers.ts';
 import { parseNameSelector } from './names.ts';
 import { parsePortRule } from './ports.ts';
+import { DNS_NAMES, DNS_NAMESPACES, isClusterDns } from '../resolve/cluster-dns.ts';
 import type { Direction } from '../resolve/entry.ts';
 import type { EgressItem, IcmpRule, IngressItem, LabelSelector, PortRule } from '../rule.ts';
 import { type Shape, members } from './shape.ts';
@@ -17,12 +19,11 @@ const INGRESS = {
 const EGRESS = {
   known: [
     ...(['toEndpoints', 'toRequires', 'toCIDR', 'toCIDRSet', 'toEntities', 'toFQDNs'] as const),
-    ...(['toPorts', 'icmps', 'authentication'] as const),
+    ...(['toServices', 'toPorts', 'icmps', 'authentication'] as const),
   ],
   unsupported: {
     togroups: 'groups are',
     tonodes: 'node selectors are',
-    toservices: 'services are',
     auth: 'authentication is',
   },
 } as const;
@@ -46,26 +47,46 @@ export function parseIngress(field: Field, peer: SelectorParser): IngressItem {
 
 export function parseEgress(field: Field, peer: SelectorParser): EgressItem {
   const parts = itemMembers(field, EGRESS);
+  const toEndpoints =
+    parts.toEndpoints?.list().map(peer) ?? (parts.toServices && parseServices(parts.toServices));
   return {
-    ...(parts.toEndpoints && { toEndpoints: parts.toEndpoints.list().map(peer) }),
+    ...(toEndpoints && { toEndpoints }),
     ...(parts.toRequires && { toRequires: parts.toRequires.list().map(peer) }),
     ...(parts.toCIDR && { toCIDR: parts.toCIDR.list().map(parseCidrText) }),
     ...(parts.toCIDRSet && { toCIDRSet: parts.toCIDRSet.list().map(parseCidrRange) }),
     ...(parts.toEntities && { toEntities: parts.toEntities.list().map(parseEntity) }),
     ...(parts.toFQDNs && { toFQDNs: parts.toFQDNs.list().map(parseNameSelector) }),
-    ...portsAndTypes(parts, 'egress'),
+    ...portsAndTypes(parts, 'egress', toEndpoints?.every(isClusterDns)),
   };
+}
+
+/** Accepts only the service of the cluster's DNS server, and returns the selector of its pods. */
+function parseServices(field: Field): LabelSelector[] {
+  const services = field.list();
+  if (services.length === 0 || !services.every(isDnsService))
+    field.fail('services are not supported yet', 'select their containers with toEndpoints');
+  return [{ matchLabels: { [NETWORK_LABEL]: 'kube-system', 'k8s-app': 'kube-dns' } }];
+}
+
+function isDnsService(field: Field): boolean {
+  if (!field.isObject() || field.names().join() !== 'k8sservice') return false;
+  const { k8sService = field } = members(field, { known: ['k8sService'] });
+  const { serviceName, namespace } = members(k8sService, { known: ['serviceName', 'namespace'] });
+  return DNS_NAMES.includes(serviceName?.text() ?? '') && DNS_NAMESPACES.includes(namespace?.text() ?? '');
 }
 
 function portsAndTypes(
   parts: { toPorts?: Field; icmps?: Field },
   direction: Direction,
+  isToDns = false,
 ): {
   toPorts?: PortRule[];
   icmps?: IcmpRule[];
 } {
   return {
-    ...(parts.toPorts && { toPorts: parts.toPorts.list().map((port) => parsePortRule(port, direction)) }),
+    ...(parts.toPorts && {
+      toPorts: parts.toPorts.list().map((port) => parsePortRule(port, direction, isToDns)),
+    }),
     ...(parts.icmps && { icmps: parts.icmps.list().map(parseIcmpRule) }),
   };
 }

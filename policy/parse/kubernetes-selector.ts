@@ -1,10 +1,12 @@
 import { NETWORK_LABEL } from '../../identity/index.ts';
 import { type Field, quote } from './field.ts';
 import { readSelector } from './selector.ts';
+import { DNS_NAMESPACES } from '../resolve/cluster-dns.ts';
 import type { LabelSelector } from '../rule.ts';
 
 /** Label keys for the namespace of a pod, which weir translates to the Docker network. */
 const NAMESPACE_NAME = 'kubernetes.io/metadata.name';
+const NAME_COPIES = ['name', 'namespace', 'kubernetes.io/name'];
 const POD_NAMESPACE = 'io.kubernetes.pod.namespace';
 const NAMESPACE_LABELS = 'io.cilium.k8s.namespace.labels.';
 /**
@@ -21,9 +23,8 @@ export function readPodSelector(field: Field): LabelSelector {
   return readSelector(field, (value, written) => {
     // The source k8s means labels of the pod, which are labels of the container here.
     const key = written.replace(/^(k8s|any):/, '');
-    if (key === POD_NAMESPACE || key === NAMESPACE_LABELS + NAMESPACE_NAME) return NETWORK_LABEL;
-    if (key.startsWith(NAMESPACE_LABELS))
-      return rejectNamespaceLabel(value, key.slice(NAMESPACE_LABELS.length));
+    if (key === POD_NAMESPACE) return NETWORK_LABEL;
+    if (key.startsWith(NAMESPACE_LABELS)) return namespaceKey(value, key.slice(NAMESPACE_LABELS.length));
     const missing = Object.hasOwn(NOT_ON_DOCKER, key) ? NOT_ON_DOCKER[key] : undefined;
     return missing === undefined
       ? key
@@ -48,12 +49,13 @@ export function readSubjects(field: Field, network: string | undefined): LabelSe
 
 /** Parses a namespace selector. Only the name of a namespace can be selected. */
 export function readNamespaceSelector(field: Field): LabelSelector {
-  return readSelector(field, (value, key) =>
-    key === NAMESPACE_NAME ? NETWORK_LABEL : rejectNamespaceLabel(value, key),
-  );
+  return readSelector(field, namespaceKey);
 }
 
-function rejectNamespaceLabel(field: Field, key: string): never {
+/** Also accepts the labels with which administrators repeat the name of the DNS server's namespace. */
+function namespaceKey(field: Field, key: string): string {
+  if (key === NAMESPACE_NAME) return NETWORK_LABEL;
+  if (NAME_COPIES.includes(key) && DNS_NAMESPACES.includes(field.text())) return NETWORK_LABEL;
   return field.fail(
     `${quote(key)} is a namespace label, which networks do not have`,
     `select networks by ${NAMESPACE_NAME}`,

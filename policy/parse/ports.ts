@@ -1,5 +1,6 @@
 import { type Field, quote } from './field.ts';
 import { nearestName, suggest } from '../nearest-name.ts';
+import { DNS_POD_PORT } from '../resolve/cluster-dns.ts';
 import type { Direction } from '../resolve/entry.ts';
 import type { NameSelector, PortRule, PortSpec, Protocol } from '../rule.ts';
 import { SERVICE_NAMES, servicePort } from '../service-name.ts';
@@ -20,14 +21,17 @@ const UNSUPPORTED_RULES = Object.fromEntries(
   ['http', 'kafka', 'l7', 'l7proto'].map((kind) => [kind, 'L7 rules are']),
 );
 const DNS_PORTS = ['53', 'domain'];
+/** Names of the ports of a Kubernetes cluster's DNS server. */
+const DNS_PORT_NAMES = ['dns', 'dns-tcp'];
 
-export function parsePortRule(field: Field, direction: Direction): PortRule {
+/** `isToDns` says that all peers of the item are the DNS server of a Kubernetes cluster. */
+export function parsePortRule(field: Field, direction: Direction, isToDns = false): PortRule {
   const { ports, rules } = members(field, { known: ['ports', 'rules'], unsupported: UNSUPPORTED });
   const specs = ports?.list().map(parsePort) ?? [];
   if (specs.length === 0)
     (ports ?? field).fail('has no ports', 'list ports as {port, protocol}, or remove toPorts');
   if (rules === undefined) return { ports: specs };
-  const dns = parseRules(rules, specs);
+  const dns = parseRules(rules, isToDns ? specs.filter(({ port }) => port !== String(DNS_POD_PORT)) : specs);
   if (direction === 'ingress') rules.fail('DNS rules apply to egress only', 'move them to egress');
   return { ports: specs, rules: { dns } };
 }
@@ -59,6 +63,7 @@ export function parsePortText(field: Field): string {
   }
   const name = text.toLowerCase();
   if (servicePort(name) !== undefined) return name;
+  if (DNS_PORT_NAMES.includes(name)) return '53';
   if (!/[a-z]/.test(name) || name.startsWith('0x')) {
     return field.fail(
       `${quote(text)} is not a valid port`,

@@ -145,7 +145,44 @@ const DNS = 'toPorts: [{ports: [{port: 53, protocol: UDP}]}]';
 const egress = (items: string, id = 'web'): string =>
   `{endpointSelector: {matchLabels: {id: ${id}}}, egress: [${items}]}`;
 
+const NAME = `{toFQDNs: [{matchName: api.example}], ${HTTPS}}`;
+const KUBE_DNS = 'toEndpoints: [{matchLabels: {k8s-app: kube-dns, "weir:network": kube-system}}]';
+const queries = (pattern: string): string =>
+  `toPorts: [{ports: [{port: 53}], rules: {dns: [{matchPattern: "${pattern}"}]}}]`;
+
+test('the DNS server of a Kubernetes cluster causes no warning about its labels', () => {
+  assert.deepEqual(warningsOn(`[${egress(`${NAME}, {${KUBE_DNS}, ${queries('*')}}`)}]`), []);
+});
+
 const EGRESS: { name: string; rules: string[]; lacksDns: boolean }[] = [
+  { name: 'a name alone', rules: [egress(NAME)], lacksDns: true },
+  {
+    name: 'a name on all ports',
+    rules: [egress('{toFQDNs: [{matchPattern: "*.example"}]}')],
+    lacksDns: true,
+  },
+  { name: 'a name and a CIDR', rules: [egress(`${NAME}, {toCIDR: [192.0.2.0/24]}`)], lacksDns: true },
+  {
+    name: 'a name and queries for others',
+    rules: [egress(`${NAME}, {${queries('*.test')}}`)],
+    lacksDns: true,
+  },
+  {
+    name: 'a name and queries for it',
+    rules: [egress(`${NAME}, {${queries('*.example')}}`)],
+    lacksDns: false,
+  },
+  {
+    name: 'a name and DNS of the world',
+    rules: [egress(`${NAME}, {toEntities: [world], ${DNS}}`)],
+    lacksDns: false,
+  },
+  { name: 'a name and all ports of kube-dns', rules: [egress(`${NAME}, {${KUBE_DNS}}`)], lacksDns: false },
+  {
+    name: 'a name, and default deny by another rule',
+    rules: [egress('{}'), `{endpointSelector: {}, egress: [${NAME}], enableDefaultDeny: {egress: false}}`],
+    lacksDns: true,
+  },
   {
     name: 'egress to HTTPS of the world',
     rules: [egress(`{toEntities: [world], ${HTTPS}}`)],
@@ -218,7 +255,7 @@ for (const { name, rules, lacksDns } of EGRESS) {
     if (found?.fix === undefined) return;
     const repaired = `[${rules.join()}, ${JSON.stringify(found.fix)}]`;
     assert.ok(
-      !warningsOn(repaired).some((message) => message.includes('external names')),
+      !warningsOn(repaired).some((message) => message.includes('cannot resolve')),
       'the suggested rule does not fix the warning',
     );
   });

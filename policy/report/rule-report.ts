@@ -1,6 +1,7 @@
 /** Reports how many endpoints each rule selects, and warns about likely mistakes. Warnings never change a verdict. */
 import { cidrContains, parseCidr } from '../../base/index.ts';
 import { NAME_LABEL } from '../../identity/index.ts';
+import { clusterDnsOf } from '../resolve/cluster-dns.ts';
 import type { CompiledPolicy, CompiledRule } from '../resolve/compile.ts';
 import { KnownLabels } from './known-labels.ts';
 import { NameResolution } from './name-resolution.ts';
@@ -40,7 +41,7 @@ export function reportRules(
       identities: subjects.length,
       warnings: [
         ...(subjects.length === 0 ? [SELECTS_NOTHING] : []),
-        ...labels.check(selectorsOf(rule)),
+        ...labels.check(containerSelectorsOf(rule)),
         ...names.check(compiled, subjects),
         ...rangeWarnings(rule, host.containerRanges),
         ...(host.hasOthers && [rule.ingress, rule.egress].some(isForWorldOnly) ? [OTHER_HOSTS] : []),
@@ -93,6 +94,12 @@ function selectorsOf(rule: Rule): LabelSelector[] {
     ...(item.fromRequires ?? item.toRequires ?? []),
   ]);
   return [rule.endpointSelector, ...peers];
+}
+
+/** Leaves out the selectors for the DNS server, which need no container. */
+function containerSelectorsOf(rule: Rule): LabelSelector[] {
+  const ofDns = new Set(itemsOf(rule).flatMap(clusterDnsOf));
+  return selectorsOf(rule).filter((selector) => !ofDns.has(selector));
 }
 
 /** Warns about CIDRs that cover container addresses: a CIDR never matches containers. */

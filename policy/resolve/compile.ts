@@ -1,6 +1,7 @@
 import { parseCidr } from '../../base/index.ts';
 import { RESERVED } from '../../identity/index.ts';
-import { type Direction, PEER_ANY, PEER_WORLD, type PortSet, type Verdict } from './entry.ts';
+import { clusterDnsOf, dnsPortsOf } from './cluster-dns.ts';
+import { type Direction, PEER_ANY, PEER_DNS, PEER_WORLD, type PortSet, type Verdict } from './entry.ts';
 import { EVERY_PORT, portSetsOf } from './item-ports.ts';
 import { NameSelectors } from './name-selectors.ts';
 import { nestedRanges } from './nested-ranges.ts';
@@ -18,7 +19,7 @@ import { Selector } from './selector.ts';
 
 /** The peers that an item matches, independent of which endpoints exist. */
 export interface PeerSpec {
-  /** Reserved identities and peer classes. */
+  /** Reserved identities and peer classes. PEER_DNS stands for the DNS servers of the subject. */
   ids: number[];
   /** Matches every endpoint on a network of the subject. */
   allOnNetwork: boolean;
@@ -37,6 +38,8 @@ export interface CompiledItem {
   ports: PortSet[];
   /** Selectors of the names that may be resolved; undefined if all may. */
   dns?: string[];
+  /** Set if the rule has no DNS names for this item: only the agent knows which servers it allows. */
+  isPlain?: true;
   /** The item as JSON, for traces. */
   text: string;
 }
@@ -128,8 +131,8 @@ function compileNew(rule: Rule, number: number): CompiledRule {
       ...(rule.ingress ?? []).map((item) => compileItem('allow', fromIngress(item), item)),
     ],
     egress: [
-      ...(rule.egressDeny ?? []).map((item) => compileItem('deny', fromEgress(item), item)),
-      ...(rule.egress ?? []).map((item) => compileItem('allow', fromEgress(item), item)),
+      ...(rule.egressDeny ?? []).flatMap((item) => compileEgress('deny', item)),
+      ...(rule.egress ?? []).flatMap((item) => compileEgress('allow', item)),
     ],
   };
   const enforces = {
@@ -163,6 +166,17 @@ function fromIngress(item: IngressItem): PeerFields {
 function fromEgress(item: EgressItem): PeerFields {
   const cidrs = item.toCIDRSet ?? item.toCIDR?.map((cidr) => ({ cidr }));
   return { endpoints: item.toEndpoints, cidrs, entities: item.toEntities, names: item.toFQDNs };
+}
+
+/** An item for the DNS server of a Kubernetes cluster gets a second one for the DNS servers of the container. */
+function compileEgress(verdict: Verdict, item: EgressItem): CompiledItem[] {
+  const compiled = compileItem(verdict, fromEgress(item), item);
+  if (clusterDnsOf(item).length === 0) return [compiled];
+  const names = compiled.dns === undefined && { dns: ['*'], isPlain: true as const };
+  return [
+    compiled,
+    { ...compiled, peers: { ...NO_PEERS, ids: [PEER_DNS] }, ports: dnsPortsOf(item), ...names },
+  ];
 }
 
 function compileItem(verdict: Verdict, fields: PeerFields, item: IngressItem | EgressItem): CompiledItem {

@@ -1,7 +1,7 @@
 import type { CompiledPolicy } from './compile.ts';
 import { decide, type Query } from './decide.ts';
 import { selectsName } from './dns-name.ts';
-import { PEER_ANY } from './entry.ts';
+import { PEER_ANY, PEER_DNS } from './entry.ts';
 import { type Peer, type PolicyContext, classOf } from './isolation.ts';
 import { resolve, SubjectPolicy } from './resolve.ts';
 
@@ -9,6 +9,8 @@ export interface NameQuery {
   /** The DNS server, and whether it is on a network of the subject. */
   server: Peer;
   sameNetwork: boolean;
+  /** Whether Docker has not configured this server for the subject. */
+  isForeign?: boolean;
   /** IANA number. */
   protocol: number;
   /** Port of the server, if port 53 of the host or of a service leads to another one. Rules for both ports count. */
@@ -22,12 +24,14 @@ export interface NameQuery {
 export function resolvableNames(
   policy: CompiledPolicy,
   subject: Peer,
-  { server, sameNetwork, protocol, port }: NameQuery,
+  { server, sameNetwork, isForeign = false, protocol, port }: NameQuery,
   context: PolicyContext,
 ): string[][] {
   const subjectPolicy = new SubjectPolicy(policy, subject, [server], context);
   const ids = [server.id, classOf(server, sameNetwork), PEER_ANY];
-  return subjectPolicy.namesAt(ids, protocol, port);
+  const lists = subjectPolicy.namesAt(isForeign ? ids : [...ids, PEER_DNS], protocol, port);
+  // without default deny, any server may answer
+  return isForeign && lists.length > 0 && subjectPolicy.listsNames ? [[]] : lists;
 }
 
 /** Whether the lists of `resolvableNames` allow a name. */

@@ -38,3 +38,8 @@ function selectsLabel(pattern: string, label: string): boolean {
   }
   return at <= label.length - last.length;
 }
+
+/** Returns a name that a selector selects, and no narrower one does. */
+export function exampleOf(selector: string): string {
+  return selector.replace(/^\*\*\./, '_._.').replaceAll('*', '_');
+}

@@ -175,10 +175,16 @@ export class SubjectPolicy {
     return [...names].map((name) => this.rules.filter(({ rule }) => rule.layer === name));
   }
 
-  /** Whether a rule contains DNS names, so that the agent has to handle the queries. */
+  /** Whether a rule contains DNS names or the container's DNS servers, so that the agent has to handle the queries. */
   get hasNames(): boolean {
     const items = this.rules.flatMap((rule) => rule.items.egress);
     return items.some(({ dns, peers }) => dns !== undefined || peers.names.length > 0);
+  }
+
+  /** Whether a rule lists DNS names, so that no server may answer but those of the container. */
+  get listsNames(): boolean {
+    const items = this.rules.flatMap((rule) => rule.items.egress);
+    return items.some(({ dns, isPlain, peers }) => (dns !== undefined && !isPlain) || peers.names.length > 0);
   }
 
   /** See `resolvableNames`. `ids` are the identity of the DNS server and its classes. Default rules do not apply. */

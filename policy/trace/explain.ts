@@ -1,6 +1,6 @@
 import type { CompiledItem, CompiledPolicy, CompiledRule } from '../resolve/compile.ts';
 import type { Decision } from '../resolve/decide.ts';
-import { PEER_ANY, entryCovers } from '../resolve/entry.ts';
+import { PEER_ANY, PEER_DNS, entryCovers } from '../resolve/entry.ts';
 import { type PolicyContext, classOf, isOtherMachine } from '../resolve/isolation.ts';
 import { SubjectPolicy } from '../resolve/resolve.ts';
 import { formatLabels } from './trace-peers.ts';
@@ -155,6 +155,7 @@ function explainItem(
   const covered = probes.filter((probe) => coversProbe(item, probe)).map((probe) => probe.text);
   const ports = covered.length === 0 ? 'none of the ports' : covered.join(', ');
   const verb = item.verdict === 'allow' ? 'Allows' : 'Denies';
+  if (peers.has(PEER_DNS)) return [`      the peer also stands for the container's DNS servers, on port 53`];
   return [
     `    ${verb} ${item.text}`,
     `      the peer ${isPeer ? 'matches' : 'does not match'}; covers ${ports}`,

@@ -1,4 +1,5 @@
 import type { CidrIdentities } from '../../identity/index.ts';
+import { exampleOf } from '../resolve/dns-name.ts';
 import type { Peer } from '../resolve/isolation.ts';
 import type { NameSelectors } from '../resolve/name-selectors.ts';
 
@@ -46,9 +47,4 @@ export class NamedPeers {
     this.#byId.set(id, peer);
     return peer;
   }
-}
-
-/** Returns a name that a selector selects, and no narrower one does. */
-function exampleOf(selector: string): string {
-  return selector.replace(/^\*\*\./, '_._.').replaceAll('*', '_');
 }

@@ -1,0 +1,79 @@
+/**
+ * Recognizes the DNS server of a Kubernetes cluster as a peer. Docker has no such container, so this peer also stands for
+ * the DNS servers that Docker has configured for the selected container.
+ */
+import { NETWORK_LABEL } from '../../identity/index.ts';
+import type { EgressItem, LabelSelector } from '../rule.ts';
+import { DNS_PORT, DNS_PROTOCOLS, entryCovers, type PortSet } from './entry.ts';
+import { portSetsOf } from './item-ports.ts';
+import { type Requirement, requirementsOf } from './selector.ts';
+
+export const DNS_NAMESPACES = ['kube-system', 'openshift-dns'];
+export const DNS_NAMES = ['kube-dns', 'coredns', 'rke2-coredns', 'node-local-dns', 'nodelocaldns'];
+/** The port of the pods on OpenShift, which rules have instead of that of the service. */
+export const DNS_POD_PORT = 5353;
+
+/** Labels that only the DNS server has, in whichever namespace. */
+const OWN_LABELS = new Map([
+  ['k8s-app', DNS_NAMES],
+  ['dns.operator.openshift.io/daemonset-dns', ['default']],
+  ['eks.amazonaws.com/component', DNS_NAMES],
+]);
+/** Containers can have the further ones for other reasons, so they count only in a namespace of the server. */
+const LABELS = new Map([
+  ...OWN_LABELS,
+  [NETWORK_LABEL, DNS_NAMESPACES],
+  ...['app', 'app.kubernetes.io/name', 'app.kubernetes.io/instance'].map((key) => [key, DNS_NAMES] as const),
+  ['kubernetes.io/name', ['CoreDNS', 'KubeDNS']],
+]);
+
+/** Returns the selectors of an item that stand for the DNS server. */
+export function clusterDnsOf(item: EgressItem): LabelSelector[] {
+  const { toEndpoints = [], toPorts = [] } = item;
+  const hasDnsPort = toPorts.some(({ ports }) =>
+    ports.some(({ port, endPort }) => port === '53' && !endPort),
+  );
+  const found = toEndpoints.filter((each) => isClusterDns(each) || (hasDnsPort && isEveryNamespace(each)));
+  return found.length > 0 && dnsPortsOf(item).length > 0 ? found : [];
+}
+
+/** Returns port 53 of each protocol with which an item reaches the DNS server. */
+export function dnsPortsOf(item: EgressItem): PortSet[] {
+  const sets = portSetsOf(item);
+  const covers = (protocol: number, port: number): boolean =>
+    sets.length === 0 || sets.some((set) => entryCovers(set, { protocol, port, portBits: 16 }));
+  const hasPodPort = (protocol: number): boolean =>
+    sets.some((set) => set.protocol === protocol && set.port === DNS_POD_PORT && set.portBits === 16);
+  return DNS_PROTOCOLS.filter((protocol) => covers(protocol, DNS_PORT) || hasPodPort(protocol)).map(
+    (protocol) => ({ protocol, port: DNS_PORT, portBits: 16 }),
+  );
+}
+
+/** Whether a selector names the DNS server or its namespace, and has no condition that excludes the server. */
+export function isClusterDns(selector: LabelSelector): boolean {
+  const all = requirementsOf(selector);
+  const isNamed = all.some((each) => each.operator === 'In' && OWN_LABELS.has(keyOf(each)) && isMet(each));
+  const isNamespace = ({ name, operator }: Requirement): boolean =>
+    name === NETWORK_LABEL && operator === 'In';
+  // a selector without a namespace has got that of its policy
+  return isNamed
+    ? all.every((each) => isNamespace(each) || isMet(each))
+    : all.some(isNamespace) && all.every(isMet);
+}
+
+function isEveryNamespace(selector: LabelSelector): boolean {
+  const all = requirementsOf(selector);
+  return all.length > 0 && all.every(({ name, operator }) => name === NETWORK_LABEL && operator === 'Exists');
+}
+
+function isMet(requirement: Requirement): boolean {
+  const { operator, values } = requirement;
+  const own = LABELS.get(keyOf(requirement));
+  if (operator === 'Exists' || operator === 'DoesNotExist')
+    return (own !== undefined) === (operator === 'Exists');
+  return (own ?? []).some((value) => values.has(value)) === (operator === 'In');
+}
+
+function keyOf({ name }: Requirement): string {
+  return name.replace(/^(any|k8s|container):/, '');
+}
