@@ -1,7 +1,7 @@
 /** Turns a raw datapath event into a flow with names, labels, reason and rule. */
 import type { api } from '../base/index.ts';
 import { CtState, DropReason, EventType } from '../bpf/index.ts';
-import { CT_STATES, DIRECTIONS, OBSERVATION_POINTS, POLICY_MATCHES } from './event.ts';
+import { CT_STATES, DIRECTIONS, DROP_NAME_LIMIT, OBSERVATION_POINTS, POLICY_MATCHES } from './event.ts';
 import type { FlowEvent } from './event.ts';
 import { hasPorts, icmpName, isIcmp, protocolName, tcpFlagNames } from './protocol.ts';
 
@@ -58,7 +58,8 @@ type Outcome = Pick<api.Flow, 'type' | 'verdict' | 'reason' | 'reasonCode'>;
 function outcomeOf(event: FlowEvent, names: FlowNames): Outcome {
   const code = event.reason;
   if (event.type === EventType.EVENT_DROP) {
-    return { type: 'drop', verdict: 'dropped', reason: names.dropReason(code), reasonCode: code };
+    const reason = code === DROP_NAME_LIMIT ? 'Too many addresses of DNS names' : names.dropReason(code);
+    return { type: 'drop', verdict: 'dropped', reason, reasonCode: code };
   }
   if (event.type === EventType.EVENT_TRACE) {
     const reason = OBSERVATION_POINTS[code] ?? `point ${code}`;
@@ -98,7 +99,9 @@ function summarize(
   const flags =
     flow.tcpFlags === undefined || flow.tcpFlags.length === 0 ? '' : ` ${flow.tcpFlags.join(', ')}`;
   const name = flow.dnsName === undefined ? '' : ` ${flow.dnsName}`;
-  return `${hostPort(source.ip, source.port)} -> ${hostPort(destination.ip, destination.port)} ${protocol}${flags}${name}`;
+  const ends = `${hostPort(source.ip, source.port)} -> ${hostPort(destination.ip, destination.port)}`;
+  // an address in a DNS answer has no protocol
+  return name !== '' && source.port === undefined ? ends + name : `${ends} ${protocol}${flags}${name}`;
 }
 
 /** Returns the flow of an event. */

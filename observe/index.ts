@@ -8,7 +8,7 @@
  * the flow has only its address and identity.
  */
 export { type ConnectionEnds, ConnectionLog, type SeenConnection } from './connections.ts';
-export type { FlowEvent } from './event.ts';
+export { DROP_NAME_LIMIT, type FlowEvent } from './event.ts';
 export type { FlowFilter } from './monitor/filter.ts';
 export type { FlowNames } from './flow.ts';
 export { Monitor } from './monitor/monitor.ts';

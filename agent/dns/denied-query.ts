@@ -1,7 +1,8 @@
 /** Reports DNS queries that are not allowed like packets that the datapath drops, or only audits. */
 import { DropReason, EventType, PolicyDirection } from '../../bpf/index.ts';
 import type { Endpoint } from '../../datapath/index.ts';
-import type { FlowEvent } from '../../observe/index.ts';
+import { RESERVED } from '../../identity/index.ts';
+import { DROP_NAME_LIMIT, type FlowEvent } from '../../observe/index.ts';
 import type { ClientPort } from '../../proxy/index.ts';
 
 export interface DeniedQuery {
@@ -12,6 +13,25 @@ export interface DeniedQuery {
   isAudited: boolean;
   client: ClientPort & { address: string; endpoint: Endpoint };
   server: { address: string; port: number; identity: number };
+}
+
+/** An address of an allowed name that a limit keeps from being allowed. */
+export interface RefusedAnswer {
+  name: string;
+  address: string;
+  client: { address: string; endpoint: Endpoint };
+}
+
+/** Returns the event of such an address, without the policy revision. It has no protocol and no ports. */
+export function refusedAnswerEvent({ name, address, client }: RefusedAnswer): Omit<FlowEvent, 'revision'> {
+  const ends = {
+    client: { ...client, port: 0, protocol: 0 },
+    server: { address, port: 0, identity: RESERVED.world },
+  };
+  return {
+    ...deniedQueryEvent({ name, direction: 'egress', isAudited: false, ...ends }),
+    reason: DROP_NAME_LIMIT,
+  };
 }
 
 /** Returns the event of a query, without the policy revision. */

@@ -4,6 +4,7 @@
  */
 import { dirname, join } from 'node:path';
 import { DnsRedirect, findSandbox } from '../../datapath/index.ts';
+import type { FlowEvent } from '../../observe/index.ts';
 import { DatagramProxy, DnsProxy } from '../../proxy/index.ts';
 import type { NameRules } from '../../proxy/index.ts';
 import { BugError } from '../../base/index.ts';
@@ -12,7 +13,7 @@ import { backgroundTasks } from '../subsystem.ts';
 import type { Environment, Subsystem } from '../subsystem.ts';
 import { endNamesOf } from '../views/observations.ts';
 import { endsOfQuery } from '../views/suggestions.ts';
-import { type DeniedQuery, deniedQueryEvent } from './denied-query.ts';
+import { deniedQueryEvent, refusedAnswerEvent } from './denied-query.ts';
 import { DnsRules, type DnsRulesOptions } from './dns-rules.ts';
 
 const DNS_PORT = 53;
@@ -43,12 +44,17 @@ export function openDnsProxy(
   const { names, object } = datapath;
   const sandboxes = join(dirname(config.dockerSocket), 'docker/netns');
   let redirect: DnsRedirect | undefined;
-  const onDenied = (query: DeniedQuery): void => {
+  const publish = (event: Omit<FlowEvent, 'revision'>): void => {
     if (monitor.subscribers === 0) return;
     const revision = revisions.revisionOf(object.maps.config.get(0)?.generation ?? 0);
-    monitor.publish({ ...deniedQueryEvent(query), revision });
+    monitor.publish({ ...event, revision });
   };
-  const rules = new DnsRules({ ...parts, onDenied, onUsed: recorderOf(parts) });
+  const rules = new DnsRules({
+    ...parts,
+    onDenied: (query) => publish(deniedQueryEvent(query)),
+    onLimit: (answer) => publish(refusedAnswerEvent(answer)),
+    onUsed: recorderOf(parts),
+  });
   const datagrams = new DatagramProxy({
     port: DNS_PORT,
     listen: (server) => {

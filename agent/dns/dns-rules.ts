@@ -6,7 +6,8 @@ import { acceptsQuery, isResolvable, resolvableNames, withRules } from '../../po
 import type { CompiledPolicy } from '../../policy/index.ts';
 import type { ClientPort, NameRules } from '../../proxy/index.ts';
 import type { PolicyLabels } from '../policy/labels.ts';
-import type { DeniedQuery } from './denied-query.ts';
+import { Aliases } from './aliases.ts';
+import type { DeniedQuery, RefusedAnswer } from './denied-query.ts';
 import { type DnsServer, serversAt } from './dns-server.ts';
 import type { LearnedNames } from './learned-names.ts';
 
@@ -22,6 +23,8 @@ export interface DnsRulesOptions {
   policyLabels: Pick<PolicyLabels, 'rulesOf'>;
   /** Called for each query that is not allowed. */
   onDenied: (query: DeniedQuery) => void;
+  /** Called with the first address of an answer that a limit keeps from being allowed. */
+  onLimit?: (answer: RefusedAnswer) => void;
   /** Called about once a second while queries of a client are forwarded to a server. */
   onUsed: (client: Endpoint, server: DnsServer, protocol: number) => void;
 }
@@ -35,15 +38,20 @@ interface Cached {
   rules: NameRules;
 }
 
-interface Query extends Omit<Cached, 'resolvedAt' | 'rules'> {
+interface Way {
   client: string;
   server: string;
   /** IANA number. */
   protocol: number;
+  /** Whether Docker would forward the query to this server. */
+  isOfDocker: boolean;
 }
+
+type Query = Way & Omit<Cached, 'resolvedAt' | 'rules'>;
 
 export class DnsRules {
   readonly #options: DnsRulesOptions;
+  readonly #aliases = new Aliases(() => monotonicClock.now());
   readonly #cache = new Map<string, Cached>();
 
   constructor(options: DnsRulesOptions) {
@@ -52,18 +60,19 @@ export class DnsRules {
 
   /** Returns undefined if no rule for the container with this address contains DNS names. */
   of(client: string, server: string, protocol: number): NameRules | undefined {
-    const { owner, rules } = this.#find(client, server, protocol) ?? {};
+    const { owner, rules } = this.#find({ client, server, protocol, isOfDocker: false }) ?? {};
     return owner && this.#options.datapath.enforcement.hasNames(owner.identity) ? rules : undefined;
   }
 
   /** Returns the rules for queries that the agent forwards from the host; undefined if the container does not exist. */
   ofForwarded(client: string, server: string, protocol: number): NameRules | undefined {
-    return this.#find(client, server, protocol)?.rules;
+    return this.#find({ client, server, protocol, isOfDocker: true })?.rules;
   }
 
-  #find(client: string, server: string, protocol: number): Pick<Cached, 'owner' | 'rules'> | undefined {
+  #find(way: Way): Pick<Cached, 'owner' | 'rules'> | undefined {
+    const { client, server, protocol, isOfDocker } = way;
     const { endpoints, enforcement } = this.#options.datapath;
-    const key = `${client} ${server} ${protocol}`;
+    const key = `${client} ${server} ${protocol} ${isOfDocker}`;
     const cached = this.#cache.get(key);
     if (cached !== undefined && this.#isValid(cached)) return cached;
     const endpoint = endpoints.list().find(({ addresses }) => addresses.includes(client));
@@ -71,7 +80,7 @@ export class DnsRules {
     if (endpoint === undefined || owner === undefined) return undefined;
     if (this.#cache.size >= MAX_CACHED) this.#cache.clear();
     const subject = { endpoint, owner, policy: enforcement.compiled };
-    const rules = this.#resolve({ client, server, protocol, ...subject });
+    const rules = this.#resolve({ ...way, ...subject });
     this.#cache.set(key, { ...subject, resolvedAt: monotonicClock.now(), rules });
     return { owner, rules };
   }
@@ -88,27 +97,33 @@ export class DnsRules {
 
   #resolve(query: Query): NameRules {
     const { client, endpoint, owner, policy, protocol, server } = query;
-    const { datapath, files, learnedNames, onDenied } = this.#options;
-    const isTrusted = files.dnsServers.of(owner.containerId).includes(server);
+    const { datapath, files, onDenied } = this.#options;
+    const isTrusted = query.isOfDocker || files.dnsServers.of(owner.containerId).includes(server);
     const [address = ''] = server.split('%'); // of a link-local address, without its device
     // any backend of a service can get the query, so the rules must allow all
     const servers = serversAt(datapath, address, protocol);
     const subject = { id: owner.identity, labels: owner.labels };
     const lists = servers.flatMap((each) => {
       const to = { server: each.peer, sameNetwork: isOnNetwork(owner, each), protocol, port: each.port };
-      return resolvableNames(policy, subject, to, datapath.enforcement.context);
+      return resolvableNames(policy, subject, { ...to, isForeign: !isTrusted }, datapath.enforcement.context);
     });
     const isOpen = servers.every((each) => this.#accepts(each, query, isTrusted));
-    // without default deny, any server may answer, but its addresses are not learned
-    const mayAnswer = isOpen && (isTrusted || lists.length === 0);
+    const isListed = (name: string): boolean => isResolvable(lists, name);
+    const aliasesOf = (name: string): string[] => this.#aliases.of(endpoint.key, name);
     const isAudited = (): boolean => isOpen && (owner.audit === true || datapath.audit);
     let domains: string[] | undefined;
     return {
       searchDomains: () => (domains ??= files.dnsServers.searchDomainsOf(owner.containerId)),
-      isAllowed: (name) => mayAnswer && isResolvable(lists, name),
+      isAllowed: (name) => isOpen && (isListed(name) || aliasesOf(name).some(isListed)),
       isAudited,
+      onAlias: (name, targets) => {
+        if (isTrusted) this.#aliases.add(endpoint.key, name, targets);
+      },
       onAnswer: (name, addresses, ttl) => {
-        if (isTrusted && !owner.noWorld) learnedNames.add(name, addresses, ttl, owner.containerId);
+        if (!isTrusted || owner.noWorld) return;
+        const aliases = aliasesOf(name);
+        const names = aliases.length === 0 || isListed(name) ? [name, ...aliases] : aliases;
+        for (const each of names) this.#learn(query, each, addresses, ttl);
       },
       onDenied: (name, port) =>
         onDenied({
@@ -120,6 +135,12 @@ export class DnsRules {
         }),
       onForwarded: this.#reporterOf(servers, query),
     };
+  }
+
+  #learn({ client, endpoint, owner }: Query, name: string, addresses: string[], ttl: number): void {
+    const { learnedNames, onLimit } = this.#options;
+    const [address] = learnedNames.add(name, addresses, ttl, owner.containerId);
+    if (address !== undefined) onLimit?.({ name, address, client: { address: client, endpoint } });
   }
 
   /** Returns a function that reports forwarded queries. The datapath sees only the host as their client. */

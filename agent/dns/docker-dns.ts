@@ -1,11 +1,13 @@
 /**
  * Answers DNS queries of containers in place of Docker's DNS server, where that bypasses the datapath: it may forward
- * queries from the host's network namespace, and forwards none from internal networks. Names of services would not
+ * queries from the host's network namespace, and forwards none from internal networks or without
+ * servers. Names of services would not
  * resolve then, DNS rules would allow nothing, and a container without any access could still send data in DNS queries.
  * All other containers keep Docker's server.
  */
 import { connect } from 'node:net';
 import { dirname, join } from 'node:path';
+import { monotonicClock } from '../../base/index.ts';
 import type { Task } from '../../base/index.ts';
 import {
   admitToDockerDns,
@@ -30,6 +32,8 @@ const UPDATE_MS = 1000;
 /** Time between attempts while a container starts, and their number. */
 const STARTING_MS = 50;
 const MAX_ATTEMPTS = 100;
+/** Time for the answers to queries that have waited for the labels of their container. */
+const HANDOVER_MS = 5000;
 
 interface Used extends Pick<Parts, 'datapath' | 'endpoints' | 'files'> {
   dnsRules: DnsRules;
@@ -45,12 +49,26 @@ interface Client {
   address: string;
   owner: Owner;
   hasRules: boolean;
+  /** Whether it has rules because its labels are not known yet. */
+  isWaiting: boolean;
+}
+
+interface Served {
+  client: Client;
+  /** Of the network namespace. */
+  path: string;
+  /** The servers that Docker queries from the host; undefined while Docker has stored no server at all. */
+  servers?: readonly string[] | undefined;
+  /** Undefined if the container keeps Docker's server. */
+  dns?: ContainerDns | undefined;
+  isProtected?: boolean;
+  /** When its labels were unknown for the last time. */
+  waitedAt?: number;
 }
 
 class DockerDns {
   readonly #options: DockerDnsOptions;
-  /** Undefined for containers that keep Docker's server. */
-  readonly #served = new Map<string, ContainerDns | undefined>();
+  readonly #served = new Map<string, Served>();
   /** Numbers of attempts for containers that start. */
   #attempts = new Map<string, number>();
   /** Network namespaces of containers that may not resolve all names. */
@@ -66,13 +84,13 @@ class DockerDns {
    */
   update(): boolean {
     const wanted = this.#wanted();
-    for (const [key, server] of this.#served) {
+    for (const [key, { dns }] of this.#served) {
       if (wanted.has(key)) continue;
-      server?.close();
+      dns?.close();
       this.#served.delete(key);
     }
     this.#attempts = new Map([...this.#attempts].filter(([key]) => wanted.has(key)));
-    const results = [...wanted].map(([key, client]) => this.#served.has(key) || this.#start(key, client));
+    const results = [...wanted].map(([key, client]) => this.#attempt(key, client));
     this.#admitOthers([...wanted.values()].filter(({ hasRules }) => hasRules));
     const error = results.find((result) => result instanceof KernelError);
     if (error !== undefined) throw error;
@@ -81,7 +99,7 @@ class DockerDns {
 
   /** Containers with DNS rules get no answers then, and all others those of Docker. */
   close(): void {
-    for (const server of this.#served.values()) server?.close();
+    for (const { dns } of this.#served.values()) dns?.close();
     this.#served.clear();
   }
 
@@ -109,15 +127,25 @@ class DockerDns {
       if (owner === undefined) continue;
       const [address = ''] = addresses;
       const hasRules = this.#hasRules(owner, address);
-      if (!hasRules && !datapath.names.isUsedBy(owner.groups)) continue;
       const sandbox = endpoints.sandboxOf(address);
       if (sandbox === undefined) continue;
+      const client = {
+        sandbox,
+        address,
+        owner,
+        hasRules,
+        isWaiting: hasRules && owner.identity === RESERVED.init,
+      };
+      if (!hasRules && !datapath.names.isUsedBy(owner.groups) && !this.#hasJustWaited(client)) continue;
       // rules allow no external name on an internal network, but on the container's other networks
-      if (!owner.noWorld || !clients.has(sandbox))
-        clients.set(sandbox, { sandbox, address, owner, hasRules });
+      if (!owner.noWorld || !clients.has(sandbox)) clients.set(sandbox, client);
     }
-    const keyOf = ({ sandbox, address, hasRules }: Client): string => `${sandbox} ${address} ${hasRules}`;
     return new Map([...clients.values()].map((client) => [keyOf(client), client]));
+  }
+
+  #hasJustWaited(client: Client): boolean {
+    const { waitedAt = -Infinity } = this.#served.get(keyOf(client)) ?? {};
+    return monotonicClock.now() - waitedAt < HANDOVER_MS;
   }
 
   /**
@@ -127,42 +155,64 @@ class DockerDns {
   #hasRules({ identity }: Owner, address: string): boolean {
     const { datapath, endpoints } = this.#options;
     const { enforcement } = datapath;
-    if (identity === RESERVED.init || enforcement.allowsDns(identity)) return false;
+    if (enforcement.allowsDns(identity)) return false;
     return enforcement.hasNames(identity) || !endpoints.isMixed(address);
   }
 
-  /** Returns false if Docker has not configured the network namespace yet, and the error if it fails. */
-  #start(key: string, client: Client): boolean | KernelError {
+  /** Returns false if Docker has not configured the network namespace or the labels are due, and the error if it fails. */
+  #attempt(key: string, client: Client): boolean | KernelError {
     const { files, sandboxes } = this.#options;
-    const path = findSandbox(sandboxes, client.sandbox);
-    const servers =
-      path === undefined ? undefined : files.dnsServers.hostServersOf(path, client.owner.containerId);
-    if (path === undefined || servers === undefined) {
-      const attempts = (this.#attempts.get(key) ?? 0) + 1;
-      this.#attempts.set(key, attempts);
-      return attempts > MAX_ATTEMPTS;
-    }
-    const keepsDocker = servers.length === 0 && !client.owner.noWorld;
+    const { containerId } = client.owner;
+    const known = this.#served.get(key);
+    const path = known?.path ?? findSandbox(sandboxes, client.sandbox);
+    if (path === undefined) return this.#isLate(key);
+    const servers = known?.servers ?? files.dnsServers.hostServersOf(path, containerId);
+    const isReady = servers !== undefined || this.#isLate(key) || files.dnsServers.hasNone(containerId);
+    if (!isReady && !client.isWaiting && known === undefined) return false;
+    const served = Object.assign(known ?? { path }, { client, servers });
+    this.#served.set(key, served);
     try {
-      if (client.hasRules && servers.length > 0) protectDockerDns(path, this.#options.datapath.object);
-      this.#served.set(key, keepsDocker ? undefined : this.#serve(path, client, servers));
-      return true;
+      this.#apply(served);
+      return isReady && (!client.isWaiting || this.#isLate(key));
     } catch (error) {
       if (error instanceof KernelError) return error;
       throw error;
     }
   }
 
-  #serve(path: string, { address, hasRules, owner }: Client, servers: readonly string[]): ContainerDns {
+  /** Counts an attempt. Returns whether Docker should have configured the network namespace by now. */
+  #isLate(key: string): boolean {
+    const attempts = (this.#attempts.get(key) ?? 0) + 1;
+    this.#attempts.set(key, attempts);
+    return attempts > MAX_ATTEMPTS;
+  }
+
+  /** Throws KernelError. */
+  #apply(served: Served): void {
+    const { client, path, servers, isProtected = false } = served;
+    const needsProtection = servers === undefined ? client.isWaiting : client.hasRules && servers.length > 0;
+    if (needsProtection && !isProtected) protectDockerDns(path, this.#options.datapath.object);
+    if (!needsProtection && isProtected) admitToDockerDns(path);
+    served.isProtected = needsProtection;
+    if (client.isWaiting) served.waitedAt = monotonicClock.now();
+    if (servers?.length === 0 && !client.owner.noWorld) {
+      served.dns?.close();
+      served.dns = undefined;
+    } else (served.dns ??= this.#serve(served)).resume();
+  }
+
+  #serve(served: Served): ContainerDns {
     const { datapath, dnsRules, files } = this.#options;
     const { agentSocket, endpoint } = datapath.object.maps;
+    const [{ path }, { address }] = [served, served.client];
     const groups = (): number[] => endpoint.get(address)?.groups ?? [];
     return new ContainerDns({
       sockets: replaceDockerDns(path, agentSocket),
-      isOfDocker: (name) => files.resolves(owner.containerId, name),
+      isOfDocker: (name) => files.resolves(served.client.owner.containerId, name),
+      isWaiting: () => served.client.isWaiting,
       resolve: (name) => datapath.names.resolve(name, groups()),
       routesOf: (protocol) =>
-        (hasRules ? servers : []).flatMap((server) => {
+        (served.client.hasRules ? (served.servers ?? []) : []).flatMap((server) => {
           const rules = dnsRules.ofForwarded(address, server, protocol);
           return rules === undefined ? [] : { server, rules };
         }),
@@ -172,6 +222,10 @@ class DockerDns {
         server === DOCKER_DNS ? connectToDockerDns(path, agentSocket) : connect({ host: server, port: PORT }),
     });
   }
+}
+
+function keyOf({ sandbox, address }: Client): string {
+  return `${sandbox} ${address}`;
 }
 
 /** `prepare` answers the queries of a container that starts now, from the first one on. */

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { silentLog } from '../../base/index.ts';
+import { ERRNO, MapFullError } from '../../kernel/index.ts';
 import { LearnedNames } from './learned-names.ts';
 
 const HOUR_MS = 3_600_000;
@@ -12,7 +13,13 @@ function rig(t: { after: (end: () => void) => void }) {
   const folder = mkdtempSync(join(tmpdir(), 'weir-names-'));
   t.after(() => rmSync(folder, { recursive: true }));
   const path = join(folder, 'names');
-  const state = { now: 0, connected: new Set<string>(), running: new Set<string>(), whileReading: () => {} };
+  const state = {
+    now: 0,
+    connected: new Set<string>(),
+    running: new Set<string>(),
+    whileReading: () => {},
+    mapSize: Infinity,
+  };
   /** "NAME ADDRESS" of everything that is allowed. */
   const allowed = new Set<string>();
   const open = (): LearnedNames =>
@@ -20,6 +27,8 @@ function rig(t: { after: (end: () => void) => void }) {
       path,
       enforcement: {
         addNames: (name, addresses) => {
+          if (allowed.size + addresses.length > state.mapSize)
+            throw new MapFullError('ipcache', 100, ERRNO.ENOSPC);
           for (const address of addresses) allowed.add(`${name} ${address}`);
         },
         removeNames: (removed) => {
@@ -31,6 +40,7 @@ function rig(t: { after: (end: () => void) => void }) {
         return Promise.resolve(state.connected);
       },
       running: () => state.running,
+      isInRules: (name) => name.endsWith('.example'),
       now: () => state.now,
       log: silentLog,
     });
@@ -169,4 +179,73 @@ test('allows the names that were known before a restart, except for an incomplet
   allowed.clear();
   open().load();
   assert.deepEqual([...allowed], ['api.example 198.51.100.1']);
+});
+
+/** Resolves a name to a new address each millisecond. Returns the addresses that were refused. */
+function rotate(
+  names: LearnedNames,
+  state: { now: number },
+  name: string,
+  range: [number, number],
+): string[] {
+  return Array.from({ length: range[1] - range[0] }, (_, at) => at + range[0]).flatMap((at) => {
+    state.now += 1;
+    return names.add(name, [`198.18.${at >> 8}.${at & 0xff}`], 60, 'bot');
+  });
+}
+
+test('at the limit of a container, the oldest expired addresses of its largest name make room', async (t) => {
+  const { state, allowed, open } = rig(t);
+  const names = open();
+  state.connected = new Set(['198.18.0.1']);
+  names.add('once.example', ['198.51.100.1'], 1, 'bot');
+  assert.deepEqual(rotate(names, state, 'bucket.example', [0, 8191]), []);
+  await names.collect();
+  state.now += 61_000;
+  names.add('bucket.example', ['198.18.0.2'], 60, 'bot');
+  assert.deepEqual(rotate(names, state, 'bucket.example', [8191, 9000]), []);
+  const isAllowed = (at: string): boolean => allowed.has(`bucket.example 198.18.${at}`);
+  assert.deepEqual(['0.0', '0.3'].filter(isAllowed), [], 'the oldest');
+  for (const at of ['0.1', '0.2', '16.0', '35.39'])
+    assert.ok(isAllowed(at), `connected, repeated or newer: ${at}`);
+  assert.ok(allowed.has('once.example 198.51.100.1'));
+  assert.ok(allowed.size <= 8192);
+  const before = [...allowed];
+  allowed.clear();
+  open().load();
+  assert.deepEqual([...allowed].sort(), before.sort(), 'after a restart');
+});
+
+test('a name is refused while no address has expired, and allowed again afterwards', (t) => {
+  const { state, open } = rig(t);
+  const names = open();
+  state.running = new Set(['bot']);
+  assert.deepEqual(rotate(names, state, 'bucket.example', [0, 8193]), ['198.18.32.0']);
+  assert.deepEqual(names.add('in-no-rule.test', ['198.51.100.1'], 60, 'bot'), []);
+  assert.deepEqual(
+    names.refused().map(({ name, address }) => `${name} ${address}`),
+    ['bucket.example 198.18.32.0'],
+  );
+  state.now += 60_000;
+  assert.deepEqual(rotate(names, state, 'bucket.example', [8192, 8193]), []);
+  assert.deepEqual(names.refused(), []);
+});
+
+test('addresses of names in no rule make room before they expire', (t) => {
+  const { state, open } = rig(t);
+  const names = open();
+  rotate(names, state, 'crawled.test', [0, 8192]);
+  assert.deepEqual(names.add('api.example', ['198.51.100.1'], 60, 'bot'), []);
+  assert.ok(names.has({ name: 'api.example', address: '198.51.100.1', container: 'bot' }));
+});
+
+test('in a full map, expired addresses of all containers make room', (t) => {
+  const { state, open } = rig(t);
+  const names = open();
+  Object.assign(state, { mapSize: 100, running: new Set(['bot', 'other']) });
+  rotate(names, state, 'bucket.example', [0, 100]);
+  assert.deepEqual(names.add('api.example', ['198.51.100.1'], 60, 'other'), ['198.51.100.1']);
+  assert.match(names.refused()[0]!.reason, /ipcache/);
+  state.now += 61_000;
+  assert.deepEqual(names.add('api.example', ['198.51.100.1'], 60, 'other'), []);
 });

@@ -6,11 +6,14 @@ import { join } from 'node:path';
 import { describeError, systemClock } from '../../base/index.ts';
 import type { Log } from '../../base/index.ts';
 import type { Datapath } from '../../datapath/index.ts';
+import { MapFullError } from '../../kernel/index.ts';
 import { NAMES_FILE } from '../config/config.ts';
 import type { Parts } from '../parts.ts';
 import { backgroundTasks } from '../subsystem.ts';
 import type { Environment, Subsystem } from '../subsystem.ts';
 import { LearnedNamesFile } from './learned-names-file.ts';
+import { NameRoom } from './name-room.ts';
+import { type RefusedName, RefusedNames } from './refused-names.ts';
 
 /** Time for which every address stays allowed after the end of its time to live. */
 const GRACE_MS = 600_000;
@@ -18,6 +21,8 @@ const COLLECT_MS = 60_000;
 const LONGEST_TTL_SECONDS = 86_400;
 /** Addresses that one container can add, so that it cannot fill the ipcache, which all containers share. */
 const MAX_PER_CONTAINER = 8192;
+/** Share of a limit from which on addresses may soon have to make room. */
+const CROWDED = 3 / 4;
 /** Expired addresses that a running container keeps: much software resolves names only when it starts. */
 const MAX_EXPIRED = 1000;
 
@@ -39,6 +44,8 @@ export interface LearnedNamesOptions {
   connected: () => Promise<ReadonlySet<string>>;
   /** Returns the IDs of the running containers. */
   running: () => ReadonlySet<string>;
+  /** Whether a rule allows the addresses of a name. Those of other names are known only for suggestions and events. */
+  isInRules: (name: string) => boolean;
   now: () => number;
   log: Log;
 }
@@ -50,12 +57,14 @@ export class LearnedNames {
   readonly #entries = new Map<string, LearnedName>();
   /** Numbers of entries by container. */
   readonly #counts = new Map<string, number>();
-  /** Whether the last addresses could not be allowed. Containers can cause thousands of such errors. */
-  #hasFailed = false;
+  readonly #room: NameRoom;
+  readonly #refused: RefusedNames;
 
   constructor(options: LearnedNamesOptions) {
     this.#options = options;
     this.#file = new LearnedNamesFile(options.path);
+    this.#room = new NameRoom({ ...options, graceMs: GRACE_MS });
+    this.#refused = new RefusedNames(options);
   }
 
   /** Allows the addresses that were known before a restart, also expired ones: a container may be connected to them. */
@@ -83,40 +92,40 @@ export class LearnedNames {
     return [...new Map(latest).values()];
   }
 
+  /** Returns the names of running containers whose last new addresses could not be allowed. */
+  refused(): RefusedName[] {
+    return this.#refused.list();
+  }
+
   /**
-   * Allows connections to the addresses of a name by the rules that contain it. They are in force when this returns.
-   * Addresses beyond the limit of the container are not allowed.
+   * Allows connections to the addresses of a name by the rules that contain it. They are in force when this returns. At a
+   * limit, expired addresses make room. Returns the addresses that rules would allow, but for which there is none.
    */
-  add(name: string, addresses: readonly string[], ttlSeconds: number, container: string): void {
-    const { now, enforcement, log } = this.#options;
-    const ttlMs = Math.min(ttlSeconds, LONGEST_TTL_SECONDS) * 1000;
-    const expires = now() + ttlMs + GRACE_MS;
-    const added = this.#withinLimit(
-      container,
-      addresses
-        .map((address) => ({ name, address, expires, container }))
-        .filter((entry) => this.#isNew(entry)),
-    );
-    if (added.length === 0) return;
+  add(name: string, addresses: readonly string[], ttlSeconds: number, container: string): string[] {
+    const validUntil = this.#options.now() + Math.min(ttlSeconds, LONGEST_TTL_SECONDS) * 1000;
+    const answer = addresses.map((address) => ({ name, address, expires: validUntil + GRACE_MS, container }));
+    for (const entry of answer) this.#room.renew(this.#entries.get(keyOf(entry)) ?? entry, validUntil);
+    const added = answer.filter((entry) => this.#isNew(entry));
+    if (added.length === 0) return [];
+    let reason = `a container can have ${MAX_PER_CONTAINER} addresses of DNS names that have not expired`;
     try {
-      enforcement.addNames(
-        name,
-        added.map(({ address }) => address),
-      );
-      this.#file.append(added);
-      for (const entry of added) this.#set(entry);
-      this.#hasFailed = false;
+      this.#allow(name, this.#withinLimit(container, added));
     } catch (error) {
-      if (!this.#hasFailed)
-        log.error('cannot allow the addresses of a name', { name, reason: describeError(error) });
-      this.#hasFailed = true;
+      reason = describeError(error);
     }
+    if (this.#entries.size > MAX_PER_CONTAINER * CROWDED) this.#room.watchConnections();
+    const refused = added.filter((entry) => !this.#isAllowed(entry));
+    if (refused.length === 0) this.#refused.delete(container, name);
+    else if (this.#options.isInRules(name)) this.#refused.add({ ...refused[0]!, reason });
+    else return [];
+    return refused.map(({ address }) => address);
   }
 
   /** Removes expired addresses that no container needs any more. */
   async collect(): Promise<void> {
     const unused = this.#unused();
-    const connected = unused.length > 0 ? await this.#options.connected() : new Set();
+    const isNeeded = unused.length > 0 || this.#entries.size > MAX_PER_CONTAINER * CROWDED;
+    const connected = isNeeded ? await this.#room.readConnections() : new Set();
     /** One entry for each address in use, whichever containers have resolved it. */
     const kept = new Map(
       unused.filter(({ address }) => connected.has(address)).map((entry) => [pairOf(entry), entry]),
@@ -155,14 +164,40 @@ export class LearnedNames {
     return known === undefined || known.expires < entry.expires - GRACE_MS;
   }
 
+  /** Whether any container has resolved the name to this address. */
+  #isAllowed(entry: LearnedName): boolean {
+    return this.has(entry) || [...this.#counts.keys()].some((container) => this.has({ ...entry, container }));
+  }
+
   /** Returns the entries that exist already, and others as long as the container has not reached its limit. */
   #withinLimit(container: string, entries: LearnedName[]): LearnedName[] {
-    const space = MAX_PER_CONTAINER - (this.#counts.get(container) ?? 0);
-    const isKnown = (entry: LearnedName): boolean => this.#entries.has(keyOf(entry));
-    const others = entries.filter((entry) => !isKnown(entry));
-    if (others.length <= space) return entries;
-    if (space > 0) this.#options.log.warn('a container has too many addresses of DNS names', { container });
-    return [...entries.filter(isKnown), ...others.slice(0, space)];
+    const space = (): number => Math.max(0, MAX_PER_CONTAINER - (this.#counts.get(container) ?? 0));
+    const others = entries.filter((entry) => !this.has(entry));
+    if (others.length > space()) this.#makeRoom(others.length, container);
+    return [...entries.filter((entry) => this.has(entry)), ...others.slice(0, space())];
+  }
+
+  #allow(name: string, entries: readonly LearnedName[]): void {
+    if (entries.length === 0) return;
+    const { enforcement } = this.#options;
+    const addresses = entries.map(({ address }) => address);
+    try {
+      enforcement.addNames(name, addresses);
+    } catch (error) {
+      if (!(error instanceof MapFullError) || !this.#makeRoom(entries.length)) throw error;
+      enforcement.addNames(name, addresses);
+    }
+    this.#file.append(entries);
+    for (const entry of entries) this.#set(entry);
+  }
+
+  /** Removes addresses of a container, or of all. Returns whether there were any. */
+  #makeRoom(count: number, container?: string): boolean {
+    const removed = this.#room.choose(this.#entries.values(), count, container);
+    if (removed.length === 0) return false;
+    this.#remove(removed);
+    this.#write();
+    return true;
   }
 
   #set(entry: LearnedName): void {
@@ -193,6 +228,7 @@ export function openLearnedNames(
     enforcement: datapath.enforcement,
     connected: async () => new Set((await datapath.conntrack.list()).map(({ destination }) => destination)),
     running: () => new Set(datapath.endpoints.list().map(({ owner }) => owner?.containerId ?? '')),
+    isInRules: (name) => datapath.enforcement.compiled.names.selecting(name).length > 0,
     now: () => systemClock.now(),
     log: log.child('dns'),
   });

@@ -55,7 +55,7 @@ const service: ServiceView = {
 };
 
 const parts: Parts = partsOf({
-  learnedNames: { all: () => [] },
+  learnedNames: { all: () => [], refused: () => [] },
   config: { nodeName: 'host1' },
   identities: { get: (id: number) => ({ labels: LABELS.get(id) }), list: () => [] },
   datapath: {

@@ -20,7 +20,7 @@ import { suggestionsOf } from './observations.ts';
 import { statusOf } from './status.ts';
 import { ClusterCommands } from '../cluster/commands.ts';
 import { nodeFacts } from './node.ts';
-import { isAudited, labelsOfParty, networkOfParty, resolvedParties } from './trace-party.ts';
+import { isAudited, labelsOfParty, networkOfParty, refusedAddress, resolvedParties } from './trace-party.ts';
 import { withBackend } from './trace-service.ts';
 import { VERSION } from '../version.ts';
 
@@ -244,7 +244,20 @@ function traceAddresses(parts: Parts, request: Required<api.TraceRequest>): api.
   const results = resolvedParties(parts, request.destination).map((destination) =>
     traceOf(parts, { ...request, destination }),
   );
-  return results.find(({ verdict }) => verdict === 'denied') ?? result;
+  return results.find(({ verdict }) => verdict === 'denied') ?? traceRefused(parts, request) ?? result;
+}
+
+/** Returns the trace of an address that is denied only because of a limit, if the destination has one. */
+function traceRefused(parts: Parts, request: Required<api.TraceRequest>): api.TraceResult | undefined {
+  const refused = refusedAddress(parts, request, endpointViews(parts));
+  if (refused === undefined) return undefined;
+  const result = traceOf(parts, { ...request, destination: { address: refused.address } });
+  if (result.verdict !== 'denied') return undefined;
+  const reason = `the rules allow the name, but not its new address ${refused.address}: ${refused.reason}`;
+  const lines = (result.lines ?? []).map((line) =>
+    line.startsWith('Reason: ') ? `Reason: ${reason}` : line,
+  );
+  return { ...result, reason, lines };
 }
 
 function traceOf(parts: Parts, request: Required<api.TraceRequest>): api.TraceResult {

@@ -46,6 +46,7 @@ function parts(change: Record<string, unknown> = {}): Parts {
     routing: 'vxlan' as Routing,
     hosts: {} as Record<string, Way>,
     unprotected: [] as string[],
+    refused: [] as { name: string; container: string; reason: string }[],
     ...change,
   };
   return partsOf({
@@ -75,6 +76,7 @@ function parts(change: Record<string, unknown> = {}): Parts {
     endpoints: { list: () => healthy.endpoints },
     policy: { revision: 12, rules: [RULE, RULE] },
     monitor: { subscribers: 1 },
+    learnedNames: { refused: () => healthy.refused },
     store: { probe: healthy.probe },
     supervisor: { failing: healthy.failing, rejections: healthy.rejections },
   });
@@ -211,4 +213,12 @@ test('waits at most one second for Docker', async (context) => {
   const status = statusOf(parts({ docker: hang }));
   context.mock.timers.tick(1_000);
   assert.equal((await status).components['docker']?.state, 'warning');
+});
+
+test('warns while a limit keeps addresses of an allowed name unreachable', async () => {
+  const endpoints = [{ state: 'ready', containerId: 'c1', containerName: 'bot' }];
+  const refused = [{ name: 'bucket.example', container: 'c1', reason: 'the limit' }];
+  const { policy } = (await statusOf(parts({ endpoints, refused }))).components;
+  assert.equal(policy?.state, 'warning');
+  assert.match(policy.message, /bot cannot reach new addresses of bucket.example: the limit/);
 });

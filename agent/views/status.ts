@@ -179,11 +179,23 @@ function unprotected({ files, networks, config }: Parts): string | undefined {
   return `rules in labels do not apply on networks of other drivers: disconnect ${names.join(', ')} from them`;
 }
 
+/** Warns about addresses of allowed DNS names that a limit keeps unreachable. */
+function refusedNames({ learnedNames, endpoints }: Parts): string | undefined {
+  const refused = learnedNames.refused();
+  const last = refused.at(-1);
+  if (last === undefined) return undefined;
+  const container = endpoints.list().find(({ containerId }) => containerId === last.container)?.containerName;
+  const others = refused.length > 1 ? ` and ${refused.length - 1} other names` : '';
+  return `${container ?? 'a container'} cannot reach new addresses of ${last.name}${others}: ${last.reason}`;
+}
+
 function policy(parts: Parts): api.Component {
   const { policy, config } = parts;
   const message = `revision ${policy.revision}, ${policy.rules.length} rules, mode ${config.policyMode}`;
   const excluded = excludedLabels(policy.rules, config.labels);
-  const warnings = [policy.problem, excluded, unprotected(parts)].filter((warning) => warning !== undefined);
+  const warnings = [policy.problem, excluded, unprotected(parts), refusedNames(parts)].filter(
+    (warning) => warning !== undefined,
+  );
   return { state: warnings.length > 0 ? 'warning' : 'ok', message: [message, ...warnings].join('; ') };
 }
 

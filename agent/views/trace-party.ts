@@ -45,6 +45,20 @@ export function resolvedParties(
     );
 }
 
+/** Returns an address of the destination's name that the source has resolved, but that a limit has kept from being allowed. */
+export function refusedAddress(
+  { learnedNames }: Parts,
+  { source, destination: { labels = [] } }: api.TraceRequest,
+  endpoints: readonly api.Endpoint[],
+): { address: string; reason: string } | undefined {
+  const containers = endpointsOf(source, endpoints).map(({ containerId }) => containerId);
+  const name = labels.length === 1 ? labels[0]?.toLowerCase() : undefined;
+  return learnedNames
+    .refused()
+    .filter(({ container }) => containers.length === 0 || containers.includes(container))
+    .find((each) => `fqdn:${each.name}` === name);
+}
+
 /** Returns the endpoints that are given by address, endpoint or container. */
 function endpointsOf(
   { endpoint, address }: api.TraceParty,

@@ -2,7 +2,13 @@
 import { basename, join } from 'node:path';
 import { readDnsServers } from './container-file.ts';
 import type { DockerFolderSource } from './docker-folder.ts';
-import { defaultDnsServers, isLoopback, PUBLIC_SERVERS, readSearchDomains } from './resolv-conf.ts';
+import {
+  defaultDnsServers,
+  hasNoServers,
+  isLoopback,
+  PUBLIC_SERVERS,
+  readSearchDomains,
+} from './resolv-conf.ts';
 import { databaseTime, readSandboxServers, type SandboxServers } from './sandbox-record.ts';
 
 /** Changes that follow each other closely can have the same time. */
@@ -36,15 +42,21 @@ export class DnsServers {
 
   /**
    * Returns the servers to which Docker forwards a container's queries from the host's network namespace: none if it
-   * forwards them from that of the container, and undefined while the container starts. `sandbox` is the path of its network
-   * namespace.
+   * forwards them from that of the container, and undefined while Docker has stored no server, as while the container
+   * starts. `sandbox` is the path of its network namespace, and `containerId` is empty if it is not known yet.
    */
   hostServersOf(sandbox: string, containerId: string): readonly string[] | undefined {
     const stored = this.#read().get(basename(sandbox));
     const folder = this.#folder()?.path;
     if (stored === undefined) return undefined;
-    const own = folder === undefined ? [] : readDnsServers(folder, containerId);
+    const own = folder === undefined ? [] : readDnsServers(folder, containerId || stored.containerId);
     return stored.isHost && own.length === 0 ? stored.servers : [];
+  }
+
+  /** Whether Docker has started a container without any server, as Docker 29 does if the host has none. */
+  hasNone(containerId: string): boolean {
+    const folder = this.#folder()?.path;
+    return folder !== undefined && hasNoServers(join(folder, 'containers', containerId, 'resolv.conf'));
   }
 
   searchDomainsOf(containerId: string): string[] {

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { defaultDnsServers, readSearchDomains } from './resolv-conf.ts';
+import { defaultDnsServers, hasNoServers, readSearchDomains } from './resolv-conf.ts';
 
 function find(files: Record<string, string>): string[] {
   return defaultDnsServers('/cmdline', (path) => files[path] ?? '');
@@ -37,4 +37,15 @@ test('reads search domains only from the start of a file, which a container can 
   const path = join(folder, 'resolv.conf');
   writeFileSync(path, `search Corp.example. lan . # old${'\n'.repeat(5000)}search late`);
   assert.deepEqual(readSearchDomains(path), ['corp.example', 'lan']);
+});
+
+test('knows that Docker has started a container without any DNS server', (context) => {
+  const folder = mkdtempSync(join(tmpdir(), 'weir-resolv-'));
+  context.after(() => rmSync(folder, { recursive: true }));
+  const path = join(folder, 'resolv.conf');
+  assert.equal(hasNoServers(path), false);
+  writeFileSync(path, 'nameserver 127.0.0.11\n# ExtServers: [host(192.0.2.53)]\n');
+  assert.equal(hasNoServers(path), false);
+  writeFileSync(path, 'nameserver 127.0.0.11\n# NO EXTERNAL NAMESERVERS DEFINED\n# Overrides: []\n');
+  assert.equal(hasNoServers(path), true);
 });

@@ -9,6 +9,8 @@ const BEHIND_STUB = '/run/systemd/resolve/resolv.conf';
 const MAX_BYTES = 4096;
 const MAX_DOMAINS = 32;
 const STUB = '127.0.0.53';
+/** Docker's comment in the resolv.conf of a container. */
+const NO_SERVERS = /^# NO EXTERNAL NAMESERVERS DEFINED$/m;
 /** Docker uses them if all servers of the host have loopback addresses. */
 export const PUBLIC_SERVERS = ['8.8.8.8', '8.8.4.4', '2001:4860:4860::8888', '2001:4860:4860::8844'] as const;
 
@@ -50,6 +52,11 @@ export function defaultDnsServers(flags?: string, read: (path: string) => string
   if (servers.length === 0) servers = serversIn(read(FILE));
   if (servers.length === 1 && servers[0] === STUB) servers = serversIn(read(BEHIND_STUB));
   return servers;
+}
+
+/** Whether Docker has noted in the resolv.conf of a container that it has no server to forward queries to. */
+export function hasNoServers(path: string): boolean {
+  return NO_SERVERS.test(readStart(path));
 }
 
 /** Returns the search domains in a resolv.conf, in lower case and without a dot at the end. */

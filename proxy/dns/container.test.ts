@@ -34,6 +34,8 @@ let server: Server;
 let port = 0;
 let hasEnded = false;
 let isBroken = false;
+let isWaiting = false;
+let dns: ContainerDns;
 
 /** Opens a socket in the container. */
 function reach<T>(socket: () => T): T {
@@ -85,10 +87,11 @@ before(async () => {
   datagrams = createSocket('udp4');
   await once(datagrams.bind(0, LOCAL), 'listening');
   server = createServer({ allowHalfOpen: true });
-  const dns = new ContainerDns({
+  dns = new ContainerDns({
     sockets: { datagrams, server },
     isOfDocker: (name) => name === 'db' || name === 'mock.example',
     resolve: (name) => (name === WEB ? [ADDRESSES['web']!] : undefined),
+    isWaiting: () => isWaiting,
     ...{ docker: DOCKER, port },
     routesOf: () => {
       if (isBroken) throw new Error('an unexpected state');
@@ -141,6 +144,28 @@ test('with DNS rules, the host’s server gets allowed names, and Docker only th
   assert.ok(learned.includes('api.example 198.51.100.2'));
   assert.equal(await ask('web'), 'web');
   assert.equal(await ask('other.example'), 'denied');
+});
+
+test('without labels, only queries that a rule allows are sent; the others wait for the labels', async () => {
+  [isRestricted, isWaiting] = [true, true];
+  const answered: string[] = [];
+  const udp = createSocket('udp4', (response) => answered.push(`udp ${sourceOf(response)}`));
+  const tcp = connect((server.address() as AddressInfo).port, LOCAL);
+  tcp.on('data', (bytes: Buffer) => answered.push(`tcp ${sourceOf(bytes.subarray(2))}`));
+  for (const name of ['link', 'api.example']) {
+    udp.send(query(name), datagrams.address().port, LOCAL);
+    tcp.write(framed(query(name)));
+  }
+  await Promise.all([once(udp, 'message'), once(tcp, 'data')]);
+  dns.resume();
+  assert.equal(await ask('api.example'), HOST);
+  assert.deepEqual(answered.splice(0).sort(), [`tcp ${HOST}`, `udp ${HOST}`]);
+  isWaiting = false;
+  dns.resume();
+  await Promise.all([once(udp, 'message'), once(tcp, 'data')]);
+  udp.close();
+  tcp.destroy();
+  assert.deepEqual(answered.sort(), [`tcp ${DOCKER}`, `udp ${DOCKER}`]);
 });
 
 test('asks the next server if one refuses a query or does not answer', async () => {

@@ -9,7 +9,7 @@ import type { Resolve } from './answer.ts';
 import { send } from './connection.ts';
 import { HEADER, isFailure, questionOf } from './message.ts';
 import { MessageSplitter } from './message-splitter.ts';
-import { type ClientPort, type NameRules, orIgnore, refuse, report } from './name-rules.ts';
+import { type ClientPort, type NameRules, orIgnore, passes, refuse, report } from './name-rules.ts';
 import { Upstreams } from './upstreams.ts';
 
 /** Limits the connections of one container. */
@@ -17,6 +17,8 @@ const MAX_CLIENTS = 512;
 /** Limits the connections to servers for one container. Further queries wait. */
 const MAX_SERVERS = 64;
 const MAX_WAITING = 4096;
+/** Limits the queries that wait for the labels of the container. Older ones get no answer. */
+const MAX_HELD = 64;
 /** As servers do for idle connections (RFC 7766). */
 const IDLE_MS = 30_000;
 /** Time after which the next server gets a query too. Clients wait for five seconds. */
@@ -36,6 +38,8 @@ export interface ContainerDnsOptions {
   /** Whether Docker itself resolves a name for the container. */
   isOfDocker: (name: string) => boolean;
   resolve: Resolve;
+  /** Whether the labels of the container are unknown. Queries that no rule allows wait for `resume` then. */
+  isWaiting?: () => boolean;
   /** Docker's DNS server, and the port of all servers. */
   docker: string;
   port: number;
@@ -58,6 +62,8 @@ export class ContainerDns {
   readonly #servers = new Set<Socket>();
   /** Send the queries that wait for a connection to a server. */
   readonly #waiting: (() => void)[] = [];
+  /** Handle the queries that wait for the labels of the container. */
+  readonly #held: (() => void)[] = [];
   readonly #upstreams: Upstreams;
   #isClosed = false;
 
@@ -85,10 +91,20 @@ export class ContainerDns {
     for (const socket of [...this.#clients.keys(), ...this.#servers]) socket.destroy();
   }
 
+  /** Handles the queries that have waited for the labels of the container, if these are known now. */
+  resume(): void {
+    if (this.#options.isWaiting?.() !== true) for (const handle of this.#held.splice(0)) orIgnore(handle);
+  }
+
+  #hold(handle: () => void): void {
+    if (this.#held.push(handle) > MAX_HELD) this.#held.shift();
+  }
+
   #handleDatagram(query: Buffer, port: number, reply: (response: Buffer) => void): void {
     if (query.length < HEADER) return;
     const result = this.#route(query, { port, protocol: PROTOCOL.UDP });
-    if (Buffer.isBuffer(result)) reply(result);
+    if (result === undefined) this.#hold(() => this.#handleDatagram(query, port, reply));
+    else if (Buffer.isBuffer(result)) reply(result);
     else this.#ask(query, result, reply);
   }
 
@@ -114,11 +130,13 @@ export class ContainerDns {
     this.#upstreams.send(query, { ...route, client: '', reply: onResponse });
   }
 
-  /** Returns the response to a query, or the servers that can answer it, in this order. */
-  #route(query: Buffer, client: ClientPort): Buffer | readonly Route[] {
-    const { docker, isOfDocker, resolve, routesOf } = this.#options;
+  /** Returns the response to a query, or the servers that can answer it, in this order; undefined if it has to wait. */
+  #route(query: Buffer, client: ClientPort): Buffer | readonly Route[] | undefined {
+    const { docker, isOfDocker, isWaiting, resolve, routesOf } = this.#options;
     const toDocker = [{ server: docker, rules: UNRESTRICTED }];
     const name = questionOf(query)?.name ?? '';
+    // not even Docker gets it, which forwards what it does not know
+    if (isWaiting?.() === true && !mayAsk(routesOf(client.protocol), name, client)) return undefined;
     if (isOfDocker(name)) return toDocker;
     const response = answerQuery(withLength(query), resolve);
     if (response !== undefined) return response.subarray(PREFIX);
@@ -153,7 +171,13 @@ export class ContainerDns {
     const query = message.subarray(PREFIX);
     const port = { port: client.remotePort ?? 0, protocol: PROTOCOL.TCP };
     const result = query.length < HEADER ? query : this.#route(query, port);
-    if (Buffer.isBuffer(result)) send(client, withLength(result), client);
+    if (result === undefined) {
+      this.#await(client, 1);
+      this.#hold(() => {
+        if (!client.destroyed) this.#handleMessage(message, client);
+        this.#await(client, -1);
+      });
+    } else if (Buffer.isBuffer(result)) send(client, withLength(result), client);
     else if (this.#waiting.length < MAX_WAITING) {
       this.#await(client, 1);
       this.#waiting.push(() => this.#forward(message, client, result));
@@ -210,6 +234,12 @@ export class ContainerDns {
       return undefined; // the container has ended
     }
   }
+}
+
+/** Whether the rules let any server get a query. Reports one that is not allowed. */
+function mayAsk(routes: readonly Route[], name: string, client: ClientPort): boolean {
+  const route = routes.find(({ rules }) => rules.isAllowed(name)) ?? routes[0];
+  return route !== undefined && passes(name, route.rules, client);
 }
 
 function withLength(message: Buffer): Buffer {

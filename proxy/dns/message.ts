@@ -15,7 +15,9 @@ const CHARACTERS = Array.from({ length: 256 }, (_, byte) => {
   return /[^!-~]|[.\\]/.test(character) ? `\\${String(byte).padStart(3, '0')}` : character.toLowerCase();
 });
 const POINTER = 0xc0;
-const TYPE = { A: 1, AAAA: 28 } as const;
+/** Limits the work for one message. Resolvers follow fewer aliases. */
+const MAX_ALIASES = 16;
+const TYPE = { A: 1, CNAME: 5, AAAA: 28 } as const;
 const SIZE = { 4: 4, 6: 16 } as const;
 const FLAG = {
   response: 0x8000,
@@ -81,29 +83,66 @@ export function withId(message: Buffer, id: number): Buffer {
   return copy;
 }
 
+/** A name for which the name of a question is an alias (CNAME), directly or through others. */
+export interface Target {
+  name: string;
+  /** The shortest time to live of the records that lead to it, in seconds. */
+  ttl: number;
+}
+
 export interface Answer {
   addresses: string[];
+  targets: Target[];
   /** The shortest time to live of all records, in seconds. */
   ttl: number;
 }
 
 /** Returns the addresses in the answer section of a response, including those of other names (CNAME). */
-export function answerOf(message: Buffer, { end }: Question): Answer {
-  const answer: Answer = { addresses: [], ttl: Infinity };
+export function answerOf(message: Buffer, { name, end }: Question): Answer {
+  const answer: Answer = { addresses: [], targets: [], ttl: Infinity };
+  const aliases = new Map<string | undefined, Target>();
   let at = end;
   for (let left = message.readUInt16BE(6); left > 0; left--) {
     const head = endOfName(message, at);
     if (head === undefined || head + RECORD_HEAD > message.length) break;
     const type = message.readUInt16BE(head);
-    const data = head + RECORD_HEAD;
+    const [start, data, ttl] = [at, head + RECORD_HEAD, message.readUInt32BE(head + 4)];
     at = data + message.readUInt16BE(data - 2);
     if (at > message.length) break;
     const size = type === TYPE.A ? SIZE[4] : type === TYPE.AAAA ? SIZE[6] : 0;
-    answer.ttl = Math.min(answer.ttl, message.readUInt32BE(head + 4));
+    answer.ttl = Math.min(answer.ttl, ttl);
+    const target = type === TYPE.CNAME && aliases.size < MAX_ALIASES ? nameAt(message, data) : undefined;
+    if (target !== undefined) aliases.set(nameAt(message, start), { name: target, ttl });
     if (size === 0 || at - data !== size) continue;
     answer.addresses.push(size === SIZE[4] ? ipv4At(message, data) : addressFromBytes(message, data));
   }
-  return answer;
+  return { ...answer, targets: chainOf(name, aliases) };
+}
+
+/** Follows aliases from a name. Records about other names do not count. */
+function chainOf(name: string, aliases: ReadonlyMap<string | undefined, Target>): Target[] {
+  const chain: Target[] = [];
+  for (let next = aliases.get(name); next && chain.length < aliases.size; next = aliases.get(next.name))
+    chain.push({ name: next.name, ttl: Math.min(next.ttl, chain.at(-1)?.ttl ?? Infinity) });
+  return chain;
+}
+
+/** Returns a name, which may end with a pointer, as `questionOf` does; undefined if it is invalid. */
+function nameAt(message: Buffer, start: number): string | undefined {
+  const labels: string[] = [];
+  // pointers count too, because they can form a loop
+  for (let at = start, length = 0; at < message.length && length < NAME_MAX; length++) {
+    const size = message[at++]!;
+    if (size === 0) return labels.join('.');
+    if (size >= POINTER) at = ((size - POINTER) << 8) + (message[at] ?? Infinity);
+    else if (size > LABEL_MAX) return undefined;
+    else {
+      labels.push(Array.from(message.subarray(at, at + size), (byte) => CHARACTERS[byte]).join(''));
+      at += size;
+      length += size;
+    }
+  }
+  return undefined;
 }
 
 function ipv4At(bytes: Buffer, at: number): string {

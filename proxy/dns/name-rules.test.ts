@@ -60,3 +60,24 @@ test('reports the queries that are forwarded, also those that only audit mode al
   }
   assert.deepEqual(forwarded, ['allowed', 'audited']);
 });
+
+test('reports the chain of aliases from the question, without other records and loops of pointers', () => {
+  const alias = (name: string, ttl: number, target: string): string =>
+    `${name}\0\x05\0\x01\0\0\0${String.fromCharCode(ttl)}\0${String.fromCharCode(target.length)}${target}`;
+  const records = [
+    alias('\xc0\x0c', 30, '\x03CDN\xc0\x10'),
+    alias('\x05other\0', 60, '\x05wrong\0'),
+    alias('\x03cdn\xc0\x10', 60, '\x04edge\x04test\0'),
+  ];
+  const start = `id\x81\x80\0\x01\0\x04\0\0\0\0\x03www\x07example\0\0\x01\0\x01${records.join('')}`;
+  const loop = alias('\x04edge\x04test\0', 60, `\xc0${String.fromCharCode(start.length + 21)}`);
+  const found: unknown[] = [];
+  report(Buffer.from(start + loop, 'latin1'), { ...rules, onAlias: (...given) => found.push(...given) });
+  assert.deepEqual(found, [
+    'www.example',
+    [
+      { name: 'cdn.example', ttl: 30 },
+      { name: 'edge.test', ttl: 30 },
+    ],
+  ]);
+});

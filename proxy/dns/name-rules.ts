@@ -1,5 +1,6 @@
 /** The DNS rules of one container for one server. */
 import { answerOf, hasEdnsAt, HEADER, isPlainQuery, isSuccess, questionOf, refusalOf } from './message.ts';
+import type { Target } from './message.ts';
 
 const UDP = 17;
 
@@ -8,6 +9,8 @@ export interface NameRules {
   isAllowed(name: string): boolean;
   /** Called with the addresses of a name before the container gets them. */
   onAnswer(name: string, addresses: string[], ttlSeconds: number): void;
+  /** Called with the names for which a name is an alias, before the container gets them. */
+  onAlias?(name: string, targets: Target[]): void;
   /** Called with the name of a query that is not allowed. */
   onDenied?(name: string, client: ClientPort): void;
   /** Called with the name of a query that is sent to the server. */
@@ -41,7 +44,7 @@ export function refuse(query: Buffer, rules: NameRules, client: ClientPort): Buf
 }
 
 /** Whether a query is allowed or only audited. Reports one that is not allowed. */
-function passes(name: string, rules: NameRules, client: ClientPort): boolean {
+export function passes(name: string, rules: NameRules, client: ClientPort): boolean {
   if (rules.isAllowed(name)) return true;
   rules.onDenied?.(name, client);
   return rules.isAudited?.() === true;
@@ -53,11 +56,12 @@ function isSearch(name: string, rules: NameRules): boolean {
   return domains.some((domain) => name.endsWith(`.${domain}`) || rules.isAllowed(`${name}.${domain}`));
 }
 
-/** Reports the addresses in a response. Ignores an invalid one. */
+/** Reports the addresses and aliases in a response. Ignores an invalid one. */
 export function report(response: Buffer, rules: NameRules): void {
   const question = questionOf(response);
   if (question === undefined || !isSuccess(response)) return;
-  const { addresses, ttl } = answerOf(response, question);
+  const { addresses, targets, ttl } = answerOf(response, question);
+  if (targets.length > 0) rules.onAlias?.(question.name, targets);
   if (addresses.length > 0) rules.onAnswer(question.name, addresses, ttl);
 }
 

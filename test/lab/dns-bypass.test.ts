@@ -133,3 +133,18 @@ bypass.test(
     }
   },
 );
+
+bypass.test('the target of an alias resolves only for a container that has got the alias', async (host) => {
+  await start(host, 'follower', {
+    network: NETWORK,
+    labels: [EGRESS],
+    flags: ['--dns', SERVERS.bind, ...MOUNT],
+  });
+  const dig = (from: string, ...query: string[]): Promise<string> =>
+    host.docker('exec', from, ...debianProgram('dig', `@${SERVERS.bind}`, ...query));
+  assert.match(await dig('follower', 'edge.test'), /REFUSED/);
+  assert.match(await dig('follower', 'cdn.example', 'CNAME'), /CNAME\s+edge\.test/);
+  assert.match(await dig('follower', 'edge.test'), new RegExp(`A\\s+${SERVERS.dnsmasq}`));
+  assert.equal((await reachable(host, 'follower', ['http://edge.test'])).size, 1);
+  assert.match(await dig('bind', 'edge.test'), /REFUSED/);
+});

@@ -64,9 +64,12 @@ const HTTP_SERVER = `
 
 /**
  * Starts the host with a container for each DNS server, which has its name, and the container `free` without rules.
- * `queries` returns BIND's log of queries.
+ * `queries` returns BIND's log of queries. `zones` are further ones.
  */
-export function dnsLab(name: string): Pick<Lab, 'test'> & { queries: () => string } {
+export function dnsLab(
+  name: string,
+  zones: Record<string, string[]> = {},
+): Pick<Lab, 'test'> & { queries: () => string } {
   let segment: Lan | undefined;
   let queries = (): string => '';
   const shared = lab(
@@ -77,7 +80,7 @@ export function dnsLab(name: string): Pick<Lab, 'test'> & { queries: () => strin
       await outside.run(['ip', 'route', 'add', 'local', '198.18.0.0/16', 'dev', 'lo']);
       await outside.run(['sysctl', '-w', 'net.core.somaxconn=4096']);
       outside.background([process.execPath, '-e', HTTP_SERVER]);
-      queries = await startDnsServers(outside, SERVERS, ZONES);
+      queries = await startDnsServers(outside, SERVERS, { ...ZONES, ...zones });
       const lan = { segment, address: `${HOST}/24`, gateway: SERVERS.bind };
       return LabHost.start({ name, lan: { ...lan, address6: `${HOST6}/64`, gateway6: BIND6 } });
     },

@@ -171,3 +171,21 @@ names.test(
     await setPolicy(host, []);
   },
 );
+
+names.test("a rule for kube-dns allows the container's DNS server, and no other", async (host) => {
+  const kubeDns = { 'k8s:io.kubernetes.pod.namespace': 'kube-system', 'k8s:k8s-app': 'kube-dns' };
+  const queries = { ports: [{ port: '53', protocol: 'ANY' }], rules: { dns: [{ matchPattern: '*' }] } };
+  const egress = [
+    { toEndpoints: [{ matchLabels: kubeDns }], toPorts: [queries] },
+    { toFQDNs: [{ matchName: 'api.example' }] },
+  ];
+  await start(host, 'pod', { network: 'shop', labels: ['app=pod'], flags: ['--dns', SERVER] });
+  await setPolicy(host, [{ endpointSelector: { matchLabels: { app: 'pod' } }, egress }]);
+  assert.equal(await get(host, 'pod', 'http://api.example'), '404');
+  assert.match(await host.docker('exec', 'pod', 'nslookup', '-type=a', 'other.example'), new RegExp(OTHER));
+  assert.match(
+    (await host.attemptDocker('exec', 'pod', 'nslookup', 'api.example', OTHER)).stdout,
+    /NXDOMAIN/,
+  );
+  await setPolicy(host, []);
+});

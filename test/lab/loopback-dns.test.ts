@@ -20,6 +20,8 @@ const LOCAL = '127.0.0.1';
 
 let segment: Lan | undefined;
 let outside: LabNamespace;
+/** The log of the host's DNS server. */
+let queries = '';
 const names = lab(
   async () => {
     segment = await Lan.start('loopback-lan');
@@ -32,7 +34,11 @@ const names = lab(
     const flags = ['--no-resolv', '--no-hosts', '--bind-interfaces', `--listen-address=${LOCAL}`];
     const names = ['api', 'other', 'first'].map((name) => `--address=/${name}.example/${SERVER}`);
     const user = ['--user=root', '--conf-file=/dev/null'];
-    host.machine.background(debianProgram('dnsmasq', '-k', ...user, ...flags, ...names));
+    const log = ['--log-queries', '--log-facility=-'];
+    const dnsmasq = host.machine.background(
+      debianProgram('dnsmasq', '-k', ...user, ...flags, ...names, ...log),
+    );
+    dnsmasq.stderr?.on('data', (text: Buffer) => (queries += text.toString()));
     const query = debianProgram('dig', `@${LOCAL}`, '+tries=1', '+time=1', 'api.example');
     await until('dnsmasq answers', async () => (await host.attempt(query)).code === 0);
     await importLabImage(host);
@@ -304,4 +310,36 @@ names.test('the DNS server of the host can have a link-local address', async (ho
     assert.equal(await get(host, from, 'http://api.example'), expected, from);
   assert.equal(await get(host, 'linked', 'http://other.example'), 'exit 6');
   server.kill();
+});
+
+names.test('a host without a DNS server resolves names of services', async (host) => {
+  await host.setResolvConf('options ndots:1\n');
+  await start(host, 'offline', { network: 'shop' });
+  await until('the name resolves', async () => (await get(host, 'offline', 'http://web.weir')) === '200');
+});
+
+names.test('a container without labels sends only the queries that a rule for init allows', async (host) => {
+  await host.setResolvConf(`nameserver ${LOCAL}\n`);
+  await host.killAgent();
+  await host.agent(['--image-labels', 'ignore']);
+  // without its image, the labels of the container stay unknown
+  await host.image('gone');
+  const lookups =
+    'for name in early.example dotless; do timeout 1 nslookup $name; done; touch /www/done; sleep 1000';
+  await host.docker('create', '--name', 'unknown', '--network', 'shop', 'gone', 'sh', '-c', lookups);
+  await host.docker('rmi', '--force', 'gone');
+  await host.docker('start', 'unknown');
+  await until(
+    'it has asked',
+    async () => (await host.attemptDocker('exec', 'unknown', 'ls', '/www/done')).code === 0,
+  );
+  assert.match(await host.weir('endpoint', 'list'), /waiting-for-identity/);
+  const dns = { toPorts: [{ ports: [{ port: '53' }], rules: { dns: [{ matchName: 'init.api.example' }] } }] };
+  await setPolicy(host, [{ endpointSelector: { matchLabels: { 'reserved:init': '' } }, egress: [dns] }]);
+  assert.match(
+    await host.docker('exec', 'unknown', 'nslookup', '-type=a', 'init.api.example'),
+    new RegExp(SERVER),
+  );
+  await until('the log has the allowed name', async () => queries.includes('init.api.example'));
+  assert.doesNotMatch(queries, /early\.example|dotless/);
 });
