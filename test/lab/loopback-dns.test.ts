@@ -321,13 +321,25 @@ names.test('a host without a DNS server resolves names of services', async (host
 names.test('a container without labels sends only the queries that a rule for init allows', async (host) => {
   await host.setResolvConf(`nameserver ${LOCAL}\n`);
   await host.killAgent();
-  await host.agent(['--image-labels', 'ignore']);
   // without its image, the labels of the container stay unknown
   await host.image('gone');
   const lookups =
     'for name in early.example dotless; do timeout 1 nslookup $name; done; touch /www/done; sleep 1000';
-  await host.docker('create', '--name', 'unknown', '--network', 'shop', 'gone', 'sh', '-c', lookups);
+  await host.docker(
+    'create',
+    '--name',
+    'unknown',
+    '--network',
+    'shop',
+    '-l',
+    'a=b',
+    'gone',
+    'sh',
+    '-c',
+    lookups,
+  );
   await host.docker('rmi', '--force', 'gone');
+  await host.agent(['--image-labels', 'ignore']);
   await host.docker('start', 'unknown');
   await until(
     'it has asked',
