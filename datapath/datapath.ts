@@ -27,6 +27,7 @@ import { Balancer } from './service/balancer.ts';
 import { Services } from './service/services.ts';
 import type { PortOwner, PortRequest, PublishedPort } from './service/services.ts';
 import { uniqueAddresses } from './uplink/choice.ts';
+import { removeFormerRoutes } from './uplink/own-routes.ts';
 import { Uplinks } from './uplink/uplinks.ts';
 
 const SETTLE_MS = 200;
@@ -157,6 +158,7 @@ export class Datapath {
     await this.object.migrateMaps();
     this.#attachSockets();
     await this.endpoints.sweep();
+    this.problems.attempt('remove routing table 210', () => removeFormerRoutes(this.#netlink));
     this.services.sweep();
     this.balancer.sweep();
     // looked up during the sweep, so that connections of new endpoints stay

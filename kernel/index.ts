@@ -30,7 +30,13 @@ export { isKernelAtLeast } from './host/kernel-version.ts';
 export type { GsoLimits, Link } from './netlink/link.ts';
 export type { Neighbour } from './netlink/neighbour.ts';
 export * from './netlink/netlink.ts';
-export { findPacketFilter, watchPacketFilters } from './netlink/packet-filters.ts';
+export type { Chain, FirewallRule } from './firewall/chain.ts';
+export {
+  findPacketFilter,
+  hasIpsecPolicies,
+  readChains,
+  watchPacketFilters,
+} from './firewall/packet-filters.ts';
 export type { Change } from './netlink/socket.ts';
 export { closeFd, openPinnedLink, openPinnedProgram, pinObject, unpin } from './ebpf/pin.ts';
 export { portUser } from './host/port-user.ts';
@@ -45,6 +51,6 @@ export { ProbeSocket } from './host/probe-socket.ts';
 export { TABLE } from './netlink/route.ts';
 export type { NewRoute, Route, RouteType } from './netlink/route.ts';
 export type { NewRule, Rule } from './netlink/rule.ts';
-export { ensureSysctl, hasIpv6, readSysctl, writeSysctl } from './host/sysctl.ts';
+export { ensureSysctl, hasIpv6, listSysctls, readSysctl, writeSysctl } from './host/sysctl.ts';
 export * from './ebpf/test-run.ts';
 export { VerifierError } from './ebpf/verifier-error.ts';

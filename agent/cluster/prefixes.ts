@@ -1,7 +1,7 @@
 /** Determines the address ranges for new networks and the prefixes that the host already routes. */
 import { cidrContains, parseCidr } from '../../base/index.ts';
 import type { Log } from '../../base/index.ts';
-import { HOST_DEVICE, ROUTE_TABLE } from '../../datapath/index.ts';
+import { HOST_DEVICE, isOwnRoute } from '../../datapath/index.ts';
 import { Ipam } from '../../ipam/index.ts';
 import type { ClusterRange, HostRoute, IpamOptions, RouteConflict } from '../../ipam/index.ts';
 import { hasIpv6 } from '../../kernel/index.ts';
@@ -27,8 +27,8 @@ export function clusterRanges({
 export function hostRoutes(netlink: Netlink): HostRoute[] {
   const addresses = netlink.addresses();
   const own = netlink.link(HOST_DEVICE)?.index;
-  const isOther = ({ table, ifindex }: Route): boolean =>
-    table !== ROUTE_TABLE && (own === undefined || ifindex !== own);
+  const isOther = (route: Route): boolean =>
+    !isOwnRoute(route) && (own === undefined || route.ifindex !== own);
   return netlink
     .routes()
     .filter((route) => isOther(route) && route.type === 'unicast' && !route.destination.endsWith('/0'))

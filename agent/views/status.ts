@@ -19,7 +19,21 @@ const HIGH_USAGE = 0.9;
 
 export async function statusOf(parts: Parts): Promise<api.Status> {
   const checks = {
-    ...{ node, kvstore, docker, datapath, maps, uplink, services, ipam, endpoints, policy, monitor, tasks },
+    ...{
+      node,
+      kvstore,
+      docker,
+      datapath,
+      maps,
+      uplink,
+      firewall,
+      services,
+      ipam,
+      endpoints,
+      policy,
+      monitor,
+      tasks,
+    },
   };
   const results = Object.entries(checks).map(
     async ([name, check]) => [name, await checked(() => check(parts))] as const,
@@ -148,6 +162,15 @@ function uplink({ datapath }: Parts): api.Component {
   return {
     state: found.some(({ ipv4, ipv6 }) => (ipv4 ?? ipv6) !== undefined) ? 'ok' : 'warning',
     message: names.join(', '),
+  };
+}
+
+function firewall({ datapath }: Parts): api.Component {
+  const bypassed = datapath.uplinks.bypassedRules();
+  if (bypassed.length === 0) return { state: 'ok', message: 'the host has no rules for forwarded traffic' };
+  return {
+    state: 'warning',
+    message: `traffic of weir networks bypasses the host's ${bypassed.join(', ')}: restrict containers with weir's policy (docs/host.md)`,
   };
 }
 

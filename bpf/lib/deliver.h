@@ -5,10 +5,6 @@
 #include "connection/source.h"
 #include "overlay/tunnel.h"
 
-/* AF_INET and AF_INET6; <sys/socket.h> needs libc. */
-#define FAMILY_IPV4 2
-#define FAMILY_IPV6 10
-
 /*
  * Delivers a packet to a container of this host. Within a network the packet keeps its TTL, as on a bridge: some
  * protocols send with TTL 1 to their neighbours, for example BGP. Returns 0 or a drop reason.
@@ -55,11 +51,32 @@ static __always_inline bool is_balanced_request(const struct context *context)
 	return context->backend && !context->reply;
 }
 
+/* The way to a destination outside the host. */
+struct route {
+	__u32 ifindex;
+	struct bpf_redir_neigh next_hop; /* a router, or the destination itself */
+};
+
+static __always_inline void route_store(struct route *route, const struct bpf_fib_lookup *fib, __u32 ifindex)
+{
+	route->ifindex = ifindex;
+	route->next_hop.nh_family = fib->family;
+	/* both structs have the IPv4 address in the first word */
+	__builtin_memcpy(route->next_hop.ipv6_nh, fib->ipv6_dst, sizeof(fib->ipv6_dst));
+}
+
+/* Without the next hop, the kernel would look for it again, by the translated source address. */
+static __always_inline void route_send(struct context *context, struct route *route)
+{
+	trace_forward(context, TRACE_TO_NETWORK);
+	context->action = bpf_redirect_neigh(route->ifindex, &route->next_hop, sizeof(route->next_hop), 0);
+}
+
 /*
- * Finds the output device for the packet's destination. `growth` is the number of bytes that an IPv4 packet gains
+ * Finds the route to the packet's destination. `growth` is the number of bytes that an IPv4 packet gains
  * when it is translated to IPv6, else 0. Returns 0 or a drop reason.
  */
-static __always_inline int route_find(struct __sk_buff *skb, struct context *context, __u32 *ifindex, __u32 growth)
+static __always_inline int route_find(struct __sk_buff *skb, struct context *context, struct route *route, __u32 growth)
 {
 	const struct packet *packet = &context->packet;
 	const bool is6 = growth || packet->is6;
@@ -70,12 +87,10 @@ static __always_inline int route_find(struct __sk_buff *skb, struct context *con
 	__u16 length = packet_length(skb, packet, growth);
 	const struct config *config = config_get();
 
-	/* the kernel finds no routes to link-local addresses for BPF */
-	if (context->link) {
-		*ifindex = context->link;
-		return 0;
-	}
+	/* for routing rules on ports */
 	fib.l4_protocol = packet->protocol;
+	fib.sport = packet->tuple.source_port;
+	fib.dport = packet->tuple.destination_port;
 	fib.tot_len = length;
 	if (is6) {
 		__builtin_memcpy(fib.ipv6_src, source, sizeof(fib.ipv6_src));
@@ -84,13 +99,18 @@ static __always_inline int route_find(struct __sk_buff *skb, struct context *con
 		fib.ipv4_src = source->word[3];
 		fib.ipv4_dst = packet->destination.word[3];
 	}
+	/* the kernel finds no routes to link-local addresses for BPF */
+	if (context->link) {
+		route_store(route, &fib, context->link);
+		return 0;
+	}
 	switch (bpf_fib_lookup(skb, &fib, sizeof(fib), 0)) {
 	case BPF_FIB_LKUP_RET_SUCCESS:
-		*ifindex = fib.ifindex;
+		route_store(route, &fib, fib.ifindex);
 		return 0;
 	case BPF_FIB_LKUP_RET_NO_NEIGH:
 		/* before 5.12 the result has no device if the neighbour is unknown */
-		*ifindex = fib.ifindex == skb->ifindex && config ? config->uplink : fib.ifindex;
+		route_store(route, &fib, fib.ifindex == skb->ifindex && config ? config->uplink : fib.ifindex);
 		return 0;
 	case BPF_FIB_LKUP_RET_NOT_FWDED:
 	case BPF_FIB_LKUP_RET_UNREACHABLE:
@@ -199,11 +219,13 @@ static __always_inline int masquerade_choose(struct __sk_buff *skb, struct conte
 }
 
 /* Returns the host's address that the route prefers as the source of a packet. */
-static __always_inline const struct addr *preferred_address(const struct packet *packet, __u32 ifindex,
+static __always_inline const struct addr *preferred_address(const struct packet *packet, const struct route *route,
 							    const struct uplink *uplink)
 {
-	const struct addr *source = source_find(ifindex, &packet->destination);
+	const struct addr *source = source_of_router(route->ifindex, &route->next_hop);
 
+	if (!source)
+		source = source_find(route->ifindex, &packet->destination);
 	if (source)
 		return source;
 	return packet->is6 ? &uplink->ip6 : &uplink->ip4;
@@ -213,10 +235,10 @@ static __always_inline const struct addr *preferred_address(const struct packet 
  * Returns the address for masquerading a packet that leaves by an uplink: the preferred one. A connection keeps its
  * address while the host has it.
  */
-static __always_inline const struct addr *masquerade_address(const struct context *context, __u32 ifindex,
+static __always_inline const struct addr *masquerade_address(const struct context *context, const struct route *route,
 							     const struct uplink *uplink)
 {
-	const struct addr *preferred = preferred_address(&context->packet, ifindex, uplink);
+	const struct addr *preferred = preferred_address(&context->packet, route, uplink);
 
 	if (!context->nat_port || addr_equal(&context->nat_address, preferred) || !is_host(&context->nat_address))
 		return preferred;
@@ -291,16 +313,16 @@ static __noinline int deliver_world(struct __sk_buff *skb)
 {
 	struct context *context = context_get();
 	const struct uplink *uplink;
-	__u32 ifindex = 0;
+	struct route route = {};
 	bool masquerades, opens;
 	int reason;
 
 	if (!context)
 		return DROP_NO_CONFIGURATION;
-	reason = route_find(skb, context, &ifindex, 0);
+	reason = route_find(skb, context, &route, 0);
 	if (reason)
 		return reason;
-	uplink = bpf_map_lookup_elem(&weir_uplink, &ifindex);
+	uplink = bpf_map_lookup_elem(&weir_uplink, &route.ifindex);
 	/* replies keep the address that the client connected to */
 	opens = !context->reply && !(context->destination.ipcache_flags & IPCACHE_NATIVE);
 	masquerades = opens && (!context->translated || is_balanced_request(context)) &&
@@ -308,21 +330,20 @@ static __noinline int deliver_world(struct __sk_buff *skb)
 	if (!uplink || (opens && uplink_is_bridge(uplink)))
 		return DROP_NO_UPLINK;
 	if (context->translated && frontend_needs_address(context)) {
-		context->frontend = *preferred_address(&context->packet, ifindex, uplink);
+		context->frontend = *preferred_address(&context->packet, &route, uplink);
 		if (addr_is_none(&context->frontend))
 			return DROP_NAT_NO_MAPPING;
 		frontend_store();
 	}
 	reason = ttl_decrement(skb, context->packet.is6);
 	if (!reason && masquerades)
-		reason = masquerade(skb, context, masquerade_address(context, ifindex, uplink));
+		reason = masquerade(skb, context, masquerade_address(context, &route, uplink));
 	else if (!reason && context->translated && !is_balanced_request(context))
 		reason = frontend_rewrite_source(skb, context);
 	if (!reason && is_balanced_request(context))
 		reason = rewrite_destination(skb, context, &context->frontend, context->frontend_port);
 	if (reason)
 		return reason;
-	trace_forward(context, TRACE_TO_NETWORK);
-	context->action = bpf_redirect_neigh(ifindex, 0, 0, 0);
+	route_send(context, &route);
 	return 0;
 }

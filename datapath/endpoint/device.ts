@@ -1,17 +1,18 @@
 /** Manages the veth pairs of endpoints, with their programs, routes and neighbour entries. */
 import { addressBits, familyOf } from '../../base/index.ts';
-import type { Log } from '../../base/index.ts';
+import type { Family, Log } from '../../base/index.ts';
 import type { DatapathObject } from '../../bpf/index.ts';
-import { ensureSysctl, readSysctl } from '../../kernel/index.ts';
+import { ensureSysctl } from '../../kernel/index.ts';
 import type { Link, Netlink } from '../../kernel/index.ts';
 import { EndpointPrograms } from './programs.ts';
 import type { Device } from './programs.ts';
-import { ROUTE_TABLE } from '../uplink/host-device.ts';
 import type { HostDevice } from '../uplink/host-device.ts';
 import type { HostProblems } from '../uplink/host-problems.ts';
+import { containerRoutes, ROUTE_METRIC } from '../uplink/own-routes.ts';
+import { enableForwarding, isForwardingDisabled } from './forwarding.ts';
 import { HOST_MTU, LOCAL_GSO, MAX_MTU, localSegments } from './local-segments.ts';
 
-const FORWARDING6 = 'net.ipv6.conf.all.forwarding';
+const FAMILIES: readonly Family[] = [4, 6];
 const NAME = /^weir\d+$/;
 
 export interface EndpointDevicesOptions {
@@ -94,7 +95,8 @@ export class EndpointDevices {
     const settings = `net.ipv4.conf.${device.name}`;
     // replies may use any interface of a container, and strict reverse path filtering would drop them
     ensureSysctl(`${settings}.rp_filter`, '2');
-    ensureSysctl(`${settings}.forwarding`, '1');
+    // also without an IPv6 address: replies to IPv6 clients of a published port leave as IPv6
+    for (const family of FAMILIES) enableForwarding(family, [device.name]);
     // sockets of the host that are bound to 127.0.0.1 may use published ports; the programs drop other packets with
     // such addresses
     ensureSysctl(`${settings}.route_localnet`, '1');
@@ -122,9 +124,9 @@ export class EndpointDevices {
     }
   }
 
-  /** Repairs devices that were set down, their MTU, routes and neighbours, and disabled IPv6 forwarding. */
+  /** Repairs devices that were set down, their MTU, routes and neighbours, and disabled forwarding. */
   repair(places: Place[]): void {
-    const { netlink, problems } = this.#options;
+    const { netlink } = this.#options;
     const links = new Map(netlink.links().map((link) => [link.index, link]));
     const isReached = reachability(netlink);
     for (const place of places) {
@@ -135,10 +137,18 @@ export class EndpointDevices {
       // an earlier version has created the device, but new routes in its container get the present MTU
       if (link?.gsoSegments === LOCAL_GSO.segments && link.mtu < HOST_MTU) netlink.setMtu(ifindex, HOST_MTU);
     }
-    const settings = places.flatMap(({ ifindex }) => forwarding6(links.get(ifindex)?.name));
-    // the host's switch disables it on all devices at once, so it is enough to read one
-    const isDisabled = settings[0] !== undefined && readSysctl(settings[0]) === '0';
-    problems.enable(FORWARDING6, isDisabled ? settings : []);
+    const names = places.flatMap(({ ifindex }) => links.get(ifindex)?.name ?? []);
+    for (const family of FAMILIES) this.#repairForwarding(family, names);
+  }
+
+  /** The host's switch disables forwarding on all devices at once, so it is enough to read one. */
+  #repairForwarding(family: Family, devices: readonly string[]): void {
+    const { problems, log } = this.#options;
+    problems.attempt(`enable IPv${family} forwarding on the devices of containers`, () => {
+      if (devices[0] === undefined || !isForwardingDisabled(family, devices[0])) return;
+      enableForwarding(family, devices);
+      log.warn('enabled forwarding on the devices of containers', { family });
+    });
   }
 
   /** Removes the routes and sets the device down. When this returns, another endpoint can use the addresses. */
@@ -168,13 +178,13 @@ export class EndpointDevices {
   }
 }
 
-function routeTo(address: string, ifindex: number): { destination: string; ifindex: number; table: number } {
-  return { destination: hostPrefix(address), ifindex, table: ROUTE_TABLE };
+function routeTo(address: string, ifindex: number): { destination: string; ifindex: number; metric: number } {
+  return { destination: hostPrefix(address), ifindex, metric: ROUTE_METRIC };
 }
 
 /** Returns a function that says whether the host has the route and the neighbour entry of an address. */
 function reachability(netlink: Netlink): (address: string, ifindex: number) => boolean {
-  const routes = netlink.routes(ROUTE_TABLE).map(({ destination, ifindex }) => `${destination} ${ifindex}`);
+  const routes = containerRoutes(netlink).map(({ destination, ifindex }) => `${destination} ${ifindex}`);
   // systemd-networkd deletes neighbours if its configuration matches the device
   const permanent = netlink.neighbours().filter((neighbour) => neighbour.permanent);
   const present = new Set([...routes, ...permanent.map(({ address, ifindex }) => `${address} ${ifindex}`)]);
@@ -182,19 +192,12 @@ function reachability(netlink: Netlink): (address: string, ifindex: number) => b
     present.has(`${hostPrefix(address)} ${ifindex}`) && present.has(`${address} ${ifindex}`);
 }
 
-function forwarding6(name: string | undefined): string[] {
-  return name === undefined ? [] : [`net.ipv6.conf.${name}.forwarding`];
-}
-
 /**
  * Enables IPv6 on the device if the endpoint has it. Otherwise disables it, because the host would report its multicast
- * groups to the container. The host accepts no routes from a container. Forwarding is enabled for this device and not
- * for the whole host. The route lookup for packets that leave as IPv6 needs it, also on the device of an endpoint
- * without IPv6: its replies to IPv6 clients of a published port are such packets.
+ * groups to the container. The host accepts no routes from a container.
  */
 function setUpIpv6(name: string, isUsed: boolean): void {
   const settings = `net.ipv6.conf.${name}`;
-  ensureSysctl(`${settings}.forwarding`, '1');
   if (isUsed)
     for (const setting of ['accept_ra', 'accept_redirects']) ensureSysctl(`${settings}.${setting}`, '0');
   ensureSysctl(`${settings}.disable_ipv6`, isUsed ? '0' : '1');

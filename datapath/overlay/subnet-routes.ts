@@ -4,6 +4,7 @@
  */
 import { parseCidr } from '../../base/index.ts';
 import type { Netlink, NewRoute } from '../../kernel/index.ts';
+import { containerRoutes, ROUTE_METRIC } from '../uplink/own-routes.ts';
 
 /** The tunnel to containers of other hosts. */
 export interface Tunnel {
@@ -25,18 +26,17 @@ interface RoutedSubnet {
  */
 export function setSubnetRoutes(
   netlink: Pick<Netlink, 'routes' | 'addRoute' | 'deleteRoute'>,
-  table: number,
   { subnets, tunnel }: { subnets: readonly RoutedSubnet[]; tunnel: Tunnel | undefined },
 ): void {
   const wanted = new Map(subnets.map((subnet) => [subnet.cidr, routeOf(subnet, tunnel)]));
-  const isOurs = ({ type, ifindex }: NewRoute): boolean =>
+  const isOfSubnet = ({ type, ifindex }: NewRoute): boolean =>
     type === 'unreachable' || (tunnel !== undefined && ifindex === tunnel.ifindex);
-  for (const route of netlink.routes(table).filter(isOurs)) {
+  for (const route of containerRoutes(netlink).filter(isOfSubnet)) {
     const next = wanted.get(route.destination);
     if (next !== undefined && keyOf(next) === keyOf(route)) wanted.delete(route.destination);
     else netlink.deleteRoute(route);
   }
-  for (const route of wanted.values()) netlink.addRoute({ ...route, table });
+  for (const route of wanted.values()) netlink.addRoute({ ...route, metric: ROUTE_METRIC });
 }
 
 function routeOf({ cidr, isSpanned }: RoutedSubnet, tunnel: Tunnel | undefined): NewRoute {

@@ -1,5 +1,5 @@
 /**
- * Manages device weir0, which has the host's addresses towards containers, and the routing table with the routes to
+ * Manages device weir0, which has the host's addresses towards containers, and the routes to the subnets of
  * containers. On each network's subnet the host has the gateway's address, as on the bridge of a Docker network.
  */
 import { addressBits, cidrContains, familyOf, parseCidr } from '../../base/index.ts';
@@ -10,17 +10,9 @@ import { OVERLAY_DEVICE } from '../overlay/overlay.ts';
 import { setSubnetRoutes } from '../overlay/subnet-routes.ts';
 import type { Tunnel } from '../overlay/subnet-routes.ts';
 import type { HostProblems } from './host-problems.ts';
+import { containerRoutes, isOwnRoute, removeFormerRoutes, RESERVING_METRIC } from './own-routes.ts';
 
 export const HOST_DEVICE = 'weir0';
-export const ROUTE_TABLE = 210;
-/**
- * Metric of routes in the main table that no packet uses, because table 210 comes first. dockerd reads them: it gives no
- * other network a subnet that the host has a route to.
- */
-const RESERVING_METRIC = 4_000_000_000;
-/** Before the main table (32766), but after the rules of an administrator. */
-const RULE = { priority: 32_000, table: ROUTE_TABLE } as const;
-const FORWARDING = 'net.ipv4.ip_forward';
 const NO_IPV6 = `net.ipv6.conf.${HOST_DEVICE}.disable_ipv6`;
 
 /** A subnet that belongs to one network. */
@@ -53,7 +45,7 @@ export class HostDevice {
   }
 
   /**
-   * Creates or repairs the device, its addresses, rules and routes. Changes only what differs. What fails is tried
+   * Creates or repairs the device, its addresses and routes. Changes only what differs. What fails is tried
    * again in the next call. Idempotent.
    */
   setUp(): void {
@@ -71,16 +63,12 @@ export class HostDevice {
       problems.attempt(`set the IPv${family} addresses of ${HOST_DEVICE}`, () => {
         if (family === 6) ensureSysctl(NO_IPV6, '0');
         setAddresses(netlink, family, wanted);
-        netlink.addRule({ ...RULE, family });
       });
     }
-    problems.attempt('route subnets of containers', () =>
-      setSubnetRoutes(netlink, ROUTE_TABLE, { subnets: own, tunnel }),
-    );
+    problems.attempt('route subnets of containers', () => setSubnetRoutes(netlink, { subnets: own, tunnel }));
     problems.attempt('reserve subnets of containers', () =>
       reserveSubnets(netlink, new Set(own.map(({ cidr }) => cidr))),
     );
-    problems.enable(FORWARDING);
     this.#addresses = new Set(addressesOf(netlink).map(({ address }) => address));
   }
 
@@ -88,8 +76,8 @@ export class HostDevice {
   routesWithin(ranges: readonly Cidr[]): string[] {
     const { netlink } = this.#options;
     const own = netlink.link(HOST_DEVICE)?.index;
-    const isOther = ({ table, type, ifindex }: Route): boolean =>
-      table !== ROUTE_TABLE && type === 'unicast' && ifindex !== own;
+    const isOther = (route: Route): boolean =>
+      !isOwnRoute(route) && route.type === 'unicast' && route.ifindex !== own;
     const destinations = netlink
       .routes()
       .filter(isOther)
@@ -141,10 +129,8 @@ function reserveSubnets(netlink: Netlink, wanted: ReadonlySet<string>): void {
 
 /** Removes everything that `setUp` created, and the tc filters of the datapath. */
 export async function tearDownHost(netlink: Netlink): Promise<void> {
-  // also the rule of an earlier version, which the kernel keeps beside the new one because of its protocol
-  for (const rule of [...netlink.rules(4), ...netlink.rules(6)])
-    if (rule.priority === RULE.priority && rule.table === ROUTE_TABLE) netlink.deleteRule(rule);
-  for (const route of netlink.routes(ROUTE_TABLE)) netlink.deleteRoute(route);
+  removeFormerRoutes(netlink);
+  for (const route of containerRoutes(netlink)) netlink.deleteRoute(route);
   for (const name of [HOST_DEVICE, OVERLAY_DEVICE]) {
     const link = netlink.link(name);
     if (link !== undefined) await netlink.deleteLink(link.index);

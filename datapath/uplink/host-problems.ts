@@ -4,7 +4,6 @@
  */
 import { describeError } from '../../base/index.ts';
 import type { Log } from '../../base/index.ts';
-import { ensureSysctl } from '../../kernel/index.ts';
 
 export class HostProblems {
   readonly #log: Log;
@@ -24,17 +23,6 @@ export class HostProblems {
       if (this.#reasons.get(what) !== reason) this.#log.warn(`cannot ${what}`, { reason });
       this.#reasons.set(what, reason);
     }
-  }
-
-  /**
-   * Enables a kernel setting that containers need, or its counterparts for single devices, and logs it: an administrator
-   * may have disabled it.
-   */
-  enable(setting: string, names: readonly string[] = [setting]): void {
-    this.attempt(`forward packets of containers, run "sysctl -w ${setting}=1"`, () => {
-      const changed = names.filter((name) => ensureSysctl(name, '1'));
-      if (changed.length > 0) this.#log.warn('enabled forwarding for containers', { setting: changed[0] });
-    });
   }
 
   /** One line for each task whose last attempt failed. */

@@ -2,16 +2,20 @@
  * Source addresses for masquerading by route. The host's own connections get the address that their route prefers, and
  * connections of containers must leave with the same one. Only what differs from the uplink's address is in the map.
  */
-import { addressBits, cidrContains, parseCidr, prefixAround } from '../../base/index.ts';
+import { addressBits, cidrContains, familyOf, parseCidr, prefixAround } from '../../base/index.ts';
 import type { Family } from '../../base/index.ts';
 import type { Maps } from '../../bpf/index.ts';
 import { MAIN_TABLE, sourceCandidates } from './choice.ts';
 import type { HostView, Uplink } from './choice.ts';
 
+/** SOURCE_OF_ROUTER in source.h. */
+const OF_ROUTER = 2 ** 31;
+
 export interface RouteSource {
   ifindex: number;
-  /** CIDR of the route. */
+  /** CIDR of the route, or of its router. */
   destination: string;
+  isRouter?: true;
   source: string;
 }
 
@@ -23,6 +27,13 @@ interface Target {
   source: string | undefined;
 }
 
+/** Returns the address of a device that is on the subnet of a next hop. */
+function addressNear(next: string, ifindex: number, addresses: HostView['addresses']): string | undefined {
+  return sourceCandidates(ifindex, familyOf(next), addresses).find((item) =>
+    cidrContains(prefixAround(item.address, item.length), next),
+  )?.address;
+}
+
 /** Returns the routes of an uplink, the least specific first, and the preferred one first of several to one prefix. */
 function targetsOf({ ifindex }: Uplink, { routes, addresses }: HostView): Target[] {
   const own = routes.filter(
@@ -30,11 +41,8 @@ function targetsOf({ ifindex }: Uplink, { routes, addresses }: HostView): Target
   );
   const targets = own.map(({ destination, family, gateway, source, metric = 0 }) => {
     const [base = '', length] = destination.split('/');
-    const next = gateway ?? base;
-    const near = sourceCandidates(ifindex, family, addresses).find((item) =>
-      cidrContains(prefixAround(item.address, item.length), next),
-    );
-    return { destination, family, length: Number(length), metric, source: source ?? near?.address };
+    const preferred = source ?? addressNear(gateway ?? base, ifindex, addresses);
+    return { destination, family, length: Number(length), metric, source: preferred };
   });
   return targets.toSorted((a, b) => a.length - b.length || a.metric - b.metric);
 }
@@ -54,7 +62,20 @@ export function sourcesOf(uplink: Uplink, host: HostView): RouteSource[] {
   return found;
 }
 
-function keyOf({ ifindex, destination }: RouteSource): {
+/** Returns the addresses for the routers of an uplink that only routing rules lead to. */
+export function routerSourcesOf({ ifindex }: Uplink, { routes, addresses }: HostView): RouteSource[] {
+  const own = routes.filter((route) => route.ifindex === ifindex);
+  const seen = new Set(own.filter(({ table }) => table === MAIN_TABLE).map(({ gateway }) => gateway));
+  return own.flatMap(({ gateway, family, source: preferred }) => {
+    if (gateway === undefined || seen.has(gateway)) return [];
+    seen.add(gateway);
+    const source = preferred ?? addressNear(gateway, ifindex, addresses);
+    const destination = `${gateway}/${addressBits(family)}`;
+    return source === undefined ? [] : { ifindex, destination, source, isRouter: true };
+  });
+}
+
+function keyOf({ ifindex, destination, isRouter }: RouteSource): {
   prefixLength: number;
   ifindex: number;
   destination: string;
@@ -63,7 +84,7 @@ function keyOf({ ifindex, destination }: RouteSource): {
   const [address = '', length] = text.split('/');
   // the key has 32 bits of ifindex, then an address of 128 bits
   const prefixLength = 32 + 128 - addressBits(family) + Number(length);
-  return { prefixLength, ifindex, destination: address };
+  return { prefixLength, ifindex: isRouter === true ? OF_ROUTER + ifindex : ifindex, destination: address };
 }
 
 /** Makes the map contain exactly these sources. */

@@ -4,11 +4,12 @@
  */
 import type { Log } from '../../base/index.ts';
 import type { DatapathObject, UplinkProgram } from '../../bpf/index.ts';
-import { detachClsact, KernelError } from '../../kernel/index.ts';
+import { detachClsact, hasIpsecPolicies, KernelError, readChains } from '../../kernel/index.ts';
 import type { Link, Netlink } from '../../kernel/index.ts';
 import { bridgesOf, loopbackOf, uplinksOf } from './choice.ts';
 import type { Uplink } from './choice.ts';
-import { sourcesOf, writeSources } from './sources.ts';
+import { affectingChains } from './firewall.ts';
+import { routerSourcesOf, sourcesOf, writeSources } from './sources.ts';
 
 export interface UplinkOptions {
   netlink: Pick<Netlink, 'link' | 'routeTo' | 'links' | 'addresses' | 'routes'>;
@@ -65,6 +66,17 @@ export class Uplinks {
     return link !== undefined && this.#isInside(link);
   }
 
+  /**
+   * Describes the host's firewall rules and IPsec policies that would apply to containers on Docker's bridge. The programs
+   * forward packets past them.
+   */
+  bypassedRules(): string[] {
+    const inside = this.#options.netlink.links().filter((link) => link.loopback || this.#isInside(link));
+    const devices = new Set(inside.flatMap(({ name, index }) => [name, index]));
+    const chains = readChains().flatMap((firewall) => affectingChains(firewall, devices));
+    return [...new Set(chains), ...(hasIpsecPolicies() ? ['IPsec policies'] : [])];
+  }
+
   #isInside({ index, name, kind }: Link): boolean {
     return OWN_DEVICE.test(name) || (kind === 'bridge' && !has(this.#current, { ifindex: index }));
   }
@@ -89,7 +101,10 @@ export class Uplinks {
     for (const uplink of uplinks) await tasks.run(() => this.#adopt(uplink, 'uplink'));
     this.#current = uplinks.filter(({ ifindex }) => this.#devices.has(ifindex));
     await tasks.run(() => {
-      const sources = this.#current.flatMap((uplink) => sourcesOf(uplink, host));
+      const sources = this.#current.flatMap((uplink) => [
+        ...sourcesOf(uplink, host),
+        ...routerSourcesOf(uplink, host),
+      ]);
       writeSources(this.#options.object.maps.source, sources);
     });
     this.#setDefault(this.#current[0]?.ifindex ?? 0);

@@ -1,5 +1,5 @@
 /** Reads and writes kernel settings by their sysctl(8) names. */
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { KernelError } from '../failure.ts';
 import { hostProc } from './host-view.ts';
 
@@ -26,6 +26,11 @@ export function readSysctl(name: string): string | undefined {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
     return refuse(`read sysctl ${name}`, error);
   }
+}
+
+/** Returns the names below a prefix, such as the devices of "net.ipv6.conf", as they are written in a setting's name. */
+export function listSysctls(prefix: string): string[] {
+  return readdirSync(sysctlPath(prefix)).map((name) => name.replaceAll('.', '/'));
 }
 
 /** Throws KernelError: ENOENT for an unknown setting, EROFS in a container, EINVAL for an invalid value. */

@@ -71,11 +71,18 @@ export function withoutUndefined<T extends object>(fields: T): { [K in keyof T]?
  */
 export function decodeAttributes(payload: Buffer): Attributes {
   const found: Attributes = new Map();
+  for (const [type, value] of decodeList(payload)) if (!found.has(type)) found.set(type, value);
+  return found;
+}
+
+/** Returns type and value of all attributes, in their order. */
+export function decodeList(payload: Buffer): [number, Buffer][] {
+  const found: [number, Buffer][] = [];
   for (let at = 0; at + HEADER <= payload.length;) {
     const length = payload.readUInt16LE(at);
     if (length < HEADER || at + length > payload.length) break;
     const type = payload.readUInt16LE(at + 2) & TYPE;
-    if (!found.has(type)) found.set(type, payload.subarray(at + HEADER, at + length));
+    found.push([type, payload.subarray(at + HEADER, at + length)]);
     at += padded(length);
   }
   return found;

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import test from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { tearDownHost } from '../../datapath/index.ts';
+import { containerRoutes, tearDownHost } from '../../datapath/index.ts';
 import type { Datapath } from '../../datapath/index.ts';
 import {
   attachClsact,
@@ -98,7 +98,9 @@ test('the host has the gateway address of each network until the network is remo
     return own.map(({ address, length }) => `${address}/${length}`).toSorted();
   };
   const closed = (): string[] =>
-    netlink.routes(210).flatMap(({ type, destination }) => (type === 'unreachable' ? [destination] : []));
+    containerRoutes(netlink).flatMap(({ type, destination }) =>
+      type === 'unreachable' ? [destination] : [],
+    );
   const node = [`${rig.NODE}/32`, `${rig.NODE6}/128`];
   assert.deepEqual(ofHost(), [...node, '10.210.1.1/32', 'fd00:210:0:1::1/128'].toSorted());
   assert.deepEqual(closed(), ['10.210.1.0/24', '10.210.2.0/24', 'fd00:210:0:1::/64']);
@@ -237,11 +239,9 @@ test('restores devices, routes and addresses that were removed', async () => {
   await sleep(300); // the datapath's own changes are reported, too
   const before = rig.network(netlink);
   const isRestored = (): boolean => JSON.stringify(rig.network(netlink)) === JSON.stringify(before);
-  for (const route of netlink.routes(210)) netlink.deleteRoute(route);
+  for (const route of containerRoutes(netlink)) netlink.deleteRoute(route);
   await rig.until('routes', isRestored);
   await sleep(300);
-  for (const family of [4, 6] as const) netlink.deleteRule({ family, priority: 32_000, table: 210 });
-  await rig.until('rules', isRestored);
   for (const neighbour of netlink.neighbours()) if (neighbour.permanent) netlink.deleteNeighbour(neighbour);
   writeSysctl('net.ipv4.conf.weir1.forwarding', '0'); // systemd-networkd changes settings, too
   await rig.until('neighbours', isRestored);
@@ -258,6 +258,17 @@ test('restores devices, routes and addresses that were removed', async () => {
   await rig.until('routes that name its address', isReached);
   for (const index of [1, 2]) await datapath.removeEndpoint(`endpoint-${index}`);
   await datapath.close();
+});
+
+test('removes the routing table and the rules of a released version', async () => {
+  using bpffs = scratchBpffs();
+  const before = [netlink.rules(4), netlink.rules(6)];
+  for (const family of [4, 6] as const) netlink.addRule({ family, priority: 32_000, table: 210 });
+  netlink.addRoute({ destination: '10.210.0.0/24', type: 'unreachable', table: 210 });
+  const datapath = await rig.startDatapath(bpffs.path);
+  await datapath.close();
+  assert.deepEqual([netlink.rules(4), netlink.rules(6)], before);
+  assert.deepEqual(netlink.routes(210), []);
 });
 
 test('refuses a second agent before changing anything', async () => {

@@ -8,7 +8,7 @@ import test from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { ctEntrySize, decodeCtEntry } from '../../bpf/index.ts';
-import { tearDownHost } from '../../datapath/index.ts';
+import { containerRoutes, tearDownHost } from '../../datapath/index.ts';
 import type { Datapath } from '../../datapath/index.ts';
 import { Netlink, programId, readSysctl } from '../../kernel/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
@@ -18,7 +18,6 @@ import { scratchBpffs } from './scratch.ts';
 
 enterOwnNamespace();
 
-const ROUTE_TABLE = 210;
 const netlink = Netlink.open();
 
 function pins(bpffs: string): string[] {
@@ -67,11 +66,11 @@ test('an endpoint is down until it is activated, and leaves nothing behind when 
   assert.deepEqual([link.up, link.kind], [false, 'veth']);
   const peer = netlink.link(made.containerInterface);
   assert.deepEqual([peer?.mac, peer?.mtu], [rig.specOf(1).mac, 1500]);
-  assert.deepEqual(netlink.routes(ROUTE_TABLE), []);
+  assert.deepEqual(containerRoutes(netlink), []);
   assert.equal(datapath.object.maps.endpoint.get('10.210.0.10'), undefined);
   await datapath.activateEndpoint('endpoint-1', rig.ownerOf(1));
   assert.equal(netlink.link(index)?.up, true);
-  const routes = netlink.routes(ROUTE_TABLE).map(({ destination, ifindex, source }) => {
+  const routes = containerRoutes(netlink).map(({ destination, ifindex, source }) => {
     return { destination, ifindex, source };
   });
   assert.deepEqual(routes, [
@@ -82,8 +81,6 @@ test('an endpoint is down until it is activated, and leaves nothing behind when 
   const neighbours = netlink.neighbours().filter(({ ifindex, permanent }) => ifindex === index && permanent);
   const known = new Map(neighbours.map((neighbour) => [neighbour.address, neighbour.mac]));
   assert.deepEqual([known.get('10.210.0.10'), known.get('fd00:210::10')], [mac, mac]);
-  for (const family of [4, 6] as const)
-    assert.ok(netlink.rules(family).some(({ table, priority }) => table === ROUTE_TABLE && priority < 32766));
   assert.deepEqual(
     ['disable_ipv6', 'accept_ra', 'accept_redirects', 'forwarding'].map((name) =>
       readSysctl(`net.ipv6.conf.${made.hostInterface}.${name}`),

@@ -4,6 +4,7 @@ import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import test from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { containerRoutes } from '../../datapath/index.ts';
 import { Netlink } from '../../kernel/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import * as rig from './datapath-rig.ts';
@@ -35,7 +36,7 @@ test(
     const datapath = await rig.startDatapath(bpffs.path, { subnets: () => [{ cidr: '10.210.0.0/24' }] });
     await rig.populate(datapath, 2);
     await datapath.close();
-    const routes = (): unknown => [netlink.routes(210), netlink.rules(4), netlink.rules(6)];
+    const routes = (): unknown => [containerRoutes(netlink), netlink.rules(4), netlink.rules(6)];
     const before = routes();
     const foreign = { priority: 20_990, table: 20_990, protocol: 4 };
     netlink.addRule(foreign);

@@ -282,7 +282,7 @@ six.test(
 six.test('leaks no route, neighbour entry or address', async (host) => {
   await remove(host);
   await host.docker('network', 'rm', 'both');
-  assert.equal(await host.run(['ip', '-6', 'route', 'show', 'table', '210']), '');
+  assert.equal(await host.run(['ip', '-6', 'route', 'show', 'metric', '2100000000']), '');
   assert.doesNotMatch(await host.run(['ip', '-6', 'neigh', 'show', 'nud', 'permanent']), /weir/);
   assert.deepEqual(await callApi<api.Pool[]>(host, '/v1/ipam'), []);
 });

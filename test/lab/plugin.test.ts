@@ -215,7 +215,7 @@ plugin.test('the removed plugin leaves nothing behind', async (host) => {
   await host.weir('cleanup');
   assert.doesNotMatch(await host.run(['ip', '-br', 'link']), /weir/);
   for (const family of ['-4', '-6'])
-    assert.doesNotMatch(await host.run(['ip', family, 'rule']), /lookup 210/);
+    assert.doesNotMatch(await host.run(['ip', family, 'route']), /metric 2100000000/);
   for (const path of [
     '/run/weir',
     '/var/lib/weir/store.json',

@@ -6,6 +6,12 @@
 #pragma once
 #include "../packet/addr.h"
 
+/* AF_INET and AF_INET6; <sys/socket.h> needs libc. */
+#define FAMILY_IPV4 2
+#define FAMILY_IPV6 10
+/* In the `ifindex` of a key: its address is that of a router, which only routes outside the main table use. */
+#define SOURCE_OF_ROUTER 0x80000000
+
 /* BPF_MAP_TYPE_LPM_TRIE requires the prefix length first. It includes the 32 bits of `ifindex`. */
 struct source_key {
 	__u32 prefix_length;
@@ -28,4 +34,13 @@ static __always_inline const struct addr *source_find(__u32 ifindex, const struc
 	struct source_key key = { .prefix_length = 160, .ifindex = ifindex, .destination = *destination };
 
 	return bpf_map_lookup_elem(&weir_source, &key);
+}
+
+/* Returns the source address for packets to a router of another routing table, or NULL for any other next hop. */
+static __always_inline const struct addr *source_of_router(__u32 ifindex, const struct bpf_redir_neigh *next_hop)
+{
+	const struct addr router =
+		next_hop->nh_family == FAMILY_IPV4 ? addr_from4(next_hop->ipv4_nh) : addr_from6(next_hop->ipv6_nh);
+
+	return source_find(ifindex | SOURCE_OF_ROUTER, &router);
 }

@@ -217,10 +217,10 @@ static __noinline int family_to_ipv6(struct __sk_buff *skb)
 /* Sends a reply to an IPv6 client outside the host. Returns 0 or a drop reason. */
 static __always_inline int family_send(struct __sk_buff *skb, struct context *context)
 {
-	__u32 ifindex = 0;
-	int reason = route_find(skb, context, &ifindex, FAMILY_GROWTH);
+	struct route route = {};
+	int reason = route_find(skb, context, &route, FAMILY_GROWTH);
 
-	if (!reason && !bpf_map_lookup_elem(&weir_uplink, &ifindex))
+	if (!reason && !bpf_map_lookup_elem(&weir_uplink, &route.ifindex))
 		reason = DROP_NO_UPLINK;
 	if (!reason)
 		reason = family_to_ipv6(skb);
@@ -228,8 +228,7 @@ static __always_inline int family_send(struct __sk_buff *skb, struct context *co
 		reason = ttl_decrement(skb, true);
 	if (reason)
 		return reason;
-	trace_forward(context, TRACE_TO_NETWORK);
-	context->action = bpf_redirect_neigh(ifindex, 0, 0, 0);
+	route_send(context, &route);
 	return 0;
 }
 

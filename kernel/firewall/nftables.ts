@@ -1,0 +1,135 @@
+/** Reads the chains and rules of nf_tables, which include those of iptables-nft. */
+import { decodeAttributes, decodeList, readNested, readText } from '../netlink/attribute.ts';
+import type { Attributes } from '../netlink/attribute.ts';
+import { AFFECTING_TARGETS, HOOKS } from './chain.ts';
+import type { Chain, DeviceMatch, FirewallRule } from './chain.ts';
+import { dump } from './dump.ts';
+
+/** The netlink protocol, with its multicast group for changes. */
+export const NETFILTER = { protocol: 12, groups: 1 << 6 } as const; // NFNLGRP_NFTABLES
+
+const GET = { chains: (10 << 8) | 4, rules: (10 << 8) | 7 } as const; // NFNL_SUBSYS_NFTABLES, NFT_MSG_GET*
+const HEADER = 4; // struct nfgenmsg: family, version, resource
+const FAMILIES: Record<number, Chain['family']> = { 1: 'inet', 2: 'ip', 10: 'ip6' };
+const NETDEV = 5;
+const HOST_HOOKS: readonly Chain['hook'][] = ['input', 'output', 'postrouting', 'ingress'];
+
+const CHAIN = { table: 1, name: 3, hook: 4, policy: 5, use: 6, type: 7 } as const;
+const HOOK_NUMBER = 1;
+const RULE = { table: 1, chain: 2, expressions: 4 } as const;
+const EXPRESSION = { name: 1, data: 2 } as const;
+const META = { key: 2, source: 3 } as const;
+const KEY = { mark: 3, inputIndex: 4, outputName: 7, inputName: 6 } as const;
+const COMPARISON = { operator: 2, data: 3 } as const;
+const NOT_EQUAL = 1;
+const DATA = { value: 1, verdict: 2 } as const;
+const IMMEDIATE_DATA = 2;
+const VERDICT = { code: 1, chain: 2 } as const;
+const DROP = 0;
+const ACCEPT = 1;
+const TARGET_NAME = 1;
+/** The register for the result of a lookup; 0 is that of the verdict. */
+const LOOKUP_RESULT = 3;
+const AFFECTING = new Set(['reject', 'queue', 'tproxy', 'nat', 'redir']);
+
+interface Expression {
+  name: string;
+  data: Attributes;
+}
+
+function list(what: keyof typeof GET): { family: number; found: Attributes }[] {
+  const request = { type: GET[what], body: Buffer.alloc(HEADER), action: `list ${what} of nf_tables` };
+  return dump(NETFILTER.protocol, request).map((message) => ({
+    family: message.readUInt8(),
+    found: decodeAttributes(message.subarray(HEADER)),
+  }));
+}
+
+/** nf_tables has numbers in network byte order. */
+function readNumber(found: Attributes, type: number): number | undefined {
+  return found.get(type)?.readUInt32BE();
+}
+
+function hookOf(chain: Attributes): Chain['hook'] {
+  return HOOKS[readNumber(readNested(chain, CHAIN.hook), HOOK_NUMBER) ?? -1];
+}
+
+/** Returns table and name of the first chain that has rules for packets of the host itself, or drops them. */
+export function findHostChain(): string | undefined {
+  const chain = list('chains').find(({ family, found }) => {
+    const hook = hookOf(found);
+    if (hook === undefined || readText(found, CHAIN.type) === 'nat') return false;
+    if (family !== NETDEV && !HOST_HOOKS.includes(hook)) return false;
+    return readNumber(found, CHAIN.policy) !== ACCEPT || readNumber(found, CHAIN.use) !== 0;
+  });
+  return chain && `${readText(chain.found, CHAIN.table)} ${readText(chain.found, CHAIN.name)}`;
+}
+
+export function nftChains(): Chain[] {
+  const chains = new Map<string, Chain>();
+  for (const { family: number, found } of list('chains')) {
+    const [table = '', name = ''] = [readText(found, CHAIN.table), readText(found, CHAIN.name)];
+    const [family, hook] = [FAMILIES[number], hookOf(found)];
+    if (family === undefined) continue;
+    const drops = readNumber(found, CHAIN.policy) === DROP;
+    chains.set(`${number} ${table} ${name}`, {
+      family,
+      table,
+      name,
+      ...(hook && { hook }),
+      drops,
+      rules: [],
+    });
+  }
+  for (const { family, found } of list('rules')) {
+    const chain = chains.get(`${family} ${readText(found, RULE.table)} ${readText(found, RULE.chain)}`);
+    chain?.rules.push(decodeRule(found));
+  }
+  return [...chains.values()];
+}
+
+function decodeRule(rule: Attributes): FirewallRule {
+  const expressions = decodeList(rule.get(RULE.expressions) ?? Buffer.alloc(0)).map(([, value]) => {
+    const found = decodeAttributes(value);
+    return { name: readText(found, EXPRESSION.name) ?? '', data: readNested(found, EXPRESSION.data) };
+  });
+  const last = expressions.at(-1);
+  const jump = last?.name === 'immediate' ? readText(verdictOf(last), VERDICT.chain) : undefined;
+  return {
+    devices: expressions.flatMap((expression, at) => deviceMatch(expression, expressions[at + 1]) ?? []),
+    affects: expressions.some(isAffecting),
+    ...(jump !== undefined && { jump }),
+  };
+}
+
+function verdictOf({ data }: Expression): Attributes {
+  return readNested(readNested(data, IMMEDIATE_DATA), DATA.verdict);
+}
+
+function isAffecting(expression: Expression): boolean {
+  const { name, data } = expression;
+  switch (name) {
+    case 'immediate':
+      return readNumber(verdictOf(expression), VERDICT.code) === DROP;
+    case 'target':
+      return AFFECTING_TARGETS.has(readText(data, TARGET_NAME) ?? '');
+    case 'meta':
+      return data.has(META.source) && readNumber(data, META.key) === KEY.mark;
+    case 'lookup': // a map of verdicts may contain any of them
+      return readNumber(data, LOOKUP_RESULT) === 0;
+    default:
+      return AFFECTING.has(name);
+  }
+}
+
+/** A condition on a device consists of two expressions: one loads its name or index, the next one compares it. */
+function deviceMatch(load: Expression, comparison: Expression | undefined): DeviceMatch | undefined {
+  if (load.name !== 'meta' || comparison?.name !== 'cmp') return undefined;
+  const key = readNumber(load.data, META.key) ?? 0;
+  const value = readNested(comparison.data, COMPARISON.data).get(DATA.value);
+  if (key < KEY.inputIndex || key > KEY.outputName || value === undefined) return undefined;
+  const isNegated = readNumber(comparison.data, COMPARISON.operator) === NOT_EQUAL;
+  if (key < KEY.inputName) return { device: value.readUInt32LE(), isNegated };
+  // a prefix has no terminating zero
+  return { device: `${value.toString()}+`.replace(/\0.*$/s, ''), isNegated };
+}

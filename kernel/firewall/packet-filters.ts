@@ -1,0 +1,59 @@
+/** Detects firewall rules (nf_tables, iptables) and IPsec policies (xfrm). */
+import { watchGroups } from '../netlink/socket.ts';
+import type { Chain } from './chain.ts';
+import { dump, isUnsupported } from './dump.ts';
+import { legacyChains, legacyTables } from './legacy.ts';
+import { findHostChain, NETFILTER, nftChains } from './nftables.ts';
+
+/** The netlink protocol, with its multicast group for changes. */
+const XFRM = { protocol: 6, groups: 1 << 3 } as const; // XFRMNLGRP_POLICY
+const GET_POLICIES = 0x15; // XFRM_MSG_GETPOLICY
+const POLICY_ID = Buffer.alloc(64); // struct xfrm_userpolicy_id: all policies
+/** Offset of `dir` in struct xfrm_userpolicy_info. */
+const POLICY_DIRECTION = 160;
+/** Directions from this number on belong to single sockets, such as those of IKE. */
+const SOCKET_DIRECTIONS = 3;
+
+/** The table "nat" is ignored. */
+const LEGACY_FILTERS = ['filter', 'mangle', 'security'];
+
+/** Whether the host has IPsec policies other than those of single sockets. */
+export function hasIpsecPolicies(): boolean {
+  return dump(XFRM.protocol, { type: GET_POLICIES, body: POLICY_ID, action: 'list IPsec policies' }).some(
+    (policy) => (policy[POLICY_DIRECTION] ?? 0) < SOCKET_DIRECTIONS,
+  );
+}
+
+/** Returns all chains for IPv4 and IPv6 with their rules, one list for each of the kernel's two firewalls. */
+export function readChains(): Chain[][] {
+  return [nftChains(), legacyChains()];
+}
+
+/**
+ * Describes the first firewall rule or IPsec policy that applies to packets that this host itself sends or receives;
+ * undefined if there is none.
+ */
+export function findPacketFilter(): string | undefined {
+  if (hasIpsecPolicies()) return 'IPsec policies';
+  const chain = findHostChain();
+  if (chain !== undefined) return `firewall rules in ${chain}`;
+  const isFiltered = legacyTables().some(({ table }) => LEGACY_FILTERS.includes(table));
+  return isFiltered ? 'firewall rules of iptables-legacy' : undefined;
+}
+
+/** Calls `onChange` after each change of rules or policies. Does not keep Node alive. */
+export function watchPacketFilters(onChange: () => void): Disposable {
+  const watches = [NETFILTER, XFRM].flatMap(({ protocol, groups }) => {
+    try {
+      return [watchGroups({ protocol, groups }, onChange)];
+    } catch (error) {
+      if (isUnsupported(error)) return [];
+      throw error;
+    }
+  });
+  return {
+    [Symbol.dispose]() {
+      for (const watch of watches) watch[Symbol.dispose]();
+    },
+  };
+}
