@@ -15,7 +15,7 @@ import {
 } from '../../policy/index.ts';
 import { HostSnapshot } from './host-snapshot.ts';
 import type { Parts } from '../parts.ts';
-import { reportOf } from './policy-report.ts';
+import { reportInSteps } from './policy-report.ts';
 import type { PolicyPlan } from '../policy/repository.ts';
 
 /** Limit for each list. A first default-deny rule on a large host changes a million verdicts. */
@@ -61,7 +61,7 @@ export async function previewOf(parts: Parts, plan: PolicyPlan): Promise<api.Pol
   return {
     revision: plan.revision,
     count: plan.imported.length,
-    rules: reportOf(parts, compile(plan.after), plan.imported),
+    rules: await reportInSteps(parts, compile(plan.after), plan.imported),
     ...differenceOf(plan),
     changes: changes.listed,
     moreChanges: changes.more,

@@ -1,7 +1,25 @@
 /** Reports what imported rules select on this host, with warnings about likely mistakes. */
+import { setImmediate } from 'node:timers/promises';
 import type { api } from '../../base/index.ts';
 import { type CompiledPolicy, type Rule, reportRules } from '../../policy/index.ts';
 import type { Parts } from '../parts.ts';
+
+/** Rules reported per batch before yielding to other tasks. */
+const BATCH = 500;
+
+/** Returns the same as `reportOf`, and yields regularly to other tasks. */
+export async function reportInSteps(
+  parts: Parts,
+  policy: CompiledPolicy,
+  imported: readonly Rule[],
+): Promise<api.RuleReport[]> {
+  const reports: api.RuleReport[] = [];
+  for (let at = 0; at < imported.length; at += BATCH) {
+    await setImmediate();
+    reports.push(...reportOf(parts, policy, imported.slice(at, at + BATCH)));
+  }
+  return reports.toSorted((a, b) => a.rule - b.rule);
+}
 
 /** Returns a report for each rule of `policy` that is also in `imported`. */
 export function reportOf(parts: Parts, policy: CompiledPolicy, imported: readonly Rule[]): api.RuleReport[] {
