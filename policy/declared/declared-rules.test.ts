@@ -227,6 +227,7 @@ for (const [text, message] of [
   ['db:80; web:80', /has a semicolon/],
   ['https://api.test/v1', /is a URL \(write api\.test:443\)/],
   ['postgres://user@db:5432/shop', /is a URL \(write db:5432\)/],
+  ['app.example.io/name=db:0', /"0" is not a port/],
   ['api.test/v1', /has a path/],
   ['api.test:80,443', /item 2 "443": is a port without a peer \(.* api\.test:443\)/],
   ['db:80, 8000-8100', /is a port without a peer \(.* db:8000-8100\)/],

@@ -61,7 +61,7 @@ const CAUSES: readonly [item: RegExp, problem: string, hint: string][] = [
   [/\s#/, 'has a comment', 'write comments on lines of their own'],
   [/;/, 'has a semicolon', 'separate peers with commas'],
   [
-    /^[\w.*-]+\.[a-z]+(:\d+)?\/(?!(tcp|udp|sctp|icmp)\b)/i,
+    /^[\w.*-]+\.[a-z]+(:\d+)?\/(?!(tcp|udp|sctp|icmp)\b)[^=]*$/i,
     'has a path',
     'write HOST:PORT: rules do not see paths',
   ],

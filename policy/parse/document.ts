@@ -26,7 +26,9 @@ function withoutWhitespace(text: string): string {
 }
 
 /** Parses a JSON text or one or more YAML documents. Throws UserError POLICY_INVALID for syntax errors. */
-export function readDocuments(text: string, file: string): Field[] {
+export function readDocuments(written: string, file: string): Field[] {
+  // The parser does not end a line at a single CR, so a comment would hide the rules after it.
+  const text = written.replaceAll(/\r(?!\n)/g, '\n');
   const source = new Source(file);
   const documents = compose(text, source);
   for (const { errors, warnings, contents } of documents) {
@@ -48,6 +50,9 @@ export function readDocuments(text: string, file: string): Field[] {
 function syntaxHint({ code, pos: [at] }: YAMLError, text: string): string {
   const line = text.slice(text.lastIndexOf('\n', at - 1) + 1).split('\n', 1)[0] ?? '';
   if (VARIABLE.test(line) || /^[ \t]*\{\{/m.test(text)) return VARIABLE_HINT;
+  if (line.startsWith('```')) return 'remove the lines with ``` of Markdown';
+  if (/^\s*\/[/*]/.test(line)) return 'start comments with #';
+  if (line.includes('\u00a0')) return 'replace the no-break spaces in this line by spaces';
   if (code === 'TAB_AS_INDENT') return 'indent with spaces';
   return code === 'BAD_ALIAS' ? 'put a text that starts with * or & in quotes' : 'write JSON or YAML';
 }

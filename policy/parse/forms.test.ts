@@ -36,9 +36,10 @@ const SAME: [name: string, written: string, plain: string][] = [
   ],
   [
     'empty sections of a NetworkPolicy',
-    policyOf('{podSelector: {}, policyTypes: [Egress], ingress: , egress: }'),
+    policyOf('{podSelector: , policyTypes: [Egress], ingress: , egress: }'),
     policyOf('{podSelector: {}, policyTypes: [Egress]}'),
   ],
+  ['lines that end with CR', `# rules\r${egress('{}').replaceAll('\n', '\r')}`, egress('{}')],
 ];
 
 for (const [name, written, plain] of SAME)
@@ -67,6 +68,13 @@ rejects([
     text: `{{- if .a }}\n${egress('{}')}\n{{- end }}`,
     says: 'helm template',
   },
+  {
+    name: 'an empty peer selector',
+    text: policyOf('{podSelector: {}, ingress: [from: [podSelector: ]]}'),
+    says: 'write {} to select all',
+  },
+  { name: 'Markdown', text: '```json\n[]\n```', says: 'of Markdown' },
+  { name: 'a no-break space', text: 'endpointSelector:\u00a0{}\ningress: [{}]', says: 'no-break spaces' },
   { name: 'a URL', text: egress('toFQDNs: [matchName: https://api.test]'), says: 'only the host of a URL' },
   {
     name: 'two ports in one',

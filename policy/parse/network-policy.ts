@@ -22,10 +22,12 @@ type PolicyType = (typeof TYPES)[number];
  */
 export function parseNetworkPolicy(spec: Field, network: string | undefined): Rule {
   const parts = members(spec, { known: ['podSelector', 'policyTypes', 'ingress', 'egress'] });
-  if (parts.podSelector === undefined || parts.podSelector.isEmpty()) {
+  if (parts.podSelector === undefined) {
     return spec.fail('has no podSelector', 'add one; {} selects every container of the network');
   }
-  const endpointSelector = readSubjects(parts.podSelector, network);
+  const endpointSelector = parts.podSelector.isEmpty()
+    ? inNamespaces({}, undefined, network)
+    : readSubjects(parts.podSelector, network);
   const types = parseTypes(parts.policyTypes) ?? defaultTypes(parts.egress);
   const ingress = sectionOf('Ingress', parts.ingress, types, (item) => parseIngress(item, network));
   const egress = sectionOf('Egress', parts.egress, types, (item) => parseEgress(item, network));

@@ -22,6 +22,7 @@ export function readSelector(field: Field, translate: KeyTranslator): LabelSelec
   // Like Cilium, accepts a dot after this source.
   const keyOf: KeyTranslator = (value, written) =>
     translate(value, written.replace(/^reserved\./, 'reserved:'));
+  if (field.isEmpty()) field.fail('is empty (null)', 'write {} to select all, or add matchLabels');
   const { matchLabels, matchExpressions } = members(field, { known: ['matchLabels', 'matchExpressions'] });
   return {
     ...(matchLabels && { matchLabels: parseMatchLabels(matchLabels, keyOf) }),
