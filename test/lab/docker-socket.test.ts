@@ -131,11 +131,11 @@ socket.test('members of the group of Docker’s socket can use it, but not weir.
 });
 
 if (isLong) {
-  socket.test('docker build sends its context, with and without BuildKit', async (host) => {
+  socket.test('docker build sends its context, also with BuildKit if the client has it', async (host) => {
     const folder = join(host.machine.folder, 'context');
     mkdirSync(folder);
     writeFileSync(join(folder, 'Dockerfile'), `FROM ${IMAGE}\nCOPY data /data\n`);
-    for (const DOCKER_BUILDKIT of DOCKERD === '' ? ['0', '1'] : ['0']) {
+    for (const DOCKER_BUILDKIT of (await host.dockerdMajor()) < 23 ? ['0', '1'] : ['0']) {
       const data = randomBytes(8 << 20);
       writeFileSync(join(folder, 'data'), data);
       await docker(host, ['build', '-t', 'built', folder], { env: { DOCKER_BUILDKIT } });
