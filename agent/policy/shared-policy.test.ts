@@ -80,7 +80,7 @@ test('a change on one host applies to all, and concurrent changes are all kept',
   for (const host of hosts) {
     assert.equal(host.names, first!.names);
     assert.equal(host.policy.revision, 13);
-    assert.deepEqual(host.kept, { revision: 13, rules: host.inForce });
+    assert.deepEqual(host.kept, { revision: 13, rules: host.inForce, meaning: 1 });
   }
 });
 
