@@ -30,6 +30,8 @@ class FakeView {
     return Promise.resolve(this.nets.some((network) => network.id === id) ? this.dockerEndpoints : undefined);
   }
 
+  details = (): Promise<undefined> => Promise.resolve(undefined);
+
   identify(_network: string, endpoint: string): Promise<EndpointFacts | undefined> {
     return Promise.resolve(this.#host.docker.facts.get(endpoint));
   }
@@ -88,6 +90,16 @@ test('removes an endpoint whose container no longer exists and reports its addre
   await host.run('web', 'n-app', '10.210.0.5', '/ns/web');
   assert.equal(await reconciler.reconcile(), true);
   assert.deepEqual([host.endpoints.list(), lost], [[], ['10.210.0.5']]);
+});
+
+test('keeps an endpoint that Docker does not list while it starts or stops its container', async () => {
+  const { host, view, lost, reconciler } = await setUp();
+  await host.run('web', 'n-app', '10.210.0.5', '/ns/web');
+  view.details = () => Promise.reject(new Error('no answer'));
+  assert.equal(await reconciler.reconcile(), false);
+  view.details = async () => void (view.dockerEndpoints = [dockerEndpoint('web')]);
+  assert.equal(await reconciler.reconcile(), false, 'the start ends during the comparison');
+  assert.deepEqual([host.endpoints.list().length, lost], [1, []]);
 });
 
 test('keeps an endpoint that is being created until its grace period is over', async () => {

@@ -11,7 +11,7 @@ import type { Network, Networks } from '../network/networks.ts';
 import { withinMs } from './time-limit.ts';
 
 export interface ReconcilerOptions {
-  docker: Pick<DockerClient, 'identify' | 'networks' | 'endpoints' | 'watch'>;
+  docker: Pick<DockerClient, 'identify' | 'details' | 'networks' | 'endpoints' | 'watch'>;
   networks: Networks;
   endpoints: Endpoints;
   log: Log;
@@ -29,6 +29,8 @@ export interface ReconcilerOptions {
 /** Docker repeats a call for about 15 s, so a younger endpoint or network may still be in creation. */
 const GRACE_MS = 30_000;
 const REQUEST_MS = 10_000;
+/** Timeout for the details of a container. Docker does not answer while it starts or stops the container. */
+const LOCKED_MS = 500;
 const MIN_PAUSE_MS = 100;
 const MAX_PAUSE_MS = 1_000;
 /** Interval between comparisons without an event. */
@@ -124,12 +126,11 @@ export class Reconciler {
     return true;
   }
 
-  /** Removes an endpoint that Docker does not have: at once if it was in use, otherwise after the grace period. */
+  /** Removes an endpoint that Docker does not have: at once if its container is at rest, otherwise after the grace period. */
   async #collect(member: EndpointView): Promise<boolean> {
     const { endpoints, log, onEndpointLost } = this.#options;
-    const isInUse =
-      member.state === 'ready' || member.state === 'waiting-for-identity' || member.state === 'restoring';
-    if (!endpoints.isIdle(member.key, isInUse ? 0 : GRACE_MS)) return false;
+    const isLost = endpoints.isIdle(member.key, GRACE_MS) || (await this.#isAbandoned(member));
+    if (!isLost || !endpoints.isIdle(member.key, 0)) return false;
     await endpoints.remove(member.key);
     log.info('removed an endpoint that Docker no longer has', {
       address: member.ipv4 || member.ipv6,
@@ -137,6 +138,22 @@ export class Reconciler {
     });
     await onEndpointLost?.(member);
     return true;
+  }
+
+  /**
+   * Returns whether no call of Docker for an endpoint can follow. While Docker starts or stops a container, it may repeat
+   * calls that a restart of the agent has interrupted, and would then release an address that another container has got.
+   */
+  async #isAbandoned({ key, networkId, state, containerId }: EndpointView): Promise<boolean> {
+    const { docker } = this.#options;
+    if (state === 'creating' || state === 'disconnecting' || containerId === '') return false;
+    try {
+      await withinMs(LOCKED_MS, (signal) => docker.details(containerId, signal), this.#stopping.signal);
+    } catch {
+      return false;
+    }
+    const listed = await this.#request((signal) => docker.endpoints(networkId, signal));
+    return listed?.some(({ endpointId }) => endpointId === key) !== true;
   }
 
   #request<T>(request: (signal: AbortSignal) => Promise<T>): Promise<T> {
