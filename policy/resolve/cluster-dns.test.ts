@@ -51,7 +51,7 @@ for (const [form, text] of Object.entries({
   ),
   'a service': cilium(`toServices: [{k8sService: {serviceName: kube-dns, namespace: kube-system}}], ${PORT}`),
   OpenShift: cilium(`${to('io.kubernetes.pod.namespace: openshift-dns')}, ${names('*', 5353)}`),
-  'a plain rule': `[{endpointSelector: {}, egress: [{${to('"k8s:k8s-app": kube-dns')}, ${names('*.example')}}]}]`,
+  'a plain rule': `[{endpointSelector: {}, egress: [{${to(`${SYSTEM}, "k8s:k8s-app": kube-dns`)}, ${names('*.example')}}]}]`,
   'a NetworkPolicy': kubernetes('kubernetes.io/metadata.name: kube-system', 'k8s-app: kube-dns'),
   'a NetworkPolicy with a label of the namespace': kubernetes('name: kube-system'),
   'a NetworkPolicy for all namespaces': kubernetes(''),

@@ -13,6 +13,11 @@ export const DNS_NAMES = ['kube-dns', 'coredns', 'rke2-coredns', 'node-local-dns
 /** The port of the pods on OpenShift, which rules have instead of that of the service. */
 export const DNS_POD_PORT = 5353;
 
+/** Rules outside of Kubernetes objects keep these keys. */
+const NAMESPACE_KEYS = [
+  'io.kubernetes.pod.namespace',
+  'io.cilium.k8s.namespace.labels.kubernetes.io/metadata.name',
+];
 /** Labels that only the DNS server has, in whichever namespace. */
 const OWN_LABELS = new Map([
   ['k8s-app', DNS_NAMES],
@@ -53,8 +58,7 @@ export function dnsPortsOf(item: EgressItem): PortSet[] {
 export function isClusterDns(selector: LabelSelector): boolean {
   const all = requirementsOf(selector);
   const isNamed = all.some((each) => each.operator === 'In' && OWN_LABELS.has(keyOf(each)) && isMet(each));
-  const isNamespace = ({ name, operator }: Requirement): boolean =>
-    name === NETWORK_LABEL && operator === 'In';
+  const isNamespace = (each: Requirement): boolean => keyOf(each) === NETWORK_LABEL && each.operator === 'In';
   // a selector without a namespace has got that of its policy
   return isNamed
     ? all.every((each) => isNamespace(each) || isMet(each))
@@ -63,7 +67,7 @@ export function isClusterDns(selector: LabelSelector): boolean {
 
 function isEveryNamespace(selector: LabelSelector): boolean {
   const all = requirementsOf(selector);
-  return all.length > 0 && all.every(({ name, operator }) => name === NETWORK_LABEL && operator === 'Exists');
+  return all.length > 0 && all.every((each) => keyOf(each) === NETWORK_LABEL && each.operator === 'Exists');
 }
 
 function isMet(requirement: Requirement): boolean {
@@ -75,5 +79,6 @@ function isMet(requirement: Requirement): boolean {
 }
 
 function keyOf({ name }: Requirement): string {
-  return name.replace(/^(any|k8s|container):/, '');
+  const key = name.replace(/^(any|k8s|container):/, '');
+  return NAMESPACE_KEYS.includes(key) ? NETWORK_LABEL : key;
 }

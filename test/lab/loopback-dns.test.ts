@@ -318,40 +318,37 @@ names.test('a host without a DNS server resolves names of services', async (host
   await until('the name resolves', async () => (await get(host, 'offline', 'http://web.weir')) === '200');
 });
 
-names.test('a container without labels sends only the queries that a rule for init allows', async (host) => {
+names.test('queries of a container without labels wait until a rule allows them', async (host, context) => {
+  if ((await host.docker('info')).includes('io.containerd.snapshotter'))
+    return context.skip("containerd's store keeps the image of a container");
   await host.setResolvConf(`nameserver ${LOCAL}\n`);
   await host.killAgent();
   // without its image, the labels of the container stay unknown
   await host.image('gone');
+  const flags = ['--name', 'unknown', '--network', 'shop', '--label', 'a=b', ...MOUNT];
   const lookups =
-    'for name in early.example dotless; do timeout 1 nslookup $name; done; touch /www/done; sleep 1000';
-  await host.docker(
-    'create',
-    '--name',
-    'unknown',
-    '--network',
-    'shop',
-    '-l',
-    'a=b',
-    'gone',
-    'sh',
-    '-c',
-    lookups,
-  );
+    'for name in early.example dotless; do timeout 1 nslookup $name; done; echo asked; sleep 1000';
+  await host.docker('create', ...flags, 'gone', 'sh', '-c', lookups);
   await host.docker('rmi', '--force', 'gone');
   await host.agent(['--image-labels', 'ignore']);
   await host.docker('start', 'unknown');
-  await until(
-    'it has asked',
-    async () => (await host.attemptDocker('exec', 'unknown', 'ls', '/www/done')).code === 0,
-  );
+  await until('it has asked', async () => (await host.docker('logs', 'unknown')).includes('asked'));
   assert.match(await host.weir('endpoint', 'list'), /waiting-for-identity/);
-  const dns = { toPorts: [{ ports: [{ port: '53' }], rules: { dns: [{ matchName: 'init.api.example' }] } }] };
-  await setPolicy(host, [{ endpointSelector: { matchLabels: { 'reserved:init': '' } }, egress: [dns] }]);
-  assert.match(
-    await host.docker('exec', 'unknown', 'nslookup', '-type=a', 'init.api.example'),
-    new RegExp(SERVER),
-  );
+  const dig = (name: string): Promise<string> =>
+    host.docker(
+      'exec',
+      'unknown',
+      ...debianProgram('dig', '@127.0.0.11', '+short', '+tries=1', '+time=60', name),
+    );
+  const allow = (item: object): Promise<unknown> =>
+    setPolicy(host, [{ endpointSelector: { matchLabels: { 'reserved:init': '' } }, egress: [item] }]);
+  const waiting = dig('late.api.example');
+  await allow({
+    toPorts: [{ ports: [{ port: '53' }], rules: { dns: [{ matchName: 'init.api.example' }] } }],
+  });
+  assert.equal(await dig('init.api.example'), SERVER);
   await until('the log has the allowed name', async () => queries.includes('init.api.example'));
-  assert.doesNotMatch(queries, /early\.example|dotless/);
+  assert.doesNotMatch(queries, /early\.example|dotless|late\.api/);
+  await allow({ toEntities: ['world'] });
+  assert.equal(await waiting, SERVER);
 });
