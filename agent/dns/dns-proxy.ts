@@ -40,21 +40,11 @@ export function openDnsProxy(
   { config, supervisor }: Environment,
   parts: Used,
 ): Subsystem & { dnsRules: DnsRules } {
-  const { datapath, endpoints, monitor, revisions } = parts;
+  const { datapath, endpoints } = parts;
   const { names, object } = datapath;
   const sandboxes = join(dirname(config.dockerSocket), 'docker/netns');
   let redirect: DnsRedirect | undefined;
-  const publish = (event: Omit<FlowEvent, 'revision'>): void => {
-    if (monitor.subscribers === 0) return;
-    const revision = revisions.revisionOf(object.maps.config.get(0)?.generation ?? 0);
-    monitor.publish({ ...event, revision });
-  };
-  const rules = new DnsRules({
-    ...parts,
-    onDenied: (query) => publish(deniedQueryEvent(query)),
-    onLimit: (answer) => publish(refusedAnswerEvent(answer)),
-    onUsed: recorderOf(parts),
-  });
+  const rules = new DnsRules({ ...parts, ...reportersOf(parts), onUsed: recorderOf(parts) });
   const datagrams = new DatagramProxy({
     port: DNS_PORT,
     listen: (server) => {
@@ -97,6 +87,19 @@ export function openDnsProxy(
       await tasks.close();
       stop();
     },
+  };
+}
+
+/** Returns the functions that show denials in the monitor. */
+function reportersOf({ datapath, monitor, revisions }: Used): Pick<DnsRulesOptions, 'onDenied' | 'onLimit'> {
+  const publish = (event: Omit<FlowEvent, 'revision'>): void => {
+    if (monitor.subscribers === 0) return;
+    const revision = revisions.revisionOf(datapath.object.maps.config.get(0)?.generation ?? 0);
+    monitor.publish({ ...event, revision });
+  };
+  return {
+    onDenied: (query) => publish(deniedQueryEvent(query)),
+    onLimit: (answer) => publish(refusedAnswerEvent(answer)),
   };
 }
 

@@ -5,70 +5,32 @@
  * resolve then, DNS rules would allow nothing, and a container without any access could still send data in DNS queries.
  * All other containers keep Docker's server.
  */
-import { connect } from 'node:net';
 import { dirname, join } from 'node:path';
-import { monotonicClock } from '../../base/index.ts';
 import type { Task } from '../../base/index.ts';
-import {
-  admitToDockerDns,
-  connectToDockerDns,
-  DOCKER_DNS,
-  findSandbox,
-  openDockerDatagrams,
-  protectDockerDns,
-  replaceDockerDns,
-} from '../../datapath/index.ts';
+import { admitToDockerDns, findSandbox } from '../../datapath/index.ts';
 import type { Owner } from '../../datapath/index.ts';
 import { RESERVED } from '../../identity/index.ts';
 import { KernelError } from '../../kernel/index.ts';
-import { ContainerDns } from '../../proxy/index.ts';
 import type { Parts } from '../parts.ts';
 import type { Environment, Subsystem } from '../subsystem.ts';
-import type { DnsRules } from './dns-rules.ts';
+import { type Client, ServedContainer, type ServingParts } from './served-container.ts';
 
-const PORT = 53;
 /** The agent is notified of most changes earlier. An error in one container must not delay others for longer. */
 const UPDATE_MS = 1000;
 /** Time between attempts while a container starts, and their number. */
 const STARTING_MS = 50;
 const MAX_ATTEMPTS = 100;
-/** Time for the answers to queries that have waited for the labels of their container. */
-const HANDOVER_MS = 5000;
 
-interface Used extends Pick<Parts, 'datapath' | 'endpoints' | 'files'> {
-  dnsRules: DnsRules;
-}
+type Used = ServingParts & Pick<Parts, 'endpoints'>;
 
 interface DockerDnsOptions extends Used {
   /** Folder of Docker's network namespaces. */
   sandboxes: string;
 }
 
-interface Client {
-  sandbox: string;
-  address: string;
-  owner: Owner;
-  hasRules: boolean;
-  /** Whether it has rules because its labels are not known yet. */
-  isWaiting: boolean;
-}
-
-interface Served {
-  client: Client;
-  /** Of the network namespace. */
-  path: string;
-  /** The servers that Docker queries from the host; undefined while Docker has stored no server at all. */
-  servers?: readonly string[] | undefined;
-  /** Undefined if the container keeps Docker's server. */
-  dns?: ContainerDns | undefined;
-  isProtected?: boolean;
-  /** When its labels were unknown for the last time. */
-  waitedAt?: number;
-}
-
 class DockerDns {
   readonly #options: DockerDnsOptions;
-  readonly #served = new Map<string, Served>();
+  readonly #served = new Map<string, ServedContainer>();
   /** Numbers of attempts for containers that start. */
   #attempts = new Map<string, number>();
   /** Network namespaces of containers that may not resolve all names. */
@@ -84,9 +46,9 @@ class DockerDns {
    */
   update(): boolean {
     const wanted = this.#wanted();
-    for (const [key, { dns }] of this.#served) {
+    for (const [key, served] of this.#served) {
       if (wanted.has(key)) continue;
-      dns?.close();
+      served.close();
       this.#served.delete(key);
     }
     this.#attempts = new Map([...this.#attempts].filter(([key]) => wanted.has(key)));
@@ -99,7 +61,7 @@ class DockerDns {
 
   /** Containers with DNS rules get no answers then, and all others those of Docker. */
   close(): void {
-    for (const { dns } of this.#served.values()) dns?.close();
+    for (const served of this.#served.values()) served.close();
     this.#served.clear();
   }
 
@@ -119,7 +81,7 @@ class DockerDns {
     this.#restricted = restricted;
   }
 
-  /** Returns one endpoint of each container that needs the agent, by everything that the sockets depend on. */
+  /** Returns one endpoint of each container that needs the agent. */
   #wanted(): Map<string, Client> {
     const { datapath, endpoints } = this.#options;
     const clients = new Map<string, Client>();
@@ -136,16 +98,20 @@ class DockerDns {
         hasRules,
         isWaiting: hasRules && owner.identity === RESERVED.init,
       };
-      if (!hasRules && !datapath.names.isUsedBy(owner.groups) && !this.#hasJustWaited(client)) continue;
+      if (!this.#needsAgent(client)) continue;
       // rules allow no external name on an internal network, but on the container's other networks
       if (!owner.noWorld || !clients.has(sandbox)) clients.set(sandbox, client);
     }
     return new Map([...clients.values()].map((client) => [keyOf(client), client]));
   }
 
-  #hasJustWaited(client: Client): boolean {
-    const { waitedAt = -Infinity } = this.#served.get(keyOf(client)) ?? {};
-    return monotonicClock.now() - waitedAt < HANDOVER_MS;
+  #needsAgent(client: Client): boolean {
+    const { names } = this.#options.datapath;
+    return (
+      client.hasRules ||
+      names.isUsedBy(client.owner.groups) ||
+      this.#served.get(keyOf(client))?.hasJustWaited === true
+    );
   }
 
   /**
@@ -159,20 +125,16 @@ class DockerDns {
     return enforcement.hasNames(identity) || !endpoints.isMixed(address);
   }
 
-  /** Returns false if Docker has not configured the network namespace or the labels are due, and the error if it fails. */
+  /** Returns false while Docker configures the network namespace or labels are due, and the error if it fails. */
   #attempt(key: string, client: Client): boolean | KernelError {
-    const { files, sandboxes } = this.#options;
-    const { containerId } = client.owner;
-    const known = this.#served.get(key);
-    const path = known?.path ?? findSandbox(sandboxes, client.sandbox);
-    if (path === undefined) return this.#isLate(key);
-    const servers = known?.servers ?? files.dnsServers.hostServersOf(path, containerId);
-    const isReady = servers !== undefined || this.#isLate(key) || files.dnsServers.hasNone(containerId);
-    if (!isReady && !client.isWaiting && known === undefined) return false;
-    const served = Object.assign(known ?? { path }, { client, servers });
+    const served = this.#served.get(key) ?? this.#find(client);
+    if (served === undefined) return this.#isLate(key);
+    const isReady = this.#readServers(served, client) || this.#isLate(key);
+    if (!isReady && !client.isWaiting && !this.#served.has(key)) return false;
     this.#served.set(key, served);
     try {
-      this.#apply(served);
+      // rules cannot be applied without the servers
+      served.update(isReady ? client : { ...client, isWaiting: client.hasRules });
       return isReady && (!client.isWaiting || this.#isLate(key));
     } catch (error) {
       if (error instanceof KernelError) return error;
@@ -180,47 +142,23 @@ class DockerDns {
     }
   }
 
+  #find(client: Client): ServedContainer | undefined {
+    const path = findSandbox(this.#options.sandboxes, client.sandbox);
+    return path === undefined ? undefined : new ServedContainer(this.#options, path, client);
+  }
+
+  /** Returns whether the servers of a container are known, or it has none. */
+  #readServers(served: ServedContainer, { owner: { containerId } }: Client): boolean {
+    const { dnsServers } = this.#options.files;
+    served.servers ??= dnsServers.hostServersOf(served.path, containerId);
+    return served.servers !== undefined || dnsServers.hasNone(containerId);
+  }
+
   /** Counts an attempt. Returns whether Docker should have configured the network namespace by now. */
   #isLate(key: string): boolean {
     const attempts = (this.#attempts.get(key) ?? 0) + 1;
     this.#attempts.set(key, attempts);
     return attempts > MAX_ATTEMPTS;
-  }
-
-  /** Throws KernelError. */
-  #apply(served: Served): void {
-    const { client, path, servers, isProtected = false } = served;
-    const needsProtection = servers === undefined ? client.isWaiting : client.hasRules && servers.length > 0;
-    if (needsProtection && !isProtected) protectDockerDns(path, this.#options.datapath.object);
-    if (!needsProtection && isProtected) admitToDockerDns(path);
-    served.isProtected = needsProtection;
-    if (client.isWaiting) served.waitedAt = monotonicClock.now();
-    if (servers?.length === 0 && !client.owner.noWorld) {
-      served.dns?.close();
-      served.dns = undefined;
-    } else (served.dns ??= this.#serve(served)).resume();
-  }
-
-  #serve(served: Served): ContainerDns {
-    const { datapath, dnsRules, files } = this.#options;
-    const { agentSocket, endpoint } = datapath.object.maps;
-    const [{ path }, { address }] = [served, served.client];
-    const groups = (): number[] => endpoint.get(address)?.groups ?? [];
-    return new ContainerDns({
-      sockets: replaceDockerDns(path, agentSocket),
-      isOfDocker: (name) => files.resolves(served.client.owner.containerId, name),
-      isWaiting: () => served.client.isWaiting,
-      resolve: (name) => datapath.names.resolve(name, groups()),
-      routesOf: (protocol) =>
-        (served.client.hasRules ? (served.servers ?? []) : []).flatMap((server) => {
-          const rules = dnsRules.ofForwarded(address, server, protocol);
-          return rules === undefined ? [] : { server, rules };
-        }),
-      ...{ docker: DOCKER_DNS, port: PORT },
-      openDatagrams: () => openDockerDatagrams(path, agentSocket),
-      connect: (server) =>
-        server === DOCKER_DNS ? connectToDockerDns(path, agentSocket) : connect({ host: server, port: PORT }),
-    });
   }
 }
 

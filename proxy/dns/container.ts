@@ -132,11 +132,10 @@ export class ContainerDns {
 
   /** Returns the response to a query, or the servers that can answer it, in this order; undefined if it has to wait. */
   #route(query: Buffer, client: ClientPort): Buffer | readonly Route[] | undefined {
-    const { docker, isOfDocker, isWaiting, resolve, routesOf } = this.#options;
+    const { docker, isOfDocker, resolve, routesOf } = this.#options;
     const toDocker = [{ server: docker, rules: UNRESTRICTED }];
     const name = questionOf(query)?.name ?? '';
-    // not even Docker gets it, which forwards what it does not know
-    if (isWaiting?.() === true && !mayAsk(routesOf(client.protocol), name, client)) return undefined;
+    if (this.#mustWait(name, client)) return undefined;
     if (isOfDocker(name)) return toDocker;
     const response = answerQuery(withLength(query), resolve);
     if (response !== undefined) return response.subarray(PREFIX);
@@ -148,6 +147,14 @@ export class ContainerDns {
     // Docker may know them: links, swarm services. Otherwise, only the host's server and the root servers see them
     if (/^[^.]+$/.test(name) && allowed.length === 0) return toDocker;
     return refuse(query, route.rules, client) ?? candidates;
+  }
+
+  /** Not even Docker gets a query without labels and without a rule, because it forwards what it does not know. */
+  #mustWait(name: string, client: ClientPort): boolean {
+    if (this.#options.isWaiting?.() !== true) return false;
+    const routes = this.#options.routesOf(client.protocol);
+    const route = routes.find(({ rules }) => rules.isAllowed(name)) ?? routes[0];
+    return route === undefined || !passes(name, route.rules, client);
   }
 
   #accept(client: Socket): void {
@@ -234,12 +241,6 @@ export class ContainerDns {
       return undefined; // the container has ended
     }
   }
-}
-
-/** Whether the rules let any server get a query. Reports one that is not allowed. */
-function mayAsk(routes: readonly Route[], name: string, client: ClientPort): boolean {
-  const route = routes.find(({ rules }) => rules.isAllowed(name)) ?? routes[0];
-  return route !== undefined && passes(name, route.rules, client);
 }
 
 function withLength(message: Buffer): Buffer {

@@ -90,6 +90,13 @@ export interface Target {
   ttl: number;
 }
 
+/** A CNAME record: the offsets of its name and of its target. */
+interface AliasRecord {
+  start: number;
+  data: number;
+  ttl: number;
+}
+
 export interface Answer {
   addresses: string[];
   targets: Target[];
@@ -100,7 +107,7 @@ export interface Answer {
 /** Returns the addresses in the answer section of a response, including those of other names (CNAME). */
 export function answerOf(message: Buffer, { name, end }: Question): Answer {
   const answer: Answer = { addresses: [], targets: [], ttl: Infinity };
-  const aliases = new Map<string | undefined, Target>();
+  const aliases: AliasRecord[] = [];
   let at = end;
   for (let left = message.readUInt16BE(6); left > 0; left--) {
     const head = endOfName(message, at);
@@ -109,18 +116,21 @@ export function answerOf(message: Buffer, { name, end }: Question): Answer {
     const [start, data, ttl] = [at, head + RECORD_HEAD, message.readUInt32BE(head + 4)];
     at = data + message.readUInt16BE(data - 2);
     if (at > message.length) break;
-    const size = type === TYPE.A ? SIZE[4] : type === TYPE.AAAA ? SIZE[6] : 0;
     answer.ttl = Math.min(answer.ttl, ttl);
-    const target = type === TYPE.CNAME && aliases.size < MAX_ALIASES ? nameAt(message, data) : undefined;
-    if (target !== undefined) aliases.set(nameAt(message, start), { name: target, ttl });
-    if (size === 0 || at - data !== size) continue;
-    answer.addresses.push(size === SIZE[4] ? ipv4At(message, data) : addressFromBytes(message, data));
+    if (type === TYPE.CNAME) aliases.push({ start, data, ttl });
+    if (type === TYPE.A && at - data === SIZE[4]) answer.addresses.push(ipv4At(message, data));
+    if (type === TYPE.AAAA && at - data === SIZE[6]) answer.addresses.push(addressFromBytes(message, data));
   }
-  return { ...answer, targets: chainOf(name, aliases) };
+  return { ...answer, targets: chainOf(message, name, aliases.slice(0, MAX_ALIASES)) };
 }
 
 /** Follows aliases from a name. Records about other names do not count. */
-function chainOf(name: string, aliases: ReadonlyMap<string | undefined, Target>): Target[] {
+function chainOf(message: Buffer, name: string, records: readonly AliasRecord[]): Target[] {
+  const aliases = new Map<string | undefined, Target>();
+  for (const { start, data, ttl } of records) {
+    const target = nameAt(message, data);
+    if (target !== undefined) aliases.set(nameAt(message, start), { name: target, ttl });
+  }
   const chain: Target[] = [];
   for (let next = aliases.get(name); next && chain.length < aliases.size; next = aliases.get(next.name))
     chain.push({ name: next.name, ttl: Math.min(next.ttl, chain.at(-1)?.ttl ?? Infinity) });
