@@ -13,7 +13,7 @@ import { clusterOf } from './cluster.ts';
 import { optionsOf, setAudit } from './endpoint-options.ts';
 import type { Parts } from '../parts.ts';
 import { previewOf } from './policy-preview.ts';
-import { reportOf } from './policy-report.ts';
+import { reportInSteps } from './policy-report.ts';
 import { waitForPolicy } from './policy-wait.ts';
 import { namedService, publishedPorts, serviceViews } from './services.ts';
 import { suggestionsOf } from './observations.ts';
@@ -55,9 +55,13 @@ export function createState(parts: Parts, settings: api.Setting[]): AgentState {
     }),
     importPolicy: (files, options) => importPolicy(parts, files, options),
     deletePolicy: (which) => policy.delete(which),
-    validatePolicy: (files) => {
+    validatePolicy: async (files) => {
       const { after, imported } = policy.plan(files, { replaceAll: false });
-      return { valid: true, count: imported.length, rules: reportOf(parts, compile(after), imported) };
+      return {
+        valid: true,
+        count: imported.length,
+        rules: await reportInSteps(parts, compile(after), imported),
+      };
     },
     previewPolicy: (files, options) => previewOf(parts, policy.plan(files, options)),
     suggestions: (query) => suggestionsOf(parts, query),
@@ -91,7 +95,7 @@ async function importPolicy(parts: Parts, ...request: Parameters<AgentState['imp
   return {
     revision,
     count: imported.length,
-    rules: reportOf(parts, parts.datapath.enforcement.compiled, imported),
+    rules: await reportInSteps(parts, parts.datapath.enforcement.compiled, imported),
   };
 }
 

@@ -49,4 +49,5 @@ enum drop_reason {
 	DROP_FOREIGN_SENDER = 218,
 	DROP_NO_DNS_PROXY = 221,
 	DROP_DNS_NAME = 222,
+	/* 223 is reported by the agent: observe/event.ts */
 };
