@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { cidrContains, describeError, parseCidr } from '../base/index.ts';
 import { attachSockets, ConfigFlag, DatapathObject, EMPTY_CONFIG, TraceLevel } from '../bpf/index.ts';
 import { CidrIdentities, RESERVED } from '../identity/index.ts';
-import { hasFeature, hasIpv6, holdPort, Netlink, portUser } from '../kernel/index.ts';
+import { hasFeature, hasIpv6, holdPort, Netlink, portUser, readChains, readSysctl } from '../kernel/index.ts';
 import { hasLocalSegments } from './endpoint/local-segments.ts';
 import { ConnectionSweeps } from './connection-sweeps.ts';
 import { Conntrack } from './conntrack.ts';
@@ -16,6 +16,7 @@ import { Enforcement } from './policy/enforcement.ts';
 import { Hosts } from './overlay/hosts.ts';
 import { Overlay } from './overlay/overlay.ts';
 import type { Tunnel } from './overlay/subnet-routes.ts';
+import { closesForwarding } from './uplink/firewall.ts';
 import { HostDevice } from './uplink/host-device.ts';
 import { HostProblems } from './uplink/host-problems.ts';
 import { Ipcache } from './policy/ipcache.ts';
@@ -72,6 +73,8 @@ export class Datapath {
   #settling: NodeJS.Timeout | undefined;
   /** At most one update of the host runs at a time. */
   #updateInProgress: Promise<void> = Promise.resolve();
+  /** Whether this process has replaced a version that enables `ip_forward`. */
+  #isUpgraded = false;
   #isClosed = false;
 
   /** Throws HostError DATAPATH_IN_USE if another process uses the datapath. The kernel is unchanged then. */
@@ -158,13 +161,22 @@ export class Datapath {
     await this.object.migrateMaps();
     this.#attachSockets();
     await this.endpoints.sweep();
-    this.problems.attempt('remove routing table 210', () => removeFormerRoutes(this.#netlink));
+    this.problems.attempt('remove routing table 210', () => {
+      this.#isUpgraded = removeFormerRoutes(this.#netlink);
+    });
     this.services.sweep();
     this.balancer.sweep();
     // looked up during the sweep, so that connections of new endpoints stay
     const isLive = (address: string): boolean =>
       this.endpoints.list().some((endpoint) => endpoint.addresses.includes(address));
     void this.#sweeps.run((address) => this.#isOurs(address) && !isLive(address));
+  }
+
+  /** Whether the host forwards all packets, which the version before this process may have caused. */
+  isLeftOpen(): boolean {
+    return (
+      this.#isUpgraded && readSysctl('net.ipv4.ip_forward') === '1' && !closesForwarding(readChains().flat())
+    );
   }
 
   /** Whether policy denials of all endpoints are only logged. */

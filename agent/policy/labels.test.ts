@@ -90,6 +90,8 @@ test('a running container with a mistake in its labels stays in its services unt
   labels.isRestoring = false;
   await membership.join(running);
   assert.deepEqual(joined, ['e', 'e']);
+  assert.match(labels.problem ?? '', /cannot start again/);
   await membership.leave('e');
+  assert.equal(labels.problem, undefined);
   await assert.rejects(membership.join(running), { code: 'POLICY_LABEL_INVALID' });
 });

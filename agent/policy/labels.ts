@@ -24,6 +24,8 @@ export class PolicyLabels {
   isRestoring = false;
   /** The endpoints of these containers. A mistake in their labels must not remove them from their services. */
   readonly #restored = new Set<string>();
+  /** Names of those with such a mistake, by endpoint. */
+  readonly #mistaken = new Map<string, string>();
   readonly #mode: PolicyLabelsMode;
   readonly #networks: Pick<Networks, 'find' | 'policyOf'>;
   readonly #declared: DeclaredRules;
@@ -50,6 +52,13 @@ export class PolicyLabels {
   /** Returns the rules that apply to an identity because of its labels and networks. */
   rulesOf(labels: readonly string[]): Rule[] {
     return this.#declared.of(labels);
+  }
+
+  /** The warning about running containers that cannot start again, if there are any. */
+  get problem(): string | undefined {
+    if (this.#mistaken.size === 0) return undefined;
+    const names = [...new Set(this.#mistaken.values())].join(', ');
+    return `${names} cannot start again because of a mistake in weir's labels: the agent's log has the correct form`;
   }
 
   /** Whether the name of a container is part of its identity. */
@@ -91,6 +100,7 @@ export class PolicyLabels {
       },
       leave: (key) => {
         this.#restored.delete(key);
+        this.#mistaken.delete(key);
         return next.leave(key);
       },
     };
@@ -101,6 +111,7 @@ export class PolicyLabels {
       checkPolicyLabels(labels);
     } catch (error) {
       if (!this.#restored.has(key)) throw error;
+      this.#mistaken.set(key, container);
       const reason = describeError(error);
       this.#log.warn('a running container has a mistake in its labels, and cannot start again', {
         container,

@@ -166,6 +166,13 @@ function uplink({ datapath }: Parts): api.Component {
 }
 
 function firewall({ datapath }: Parts): api.Component {
+  if (datapath.isLeftOpen()) {
+    const fix = 'unless it is meant to be a router, run `iptables -P FORWARD DROP` or reboot';
+    return {
+      state: 'warning',
+      message: `the previous version of weir may have made this host forward all packets: ${fix}`,
+    };
+  }
   const bypassed = datapath.uplinks.bypassedRules();
   if (bypassed.length === 0) return { state: 'ok', message: 'the host has no rules for forwarded traffic' };
   return {
@@ -216,9 +223,13 @@ function policy(parts: Parts): api.Component {
   const { policy, config } = parts;
   const message = `revision ${policy.revision}, ${policy.rules.length} rules, mode ${config.policyMode}`;
   const excluded = excludedLabels(policy.rules, config.labels);
-  const warnings = [policy.problem, excluded, unprotected(parts), refusedNames(parts)].filter(
-    (warning) => warning !== undefined,
-  );
+  const warnings = [
+    policy.problem,
+    parts.policyLabels.problem,
+    excluded,
+    unprotected(parts),
+    refusedNames(parts),
+  ].filter((warning) => warning !== undefined);
   return { state: warnings.length > 0 ? 'warning' : 'ok', message: [message, ...warnings].join('; ') };
 }
 

@@ -37,6 +37,11 @@ export function affectingChains(chains: readonly Chain[], inside: InsideDevices)
   return found;
 }
 
+/** Whether a chain drops forwarded IPv4 packets by default. */
+export function closesForwarding(chains: readonly Chain[]): boolean {
+  return chains.some(({ family, hook, drops }) => family !== 'ip6' && hook === 'forward' && drops);
+}
+
 function keyOf({ family, table }: Chain, name: string): string {
   return `${family} ${table} ${name}`;
 }

@@ -25,12 +25,13 @@ export function isOwnRoute({ table, metric }: Route): boolean {
   return table === FORMER_RULE.table || metric === ROUTE_METRIC || metric === RESERVING_METRIC;
 }
 
-/** Removes the routing table of a released version, if its rule exists. */
-export function removeFormerRoutes(netlink: Netlink): void {
+/** Removes the routing table of a released version, if its rule exists. Returns whether it did. */
+export function removeFormerRoutes(netlink: Netlink): boolean {
   const rules = [...netlink.rules(4), ...netlink.rules(6)].filter(
     ({ priority, table }) => priority === FORMER_RULE.priority && table === FORMER_RULE.table,
   );
-  if (rules.length === 0) return;
+  if (rules.length === 0) return false;
   for (const route of netlink.routes(FORMER_RULE.table)) netlink.deleteRoute(route);
   for (const rule of rules) netlink.deleteRule(rule);
+  return true;
 }

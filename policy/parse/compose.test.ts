@@ -164,3 +164,19 @@ rejects(
   ],
   ' in a compose file',
 );
+
+test('a service has the rules of the service that it extends', () => {
+  const file = `
+name: shop
+services:
+  base: {x-weir-policy: [{ingress: [{fromEntities: [host]}]}]}
+  db: {extends: base}
+  copy: {extends: {service: db}}
+  other: {extends: {file: other.yaml, service: base}}
+  loop: {extends: loop}
+`;
+  const subjects = parsePolicy(file, 'f').map((rule) => rule.endpointSelector);
+  assert.deepEqual(subjects, ['base', 'db', 'copy'].map(serviceOf));
+  const both = `${file}  both: {extends: db, x-weir-policy: [{egress: [{}]}]}\n`;
+  assert.throws(() => parsePolicy(both, 'f'), /also gets rules from extends/);
+});

@@ -14,7 +14,7 @@ export function isCompose(field: Field): boolean {
 
 /**
  * Returns the rules of a Compose file, from `x-weir-policy` at the top level and in services. Rules in a service
- * apply to that service, also if it has them from an alias or a merge key. If the file has a project name, the rules
+ * apply to that service, also if it has them from an alias, a merge key or `extends`. If the file has a project name, the rules
  * get it as a label, so that the next import of the file replaces them all. Other parts of the file are ignored.
  */
 export function parseCompose(file: Field): Rule[] {
@@ -42,7 +42,31 @@ interface Service {
 function servicesOf(file: Field): Service[] {
   const services = memberOf(file, 'services');
   if (services === undefined || !services.isObject()) return [];
-  return services.children().map(([name, field]) => ({ name, policy: memberOf(field, POLICY) }));
+  const byName = new Map(services.children());
+  return [...byName].map(([name, field]) => ({ name, policy: policyOf(field, byName) }));
+}
+
+/** Returns the rules of a service, or those of the service in this file that it extends. */
+function policyOf(service: Field, services: ReadonlyMap<string, Field>): Field | undefined {
+  const chain = new Set([service]);
+  // the loop includes the services that it adds
+  for (const each of chain) {
+    const base = services.get(baseOf(each) ?? '');
+    if (base !== undefined) chain.add(base);
+  }
+  const [policy, inherited] = [...chain].flatMap((each) => memberOf(each, POLICY) ?? []);
+  if (inherited !== undefined)
+    policy?.fail(
+      'is in a service that also gets rules from extends',
+      'keep the rules in one of both services',
+    );
+  return policy;
+}
+
+function baseOf(service: Field): string | undefined {
+  const base = memberOf(service, 'extends');
+  if (base === undefined || !base.isObject()) return base?.text();
+  return memberOf(base, 'file') === undefined ? memberOf(base, 'service')?.text() : undefined;
 }
 
 function parseProject(field: Field): string {
