@@ -24,7 +24,7 @@ import { openMonitor } from './subsystems/monitor.ts';
 import { openNetworks } from './subsystems/networks.ts';
 import { openPolicy } from './policy/policy.ts';
 import { checkSockets, openApi, openPlugin } from './subsystems/servers.ts';
-import { PolicyLabels } from './policy/labels.ts';
+import { PolicyLabels } from '../endpoint/index.ts';
 import { openServices, openServiceTasks } from './subsystems/services.ts';
 import { openStore } from './subsystems/store.ts';
 import { labelsOfIdentity } from './views/state.ts';
@@ -110,7 +110,7 @@ export class Agent {
       openClusterContainers(environment, state),
     );
     const { monitor, connections } = await this.#add('monitor', openMonitor(environment, state));
-    const { docker, files, endpoints, claimants } = await this.#add(
+    const { docker, files, runtime, endpoints, claimants } = await this.#add(
       'endpoints',
       openEndpoints(environment, { ...state, containers }),
     );
@@ -124,6 +124,7 @@ export class Agent {
       connections,
       docker,
       files,
+      runtime,
       endpoints,
       claimants,
     };

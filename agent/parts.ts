@@ -1,7 +1,8 @@
 /** The objects that make up a running agent. Only agent.ts creates them. */
 import type { ManagedCluster } from '../cluster/index.ts';
 import type { Datapath } from '../datapath/index.ts';
-import type { AddressClaimants, DockerClient, DockerFiles, Endpoints, Networks } from '../driver/index.ts';
+import type { AddressClaimants, DockerClient, DockerFiles } from '../driver/index.ts';
+import type { Endpoints, Networks, Runtime, PolicyLabels } from '../endpoint/index.ts';
 import type { IdentityAllocator } from '../identity/index.ts';
 import type { Ipam } from '../ipam/index.ts';
 import type { Store } from '../kvstore/index.ts';
@@ -12,7 +13,6 @@ import type { ClusterContainers } from './cluster/containers.ts';
 import type { ClusterHosts } from './cluster/hosts.ts';
 import type { Cluster } from './cluster/cluster.ts';
 import type { LearnedNames } from './dns/learned-names.ts';
-import type { PolicyLabels } from './policy/labels.ts';
 import type { PolicyRepository } from './policy/repository.ts';
 import type { PolicyRevisions } from './policy/revisions.ts';
 
@@ -28,6 +28,7 @@ export interface Parts extends Environment {
   services: ServiceRegistry;
   serviceCommands: ServiceCommands;
   endpoints: Endpoints;
+  runtime: Runtime;
   docker: DockerClient;
   files: DockerFiles;
   claimants: AddressClaimants;

@@ -8,35 +8,16 @@
  *
  * Caution: dockerd locks a container during driver calls, so a request for that container's details would never return.
  */
-export type {
-  Attachment,
-  Container,
-  EndpointDatapath,
-  EndpointFacts,
-  EndpointLookup,
-  EndpointSpec,
-  IdentitySource,
-  LabelFilter,
-  Member,
-  Membership,
-  NetworkSpec,
-  Owner,
-  PortRequest,
-  PublishedPort,
-  Records,
-} from './contract.ts';
 export { ContainerStates, type ContainerState } from './client/container-states.ts';
 export { DockerClient } from './client/docker-client.ts';
 export type { DockerNetworkSpec, NetworkSpecs } from './client/network-specs.ts';
 export { readSwarmServices } from './client/swarm-services.ts';
 export { AddressClaimants, DockerFiles, DockerImageFiles, type DockerFolder } from './files/index.ts';
-export type { EndpointState, EndpointView } from './endpoint/endpoint.ts';
-export { Endpoints, type EndpointsOptions } from './endpoint/endpoints.ts';
 export { createNetworkDriver, type NetworkDriverOptions } from './plugin/network-driver.ts';
-export { type Network, Networks } from './network/networks.ts';
 export { createPluginApp, type PluginAppOptions } from './plugin/app.ts';
 export { Reconciler, type ReconcilerOptions } from './client/reconciler.ts';
 export { withinMs } from './client/time-limit.ts';
 export { LabelSync } from './labels/label-sync.ts';
 export { OwnLabels } from './labels/own-labels.ts';
 export * from './socket/index.ts';
+export { DockerRuntime } from './runtime.ts';

@@ -7,7 +7,7 @@ import { describeError } from '../../base/index.ts';
 import type { Log } from '../../base/index.ts';
 import { CONTAINERS as PREFIX, SharedRecords } from '../../cluster/index.ts';
 import type { Datapath } from '../../datapath/index.ts';
-import type { EndpointDatapath, Networks } from '../../driver/index.ts';
+import type { EndpointDatapath, Networks } from '../../endpoint/index.ts';
 import type { Store } from '../../kvstore/index.ts';
 import type { ServiceView } from '../../service/index.ts';
 import { Announcements } from './announcements.ts';

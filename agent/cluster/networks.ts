@@ -11,7 +11,8 @@ import {
   parseCidr,
 } from '../../base/index.ts';
 import type { Clock, Log } from '../../base/index.ts';
-import type { DockerNetworkSpec, Networks, NetworkSpecs } from '../../driver/index.ts';
+import type { DockerNetworkSpec, NetworkSpecs } from '../../driver/index.ts';
+import type { Networks } from '../../endpoint/index.ts';
 import type { Entry, Store, Watch, WatchEvent } from '../../kvstore/index.ts';
 
 export interface ClusterNetworksOptions {

@@ -5,7 +5,7 @@ import type { DockerFiles } from '../../driver/index.ts';
 import { acceptsQuery, isResolvable, resolvableNames, withRules } from '../../policy/index.ts';
 import type { CompiledPolicy } from '../../policy/index.ts';
 import type { ClientPort, NameRules } from '../../proxy/index.ts';
-import type { PolicyLabels } from '../policy/labels.ts';
+import type { PolicyLabels } from '../../endpoint/index.ts';
 import { Aliases } from './aliases.ts';
 import type { DeniedQuery, RefusedAnswer } from './denied-query.ts';
 import { type DnsServer, serversAt } from './dns-server.ts';

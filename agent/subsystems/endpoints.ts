@@ -2,8 +2,9 @@
 import { dirname, join } from 'node:path';
 import { monotonicClock } from '../../base/index.ts';
 import { SandboxRoutes } from '../../datapath/index.ts';
-import { AddressClaimants, DockerClient, DockerFiles, Endpoints, Reconciler } from '../../driver/index.ts';
-import { DockerImageFiles, LabelSync, OwnLabels, withinMs } from '../../driver/index.ts';
+import { AddressClaimants, DockerClient, DockerFiles, Reconciler } from '../../driver/index.ts';
+import { Endpoints } from '../../endpoint/index.ts';
+import { DockerImageFiles, DockerRuntime, LabelSync, OwnLabels, withinMs } from '../../driver/index.ts';
 import type { ContainerStates } from '../../driver/index.ts';
 import { LabelFilter } from '../../identity/index.ts';
 import type { Parts } from '../parts.ts';
@@ -15,7 +16,7 @@ import { releaseLostAddresses } from './lost-addresses.ts';
 
 const VERSION_MS = 5_000;
 
-type DockerParts = Pick<Parts, 'docker' | 'files' | 'endpoints' | 'claimants'>;
+type DockerParts = Pick<Parts, 'docker' | 'files' | 'runtime' | 'endpoints' | 'claimants'>;
 
 function openDocker(
   { config, log }: Pick<Environment, 'config' | 'log'>,
@@ -63,15 +64,16 @@ export function openEndpoints(
 ): Subsystem & DockerParts {
   const { docker, files } = openDocker({ config, log }, store);
   if (containers !== undefined) containers.own.aliasesOf = (id, network) => files.aliasesOf(id, network);
+  const namespaces = join(dirname(config.dockerSocket), 'docker/netns');
+  const runtime = new DockerRuntime({ docker, files, namespaces });
   const endpoints = new Endpoints({
     records: store,
     networks,
     datapath: containers?.publishing(datapath) ?? datapath,
     identities,
     filter: LabelFilter.parse(config.labels),
-    docker,
-    files,
-    routing: new SandboxRoutes(join(dirname(config.dockerSocket), 'docker/netns'), datapath.localSegments),
+    runtime,
+    routing: new SandboxRoutes((sandbox) => runtime.namespaceOf(sandbox), datapath.localSegments),
     membership: policyLabels.before(services),
     hasName: (name) => policyLabels.hasName(name),
     onOwner: (address, container) => ipam.assign(address, container),
@@ -91,7 +93,7 @@ export function openEndpoints(
     revisions.add(datapath.policyMap.generation, policy.revision, datapath.enforcement.rules);
     policyLabels.onNames = (names) => endpoints.updateNames(names);
   };
-  return { docker, files, endpoints, claimants, restore };
+  return { docker, files, runtime, endpoints, claimants, restore };
 }
 
 /** Watches Docker for container names, missing labels, and endpoints that were removed without a call to the driver. */

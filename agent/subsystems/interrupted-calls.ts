@@ -4,7 +4,7 @@
  */
 import { describeError } from '../../base/index.ts';
 import type { Log } from '../../base/index.ts';
-import type { Endpoints } from '../../driver/index.ts';
+import type { Endpoints } from '../../endpoint/index.ts';
 import type { Ipam } from '../../ipam/index.ts';
 
 export interface InterruptedCallsOptions {

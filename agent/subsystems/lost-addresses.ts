@@ -4,7 +4,8 @@
  */
 import type { Log, TaskOptions } from '../../base/index.ts';
 import { withinMs } from '../../driver/index.ts';
-import type { DockerClient, Endpoints } from '../../driver/index.ts';
+import type { DockerClient } from '../../driver/index.ts';
+import type { Endpoints } from '../../endpoint/index.ts';
 import type { Ipam } from '../../ipam/index.ts';
 
 /** Docker repeats a call that a restart interrupted for about 15 s. Until then the call's address looks unused. */

@@ -1,6 +1,6 @@
 /** Docker networks that use weir, with their subnets and addresses. */
 import { monotonicClock } from '../../base/index.ts';
-import { Networks } from '../../driver/index.ts';
+import { Networks } from '../../endpoint/index.ts';
 import type { Ipam } from '../../ipam/index.ts';
 import { Netlink } from '../../kernel/index.ts';
 import type { Parts } from '../parts.ts';

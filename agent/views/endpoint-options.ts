@@ -2,7 +2,7 @@
  * Reads and changes options of endpoints. A container has one endpoint per network; all of them are changed together.
  */
 import type { api } from '../../base/index.ts';
-import type { Endpoints } from '../../driver/index.ts';
+import type { Endpoints } from '../../endpoint/index.ts';
 
 type Audited = Pick<Endpoints, 'list' | 'setAudit'>;
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { api } from '../../base/index.ts';
-import type { EndpointView, Network } from '../../driver/index.ts';
+import type { EndpointView, Network } from '../../endpoint/index.ts';
 import { compile, parsePolicy } from '../../policy/index.ts';
 import type { ServiceView } from '../../service/index.ts';
 import { partsOf } from '../parts.test-support.ts';

@@ -5,7 +5,7 @@ import type { FailingTask } from '../../base/index.ts';
 import { SIZABLE } from '../../bpf/index.ts';
 import type { SizableMap } from '../../bpf/index.ts';
 import type { Routing, Way } from '../../datapath/index.ts';
-import type { EndpointState } from '../../driver/index.ts';
+import type { EndpointState } from '../../endpoint/index.ts';
 import { partsOf } from '../parts.test-support.ts';
 import type { Parts } from '../parts.ts';
 import { statusOf } from './status.ts';

@@ -33,12 +33,12 @@ export function findSandbox(folder: string, sandbox: string): string | undefined
 }
 
 export class SandboxRoutes {
-  readonly #folder: string;
+  readonly #namespaceOf: (sandbox: string) => string | undefined;
   readonly #hasLocalMtu: boolean;
 
-  /** `folder` contains Docker's network namespaces, if they are not at the path that Docker reports. */
-  constructor(folder: string, hasLocalMtu = false) {
-    this.#folder = folder;
+  /** `namespaceOf` returns the path of a sandbox's network namespace; undefined if there is none. */
+  constructor(namespaceOf: (sandbox: string) => string | undefined, hasLocalMtu = false) {
+    this.#namespaceOf = namespaceOf;
     this.#hasLocalMtu = hasLocalMtu;
   }
 
@@ -119,7 +119,7 @@ export class SandboxRoutes {
   }
 
   #open(sandbox: string, task: (netlink: Netlink) => void): void {
-    const path = findSandbox(this.#folder, sandbox);
+    const path = this.#namespaceOf(sandbox);
     if (path === undefined) return;
     const netlink = Netlink.openIn(path);
     try {

@@ -10,7 +10,7 @@ import { isIP } from 'node:net';
 import type { Readable } from 'node:stream';
 import { describeError, HostError } from '../../base/index.ts';
 import { type AddressesInUse, addressesInUse, type NetworkAddresses } from './addresses-in-use.ts';
-import type { Container, EndpointFacts, EndpointLookup } from '../contract.ts';
+import type { Container, EndpointFacts } from '../../endpoint/index.ts';
 import type { ContainerDetails } from './container-states.ts';
 import { type Docker, Dockerode } from './dockerode.ts';
 import { type DockerEvent, EVENT_FILTERS, eventsOf } from './events.ts';
@@ -116,7 +116,7 @@ function labelledOf({ Id, Names, Labels, ImageID = '' }: ContainerResponse): Lab
   return { id: Id, name, labels: Labels ?? {}, image: ImageID };
 }
 
-export class DockerClient implements EndpointLookup {
+export class DockerClient {
   readonly #docker: Docker;
   readonly #socketPath: string;
   readonly labels: OwnLabels;

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { test } from 'node:test';
 import { silentLog, Supervisor } from '../../base/index.ts';
-import type { EndpointFacts } from '../contract.ts';
+import type { EndpointFacts } from '../../endpoint/index.ts';
 import type { DockerEvent, DockerNetwork, DockerEndpoint } from './docker-client.ts';
-import { type FakeHost, fakeHost } from '../driver.test-support.ts';
+import { type FakeHost, fakeHost } from '../../endpoint/host.test-support.ts';
 import { Reconciler } from './reconciler.ts';
 
 /** Docker's view, which the test changes. Requests fail while `isAway`. */
@@ -33,7 +33,7 @@ class FakeView {
   details = (): Promise<undefined> => Promise.resolve(undefined);
 
   identify(_network: string, endpoint: string): Promise<EndpointFacts | undefined> {
-    return Promise.resolve(this.#host.docker.facts.get(endpoint));
+    return Promise.resolve(this.#host.runtime.facts.get(endpoint));
   }
 
   async watch(onOpen: () => void, onEvent: (event: DockerEvent) => void, signal: AbortSignal): Promise<void> {
@@ -60,7 +60,7 @@ async function setUp(log = silentLog) {
   });
   await host.network('n-app');
   view.nets = [{ id: 'n-app', name: 'app' }];
-  host.docker.addEndpoint('web', 'app', 'web', { id: 'web' });
+  host.runtime.addEndpoint('web', 'app', 'web', { id: 'web' });
   return { host, view, lost, reconciler };
 }
 
@@ -141,7 +141,7 @@ test('removes nothing while Docker does not answer', async () => {
 
 test('updates names of networks and containers', async () => {
   const { host, view, reconciler } = await setUp();
-  host.docker.addEndpoint('web', 'old', 'web');
+  host.runtime.addEndpoint('web', 'old', 'web');
   await host.run('web', 'n-app', '10.210.0.5', '/ns/web');
   view.dockerEndpoints = [dockerEndpoint('web', 'front')];
   await reconciler.reconcile();
@@ -154,7 +154,7 @@ test('updates names of networks and containers', async () => {
 test('sets missing labels as soon as Docker answers', async () => {
   const { host, view, reconciler } = await setUp();
   view.isDown = true;
-  host.docker.isSilent = true;
+  host.runtime.isSilent = true;
   reconciler.start();
   await host.run('web', 'n-app', '10.210.0.5', '/ns/web');
   await sleep(50);

@@ -4,10 +4,8 @@
  */
 import { describeError, type Log, type Supervisor, type Task } from '../../base/index.ts';
 import type { DockerClient, DockerEvent, DockerNetwork, DockerEndpoint } from './docker-client.ts';
-import type { EndpointView } from '../endpoint/endpoint.ts';
-import type { Endpoints } from '../endpoint/endpoints.ts';
+import type { EndpointView, Endpoints, Network, Networks } from '../../endpoint/index.ts';
 import { deleteNetwork } from '../plugin/network-driver.ts';
-import type { Network, Networks } from '../network/networks.ts';
 import { withinMs } from './time-limit.ts';
 
 export interface ReconcilerOptions {

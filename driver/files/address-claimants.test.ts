@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { fakeHost } from '../driver.test-support.ts';
+import { fakeHost } from '../../endpoint/host.test-support.ts';
 import { AddressClaimants } from './address-claimants.ts';
 import { FakeDockerFolder, idOf } from './docker.test-support.ts';
 
@@ -25,7 +25,7 @@ async function setUp(context: TestContext) {
   const create = (endpointId: string, networkId = 'n-app'): Promise<string> =>
     endpoints.create({ networkId, endpointId, addresses: { ipv4: `10.210.9.${++used}` } });
   const join = async (endpointId: string, container: string, networkId = 'n-app'): Promise<void> => {
-    host.docker.facts.set(endpointId, {
+    host.runtime.facts.set(endpointId, {
       networkName: networkId.slice(2),
       container: { id: idOf(container), name: container, labels: {}, networks: [] },
     });

@@ -4,8 +4,7 @@
 import { readFileSync } from 'node:fs';
 import { familyOf, KeyedLock, parseCidr } from '../../base/index.ts';
 import type { DockerClient, DockerEvent } from '../client/docker-client.ts';
-import type { EndpointView } from '../endpoint/endpoint.ts';
-import type { Network } from '../network/networks.ts';
+import type { EndpointView, Network } from '../../endpoint/index.ts';
 import type { ContainerFile } from './container-file.ts';
 import { ContainerList } from './container-list.ts';
 import type { DockerFolder, DockerFolderSource } from './docker-folder.ts';

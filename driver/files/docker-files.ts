@@ -2,7 +2,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { HostError, monotonicClock } from '../../base/index.ts';
-import type { Container, SandboxLookup } from '../contract.ts';
+import type { Container } from '../../endpoint/index.ts';
 import { isPolicyKey } from '../../policy/index.ts';
 import { NO_NETWORKS } from '../client/docker-client.ts';
 import type { OwnLabels } from '../labels/own-labels.ts';
@@ -22,7 +22,7 @@ const ACCESS = 'run the agent as root with CAP_SYS_PTRACE, in the network and pr
 const FORMAT = 'this version of Docker may use another format: please report it';
 const DENIED = new Set(['EACCES', 'EPERM']);
 
-export class DockerFiles implements SandboxLookup {
+export class DockerFiles {
   readonly #options: DockerFilesOptions;
   readonly #containers = new ContainerList();
   readonly #names = new DockerNames(() => monotonicClock.now());

@@ -1,6 +1,6 @@
 /** Which labels of a container count, given which are its own and not those of its image. */
 import { isPolicyKey, policyTextsOf } from '../../policy/index.ts';
-import type { Container } from '../contract.ts';
+import type { Container } from '../../endpoint/index.ts';
 
 export type Labels = Record<string, string>;
 

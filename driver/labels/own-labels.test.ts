@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { FakeRecords } from '../driver.test-support.ts';
+import { FakeRecords } from '../../endpoint/host.test-support.ts';
 import type { ImageLabelsMode, Labels } from './image-labels.ts';
 import { ownLabels } from './own-labels.test-support.ts';
 import type { ImageRequest, LabelledContainer } from './own-labels.ts';

@@ -4,7 +4,7 @@
  * to a new build.
  */
 import { describeError, HostError, KeyedLock, type Log } from '../../base/index.ts';
-import type { Container, Records } from '../contract.ts';
+import type { Container, Records } from '../../endpoint/index.ts';
 import {
   configuresWeir,
   confirmedKeys,

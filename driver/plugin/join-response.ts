@@ -1,7 +1,6 @@
 /** Creates the response to a Join call. */
-import { BugError, addressBits, familyOf } from '../../base/index.ts';
-import type { FamilyRouting } from '../endpoint/container-routes.ts';
-import type { Endpoint } from '../endpoint/endpoint.ts';
+import { addressBits, familyOf } from '../../base/index.ts';
+import type { FamilyRouting, Joined } from '../../endpoint/index.ts';
 
 /** A static route. RouteType 0 has a next hop, 1 is on-link. */
 interface StaticRoute {
@@ -21,8 +20,7 @@ export interface JoinResponse {
 /** The field with the gateway, by address family. */
 const GATEWAY_FIELD = { 4: 'Gateway', 6: 'GatewayIPv6' } as const;
 
-export function joinResponse({ attachment }: Endpoint, routing: FamilyRouting[]): JoinResponse {
-  if (attachment === undefined) throw new BugError('cannot join an endpoint without an interface');
+export function joinResponse({ attachment, routing }: Joined): JoinResponse {
   const gateways = routing.flatMap(({ gateway }) => gateway ?? []);
   return {
     InterfaceName: { SrcName: attachment.containerInterface, DstPrefix: 'eth' },

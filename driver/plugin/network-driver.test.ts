@@ -3,8 +3,7 @@ import { test } from 'node:test';
 import express from 'express';
 import request from 'supertest';
 import { silentLog } from '../../base/index.ts';
-import type { Endpoints } from '../endpoint/endpoints.ts';
-import type { Networks } from '../network/networks.ts';
+import type { Endpoints, Networks } from '../../endpoint/index.ts';
 import { createNetworkDriver } from './network-driver.ts';
 
 test('reports that a container starts before Docker gets the response and starts it', async () => {

@@ -7,9 +7,9 @@ import {
   pluginHandler,
   UserError,
 } from '../../base/index.ts';
-import type { Endpoints } from '../endpoint/endpoints.ts';
-import { checkEndpointOptions } from '../network/options.ts';
-import type { Networks } from '../network/networks.ts';
+import type { Endpoints, Networks } from '../../endpoint/index.ts';
+import { checkEndpointOptions } from './options.ts';
+import { joinResponse } from './join-response.ts';
 import { parsePortRequests } from './port-request.ts';
 import { idOf, parseEndpointRequest, parseJoinRequest, parseNetworkRequest } from './request.ts';
 
@@ -100,7 +100,7 @@ function endpointMethods({ endpoints, log, onStarting }: NetworkDriverOptions): 
       onStarting?.();
       return { Value: {} };
     },
-    Join: (body) => endpoints.join(parseJoinRequest(body)),
+    Join: async (body) => joinResponse(await endpoints.join(parseJoinRequest(body))),
     Leave: async (body) => {
       await endpoints.leave(idOf(body, 'EndpointID'));
       return {};

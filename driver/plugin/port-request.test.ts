@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Network } from '../network/networks.ts';
-import { parsePortRequests, portsOn } from './port-request.ts';
+import { parsePortRequests } from './port-request.ts';
 
 /** Returns the options in the format of dockerd 20.10 and 28. */
 function withPorts(...ports: object[]): Record<string, unknown> {
@@ -65,21 +64,4 @@ test('rejects a port map that is not a list', () => {
   assert.throws(() => parsePortRequests({ Options: { 'com.docker.network.portmap': {} } }), {
     code: 'BAD_REQUEST',
   });
-});
-
-test('ports without a host address use the binding of the network; a network can ignore ports', () => {
-  const [first, second] = parsePortRequests({
-    Options: {
-      'com.docker.network.portmap': [
-        { Proto: 6, Port: 80, HostPort: 8080 },
-        { Proto: 6, Port: 81, HostPort: 8081, HostIP: '192.0.2.1' },
-      ],
-    },
-  });
-  assert.ok(first && second);
-  const addresses = (network: Pick<Network, 'ports' | 'hostBinding'>): string[] =>
-    portsOn(network, [first, second]).map(({ hostAddress }) => hostAddress);
-  assert.deepEqual(addresses({ ports: 'publish' }), ['', '192.0.2.1']);
-  assert.deepEqual(addresses({ ports: 'publish', hostBinding: '127.0.0.1' }), ['127.0.0.1', '192.0.2.1']);
-  assert.deepEqual(addresses({ ports: 'ignore', hostBinding: '127.0.0.1' }), []);
 });

@@ -3,8 +3,7 @@
  * ProgramExternalConnectivity.
  */
 import { bodyObject, type PluginBody, tryAddress, UserError } from '../../base/index.ts';
-import type { PortRequest } from '../contract.ts';
-import type { Network } from '../network/networks.ts';
+import type { PortRequest } from '../../endpoint/index.ts';
 
 const PORTMAP = 'com.docker.network.portmap';
 const PROTOCOLS: ReadonlyMap<unknown, 'tcp' | 'udp'> = new Map([
@@ -72,18 +71,4 @@ export function parsePortRequests(body: PluginBody): PortRequest[] {
   const items = bodyObject(body, 'Options')[PORTMAP] ?? [];
   if (!Array.isArray(items)) throw invalidPort('is not in a list');
   return items.map(requestOf).sort(comparePorts);
-}
-
-/**
- * Returns the requested ports that the network publishes. Ports without a host address get the network's
- * `host_binding`.
- */
-export function portsOn(
-  { ports, hostBinding = '' }: Pick<Network, 'ports' | 'hostBinding'>,
-  requests: PortRequest[],
-): PortRequest[] {
-  if (ports === 'ignore') return [];
-  return requests.map((request) =>
-    request.hostAddress === '' ? { ...request, hostAddress: hostBinding } : request,
-  );
 }

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type EndpointRequest, parseEndpointRequest } from './request.ts';
+import { parseEndpointRequest } from './request.ts';
+import type { EndpointRequest } from '../../endpoint/index.ts';
 
 const DISABLE = 'net.ipv6.conf.IFNAME.disable_ipv6';
 

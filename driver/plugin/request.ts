@@ -15,46 +15,14 @@ import {
   tryAddress,
   UserError,
 } from '../../base/index.ts';
-import type { PortRequest } from '../contract.ts';
+import type {
+  EndpointAddresses,
+  EndpointRequest,
+  JoinRequest,
+  NetworkRequest,
+} from '../../endpoint/index.ts';
 import { parsePortRequests } from './port-request.ts';
-import { checkIpv6Mtu, disablesIpv6, type NetworkOptions, parseNetworkOptions } from '../network/options.ts';
-
-export interface NetworkRequest {
-  id: string;
-  internal: boolean;
-  options: NetworkOptions;
-  pools: string[];
-  /** Gateways from --gateway or from the IPAM driver. */
-  gateways: { ipv4?: string; ipv6?: string };
-}
-
-/** Addresses of an endpoint, at least one, with their on-link subnets. */
-export interface EndpointAddresses {
-  ipv4?: string;
-  ipv6?: string;
-  onLink?: string;
-  onLink6?: string;
-}
-
-export interface EndpointRequest {
-  networkId: string;
-  endpointId: string;
-  addresses: EndpointAddresses;
-  mac?: string;
-}
-
-/** Ports that are published for an endpoint. */
-export interface PublishRequest {
-  networkId: string;
-  endpointId: string;
-  ports: PortRequest[];
-}
-
-export interface JoinRequest {
-  networkId: string;
-  endpointId: string;
-  sandbox: string;
-}
+import { checkIpv6Mtu, disablesIpv6, parseNetworkOptions } from './options.ts';
 
 const ID = /^[A-Za-z0-9][A-Za-z0-9_.-]{0,127}$/;
 const MAC = /^[0-9a-f]{2}(:[0-9a-f]{2}){5}$/i;

@@ -1,10 +1,9 @@
 /** A network driver with everything in memory, for use with supertest. Docker knows the container of every endpoint. */
 import { Router } from 'express';
 import { silentLog } from '../../base/index.ts';
+import { createNetworkDriver, createPluginApp } from '../../driver/index.ts';
 import {
   type Attachment,
-  createNetworkDriver,
-  createPluginApp,
   type EndpointDatapath,
   type EndpointFacts,
   Endpoints,
@@ -13,7 +12,7 @@ import {
   type Owner,
   type PortRequest,
   type PublishedPort,
-} from '../../driver/index.ts';
+} from '../../endpoint/index.ts';
 import { IdentityAllocator, LabelFilter } from '../../identity/index.ts';
 
 export class MemoryRecords {
@@ -96,7 +95,7 @@ export function driverRig() {
   const common = { records, networks, datapath, identities, filter, log: silentLog, now };
   const endpoints = new Endpoints({
     ...common,
-    docker: { identify },
+    runtime: { identify, containerIn: () => Promise.resolve(undefined) },
     routing: { set: () => undefined, setReplyRoutes: () => undefined, useLocalMtu: () => undefined },
   });
   const networkDriver = createNetworkDriver({ networks, endpoints, log: silentLog });

@@ -4,29 +4,8 @@
  * as ignored.
  */
 import { tryAddress, UserError } from '../../base/index.ts';
+import type { NetworkOptions } from '../../endpoint/index.ts';
 import { checkPolicyTexts, type PolicyTexts } from '../../policy/index.ts';
-
-export interface NetworkOptions {
-  /** `none` puts the network into one network group with all other networks that have this option. */
-  isolation: 'network' | 'none';
-  /** `publish` publishes the ports of `-p`, `ignore` starts the container without them. */
-  ports: 'publish' | 'ignore';
-  mtu?: number;
-  /** Host address for published ports that have none. */
-  hostBinding?: string;
-  /** Containers reach each other only if a policy allows it (enable_icc=false). */
-  isClosed?: true;
-  /** Connections to the world are not masqueraded. */
-  isRouted?: true;
-  /** The network exists on all hosts of the cluster, and connects their containers. */
-  isSpanned?: true;
-  /** The network belongs to a swarm, whose managers allocate its addresses and create it on other hosts. */
-  isOfSwarm?: true;
-  /** Rules that all containers of the network need in addition to their own. */
-  policy?: PolicyTexts;
-  /** Options without effect, as `name=value`. */
-  ignored?: string[];
-}
 
 const MIN_MTU = 576;
 /** Minimum MTU of IPv6. */

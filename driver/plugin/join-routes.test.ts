@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import fc from 'fast-check';
 import { addressNumber, cidrSize, parseCidr } from '../../base/index.ts';
-import { cutOut } from './container-routes.ts';
-import { type FakeHost, fakeHost } from '../driver.test-support.ts';
+import { type FakeHost, fakeHost } from '../../endpoint/host.test-support.ts';
+import { joinResponse } from './join-response.ts';
 
 const BOX = '/ns/box';
 
@@ -15,7 +14,7 @@ async function join(
   name: string,
   addresses: { ipv4: string; onLink?: string },
 ): Promise<{ Gateway?: string; routes: string[] }> {
-  const response = await host.run(`box-${name}`, `n-${name}`, addresses, BOX);
+  const response = joinResponse(await host.run(`box-${name}`, `n-${name}`, addresses, BOX));
   host.routing.program(addresses.ipv4, response);
   const routes = response.StaticRoutes.map(({ Destination }) => Destination);
   return { ...(response.Gateway !== undefined && { Gateway: response.Gateway }), routes };
@@ -31,12 +30,22 @@ async function host(
   for (const [name, pool] of Object.entries(subnets)) {
     await made.network(`n-${name}`, {}, { pool, internal });
     await made.endpoints.setNetworkName(`n-${name}`, name);
-    made.docker.addEndpoint(`box-${name}`, name, 'box');
+    made.runtime.addEndpoint(`box-${name}`, name, 'box');
     const further = [...Object.keys(subnets), ...others].filter((network) => network !== name);
-    made.docker.addNetworks(`box-${name}`, ...further);
+    made.runtime.addNetworks(`box-${name}`, ...further);
   }
   return made;
 }
+
+test('the response names the interface and the gateway', async () => {
+  const at = await host({ app: '10.210.0.0/24' });
+  assert.deepEqual(joinResponse(await at.run('box-app', 'n-app', '10.210.0.5', BOX)), {
+    InterfaceName: { SrcName: 'wc1', DstPrefix: 'eth' },
+    Gateway: '10.210.0.1',
+    StaticRoutes: [],
+    DisableGatewayService: true,
+  });
+});
 
 describe('a container on a network with its own subnet', () => {
   const APP = { ipv4: '10.210.1.5', onLink: '10.210.1.0/24' };
@@ -69,7 +78,7 @@ describe('a container on a network with its own subnet', () => {
   test('has on-link routes to all subnets of a network that was extended', async () => {
     const at = await host({ app: '10.210.1.0/24' });
     await join(at, 'app', APP);
-    const late = await at.run('late', 'n-app', FURTHER, '/ns/late');
+    const late = joinResponse(await at.run('late', 'n-app', FURTHER, '/ns/late'));
     assert.deepEqual(late.StaticRoutes, [{ Destination: '10.210.1.0/24', RouteType: 1, NextHop: '' }]);
     assert.equal(late.Gateway, '10.210.1.1');
     assert.deepEqual(at.routing.list(), ['10.210.7.0/24 dev 10.210.1.5'], 'also in a running container');
@@ -123,7 +132,7 @@ describe('a container on networks of an earlier version, which share a subnet', 
 
   test('updates routes when it joins and leaves networks while running', async () => {
     const at = await former([], 'app', 'db');
-    at.docker.facts.get('box-app')!.container.networks = ['app'];
+    at.runtime.facts.get('box-app')!.container.networks = ['app'];
     await join(at, 'app', app);
     assert.equal(sourceFor(at, '10.210.0.77'), undefined);
     await at.endpoints.foreignNetwork('id-of-box', 'bridge', true);
@@ -142,28 +151,4 @@ describe('a container on networks of an earlier version, which share a subnet', 
     await at.endpoints.foreignNetwork('id-of-box', 'bridge', false);
     assert.equal(sourceFor(at, '10.210.0.77'), undefined);
   });
-});
-
-test('splits a prefix to exclude addresses', () => {
-  assert.deepEqual(cutOut('10.0.0.0/30', []), ['10.0.0.0/30']);
-  assert.deepEqual(cutOut('10.0.0.0/30', ['10.0.1.1', 'fd00::1']), ['10.0.0.0/30']);
-  assert.deepEqual(cutOut('10.0.0.0/30', ['10.0.0.1']), ['10.0.0.0/32', '10.0.0.2/31']);
-  assert.deepEqual(cutOut('10.0.0.1/32', ['10.0.0.1']), []);
-  assert.equal(cutOut('10.210.0.0/16', ['10.210.0.5']).length, 16);
-});
-
-test('the remaining prefixes contain every other address exactly once', () => {
-  const octet = fc.integer({ min: 0, max: 255 });
-  fc.assert(
-    fc.property(fc.array(octet, { maxLength: 20 }), octet, (cut, candidate) => {
-      const addresses = cut.map((last) => `10.0.0.${last}`);
-      const left = cutOut('10.0.0.0/24', addresses).map(parseCidr);
-      const number = addressNumber(`10.0.0.${candidate}`);
-      const holding = left.filter((cidr) => {
-        const first = addressNumber(cidr.address);
-        return first <= number && number < first + cidrSize(cidr);
-      });
-      assert.equal(holding.length, cut.includes(candidate) ? 0 : 1);
-    }),
-  );
 });

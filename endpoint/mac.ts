@@ -1,5 +1,5 @@
 /** Generates MAC addresses for containers without `--mac-address`. */
-import { addressBytes } from '../../base/index.ts';
+import { addressBytes } from '../base/index.ts';
 
 /**
  * Returns a locally administered unicast MAC address with the last four bytes of an IP address. A container that keeps

@@ -1,8 +1,8 @@
 /** An endpoint connects a container to one weir network. */
-import { UserError } from '../../base/index.ts';
-import { RESERVED } from '../../identity/index.ts';
-import type { Attachment, Container, EndpointSpec, Owner, PublishedPort } from '../contract.ts';
-import type { EndpointRequest } from '../plugin/request.ts';
+import { UserError } from '../base/index.ts';
+import { RESERVED } from '../identity/index.ts';
+import type { Attachment, Container, EndpointSpec, Owner, PublishedPort } from './contract.ts';
+import type { EndpointRequest } from './requests.ts';
 
 export interface Endpoint {
   /** Docker's endpoint id; new at every start of the container. */

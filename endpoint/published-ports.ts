@@ -1,6 +1,7 @@
 /** The ports of the host that lead to an endpoint. */
-import type { EndpointDatapath, PortRequest } from '../contract.ts';
+import type { EndpointDatapath, PortRequest } from './contract.ts';
 import type { Endpoint } from './endpoint.ts';
+import type { Network } from './networks.ts';
 import type { Steps } from './steps.ts';
 
 export interface PublishedPortsOptions {
@@ -49,4 +50,18 @@ export class PublishedPorts {
     endpoint.ports = [];
     await this.#options.persist(endpoint);
   }
+}
+
+/**
+ * Returns the requested ports that the network publishes. Ports without a host address get the network's
+ * `host_binding`.
+ */
+export function portsOn(
+  { ports, hostBinding = '' }: Pick<Network, 'ports' | 'hostBinding'>,
+  requests: PortRequest[],
+): PortRequest[] {
+  if (ports === 'ignore') return [];
+  return requests.map((request) =>
+    request.hostAddress === '' ? { ...request, hostAddress: hostBinding } : request,
+  );
 }

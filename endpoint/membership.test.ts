@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { UserError } from '../../base/index.ts';
-import type { Member } from '../contract.ts';
-import { appHost, fakeHost } from '../driver.test-support.ts';
+import { UserError } from '../base/index.ts';
+import type { Member } from './contract.ts';
+import { appHost, fakeHost } from './host.test-support.ts';
 
 /** Records the members of networks, and refuses containers with the label `wrong`. */
 function memberList() {
@@ -34,7 +34,7 @@ test('reports containers that join and leave a network', async () => {
 test('a refused label fails Join, and the endpoint stays as it was created', async () => {
   const list = memberList();
   const host = await appHost({}, list);
-  host.docker.addEndpoint('bad', 'app', 'bad', { wrong: 'yes' });
+  host.runtime.addEndpoint('bad', 'app', 'bad', { wrong: 'yes' });
   await assert.rejects(host.run('bad', 'n-app', '10.210.0.3', '/ns/bad'), { message: 'wrong label' });
   assert.equal(host.endpoints.list()[0]?.state, 'creating');
   assert.deepEqual([host.datapath.owners.size, host.identities.held.size], [0, 0]);
@@ -44,7 +44,7 @@ test('reports the members again after a restart of the agent', async () => {
   const host = await appHost();
   await host.run('web-app', 'n-app', '10.210.0.2', '/ns/web');
   const list = memberList();
-  const next = fakeHost(host.records, 20, list);
+  const next = fakeHost(host.records, list);
   await next.networks.load();
   await next.endpoints.restore();
   assert.deepEqual([...list.members.keys()], ['web-app']);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { assertEmpty } from '../assert-empty.test-support.ts';
-import { appHost, fakeHost } from '../driver.test-support.ts';
+import { assertEmpty } from './assert-empty.test-support.ts';
+import { appHost, fakeHost } from './host.test-support.ts';
 
 const FIVE = { ipv4: '10.210.0.5' };
 const WEB_APP = { networkId: 'n-app', endpointId: 'web-app', addresses: FIVE };
@@ -11,12 +11,7 @@ describe('starting a container', () => {
   test('creates an endpoint with the identity of its labels and network, and returns the interface', async () => {
     const host = await appHost();
     const response = await host.run('web-app', 'n-app', '10.210.0.5', '/ns/web');
-    assert.deepEqual(response, {
-      InterfaceName: { SrcName: 'wc1', DstPrefix: 'eth' },
-      Gateway: '10.210.0.1',
-      StaticRoutes: [],
-      DisableGatewayService: true,
-    });
+    assert.equal(response.attachment.containerInterface, 'wc1');
     const [view] = host.endpoints.list();
     assert.deepEqual(view, {
       key: 'web-app',

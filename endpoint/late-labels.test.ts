@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { appHost, fakeHost } from '../driver.test-support.ts';
+import { appHost, fakeHost } from './host.test-support.ts';
 
 describe('a container whose labels are unknown during Join', () => {
   test('gets the identity init within the time limit, and its own identity later', async () => {
@@ -8,7 +8,7 @@ describe('a container whose labels are unknown during Join', () => {
     await host.network('n-app');
     let waiting = 0;
     host.endpoints.onWaiting(() => waiting++);
-    host.docker.isSilent = true;
+    host.runtime.isSilent = true;
     const started = performance.now();
     await host.run('web-app', 'n-app', '10.210.0.5', '/ns/web');
     assert.ok(performance.now() - started < 1_000);
@@ -23,8 +23,8 @@ describe('a container whose labels are unknown during Join', () => {
     };
     assert.deepEqual(host.datapath.owners.get('web-app'), owner);
     assert.deepEqual([waiting, host.endpoints.list()[0]?.state], [1, 'waiting-for-identity']);
-    host.docker.addEndpoint('web-app', 'app', 'web', { id: 'web' });
-    const facts = host.docker.facts.get('web-app');
+    host.runtime.addEndpoint('web-app', 'app', 'web', { id: 'web' });
+    const facts = host.runtime.facts.get('web-app');
     assert.ok(facts);
     await host.endpoints.resolve('web-app', facts);
     assert.deepEqual(host.datapath.owners.get('web-app'), {
@@ -41,11 +41,11 @@ describe('a container whose labels are unknown during Join', () => {
 
   test('waits for Docker only once, and gets its identity on all endpoints', async () => {
     const host = await appHost();
-    host.docker.isSilent = true;
+    host.runtime.isSilent = true;
     await host.run('web-app', 'n-app', '10.210.0.5', '/ns/web');
     await host.run('web-db', 'n-db', '10.210.0.6', '/ns/web');
-    assert.equal(host.docker.requests, 1);
-    const facts = host.docker.facts.get('web-app');
+    assert.equal(host.runtime.requests, 1);
+    const facts = host.runtime.facts.get('web-app');
     assert.ok(facts);
     await host.endpoints.resolve('web-app', facts);
     assert.deepEqual(
@@ -56,7 +56,7 @@ describe('a container whose labels are unknown during Join', () => {
 
   test('is ignored if its endpoint no longer exists', async () => {
     const host = await appHost();
-    const facts = host.docker.facts.get('web-app');
+    const facts = host.runtime.facts.get('web-app');
     assert.ok(facts);
     await host.endpoints.resolve('web-app', facts);
     assert.deepEqual(host.endpoints.list(), []);

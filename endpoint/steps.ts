@@ -1,5 +1,5 @@
 /** Runs steps of a driver call. A failed step is rolled back, or only logged. */
-import { describeError, type Log } from '../../base/index.ts';
+import { describeError, type Log } from '../base/index.ts';
 
 export class Steps {
   readonly #log: Log;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { PortRequest } from '../contract.ts';
-import { type FakeHost, fakeHost } from '../driver.test-support.ts';
+import type { PortRequest } from './contract.ts';
+import { type FakeHost, fakeHost } from './host.test-support.ts';
 
 const web: PortRequest = { protocol: 'tcp', port: 80, hostAddress: '', hostPort: 8080, hostPortEnd: 8080 };
 const ids = { networkId: 'n-app', endpointId: 'e1' };
@@ -10,7 +10,7 @@ const ids = { networkId: 'n-app', endpointId: 'e1' };
 async function running(options: Record<string, string> = {}): Promise<FakeHost> {
   const host = fakeHost();
   await host.network('n-app', options);
-  host.docker.addEndpoint('e1', 'app', 'web');
+  host.runtime.addEndpoint('e1', 'app', 'web');
   await host.run('e1', 'n-app', '10.210.0.5', '/ns/web');
   return host;
 }
@@ -75,7 +75,7 @@ test('publishes no port if the record cannot be written', async () => {
 });
 
 test('publishes no port on a network with weir.ports=ignore', async () => {
-  const host = await running({ 'weir.ports': 'ignore' });
+  const host = await running({ ports: 'ignore' });
   await host.endpoints.publish({ ...ids, ports: [web] });
   assert.deepEqual(portsOf(host), []);
 });

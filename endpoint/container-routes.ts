@@ -9,11 +9,11 @@
  * the shared subnet. They exclude the container's own addresses, because dockerd rejects an address that a route
  * covers.
  */
-import { addressFromNumber, addressNumber, cidrContains, cidrSize } from '../../base/index.ts';
-import { addressBits, describeError, familyOf, type Log, parseCidr } from '../../base/index.ts';
-import type { SandboxRoutesBy, SandboxRouting } from '../contract.ts';
+import { addressFromNumber, addressNumber, cidrContains, cidrSize } from '../base/index.ts';
+import { addressBits, describeError, familyOf, type Log, parseCidr } from '../base/index.ts';
+import type { SandboxRoutesBy, SandboxRouting } from './contract.ts';
 import { addressesOf, type Endpoint } from './endpoint.ts';
-import type { Networks } from '../network/networks.ts';
+import type { Networks } from './networks.ts';
 
 export interface ContainerRoutesOptions {
   networks: Networks;

@@ -1,9 +1,9 @@
 /** Keeps all endpoints of this host in memory and in the store. */
-import { UserError } from '../../base/index.ts';
-import type { Records } from '../contract.ts';
+import { UserError } from '../base/index.ts';
+import type { Records } from './contract.ts';
 import { addressesOf, type Endpoint, type EndpointRecord, recordOf } from './endpoint.ts';
 import { macOfAddress } from './mac.ts';
-import type { EndpointRequest } from '../plugin/request.ts';
+import type { EndpointRequest } from './requests.ts';
 
 const PREFIX = 'endpoints/';
 

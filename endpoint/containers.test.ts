@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { assertEmpty } from '../assert-empty.test-support.ts';
-import { appHost, fakeHost } from '../driver.test-support.ts';
+import { assertEmpty } from './assert-empty.test-support.ts';
+import { appHost, fakeHost } from './host.test-support.ts';
 
 describe('a container on several networks', () => {
   test('has one identity for all networks, which changes when it joins or leaves one', async () => {
@@ -45,7 +45,7 @@ describe('a container on several networks', () => {
     const host = await appHost();
     await host.run('web-app', 'n-app', '10.210.0.5', '/ns/web');
     await host.run('web-db', 'n-db', '10.210.0.6', '/ns/web');
-    assert.equal(host.docker.requests, 1);
+    assert.equal(host.runtime.requests, 1);
   });
 
   test('is isolated from the world only if all of its networks are internal', async () => {
@@ -68,7 +68,7 @@ describe('a container on several networks', () => {
       await host.run('web-app', 'n-app', '10.210.0.5', '/ns/web'),
     ];
     assert.deepEqual(
-      responses.map((response) => response.Gateway),
+      responses.map((response) => response.routing[0]?.gateway),
       [undefined, '10.210.0.1'],
     );
   });
@@ -132,7 +132,7 @@ describe('many containers at once', () => {
     const host = fakeHost();
     await host.network('n-app');
     const names = Array.from({ length: 40 }, (_, index) => `c${index}`);
-    for (const name of names) host.docker.addEndpoint(name, 'app', name, { id: name });
+    for (const name of names) host.runtime.addEndpoint(name, 'app', name, { id: name });
     await Promise.all(
       names.map((name, index) => host.run(name, 'n-app', `10.210.0.${index + 2}`, `/ns/${name}`)),
     );

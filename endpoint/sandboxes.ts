@@ -3,12 +3,12 @@
  * identity, which consists of the container's labels and all its networks. After every change, all endpoints of the
  * sandbox are updated.
  */
-import { UserError } from '../../base/index.ts';
-import { NAME_LABEL, networkLabel, RESERVED } from '../../identity/index.ts';
-import { imageRuleLabels } from '../../policy/index.ts';
-import type { EndpointDatapath, IdentitySource, LabelFilter, Owner } from '../contract.ts';
+import { UserError } from '../base/index.ts';
+import { NAME_LABEL, networkLabel, RESERVED } from '../identity/index.ts';
+import { imageRuleLabels } from '../policy/index.ts';
+import type { EndpointDatapath, IdentitySource, LabelFilter, Owner } from './contract.ts';
 import type { Endpoint } from './endpoint.ts';
-import type { Network, Networks } from '../network/networks.ts';
+import type { Network, Networks } from './networks.ts';
 
 const MAX_NETWORKS = 8;
 

@@ -2,12 +2,12 @@
  * The Docker networks that use weir, in memory and in the store. Docker does not send their names to a driver; they
  * come from its API later.
  */
-import { cidrContains, familyOf, HostError, KeyedLock, parseCidr, UserError } from '../../base/index.ts';
-import type { Subnet } from '../../datapath/index.ts';
-import type { PolicyTexts } from '../../policy/index.ts';
-import type { NetworkSpec, Records } from '../contract.ts';
-import type { NetworkOptions } from './options.ts';
-import type { NetworkRequest } from '../plugin/request.ts';
+import { cidrContains, familyOf, HostError, KeyedLock, parseCidr, UserError } from '../base/index.ts';
+import type { Subnet } from '../datapath/index.ts';
+import type { PolicyTexts } from '../policy/index.ts';
+import type { NetworkSpec, Records } from './contract.ts';
+import type { NetworkOptions } from './requests.ts';
+import type { NetworkRequest } from './requests.ts';
 
 export interface Network extends Pick<
   NetworkOptions,

@@ -2,10 +2,11 @@
  * Rules in the labels of containers and the options of networks. Checks them when a container starts, and includes the
  * names of containers in identities as soon as a rule contains them.
  */
-import { describeError, KeyedLock } from '../../base/index.ts';
-import type { Log } from '../../base/index.ts';
-import type { Member, Membership, Networks } from '../../driver/index.ts';
-import { formatLabel, networkLabel } from '../../identity/index.ts';
+import { describeError, KeyedLock } from '../base/index.ts';
+import type { Log } from '../base/index.ts';
+import type { Member, Membership } from './contract.ts';
+import type { Networks } from './networks.ts';
+import { formatLabel, networkLabel } from '../identity/index.ts';
 import {
   checkPolicyLabels,
   containerNamesIn,
@@ -13,9 +14,13 @@ import {
   doubtsAbout,
   imageRuleLabels,
   POLICY_KEYS,
-} from '../../policy/index.ts';
-import type { AgentConfig } from '../config/config.ts';
-import type { PolicyLabelsMode, Rule } from '../../policy/index.ts';
+} from '../policy/index.ts';
+import type { PolicyLabelsMode, Rule } from '../policy/index.ts';
+
+export interface PolicyLabelsSettings {
+  policyLabels: PolicyLabelsMode;
+  cloudMetadata: 'allow' | 'deny';
+}
 
 export class PolicyLabels {
   /** Called with names that rules contain for the first time. Resolves when the identities contain them. */
@@ -35,7 +40,7 @@ export class PolicyLabels {
   readonly #log: Log;
 
   constructor(
-    { policyLabels: mode, cloudMetadata }: Pick<AgentConfig, 'policyLabels' | 'cloudMetadata'>,
+    { policyLabels: mode, cloudMetadata }: PolicyLabelsSettings,
     networks: Pick<Networks, 'find' | 'policyOf'>,
     log: Log,
   ) {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { EndpointView } from './endpoint.ts';
-import { appHost, type FakeHost, fakeHost } from '../driver.test-support.ts';
+import { appHost, type FakeHost, fakeHost } from './host.test-support.ts';
 
 /** Removes the identity's number, which the fake allocator assigns anew. */
 function withoutNumber(view: EndpointView): object {
@@ -22,7 +22,7 @@ describe('after a restart', () => {
     await before.run('web-app', 'n-app', '10.210.0.5', '/ns/web');
     await before.run('web-db', 'n-db', '10.210.0.6', '/ns/web');
     const after = fakeHost(before.records);
-    after.docker.isSilent = true;
+    after.runtime.isSilent = true;
     await after.networks.load();
     await after.endpoints.restore();
     assert.deepEqual(after.endpoints.list().map(withoutNumber), before.endpoints.list().map(withoutNumber));
@@ -34,7 +34,7 @@ describe('after a restart', () => {
       ],
     );
     assert.deepEqual(after.datapath.calls.slice(0, 2), ['create web-app', 'create web-db']);
-    assert.equal(after.docker.requests, 0);
+    assert.equal(after.runtime.requests, 0);
   });
 
   test('an endpoint that has not joined stays so, and one that cannot be restored stays in the store', async () => {
@@ -55,7 +55,7 @@ describe('after a restart', () => {
   test('an endpoint whose network has no record is still listed and does not affect others', async () => {
     const before = await appHost();
     await before.run('web-app', 'n-app', '10.210.0.5', '/ns/web');
-    before.docker.addEndpoint('api-db', 'db', 'api');
+    before.runtime.addEndpoint('api-db', 'db', 'api');
     await before.run('api-db', 'n-db', '10.210.0.6', '/ns/api');
     before.records.kept.delete('networks/n-app');
     const after = await restarted(before);
@@ -68,7 +68,7 @@ describe('after a restart', () => {
 
   test('a container keeps the identity init until its labels are known', async () => {
     const before = await appHost();
-    before.docker.isSilent = true;
+    before.runtime.isSilent = true;
     await before.run('web-app', 'n-app', '10.210.0.5', '/ns/web');
     const after = await restarted(before);
     assert.equal(after.datapath.owners.get('web-app')?.identity, 5);

@@ -1,5 +1,5 @@
 /**
- * Interfaces to the other parts: the datapath, identities, the store and Docker. The agent passes the real
+ * Interfaces to the other parts: the datapath, identities, the store and the container runtime. The agent passes the real
  * implementations, tests pass fakes.
  */
 import type { Datapath, SandboxRoutes } from '../datapath/index.ts';
@@ -14,7 +14,7 @@ export type {
   SandboxRoutesBy,
 } from '../datapath/index.ts';
 
-/** The properties of a Docker network that the datapath and its endpoints need. */
+/** The properties of a network that the datapath and its endpoints need. */
 export interface NetworkSpec {
   id: string;
   name: string;
@@ -55,7 +55,7 @@ export interface LabelFilter {
 
 /** A container on a network. */
 export interface Member {
-  /** Docker's endpoint id. */
+  /** The runtime's endpoint id. */
   key: string;
   networkId: string;
   containerId: string;
@@ -97,22 +97,21 @@ export interface Container {
   networks: string[];
 }
 
-/** The network and the container of an endpoint, from Docker. */
+/** The network and the container of an endpoint. */
 export interface EndpointFacts {
   networkName: string;
   container: Container;
 }
 
-/**
- * Requests the container of an endpoint from Docker. Resolves to undefined if Docker does not know it yet. Rejects if Docker
- * does not answer.
- */
-export interface EndpointLookup {
-  identify(networkId: string, endpointId: string, signal: AbortSignal): Promise<EndpointFacts | undefined>;
-}
-
-/** Finds a container by its network namespace without Docker's API, which does not answer while dockerd starts. */
-export interface SandboxLookup {
-  /** Resolves to undefined if the container cannot be determined. */
+/** The container runtime. A sandbox is its name for the network namespace of a container. */
+export interface Runtime {
+  /** Finds the container of a sandbox without waiting for the runtime. Resolves to undefined if it cannot. */
   containerIn(sandbox: string): Promise<Container | undefined>;
+  /** Asks the runtime for the container of an endpoint. Rejects if it does not know it, or does not answer in time. */
+  identify(networkId: string, endpointId: string): Promise<EndpointFacts>;
+  /** Returns the path at which the agent can open the network namespace of a sandbox; undefined if there is none. */
+  namespaceOf(sandbox: string): string | undefined;
+  /** Returns the addresses of the DNS servers with which a container is configured. */
+  dnsServersOf(containerId: string): readonly string[];
+  searchDomainsOf(containerId: string): readonly string[];
 }

@@ -1,6 +1,6 @@
 /** Adds containers to the services that their labels declare. */
-import type { Log } from '../../base/index.ts';
-import type { Membership } from '../contract.ts';
+import type { Log } from '../base/index.ts';
+import type { Membership } from './contract.ts';
 import { addressesOf } from './endpoint.ts';
 import type { Endpoint } from './endpoint.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { fakeHost } from '../driver.test-support.ts';
+import { fakeHost } from './host.test-support.ts';
 import { Networks } from './networks.ts';
 
 test('each network has its own network group, starting at 2; networks with isolation=none share group 1', async () => {
@@ -8,8 +8,8 @@ test('each network has its own network group, starting at 2; networks with isola
   await Promise.all([
     host.network('a'),
     host.network('b'),
-    host.network('c', { 'weir.isolation': 'none' }),
-    host.network('d', { 'weir.isolation': 'none' }),
+    host.network('c', { isolation: 'none' }),
+    host.network('d', { isolation: 'none' }),
   ]);
   const groups = ['a', 'b', 'c', 'd'].map((id) => host.networks.get(id).group);
   assert.deepEqual(groups, [2, 3, 1, 1]);
@@ -44,7 +44,7 @@ test('a name that could not be stored is set by the next call', async () => {
 
 test('a network is the same after a restart', async () => {
   const host = fakeHost();
-  await host.network('a', { 'weir.mtu': '1400' }, { internal: true, gateway: '10.210.0.1/24' });
+  await host.network('a', { mtu: 1400 }, { internal: true, gateway: '10.210.0.1' });
   await host.networks.setName('a', 'app-net');
   const again = new Networks({ records: host.records, now: () => 0 });
   await again.load();
@@ -55,14 +55,14 @@ test('a network is the same after a restart', async () => {
 
 test('recognizes networks of earlier versions by their link-local gateways', async () => {
   const host = fakeHost();
-  await host.network('a', {}, { pool: '10.210.0.0/24', gateway: '169.254.1.1/32' });
+  await host.network('a', {}, { pool: '10.210.0.0/24', gateway: '169.254.1.1' });
   await host.network('b', {}, { pool: '10.210.1.0/24' });
   assert.deepEqual(host.networks.legacySubnets(), ['10.210.0.0/24']);
 });
 
 test('creating a network again changes nothing, also concurrently', async () => {
   const host = fakeHost();
-  await Promise.all([host.network('a'), host.network('a', { 'weir.isolation': 'none' })]);
+  await Promise.all([host.network('a'), host.network('a', { isolation: 'none' })]);
   assert.equal(host.networks.list().length, 1);
   assert.equal(host.networks.get('a').isolation, 'network');
 });
@@ -89,7 +89,7 @@ test('removing a network is idempotent and frees its network group', async () =>
 
 test('networks with the same name share a network group, which is isolated if one of them is', async () => {
   const host = fakeHost();
-  await host.network('open', { 'weir.isolation': 'none' });
+  await host.network('open', { isolation: 'none' });
   await host.network('first');
   await host.network('second');
   assert.deepEqual(await host.networks.setName('first', 'app'), ['first']);

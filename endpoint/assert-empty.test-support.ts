@@ -1,6 +1,6 @@
 /** Asserts that no endpoint is left in the endpoint table, the datapath, the identities or the store. */
 import assert from 'node:assert/strict';
-import type { FakeHost } from './driver.test-support.ts';
+import type { FakeHost } from './host.test-support.ts';
 
 export function assertEmpty(host: FakeHost): void {
   assert.deepEqual(host.endpoints.list(), []);

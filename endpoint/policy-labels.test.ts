@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog } from '../../base/index.ts';
-import type { Member } from '../../driver/index.ts';
-import { PolicyLabels } from './labels.ts';
+import { silentLog } from '../base/index.ts';
+import type { Member } from './contract.ts';
+import { PolicyLabels } from './policy-labels.ts';
 
 const NEXT = { join: async () => {}, leave: async () => {} };
 

@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { fakeHost, type FakeHost } from '../driver.test-support.ts';
+import { fakeHost, type FakeHost } from '../../endpoint/host.test-support.ts';
+import { joinResponse } from './join-response.ts';
 
 /** Creates a host with a dual-stack network and three containers that Docker knows. */
 async function dualHost(): Promise<FakeHost> {
   const host = fakeHost();
   await host.network('n-dual', {}, { pool6: 'fd00:210::/64' });
-  for (const name of ['dual', 'six', 'four']) host.docker.addEndpoint(`web-${name}`, 'dual', name);
+  for (const name of ['dual', 'six', 'four']) host.runtime.addEndpoint(`web-${name}`, 'dual', name);
   return host;
 }
 
@@ -17,11 +18,13 @@ describe('a container with IPv6', () => {
 
   test('gets a gateway for each address family that it has', async () => {
     const host = await dualHost();
-    const dual = await host.run('web-dual', 'n-dual', BOTH, '/ns/web');
+    const dual = joinResponse(await host.run('web-dual', 'n-dual', BOTH, '/ns/web'));
     assert.deepEqual([dual.Gateway, dual.GatewayIPv6], ['10.210.0.1', 'fd00:210::1']);
-    const six = await host.run('web-six', 'n-dual', { ipv6: 'fd00:210::6', onLink6: SUBNET6 }, '/ns/six');
+    const six = joinResponse(
+      await host.run('web-six', 'n-dual', { ipv6: 'fd00:210::6', onLink6: SUBNET6 }, '/ns/six'),
+    );
     assert.deepEqual([six.Gateway, six.GatewayIPv6], [undefined, 'fd00:210::1']);
-    const four = await host.run('web-four', 'n-dual', '10.210.0.7', '/ns/four');
+    const four = joinResponse(await host.run('web-four', 'n-dual', '10.210.0.7', '/ns/four'));
     assert.deepEqual([four.Gateway, four.GatewayIPv6], ['10.210.0.1', undefined]);
     assert.deepEqual(
       [dual, six, four].flatMap((response) => response.StaticRoutes),

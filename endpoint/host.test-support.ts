@@ -1,10 +1,9 @@
-/** Test doubles for everything that the driver depends on. They record calls, and tests can make them fail or hang. */
+/** Test doubles for everything that endpoints depend on. They record calls, and tests can make them fail. */
 import { prefixAround, silentLog } from '../base/index.ts';
 import type {
   Attachment,
   EndpointDatapath,
   EndpointFacts,
-  EndpointLookup,
   EndpointSpec,
   IdentitySource,
   Membership,
@@ -15,9 +14,9 @@ import type {
   SandboxRoutesBy,
   SandboxRouting,
 } from './contract.ts';
-import { Endpoints } from './endpoint/endpoints.ts';
-import { Networks } from './network/networks.ts';
-import { parseNetworkRequest, type EndpointAddresses } from './plugin/request.ts';
+import { Endpoints } from './endpoints.ts';
+import { Networks } from './networks.ts';
+import type { EndpointAddresses, NetworkOptions } from './requests.ts';
 
 /** Records that can be passed to a new fake host, as a store that survives a restart of the agent. */
 export class FakeRecords implements Records {
@@ -176,16 +175,20 @@ export class FakeRouting implements SandboxRouting {
   }
 }
 
-/** Docker's API. It knows the endpoints that the test adds. While `isSilent`, requests hang until they are aborted. */
-export class FakeDocker implements EndpointLookup {
+/** A runtime that knows the endpoints that the test adds. While `isSilent`, requests fail as after a timeout. */
+export class FakeRuntime {
   readonly facts = new Map<string, EndpointFacts>();
   isSilent = false;
   requests = 0;
 
-  identify(_networkId: string, endpointId: string, signal: AbortSignal): Promise<EndpointFacts | undefined> {
+  containerIn(): Promise<undefined> {
+    return Promise.resolve(undefined);
+  }
+
+  identify(_networkId: string, endpointId: string): Promise<EndpointFacts> {
     this.requests++;
-    if (!this.isSilent) return Promise.resolve(this.facts.get(endpointId));
-    return new Promise((_, reject) => signal.addEventListener('abort', () => reject(new Error('no answer'))));
+    const facts = this.isSilent ? undefined : this.facts.get(endpointId);
+    return facts === undefined ? Promise.reject(new Error('no answer')) : Promise.resolve(facts);
   }
 
   /** Adds an endpoint of the container `name`. */
@@ -212,7 +215,7 @@ export interface FakeHost {
   records: FakeRecords;
   datapath: FakeDatapath;
   identities: FakeIdentities;
-  docker: FakeDocker;
+  runtime: FakeRuntime;
   routing: FakeRouting;
   networks: Networks;
   endpoints: Endpoints;
@@ -220,10 +223,10 @@ export interface FakeHost {
   addressOwners: string[];
   /** Advances the clock. */
   pass(ms: number): void;
-  /** Creates a network, as `docker network create` with these `-o` options. */
+  /** Creates a network. */
   network(
     id: string,
-    options?: Record<string, string>,
+    options?: Partial<NetworkOptions>,
     flags?: { internal?: boolean; gateway?: string; pool?: string; pool6?: string },
   ): Promise<void>;
   /** Starts a container, as dockerd does: CreateEndpoint, then Join. */
@@ -235,8 +238,8 @@ export interface FakeHost {
   ): ReturnType<Endpoints['join']>;
 }
 
-export function fakeHost(records = new FakeRecords(), lookupMs = 20, membership?: Membership): FakeHost {
-  const [datapath, identities, docker] = [new FakeDatapath(), new FakeIdentities(), new FakeDocker()];
+export function fakeHost(records = new FakeRecords(), membership?: Membership): FakeHost {
+  const [datapath, identities, runtime] = [new FakeDatapath(), new FakeIdentities(), new FakeRuntime()];
   let time = 1_000_000;
   const now = (): number => time;
   const networks = new Networks({ records, now });
@@ -244,7 +247,7 @@ export function fakeHost(records = new FakeRecords(), lookupMs = 20, membership?
     Object.entries(labels).map(([key, value]) => `container:${key}=${value}`);
   const routing = new FakeRouting();
   const common = {
-    ...{ records, networks, datapath, identities, docker, routing, lookupMs, now },
+    ...{ records, networks, datapath, identities, runtime, routing, now },
     ...(membership && { membership }),
   };
   const addressOwners: string[] = [];
@@ -256,13 +259,16 @@ export function fakeHost(records = new FakeRecords(), lookupMs = 20, membership?
     endpoints,
     addressOwners,
     pass: (ms) => (time += ms),
-    async network(id, generic = {}, flags = {}) {
+    async network(id, options = {}, flags = {}) {
       const { internal = false, pool = '10.210.0.0/24', pool6 } = flags;
       const first = (subnet: string): string => subnet.replace(/0?\/\d+$/, '1');
-      const Options = { 'com.docker.network.internal': internal, 'com.docker.network.generic': generic };
-      const IPv4Data = [{ Pool: pool, Gateway: flags.gateway ?? first(pool) }];
-      const IPv6Data = pool6 === undefined ? [] : [{ Pool: pool6, Gateway: first(pool6) }];
-      await networks.create(parseNetworkRequest({ NetworkID: id, Options, IPv4Data, IPv6Data }));
+      await networks.create({
+        id,
+        internal,
+        options: { isolation: 'network', ports: 'publish', ...options },
+        pools: pool6 === undefined ? [pool] : [pool, pool6],
+        gateways: { ipv4: flags.gateway ?? first(pool), ...(pool6 !== undefined && { ipv6: first(pool6) }) },
+      });
     },
     async run(key, networkId, address, sandbox) {
       const addresses =
@@ -278,12 +284,12 @@ export async function appHost(
   flags: { internal?: boolean } = {},
   membership?: Membership,
 ): Promise<FakeHost> {
-  const host = fakeHost(new FakeRecords(), 20, membership);
+  const host = fakeHost(new FakeRecords(), membership);
   await host.network('n-app');
   await host.network('n-db', {}, flags);
   await host.endpoints.setNetworkName('n-app', 'app');
   await host.endpoints.setNetworkName('n-db', 'db');
-  host.docker.addEndpoint('web-app', 'app', 'web', { id: 'web' });
-  host.docker.addEndpoint('web-db', 'db', 'web', { id: 'web' });
+  host.runtime.addEndpoint('web-app', 'app', 'web', { id: 'web' });
+  host.runtime.addEndpoint('web-db', 'db', 'web', { id: 'web' });
   return host;
 }

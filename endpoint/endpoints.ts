@@ -1,8 +1,9 @@
 /**
  * Manages endpoints: create, join, leave, remove and restore. Every call can be repeated. A failed call is rolled back.
  */
-import { KeyedLock, UserError } from '../../base/index.ts';
+import { BugError, describeError, KeyedLock, type Log, UserError } from '../base/index.ts';
 import type {
+  Attachment,
   Container,
   EndpointDatapath,
   EndpointFacts,
@@ -10,23 +11,23 @@ import type {
   LabelFilter,
   Membership,
   Records,
+  Runtime,
   SandboxRouting,
-} from '../contract.ts';
+} from './contract.ts';
 import { addressesOf, sameEndpoint, setAudit, setNetwork, specOf, viewOf } from './endpoint.ts';
 import type { Endpoint, EndpointView } from './endpoint.ts';
 import { EndpointTable } from './table.ts';
-import { ContainerLookup, type ContainerLookupOptions } from './container-lookup.ts';
-import { ContainerRoutes } from './container-routes.ts';
-import { type JoinResponse, joinResponse } from '../plugin/join-response.ts';
-import type { Networks } from '../network/networks.ts';
-import { portsOn } from '../plugin/port-request.ts';
-import { PublishedPorts } from './published-ports.ts';
-import type { EndpointRequest, JoinRequest, PublishRequest } from '../plugin/request.ts';
+import { ContainerRoutes, type FamilyRouting } from './container-routes.ts';
+import type { Networks } from './networks.ts';
+import { portsOn, PublishedPorts } from './published-ports.ts';
+import type { EndpointRequest, JoinRequest, PublishRequest } from './requests.ts';
 import { requireSpace, Sandboxes, sandboxesOf } from './sandboxes.ts';
 import { ServiceMembership } from './service-membership.ts';
 import { allFinished, Steps } from './steps.ts';
 
-export interface EndpointsOptions extends Omit<ContainerLookupOptions, 'setNetworkName'> {
+export interface EndpointsOptions {
+  runtime: Pick<Runtime, 'containerIn' | 'identify'>;
+  log: Log;
   records: Records;
   networks: Networks;
   datapath: EndpointDatapath;
@@ -43,12 +44,17 @@ export interface EndpointsOptions extends Omit<ContainerLookupOptions, 'setNetwo
   onOwner?: (address: string, container: { id: string; name: string }) => void;
 }
 
+/** The interface of an endpoint that has joined, and the routes that the runtime has to add to its container. */
+export interface Joined {
+  attachment: Attachment;
+  routing: FamilyRouting[];
+}
+
 export class Endpoints {
   readonly #options: EndpointsOptions;
   readonly #table: EndpointTable;
   readonly #sandboxes: Sandboxes;
   readonly #routes: ContainerRoutes;
-  readonly #lookup: ContainerLookup;
   readonly #steps: Steps;
   readonly #ports: PublishedPorts;
   readonly #services: ServiceMembership;
@@ -66,8 +72,6 @@ export class Endpoints {
     const persist = (endpoint: Endpoint): Promise<unknown> => this.#table.persist(endpoint);
     this.#ports = new PublishedPorts({ datapath: options.datapath, steps: this.#steps, persist });
     this.#services = new ServiceMembership(options);
-    const setNetworkName = (id: string, name: string): Promise<void> => this.setNetworkName(id, name);
-    this.#lookup = new ContainerLookup({ ...options, setNetworkName });
   }
 
   /** Sets a callback for endpoints whose container labels are still unknown after Join. */
@@ -97,7 +101,7 @@ export class Endpoints {
    * Assigns an identity to the endpoint and activates it in the datapath. If it rejects, the endpoint stays as it was
    * created.
    */
-  join({ networkId, endpointId, sandbox }: JoinRequest): Promise<JoinResponse> {
+  join({ networkId, endpointId, sandbox }: JoinRequest): Promise<Joined> {
     return this.#calls.run(endpointId, async () => {
       const endpoint = this.#table.get(endpointId, networkId);
       if (endpoint.state !== 'joined') await this.#enterSandbox(endpoint, sandbox);
@@ -108,7 +112,9 @@ export class Endpoints {
         );
       }
       const others = this.#table.members(sandbox).filter((member) => member !== endpoint);
-      return joinResponse(endpoint, this.#routes.routingOf(endpoint, others));
+      const { attachment } = endpoint;
+      if (attachment === undefined) throw new BugError('cannot join an endpoint without an interface');
+      return { attachment, routing: this.#routes.routingOf(endpoint, others) };
     });
   }
 
@@ -341,11 +347,27 @@ export class Endpoints {
     const siblings = this.#table.members(sandbox);
     const container = siblings.find((member) => member.container !== undefined)?.container;
     if (container !== undefined) endpoint.container = container;
-    // Waits for Docker only once per container, for its first network.
+    // Waits for the runtime only once per container, for its first network.
     else if (siblings.length > 0) return;
     const isNamed = this.#options.networks.get(endpoint.networkId).name !== undefined;
-    const found = await this.#lookup.find(endpoint, sandbox, isNamed);
+    const found = await this.#find(endpoint, sandbox, isNamed);
     if (found !== undefined) endpoint.container = found;
+  }
+
+  /** Returns the container; undefined if it is not found in time. Asking the runtime also names the network. */
+  async #find(endpoint: Endpoint, sandbox: string, isNamed: boolean): Promise<Container | undefined> {
+    const { runtime, log } = this.#options;
+    const container = endpoint.container ?? (await runtime.containerIn(sandbox));
+    if (container !== undefined && isNamed) return container;
+    try {
+      const facts = await runtime.identify(endpoint.networkId, endpoint.key);
+      await this.setNetworkName(endpoint.networkId, facts.networkName);
+      return facts.container;
+    } catch (error) {
+      const reason = describeError(error);
+      log.warn('container starts without identity', { endpoint: endpoint.key.slice(0, 12), reason });
+      return container;
+    }
   }
 
   async #setContainer(endpoint: Endpoint, container: Container): Promise<void> {

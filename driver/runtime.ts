@@ -1,0 +1,57 @@
+/** Docker as the container runtime of endpoints: its files, and its API with a time limit. */
+import { existsSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { UserError } from '../base/index.ts';
+import type { Container, EndpointFacts, Runtime } from '../endpoint/index.ts';
+import type { DockerClient } from './client/docker-client.ts';
+import { withinMs } from './client/time-limit.ts';
+import type { DockerFiles } from './files/index.ts';
+
+/** Timeout for Docker's API, which does not answer while dockerd starts and waits for this Join. */
+const LOOKUP_MS = 200;
+/** Timeout if the API is up but slow. A late start is better than one without identity. */
+const BUSY_MS = 5_000;
+
+export interface DockerRuntimeOptions {
+  docker: Pick<DockerClient, 'identify' | 'isWatching'>;
+  /** Without them, only the API is asked. */
+  files?: Pick<DockerFiles, 'containerIn' | 'dnsServers'>;
+  /** The folder in which the agent sees Docker's network namespaces. */
+  namespaces: string;
+  /** Timeout for Docker's API in milliseconds while dockerd starts. Default: 200. */
+  lookupMs?: number;
+}
+
+export class DockerRuntime implements Runtime {
+  readonly #options: DockerRuntimeOptions;
+
+  constructor(options: DockerRuntimeOptions) {
+    this.#options = options;
+  }
+
+  async containerIn(sandbox: string): Promise<Container | undefined> {
+    return this.#options.files?.containerIn(sandbox);
+  }
+
+  async identify(networkId: string, endpointId: string): Promise<EndpointFacts> {
+    const { docker, lookupMs = LOOKUP_MS } = this.#options;
+    const facts = await withinMs(docker.isWatching ? BUSY_MS : lookupMs, (signal) =>
+      docker.identify(networkId, endpointId, signal),
+    );
+    if (facts === undefined)
+      throw new UserError('CONTAINER_UNKNOWN', 'Docker does not know the container yet');
+    return facts;
+  }
+
+  namespaceOf(sandbox: string): string | undefined {
+    return [sandbox, join(this.#options.namespaces, basename(sandbox))].find((path) => existsSync(path));
+  }
+
+  dnsServersOf(containerId: string): readonly string[] {
+    return this.#options.files?.dnsServers.of(containerId) ?? [];
+  }
+
+  searchDomainsOf(containerId: string): readonly string[] {
+    return this.#options.files?.dnsServers.searchDomainsOf(containerId) ?? [];
+  }
+}

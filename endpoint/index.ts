@@ -1,0 +1,35 @@
+/**
+ * The lifecycle of endpoints and networks, for any container runtime. What it needs from one is the interface `Runtime`.
+ *
+ * Guarantees: a call resolves after its result is stored and active in the datapath. A call that fails changes nothing. Calls
+ * can be repeated. A container whose labels are unknown has the identity `init`.
+ */
+export type {
+  Attachment,
+  Container,
+  EndpointDatapath,
+  EndpointFacts,
+  EndpointSpec,
+  IdentitySource,
+  LabelFilter,
+  Member,
+  Membership,
+  NetworkSpec,
+  Owner,
+  PortRequest,
+  PublishedPort,
+  Records,
+  Runtime,
+} from './contract.ts';
+export type { FamilyRouting } from './container-routes.ts';
+export type { EndpointState, EndpointView } from './endpoint.ts';
+export { Endpoints, type EndpointsOptions, type Joined } from './endpoints.ts';
+export { type Network, Networks } from './networks.ts';
+export { PolicyLabels } from './policy-labels.ts';
+export type {
+  EndpointAddresses,
+  EndpointRequest,
+  JoinRequest,
+  NetworkOptions,
+  NetworkRequest,
+} from './requests.ts';
