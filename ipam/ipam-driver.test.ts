@@ -1,16 +1,16 @@
 import { test } from 'node:test';
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import path from 'node:path';
 import express from 'express';
 import request from 'supertest';
 import { PLUGIN_CONTENT_TYPE, silentLog } from '../base/index.ts';
 import { openEmbeddedStore } from '../kvstore/index.ts';
+import { MEMORY } from './ipam.test-support.ts';
 import { createIpamDriver } from './ipam-driver.ts';
 import { Ipam } from './ipam.ts';
 
-const root = mkdtempSync(path.join(tmpdir(), 'weir-ipam-driver-'));
+const root = mkdtempSync(path.join(MEMORY, 'weir-ipam-driver-'));
 process.on('exit', () => rmSync(root, { recursive: true }));
 let made = 0;
 

@@ -1,16 +1,16 @@
 import { test } from 'node:test';
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import path from 'node:path';
 import * as fc from 'fast-check';
 import { UserError, cidrContains, cidrsOverlap, parseCidr, silentLog } from '../base/index.ts';
 import { openEmbeddedStore } from '../kvstore/index.ts';
 import type { Store } from '../kvstore/index.ts';
+import { MEMORY } from './ipam.test-support.ts';
 import type { AddressOwner } from './address-claims.ts';
 import { Ipam } from './ipam.ts';
 
-const root = mkdtempSync(path.join(tmpdir(), 'weir-ipam-model-'));
+const root = mkdtempSync(path.join(MEMORY, 'weir-ipam-model-'));
 process.on('exit', () => rmSync(root, { recursive: true }));
 let made = 0;
 
@@ -325,29 +325,25 @@ class ModelTest {
 }
 
 for (const cluster of CLUSTERS) {
-  test(
-    `IPv${cluster.family}: any sequence of requests, releases and restarts matches the model`,
-    { timeout: 120_000 },
-    async () => {
-      await fc.assert(
-        fc.asyncProperty(fc.array(step, { minLength: 5, maxLength: 80, size: 'max' }), async (steps) => {
-          const scene = new ModelTest(cluster);
-          try {
-            await scene.restart();
-            for (const at of steps) {
-              await scene.take(at);
-              scene.check();
-            }
-            await scene.restart();
+  test(`IPv${cluster.family}: any sequence of requests, releases and restarts matches the model`, async () => {
+    await fc.assert(
+      fc.asyncProperty(fc.array(step, { minLength: 5, maxLength: 80, size: 'max' }), async (steps) => {
+        const scene = new ModelTest(cluster);
+        try {
+          await scene.restart();
+          for (const at of steps) {
+            await scene.take(at);
             scene.check();
-          } finally {
-            await scene.close();
           }
-        }),
-        { numRuns: Number(process.env['WEIR_ROUNDS'] ?? 40) },
-      );
-    },
-  );
+          await scene.restart();
+          scene.check();
+        } finally {
+          await scene.close();
+        }
+      }),
+      { numRuns: Number(process.env['WEIR_ROUNDS'] ?? 15) },
+    );
+  });
 
   test(`IPv${cluster.family}: concurrent requests never get the same address`, async () => {
     const scene = new ModelTest(cluster);

@@ -1,6 +1,6 @@
 /** Creates an Ipam with its own store, with short functions for Docker's requests. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { UserError, silentLog } from '../base/index.ts';
@@ -10,7 +10,9 @@ import { Ipam } from './ipam.ts';
 import type { IpamOptions, PoolResponse } from './contract.ts';
 import type { HostRoute } from './pool-registry.ts';
 
-const root = mkdtempSync(path.join(tmpdir(), 'weir-ipam-'));
+/** Folder for stores. These tests do not need the disk, whose syncs are slow. */
+export const MEMORY = existsSync('/dev/shm') ? '/dev/shm' : tmpdir();
+const root = mkdtempSync(path.join(MEMORY, 'weir-ipam-'));
 process.on('exit', () => rmSync(root, { recursive: true }));
 let made = 0;
 

@@ -237,7 +237,7 @@ const random: Record<string, Case> = {
           [...model].toSorted(([a], [b]) => (a < b ? -1 : 1)),
         );
       }),
-      { numRuns: 40 },
+      { numRuns: process.env['WEIR_LONG'] === undefined ? 10 : 40 },
     );
   },
 };

@@ -13,6 +13,8 @@ import { EtcdStore } from './etcd-store.ts';
 const server = await EtcdServer.start();
 after(() => server[Symbol.asyncDispose]());
 let count = 0;
+const isLong = process.env['WEIR_LONG'] !== undefined;
+const BREAKS = isLong ? 6 : 2;
 
 function open(prefix = `/test${++count}/`): Store {
   return new EtcdStore({ urls: [server.url], prefix, log: silentLog });
@@ -34,7 +36,7 @@ storeConformance('etcd', async () => {
 
 async function until(what: string, isSo: () => boolean | Promise<boolean>): Promise<void> {
   for (let tries = 0; !(await isSo()); tries++) {
-    if (tries > 1500) assert.fail(`not within 15 s: ${what}`);
+    if (tries > 6000) assert.fail(`not within 60 s: ${what}`);
     await new Promise((resolve) => setTimeout(resolve, 10));
   }
 }
@@ -86,7 +88,7 @@ test('lists more entries than fit into one response', async () => {
 test('a watch loses nothing when connections break or the server is killed', async () => {
   const [reader, writer] = [open('/shared/'), open('/shared/')];
   const seen = follow(reader);
-  for (let round = 0; round < 6; round++) {
+  for (let round = 0; round < BREAKS; round++) {
     await writer.put(`before${round}`, round);
     if (round % 2 === 0) server.cut();
     else {
@@ -97,7 +99,7 @@ test('a watch loses nothing when connections break or the server is killed', asy
     await writer.put(`after${round}`, round);
     await writer.delete(`before${round}`);
   }
-  const expected = Array.from({ length: 6 }, (_, round) => `after${round}=${round}`).join();
+  const expected = Array.from({ length: BREAKS }, (_, round) => `after${round}=${round}`).join();
   await until('all events', () => seen.keys() === expected);
   assert.equal(seen.resyncs(), 1);
   await Promise.all([reader.close(), writer.close()]);
@@ -171,27 +173,29 @@ test('a call over a connection without response fails with one line, and later c
   await store.close();
 });
 
-test('a connection that hangs while it opens is replaced', async (context) => {
-  server.cut();
-  await new Promise((resolve) => setTimeout(resolve, 100));
-  server.stall();
-  const store = open();
-  context.after(() => {
-    server.resume();
-    return store.close();
+// waits for several timeouts of the client
+if (isLong)
+  test('a connection that hangs while it opens is replaced', async (context) => {
+    server.cut();
+    await new Promise((resolve) => setTimeout(resolve, 100));
+    server.stall();
+    const store = open();
+    context.after(() => {
+      server.resume();
+      return store.close();
+    });
+    await assert.rejects(store.get('key'));
+    server.resumeNew();
+    for (
+      let tries = 0;
+      await store.probe().then(
+        () => false,
+        () => true,
+      );
+      tries++
+    )
+      assert.ok(tries < 10);
   });
-  await assert.rejects(store.get('key'));
-  server.resumeNew();
-  for (
-    let tries = 0;
-    await store.probe().then(
-      () => false,
-      () => true,
-    );
-    tries++
-  )
-    assert.ok(tries < 10);
-});
 
 test('entries that are no JSON have no value, and do not interrupt a watch', async () => {
   const store = open('/damaged/');

@@ -7,6 +7,9 @@ import { parsePolicy } from './parse.ts';
 import { rejects, mutate, parsesOrRejects } from './invalid-policy.test-support.ts';
 import type { Rule } from '../rule.ts';
 
+/** Factor for the number of random cases. */
+const REPEAT = process.env['WEIR_LONG'] === undefined ? 1 : 10;
+
 const POLICY = 'k8s:io.cilium.k8s.policy';
 const ITEM = { ingress: [{}] };
 
@@ -296,7 +299,7 @@ test('parsing the result again changes nothing', () => {
       const once = mergeRules([], rules, { replaceAll: false });
       assert.deepEqual(mergeRules(once, rules, { replaceAll: false }), once);
     }),
-    { numRuns: 200 },
+    { numRuns: 50 * REPEAT },
   );
 });
 
@@ -305,6 +308,6 @@ test('random changes in a policy object give rules or a one-line error', () => {
     fc.property(kubernetes.networkPolicies, fc.anything(), fc.nat(), (policies, junk, at) => {
       for (const text of mutate(JSON.stringify(policies), junk, at)) parsesOrRejects(text);
     }),
-    { numRuns: 300 },
+    { numRuns: 75 * REPEAT },
   );
 });

@@ -6,6 +6,9 @@ import { parsePolicy } from './parse.ts';
 import * as random from '../resolve/random-policy.test-support.ts';
 import { rejects, rule, mutate, parsesOrRejects } from './invalid-policy.test-support.ts';
 
+/** Factor for the number of random cases. */
+const REPEAT = process.env['WEIR_LONG'] === undefined ? 1 : 10;
+
 rejects([
   { name: 'empty text', text: '', says: 'f:1:1: $: is empty; write [] for no rules' },
   { name: 'only empty documents', text: '---\n---\n', says: '$: is empty; write [] for no rules' },
@@ -173,7 +176,7 @@ test('parsing the result again changes nothing', () => {
       const rules = parsePolicy(JSON.stringify(texts), 'f');
       assert.deepEqual(parsePolicy(JSON.stringify(rules), 'f'), rules);
     }),
-    { numRuns: 200 },
+    { numRuns: 50 * REPEAT },
   );
 });
 
@@ -184,7 +187,7 @@ test('JSON gives the same rules as YAML', () => {
       // With a comment the text is not JSON and goes through the YAML parser.
       assert.deepEqual(parsePolicy(`${text} # x`, 'f'), parsePolicy(text, 'f'));
     }),
-    { numRuns: 200 },
+    { numRuns: 50 * REPEAT },
   );
 });
 
@@ -195,9 +198,9 @@ test('random texts give rules or a one-line error', () => {
   const pieces = fc.constantFrom(...marks, ...yaml, ...words, '\u0000', '\u2028', '😀');
   fc.assert(
     fc.property(fc.array(pieces, { maxLength: 40 }), (parts) => parsesOrRejects(parts.join(''))),
-    { numRuns: 500 },
+    { numRuns: 125 * REPEAT },
   );
-  fc.assert(fc.property(fc.string({ unit: 'binary' }), parsesOrRejects), { numRuns: 400 });
+  fc.assert(fc.property(fc.string({ unit: 'binary' }), parsesOrRejects), { numRuns: 100 * REPEAT });
 });
 
 test('random changes in a policy give rules or a one-line error', () => {
@@ -205,7 +208,7 @@ test('random changes in a policy give rules or a one-line error', () => {
     fc.property(random.rules, fc.anything(), fc.nat(), (rules, junk, at) => {
       for (const text of mutate(JSON.stringify(rules), junk, at)) parsesOrRejects(text);
     }),
-    { numRuns: 300 },
+    { numRuns: 75 * REPEAT },
   );
 });
 

@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process';
 import test from 'node:test';
 import type { api } from '../../base/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
+import { variants } from '../support/long.ts';
 import { call, Place } from './place.ts';
 
 enterOwnNamespace();
@@ -41,6 +42,11 @@ const SET_UP = `
  */
 const CHANGES: { what: string; host?: string; own?: string; warning?: RegExp }[] = [
   {
+    what: 'a kernel setting is missing',
+    own: 'mount -t tmpfs none /proc/sys/net/ipv4',
+    warning: /cannot reserve the ports for masquerading/,
+  },
+  {
     what: 'IPv6 is switched off',
     host: 'for i in all default; do echo 1 >/proc/sys/net/ipv6/conf/$i/disable_ipv6; done',
   },
@@ -48,11 +54,6 @@ const CHANGES: { what: string; host?: string; own?: string; warning?: RegExp }[]
   {
     what: 'kernel settings are read-only',
     own: 'mount -o bind,ro /proc/sys /proc/sys',
-  },
-  {
-    what: 'a kernel setting is missing',
-    own: 'mount -t tmpfs none /proc/sys/net/ipv4',
-    warning: /cannot reserve the ports for masquerading/,
   },
   { what: 'the kernel has no IPv6', own: HIDE_IPV6 },
   { what: 'the uplink is gone', host: 'ip link del up0', warning: /uplink/ },
@@ -65,7 +66,7 @@ const CHANGES: { what: string; host?: string; own?: string; warning?: RegExp }[]
   },
 ];
 
-for (const { what, host = 'true', own, warning } of CHANGES) {
+for (const { what, host = 'true', own, warning } of variants(CHANGES)) {
   test(`${what}: the agent starts and works`, async () => {
     await using place = new Place();
     sh(SET_UP);

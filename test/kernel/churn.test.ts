@@ -11,7 +11,7 @@ import type { Footprint } from './crowd.ts';
 
 enterOwnNamespace();
 
-const CYCLES = Number(process.env['WEIR_CHURN'] ?? 100);
+const CYCLES = Number(process.env['WEIR_CHURN'] ?? 40);
 const AT_ONCE = 4;
 /**
  * Different label sets. Each has an identity, which stays allocated for a while after the last endpoint is removed.

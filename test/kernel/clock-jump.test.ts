@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import test from 'node:test';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import { until } from '../lab/run.ts';
+import { variants } from '../support/long.ts';
 import { call, Place } from './place.ts';
 
 enterOwnNamespace();
@@ -23,10 +24,10 @@ const NETWORK = {
   IPv6Data: [],
 };
 
-for (const [where, jump] of [
+for (const [where, jump] of variants([
   ['forwards', DAY_MS],
   ['back', -DAY_MS],
-] as const) {
+] as const)) {
   test(`does not remove a network that Docker is creating when the clock is set ${where}`, async () => {
     let events: ServerResponse | undefined;
     let comparisons = 0;

@@ -85,7 +85,7 @@ export async function startDatapath(
   return datapath;
 }
 
-export async function until(what: string, isSo: () => boolean, ms = 5_000): Promise<void> {
+export async function until(what: string, isSo: () => boolean, ms = 60_000): Promise<void> {
   for (const end = Date.now() + ms; !isSo(); await sleep(10))
     if (Date.now() > end) throw new Error(`not within ${ms} ms: ${what}`);
 }

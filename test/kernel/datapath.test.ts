@@ -119,7 +119,7 @@ test('programs are filters at first and are replaced by links later', needs('tcx
   assert.deepEqual(datapath.object.attached(), []);
   const filters = (): string[] => [1, 2].flatMap((id) => rig.filtersOf(`weir${id}`));
   assert.deepEqual(filters(), ['from_container', 'to_container', 'from_container', 'to_container']);
-  await rig.until('links', () => pins(bpffs.path).length === 4 && filters().length === 0, 10_000);
+  await rig.until('links', () => pins(bpffs.path).length === 4 && filters().length === 0);
   for (const id of [1, 2]) {
     const ifindex = netlink.link(`weir${id}`)?.index;
     for (const [side, program] of [

@@ -52,7 +52,7 @@ test('host and world reach a published port over IPv6', async () => {
   await datapath.publishPorts(spec.key, [ANY]);
   await using web = await Sandbox.of(made, spec);
   web.serve(80);
-  await rig.until('the server listens', () => askHere('::1') === 'hello', 15_000);
+  await rig.until('the server listens', () => askHere('::1') === 'hello');
   assert.equal(askHere(UPLINK), 'hello');
   assert.equal(world.send(UPLINK, PORT), 'hello');
   await datapath.close();

@@ -253,7 +253,7 @@ test('adds, replaces and deletes a permanent neighbour', async () => {
   assert.deepEqual(mine(), []);
 });
 
-test('reports changes by kind until disposed', { timeout: 20_000 }, async () => {
+test('reports changes by kind until disposed', async () => {
   await using veth = scratchVeth();
   const { netlink, index } = veth;
   const seen = new Set<Change>();
@@ -273,7 +273,7 @@ test('reports changes by kind until disposed', { timeout: 20_000 }, async () => 
   assert.equal(seen.size, 0);
 });
 
-test('changes are reported after a burst that overflows the socket', { timeout: 20_000 }, async () => {
+test('changes are reported after a burst that overflows the socket', async () => {
   await using veth = scratchVeth();
   const { netlink, index } = veth;
   const seen = new Set<Change>();

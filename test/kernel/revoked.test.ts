@@ -100,5 +100,5 @@ async function revoke(datapath: Datapath, probe: string): Promise<void> {
   assert.deepEqual([atServer(), atClient()], ['before\n', 'hello\n']);
 
   datapath.enforcement.apply(parsePolicy('[]', 'policy.json'));
-  await rig.until('allowed again, it continues', () => atServer() === 'before\nafter\n', 15_000);
+  await rig.until('allowed again, it continues', () => atServer() === 'before\nafter\n');
 }

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { api } from '../../base/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
+import { variants } from '../support/long.ts';
 import { call, Place } from './place.ts';
 
 enterOwnNamespace();
@@ -35,7 +36,7 @@ const POLICIES = {
   },
 };
 
-for (const [map, item] of Object.entries(POLICIES)) {
+for (const [map, item] of variants(Object.entries(POLICIES))) {
   test(`a configured ${map} map that is too small for the stored policy is enlarged, with a warning`, async () => {
     await using place = new Place();
     const { agent, ended } = await place.start();

@@ -24,7 +24,9 @@ export interface Result {
   error?: string;
 }
 
-const LAST_ANSWERS_MS = 1_500;
+const LAST_ANSWERS_MS = 30_000;
+/** A talker continues until it has sent and received more datagrams than this. */
+const LEAST = 500;
 const PUSH = 'push';
 const STOP = 'stop';
 
@@ -91,6 +93,11 @@ async function talk(address: string, port: number): Promise<void> {
     result.written += number.length;
   }, 1);
   await new Promise<void>((resolve) => process.stdin.once('end', resolve).resume());
+  for (
+    const end = Date.now() + LAST_ANSWERS_MS;
+    Math.min(result.sent, result.pulled) <= LEAST && Date.now() < end;
+  )
+    await sleep(10);
   clearInterval(timer);
   stop();
   const isAll = (): boolean =>

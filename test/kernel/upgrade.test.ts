@@ -11,10 +11,11 @@ import { fileURLToPath } from 'node:url';
 import { DatapathObject } from '../../bpf/index.ts';
 import { tearDownHost } from '../../datapath/index.ts';
 import type { Datapath } from '../../datapath/index.ts';
-import { BpfMap, Netlink } from '../../kernel/index.ts';
+import { BpfMap, hasFeature, Netlink } from '../../kernel/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import { needs } from '../support/needs.ts';
+import { isLong, variants } from '../support/long.ts';
 import * as rig from './datapath-rig.ts';
 import { formerObject, goBack } from './former-layout.ts';
 import { Sandbox } from './sandbox.ts';
@@ -33,8 +34,7 @@ const ADOPTER = fileURLToPath(new URL('./adopting-process.js', import.meta.url))
 const ALL_KILLS = [0, 2, 4, 6, 8, 10, 13, 16, 20, 25, 30, 35];
 const FIRST_KILL = Date.now() % 6;
 /** Every sixth of them, other ones in each run, or all. */
-const KILLS =
-  process.env['WEIR_LONG'] === undefined ? ALL_KILLS.filter((_, at) => at % 6 === FIRST_KILL) : ALL_KILLS;
+const KILLS = isLong ? ALL_KILLS : ALL_KILLS.filter((_, at) => at % 6 === FIRST_KILL);
 
 /** db's policy denies all egress, so its packets are only forwarded as replies on known connections. */
 const RULES = parsePolicy(
@@ -157,13 +157,15 @@ class Stage implements AsyncDisposable {
     }
     const [, web, db] = this.#sandboxes as [Sandbox, Sandbox, Sandbox];
     const links = (): number => datapath.object.attached().length;
-    if (this.tcx) await rig.until('links', () => links() === 3, 10_000);
+    if (this.tcx) await rig.until('links', () => links() === 3);
     this.talks.push(await Talk.between(web, db, rig.specOf(DB).ipv4!));
     this.talks.push(await Talk.between(web, world, WORLD));
   }
 }
 
-for (const tcx of [true, false]) {
+// first the kind of attachment that this kernel uses
+const hasTcx = hasFeature('tcx');
+for (const tcx of variants([hasTcx, !hasTcx])) {
   const how = tcx ? 'links' : 'filters';
   const options = tcx ? needs('tcx') : {};
   const former = formerObject();

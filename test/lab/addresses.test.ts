@@ -1,12 +1,14 @@
 /** Tests that containers keep their addresses after every kind of restart. */
 import assert from 'node:assert/strict';
-import { renameSync } from 'node:fs';
+import { randomUUID } from 'node:crypto';
+import { renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { api } from '../../base/index.ts';
+import { variants } from '../support/long.ts';
 import { addressOf, importLabImage, remove, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
 import { LabHost } from './host.ts';
-import { isLong, lab } from './lab-test.ts';
+import { lab } from './lab-test.ts';
 import { sleep, until } from './run.ts';
 
 const NETWORK = 'quay';
@@ -16,7 +18,7 @@ const SLEEP = ['sh', '-c', 'trap exit TERM; while :; do sleep 0.1; done'];
  * limit.
  */
 const MAX_SWAPPED = 0.4;
-const ROUNDS = isLong ? 3 : 1;
+const ROUNDS = 3;
 
 const addresses = lab(
   () => LabHost.start({ name: 'addresses' }),
@@ -64,45 +66,56 @@ addresses.test(
   },
 );
 
-/** Operations that mount a stopped container for some seconds, as a start does: the command and the size of a file. */
-const READS = {
-  // compresses the whole file
-  ...(isLong ? { commit: { command: 'docker commit archived archived-image', mebibytes: 1000 } } : {}),
-  export: { command: 'docker export archived | sleep 4', mebibytes: 50 },
-  copy: { command: 'docker cp archived:/file - | sleep 4', mebibytes: 50 },
-};
+/** Reads nothing until the file $RELEASE exists, so the command before it stays unfinished. */
+const HOLD = 'until [ -e "$RELEASE" ]; do sleep 0.1; done';
 
-for (const [what, { command, mebibytes }] of Object.entries(READS)) {
+/** Operations that mount a stopped container for some time, as a start does: the command and the size of a file. */
+const READS = [
+  { what: 'export', command: `docker export archived | ${HOLD}`, mebibytes: 50 },
+  { what: 'copy', command: `docker cp archived:/file - | ${HOLD}`, mebibytes: 50 },
+  // cannot be held, but compresses the whole file
+  { what: 'commit', command: 'docker commit archived archived-image', mebibytes: 1000 },
+];
+
+/** Restarts a container while a stopped one is read, and checks the addresses. Returns whether the read lasted. */
+async function restartDuring(host: LabHost, command: string, mebibytes: number): Promise<boolean> {
+  await remove(host);
+  const names = ['archived', 'neighbour', 'late'];
+  for (const name of names) await run(host, name);
+  const before = await of(host, names);
+  await host.docker('exec', 'archived', 'dd', 'if=/dev/urandom', 'of=/file', 'bs=1M', `count=${mebibytes}`);
+  await host.docker('stop', 'archived');
+  await host.docker('network', 'disconnect', NETWORK, 'late');
+  const state = { isOver: false };
+  const RELEASE = join(host.machine.folder, randomUUID());
+  const options = { env: { DOCKER_HOST: `unix://${host.dockerSocket}`, RELEASE }, timeoutMs: 600_000 };
+  const read = host.run(['sh', '-c', command], options).then(() => (state.isOver = true));
+  const mounts = async (): Promise<number> =>
+    (await host.run(['cat', '/proc/self/mountinfo'])).split('/merged ').length - 1;
+  await until('three containers are mounted', async () => (await mounts()) === 3);
+  await sleep(150); // longer than a container needs from its start to the address request
+  await host.docker('restart', '-t', '1', 'neighbour');
+  const hasLasted = !state.isOver;
+  await host.docker('network', 'connect', NETWORK, 'late');
+  writeFileSync(RELEASE, '');
+  await read;
+  await host.docker('start', 'archived');
+  assert.deepEqual(await of(host, names), before);
+  await remove(host);
+  return hasLasted;
+}
+
+for (const { what, command, mebibytes } of variants(READS)) {
   addresses.test(
     `a container keeps its address if it restarts during a ${what} of a stopped one`,
     async (host) => {
-      await remove(host);
-      const names = ['archived', 'neighbour', 'late'];
-      for (const name of names) await run(host, name);
-      const before = await of(host, names);
-      const fill = ['dd', 'if=/dev/urandom', 'of=/file', 'bs=1M', `count=${mebibytes}`];
-      await host.docker('exec', 'archived', ...fill);
-      await host.docker('stop', 'archived');
-      await host.docker('network', 'disconnect', NETWORK, 'late');
-      let isOver = false;
-      const options = { env: { DOCKER_HOST: `unix://${host.dockerSocket}` }, timeoutMs: 180_000 };
-      const read = host.run(['sh', '-c', command], options).then(() => (isOver = true));
-      const mounts = async (): Promise<number> =>
-        (await host.run(['cat', '/proc/self/mountinfo'])).split('/merged ').length - 1;
-      await until('three containers are mounted', async () => (await mounts()) === 3);
-      await sleep(150); // longer than a container needs from its start to the address request
-      await host.docker('restart', '-t', '1', 'neighbour');
-      assert.equal(isOver, false, 'the container restarted too late for this test');
-      await host.docker('network', 'connect', NETWORK, 'late');
-      await read;
-      await host.docker('start', 'archived');
-      assert.deepEqual(await of(host, names), before);
-      await remove(host);
+      for (let size = mebibytes; !(await restartDuring(host, command, size)); size *= 2)
+        assert.ok(!command.endsWith(HOLD), 'the read has ended before its release');
     },
   );
 }
 
-addresses.test(
+addresses.test.long(
   'containers keep their addresses when several restart at once, and when dockerd restarts',
   async (host) => {
     const names = Array.from({ length: 6 }, (_, at) => `many-${at}`);
@@ -137,22 +150,25 @@ addresses.test(
   },
 );
 
-addresses.test('status reports that Docker’s files cannot be read, until they are readable', async (host) => {
-  const folder = join(host.machine.folder, 'data/containers');
-  const tasks = async (): Promise<string> => {
-    const { stdout, stderr } = await host.attemptWeir('status', '-o', 'json');
-    assert.notEqual(stdout, '', stderr);
-    return (JSON.parse(stdout) as api.Status).components['tasks']?.message ?? '';
-  };
-  renameSync(folder, `${folder}.away`);
-  try {
-    await host.killAgent();
-    await host.agent();
-    const reason = /^cannot read Docker's files, .* another address when they restart.* ENOENT/;
-    await until('the missing folder is reported', async () => reason.test(await tasks()));
-  } finally {
-    renameSync(`${folder}.away`, folder);
-  }
-  const isFine = async (): Promise<boolean> => (await tasks()) === 'all background tasks work';
-  await until('the folder is read again', isFine, 30_000);
-});
+addresses.test.long(
+  'status reports that Docker’s files cannot be read, until they are readable',
+  async (host) => {
+    const folder = join(host.machine.folder, 'data/containers');
+    const tasks = async (): Promise<string> => {
+      const { stdout, stderr } = await host.attemptWeir('status', '-o', 'json');
+      assert.notEqual(stdout, '', stderr);
+      return (JSON.parse(stdout) as api.Status).components['tasks']?.message ?? '';
+    };
+    renameSync(folder, `${folder}.away`);
+    try {
+      await host.killAgent();
+      await host.agent();
+      const reason = /^cannot read Docker's files, .* another address when they restart.* ENOENT/;
+      await until('the missing folder is reported', async () => reason.test(await tasks()));
+    } finally {
+      renameSync(`${folder}.away`, folder);
+    }
+    const isFine = async (): Promise<boolean> => (await tasks()) === 'all background tasks work';
+    await until('the folder is read again', isFine);
+  },
+);

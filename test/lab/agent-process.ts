@@ -25,7 +25,7 @@ export class AgentProcess {
   }
 
   /** Resolves when the agent has printed that it is ready. Rejects with its last lines if it exits or on timeout. */
-  async ready(timeoutMs = 60_000): Promise<void> {
+  async ready(timeoutMs = 180_000): Promise<void> {
     const deadline = Date.now() + timeoutMs;
     while (!READY.test(this.#stdout)) {
       if (!this.running) throw new Error(`the agent ended before it was ready:\n${this.tail()}`);

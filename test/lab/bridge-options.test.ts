@@ -64,7 +64,7 @@ test(
   },
 );
 
-test(
+test.long(
   'with enable_icc=false, containers can connect by policy rules or through another network',
   ['closed', 'open'],
   async (host) => {
@@ -98,7 +98,7 @@ const WITHOUT_EFFECT = [
   'org.example.owner=web-team',
 ];
 
-test(
+test.long(
   'accepts options without an equivalent, like the bridge, and shows a warning',
   [...NETWORKS],
   async (host) => {

@@ -96,7 +96,7 @@ compose.test(
   },
 );
 
-compose.test('the example policy does not affect the services of another project', async (host) => {
+compose.test.long('the example policy does not affect the services of another project', async (host) => {
   await project(host, 'other', SHOP, 'up', '-d');
   const direct = ['nc', '-w', '2', 'db', '5432'];
   assert.equal(await inService(host, 'web', ...direct), undefined);
@@ -104,7 +104,7 @@ compose.test('the example policy does not affect the services of another project
   await project(host, 'other', SHOP, 'down', '-t', '1');
 });
 
-compose.test(
+compose.test.long(
   'replicas of a service share an identity, and a recreated container gets that of its new labels',
   async (host) => {
     await stack(host, SHOP, 'up', '-d', '--scale', 'api=3');
@@ -152,7 +152,7 @@ compose.test(
   },
 );
 
-compose.test(
+compose.test.long(
   'a frontend and backend stack works in both directions, also after down and up',
   async (host) => {
     for (let round = 0; round < 2; round++) {

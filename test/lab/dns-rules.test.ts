@@ -105,36 +105,39 @@ async function expireNames(host: LabHost): Promise<void> {
   await host.agent();
 }
 
-names.test('a running container reaches its addresses after a changed answer and their end', async (host) => {
-  const labels = ['weir.egress=api.example:80, idle.example:80, other.example:80'];
-  for (const [container, name] of Object.entries({ client: 'other.example', job: 'idle.example' })) {
-    await start(host, container, { network: 'shop', labels, flags: ['--dns', SERVER] });
-    await host.docker('exec', container, 'nslookup', '-type=a', name, SERVER);
-  }
-  const docker = ['docker', '-H', `unix://${host.dockerSocket}`, 'exec', '-i', 'client'];
-  const open = host.machine.background([...docker, 'curl', '-s', '-T', '-', 'telnet://api.example:80']);
-  let output = '';
-  open.stdout?.on('data', (text: Buffer) => (output += text.toString()));
-  open.stdin?.write('GET / HTTP'); // the server answers after the first line
-  const learned = async (): Promise<string> => host.weir('fqdn', 'cache', 'list');
-  const connections = ['ss', '--no-header', '--tcp', 'state', 'established', `src ${SERVER}`];
-  await until('the connection is open', async () => (await outside.run(connections)) !== '');
+names.test.long(
+  'a running container reaches its addresses after a changed answer and their end',
+  async (host) => {
+    const labels = ['weir.egress=api.example:80, idle.example:80, other.example:80'];
+    for (const [container, name] of Object.entries({ client: 'other.example', job: 'idle.example' })) {
+      await start(host, container, { network: 'shop', labels, flags: ['--dns', SERVER] });
+      await host.docker('exec', container, 'nslookup', '-type=a', name, SERVER);
+    }
+    const docker = ['docker', '-H', `unix://${host.dockerSocket}`, 'exec', '-i', 'client'];
+    const open = host.machine.background([...docker, 'curl', '-s', '-T', '-', 'telnet://api.example:80']);
+    let output = '';
+    open.stdout?.on('data', (text: Buffer) => (output += text.toString()));
+    open.stdin?.write('GET / HTTP'); // the server answers after the first line
+    const learned = async (): Promise<string> => host.weir('fqdn', 'cache', 'list');
+    const connections = ['ss', '--no-header', '--tcp', 'state', 'established', `src ${SERVER}`];
+    await until('the connection is open', async () => (await outside.run(connections)) !== '');
 
-  await serveNames({ ...NAMES, 'api.example': NEXT });
-  assert.equal(await get(host, 'client', 'http://api.example'), '404');
-  assert.equal(await get(host, 'client', `http://${NEXT}`), '404', 'the new address');
-  await host.docker('rm', '--force', 'job');
-  await expireNames(host);
-  await until(
-    'the address of the removed container is forgotten',
-    async () => !(await learned()).includes(IDLE),
-  );
-  assert.equal(await get(host, 'client', `http://${IDLE}`), 'exit 28');
-  assert.equal(await get(host, 'client', `http://${OTHER}`), '404', 'resolved only once');
-  open.stdin?.end('/1.0\r\n\r\n');
-  await until('the open connection answers', async () => output.includes('404'));
-  await serveNames(NAMES);
-});
+    await serveNames({ ...NAMES, 'api.example': NEXT });
+    assert.equal(await get(host, 'client', 'http://api.example'), '404');
+    assert.equal(await get(host, 'client', `http://${NEXT}`), '404', 'the new address');
+    await host.docker('rm', '--force', 'job');
+    await expireNames(host);
+    await until(
+      'the address of the removed container is forgotten',
+      async () => !(await learned()).includes(IDLE),
+    );
+    assert.equal(await get(host, 'client', `http://${IDLE}`), 'exit 28');
+    assert.equal(await get(host, 'client', `http://${OTHER}`), '404', 'resolved only once');
+    open.stdin?.end('/1.0\r\n\r\n');
+    await until('the open connection answers', async () => output.includes('404'));
+    await serveNames(NAMES);
+  },
+);
 
 names.test('refuses queries to a DNS server for which the container is not configured', async (host) => {
   await start(host, 'other-server', {

@@ -93,7 +93,7 @@ test('--network container:x shares the endpoint, labels and policy of x', ['plai
   assert.equal(await fetches(host, 'with-guarded', 'http://db'), 'db', 'also by name');
 });
 
-test('a --link-local-ip works only inside the container', ['plain'], async (host) => {
+test.long('a --link-local-ip works only inside the container', ['plain'], async (host) => {
   await create(host, 'plain');
   const flags = ['--link-local-ip', '169.254.33.44'];
   const server = await start(host, 'server', { network: 'plain', flags });
@@ -104,7 +104,7 @@ test('a --link-local-ip works only inside the container', ['plain'], async (host
   assert.equal(await reaches(host, 'client', '169.254.33.44'), false);
 });
 
-test('docker rename takes effect at once in lists and events', ['plain'], async (host) => {
+test.long('docker rename takes effect at once in lists and events', ['plain'], async (host) => {
   await create(host, 'plain');
   await start(host, 'before', { network: 'plain' });
   await start(host, 'client', { network: 'plain' });
@@ -125,34 +125,38 @@ test('docker rename takes effect at once in lists and events', ['plain'], async 
   assert.deepEqual(list.map(({ containerName }) => containerName).sort(), ['after', 'client']);
 });
 
-test('restart policies: each start has a new endpoint, and old ones are removed', ['plain'], async (host) => {
-  await create(host, 'plain');
-  const failing = ['sh', '-c', 'exit 3'];
-  await start(host, 'failing', {
-    network: 'plain',
-    flags: ['--restart', 'on-failure:2'],
-    command: failing,
-  });
-  const once = '[ -e /www/index.html ] || { echo up >/www/index.html; exit 1; }';
-  const dying = ['sh', '-c', `${once}; exec httpd -f -h /www`];
-  await start(host, 'dying', { network: 'plain', flags: ['--restart', 'always'], command: dying });
-  await start(host, 'client', { network: 'plain' });
-  const count = (name: string): Promise<string> => host.docker('inspect', '-f', '{{.RestartCount}}', name);
-  await until('the one that died has come back', async () => Number(await count('dying')) >= 1);
-  await until(
-    'the restarted container answers',
-    async () => (await fetches(host, 'client', 'http://dying')) === 'up',
-  );
-  await until('the one that fails is given up', async () => (await count('failing')) === '2');
-  await until('two endpoints are there at most', async () => {
-    const names = (await callApi<api.Endpoint[]>(host, '/v1/endpoints')).map(
-      ({ containerName }) => containerName,
+test.long(
+  'restart policies: each start has a new endpoint, and old ones are removed',
+  ['plain'],
+  async (host) => {
+    await create(host, 'plain');
+    const failing = ['sh', '-c', 'exit 3'];
+    await start(host, 'failing', {
+      network: 'plain',
+      flags: ['--restart', 'on-failure:2'],
+      command: failing,
+    });
+    const once = '[ -e /www/index.html ] || { echo up >/www/index.html; exit 1; }';
+    const dying = ['sh', '-c', `${once}; exec httpd -f -h /www`];
+    await start(host, 'dying', { network: 'plain', flags: ['--restart', 'always'], command: dying });
+    await start(host, 'client', { network: 'plain' });
+    const count = (name: string): Promise<string> => host.docker('inspect', '-f', '{{.RestartCount}}', name);
+    await until('the one that died has come back', async () => Number(await count('dying')) >= 1);
+    await until(
+      'the restarted container answers',
+      async () => (await fetches(host, 'client', 'http://dying')) === 'up',
     );
-    return !names.includes('failing') && names.length <= 2 && names.includes('client');
-  });
-});
+    await until('the one that fails is given up', async () => (await count('failing')) === '2');
+    await until('two endpoints are there at most', async () => {
+      const names = (await callApi<api.Endpoint[]>(host, '/v1/endpoints')).map(
+        ({ containerName }) => containerName,
+      );
+      return !names.includes('failing') && names.length <= 2 && names.includes('client');
+    });
+  },
+);
 
-test('docker network prune removes unused networks and frees their subnets', ['used'], async (host) => {
+test.long('docker network prune removes unused networks and frees their subnets', ['used'], async (host) => {
   await create(host, 'used');
   await create(host, 'unused', '--subnet', '10.90.0.0/24');
   await start(host, 'server', { network: 'used' });
@@ -163,16 +167,28 @@ test('docker network prune removes unused networks and frees their subnets', ['u
   await host.docker('network', 'rm', 'unused');
 });
 
-test('--config-from takes subnet and options from a config-only network', ['made', 'plan'], async (host) => {
-  const plan = ['--config-only', '--ipam-driver', DRIVER, '--subnet', '10.91.0.0/24', '-o', 'weir.mtu=1300'];
-  await host.docker('network', 'create', ...plan, 'plan');
-  await host.docker('network', 'create', '--driver', DRIVER, '--config-from', 'plan', 'made');
-  const address = await start(host, 'server', { network: 'made', flags: ['--ip', '10.91.0.77'] });
-  assert.equal(address, '10.91.0.77');
-  assert.match(await exec(host, 'server', 'ip', 'link', 'show', 'eth0'), /mtu 1300/);
-  await start(host, 'client', { network: 'made' });
-  assert.ok(await reaches(host, 'client', 'server'));
-});
+test.long(
+  '--config-from takes subnet and options from a config-only network',
+  ['made', 'plan'],
+  async (host) => {
+    const plan = [
+      '--config-only',
+      '--ipam-driver',
+      DRIVER,
+      '--subnet',
+      '10.91.0.0/24',
+      '-o',
+      'weir.mtu=1300',
+    ];
+    await host.docker('network', 'create', ...plan, 'plan');
+    await host.docker('network', 'create', '--driver', DRIVER, '--config-from', 'plan', 'made');
+    const address = await start(host, 'server', { network: 'made', flags: ['--ip', '10.91.0.77'] });
+    assert.equal(address, '10.91.0.77');
+    assert.match(await exec(host, 'server', 'ip', 'link', 'show', 'eth0'), /mtu 1300/);
+    await start(host, 'client', { network: 'made' });
+    assert.ok(await reaches(host, 'client', 'server'));
+  },
+);
 
 test(
   'weir networks work with Docker’s own IPAM, but not with the null IPAM',
@@ -193,7 +209,7 @@ test(
   },
 );
 
-test('bridge networks work with weir’s IPAM', ['bridged', 'bare', 'plain'], async (host) => {
+test.long('bridge networks work with weir’s IPAM', ['bridged', 'bare', 'plain'], async (host) => {
   const bridge = ['network', 'create', '--driver', 'bridge', '--ipam-driver', DRIVER];
   await host.docker(...bridge, '--subnet', '10.95.0.0/24', 'bridged');
   await host.docker(...bridge, 'bare');
@@ -230,7 +246,7 @@ test('rejects invalid options in one line', ['plain'], async (host) => {
   assert.deepEqual(await networkNames(host), ['plain']);
 });
 
-test('--attachable, --sysctl, --init, health checks and pause work', ['plain'], async (host) => {
+test.long('--attachable, --sysctl, --init, health checks and pause work', ['plain'], async (host) => {
   await create(host, 'plain', '--attachable', '--label', 'team=web');
   await start(host, 'server', { network: 'plain' });
   const health = ['--health-cmd', 'curl -sf http://server', '--health-interval', '0.2s'];
@@ -246,7 +262,7 @@ test('--attachable, --sysctl, --init, health checks and pause work', ['plain'], 
   assert.equal(await fetches(host, 'client', 'http://server'), 'server');
 });
 
-test(
+test.long(
   'a container keeps its --ip after stop and start, and no other container gets it',
   ['fixed'],
   async (host) => {
@@ -263,7 +279,7 @@ test(
   },
 );
 
-test(
+test.long(
   'a container reaches its host by host.docker.internal and by the gateway address',
   ['plain'],
   async (host) => {
@@ -278,7 +294,7 @@ test(
   },
 );
 
-test(
+test.long(
   'weir networks are reachable if a bridge network has the default route',
   ['a-bridge', 'met', 'net', 'third'],
   async (host) => {
@@ -314,7 +330,7 @@ test(
   },
 );
 
-test(
+test.long(
   'the first network by name has the default route, unless --gw-priority says otherwise',
   ['away', 'home'],
   async (host) => {
@@ -342,7 +358,7 @@ test(
   },
 );
 
-test('an IPv6-only network (Docker 28)', ['only6'], async (host) => {
+test.long('an IPv6-only network (Docker 28)', ['only6'], async (host) => {
   if ((await host.dockerdMajor()) < 28) return; // older versions ignore --ipv4=false
   await create(host, 'only6', '--ipv6', '--ipv4=false');
   await start(host, 'server', { network: 'only6' });

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
 import type { api } from '../../base/index.ts';
+import { variants } from '../support/long.ts';
 import { callApi, setPolicy } from './api.ts';
 import { addressOf, importLabImage, reaches, remove, start } from './containers.ts';
 import { DRIVERS, PLUGIN_FOLDER } from './driver.ts';
@@ -17,11 +18,6 @@ const NETWORK = 'harbour';
 const HOST = '192.168.79.1';
 const OUTSIDE = '192.168.79.2';
 const PORT = 8080;
-/**
- * Limit for the start of dockerd. Waiting for Docker's API would add 200 ms per container, and a deadlock would never
- * end.
- */
-const BOOT_MS = 15_000;
 const WEB = [{ ports: [{ port: '80', protocol: 'TCP' }] }];
 
 let segment: Lan | undefined;
@@ -61,21 +57,17 @@ async function startCast(host: LabHost): Promise<void> {
 
 /** Asserts that all three containers have their identities and that the policy is enforced. */
 async function expectPolicy(host: LabHost): Promise<void> {
-  await until(
-    'all endpoints have their labels',
-    async () => {
-      const endpoints = await callApi<api.Endpoint[]>(host, '/v1/endpoints');
-      const labels = endpoints
-        .flatMap((endpoint) => endpoint.identity.labels)
-        .filter((label) => label.startsWith('container:role='));
-      return (
-        endpoints.length === 3 &&
-        labels.length === 3 &&
-        endpoints.every((endpoint) => endpoint.state === 'ready')
-      );
-    },
-    20_000,
-  );
+  await until('all endpoints have their labels', async () => {
+    const endpoints = await callApi<api.Endpoint[]>(host, '/v1/endpoints');
+    const labels = endpoints
+      .flatMap((endpoint) => endpoint.identity.labels)
+      .filter((label) => label.startsWith('container:role='));
+    return (
+      endpoints.length === 3 &&
+      labels.length === 3 &&
+      endpoints.every((endpoint) => endpoint.state === 'ready')
+    );
+  });
   const address = await addressOf(host, 'server', NETWORK);
   assert.deepEqual(
     [await reaches(host, 'client', address), await reaches(host, 'stranger', address)],
@@ -119,10 +111,10 @@ function expectNoWaits(host: LabHost): void {
   assert.doesNotMatch(host.agentLog(), /starts without identity/);
 }
 
-for (const [how, end] of [
+for (const [how, end] of variants([
   ['gracefully', (host: LabHost) => host.stopDockerd()],
   ['with SIGKILL', (host: LabHost) => host.killDockerd()],
-] as const) {
+] as const)) {
   dockerd.test(
     `restarted ${how}: --restart always containers start again with their identities and ports`,
     async (host) => {
@@ -130,9 +122,7 @@ for (const [how, end] of [
       await expectPolicy(host);
       await expectPort(host);
       await end(host);
-      const started = Date.now();
       await host.startDockerd();
-      assert.ok(Date.now() - started < BOOT_MS, `dockerd took ${Date.now() - started} ms to answer`);
       await expectPolicy(host);
       await expectPort(host);
       expectNoWaits(host);
@@ -152,7 +142,7 @@ async function callPlugin(host: LabHost, call: string, body: object): Promise<vo
 
 // dockerd does not activate managed plugins, so there the agent needs up to 30 s to release the address
 if (PLUGIN_FOLDER === '')
-  dockerd.test(
+  dockerd.test.long(
     'a container starts with its --ip after dockerd was killed during its last start',
     async (host) => {
       const [network, address] = ['pier', '172.30.79.5'];

@@ -1,5 +1,6 @@
 /** Invariant 1: no packet of a container is forwarded before its policy is enforced, no matter how early it is sent. */
 import assert from 'node:assert/strict';
+import { isLong } from '../support/long.ts';
 import { setPolicy } from './api.ts';
 import { addressOf, importLabImage } from './containers.ts';
 import { DRIVERS } from './driver.ts';
@@ -8,8 +9,8 @@ import { lab } from './lab-test.ts';
 import { finish, send, startReceiver } from './probe.ts';
 import type { Tally } from './probe.ts';
 
-const DENIED_RUNS = Number(process.env['WEIR_RUNS'] ?? 20);
-const ALLOWED_RUNS = 10;
+const DENIED_RUNS = Number(process.env['WEIR_RUNS'] ?? (isLong ? 20 : 4));
+const ALLOWED_RUNS = isLong ? 10 : 4;
 const DATAGRAMS = 10;
 const AT_ONCE = 3;
 

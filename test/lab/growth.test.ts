@@ -1,5 +1,6 @@
 /** Tests many networks, and networks with more containers than their first subnet has addresses. */
 import assert from 'node:assert/strict';
+import { variants } from '../support/long.ts';
 import { IMAGE, reaches, start } from './containers.ts';
 import type { LabHost } from './host.ts';
 import { create, networkTests } from './network-tests.ts';
@@ -14,7 +15,7 @@ async function sourceOf(host: LabHost, name: string, destination: string): Promi
   return /src (\S+)/.exec(route)?.[1] ?? '';
 }
 
-for (const flags of [[], ['--internal']])
+for (const flags of variants([[], ['--internal']]))
   test(
     `a network that is full continues in a further subnet${flags.length > 0 ? ', also an internal one' : ''}`,
     ['grown', 'a-bridge'],
@@ -38,7 +39,7 @@ for (const flags of [[], ['--internal']])
   );
 
 const MANY = Array.from({ length: 40 }, (_, n) => `net${n}`);
-test('more networks are possible than with Docker’s default address pools', MANY, async (host) => {
+test.long('more networks are possible than with Docker’s default address pools', MANY, async (host) => {
   for (const name of MANY) await create(host, name);
   const subnets = await host.docker(
     ...['network', 'inspect', '-f', '{{range .IPAM.Config}}{{.Subnet}} {{.Gateway}}{{end}}'],

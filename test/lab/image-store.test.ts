@@ -89,18 +89,21 @@ store.test('a rebuild under the same tag changes no label of running or created 
   await until('the labels are deleted', async () => !(await storedLabels(host)).includes(late));
 });
 
-store.test('after a restart of dockerd, containers have their labels before they start', async (host) => {
-  await build(host, 3);
-  await create(host, 'always', '--restart', 'always', '-l', 'weir.egress=none');
-  await host.docker('start', 'always');
-  const before = await labelsOf(host, 'always');
-  assert.match(before.join(), /weir.egress=none/);
-  await host.stopDockerd();
-  await host.startDockerd();
-  await until('it has its labels', async () => (await labelsOf(host, 'always')).join() === before.join());
-  assert.doesNotMatch(host.agentLog(), /starts without identity/);
-  await remove(host);
-});
+store.test.long(
+  'after a restart of dockerd, containers have their labels before they start',
+  async (host) => {
+    await build(host, 3);
+    await create(host, 'always', '--restart', 'always', '-l', 'weir.egress=none');
+    await host.docker('start', 'always');
+    const before = await labelsOf(host, 'always');
+    assert.match(before.join(), /weir.egress=none/);
+    await host.stopDockerd();
+    await host.startDockerd();
+    await until('it has its labels', async () => (await labelsOf(host, 'always')).join() === before.join());
+    assert.doesNotMatch(host.agentLog(), /starts without identity/);
+    await remove(host);
+  },
+);
 
 store.test('a container whose endpoint sysctl disables IPv6 runs with IPv4 only', async (host, context) => {
   if ((await host.dockerdMajor()) < 29) return context.skip('needs dockerd 29');

@@ -3,6 +3,7 @@
  * socket and connections open. The full test with WEIR_RUNS=1000 takes half an hour; docs/benchmarks.md has the results.
  */
 import assert from 'node:assert/strict';
+import { variants } from '../support/long.ts';
 import { AgentService } from './agent-service.ts';
 import { IMAGE, importLabImage } from './containers.ts';
 import { DRIVERS } from './driver.ts';
@@ -41,7 +42,7 @@ async function runContainers(host: LabHost): Promise<string[]> {
   return failures;
 }
 
-for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
+for (const signal of variants(['SIGKILL', 'SIGTERM'] as const)) {
   interrupted.test(`containers start while the agent gets ${signal} repeatedly`, async (host, context) => {
     using service = await AgentService.start(host);
     const random = seeded(RUNS);

@@ -132,7 +132,7 @@ for (const server of SERVERS) {
     assert.deepEqual(await answers(base + 4), [LOCAL6, HOST6]);
   });
 
-  clients.test(`${network}: transfers 100 MB in both directions without errors`, async (host) => {
+  clients.test.long(`${network}: transfers 100 MB in both directions without errors`, async (host) => {
     const file = `${host.machine.folder}/large`;
     await host.run(['truncate', '-s', String(SIZE), file]);
     for (const [machine, address] of [
@@ -164,7 +164,7 @@ for (const [network, port] of [
   ['plain', 8508],
   ['dual', 8509],
 ] as const)
-  clients.test(`${network}: the port replies on the host’s link-local addresses`, async (host) => {
+  clients.test.long(`${network}: the port replies on the host’s link-local addresses`, async (host) => {
     const name = `link-${network}`;
     const flags = ['-p', `${port}:7`, '-p', `${port}:7/udp`];
     await start(host, name, { network, flags, command: ['probe', 'mirror', '7'] });
@@ -181,7 +181,7 @@ for (const [network, port] of [
     await remove(host, name);
   });
 
-clients.test('a client with a larger MTU than the path receives a whole file', async () => {
+clients.test.long('a client with a larger MTU than the path receives a whole file', async () => {
   await outside.run(['ip', 'link', 'set', 'eth0', 'mtu', '9000']);
   const flags = ['-sS', '-m', '20', '-o', '/dev/null', '-w', '%{size_download}'];
   assert.equal(await outside.run(['curl', ...flags, `http://[${HOST6}]:8080/large`]), String(SIZE));

@@ -14,6 +14,7 @@ import { lab } from './lab-test.ts';
 import type { LabNamespace } from './namespace.ts';
 import { send, startReceiver, finish } from './probe.ts';
 import type { Tally } from './probe.ts';
+import { until } from './run.ts';
 
 const HOST6 = '2001:db8:77::1';
 const WORLD6 = '2001:db8:77::2';
@@ -133,7 +134,7 @@ six.test('traffic to the world is masqueraded, and the host does not become a ro
   const sniffer = neighbour.background(['tcpdump', '-lnni', 'eth0', '-c', '1', 'ip6 and tcp dst port 80']);
   let seen = '';
   sniffer.stdout?.on('data', (chunk: Buffer) => (seen += chunk.toString()));
-  const heard = once(sniffer, 'close', { signal: AbortSignal.timeout(5_000) });
+  const heard = once(sniffer, 'close', { signal: AbortSignal.timeout(60_000) });
   await new Promise((resolve) => {
     sniffer.stderr?.once('data', resolve);
   });
@@ -155,14 +156,14 @@ six.test('uses a new address of the uplink', async (host) => {
   assert.match(await uplink(), new RegExp(HOST6));
   await host.run(['ip', 'addr', 'add', '2001:db8:77::7/64', 'dev', 'eth0', 'nodad']);
   await host.run(['ip', 'addr', 'del', `${HOST6}/64`, 'dev', 'eth0']);
-  await host.run(['sleep', '0.5']);
-  assert.match(await uplink(), /2001:db8:77::7/);
-  assert.ok(await reaches(host, 'box', WORLD6));
+  await until('the status has the new address', async () => /2001:db8:77::7/.test(await uplink()));
+  await until('the world is reachable', () => reaches(host, 'box', WORLD6));
   await host.run(['ip', 'addr', 'add', `${HOST6}/64`, 'dev', 'eth0', 'nodad']);
   await host.run(['ip', 'addr', 'del', '2001:db8:77::7/64', 'dev', 'eth0']);
+  await until('the world is reachable again', () => reaches(host, 'box', WORLD6));
 });
 
-six.test('IPv6 subnets, --ip6 and --gateway, also on two networks', async (host) => {
+six.test.long('IPv6 subnets, --ip6 and --gateway, also on two networks', async (host) => {
   const subnets = ['--subnet', '10.79.0.0/24', '--subnet', 'fd00:79::/64', '--gateway', 'fd00:79::fe'];
   await create(host, 'chosen', ...subnets);
   const flags = ['--ip', '10.79.0.9', '--ip6', 'fd00:79::9'];
@@ -191,7 +192,7 @@ six.test('IPv6 subnets, --ip6 and --gateway, also on two networks', async (host)
   await host.docker('network', 'rm', 'chosen');
 });
 
-six.test('an IPv6-only network works if Docker supports it', async (host) => {
+six.test.long('an IPv6-only network works if Docker supports it', async (host) => {
   const isAlone = (await host.dockerdMajor()) >= 28;
   // Older versions of dockerd or its client create a dual-stack network instead.
   const flags = [...DRIVERS, '--ipv6', ...(isAlone ? ['--ipv4=false'] : [])];
@@ -251,7 +252,7 @@ six.test('enforces rules with IPv6 CIDRs, ICMPv6 types and labels', async (host)
   await setPolicy(host, []);
 });
 
-six.test(
+six.test.long(
   'IPv6 keeps working after the agent was killed, and the next agent takes over its state',
   async (host) => {
     const rules = [

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import type { api } from '../../base/index.ts';
+import { isLong } from '../support/long.ts';
 import { callApi, setPolicy } from './api.ts';
 import { compile } from './compile.ts';
 import { importLabImage, remove, start } from './containers.ts';
@@ -14,8 +15,8 @@ import type { Stream, Tally } from './probe.ts';
 import { seeded } from './policy-model.ts';
 import { sleep, until } from './run.ts';
 
-const KILLS = Number(process.env['WEIR_KILLS'] ?? 5);
-const COLLECTED_MS = 45_000;
+const KILLS = Number(process.env['WEIR_KILLS'] ?? (isLong ? 5 : 2));
+const COLLECTED_MS = 120_000;
 const NETWORK = 'ring';
 /** By name: role, kind of flow, interval between datagrams in µs. */
 const TALKERS = [
@@ -94,7 +95,7 @@ async function killRepeatedly(host: LabHost): Promise<void> {
 }
 
 /**
- * Runs short-lived containers one after the other until `stop`. Containers can fail to start when the agent is killed.
+ * Runs short-lived containers one after the other until `stopped` and one has run. Containers can fail to start when the agent is killed.
  */
 async function runContainers(
   host: LabHost,
@@ -102,7 +103,7 @@ async function runContainers(
   stopped: () => boolean,
 ): Promise<{ started: number; failed: number }> {
   const tally = { started: 0, failed: 0 };
-  while (!stopped()) {
+  while (!stopped() || tally.started === 0) {
     const stream = { tag: 's', to, port: 9000, count: 5, intervalUs: 1000 };
     try {
       await send(host, { network: NETWORK, labels: ['role=stranger'] }, stream);

@@ -3,15 +3,15 @@
  */
 import { after, before, test } from 'node:test';
 import type { TestContext } from 'node:test';
+import { withLong, type WithLong } from '../support/long.ts';
 import type { LabHost } from './host.ts';
 
-/** Whether tests that take minutes run, too (`scripts/test --long`). */
-export const isLong = process.env['WEIR_LONG'] !== undefined;
+type LabTest = (title: string, body: (host: LabHost, context: TestContext) => Promise<void>) => void;
 
 export interface Lab {
   readonly host: LabHost;
   /** Runs a test. If it fails, prints the logs of the agent and dockerd. */
-  test(title: string, body: (host: LabHost, context: TestContext) => Promise<void>): void;
+  readonly test: WithLong<LabTest>;
 }
 
 /** Starts and prepares a host before the tests of the file, and stops it afterwards in any case. */
@@ -32,7 +32,7 @@ export function lab(start: () => Promise<LabHost>, prepare: (host: LabHost) => P
     get host() {
       return current();
     },
-    test(title, body) {
+    test: withLong<LabTest>((title, body) => {
       test(title, async (context) => {
         try {
           await body(current(), context);
@@ -41,6 +41,6 @@ export function lab(start: () => Promise<LabHost>, prepare: (host: LabHost) => P
           throw error;
         }
       });
-    },
+    }),
   };
 }

@@ -21,6 +21,8 @@ export interface Load {
   refused: number;
   /** Time of the last refused connection in ms since 1970. */
   lastRefused: number;
+  /** Time at which the last refused attempt, a first or a second one, began. */
+  lastRefusedStart: number;
   /** Errors of requests whose second attempt failed too. */
   failed: string[];
   /** Errors of requests after their connection was established. */
@@ -31,7 +33,16 @@ export interface Load {
   ended: Record<string, number>;
 }
 
-const load: Load = { answered: {}, refused: 0, lastRefused: 0, failed: [], broken: [], open: {}, ended: {} };
+const load: Load = {
+  answered: {},
+  refused: 0,
+  lastRefused: 0,
+  lastRefusedStart: 0,
+  failed: [],
+  broken: [],
+  open: {},
+  ended: {},
+};
 const [host = '', port = '', held = '', atOnce = ''] = process.argv.slice(2);
 const stop = new AbortController();
 
@@ -41,9 +52,16 @@ function count(counts: Record<string, number>, letter: string, change = 1): void
 
 function opened(): Promise<Socket> {
   return new Promise((resolve, reject) => {
+    const began = Date.now();
+    const refuse = (error: Error): void => {
+      load.lastRefusedStart = Math.max(load.lastRefusedStart, began);
+      reject(error);
+    };
     const socket = connect({ host, port: Number(port), noDelay: true });
     socket.setTimeout(TIMEOUT_MS, () => socket.destroy(new Error('timeout')));
-    socket.once('connect', () => resolve(socket)).once('error', reject);
+    socket
+      .once('error', refuse)
+      .once('connect', () => resolve(socket.off('error', refuse).once('error', reject)));
   });
 }
 

@@ -31,7 +31,7 @@ export class LoadClient {
     const pid = await host.docker('inspect', '-f', '{{.State.Pid}}', container);
     const command = [process.execPath, PROGRAM, ...[...to, LoadClient.AT_ONCE].map(String)];
     const client = new LoadClient(host.machine.background(['nsenter', '-t', pid, '-n', ...command]));
-    await until('the client is ready', async () => client.#text.startsWith('ready\n'), 20_000);
+    await until('the client is ready', async () => client.#text.startsWith('ready\n'));
     return client;
   }
 

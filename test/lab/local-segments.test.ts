@@ -34,7 +34,7 @@ test('packets of every size arrive between containers and host', ['app'], async 
   }
 });
 
-test('the device of a container of an earlier version gets the present MTU', ['app'], async (host) => {
+test.long('the device of a container of an earlier version gets the present MTU', ['app'], async (host) => {
   await create(host, 'app');
   const address = await start(host, 'client', { network: 'app' });
   const [, device = ''] = /dev (\S+)/.exec(await host.run(['ip', 'route', 'get', address])) ?? [];

@@ -98,7 +98,7 @@ names.test('no query leaves the host for a container whose rules allow no DNS', 
   assert.equal(await get(host, 'surfer', 'http://api.example'), '404');
 });
 
-names.test(
+names.test.long(
   'rules without names do not limit DNS for a container that is also on a bridge network',
   async (host) => {
     await host.docker('network', 'create', 'public');
@@ -138,7 +138,7 @@ names.test(
   },
 );
 
-names.test('the first connection of a container succeeds, even if it starts with it', async (host) => {
+names.test.long('the first connection of a container succeeds, even if it starts with it', async (host) => {
   for (let round = 0; round < 5; round++) {
     const name = `n${round}.first.example`;
     const flags = ['--rm', '--network', 'shop', '--label', `weir.egress=${name}:80`];
@@ -148,45 +148,51 @@ names.test('the first connection of a container succeeds, even if it starts with
   }
 });
 
-names.test('without the agent, rules stay in force and other containers resolve all names', async (host) => {
-  await start(host, 'free', { network: 'shop' });
-  await host.killAgent();
-  assert.equal(await get(host, 'free', 'http://other.example'), '404');
-  assert.equal(await get(host, 'free', 'http://db'), '200');
-  assert.equal(await get(host, 'bot', 'http://other.example'), 'exit 28', 'queries need the agent');
-  assert.equal(await get(host, 'bot', `http://${SERVER}`), '404', 'a name has resolved to it before');
-  await host.agent();
-  for (const name of ['bot', 'bot-tcp'])
-    assert.equal(await get(host, name, 'http://api.example'), '404', name);
-  await host.docker('restart', '-t', '1', 'bot');
-  assert.equal(await get(host, 'bot', 'http://api.example'), '404', 'after a restart of the container');
-  assert.equal(await get(host, 'bot', 'http://other.example'), 'exit 6');
-});
+names.test.long(
+  'without the agent, rules stay in force and other containers resolve all names',
+  async (host) => {
+    await start(host, 'free', { network: 'shop' });
+    await host.killAgent();
+    assert.equal(await get(host, 'free', 'http://other.example'), '404');
+    assert.equal(await get(host, 'free', 'http://db'), '200');
+    assert.equal(await get(host, 'bot', 'http://other.example'), 'exit 28', 'queries need the agent');
+    assert.equal(await get(host, 'bot', `http://${SERVER}`), '404', 'a name has resolved to it before');
+    await host.agent();
+    for (const name of ['bot', 'bot-tcp'])
+      assert.equal(await get(host, name, 'http://api.example'), '404', name);
+    await host.docker('restart', '-t', '1', 'bot');
+    assert.equal(await get(host, 'bot', 'http://api.example'), '404', 'after a restart of the container');
+    assert.equal(await get(host, 'bot', 'http://other.example'), 'exit 6');
+  },
+);
 
-names.test('containers resolve names of services, also over TCP and on internal networks', async (host) => {
-  await host.docker('network', 'create', ...DRIVERS, '--internal', 'inner');
-  for (const network of ['shop', 'inner']) {
-    const client = `${network}-client`;
-    await start(host, client, { network });
-    await start(host, `${network}-tcp`, { network, flags: ['--dns-opt', 'use-vc'] });
-    await start(host, `${network}-server`, { network, labels: [`weir.service=web:80`] });
-    for (const from of [client, `${network}-tcp`]) {
-      assert.equal(await get(host, from, 'http://web.weir'), '200', from);
-      assert.equal(await get(host, from, 'http://web'), '200', from);
-      assert.equal(await get(host, from, `http://${network}-server`), '200', from);
-      assert.equal(await get(host, from, 'http://absent.weir'), 'exit 6', from);
+names.test.long(
+  'containers resolve names of services, also over TCP and on internal networks',
+  async (host) => {
+    await host.docker('network', 'create', ...DRIVERS, '--internal', 'inner');
+    for (const network of ['shop', 'inner']) {
+      const client = `${network}-client`;
+      await start(host, client, { network });
+      await start(host, `${network}-tcp`, { network, flags: ['--dns-opt', 'use-vc'] });
+      await start(host, `${network}-server`, { network, labels: [`weir.service=web:80`] });
+      for (const from of [client, `${network}-tcp`]) {
+        assert.equal(await get(host, from, 'http://web.weir'), '200', from);
+        assert.equal(await get(host, from, 'http://web'), '200', from);
+        assert.equal(await get(host, from, `http://${network}-server`), '200', from);
+        assert.equal(await get(host, from, 'http://absent.weir'), 'exit 6', from);
+      }
     }
-  }
-  await start(host, 'web', { network: 'shop', command: ['sleep', '1000'] });
-  const lookup = await host.attemptDocker('exec', 'shop-client', 'nslookup', 'web');
-  assert.match(
-    lookup.stdout,
-    new RegExp(await addressOf(host, 'web', 'shop')),
-    'a container with the same name',
-  );
-});
+    await start(host, 'web', { network: 'shop', command: ['sleep', '1000'] });
+    const lookup = await host.attemptDocker('exec', 'shop-client', 'nslookup', 'web');
+    assert.match(
+      lookup.stdout,
+      new RegExp(await addressOf(host, 'web', 'shop')),
+      'a container with the same name',
+    );
+  },
+);
 
-names.test(
+names.test.long(
   'rules that are imported later apply to running containers, and end with their removal',
   async (host) => {
     await start(host, 'late', { network: 'shop', labels: ['app=late'] });
@@ -213,7 +219,7 @@ const NGINX = `daemon off; user root; pid /tmp/pid; error_log stderr; events {}
     server { listen 80; location / { proxy_pass http://$arg_host; } }
   }`;
 
-names.test('nginx resolves names after rules were imported', async (host) => {
+names.test.long('nginx resolves names after rules were imported', async (host) => {
   const command = [
     'sh',
     '-c',
@@ -232,7 +238,7 @@ names.test('nginx resolves names after rules were imported', async (host) => {
   await setPolicy(host, []);
 });
 
-names.test('containers with DNS servers of their own keep them', async (host) => {
+names.test.long('containers with DNS servers of their own keep them', async (host) => {
   const labels = ['weir.egress=api.example'];
   await start(host, 'own', { network: 'shop', labels, flags: ['--dns', SERVER] });
   const server = outside.background([process.execPath, DNS_SERVER, `api.example=${SERVER}`]);
@@ -247,7 +253,7 @@ names.test('containers with DNS servers of their own keep them', async (host) =>
   );
 });
 
-names.test('rules for a DNS server in a container apply also if it starts later', async (host) => {
+names.test.long('rules for a DNS server in a container apply also if it starts later', async (host) => {
   const [network, address] = ['servers', '10.98.0.53'];
   await host.docker('network', 'create', ...DRIVERS, '--subnet', '10.98.0.0/24', network);
   const labels = ['weir.egress=resolver:53, other.test:80'];
@@ -262,7 +268,7 @@ names.test('rules for a DNS server in a container apply also if it starts later'
   await until('the name resolves', async () => (await host.attemptDocker(...lookup)).stdout.includes(SERVER));
 });
 
-names.test('containers keep the servers of the host after its resolv.conf has changed', async (host) => {
+names.test.long('containers keep the servers of the host after its resolv.conf has changed', async (host) => {
   const server = outside.background([process.execPath, DNS_SERVER, `new.example=${SERVER}`]);
   await once(server.stdout!, 'data');
   await host.setResolvConf(`nameserver ${SERVER}\n`);
@@ -278,7 +284,7 @@ names.test('containers keep the servers of the host after its resolv.conf has ch
   server.kill();
 });
 
-names.test('if a DNS server of the host does not answer, the next one does', async (host) => {
+names.test.long('if a DNS server of the host does not answer, the next one does', async (host) => {
   const server = outside.background([process.execPath, DNS_SERVER, `api.example=${SERVER}`]);
   await once(server.stdout!, 'data');
   await host.setResolvConf(`nameserver ${HOST}\nnameserver ${SERVER}\n`);
@@ -289,14 +295,17 @@ names.test('if a DNS server of the host does not answer, the next one does', asy
   server.kill();
 });
 
-names.test('rules apply if only the second DNS server of the host has a loopback address', async (host) => {
-  await host.setResolvConf(`nameserver ${HOST}\nnameserver ${LOCAL}\n`);
-  await start(host, 'behind', { network: 'shop', labels: ['weir.egress=api.example:80'] });
-  assert.equal(await get(host, 'behind', 'http://other.example'), 'exit 6');
-  assert.equal(await get(host, 'behind', 'http://api.example'), '404');
-});
+names.test.long(
+  'rules apply if only the second DNS server of the host has a loopback address',
+  async (host) => {
+    await host.setResolvConf(`nameserver ${HOST}\nnameserver ${LOCAL}\n`);
+    await start(host, 'behind', { network: 'shop', labels: ['weir.egress=api.example:80'] });
+    assert.equal(await get(host, 'behind', 'http://other.example'), 'exit 6');
+    assert.equal(await get(host, 'behind', 'http://api.example'), '404');
+  },
+);
 
-names.test('the DNS server of the host can have a link-local address', async (host) => {
+names.test.long('the DNS server of the host can have a link-local address', async (host) => {
   const server = outside.background([process.execPath, DNS_SERVER, `api.example=${SERVER}`]);
   await once(server.stdout!, 'data');
   const addresses = await outside.run(['ip', '-6', 'addr', 'show', 'dev', 'eth0', 'scope', 'link']);
@@ -312,43 +321,46 @@ names.test('the DNS server of the host can have a link-local address', async (ho
   server.kill();
 });
 
-names.test('a host without a DNS server resolves names of services', async (host) => {
+names.test.long('a host without a DNS server resolves names of services', async (host) => {
   await host.setResolvConf('options ndots:1\n');
   await start(host, 'offline', { network: 'shop' });
   await until('the name resolves', async () => (await get(host, 'offline', 'http://web.weir')) === '200');
 });
 
-names.test('queries of a container without labels wait until a rule allows them', async (host, context) => {
-  if ((await host.docker('info')).includes('io.containerd.snapshotter'))
-    return context.skip("containerd's store keeps the image of a container");
-  await host.setResolvConf(`nameserver ${LOCAL}\n`);
-  await host.killAgent();
-  // without its image, the labels of the container stay unknown
-  await host.image('gone');
-  const flags = ['--name', 'unknown', '--network', 'shop', '--label', 'a=b', ...MOUNT];
-  const lookups =
-    'for name in early.example dotless; do timeout 1 nslookup $name; done; echo asked; sleep 1000';
-  await host.docker('create', ...flags, 'gone', 'sh', '-c', lookups);
-  await host.docker('rmi', '--force', 'gone');
-  await host.agent(['--image-labels', 'ignore']);
-  await host.docker('start', 'unknown');
-  await until('it has asked', async () => (await host.docker('logs', 'unknown')).includes('asked'));
-  assert.match(await host.weir('endpoint', 'list'), /waiting-for-identity/);
-  const dig = (name: string): Promise<string> =>
-    host.docker(
-      'exec',
-      'unknown',
-      ...debianProgram('dig', '@127.0.0.11', '+short', '+tries=1', '+time=60', name),
-    );
-  const allow = (item: object): Promise<unknown> =>
-    setPolicy(host, [{ endpointSelector: { matchLabels: { 'reserved:init': '' } }, egress: [item] }]);
-  const waiting = dig('late.api.example');
-  await allow({
-    toPorts: [{ ports: [{ port: '53' }], rules: { dns: [{ matchName: 'init.api.example' }] } }],
-  });
-  assert.equal(await dig('init.api.example'), SERVER);
-  await until('the log has the allowed name', async () => queries.includes('init.api.example'));
-  assert.doesNotMatch(queries, /early\.example|dotless|late\.api/);
-  await allow({ toEntities: ['world'] });
-  assert.equal(await waiting, SERVER);
-});
+names.test.long(
+  'queries of a container without labels wait until a rule allows them',
+  async (host, context) => {
+    if ((await host.docker('info')).includes('io.containerd.snapshotter'))
+      return context.skip("containerd's store keeps the image of a container");
+    await host.setResolvConf(`nameserver ${LOCAL}\n`);
+    await host.killAgent();
+    // without its image, the labels of the container stay unknown
+    await host.image('gone');
+    const flags = ['--name', 'unknown', '--network', 'shop', '--label', 'a=b', ...MOUNT];
+    const lookups =
+      'for name in early.example dotless; do timeout 1 nslookup $name; done; echo asked; sleep 1000';
+    await host.docker('create', ...flags, 'gone', 'sh', '-c', lookups);
+    await host.docker('rmi', '--force', 'gone');
+    await host.agent(['--image-labels', 'ignore']);
+    await host.docker('start', 'unknown');
+    await until('it has asked', async () => (await host.docker('logs', 'unknown')).includes('asked'));
+    assert.match(await host.weir('endpoint', 'list'), /waiting-for-identity/);
+    const dig = (name: string): Promise<string> =>
+      host.docker(
+        'exec',
+        'unknown',
+        ...debianProgram('dig', '@127.0.0.11', '+short', '+tries=1', '+time=60', name),
+      );
+    const allow = (item: object): Promise<unknown> =>
+      setPolicy(host, [{ endpointSelector: { matchLabels: { 'reserved:init': '' } }, egress: [item] }]);
+    const waiting = dig('late.api.example');
+    await allow({
+      toPorts: [{ ports: [{ port: '53' }], rules: { dns: [{ matchName: 'init.api.example' }] } }],
+    });
+    assert.equal(await dig('init.api.example'), SERVER);
+    await until('the log has the allowed name', async () => queries.includes('init.api.example'));
+    assert.doesNotMatch(queries, /early\.example|dotless|late\.api/);
+    await allow({ toEntities: ['world'] });
+    assert.equal(await waiting, SERVER);
+  },
+);

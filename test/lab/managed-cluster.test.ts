@@ -164,43 +164,44 @@ managed.test('an evicted host leaves the cluster, and its certificate is refused
   await until('etcd refuses its certificate', async () => !(await readsData(folder)));
 });
 
-managed.test('a host that was evicted while it was off leaves the cluster when it starts', async (host) => {
-  const third = cluster.hosts[2]!;
-  const [, old = ''] = /cluster join (\S+)/.exec(await host.weir('cluster', 'token')) ?? [];
-  const [, token = ''] = /cluster join (\S+)/.exec(await host.weir('cluster', 'token', 'rotate')) ?? [];
-  assert.match((await third.attemptWeir('cluster', 'join', old)).stderr, /token is not valid/);
-  await third.killAgent();
-  await cluster.startAgent(2, ['--no-mdns']);
-  await host.docker('network', 'rm', 'old');
-  await until('the network is removed', async () => !(await hasNetwork(cluster.hosts[1]!, 'old')));
-  await host.run(['ip', 'address', 'add', '192.168.80.101/24', 'dev', 'eth0']);
-  assert.match((await host.attemptWeir('cluster', 'evict', 'node9')).stderr, /has no host node9/);
-  assert.match(
-    await third.weir('cluster', 'join', moved(token), '192.168.80.101'),
-    /belongs to cluster/,
-    'the token is still valid',
-  );
-  await until('it is in the cluster', async () => /node3/.test(await host.weir('node', 'list')));
-  await third.killAgent();
-  await third.attempt(['sh', '-c', 'kill -9 $(cat /var/lib/weir/cluster/etcd.pid)']);
-  await host.weir('cluster', 'evict', 'node3');
-  await cluster.startAgent(2, []);
-  await until(
-    'it belongs to no cluster',
-    async () => /belongs to no cluster/.test((await third.attemptWeir('cluster', 'status')).stderr),
-    30_000,
-  );
-  assert.match((await third.attemptWeir('cluster', 'join', token)).stderr, /token is not valid/);
-});
+managed.test.long(
+  'a host that was evicted while it was off leaves the cluster when it starts',
+  async (host) => {
+    const third = cluster.hosts[2]!;
+    const [, old = ''] = /cluster join (\S+)/.exec(await host.weir('cluster', 'token')) ?? [];
+    const [, token = ''] = /cluster join (\S+)/.exec(await host.weir('cluster', 'token', 'rotate')) ?? [];
+    assert.match((await third.attemptWeir('cluster', 'join', old)).stderr, /token is not valid/);
+    await third.killAgent();
+    await cluster.startAgent(2, ['--no-mdns']);
+    await host.docker('network', 'rm', 'old');
+    await until('the network is removed', async () => !(await hasNetwork(cluster.hosts[1]!, 'old')));
+    await host.run(['ip', 'address', 'add', '192.168.80.101/24', 'dev', 'eth0']);
+    assert.match((await host.attemptWeir('cluster', 'evict', 'node9')).stderr, /has no host node9/);
+    assert.match(
+      await third.weir('cluster', 'join', moved(token), '192.168.80.101'),
+      /belongs to cluster/,
+      'the token is still valid',
+    );
+    await until('it is in the cluster', async () => /node3/.test(await host.weir('node', 'list')));
+    await third.killAgent();
+    await third.attempt(['sh', '-c', 'kill -9 $(cat /var/lib/weir/cluster/etcd.pid)']);
+    await host.weir('cluster', 'evict', 'node3');
+    await cluster.startAgent(2, []);
+    await until('it belongs to no cluster', async () =>
+      /belongs to no cluster/.test((await third.attemptWeir('cluster', 'status')).stderr),
+    );
+    assert.match((await third.attemptWeir('cluster', 'join', token)).stderr, /token is not valid/);
+  },
+);
 
-managed.test(
+managed.test.long(
   'a host that has joined again does not bring back a network that was removed meanwhile',
   async () => {
     for (const host of cluster.hosts) assert.equal(await hasNetwork(host, 'old'), false);
   },
 );
 
-managed.test('a host keeps its name in the cluster when its host name changes', async () => {
+managed.test.long('a host keeps its name in the cluster when its host name changes', async () => {
   const second = cluster.hosts[1]!;
   await second.killAgent();
   await second.agent(['--node-name', 'renamed']);

@@ -40,11 +40,7 @@ export async function disablePlugin(host: LabHost): Promise<void> {
 
 /** Waits for the plugin's API at the default path of `weir` on the host. */
 export function pluginAnswers(host: LabHost): Promise<api.Status> {
-  return until(
-    'the plugin answers',
-    () => callApi<api.Status>(host, '/v1/status').catch(() => undefined),
-    20_000,
-  );
+  return until('the plugin answers', () => callApi<api.Status>(host, '/v1/status').catch(() => undefined));
 }
 
 /** Returns the process ID of the agent, as seen from this machine; undefined if it is not running. */

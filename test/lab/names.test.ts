@@ -58,14 +58,14 @@ test(
       assert.equal(stdout.trim(), 'backend', url);
     }
     assert.match((await inClient('nslookup', 'web.weir')).stdout, new RegExp(`Address.*${address}`));
-    const began = performance.now();
-    assert.match((await inClient('nslookup', 'absent.weir')).stdout, /NXDOMAIN/);
+    const { stdout: absent } = await inClient('nslookup', 'absent.weir');
+    assert.match(absent, /NXDOMAIN/);
+    assert.doesNotMatch(absent, /timed out|SERVFAIL|No answer/, 'no query waited for a DNS server');
     assert.notEqual((await inClient('curl', '-s', 'http://absent.weir')).code, 0);
-    assert.ok(performance.now() - began < 4000, 'no query waited for a DNS server');
   },
 );
 
-test(
+test.long(
   'on an internal network, containers resolve names of services, also with the gateway as DNS server',
   ['inner'],
   async (host) => {

@@ -61,7 +61,7 @@ native.test(
   },
 );
 
-native.test(
+native.test.long(
   'a host with another routing gets packets through the tunnel, and weir status warns about it',
   async (host) => {
     await other.killAgent();
@@ -74,7 +74,7 @@ native.test(
   },
 );
 
-native.test('a connection continues when a host gets another address', async (host) => {
+native.test.long('a connection continues when a host gets another address', async (host) => {
   const flags = ['-s', '-m', '30', '--limit-rate', '300K', '-o', '/dev/null', '-w', '%{size_download}'];
   const download = host.docker('exec', 'web', 'curl', ...flags, `http://${db}/large`);
   await host.run(['ip', 'addr', 'add', '192.168.80.1/24', 'dev', 'eth0']);
@@ -87,7 +87,7 @@ native.test('a connection continues when a host gets another address', async (ho
   assert.equal(await download, '4000000');
 });
 
-native.test('a host may send packets through the tunnel from another of its addresses', async (host) => {
+native.test.long('a host may send packets through the tunnel from another of its addresses', async (host) => {
   await other.run(['ip', 'addr', 'add', '192.168.80.32/24', 'dev', 'eth0']);
   await other.run(['ip', 'route', 'add', '192.168.80.1/32', 'dev', 'eth0', 'src', '192.168.80.32']);
   await until('the other host has the address', () => reaches(host, 'web', db));

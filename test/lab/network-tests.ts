@@ -1,6 +1,7 @@
 /** Tests that share a lab host. Each one has its own networks and containers, which are removed at its end. */
 import assert from 'node:assert/strict';
 import type { api } from '../../base/index.ts';
+import { withLong, type WithLong } from '../support/long.ts';
 import { callApi } from './api.ts';
 import { importLabImage, remove } from './containers.ts';
 import { DRIVERS } from './driver.ts';
@@ -33,7 +34,7 @@ export async function hasNetwork(host: LabHost, name: string): Promise<boolean> 
  * Starts a host with an agent. Each test declares the networks that it creates. Nothing of a test may be left, even if
  * it failed.
  */
-export function networkTests(name: string, agentFlags: string[] = []): NetworkTest {
+export function networkTests(name: string, agentFlags: string[] = []): WithLong<NetworkTest> {
   const host = lab(
     () => LabHost.start({ name }),
     async (started) => {
@@ -41,7 +42,7 @@ export function networkTests(name: string, agentFlags: string[] = []): NetworkTe
       await started.agent(agentFlags);
     },
   );
-  return (title, names, body) =>
+  return withLong<NetworkTest>((title, names, body) =>
     host.test(title, async (running) => {
       try {
         await body(running);
@@ -51,7 +52,8 @@ export function networkTests(name: string, agentFlags: string[] = []): NetworkTe
       }
       assert.deepEqual(await callApi<api.Endpoint[]>(running, '/v1/endpoints'), []);
       assert.deepEqual(await callApi<api.Network[]>(running, '/v1/networks'), []);
-    });
+    }),
+  );
 }
 
 /** Asserts that the command failed and that exactly one line of its error matches. */

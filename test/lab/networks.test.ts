@@ -69,7 +69,7 @@ test('--subnet, --gateway, --ip-range and --aux-address are applied', ['shaped']
   assert.match(await host.docker('exec', 'first', 'ip', 'route'), /^default via 10\.77\.0\.254 /);
 });
 
-test(
+test.long(
   '--subnet inside a wider route of the host is accepted, as on Docker’s bridge',
   ['control', 'inside'],
   async (host) => {
@@ -90,7 +90,7 @@ test(
   },
 );
 
-test('a restarted container is reached again by its address and by name', ['plain'], async (host) => {
+test.long('a restarted container is reached again by its address and by name', ['plain'], async (host) => {
   await create(host, 'plain');
   await start(host, 'server', { network: 'plain' });
   await start(host, 'client', { network: 'plain' });
@@ -100,7 +100,7 @@ test('a restarted container is reached again by its address and by name', ['plai
   assert.ok(await reaches(host, 'client', 'server'));
 });
 
-test(
+test.long(
   'docker network inspect shows the same properties as for a bridge network',
   ['plain', 'bridged'],
   async (host) => {
@@ -168,7 +168,7 @@ const OPEN = [
   { endpointSelector: { matchLabels: { id: 'away' } }, egress: [{ toEntities: ['all'] }] },
 ];
 
-test(
+test.long(
   'a container on two networks replies from the destination address of the request',
   ['front', 'back', 'third'],
   async (host) => {
@@ -195,31 +195,35 @@ test(
   },
 );
 
-test('name and id of a container select its endpoints on all networks', ['front', 'back'], async (host) => {
-  const { web, db } = await startTiers(host);
-  const id = (await host.docker('inspect', '-f', '{{.Id}}', 'api')).slice(0, 12);
-  for (const name of ['api', id]) {
-    const found = await host.weirJson<api.Endpoint[]>('endpoint', 'get', name);
-    assert.deepEqual(found.map(({ network }) => network).toSorted(), ['back', 'front']);
-  }
-  await host.weir('endpoint', 'config', 'api', 'PolicyAuditMode=enable');
-  const audited = await host.weirJson<api.Endpoint[]>('endpoint', 'get', 'api');
-  assert.deepEqual(
-    audited.map(({ policy }) => policy.audit),
-    [true, true],
-  );
-  const monitor = host.machine.background([WEIR, 'monitor', '--related-to', 'api', '-o', 'json']);
-  const networks = new Set<string>();
-  monitor.stdout?.on('data', (text: Buffer) => {
-    if (text.includes(web)) networks.add('front');
-    if (text.includes(db)) networks.add('back');
-  });
-  await until('monitor reports connections on both networks', async () => {
-    await Promise.all([reaches(host, 'api', web), reaches(host, 'api', db)]);
-    return networks.size === 2;
-  });
-  monitor.kill();
-});
+test.long(
+  'name and id of a container select its endpoints on all networks',
+  ['front', 'back'],
+  async (host) => {
+    const { web, db } = await startTiers(host);
+    const id = (await host.docker('inspect', '-f', '{{.Id}}', 'api')).slice(0, 12);
+    for (const name of ['api', id]) {
+      const found = await host.weirJson<api.Endpoint[]>('endpoint', 'get', name);
+      assert.deepEqual(found.map(({ network }) => network).toSorted(), ['back', 'front']);
+    }
+    await host.weir('endpoint', 'config', 'api', 'PolicyAuditMode=enable');
+    const audited = await host.weirJson<api.Endpoint[]>('endpoint', 'get', 'api');
+    assert.deepEqual(
+      audited.map(({ policy }) => policy.audit),
+      [true, true],
+    );
+    const monitor = host.machine.background([WEIR, 'monitor', '--related-to', 'api', '-o', 'json']);
+    const networks = new Set<string>();
+    monitor.stdout?.on('data', (text: Buffer) => {
+      if (text.includes(web)) networks.add('front');
+      if (text.includes(db)) networks.add('back');
+    });
+    await until('monitor reports connections on both networks', async () => {
+      await Promise.all([reaches(host, 'api', web), reaches(host, 'api', db)]);
+      return networks.size === 2;
+    });
+    monitor.kill();
+  },
+);
 
 test(
   'networks with isolation=none share a network group, which is isolated from other networks',
@@ -247,7 +251,7 @@ test('the host and its containers can connect to each other', ['plain'], async (
   listener.kill('SIGKILL');
 });
 
-test('--network host has the identity host, --network none has no network', ['plain'], async (host) => {
+test.long('--network host has the identity host, --network none has no network', ['plain'], async (host) => {
   await create(host, 'plain');
   const server = await start(host, 'server', { network: 'plain', labels: ['role=server'] });
   const subject = { endpointSelector: { matchLabels: { role: 'server' } } };
@@ -278,7 +282,7 @@ test('-P publishes the exposed ports; docker port does not show them', ['plain']
 });
 
 const NINE = ['one', 'two', 'three', 'four', 'five', 'six', 'seven', 'eight', 'nine'];
-test('a container can join at most eight networks', NINE, async (host) => {
+test.long('a container can join at most eight networks', NINE, async (host) => {
   for (const name of NINE) await create(host, name);
   await start(host, 'server', { network: 'one' });
   await start(host, 'client', { network: 'eight' });
@@ -334,7 +338,7 @@ test('-o weir.mtu and --mac-address are applied', ['small', 'medium'], async (ho
   );
 });
 
-test('a container resolves its own names from /etc/hosts', ['plain'], async (host) => {
+test.long('a container resolves its own names from /etc/hosts', ['plain'], async (host) => {
   await create(host, 'plain');
   const address = await start(host, 'server', { network: 'plain', flags: ['--hostname', 'counter'] });
   const form = (await host.dockerdMajor()) >= 28 ? `::ffff:${address}` : address;
@@ -342,7 +346,7 @@ test('a container resolves its own names from /etc/hosts', ['plain'], async (hos
   assert.equal(await host.docker('exec', 'server', 'curl', '-s', ...CURL_RETRY, 'http://counter'), 'server');
 });
 
-test(
+test.long(
   'the error for an unknown option contains its name, and with weir.ports=ignore a container starts without ports',
   ['lenient'],
   async (host) => {

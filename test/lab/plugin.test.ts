@@ -7,7 +7,7 @@ import { callApi, setPolicy } from './api.ts';
 import { addressOf, importLabImage, reachable, remove, start } from './containers.ts';
 import { driversOf, PLUGIN } from './driver.ts';
 import { CHECKOUT, LabHost } from './host.ts';
-import { isLong, lab } from './lab-test.ts';
+import { lab } from './lab-test.ts';
 import { disablePlugin, enablePlugin, pidOfPlugin, placeState, setPlugin } from './managed-plugin.ts';
 import { run, until } from './run.ts';
 import { addressesInUse, answers, endService, serve } from './swarm-service.ts';
@@ -43,9 +43,6 @@ const plugin = lab(
   },
 );
 
-/** Docker schedules the tasks of a swarm slowly. */
-const swarmTest: typeof plugin.test = isLong ? plugin.test.bind(plugin) : () => undefined;
-
 /** Builds and installs the plugin from the checkout, as a user does. */
 async function createPlugin(host: LabHost): Promise<void> {
   const build = [join(CHECKOUT, 'scripts/plugin-build'), '--create', PLUGIN];
@@ -60,15 +57,11 @@ async function endpoints(host: LabHost): Promise<api.Endpoint[]> {
 
 /** Returns which clients can connect to which ports of the server, after all containers have their labels. */
 async function verdicts(host: LabHost): Promise<string[]> {
-  await until(
-    'all endpoints have their labels',
-    async () => {
-      const known = await endpoints(host).catch(() => []);
-      const labels = known.flatMap(({ identity }) => identity.labels);
-      return ROLES.every((role) => labels.includes(`container:role=${role}`));
-    },
-    20_000,
-  );
+  await until('all endpoints have their labels', async () => {
+    const known = await endpoints(host).catch(() => []);
+    const labels = known.flatMap(({ identity }) => identity.labels);
+    return ROLES.every((role) => labels.includes(`container:role=${role}`));
+  });
   const server = await addressOf(host, 'server', NETWORK);
   const urls = [`http://${server}:80`, `http://${server}:81`];
   const seen = await Promise.all(
@@ -100,7 +93,7 @@ plugin.test(
   },
 );
 
-plugin.test(
+plugin.test.long(
   'the datapath works while the plugin is disabled, and a reinstalled plugin continues with its state',
   async (host) => {
     const before = await endpoints(host);
@@ -118,7 +111,7 @@ plugin.test(
   },
 );
 
-plugin.test(
+plugin.test.long(
   'after a restart of dockerd with live-restore, the plugin still runs and receives Docker events',
   async (host) => {
     const pid = await pidOfPlugin(host);
@@ -132,7 +125,7 @@ plugin.test(
   },
 );
 
-plugin.test('Docker restarts a killed plugin, also if dockerd was killed too', async (host) => {
+plugin.test.long('Docker restarts a killed plugin, also if dockerd was killed too', async (host) => {
   const pid = (await pidOfPlugin(host)) ?? 0;
   process.kill(pid, 'SIGKILL');
   await until('another process is there', async () => ![pid, undefined].includes(await pidOfPlugin(host)));
@@ -168,7 +161,7 @@ async function expectVirtualAddress(host: LabHost): Promise<void> {
   assert.equal(service?.backends.filter(({ state }) => state === 'healthy').length, 2);
 }
 
-swarmTest(
+plugin.test.long(
   'in a swarm, a service is reachable by name on a network that is configured on each node',
   async (host) => {
     await host.run(['ip', 'address', 'add', `${ADDRESS}/32`, 'dev', 'lo']);
@@ -187,7 +180,7 @@ swarmTest(
   },
 );
 
-swarmTest(
+plugin.test.long(
   'on a swarm network, the virtual address of a service leads to its tasks, also after a restart of the manager',
   async (host) => {
     await disablePlugin(host);
@@ -209,6 +202,7 @@ swarmTest(
 );
 
 plugin.test('the removed plugin leaves nothing behind', async (host) => {
+  await remove(host);
   await host.docker('network', 'rm', NETWORK);
   await host.docker('plugin', 'disable', PLUGIN);
   await host.docker('plugin', 'rm', PLUGIN);

@@ -1,6 +1,7 @@
 /** Invariant 6: policy revisions are applied atomically, and also to existing connections. */
 import assert from 'node:assert/strict';
 import type { api } from '../../base/index.ts';
+import { isLong } from '../support/long.ts';
 import { callApi, setPolicy } from './api.ts';
 import { importLabImage, reaches, remove, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
@@ -10,7 +11,7 @@ import { finish, sendCommand, startReceiver } from './probe.ts';
 import type { Tally } from './probe.ts';
 import { sleep, until } from './run.ts';
 
-const CHANGES = 200;
+const CHANGES = isLong ? 200 : 50;
 const NETWORK = 'net';
 
 const change = lab(
@@ -71,6 +72,7 @@ change.test(
       await start(host, name, { network: NETWORK, labels: [`role=${role}`], command: sendCommand(stream) });
     }
     for (let round = 1; round <= CHANGES; round++) await setPolicy(host, SAME_MEANING[round % 2] ?? []);
+    await sleep(300); // for more than a hundred denied datagrams
     const [steady, fresh, denied] = await Promise.all(
       Object.keys(senders).map((name) => finish<{ sent: number }>(host, name)),
     );
@@ -108,7 +110,7 @@ change.test(
       connections: ['talker > web:9000 denied'],
     });
     await setPolicy(host, []);
-    await until('words arrive again', async () => (await heard()) > atDeny, 20_000);
+    await until('words arrive again', async () => (await heard()) > atDeny);
     await remove(host);
   },
 );

@@ -78,7 +78,7 @@ labels.test(
   },
 );
 
-labels.test(
+labels.test.long(
   'both the rules of the network and those of the container must allow a connection',
   async (host) => {
     await host.docker('network', 'create', ...DRIVERS, '-o', 'weir.egress=role=tool:80', 'sandbox');

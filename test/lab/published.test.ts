@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
 import type { api } from '../../base/index.ts';
+import { variants } from '../support/long.ts';
 import { callApi, setPolicy } from './api.ts';
 import { IMAGE, importLabImage, remove, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
@@ -171,31 +172,34 @@ for (const family of FAMILIES) {
   );
 }
 
-published.test('a container on several networks replies by UDP from the published port', async (host) => {
-  const udp = { protocol: 'udp', port: 5400 } as const;
-  const replySources = async (): Promise<string[]> => {
-    const replies = [await fromOutside(host, udp), await fromOutside(host, { ...udp, address: HOST6 })];
-    for (const address of [HOST, LOCAL])
-      replies.push((await fromHost(host, { ...udp, address })).split(' ')[0]!);
-    for (const from of ['near', 'far']) replies.push((await fromContainer(host, from, udp)).split(' ')[0]!);
-    return replies;
-  };
-  const right = [`${HOST} ${OUTSIDE}`, `${HOST6} ${OUTSIDE6}`, HOST, LOCAL, HOST, HOST];
-  await mirror(host, 'several', ['-p', '5400:7/udp']);
-  assert.deepEqual(await replySources(), right);
-  await host.docker('network', 'connect', 'back', 'several');
-  assert.deepEqual(await replySources(), right, 'on a second network');
-  const pid = await host.docker('inspect', '-f', '{{.State.Pid}}', 'several');
-  for (const network of ['front', 'back']) {
-    const gateway = `{{(index .NetworkSettings.Networks "${network}").Gateway}}`;
-    const via = await host.docker('inspect', '-f', gateway, 'several');
-    await host.run(['nsenter', '-t', pid, '-n', 'ip', 'route', 'replace', 'default', 'via', via]);
-    assert.deepEqual(await replySources(), right, `with the default route by ${network}`);
-  }
-  await host.docker('network', 'disconnect', 'front', 'several');
-  assert.deepEqual(await replySources(), right, 'on the second network alone');
-  await remove(host, 'several');
-});
+published.test.long(
+  'a container on several networks replies by UDP from the published port',
+  async (host) => {
+    const udp = { protocol: 'udp', port: 5400 } as const;
+    const replySources = async (): Promise<string[]> => {
+      const replies = [await fromOutside(host, udp), await fromOutside(host, { ...udp, address: HOST6 })];
+      for (const address of [HOST, LOCAL])
+        replies.push((await fromHost(host, { ...udp, address })).split(' ')[0]!);
+      for (const from of ['near', 'far']) replies.push((await fromContainer(host, from, udp)).split(' ')[0]!);
+      return replies;
+    };
+    const right = [`${HOST} ${OUTSIDE}`, `${HOST6} ${OUTSIDE6}`, HOST, LOCAL, HOST, HOST];
+    await mirror(host, 'several', ['-p', '5400:7/udp']);
+    assert.deepEqual(await replySources(), right);
+    await host.docker('network', 'connect', 'back', 'several');
+    assert.deepEqual(await replySources(), right, 'on a second network');
+    const pid = await host.docker('inspect', '-f', '{{.State.Pid}}', 'several');
+    for (const network of ['front', 'back']) {
+      const gateway = `{{(index .NetworkSettings.Networks "${network}").Gateway}}`;
+      const via = await host.docker('inspect', '-f', gateway, 'several');
+      await host.run(['nsenter', '-t', pid, '-n', 'ip', 'route', 'replace', 'default', 'via', via]);
+      assert.deepEqual(await replySources(), right, `with the default route by ${network}`);
+    }
+    await host.docker('network', 'disconnect', 'front', 'several');
+    assert.deepEqual(await replySources(), right, 'on the second network alone');
+    await remove(host, 'several');
+  },
+);
 
 published.test(
   'the port is reachable from another LAN of the host, by any of its addresses',
@@ -209,7 +213,7 @@ published.test(
   },
 );
 
-for (const network of ['bridge', 'yard'])
+for (const network of variants(['bridge', 'yard']))
   published.test(
     `the port is reachable from containers of Docker’s network ${network}, with the identity world`,
     async (host) => {
@@ -276,7 +280,7 @@ const BOUND = `
   if (protocol === 'udp') socket.bind(0, '${LOCAL}', () => socket.send('?', port, '${LOCAL}'));
   socket.on('error', print).on('data', print).on('message', print);`;
 
-published.test(
+published.test.long(
   'a host socket that is bound to 127.0.0.1 reaches published ports, as on a Docker bridge',
   async (host) => {
     const flags = ['-p', '8090:7', '-p', '8090:7/udp'];

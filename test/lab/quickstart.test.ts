@@ -41,7 +41,7 @@ quickstart.test('shows the verdicts, also when it is run again', async (host) =>
   await host.weir('status');
 });
 
-quickstart.test('creates its network again if the state of weir was deleted', async (host) => {
+quickstart.test.long('creates its network again if the state of weir was deleted', async (host) => {
   await host.run(['bash', '-c', 'kill -KILL -- "-$(cat /run/weir-quickstart/supervisor.pid)"']);
   await host.run(['sh', '-c', 'rm -r /var/lib/weir/* /run/weir']);
   assert.match(await host.run([QUICKSTART], TIMEOUT), MATRIX);
@@ -57,7 +57,7 @@ quickstart.test('--down removes everything and is idempotent', async (host) => {
   await host.run([QUICKSTART, '--down'], TIMEOUT);
 });
 
-quickstart.test('starts dockerd if none is running, and stops it with --down', async (host) => {
+quickstart.test.long('starts dockerd if none is running, and stops it with --down', async (host) => {
   await host.docker('rm', '-f', 'own');
   await host.stopDockerd();
   assert.match(await host.run([QUICKSTART], TIMEOUT), MATRIX);

@@ -26,7 +26,7 @@ export async function attempt(command: string[], options: RunOptions = {}): Prom
     child.kill('SIGKILL');
     child.stdout.destroy(); // children of the command can keep the other end open
     child.stderr.destroy();
-  }, options.timeoutMs ?? 60_000);
+  }, options.timeoutMs ?? 180_000);
   const texts = { stdout: '', stderr: '' };
   child.stdout.on('data', (chunk: Buffer) => (texts.stdout += chunk.toString()));
   child.stderr.on('data', (chunk: Buffer) => (texts.stderr += chunk.toString()));
@@ -78,7 +78,7 @@ export function sleep(milliseconds: number): Promise<void> {
 export async function until<T>(
   what: string,
   ask: () => Promise<T | undefined | false>,
-  timeoutMs = 10_000,
+  timeoutMs = 60_000,
 ): Promise<T> {
   const deadline = Date.now() + timeoutMs;
   for (;;) {

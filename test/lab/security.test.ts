@@ -194,7 +194,7 @@ function ndMessage(type: number, from: Place, about: string): Packet {
     .payload(Buffer.concat([ipBytes(about), option]));
 }
 
-security.test(
+security.test.long(
   'raw IPv6 frames: spoofed neighbour and router messages and routing headers are dropped',
   async (host) => {
     const { hostile, friend, victim } = await cast(host);
@@ -221,7 +221,7 @@ security.test(
   },
 );
 
-security.test('a flood of source MAC addresses does not affect other containers', async (host) => {
+security.test.long('a flood of source MAC addresses does not affect other containers', async (host) => {
   const { hostile, friend, victim } = await cast(host);
   const before = await drops(host);
   await sendRaw(host, 'hostile', [datagram(hostile, victim, 'm').bytes()], { copies: 20_001, vary: 8 });
@@ -231,7 +231,7 @@ security.test('a flood of source MAC addresses does not affect other containers'
   assert.deepEqual(Object.keys(tallies), ['z']);
 });
 
-security.test(
+security.test.long(
   'a flood of connections: active connections of others lose no packet, an idle one resumes',
   async (host) => {
     const { hostile, victim } = await cast(host);

@@ -23,8 +23,6 @@ const KILLS = Number(process.env['WEIR_KILLS'] ?? 6);
 const LIFE_MS = 500;
 /** Kills until one of them meets an agent that is ready. */
 const STARTS = 5;
-/** Limit for a busy machine. An idle one needs less than 100 ms. */
-const AVOIDED_MS = 2_000;
 const PORT = 9000;
 const LABEL = `weir.service=web:${PORT}`;
 /** By the letter that they send. */
@@ -59,6 +57,13 @@ async function startBackends(host: LabHost): Promise<string> {
   return addressOf(host);
 }
 
+/** Waits until a hundred connections in a row succeed, so none goes to a killed backend. Returns the time. */
+async function whenAvoided(host: LabHost, address: string): Promise<number> {
+  const count = ['exec', 'client', 'talk', 'count', address, String(PORT), '100'];
+  await until('the killed backend is avoided', async () => (await host.attemptDocker(...count)).code === 0);
+  return Date.now();
+}
+
 /** Asserts that only connections to backend b have ended, and only requests on the way to it when it was killed. */
 function assertOthersContinue({ open, ended, broken }: Load): void {
   assert.deepEqual(Object.keys(ended), ['b']);
@@ -79,18 +84,19 @@ services.test(`${CONNECTIONS} connections are spread evenly over three backends`
 services.test(
   'new connections avoid a killed backend, and connections to the others continue',
   async (host, context) => {
-    const client = await LoadClient.start(host, 'client', [await startBackends(host), PORT, HELD]);
+    const address = await startBackends(host);
+    const client = await LoadClient.start(host, 'client', [address, PORT, HELD]);
     await sleep(1_000);
     const killed = Date.now();
     await host.docker('kill', BACKENDS.b);
-    await sleep(AVOIDED_MS);
+    const avoided = await whenAvoided(host, address);
+    await sleep(1_000);
     const load = await client.finish();
     const { refused, lastRefused } = load;
     const until = refused === 0 ? '' : `, the last one ${lastRefused - killed} ms after the kill`;
     context.diagnostic(`${refused} connections refused${until}`);
     assertOthersContinue(load);
-    assert.deepEqual(load.failed, [], 'a second attempt was refused');
-    assert.ok(refused === 0 || lastRefused - killed <= AVOIDED_MS);
+    assert.ok(load.lastRefusedStart <= avoided, 'a later first or second attempt was refused');
     await remove(host, ...Object.values(BACKENDS));
   },
 );
@@ -106,10 +112,11 @@ async function killAgents(kills: number): Promise<void> {
   await agent.ready();
 }
 
-services.test(
+services.test.long(
   `${KILLS} kills of the agent do not affect connections, also if a backend is killed meanwhile`,
   async (host, context) => {
-    const client = await LoadClient.start(host, 'client', [await startBackends(host), PORT, HELD]);
+    const address = await startBackends(host);
+    const client = await LoadClient.start(host, 'client', [address, PORT, HELD]);
     const pid = await host.docker('inspect', '-f', '{{.State.Pid}}', BACKENDS.b);
     const half = Math.floor(KILLS / 2);
     await killAgents(half);
@@ -118,6 +125,7 @@ services.test(
     await host.run(['kill', '-KILL', pid]); // `docker kill` would wait for an agent that lives long enough
     await agent.ready();
     const ready = Date.now();
+    const avoided = await whenAvoided(host, address);
     await killAgents(KILLS - half - 1);
     const load = await client.finish();
     const { refused, lastRefused, failed } = load;
@@ -126,12 +134,12 @@ services.test(
       `agent ready after ${ready - killed} ms, last refusal after ${lastRefused - killed} ms`,
     );
     assertOthersContinue(load);
-    assert.ok(refused === 0 || (lastRefused >= killed && lastRefused - ready <= AVOIDED_MS));
+    assert.ok(refused === 0 || (lastRefused >= killed && load.lastRefusedStart <= avoided));
     await remove(host, ...Object.values(BACKENDS));
   },
 );
 
-services.test(
+services.test.long(
   'no request is lost while Compose recreates one backend after the other',
   async (host, context) => {
     const file = join(host.machine.folder, 'compose.yaml');

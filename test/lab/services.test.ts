@@ -104,7 +104,7 @@ services.test('a mistake in a label or a taken host port fails docker run with o
   await remove(host);
 });
 
-services.test('a killed agent continues with the last states and addresses', async (host) => {
+services.test.long('a killed agent continues with the last states and addresses', async (host) => {
   await start(host, 'web1', { network: 'app', labels: WEB });
   await start(host, 'web2', { network: 'app', labels: WEB });
   await host.docker('pause', 'web2');
@@ -117,7 +117,7 @@ services.test('a killed agent continues with the last states and addresses', asy
   await remove(host);
 });
 
-services.test(
+services.test.long(
   'Compose scales the example behind one port, and removes its service with the network',
   async (host) => {
     await host.run([join(CHECKOUT, 'scripts/demo-image')]);

@@ -72,7 +72,7 @@ async function sentByDevice(host: LabHost): Promise<number> {
   return link.stats64.tx.packets;
 }
 
-span.test('a rule in a label selects a container of another host by its name', async (host) => {
+span.test.long('a rule in a label selects a container of another host by its name', async (host) => {
   await start(other, 'cache', { network: 'shop', labels: ['app=db'] });
   await start(host, 'caller', { network: 'shop', labels: ['weir.egress=cache:80'] });
   const cache = await addressOf(other, 'cache', 'shop');
@@ -82,7 +82,7 @@ span.test('a rule in a label selects a container of another host by its name', a
   await host.docker('rm', '-f', 'caller');
 });
 
-span.test('packets in the tunnel pass the firewall of a host as soon as it has rules', async (host) => {
+span.test.long('packets in the tunnel pass the firewall of a host as soon as it has rules', async (host) => {
   const usesDevice = async (): Promise<boolean> => {
     const before = await sentByDevice(host);
     assert.equal(await reaches(host, 'web', db), true);
@@ -99,7 +99,7 @@ span.test('packets in the tunnel pass the firewall of a host as soon as it has r
   await host.run(['iptables', '-D', 'OUTPUT', '-j', 'ACCEPT']);
 });
 
-span.test('datagrams that a container sends as one segment arrive at another host', async (host) => {
+span.test.long('datagrams that a container sends as one segment arrive at another host', async (host) => {
   const program = await compile(host, 'talk');
   await host.docker('cp', program, 'web:/talk');
   await other.docker('cp', program, 'db:/talk');
@@ -110,7 +110,7 @@ span.test('datagrams that a container sends as one segment arrive at another hos
   assert.equal(await received, '10');
 });
 
-span.test(
+span.test.long(
   'processes of a host reach containers of another host, with the identity remote-node',
   async (host) => {
     const fetch = (from: LabHost, address: string): Promise<{ code: number }> =>
@@ -141,7 +141,7 @@ span.test(
   },
 );
 
-span.test(
+span.test.long(
   'containers reach services and published ports of another host, which policy distinguishes from the world',
   async (host) => {
     const server = other.machine.background(['busybox', 'httpd', '-f', '-p', '81', '-h', '/proc/self']);
@@ -203,7 +203,7 @@ span.test('policy by labels applies across hosts, also without agents and etcd',
   assert.equal(await reaches(host, 'web2', db), true);
 });
 
-span.test(
+span.test.long(
   'containers start although the agent of another host hangs, and wait for it afterwards',
   async (host) => {
     const problem = /host node2 does not confirm new containers/;
@@ -216,10 +216,12 @@ span.test(
       process.kill(other.agentPid, 'SIGCONT');
     }
     await until('the other agent is waited for again', async () => !problem.test(await status()));
-    const request = ['curl', '-s', '-m', '5', '-o', '/dev/null', '-w', '%{time_connect}', `http://${db}`];
+    const request = ['sh', '-c', `curl -s -m 30 -o /dev/null http://${db} && grep TcpExt /proc/net/netstat`];
     const client = ['run', '--rm', '--network', 'shop', '-l', 'app=web', '-l', 'new=2', IMAGE, ...request];
-    const seconds = Number(await host.docker(...client));
-    assert.ok(seconds < 0.9, `the first packet was lost: ${seconds} s`);
+    const [names = [], counts = []] = (await host.docker(...client))
+      .split('\n')
+      .map((line) => line.split(' '));
+    assert.equal(counts[names.indexOf('TCPSynRetrans')], '0', 'the first packet was lost');
     await host.docker('rm', '-f', 'early');
   },
 );
@@ -260,7 +262,7 @@ span.test(
   },
 );
 
-span.test(
+span.test.long(
   'a service that one host creates selects containers of all hosts, and any host can delete it',
   async (host) => {
     const backends = async (on: LabHost): Promise<string> => {
@@ -296,7 +298,7 @@ span.test(
   },
 );
 
-span.test('the first container of a host on a small network reaches its services', async (host) => {
+span.test.long('the first container of a host on a small network reaches its services', async (host) => {
   await createOnAll(cluster.hosts, 'small', '--subnet', '10.98.0.0/26');
   await start(other, 'only', { network: 'small', labels: ['app=only'] });
   await other.weir(
@@ -316,7 +318,7 @@ span.test('the first container of a host on a small network reaches its services
   );
 });
 
-span.test('a host that alone has lost etcd gets the containers of the others', async (host) => {
+span.test.long('a host that alone has lost etcd gets the containers of the others', async (host) => {
   const rule = ['INPUT', '-p', 'tcp', '--sport', '2379', '-j', 'DROP'];
   await other.run(['iptables', '-A', ...rule]);
   try {
@@ -329,7 +331,7 @@ span.test('a host that alone has lost etcd gets the containers of the others', a
   }
 });
 
-span.test('a host that was away has the present policy before a container starts', async (host) => {
+span.test.long('a host that was away has the present policy before a container starts', async (host) => {
   await other.killAgent();
   const { rules } = await host.weirJson<{ rules: unknown[] }>('policy', 'get');
   await setPolicy(host, [...rules, { endpointSelector: { matchLabels: { app: 'late' } }, egress: [{}] }]);

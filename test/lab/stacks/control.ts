@@ -1,5 +1,6 @@
-/** Runs each test of a Compose stack on two hosts: with Docker's bridge, for comparison, and with weir. */
+/** Runs each test of a Compose stack with weir. With `--long`, a second host runs it with Docker's bridge, for comparison. */
 import { after, before, test } from 'node:test';
+import { isLong, withLong, type WithLong } from '../../support/long.ts';
 import { DRIVER } from '../driver.ts';
 import { LabHost } from '../host.ts';
 import { Lan } from '../lan.ts';
@@ -15,14 +16,15 @@ export interface StackContext {
 }
 
 type Body = (context: StackContext) => Promise<void>;
+type StackTest = (title: string, body: Body) => void;
 
 export interface StackTests {
   /** Runs a test that must pass on Docker's bridge and on weir. */
-  test(title: string, body: Body): void;
+  test: WithLong<StackTest>;
   /** Runs a test that passes on Docker's bridge but not on weir: a difference that docs/docker.md describes. */
-  testBridge(title: string, body: Body): void;
+  testBridge: StackTest;
   /** Runs a test that passes on weir but not always on Docker's bridge. */
-  testWeir(title: string, body: Body): void;
+  testWeir: WithLong<StackTest>;
 }
 
 /** Addresses on each host's LAN. */
@@ -80,27 +82,29 @@ class Side implements AsyncDisposable {
 }
 
 function define(title: string, sides: Side[], run: (side: Side) => Promise<void>): void {
+  if (sides.length === 0) return;
   test(title, { concurrency: true }, async (context) => {
     await Promise.all(sides.map((side) => context.test(side.title, () => run(side))));
   });
 }
 
 /**
- * Starts both hosts before the tests of this file and stops them afterwards. Returns a function from a Compose file to
+ * Starts the hosts before the tests of this file and stops them afterwards. Returns a function from a Compose file to
  * its tests.
  */
 export function controlled(name: string): (file: string) => StackTests {
-  const bridge = new Side("on Docker's bridge", `${name}-bridge`);
+  const control = isLong ? [new Side("on Docker's bridge", `${name}-bridge`)] : [];
   const weir = new Side('on weir', `${name}-weir`, DRIVER);
+  const sides = [...control, weir];
   before(async () => {
-    await Promise.all([bridge.start(), weir.start()]);
+    await Promise.all(sides.map((side) => side.start()));
   });
   after(async () => {
-    await Promise.all([bridge[Symbol.asyncDispose](), weir[Symbol.asyncDispose]()]);
+    await Promise.all(sides.map((side) => side[Symbol.asyncDispose]()));
   });
   return (file) => ({
-    test: (title, body) => define(title, [bridge, weir], (side) => side.run(file, body)),
-    testBridge: (title, body) => define(title, [bridge], (side) => side.run(file, body)),
-    testWeir: (title, body) => define(title, [weir], (side) => side.run(file, body)),
+    test: withLong<StackTest>((title, body) => define(title, sides, (side) => side.run(file, body))),
+    testBridge: (title, body) => define(title, control, (side) => side.run(file, body)),
+    testWeir: withLong<StackTest>((title, body) => define(title, [weir], (side) => side.run(file, body))),
   });
 }

@@ -187,7 +187,7 @@ site.testWeir(
   },
 );
 
-mail.test(
+mail.test.long(
   'containers resolve names with a DNS server at a fixed address that serves only its subnet',
   async ({ stack }) => {
     const resolve = (service: string): Promise<Result> =>
@@ -197,21 +197,24 @@ mail.test(
   },
 );
 
-mail.test('containers have addresses of both families in addition to fixed ones', async ({ stack, host }) => {
-  await expectAnswer(stack, 'imap', '172.22.1.253');
-  const field = '{{.NetworkSettings.Networks.mail_mail.GlobalIPv6Address}}';
-  const address = await host.docker('inspect', '-f', field, stack.container('smtp'));
-  assert.match(address, /^fd4d:6169:6c63:6f77:/);
-  assert.match(await stack.exec('imap', ...fetch(`http://[${address}]:8000/`)), /^release/);
-});
+mail.test.long(
+  'containers have addresses of both families in addition to fixed ones',
+  async ({ stack, host }) => {
+    await expectAnswer(stack, 'imap', '172.22.1.253');
+    const field = '{{.NetworkSettings.Networks.mail_mail.GlobalIPv6Address}}';
+    const address = await host.docker('inspect', '-f', field, stack.container('smtp'));
+    assert.match(address, /^fd4d:6169:6c63:6f77:/);
+    assert.match(await stack.exec('imap', ...fetch(`http://[${address}]:8000/`)), /^release/);
+  },
+);
 
-mail.test('a stack works again after down and up', async ({ stack }) => {
+mail.test.long('a stack works again after down and up', async ({ stack }) => {
   await stack.compose('down');
   await stack.compose('up', '-d');
   await expectAnswer(stack, 'imap', 'postfix');
 });
 
-mail.testWeir('nothing is left after down', async ({ stack, host }) => {
+mail.testWeir.long('nothing is left after down', async ({ stack, host }) => {
   await stack.compose('down');
   const left = await callApi<{ name: string }[]>(host, '/v1/networks');
   assert.deepEqual(

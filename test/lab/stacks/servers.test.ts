@@ -33,7 +33,7 @@ shop.test('Redis in protected mode refuses other containers', async ({ stack }) 
   assert.equal(await stack.exec('guarded-cache', 'redis-cli', 'ping'), 'PONG');
 });
 
-vpn.test(
+vpn.test.long(
   'a server in a VPN container is reachable from its subnet and by its published port',
   async (context) => {
     const { stack, host, neighbour } = context;
@@ -44,7 +44,7 @@ vpn.test(
   },
 );
 
-vpn.test(
+vpn.test.long(
   'a container that uses a VPN container’s network reaches its subnet and nothing else',
   async (context) => {
     const { stack, neighbour } = context;

@@ -8,10 +8,10 @@ import type { StackContext } from './control.ts';
 
 const { test, testWeir } = controlled('proxy')('proxy.yaml');
 
-/** Resolves when the site returns its page. Rejects after 20 seconds. */
+/** Resolves when the site returns its page. */
 async function siteAnswers({ host }: StackContext): Promise<void> {
   const fetch = ['curl', '-sf', '-m', '3', 'http://127.0.0.1:8080/'];
-  await until('the site answers', async () => (await host.attempt(fetch)).code === 0, 20_000);
+  await until('the site answers', async () => (await host.attempt(fetch)).code === 0);
 }
 
 /** Makes nginx resolve its backend again, so that tests are independent of each other. */
