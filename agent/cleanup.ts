@@ -1,11 +1,10 @@
 /** Removes weir from a host: devices, routes, rules, BPF pins, sysctls, sockets and state. Idempotent. */
 import { existsSync, readdirSync, rmdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { createLog, HostError } from '../base/index.ts';
+import { createLog, HostError, isListening } from '../base/index.ts';
 import { ManagedCluster } from '../cluster/index.ts';
 import { releasePorts, tearDownHost } from '../datapath/index.ts';
 import { lockFolder, Netlink } from '../kernel/index.ts';
-import { isListening } from './api/listen.ts';
 import { CALLS_FOLDER, NAMES_FILE, STORE_FILE } from './config/config.ts';
 import type { AgentConfig } from './config/config.ts';
 import { removeDockerSocket } from './subsystems/docker-socket.ts';

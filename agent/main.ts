@@ -85,7 +85,7 @@ try {
 } catch (error) {
   const reason = `weir agent: ${describeError(error)}`;
   process.stderr.write(`${reason}\n`);
-  const { refuseCalls } = await import('./subsystems/plugin-socket.ts');
+  const { refuseCalls } = await import('../driver/index.ts');
   await refuseCalls(reason);
   process.exit(error instanceof UserError ? USAGE : 1);
 }

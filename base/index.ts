@@ -10,6 +10,7 @@ export * from './durable-file.ts';
 export * from './errors.ts';
 export * from './http.ts';
 export * from './keyed-lock.ts';
+export * from './listen.ts';
 export * from './log.ts';
 export * from './plugin-request.ts';
 export * from './split-list.ts';

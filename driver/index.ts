@@ -12,7 +12,10 @@ export { ContainerStates, type ContainerState } from './client/container-states.
 export { DockerClient } from './client/docker-client.ts';
 export type { DockerNetworkSpec, NetworkSpecs } from './client/network-specs.ts';
 export { readSwarmServices } from './client/swarm-services.ts';
-export { AddressClaimants, DockerFiles, DockerImageFiles, type DockerFolder } from './files/index.ts';
+export { releaseLostAddresses } from './client/lost-addresses.ts';
+export * from './files/index.ts';
+export { removeInterrupted } from './plugin/interrupted-calls.ts';
+export { hasDescriptorStore, keptSocket, listenForDocker, refuseCalls } from './plugin/plugin-socket.ts';
 export { createNetworkDriver, type NetworkDriverOptions } from './plugin/network-driver.ts';
 export { createPluginApp, type PluginAppOptions } from './plugin/app.ts';
 export { Reconciler, type ReconcilerOptions } from './client/reconciler.ts';

@@ -5,9 +5,8 @@ import type { IncomingMessage } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { silentLog } from '../../base/index.ts';
+import { listenOnSocket, silentLog } from '../../base/index.ts';
 import { createApi } from './api.ts';
-import { listenOnSocket } from './listen.ts';
 import { sampleState } from './sample.test-support.ts';
 
 test('streams the entries of the store and their changes, without secrets', async (t) => {

@@ -5,10 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { test } from 'node:test';
-import { silentLog, type api } from '../../base/index.ts';
+import { type api, listenOnSocket, silentLog } from '../../base/index.ts';
 import { Monitor, type FlowEvent } from '../../observe/index.ts';
 import { createApi } from './api.ts';
-import { listenOnSocket } from './listen.ts';
 import { sampleState } from './sample.test-support.ts';
 
 const event = {

@@ -2,7 +2,7 @@
 import { lstatSync, rmdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { DockerApiProxy, isSameSocket } from '../../driver/index.ts';
-import { isListening, listenOn } from '../api/listen.ts';
+import { isListening, listenOn } from '../../base/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import type { Parts } from '../parts.ts';
 import type { Environment, Subsystem } from '../subsystem.ts';

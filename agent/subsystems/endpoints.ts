@@ -2,17 +2,27 @@
 import { dirname, join } from 'node:path';
 import { monotonicClock } from '../../base/index.ts';
 import { SandboxRoutes } from '../../datapath/index.ts';
-import { AddressClaimants, DockerClient, DockerFiles, Reconciler } from '../../driver/index.ts';
+import {
+  AddressClaimants,
+  checkDockerFiles,
+  containerdFolder,
+  DockerClient,
+  DockerFiles,
+  dockerFolder,
+  DockerImageFiles,
+  DockerRuntime,
+  LabelSync,
+  OwnLabels,
+  Reconciler,
+  releaseLostAddresses,
+  withinMs,
+} from '../../driver/index.ts';
 import { Endpoints } from '../../endpoint/index.ts';
-import { DockerImageFiles, DockerRuntime, LabelSync, OwnLabels, withinMs } from '../../driver/index.ts';
 import type { ContainerStates } from '../../driver/index.ts';
 import { LabelFilter } from '../../identity/index.ts';
 import type { Parts } from '../parts.ts';
 import { backgroundTasks } from '../subsystem.ts';
 import type { Environment, Subsystem } from '../subsystem.ts';
-import { checkDockerFiles } from './docker-files-check.ts';
-import { containerdFolder, dockerFolder } from './docker-folder.ts';
-import { releaseLostAddresses } from './lost-addresses.ts';
 
 const VERSION_MS = 5_000;
 

@@ -1,19 +1,22 @@
 /** Serves the two sockets of the agent: the API for `weir` and scripts, and the plugin socket for dockerd. */
 import { join } from 'node:path';
-import { UnfinishedCalls } from '../../base/index.ts';
-import type { api } from '../../base/index.ts';
-import { createNetworkDriver, createPluginApp } from '../../driver/index.ts';
+import { listenOnSocket, makeSocketFolder, requireUnusedSocket, UnfinishedCalls } from '../../base/index.ts';
+import type { api, Listener } from '../../base/index.ts';
+import {
+  createNetworkDriver,
+  createPluginApp,
+  hasDescriptorStore,
+  keptSocket,
+  listenForDocker,
+  removeInterrupted,
+} from '../../driver/index.ts';
 import { createIpamDriver } from '../../ipam/index.ts';
 import { createApi } from '../api/api.ts';
-import { listenOnSocket, makeSocketFolder, requireUnusedSocket } from '../api/listen.ts';
-import type { Listener } from '../api/listen.ts';
 import { CALLS_FOLDER } from '../config/config.ts';
 import type { AgentConfig } from '../config/config.ts';
 import type { Parts } from '../parts.ts';
 import type { Environment, Subsystem } from '../subsystem.ts';
 import { createState } from '../views/state.ts';
-import { removeInterrupted } from './interrupted-calls.ts';
-import { hasDescriptorStore, keptSocket, listenForDocker } from './plugin-socket.ts';
 import { afterPredecessor } from './predecessor.ts';
 
 /** Throws HostError SOCKET_IN_USE if another agent listens. Runs before this agent changes anything on the host. */

@@ -12,3 +12,5 @@ export { AddressClaimants } from './address-claimants.ts';
 export { DockerFiles } from './docker-files.ts';
 export type { DockerFolder } from './docker-folder.ts';
 export { DockerImageFiles } from './image-files.ts';
+export { checkDockerFiles } from './docker-files-check.ts';
+export { containerdFolder, dockerFolder } from './find-folders.ts';

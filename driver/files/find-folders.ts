@@ -1,6 +1,6 @@
 /** Finds the data folders of dockerd and containerd without using their APIs. */
 import { existsSync } from 'node:fs';
-import type { DockerFolder } from '../../driver/index.ts';
+import type { DockerFolder } from './docker-folder.ts';
 import { processFolder } from '../../kernel/index.ts';
 
 /** Every version of dockerd keeps this file open while it runs. */

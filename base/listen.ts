@@ -6,7 +6,8 @@ import type { Duplex } from 'node:stream';
 import { chmodSync, mkdirSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { HostError, http } from '../../base/index.ts';
+import { HostError } from './errors.ts';
+import { http } from './http.ts';
 
 export interface Listener {
   /** Stops listening, closes all connections and removes the socket. */

@@ -16,7 +16,7 @@ import {
   peekSocket,
 } from '../../kernel/index.ts';
 import type { DescriptorStore, PassedDescriptor } from '../../kernel/index.ts';
-import type { Listener } from '../api/listen.ts';
+import type { Listener } from '../../base/index.ts';
 
 /** Time for running calls to finish when the agent stops. */
 const ANSWER_MS = 3_000;

@@ -3,8 +3,8 @@
  * disk was full.
  */
 import type { Log, TaskOptions } from '../../base/index.ts';
-import { withinMs } from '../../driver/index.ts';
-import type { DockerClient } from '../../driver/index.ts';
+import { withinMs } from './time-limit.ts';
+import type { DockerClient } from './docker-client.ts';
 import type { Endpoints } from '../../endpoint/index.ts';
 import type { Ipam } from '../../ipam/index.ts';
 

@@ -3,7 +3,8 @@
  * identity `init`.
  */
 import type { TaskOptions } from '../../base/index.ts';
-import type { DockerClient, DockerFiles } from '../../driver/index.ts';
+import type { DockerClient } from '../client/docker-client.ts';
+import type { DockerFiles } from './docker-files.ts';
 
 const PERIOD_MS = 60_000;
 const BOOT_MS = 1_000;
