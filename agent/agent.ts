@@ -21,7 +21,7 @@ import { openDockerSync, openEndpoints } from './subsystems/endpoints.ts';
 import { openIdentities } from './subsystems/identities.ts';
 import { openLearnedNames } from './dns/learned-names.ts';
 import { openMonitor } from './subsystems/monitor.ts';
-import { openNetworks } from './subsystems/networks.ts';
+import { ipamSources, openNetworks } from './subsystems/networks.ts';
 import { openPolicy } from './policy/policy.ts';
 import { checkSockets, openApi, openPlugin } from './subsystems/servers.ts';
 import { PolicyLabels } from '../endpoint/index.ts';
@@ -84,12 +84,16 @@ export class Agent {
     const { store } = await this.#add('store', openStore(this.#options));
     const { cluster, managed } = await this.#add('store of the cluster', openCluster(this.#options, store));
     const environment = withName(this.#options, cluster?.node);
+    const later = (): Parts => parts; // for calls from `restore` on
     const { identities } = await this.#add('identities', openIdentities(environment, { store, cluster }));
-    const { networks, ipam } = await this.#add('networks', openNetworks(environment, { store, cluster }));
+    const { networks, ipam } = await this.#add(
+      'networks',
+      openNetworks(environment, { store, cluster }, ipamSources(later)),
+    );
     const policyLabels = new PolicyLabels(environment.config, networks, environment.log.child('policy'));
     const { datapath } = await this.#add(
       'datapath',
-      openDatapath(environment, { networks, ipam, cluster, policyLabels }, loading),
+      openDatapath(environment, { networks, ipam, cluster, policyLabels }, later, loading),
     );
     const { learnedNames } = await this.#add('DNS names', openLearnedNames(environment, { datapath }));
     const { policy, revisions } = await this.#add(

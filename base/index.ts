@@ -11,6 +11,7 @@ export * from './errors.ts';
 export * from './http.ts';
 export * from './keyed-lock.ts';
 export * from './listen.ts';
+export * from './listeners.ts';
 export * from './log.ts';
 export * from './plugin-request.ts';
 export * from './split-list.ts';

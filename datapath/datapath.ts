@@ -1,6 +1,6 @@
 /** The datapath of this host: devices, uplinks, endpoints, policy, published ports and connection tracking. */
 import { join } from 'node:path';
-import { cidrContains, describeError, parseCidr } from '../base/index.ts';
+import { cidrContains, describeError, Listeners, parseCidr } from '../base/index.ts';
 import { attachSockets, ConfigFlag, DatapathObject, EMPTY_CONFIG, TraceLevel } from '../bpf/index.ts';
 import { CidrIdentities, RESERVED } from '../identity/index.ts';
 import { hasFeature, hasIpv6, holdPort, Netlink, portUser, readChains, readSysctl } from '../kernel/index.ts';
@@ -56,9 +56,7 @@ export class Datapath {
   /** The reason why the host's own sockets do not reach published ports, or undefined if they do. */
   socketsRefused: string | undefined;
   /** Called after a link of this host was added, changed or removed. */
-  onLinkChange: () => void = () => {};
-  /** Returns the name of a service for messages, from the key of its port. */
-  serviceOf: (key: string) => string = (key) => `service ${key}`;
+  readonly onLinkChange = new Listeners();
   readonly #options: DatapathOptions;
   readonly #netlink: Netlink;
   readonly #devices: EndpointDevices;
@@ -119,7 +117,7 @@ export class Datapath {
       ownerOf: (key) => this.#portOwner(key),
       hold: holdPort,
       userOf: portUser,
-      serviceOf: (key) => this.serviceOf(key),
+      serviceOf: this.#options.serviceOf ?? ((key) => `service ${key}`),
       range: localPorts,
       hasIpv6: hasIpv6(),
       log,
@@ -146,7 +144,7 @@ export class Datapath {
     await this.#updateUplinks();
     this.#watch = this.#netlink.watch((change) => {
       this.#updateSoon();
-      if (change === 'link') this.onLinkChange();
+      if (change === 'link') this.onLinkChange.emit();
     });
     this.#sweeps.start();
   }

@@ -35,6 +35,8 @@ export interface DatapathOptions {
   context: PolicyContext;
   /** Returns the rules that containers with these labels, and their networks, declare. Default: none. */
   declaredRules?: (labels: readonly string[]) => Rule[];
+  /** Returns the name of a service for messages, from the key of its port. Default: the key. */
+  serviceOf?: (key: string) => string;
   /** Log policy denials without enforcing them, for all endpoints. Default: false. */
   audit?: boolean;
   /** Whether containers get an ICMP error for packets that policy denies. */

@@ -1,7 +1,7 @@
 /**
  * Manages endpoints: create, join, leave, remove and restore. Every call can be repeated. A failed call is rolled back.
  */
-import { BugError, describeError, KeyedLock, type Log, UserError } from '../base/index.ts';
+import { BugError, describeError, KeyedLock, Listeners, type Log, UserError } from '../base/index.ts';
 import type {
   Attachment,
   Container,
@@ -51,6 +51,8 @@ export interface Joined {
 }
 
 export class Endpoints {
+  /** Called when the labels of an endpoint's container are still unknown after it has joined. */
+  readonly onWaiting = new Listeners();
   readonly #options: EndpointsOptions;
   readonly #table: EndpointTable;
   readonly #sandboxes: Sandboxes;
@@ -61,7 +63,6 @@ export class Endpoints {
   /** Runs one call at a time per endpoint. Lock order: endpoint, then sandbox. */
   readonly #calls = new KeyedLock();
   readonly #sandboxLocks = new KeyedLock();
-  #onWaiting: (() => void) | undefined;
 
   constructor(options: EndpointsOptions) {
     this.#options = options;
@@ -72,11 +73,6 @@ export class Endpoints {
     const persist = (endpoint: Endpoint): Promise<unknown> => this.#table.persist(endpoint);
     this.#ports = new PublishedPorts({ datapath: options.datapath, steps: this.#steps, persist });
     this.#services = new ServiceMembership(options);
-  }
-
-  /** Sets a callback for endpoints whose container labels are still unknown after Join. */
-  onWaiting(callback: () => void): void {
-    this.#onWaiting = callback;
   }
 
   /** Creates an endpoint that passes no traffic until it joins. Returns its MAC address. Durable when it resolves. */
@@ -317,7 +313,7 @@ export class Endpoints {
       () => this.#undoJoin(endpoint, sandbox),
     );
     const isNamed = this.#options.networks.get(endpoint.networkId).name !== undefined;
-    if (endpoint.container === undefined || !isNamed) this.#onWaiting?.();
+    if (endpoint.container === undefined || !isNamed) this.onWaiting.emit();
     this.#routes.expect(endpoint);
     this.#reportOwner(endpoint);
   }

@@ -7,7 +7,7 @@ describe('a container whose labels are unknown during Join', () => {
     const host = fakeHost();
     await host.network('n-app');
     let waiting = 0;
-    host.endpoints.onWaiting(() => waiting++);
+    host.endpoints.onWaiting.add(() => waiting++);
     host.runtime.isSilent = true;
     const started = performance.now();
     await host.run('web-app', 'n-app', '10.210.0.5', '/ns/web');

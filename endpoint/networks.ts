@@ -2,7 +2,15 @@
  * The Docker networks that use weir, in memory and in the store. Docker does not send their names to a driver; they
  * come from its API later.
  */
-import { cidrContains, familyOf, HostError, KeyedLock, parseCidr, UserError } from '../base/index.ts';
+import {
+  cidrContains,
+  familyOf,
+  HostError,
+  KeyedLock,
+  Listeners,
+  parseCidr,
+  UserError,
+} from '../base/index.ts';
 import type { Subnet } from '../datapath/index.ts';
 import type { PolicyTexts } from '../policy/index.ts';
 import type { NetworkSpec, Records } from './contract.ts';
@@ -46,7 +54,7 @@ export interface NetworksOptions {
 
 export class Networks {
   /** Called after a network was created, extended, renamed or removed, before Docker gets the response. */
-  onChange: () => void = () => {};
+  readonly onChange = new Listeners();
   readonly #records: Records;
   readonly #now: () => number;
   readonly #byId = new Map<string, Network>();
@@ -81,7 +89,7 @@ export class Networks {
         this.#byId.delete(network.id);
         throw error;
       }
-      this.onChange();
+      this.onChange.emit();
       return network;
     });
   }
@@ -93,7 +101,7 @@ export class Networks {
       await this.#records.delete(PREFIX + id);
       this.#byId.delete(id);
       this.#since.delete(id);
-      this.onChange();
+      this.onChange.emit();
     });
   }
 
@@ -193,7 +201,7 @@ export class Networks {
       const extended = { ...network, pools: [...network.pools, subnet] };
       await this.#persist(extended);
       network.pools = extended.pools;
-      this.onChange();
+      this.onChange.emit();
       return true;
     });
   }
@@ -215,7 +223,7 @@ export class Networks {
       for (const [item, group] of groups) item.group = group;
       throw error;
     }
-    this.onChange();
+    this.onChange.emit();
     return [...changed].map((item) => item.id);
   }
 

@@ -34,8 +34,9 @@ test('retries a failed change of names, and no other container starts before it 
   const labels = policyLabels();
   const membership = labels.before(NEXT);
   const calls: (() => void)[] = [];
-  labels.onNames = () =>
-    new Promise((resolve, reject) => calls.push(resolve, () => reject(new Error('full'))));
+  labels.onNames.add(
+    () => new Promise((resolve, reject) => calls.push(resolve, () => reject(new Error('full')))),
+  );
   const join = (): Promise<void> => membership.join(member({ labels: { 'weir.egress': 'db' } }));
   const first = join();
   const started: string[] = [];

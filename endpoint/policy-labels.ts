@@ -2,7 +2,7 @@
  * Rules in the labels of containers and the options of networks. Checks them when a container starts, and includes the
  * names of containers in identities as soon as a rule contains them.
  */
-import { describeError, KeyedLock } from '../base/index.ts';
+import { describeError, KeyedLock, Listeners } from '../base/index.ts';
 import type { Log } from '../base/index.ts';
 import type { Member, Membership } from './contract.ts';
 import type { Networks } from './networks.ts';
@@ -23,8 +23,8 @@ export interface PolicyLabelsSettings {
 }
 
 export class PolicyLabels {
-  /** Called with names that rules contain for the first time. Resolves when the identities contain them. */
-  onNames: (names: readonly string[]) => Promise<void> = () => Promise.resolve();
+  /** Called with names that rules contain for the first time. A listener resolves when the identities contain them. */
+  readonly onNames = new Listeners<[names: readonly string[]], Promise<void>>();
   /** Set while the agent restores the containers that run already. */
   isRestoring = false;
   /** The endpoints of these containers. A mistake in their labels must not remove them from their services. */
@@ -79,7 +79,7 @@ export class PolicyLabels {
       if (added.length === 0) return;
       for (const name of added) this.#names.add(name);
       try {
-        await this.onNames(added);
+        await Promise.all(this.onNames.emit(added));
       } catch (error) {
         for (const name of added) this.#names.delete(name);
         throw error;

@@ -14,8 +14,16 @@ export interface IpamOptions {
   onConflict?: (conflict: RouteConflict) => void;
   /** Subnets of networks that an earlier version created. If they have no pool, several networks share them. */
   legacySubnets?: readonly string[];
-  /** Initial value of `claims`. By default, nothing is known about containers. */
+  /** Called for each container address that is not specified in the request. By default, nothing is known about containers. */
   claims?: ClaimsSource;
+  /** Called when a subnet is full. Resolves to whether it has released an address of a service. */
+  reclaim?: (subnet: string) => Promise<boolean>;
+  /** Resolves to the major version of dockerd. */
+  dockerVersion?: () => Promise<number>;
+  /** In a cluster: the slices of subnets that several hosts use. */
+  slices?: SubnetSlices;
+  /** Returns the subnets of other hosts, which automatic subnets must not overlap. */
+  elsewhere?: () => readonly string[];
   clock?: Clock;
 }
 

@@ -37,19 +37,11 @@ const NO_CONTAINER = 'no container';
 const GROW_MS = 1_000;
 
 export class Ipam {
-  /** Called for each container address that is not specified in the request. */
+  /** See `IpamOptions`. */
   claims: ClaimsSource;
-  /** Returns the subnets of other hosts, which automatic subnets must not overlap. */
-  set elsewhere(subnets: () => readonly string[]) {
-    this.#pools.elsewhere = subnets;
-  }
-
-  /** Called when a subnet is full. Resolves to whether it has released an address of a service. */
-  reclaim: (subnet: string) => Promise<boolean> = () => Promise.resolve(false);
-  /** Resolves to the major version of dockerd. */
-  dockerVersion: () => Promise<number> = () => Promise.resolve(0);
-  /** In a cluster: the slices of subnets that several hosts use. */
-  slices: SubnetSlices = NO_SLICES;
+  reclaim: (subnet: string) => Promise<boolean>;
+  dockerVersion: () => Promise<number>;
+  slices: SubnetSlices;
   /** Returns the prefixes that the host routes, without weir's own routes. */
   readonly hostRoutes: () => Cidr[];
   readonly #book: AddressBook;
@@ -60,11 +52,14 @@ export class Ipam {
   readonly #replayable = new Set<string>();
 
   private constructor(options: IpamOptions) {
-    const { store, clusters, hostRoutes = () => [], onConflict, claims, clock = systemClock } = options;
-    this.claims = claims ?? (() => Promise.resolve(undefined));
+    const { store, clusters, hostRoutes = () => [], onConflict, elsewhere, clock = systemClock } = options;
+    this.claims = options.claims ?? (() => Promise.resolve(undefined));
+    this.reclaim = options.reclaim ?? (() => Promise.resolve(false));
+    this.dockerVersion = options.dockerVersion ?? (() => Promise.resolve(0));
+    this.slices = options.slices ?? NO_SLICES;
     this.hostRoutes = hostRoutes;
     this.#book = new AddressBook(store, clock);
-    this.#pools = new PoolRegistry({ store, book: this.#book, clusters, hostRoutes, onConflict });
+    this.#pools = new PoolRegistry({ store, book: this.#book, clusters, hostRoutes, onConflict, elsewhere });
   }
 
   /**

@@ -47,6 +47,8 @@ export interface PoolRegistryOptions {
   hostRoutes: () => HostRoute[];
   /** Called when a new pool is inside a wider route of the host. */
   onConflict?: ((conflict: RouteConflict) => void) | undefined;
+  /** Returns the subnets of other hosts. Automatic subnets do not overlap them, so that a network can span all hosts. */
+  elsewhere?: (() => readonly string[]) | undefined;
 }
 
 export class PoolRegistry {
@@ -57,9 +59,6 @@ export class PoolRegistry {
   readonly #pools = new Map<string, Pool>();
   readonly #records = new Map<string, PoolRecord>();
   readonly #growing = new Map<string, Promise<boolean>>();
-
-  /** Returns the subnets of other hosts. Automatic subnets do not overlap them, so that a network can span all hosts. */
-  elsewhere: () => readonly string[] = () => [];
 
   /** Throws UserError SUBNET_INVALID for a cluster CIDR that cannot be used. */
   constructor(options: PoolRegistryOptions) {
@@ -239,7 +238,7 @@ export class PoolRegistry {
     const routes = this.#options.hostRoutes().filter((route) => route.length > 0);
     const subnets = [
       ...this.all().flatMap((pool) => this.subnetsOf(pool)),
-      ...this.elsewhere().map(parseCidr),
+      ...(this.#options.elsewhere?.() ?? []).map(parseCidr),
       ...routes,
       ...this.#nodePrefixes(),
     ];

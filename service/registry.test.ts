@@ -247,16 +247,15 @@ test('a port of the host leads to the same network after a restart', async () =>
 test('a container that becomes a backend while it runs has its present state', async () => {
   const host = await serviceHost();
   await run(host, container('a', { role: 'web' }));
-  host.registry.refreshStates = async (ids) => {
-    for (const id of ids) host.registry.setContainerState(id, 'paused');
-  };
+  let state: 'paused' | 'healthy' = 'paused';
+  host.registry.onNewBackends.add(async (ids) => {
+    for (const id of ids) host.registry.setContainerState(id, state);
+  });
   const definition = newDefinition({ name: 'web', port: 80, selector: ['role=web'] }, 'app');
   await host.registry.define(definition);
   assert.deepEqual(host.balancer.backends('app/web:80/tcp'), []);
   await host.registry.undefine(definition, [definition]);
-  host.registry.refreshStates = async (ids) => {
-    for (const id of ids) host.registry.setContainerState(id, 'healthy');
-  };
+  state = 'healthy';
   await host.registry.define(definition);
   assert.equal(host.balancer.backends('app/web:80/tcp')?.length, 1);
 });

@@ -1,5 +1,13 @@
 /** The services of this host, from all sources, with their addresses and backends. */
-import { type Clock, describeError, KeyedLock, type Log, monotonicClock, UserError } from '../base/index.ts';
+import {
+  type Clock,
+  describeError,
+  KeyedLock,
+  Listeners,
+  type Log,
+  monotonicClock,
+  UserError,
+} from '../base/index.ts';
 import { type BackendState, BackendStates } from './backend-states.ts';
 import type { Addresses, Balancer, Member, Names, Networks, Records } from './contract.ts';
 import { type Declaration, Declarations } from './declarations.ts';
@@ -26,10 +34,10 @@ export interface RegistryOptions {
 }
 
 export class ServiceRegistry {
-  /** Requests the states of containers that become backends while they run. */
-  refreshStates: (containerIds: readonly string[]) => Promise<void> = () => Promise.resolve();
+  /** Called with containers that become backends while they run. A listener resolves when it has set their states. */
+  readonly onNewBackends = new Listeners<[containerIds: readonly string[]], Promise<void>>();
   /** Called after a definition or the state of a container of this host has changed. */
-  onChange: () => void = () => {};
+  readonly onChange = new Listeners();
   readonly #options: RegistryOptions;
   readonly #declared: Declarations;
   readonly #known: KnownServices;
@@ -131,7 +139,7 @@ export class ServiceRegistry {
     const isRemote = members[0]?.node !== undefined;
     if ((services.length === 0 && !isRemote) || !this.#states.set(id, state)) return;
     for (const service of services) this.#writer.update(service);
-    if (!isRemote) this.onChange();
+    if (!isRemote) this.onChange.emit();
   }
 
   /** Returns the containers of this host that are backends. */
@@ -228,13 +236,13 @@ export class ServiceRegistry {
       const before = this.#declared.definitions.find(definition);
       const backends = new Set(this.containers());
       await this.#declared.definitions.set(definition);
-      await this.refreshStates(this.containers().filter((id) => !backends.has(id)));
+      await Promise.all(this.onNewBackends.emit(this.containers().filter((id) => !backends.has(id))));
       await this.#apply([definition], isStrict, () =>
         before === undefined
           ? this.#declared.definitions.delete(definition)
           : this.#declared.definitions.set(before),
       );
-      this.onChange();
+      this.onChange.emit();
     });
   }
 
@@ -242,7 +250,7 @@ export class ServiceRegistry {
   undefine(service: ServiceRef, definitions: readonly Definition[]): Promise<void> {
     return this.#change(async () => {
       for (const definition of definitions) await this.#declared.definitions.delete(definition);
-      this.onChange();
+      this.onChange.emit();
       const ports = this.#declared.portsOf(service);
       if (ports.length === 0) return this.#forget(service);
       this.#writer.update(service);

@@ -47,15 +47,11 @@ export function openDefinitions(
   const tasks = new Map<string, Task>();
   // with its first container, a host gets addresses for the services of a network
   containers.beforeStart.push(() => sharedServices.compare());
-  services.onChange = () => {
+  services.onChange.add(() => {
     tasks.get('services')?.wake();
     containers.publishSoon();
-  };
-  const onChange = networks.onChange;
-  networks.onChange = () => {
-    onChange();
-    tasks.get('networks')?.wake();
-  };
+  });
+  networks.onChange.add(() => tasks.get('networks')?.wake());
   return {
     problems: () => kinds.flatMap(([, { problems }]) => problems),
     serve: async () => {

@@ -76,11 +76,7 @@ function startPublishing({ supervisor }: Environment, { nodes }: Cluster, parts:
     ...{ name: 'publish this host in the cluster', run: () => nodes.publish(nodeFacts(parts)) },
     ...{ everyMs: PUBLISH_MS, maxRetryMs: MAX_RETRY_MS },
   });
-  const onChange = parts.networks.onChange;
-  parts.networks.onChange = () => {
-    onChange();
-    task.wake();
-  };
+  parts.networks.onChange.add(() => task.wake());
   return task;
 }
 

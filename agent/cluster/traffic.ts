@@ -50,11 +50,7 @@ export function openClusterContainers(
     onLabels: (labels) => void policyLabels.follow(policyLabels.rulesOf(labels)),
     log: log.child('cluster'),
   });
-  const updateNetworks = networks.onChange;
-  networks.onChange = () => {
-    updateNetworks();
-    containers.connect();
-  };
+  networks.onChange.add(() => containers.connect());
   const restore = async (): Promise<void> => {
     await datapath.overlay.open();
     await Promise.all([hosts.restore(), containers.restore()]);

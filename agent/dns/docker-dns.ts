@@ -178,12 +178,9 @@ export function openDockerDns(
   });
   let task: Task | undefined;
   const wake = (): void => task?.wake();
-  const onLinkChange = datapath.onLinkChange;
-  datapath.onLinkChange = () => {
-    onLinkChange();
-    wake();
-  };
-  datapath.enforcement.onApplied = datapath.names.onChange = wake;
+  datapath.onLinkChange.add(wake);
+  datapath.enforcement.onApplied.add(wake);
+  datapath.names.onChange.add(wake);
   const run = (): number => (dockerDns.update() ? STARTING_MS : UPDATE_MS);
   const prepare = (): void => {
     try {

@@ -22,8 +22,9 @@ export function openPolicy(
       },
     },
   });
-  datapath.enforcement.onDeclared = () =>
-    revisions.add(datapath.policyMap.generation, policy.revision, datapath.enforcement.rules);
+  datapath.enforcement.onDeclared.add(() =>
+    revisions.add(datapath.policyMap.generation, policy.revision, datapath.enforcement.rules),
+  );
   const restore = async (): Promise<void> => {
     policyLabels.isRestoring = true;
     await policy.load();

@@ -7,10 +7,11 @@ import { tunnelSources } from '../views/node.ts';
 import { clusterRanges } from '../cluster/prefixes.ts';
 import { afterPredecessor } from './predecessor.ts';
 
-/** Throws HostError DATAPATH_IN_USE if another agent uses the datapath. */
+/** `later` returns parts that are opened after this one. Throws HostError DATAPATH_IN_USE if another agent uses the datapath. */
 export async function openDatapath(
   { config, log, supervisor }: Environment,
   { networks, ipam, cluster, policyLabels }: Pick<Parts, 'networks' | 'ipam' | 'cluster' | 'policyLabels'>,
+  later: () => Pick<Parts, 'services'>,
   loading?: Promise<EarlyLoad | undefined>,
 ): Promise<Subsystem & { datapath: Datapath }> {
   const clusterCidrs = clusterRanges(config).map(({ cidr }) => cidr);
@@ -39,10 +40,11 @@ export async function openDatapath(
         isSpanned: (name) => networks.isSpanned(name),
       },
       declaredRules: (labels) => policyLabels.rulesOf(labels),
+      serviceOf: (key) => later().services.textOf(key),
       audit: config.policyAuditMode === 'enable',
       denyIcmp: config.policyDenyResponse === 'icmp',
     });
   const datapath: Datapath = await afterPredecessor(open);
-  networks.onChange = () => datapath.updateNetworks();
+  networks.onChange.add(() => datapath.updateNetworks());
   return { datapath, restore: () => datapath.start(), close: () => datapath.close() };
 }

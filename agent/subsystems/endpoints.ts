@@ -15,7 +15,6 @@ import {
   OwnLabels,
   Reconciler,
   releaseLostAddresses,
-  withinMs,
 } from '../../driver/index.ts';
 import { Endpoints } from '../../endpoint/index.ts';
 import type { ContainerStates } from '../../driver/index.ts';
@@ -23,8 +22,6 @@ import { LabelFilter } from '../../identity/index.ts';
 import type { Parts } from '../parts.ts';
 import { backgroundTasks } from '../subsystem.ts';
 import type { Environment, Subsystem } from '../subsystem.ts';
-
-const VERSION_MS = 5_000;
 
 type DockerParts = Pick<Parts, 'docker' | 'files' | 'runtime' | 'endpoints' | 'claimants'>;
 
@@ -91,9 +88,7 @@ export function openEndpoints(
     now: () => monotonicClock.now(),
   });
   const claimants = new AddressClaimants({ docker, folder: dockerFolder, networks, endpoints });
-  ipam.claims = (subnet, containerName) => claimants.find(subnet, containerName);
-  ipam.dockerVersion = () => withinMs(VERSION_MS, (signal) => docker.majorVersion(signal));
-  datapath.onLinkChange = () => endpoints.completeRoutes();
+  datapath.onLinkChange.add(() => endpoints.completeRoutes());
   const restore = async (): Promise<void> => {
     await endpoints.restore();
     await docker.labels.load(endpoints.containers());
@@ -101,7 +96,7 @@ export function openEndpoints(
     // The policy and all endpoints are restored, so any other entry in the datapath is leaked and is removed here.
     await datapath.commit();
     revisions.add(datapath.policyMap.generation, policy.revision, datapath.enforcement.rules);
-    policyLabels.onNames = (names) => endpoints.updateNames(names);
+    policyLabels.onNames.add((names) => endpoints.updateNames(names));
   };
   return { docker, files, runtime, endpoints, claimants, restore };
 }

@@ -23,13 +23,7 @@ export function openServices(
     ...{ records: store, networks, addresses, balancer, names },
     log: log.child('service'),
   });
-  ipam.reclaim = (subnet) => services.reclaim(subnet);
-  datapath.serviceOf = (key) => services.textOf(key);
-  const updateDatapath = networks.onChange;
-  networks.onChange = () => {
-    updateDatapath();
-    services.networksChanged();
-  };
+  networks.onChange.add(() => services.networksChanged());
   const serviceCommands = new ServiceCommands(services, networks);
   return { services, serviceCommands, restore: () => services.load() };
 }
@@ -47,7 +41,7 @@ export function openServiceTasks(
     stateOf: (id) => services.containerState(id),
     onState: (id, state) => services.setContainerState(id, state),
   });
-  services.refreshStates = (ids) => states.refresh(ids);
+  services.onNewBackends.add((ids) => states.refresh(ids));
   const publish = {
     name: 'publish ports of services',
     everyMs: PUBLISH_MS,

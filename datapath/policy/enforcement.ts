@@ -3,6 +3,7 @@
  * the ipcache. It updates both maps in an order that prevents packets from matching a rule whose peers are not in the
  * ipcache yet.
  */
+import { Listeners } from '../../base/index.ts';
 import type { CidrIdentities, CidrIdentity } from '../../identity/index.ts';
 import {
   allowsDns,
@@ -51,9 +52,9 @@ export interface EnforcementOptions {
 
 export class Enforcement {
   /** Called when rules that a container declares were added to `rules`. */
-  onDeclared: () => void = () => {};
+  readonly onDeclared = new Listeners();
   /** Called after `apply`. */
-  onApplied: () => void = () => {};
+  readonly onApplied = new Listeners();
   readonly #options: EnforcementOptions;
   readonly #subjects = new Map<number, Peer>();
   /** Identities of containers on other hosts. They are only peers. */
@@ -121,7 +122,7 @@ export class Enforcement {
     const compiled = compile([...rules, ...this.declared]);
     if (this.#isRestoring) this.#compiled = compiled;
     else this.#enforce(compiled);
-    this.onApplied();
+    this.onApplied.emit();
   }
 
   /** Throws UserError POLICY_TOO_LARGE if the policy map has no space for `rules`. Changes nothing. */
@@ -257,7 +258,7 @@ export class Enforcement {
     this.#compiled = withRules(this.#compiled, rules);
     this.#addRanges(this.#compiled.cidrs);
     this.#assignNames();
-    this.onDeclared();
+    this.onDeclared.emit();
   }
 
   /** Assigns addresses of DNS names to the peers that they belong to since rules or names have changed. */
@@ -288,7 +289,7 @@ export class Enforcement {
     if (this.#isRestoring || this.#compiled.rules.length - active.length < MAX_RETIRED) return;
     try {
       this.#enforce(compile(active.map(({ rule }) => rule)));
-      this.onDeclared();
+      this.onDeclared.emit();
     } catch (error) {
       if (!(error instanceof PolicyTooLargeError)) throw error; // tried again when the next rule is removed
     }

@@ -2,7 +2,7 @@
  * Names of services. The datapath answers queries of containers for them, also while the agent is not running. Unknown
  * names below "weir" do not exist; other unknown names are resolved by the host's DNS servers.
  */
-import { BugError, familyOf } from '../../base/index.ts';
+import { BugError, familyOf, Listeners } from '../../base/index.ts';
 import { nameKeyOffset, nameKeySize } from '../../bpf/index.ts';
 import type { Maps, NameEntry, NameKey } from '../../bpf/index.ts';
 
@@ -67,7 +67,7 @@ function byKey(entries: readonly Entry[]): Map<string, Entry> {
 
 export class Names {
   /** Called after names were added or removed. */
-  onChange: () => void = () => {};
+  readonly onChange = new Listeners();
   readonly #map: Maps['name'];
   #services: readonly ServiceName[] = [];
   readonly #containers = new Map<string, ServiceName>();
@@ -147,7 +147,7 @@ export class Names {
       [...wanted].flatMap(([text, entry]) => (isSame(written.get(text), entry) ? [] : [entry])),
     );
     this.#written = wanted;
-    this.onChange();
+    this.onChange.emit();
   }
 }
 

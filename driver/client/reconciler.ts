@@ -43,7 +43,7 @@ export class Reconciler {
 
   constructor(options: ReconcilerOptions) {
     this.#options = options;
-    options.endpoints.onWaiting(() => this.schedule());
+    options.endpoints.onWaiting.add(() => this.schedule());
   }
 
   /** Starts to watch Docker. Does not wait for it. */
