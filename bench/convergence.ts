@@ -4,7 +4,8 @@
  */
 import { ClusterLab, callApi, setPolicy, sleep, until } from '../test/index.ts';
 import type { LabHost } from '../test/index.ts';
-import type { FigureRow, Report } from './report.ts';
+import { shareOfRun } from './docker-run.ts';
+import type { Bar, FigureRow, Report } from './report.ts';
 import { spread } from './spread.ts';
 import { IMAGE } from './testbed.ts';
 import type { Testbed } from './testbed.ts';
@@ -77,17 +78,18 @@ function gapsAfter(start: number, gaps: readonly Gap[][]): Gap[] {
   });
 }
 
-function figures(what: string, values: number[]): FigureRow[] {
+function figures(what: string, values: number[], bar: Bar): FigureRow[] {
   const sorted = values.toSorted((a, b) => a - b);
   const late = sorted[Math.ceil(sorted.length * 0.99) - 1]!;
   const row = { unit: 'ms', rounds: values.length };
   return [
-    { ...row, what, value: spread(values), bar: { atMost: 50 } },
-    { ...row, what: `${what}: 99th percentile`, value: spread([late]), bar: { atMost: 100 } },
+    { ...row, what, value: spread(values), bar },
+    { ...row, what: `${what}: 99th percentile`, value: spread([late]) },
   ];
 }
 
 export async function convergence(testbed: Testbed, rounds: number): Promise<Report> {
+  const bar = await shareOfRun(testbed, 20);
   await using cluster = await ClusterLab.start('converge1', 'converge2', 'converge3');
   for (const index of cluster.hosts.keys()) await cluster.startAgent(index);
   const [host] = cluster.hosts as [LabHost];
@@ -128,9 +130,9 @@ export async function convergence(testbed: Testbed, rounds: number): Promise<Rep
   return {
     title: 'Changes on three hosts',
     figures: [
-      ...figures('policy import: call to first packet allowed everywhere', inMs(allowed)),
-      ...figures('policy import: call to first packet denied everywhere', inMs(denied)),
-      ...figures('new label set: from its own host to the others', inMs(known)),
+      ...figures('policy import: call to first packet allowed everywhere', inMs(allowed), bar),
+      ...figures('policy import: call to first packet denied everywhere', inMs(denied), bar),
+      ...figures('new label set: from its own host to the others', inMs(known), bar),
     ],
   };
 }

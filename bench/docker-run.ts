@@ -3,7 +3,8 @@
  * rules in labels, compared with a container without them.
  */
 import { compare, paired } from './paired.ts';
-import type { Report } from './report.ts';
+import type { Bar, Report } from './report.ts';
+import { median } from './spread.ts';
 import { IMAGE, NETWORKS } from './testbed.ts';
 import type { Testbed } from './testbed.ts';
 
@@ -18,6 +19,17 @@ const RUNS = {
   rules: [NETWORKS.weir, ...RULES],
 } as const;
 type Run = keyof typeof RUNS;
+
+/** Returns a target in ms: a percentage of the time of one `docker run` on this machine, until the command runs. */
+export async function shareOfRun({ host }: Testbed, percent: number): Promise<Bar> {
+  const run = async (): Promise<number> => {
+    const start = process.hrtime.bigint();
+    const ran = await host.docker('run', '--rm', '--network', NETWORKS.weir, IMAGE, 'traffic', 'now');
+    return Number(BigInt(ran) - start) / NS_PER_MS;
+  };
+  const times = await paired(5, { run });
+  return { atMost: Math.round((median(times.run) * percent) / 100) };
+}
 
 export async function dockerRun(testbed: Testbed, rounds: number): Promise<Report> {
   const until: Record<Run, number[]> = { bridge: [], again: [], weir: [], weirAgain: [], rules: [] };

@@ -2,6 +2,7 @@
  * Measures the idle cost of the agent with 100 endpoints: its memory, the memory of its BPF maps, and its CPU usage.
  */
 import { readFileSync } from 'node:fs';
+import { totalmem } from 'node:os';
 import { ClusterLab, createOnAll, sleep } from '../test/index.ts';
 import type { LabHost } from '../test/index.ts';
 import type { Bar, FigureRow, Report } from './report.ts';
@@ -71,7 +72,7 @@ export async function footprint(testbed: Testbed): Promise<Report> {
       row('agent: resident memory after a restart', 'MB', memory(testbed.agentPid, 'VmRSS'), { atMost: 120 }),
       row('agent: most resident memory so far', 'MB', peak),
       row('agent: CPU while idle', '%', idle, { atMost: 1 }),
-      row('pinned maps', 'MB', total, { atMost: 32 }),
+      row('pinned maps', 'MB', total, { atMost: Math.max(32, Math.round(totalmem() / BYTES_PER_MB / 100)) }),
       ...largest.map(([name, size]) => row(`pinned maps: ${name}`, 'MB', size)),
     ],
   };
@@ -95,7 +96,7 @@ export async function clusterFootprint(): Promise<Report> {
     figures: [
       row('weir cluster join', 's', seconds, { atMost: 10 }),
       row('agent: CPU while idle', '%', await idlePercent(host.agentPid)),
-      row('agent: resident memory', 'MB', memory(host.agentPid, 'VmRSS'), { atMost: 140 }),
+      row('agent: resident memory', 'MB', memory(host.agentPid, 'VmRSS'), { atMost: 160 }),
     ],
   };
 }

@@ -4,8 +4,9 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { callApi, setPolicy, sleep } from '../test/index.ts';
+import { shareOfRun } from './docker-run.ts';
 import { quiet } from './quiet.ts';
-import type { Report } from './report.ts';
+import type { Bar, Report } from './report.ts';
 import { spread } from './spread.ts';
 import { NETWORKS } from './testbed.ts';
 import type { Testbed } from './testbed.ts';
@@ -15,7 +16,6 @@ const PORT = '9000';
 const INTERVAL_US = 200;
 const SETTLE_MS = 150;
 const NS_PER_MS = 1e6;
-const BAR = { atMost: 10 };
 
 /** A gap in the stream of datagrams, with the send times before and after it. */
 interface Gap {
@@ -69,6 +69,7 @@ async function timed(run: () => Promise<unknown>): Promise<Import> {
 
 export async function policyImport(testbed: Testbed, rounds: number): Promise<Report> {
   const { host } = testbed;
+  const bar = await shareOfRun(testbed, 5);
   await fill(testbed);
   const put = (friend: string) => (): Promise<unknown> => {
     const files = [{ name: 'bench.json', text: JSON.stringify(policy(friend)) }];
@@ -91,6 +92,7 @@ export async function policyImport(testbed: Testbed, rounds: number): Promise<Re
     title,
     { denials: denials.slice(1), permits: permits.slice(1), firsts: [first], commands },
     gaps.map(parseGap),
+    bar,
   );
 }
 
@@ -115,6 +117,7 @@ function describe(
   title: string,
   measured: Record<'denials' | 'permits' | 'firsts' | 'commands', Import[]>,
   gaps: Gap[],
+  bar: Bar,
 ): Report {
   const { denials, permits, firsts, commands } = measured;
   const pairs = denials.map((denial, round) => {
@@ -140,14 +143,14 @@ function describe(
           'call to first packet denied',
           pairs.map(({ denied }) => denied),
         ),
-        bar: BAR,
+        bar,
       },
       {
         ...row(
           'call to first packet allowed',
           pairs.map(({ permitted }) => permitted),
         ),
-        bar: BAR,
+        bar,
       },
       row('the call itself', took([...denials, ...permits])),
       row('the first call after a start of the agent', took(firsts)),

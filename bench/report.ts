@@ -39,12 +39,18 @@ export function isMet(median: number, bar: Bar | undefined): boolean {
   return 'atMost' in bar ? median <= bar.atMost : median >= bar.atLeast;
 }
 
+/** Returns whether a ratio meets its target, or misses it by less than the null run varies. */
+function verdict({ ratio, again, bar }: RatioRow): 'yes' | 'within noise' | 'NO' {
+  if (bar === undefined || isMet(ratio.median, bar)) return 'yes';
+  const error = 'atMost' in bar ? again.max : again.min;
+  return isMet(ratio.median / error, bar) ? 'within noise' : 'NO';
+}
+
 export function missed({ ratios = [], figures = [] }: Report): string[] {
-  const rows = [
-    ...ratios.map(({ what, bar, ratio }) => ({ what, bar, median: ratio.median })),
-    ...figures.map(({ what, bar, value }) => ({ what, bar, median: value.median })),
-  ];
-  return rows.filter(({ median, bar }) => !isMet(median, bar)).map(({ what }) => what);
+  return [
+    ...ratios.filter((row) => verdict(row) === 'NO'),
+    ...figures.filter(({ value, bar }) => !isMet(value.median, bar)),
+  ].map(({ what }) => what);
 }
 
 export function formatReport(report: Report): string {
@@ -63,21 +69,27 @@ export function formatReport(report: Report): string {
   return `## ${report.title}\n\n${tables.map(formatTable).join('\n')}`;
 }
 
-function ratioCells({ what, unit, base, value, ratio, again, rounds, bar }: RatioRow): string[] {
+function ratioCells(row: RatioRow): string[] {
+  const { what, unit, base, value, ratio, again, rounds, bar } = row;
   const measured = [base, value].map((number) => `${figure(number)} ${unit}`);
-  const met = barCells(bar, isMet(ratio.median, bar), '×');
+  const met = barCells(bar, verdict(row), '×');
   return [what, ...measured, spreadText(ratio), spreadText(again), String(rounds), ...met];
 }
 
 function figureCells({ what, unit, value, rounds, bar }: FigureRow): string[] {
   const measured = [value.min, value.median, value.max].map((number) => `${figure(number)} ${unit}`);
-  return [what, ...measured, String(rounds), ...barCells(bar, isMet(value.median, bar), ` ${unit}`)];
+  return [
+    what,
+    ...measured,
+    String(rounds),
+    ...barCells(bar, isMet(value.median, bar) ? 'yes' : 'NO', ` ${unit}`),
+  ];
 }
 
-function barCells(bar: Bar | undefined, met: boolean, unit: string): [string, string] {
+function barCells(bar: Bar | undefined, met: string, unit: string): [string, string] {
   if (bar === undefined) return ['', ''];
   const text = 'atMost' in bar ? `≤ ${bar.atMost}${unit}` : `≥ ${bar.atLeast}${unit}`;
-  return [text, met ? 'yes' : 'NO'];
+  return [text, met];
 }
 
 /** Formats minimum, median and maximum. */

@@ -30,12 +30,15 @@ export async function roundTrip(testbed: Testbed, rounds: number): Promise<Repor
     again: () => median('client-again', addresses.again),
     veth: () => median(veth.client, veth.address),
     redirect: () => median(redirect.client, redirect.address),
+    redirectAgain: () => median(redirect.client, redirect.address),
   });
   const against = { base: results.bridge, again: results.again };
+  const bare = { base: results.redirect, again: results.redirectAgain };
   return {
     title: testbed.titled('TCP round trip of one byte, both ends on one CPU'),
     ratios: [
-      compare({ what: 'median round trip', unit: 'µs', bar: { atMost: 0.82 } }, results.weir, against),
+      compare({ what: 'median round trip', unit: 'µs' }, results.weir, against),
+      compare({ what: 'weir / bare redirect_peer', unit: 'µs', bar: { atMost: 1.03 } }, results.weir, bare),
       compare({ what: 'for comparison: a bare veth pair', unit: 'µs' }, results.veth, against),
       compare({ what: 'for comparison: a bare redirect_peer', unit: 'µs' }, results.redirect, against),
     ],

@@ -12,10 +12,10 @@ import type { Testbed } from './testbed.ts';
 
 /**
  * CPUs of sender and receiver. If each has its own CPU, copying limits the throughput, and a bare veth pair is as fast
- * as the bridge. The target therefore applies to a shared CPU, where the packet path is the limit.
+ * as the bridge. The target, a ratio to that pair, therefore applies to a shared CPU, where the packet path is the limit.
  */
 const PLACES: { cpus: string; what: string; bar?: Bar }[] = [
-  { cpus: '1,1', what: 'one CPU for both ends', bar: { atLeast: 2.5 } },
+  { cpus: '1,1', what: 'one CPU for both ends', bar: { atLeast: 0.9 } },
   { cpus: '0,1', what: 'a CPU for each end' },
 ];
 const SERVER = ['iperf3', '-s'];
@@ -49,6 +49,7 @@ export async function stream(testbed: Testbed, rounds: number): Promise<Report> 
         weir: () => received('client-weir', addresses.weir, way),
         again: () => received('client-again', addresses.again, way),
         segments: () => received(segments.client, segments.address, way),
+        segmentsAgain: () => received(segments.client, segments.address, way),
         loopback: () => received('server-bridge', '127.0.0.1', way),
       });
       const against = { base: results.bridge, again: results.again };
@@ -57,7 +58,9 @@ export async function stream(testbed: Testbed, rounds: number): Promise<Report> 
         unit: 'Gbit/s',
         ...(bar === undefined ? {} : { bar }),
       });
-      ratios.push(compare(row('', bar), results.weir, against));
+      const bare = { base: results.segments, again: results.segmentsAgain };
+      ratios.push(compare(row(''), results.weir, against));
+      ratios.push(compare(row(': weir / bare veth pair', bar), results.weir, bare));
       ratios.push(compare(row(': a bare veth pair with the same segments'), results.segments, against));
       ratios.push(compare(row(': loopback in one container'), results.loopback, against));
     }
