@@ -1,4 +1,5 @@
 // Reads the --help texts of all commands, for the man page and docs/cli.md. Run scripts/build first.
+/* oxlint-disable no-restricted-imports -- reads the compiled files, which no index exports */
 import { syncBuiltinESMExports } from 'node:module';
 import os from 'node:os';
 
