@@ -676,6 +676,9 @@ components:
       required: [version, api, node, kernel]
       properties:
         version: { type: string }
+        commit:
+          type: string
+          description: 'Commit of the build, with "-dirty" if files were changed, or "unknown". Older agents omit it.'
         api: { type: string }
         node: { type: string, description: Version of Node.js }
         kernel: { type: string }
@@ -1238,6 +1241,7 @@ components:
       additionalProperties: false
       required: [cluster, entries]
       properties:
+        version: { type: integer, description: 'Format version. Absent means 1; a newer one is refused.' }
         cluster: { type: string }
         entries:
           type: array

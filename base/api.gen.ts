@@ -37,6 +37,8 @@ export interface Status {
 }
 export interface Version {
   version: string;
+  /** Commit of the build, with "-dirty" if files were changed, or "unknown". Older agents omit it. */
+  commit?: string;
   api: string;
   /** Version of Node.js */
   node: string;
@@ -477,6 +479,8 @@ export interface StoreMember {
   message: string;
 }
 export interface ClusterBackup {
+  /** Format version. Absent means 1; a newer one is refused. */
+  version?: number;
   cluster: string;
   entries: {
     key: string;

@@ -4,6 +4,7 @@
  * also while the store is not reachable.
  */
 export { BACKED_UP } from './backup.ts';
+export { checkFormat, FORMAT_VERSION, formatProblem, markFormat, watchFormat } from './format.ts';
 export { Claims } from './slots/claims.ts';
 export { Confirmations } from './nodes/confirmations.ts';
 export { CONTAINERS, evict, HOSTS, isEvicted, readmit, watchEviction } from './nodes/eviction.ts';

@@ -1,7 +1,7 @@
 /** Parses query parameters and bodies. Each error is one line that names the parameter or field. */
 import express, { type Request, type RequestHandler } from 'express';
-import type { api } from '../../base/index.ts';
-import { BACKED_UP } from '../../cluster/index.ts';
+import { type api, UserError } from '../../base/index.ts';
+import { BACKED_UP, formatProblem } from '../../cluster/index.ts';
 import { badRequest } from './error.ts';
 
 const SMALL_BODY = 64 * 1024;
@@ -157,7 +157,14 @@ export function joinRequestOf(request: Request): api.JoinRequest {
 }
 
 export function backupOf(request: Request): api.ClusterBackup {
-  const { cluster, entries } = objectAt(jsonOf(request).value, '$', ['cluster', 'entries']);
+  const backup = jsonOf(request).value;
+  // first, because another format may have other fields
+  const problem = formatProblem((backup as Fields | null)?.['version']);
+  if (problem !== undefined)
+    throw new UserError('STORE_VERSION', `read the backup: ${problem}`, {
+      hint: 'use the version of weir that wrote it',
+    });
+  const { cluster, entries } = objectAt(backup, '$', ['version', 'cluster', 'entries']);
   if (!Array.isArray(entries)) throw badRequest('$.entries must be a list: this is no backup of a cluster');
   return {
     cluster: textAt(cluster, '$.cluster', 256),

@@ -7,12 +7,15 @@ import { HostError, monotonicClock } from '../../base/index.ts';
 import type { Log } from '../../base/index.ts';
 import {
   CERTIFICATE_FILES,
+  checkFormat,
   Claims,
   Confirmations,
   IdentityBlocks,
   ManagedCluster,
+  markFormat,
   Nodes,
   Slices,
+  watchFormat,
 } from '../../cluster/index.ts';
 import { openEtcdStore } from '../../kvstore/index.ts';
 import type { EtcdOptions, Store } from '../../kvstore/index.ts';
@@ -64,6 +67,8 @@ export interface Access {
 export const SERVER_NAME = 'localhost';
 const START_MS = 20_000;
 const RETRY_MS = 200;
+/** Time that a start waits for the format version. A host has to start without etcd, too. */
+const FORMAT_MS = 1_000;
 
 /** Throws HostError ETCD_CERTIFICATES if a file cannot be read. */
 function certificatesIn(folder: string): Certificates {
@@ -106,13 +111,18 @@ export function openShared({ cluster, ...access }: Access, log: Log): Promise<St
   return openEtcdStore({ ...access, prefix: prefixOf({ cluster }), log });
 }
 
+/** Whether an error says that the cluster's data has another format. */
+export function isUnreadable(error: unknown): boolean {
+  return error instanceof HostError && error.code === 'STORE_VERSION';
+}
+
 /** Repeats a call to etcd until it succeeds. Rejects after a timeout. */
 export async function repeated(call: () => Promise<void>, ms = START_MS): Promise<void> {
   for (const end = monotonicClock.now() + ms; ; await sleep(RETRY_MS))
     try {
       return await call();
     } catch (error) {
-      if (monotonicClock.now() > end) throw error;
+      if (isUnreadable(error) || monotonicClock.now() > end) throw error;
     }
 }
 
@@ -149,6 +159,7 @@ export async function prepare(
   waitMs?: number,
 ): Promise<void> {
   await repeated(() => stores.shared.probe(), waitMs);
+  await repeated(() => markFormat(stores.shared), waitMs);
   await claimFirst((await openClaims(environment, stores)).blocks);
 }
 
@@ -161,7 +172,7 @@ export function withName<T extends Environment>(environment: T, nodeName = envir
   return { ...environment, config: { ...environment.config, nodeName } };
 }
 
-/** Rejects if the host is new in the cluster and the shared store is not reachable. */
+/** Rejects if the shared store has another format, or if it is not reachable and the host is new in the cluster. */
 export async function openCluster(
   environment: Environment,
   local: Store,
@@ -178,14 +189,19 @@ export async function openCluster(
   if (node !== nodeName) log.warn('this host keeps the name with which it has joined', { name: node });
   await managed.start();
   const store = await openShared(access, log.child('etcd'));
+  await checkFormat(store, sleep(FORMAT_MS, undefined));
   const { id, claims, blocks } = await openClaims(withName(environment, node), { local, shared: store });
   const nodes = new Nodes({ store, name: node, id, log: log.child('cluster') });
   const confirmations = new Confirmations({
     ...{ store, node, put: (key, value) => nodes.put(key, value) },
     count: () => nodes.list().length,
   });
+  if (blocks.list().length === 0) await repeated(() => markFormat(store));
   await claimFirst(blocks);
+  // the next start refuses the data
+  const format = watchFormat(store, () => environment.restart?.());
   const close = async (): Promise<void> => {
+    format.close();
     await nodes.close();
     await store.close();
   };

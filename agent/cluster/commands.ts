@@ -5,6 +5,7 @@ import {
   BACKED_UP,
   createToken,
   evict,
+  FORMAT_VERSION,
   hasBlock,
   keepAuthority,
   revokeCertificates,
@@ -17,7 +18,7 @@ import { hostAndPort } from '../config/value.ts';
 import type { Parts } from '../parts.ts';
 import { requireCluster } from '../views/cluster.ts';
 import { addressOfNode, mdnsAddresses } from '../views/node.ts';
-import { openShared, prefixOf, prepare, repeated, SERVER_NAME } from './cluster.ts';
+import { isUnreadable, openShared, prefixOf, prepare, repeated, SERVER_NAME } from './cluster.ts';
 import { removeStaleCopies } from './networks.ts';
 
 /** Delay before the agent restarts, so that the client gets the response. */
@@ -74,6 +75,7 @@ export class ClusterCommands {
       replacedRules = await policy.countReplaced(store).catch(() => 0);
       await removeStaleCopies({ shared: store, networks, docker: docker.networkSpecs, log });
     } catch (cause) {
+      if (isUnreadable(cause)) throw cause;
       throw new HostError('CLUSTER_UNREACHABLE', `the data of cluster ${cluster} does not answer`, {
         cause,
         hint: `open the TCP port of ${urls.join(' and ')} for this host`,
@@ -151,6 +153,7 @@ export class ClusterCommands {
       const prefix = prefixOf(access);
       const entries = (await Promise.all(BACKED_UP.map((each) => etcd.copy(prefix + each)))).flat();
       return {
+        version: FORMAT_VERSION,
         cluster: name,
         entries: entries.map(({ key, value }) => ({ key: key.slice(prefix.length), value })),
       };
