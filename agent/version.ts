@@ -1,4 +1,4 @@
-/** The version of this build, from package.json. */
+/** The version of this build, from package.json, and its commit. */
 import { readFileSync } from 'node:fs';
 
 const manifest = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8')) as {
@@ -6,3 +6,5 @@ const manifest = JSON.parse(readFileSync(new URL('../../package.json', import.me
 };
 
 export const VERSION = manifest.version;
+/** Written by scripts/build. */
+export const COMMIT = readFileSync(new URL('../commit', import.meta.url), 'utf8').trim();

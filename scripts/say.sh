@@ -11,7 +11,7 @@ say() { printf '\e[1m==> %s\e[0m\n' "$*"; }
 fail() {
   printf '\e[31merror: %s\e[0m\n' "$1" >&2
   shift
-  printf '       %s\n' "$@" >&2
+  if (($#)); then printf '       %s\n' "$@" >&2; fi
   exit 1
 }
 
@@ -33,6 +33,17 @@ need_node() {
     "if sudo does not find the Node.js of your user: sudo env \"PATH=\$PATH\" $0"
   node -e 'const [a, b] = process.versions.node.split(".").map(Number); process.exit(a > 20 || (a === 20 && b >= 17) ? 0 : 1)' ||
     fail "Node $(node --version) is too old" "install Node 20.17 or newer (https://nodejs.org or deb.nodesource.com)"
+}
+
+# need_compiler: sets `clang`. Fails with one line that names all packages that are missing to compile the BPF programs.
+need_compiler() {
+  local packages=()
+  clang="clang-14"
+  has "$clang" || clang=clang
+  has "$clang" || packages+=(clang)
+  [[ -e /usr/include/linux/bpf.h ]] || packages+=(linux-libc-dev)
+  [[ -e /usr/include/bpf/bpf_helpers.h ]] || packages+=(libbpf-dev)
+  ((${#packages[@]} == 0)) || fail "weir cannot be built without ${packages[*]} (apt-get install ${packages[*]})"
 }
 
 # restore_owner PATH…: gives files that root created in the checkout to the owner of the checkout.

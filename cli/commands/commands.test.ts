@@ -1,11 +1,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { api } from '../../base/index.ts';
+import { clientCommit } from '../client-version.ts';
 import { type Answers, fakeAgent, refuse } from '../fake-agent.test-support.ts';
 import { prints, printsJson } from '../golden.test-support.ts';
 import { status } from '../sample.test-support.ts';
 
-const daemon: api.Version = { version: '0.1.0', api: 'v1', node: '20.20.2', kernel: '6.6.1' };
+const daemon: api.Version = {
+  version: '0.1.0',
+  commit: '0123456789ab',
+  api: 'v1',
+  node: '20.20.2',
+  kernel: '6.6.1',
+};
 
 const ANSWERS: Answers = {
   'GET /v1/status': status,
@@ -41,14 +48,17 @@ policy-mode   always   file`,
   {
     line: 'version',
     out: `
-Client:   0.1.0 (node ${process.versions.node})
-Daemon:   0.1.0 (API v1, node 20.20.2, kernel 6.6.1)`,
+Client:   0.1.0 (node ${process.versions.node}, commit ${clientCommit()})
+Daemon:   0.1.0 (API v1, node 20.20.2, kernel 6.6.1, commit 0123456789ab)`,
   },
 ]);
 
 printsJson(ANSWERS, [
   { line: 'status', want: status },
-  { line: 'version', want: { client: { version: '0.1.0', node: process.versions.node }, daemon } },
+  {
+    line: 'version',
+    want: { client: { version: '0.1.0', commit: clientCommit(), node: process.versions.node }, daemon },
+  },
 ]);
 
 test('status exits with 1 if the agent reports a failure', async () => {

@@ -3,12 +3,12 @@ import type { Command } from 'commander';
 import type { api } from '../../base/index.ts';
 import { NotRunning } from '../client.ts';
 import type { Context } from '../context.ts';
-import { clientVersion } from '../client-version.ts';
+import { clientCommit, clientVersion } from '../client-version.ts';
 import { show, withOutput, type OutputOptions } from '../output/output.ts';
 import { facts } from '../output/table.ts';
 
 interface Versions {
-  client: { version: string; node: string };
+  client: { version: string; commit: string; node: string };
   /** Null if no agent is running. */
   daemon: api.Version | null;
 }
@@ -17,9 +17,9 @@ function human({ client, daemon }: Versions): string {
   const agent =
     daemon === null
       ? 'not running'
-      : `${daemon.version} (API ${daemon.api}, node ${daemon.node}, kernel ${daemon.kernel})`;
+      : `${daemon.version} (API ${daemon.api}, node ${daemon.node}, kernel ${daemon.kernel}, commit ${daemon.commit ?? 'unknown'})`;
   return facts([
-    ['Client', `${client.version} (node ${client.node})`],
+    ['Client', `${client.version} (node ${client.node}, commit ${client.commit})`],
     ['Daemon', agent],
   ]);
 }
@@ -38,7 +38,7 @@ export function addVersion(program: Command, context: Context): void {
     .description('show the versions of this command and of the agent')
     .action(async (options: OutputOptions, command: Command) => {
       const daemon = await daemonVersion(context, command);
-      const client = { version: clientVersion(), node: process.versions.node };
+      const client = { version: clientVersion(), commit: clientCommit(), node: process.versions.node };
       await show<Versions>(context.io, options, { client, daemon }, human);
     });
 }
