@@ -10,17 +10,14 @@ import type { Parts } from './parts.ts';
 import { ShutdownHooks } from './shutdown-hooks.ts';
 import type { Environment, Subsystem } from './subsystem.ts';
 import { openCluster, withName } from './cluster/cluster.ts';
-import { openOutageExchange } from './cluster/outage.ts';
+import { openClusterContainers, openOutages } from './cluster/span.ts';
 import { openClusterSync } from './cluster/sync.ts';
-import { openClusterContainers } from './cluster/traffic.ts';
 import { openDatapath } from './subsystems/datapath.ts';
-import { openDnsProxy } from './dns/dns-proxy.ts';
-import { openDockerDns } from './dns/docker-dns.ts';
 import { openDockerSocket } from './subsystems/docker-socket.ts';
 import { openDockerSync, openEndpoints } from './subsystems/endpoints.ts';
 import { openIdentities } from './subsystems/identities.ts';
-import { openLearnedNames } from './dns/learned-names.ts';
 import { openMonitor } from './subsystems/monitor.ts';
+import { openDns, openNames } from './subsystems/names.ts';
 import { ipamSources, openNetworks } from './subsystems/networks.ts';
 import { openPolicy } from './policy/policy.ts';
 import { checkSockets, openApi, openPlugin } from './subsystems/servers.ts';
@@ -95,7 +92,7 @@ export class Agent {
       'datapath',
       openDatapath(environment, { networks, ipam, cluster, policyLabels }, later, loading),
     );
-    const { learnedNames } = await this.#add('DNS names', openLearnedNames(environment, { datapath }));
+    const { learnedNames } = await this.#add('DNS names', openNames(environment, { datapath }));
     const { policy, revisions } = await this.#add(
       'policy',
       openPolicy(environment, { store, datapath, policyLabels }),
@@ -132,17 +129,15 @@ export class Agent {
       endpoints,
       claimants,
     };
-    const { dnsRules } = await this.#add('DNS', openDnsProxy(environment, parts));
-    const dockerDns = await this.#add(
-      'DNS in place of Docker',
-      openDockerDns(environment, { ...parts, dnsRules }),
-    );
+    const { proxy, dockerDns } = openDns(parts);
+    await this.#add('DNS', proxy);
+    await this.#add('DNS in place of Docker', dockerDns);
     await this.#add('API', openApi(environment, parts, environment.settings));
     await this.#add("Docker's API", openDockerSocket(environment, parts));
     await this.#add('plugin', openPlugin(environment, parts, dockerDns.prepare));
     const { states } = await this.#add('states of services', openServiceTasks(environment, parts));
     await this.#add('Docker events', openDockerSync(environment, { ...parts, states }));
-    await this.#add('containers during outages', openOutageExchange(environment, parts));
+    await this.#add('containers during outages', openOutages(parts));
     await this.#add('cluster', openClusterSync(environment, parts));
   }
 

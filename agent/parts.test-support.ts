@@ -1,16 +1,6 @@
 /** Creates incomplete `Parts` for tests of code that only reads them. */
+import type { Sketch } from '../base/sketch.test-support.ts';
 import type { Parts } from './parts.ts';
-
-/** Makes all properties optional, also in nested objects, return values and promises. */
-export type Sketch<T> = T extends (...given: infer Given) => infer Answer
-  ? (...given: Given) => Sketch<Answer>
-  : T extends Promise<infer Item>
-    ? Promise<Sketch<Item>>
-    : T extends readonly (infer Item)[]
-      ? readonly Sketch<Item>[]
-      : T extends object
-        ? { [Key in keyof T]?: Sketch<T[Key]> | undefined }
-        : T;
 
 /** Returns the given properties as `Parts`. A test that reads any other property fails. */
 export function partsOf(sketch: Sketch<Parts>): Parts {

@@ -9,10 +9,10 @@ import type { Store } from '../kvstore/index.ts';
 import type { ConnectionLog, Monitor } from '../observe/index.ts';
 import type { ServiceCommands, ServiceRegistry } from '../service/index.ts';
 import type { Environment } from './subsystem.ts';
-import type { ClusterContainers } from './cluster/containers.ts';
-import type { ClusterHosts } from './cluster/hosts.ts';
-import type { Cluster } from './cluster/cluster.ts';
-import type { LearnedNames } from './dns/learned-names.ts';
+import type { ClusterContainers } from '../span/index.ts';
+import type { ClusterHosts } from '../span/index.ts';
+import type { Cluster } from '../cluster/index.ts';
+import type { LearnedNames } from '../names/index.ts';
 import type { PolicyRepository } from './policy/repository.ts';
 import type { PolicyRevisions } from './policy/revisions.ts';
 

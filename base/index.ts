@@ -15,6 +15,7 @@ export * from './listeners.ts';
 export * from './log.ts';
 export * from './plugin-request.ts';
 export * from './split-list.ts';
+export * from './subsystem.ts';
 export * from './supervisor.ts';
 export * from './unfinished-calls.ts';
 export * from './yaml.ts';

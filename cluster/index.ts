@@ -32,3 +32,5 @@ export type { Node, NodeFacts } from './nodes/nodes.ts';
 export { type Peer, PEER_CHANNEL_PORT, PeerChannel } from './nodes/peer-channel.ts';
 export { SharedRecords } from './shared-records.ts';
 export { Slices } from './slots/slices.ts';
+export type { Access, Certificates, Cluster } from './cluster.ts';
+export { ClusterMembers } from './managed/members.ts';

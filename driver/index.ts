@@ -10,7 +10,6 @@
  */
 export { ContainerStates, type ContainerState } from './client/container-states.ts';
 export { DockerClient } from './client/docker-client.ts';
-export type { DockerNetworkSpec, NetworkSpecs } from './client/network-specs.ts';
 export { readSwarmServices } from './client/swarm-services.ts';
 export { releaseLostAddresses } from './client/lost-addresses.ts';
 export * from './files/index.ts';

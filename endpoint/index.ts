@@ -24,6 +24,7 @@ export type {
 export type { FamilyRouting } from './container-routes.ts';
 export type { EndpointState, EndpointView } from './endpoint.ts';
 export { Endpoints, type EndpointsOptions, type Joined } from './endpoints.ts';
+export type { DockerNetworkSpec, NetworkSpecs } from './network-specs.ts';
 export { type Network, Networks } from './networks.ts';
 export { PolicyLabels } from './policy-labels.ts';
 export type {

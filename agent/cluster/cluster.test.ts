@@ -4,7 +4,7 @@ import { silentLog } from '../../base/index.ts';
 import type { Entry } from '../../kvstore/index.ts';
 import { partsOf } from '../parts.test-support.ts';
 import { openClaims } from './cluster.ts';
-import { memoryStore } from './memory-store.test-support.ts';
+import { memoryStore } from '../../kvstore/memory-store.test-support.ts';
 
 function open(nodeName: string, disk: Map<string, Entry>): ReturnType<typeof openClaims> {
   const { config } = partsOf({ config: { nodeName } });

@@ -17,33 +17,11 @@ import {
   Slices,
   watchFormat,
 } from '../../cluster/index.ts';
+import type { Access, Certificates, Cluster } from '../../cluster/index.ts';
 import { openEtcdStore } from '../../kvstore/index.ts';
-import type { EtcdOptions, Store } from '../../kvstore/index.ts';
+import type { Store } from '../../kvstore/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import type { Environment, Subsystem } from '../subsystem.ts';
-
-export interface Cluster {
-  /** Unique id of this host. */
-  id: string;
-  /** Name of this host in the cluster. It can differ from the configured one. */
-  node: string;
-  access: Access;
-  name: string;
-  /** URLs of the members of etcd. */
-  urls: string[];
-  store: Store;
-  nodes: Nodes;
-  /** Which changes are in force on which host. */
-  confirmations: Confirmations;
-  /** All claims of this host. */
-  claims: Claims;
-  /** Identity numbers of this host. */
-  blocks: IdentityBlocks;
-  /** Its parts of the subnets that several hosts use. */
-  slices: Slices;
-  /** Returns why networks of the cluster differ on this host. */
-  problems: () => string[];
-}
 
 /** Prefix of the keys in the host's own store that belong to its cluster. */
 const LOCAL = 'cluster/';
@@ -51,17 +29,6 @@ const LOCAL = 'cluster/';
 const ID = 'node/id';
 /** Key of the name with which the host has last used its id. */
 const NAME = 'node/name';
-type Certificates = NonNullable<EtcdOptions['certificates']>;
-
-/** How this host reaches the shared store. */
-export interface Access {
-  urls: string[];
-  /** URL of this host's own member. */
-  nearest?: string;
-  cluster: string;
-  certificates?: Certificates;
-  serverName?: string;
-}
 
 /** Host name in the certificates of hosts, because TLS does not allow an IP address as the name of a server. */
 export const SERVER_NAME = 'localhost';

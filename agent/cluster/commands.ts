@@ -19,7 +19,7 @@ import type { Parts } from '../parts.ts';
 import { requireCluster } from '../views/cluster.ts';
 import { addressOfNode, mdnsAddresses } from '../views/node.ts';
 import { isUnreadable, openShared, prefixOf, prepare, repeated, SERVER_NAME } from './cluster.ts';
-import { removeStaleCopies } from './networks.ts';
+import { removeStaleCopies } from '../../span/index.ts';
 
 /** Delay before the agent restarts, so that the client gets the response. */
 const RESTART_MS = 100;

@@ -5,9 +5,9 @@ import { isEvicted, readmit, watchEviction } from '../../cluster/index.ts';
 import type { Store, Watch } from '../../kvstore/index.ts';
 import type { Parts } from '../parts.ts';
 import type { Environment } from '../subsystem.ts';
-import { confirmClaims } from './claims.ts';
+import { confirmClaims } from '../../span/index.ts';
 import { ClusterCommands } from './commands.ts';
-import type { Cluster } from './cluster.ts';
+import type { Cluster } from '../../cluster/index.ts';
 
 /** Timeout for reading whether this host was evicted, before it publishes anything. */
 const EVICTION_MS = 1_000;

@@ -7,8 +7,8 @@ import { backgroundTasks } from '../subsystem.ts';
 import type { Environment, Subsystem } from '../subsystem.ts';
 import { addressOfNode, mdnsAddresses } from '../views/node.ts';
 import { openCertificates } from './certificates.ts';
-import type { Cluster } from './cluster.ts';
-import { ClusterMembers } from './members.ts';
+import type { Cluster } from '../../cluster/index.ts';
+import { ClusterMembers } from '../../cluster/index.ts';
 
 const UPDATE_MS = 2_000;
 /** Added for each host, so that all hosts together send at most 100 requests a second to etcd. */

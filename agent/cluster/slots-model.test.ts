@@ -10,9 +10,9 @@ import { Claims, evict, IdentityBlocks, isEvicted, readmit, Slices } from '../..
 import { type Identity, IdentityAllocator } from '../../identity/index.ts';
 import type { Entry } from '../../kvstore/index.ts';
 import type { Environment } from '../subsystem.ts';
-import { confirmClaims } from './claims.ts';
-import type { Cluster } from './cluster.ts';
-import { memoryStore } from './memory-store.test-support.ts';
+import { confirmClaims } from '../../span/index.ts';
+import type { Cluster } from '../../cluster/index.ts';
+import { memoryStore } from '../../kvstore/memory-store.test-support.ts';
 
 const GUARDS = [
   'compare-and-swap',

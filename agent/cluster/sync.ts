@@ -5,10 +5,11 @@ import type { Parts } from '../parts.ts';
 import { backgroundTasks } from '../subsystem.ts';
 import type { Environment, Subsystem } from '../subsystem.ts';
 import { addressOfNode, nodeFacts } from '../views/node.ts';
-import type { Cluster } from './cluster.ts';
-import { openDefinitions } from './definitions.ts';
+import type { Cluster } from '../../cluster/index.ts';
+import { openDefinitions } from '../../span/index.ts';
 import { followEviction, handleEviction, wasEvicted } from './eviction.ts';
 import { openManagedCluster } from './managed.ts';
+import { spanOptions } from './span.ts';
 
 const PUBLISH_MS = 1_000;
 /** Interval for retrying to apply a policy that was refused. */
@@ -19,7 +20,12 @@ export function openClusterSync(environment: Environment, parts: Parts): Subsyst
   const { cluster, containers, hosts, policy } = parts;
   if (cluster === undefined || containers === undefined || hosts === undefined) return {};
   const { nodes, store } = cluster;
-  const definitions = openDefinitions(environment, parts, { cluster, containers });
+  const definitions = openDefinitions({
+    ...parts,
+    ...spanOptions(environment, parts, cluster),
+    containers,
+    networkSpecs: parts.docker.networkSpecs,
+  });
   cluster.problems = () => [
     ...definitions.problems(),
     ...containers.announcements.problems,

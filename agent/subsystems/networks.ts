@@ -6,7 +6,7 @@ import type { Ipam, IpamOptions } from '../../ipam/index.ts';
 import { Netlink } from '../../kernel/index.ts';
 import type { Parts } from '../parts.ts';
 import type { Environment, Subsystem } from '../subsystem.ts';
-import type { Cluster } from '../cluster/cluster.ts';
+import type { Cluster } from '../../cluster/index.ts';
 import { clusterRanges, hostRoutes, openIpam } from '../cluster/prefixes.ts';
 
 const VERSION_MS = 5_000;

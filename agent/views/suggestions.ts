@@ -5,7 +5,7 @@ import type { Endpoint } from '../../datapath/index.ts';
 import { isEndpointIdentity, NAME_LABEL, NETWORK_LABEL, RESERVED } from '../../identity/index.ts';
 import type { ConnectionEnds, FlowEvent, SeenConnection } from '../../observe/index.ts';
 import { isPeerName, ruleOfTexts, SERVICE_LABELS, STACK_LABEL } from '../../policy/index.ts';
-import type { LearnedName } from '../dns/learned-names.ts';
+import type { LearnedName } from '../../names/index.ts';
 
 const PROJECT_LABEL = 'container:com.docker.compose.project';
 const DNS_PORT = 53;

@@ -1,26 +1,7 @@
 /** Reads, creates and removes networks with Docker's API, to create a network of another host on this one. */
 import { cidrsOverlap, parseCidr } from '../../base/index.ts';
+import type { DockerNetworkSpec } from '../../endpoint/index.ts';
 import type { Docker } from './dockerode.ts';
-
-/** The settings of `docker network create`. */
-export interface DockerNetworkSpec {
-  Name: string;
-  Driver: string;
-  EnableIPv6: boolean;
-  Internal: boolean;
-  Attachable: boolean;
-  IPAM: {
-    Driver: string;
-    Config: {
-      Subnet?: string;
-      Gateway?: string;
-      IPRange?: string;
-      AuxiliaryAddresses?: Record<string, string>;
-    }[];
-  };
-  Options: Record<string, string>;
-  Labels: Record<string, string>;
-}
 
 export class NetworkSpecs {
   readonly #docker: Docker;

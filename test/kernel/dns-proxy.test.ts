@@ -6,7 +6,7 @@ import { DnsRedirect } from '../../datapath/index.ts';
 import type { Datapath } from '../../datapath/index.ts';
 import { Netlink } from '../../kernel/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
-import { DnsProxy } from '../../proxy/index.ts';
+import { DnsProxy } from '../../names/index.ts';
 import { query, response, words } from '../packets/dns-message.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import * as rig from './datapath-rig.ts';

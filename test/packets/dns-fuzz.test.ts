@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { Names } from '../../datapath/index.ts';
 import { testRun } from '../../kernel/index.ts';
-import { answerQuery } from '../../proxy/index.ts';
+import { answerQuery } from '../../names/index.ts';
 import { CASTS } from '../support/cast.ts';
 import type { Cast } from '../support/cast.ts';
 import { readFrame } from '../support/frame.ts';

@@ -8,7 +8,7 @@ import type { Parts } from '../../agent/parts.ts';
 import type { Environment, Subsystem } from '../../agent/subsystem.ts';
 import { openCluster, repeated } from '../../agent/cluster/cluster.ts';
 import { openClusterSync } from '../../agent/cluster/sync.ts';
-import { openClusterContainers } from '../../agent/cluster/traffic.ts';
+import { openClusterContainers } from '../../agent/cluster/span.ts';
 import { openIdentities } from '../../agent/subsystems/identities.ts';
 import { openNetworks } from '../../agent/subsystems/networks.ts';
 import { openPolicy } from '../../agent/policy/policy.ts';

@@ -1,5 +1,5 @@
 /** Docker's networks on a simulated host. */
-import type { DockerNetworkSpec, NetworkSpecs } from '../../driver/index.ts';
+import type { DockerNetworkSpec, NetworkSpecs } from '../../endpoint/index.ts';
 import type { Networks } from '../../endpoint/index.ts';
 import type { Ipam } from '../../ipam/index.ts';
 

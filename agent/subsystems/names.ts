@@ -1,0 +1,37 @@
+/** Connects DNS for containers with the monitor and with suggestions for rules. */
+import { dirname, join } from 'node:path';
+import type { Subsystem } from '../../base/index.ts';
+import { openDnsProxy, openDockerDns, openLearnedNames } from '../../names/index.ts';
+import { NAMES_FILE } from '../config/config.ts';
+import type { Parts } from '../parts.ts';
+import type { Environment } from '../subsystem.ts';
+import { endNamesOf } from '../views/observations.ts';
+import { endsOfQuery } from '../views/suggestions.ts';
+
+export function openNames(
+  { config, log, supervisor }: Environment,
+  { datapath }: Pick<Parts, 'datapath'>,
+): Subsystem & Pick<Parts, 'learnedNames'> {
+  const path = join(config.runDir, NAMES_FILE);
+  return openLearnedNames({ datapath, supervisor, path, log: log.child('dns') });
+}
+
+export function openDns(parts: Parts): { proxy: Subsystem; dockerDns: Subsystem & { prepare: () => void } } {
+  const { config, connections, datapath, monitor, revisions } = parts;
+  const options = { ...parts, sandboxes: join(dirname(config.dockerSocket), 'docker/netns') };
+  const names = endNamesOf(parts);
+  const proxy = openDnsProxy({
+    ...options,
+    publish: (event) => {
+      if (monitor.subscribers === 0) return;
+      const revision = revisions.revisionOf(datapath.object.maps.config.get(0)?.generation ?? 0);
+      monitor.publish({ ...event, revision });
+    },
+    // so that suggested rules allow forwarded queries
+    onUsed: (client, { address, peer, port }, protocol) => {
+      for (const ends of endsOfQuery(names, client, { address, identity: peer.id }))
+        connections.store(client.endpointId, { ...ends, protocol, port, lastSeen: Date.now() });
+    },
+  });
+  return { proxy, dockerDns: openDockerDns({ ...options, dnsRules: proxy.dnsRules }) };
+}

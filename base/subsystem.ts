@@ -1,0 +1,30 @@
+/**
+ * A part of the agent with a life cycle. An `open…` function creates it; then each step runs for all subsystems in
+ * order.
+ */
+import type { Supervisor, Task, TaskOptions } from './supervisor.ts';
+
+export interface Subsystem {
+  /** Restores the state from before a restart. Docker and users cannot connect yet. */
+  restore?: () => void | Promise<void>;
+  /** Starts to serve requests and to watch for changes. */
+  serve?: () => void | Promise<void>;
+  /** Stops everything that the other steps started. Subsystems are closed in reverse order. */
+  close?: () => void | Promise<void>;
+}
+
+/** Returns `serve` and `close` for a subsystem that runs these background tasks. */
+export function backgroundTasks(
+  supervisor: Supervisor,
+  tasks: readonly TaskOptions[],
+): Required<Pick<Subsystem, 'serve' | 'close'>> {
+  let running: Task[] = [];
+  return {
+    serve: () => {
+      running = tasks.map((task) => supervisor.start(task));
+    },
+    close: async () => {
+      await Promise.all(running.map((task) => task.stop()));
+    },
+  };
+}

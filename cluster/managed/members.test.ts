@@ -1,0 +1,80 @@
+import assert from 'node:assert/strict';
+import { mock, test } from 'node:test';
+import { monotonicClock, silentLog } from '../../base/index.ts';
+import type { Membership } from './membership.ts';
+import type { EtcdMember } from '../../kvstore/index.ts';
+import { ClusterMembers } from './members.ts';
+import type { ClusterMembersOptions } from './members.ts';
+
+/** Returns a voting member of etcd. */
+function memberAt(name: string, address: string): EtcdMember {
+  const [peerUrl, clientUrl] = [`https://${address}:2480`, `https://${address}:2479`];
+  return { id: name, name, peerUrl, clientUrl, isLearner: false };
+}
+
+test('a member of etcd whose host has lost its address leaves etcd after 30 seconds', async () => {
+  const etcd = { peers: '', state: 'new' } as const;
+  const membership: Membership = { cluster: 'shop', node: 'b', address: '198.51.100.2', urls: [], etcd };
+  const calls: string[] = [];
+  let isCopy = true;
+  // a part of the cluster and of etcd is enough, and their classes have private fields
+  const members = new ClusterMembers({
+    managed: {
+      membership,
+      start: async () => {},
+      peerUrl: ({ address }: Membership) => `https://${address}:2480`,
+      setUrls: async () => {},
+      retire: async () => void calls.push('retire'),
+    },
+    etcd: {
+      list: async () => [memberAt('a', '198.51.100.1'), memberAt('b', '198.51.100.2')],
+      remove: async (id: string) => void calls.push(`remove ${id}`),
+    },
+    nodes: { requireUnique: () => (isCopy ? Promise.reject(new Error('a copy')) : Promise.resolve()) },
+    ...{ urls: ['https://198.51.100.1:2479'], log: silentLog, address: () => '198.51.100.7' },
+    move: async (address: string) => void calls.push(`move to ${address}`),
+    restart: () => calls.push('restart'),
+  } as unknown as ClusterMembersOptions);
+  const clock = mock.method(monotonicClock, 'now', () => 1_000);
+  await members.update();
+  clock.mock.mockImplementation(() => 30_000);
+  await members.update();
+  assert.deepEqual(calls, []);
+  clock.mock.mockImplementation(() => 31_000);
+  await assert.rejects(
+    members.update(),
+    /a copy/,
+    'a copy of a host does not remove the member of the original',
+  );
+  isCopy = false;
+  await members.update();
+  assert.deepEqual(calls, ['remove b', 'retire', 'move to 198.51.100.7', 'restart']);
+});
+
+for (const [condition, { node = 'd', isLost = true, answers = false }, expected] of [
+  ['its agent and its etcd are gone', {}, ['c']],
+  ['only its agent is gone', { answers: true }, []],
+  ['its host has just disappeared', { isLost: false }, []],
+  ['another host is the next member', { node: 'e' }, []],
+] as [string, { node?: string; isLost?: boolean; answers?: boolean }, string[]][])
+  test(`a host ${expected.length > 0 ? 'removes' : 'keeps'} a member of etcd if ${condition}`, async () => {
+    const removed: string[] = [];
+    const members = new ClusterMembers({
+      managed: {
+        ...{ membership: { node, address: node, urls: [] }, start: async () => {}, setUrls: async () => {} },
+        peerUrl: ({ address }: Membership) => `https://${address}:2480`,
+      },
+      nodes: {
+        list: () => ['a', 'b', 'd', 'e'].map((name) => ({ name, address: name, canStore: true })),
+        isLost: () => isLost,
+      },
+      etcd: {
+        list: async () => ['a', 'b', 'c'].map((name) => memberAt(name, name)),
+        stateOf: async () => (answers ? {} : Promise.reject(new Error('no answer'))),
+        remove: async (id: string) => void removed.push(id),
+      },
+      ...{ urls: [], log: silentLog, address: () => node, restart: () => {} },
+    } as unknown as ClusterMembersOptions);
+    await members.update();
+    assert.deepEqual(removed, expected);
+  });

@@ -1,0 +1,32 @@
+/** How networks of other hosts are created with the container runtime of this one. */
+
+/** The settings of `docker network create`. */
+export interface DockerNetworkSpec {
+  Name: string;
+  Driver: string;
+  EnableIPv6: boolean;
+  Internal: boolean;
+  Attachable: boolean;
+  IPAM: {
+    Driver: string;
+    Config: {
+      Subnet?: string;
+      Gateway?: string;
+      IPRange?: string;
+      AuxiliaryAddresses?: Record<string, string>;
+    }[];
+  };
+  Options: Record<string, string>;
+  Labels: Record<string, string>;
+}
+
+export interface NetworkSpecs {
+  /** Rejects if the runtime does not have the network. */
+  read(id: string): Promise<DockerNetworkSpec>;
+  /** Returns the id of the new network. */
+  create(spec: DockerNetworkSpec): Promise<string>;
+  /** Returns the names of the networks of any driver that overlap one of these subnets. */
+  overlapping(subnets: readonly string[]): Promise<string[]>;
+  /** Rejects if the network has containers. */
+  remove(id: string): Promise<void>;
+}

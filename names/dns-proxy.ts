@@ -1,0 +1,81 @@
+/**
+ * Handles DNS queries that the datapath does not answer itself: names of services and containers over TCP, and all queries
+ * of containers with DNS rules.
+ */
+import { DnsRedirect, findSandbox } from '../datapath/index.ts';
+import type { FlowEvent } from '../observe/index.ts';
+import { backgroundTasks, BugError } from '../base/index.ts';
+import type { Subsystem } from '../base/index.ts';
+import type { NamesOptions } from './options.ts';
+import { DatagramProxy } from './proxy/datagrams.ts';
+import type { NameRules } from './proxy/name-rules.ts';
+import { DnsProxy } from './proxy/proxy.ts';
+import { deniedQueryEvent, refusedAnswerEvent } from './rules/denied-query.ts';
+import { DnsRules, type DnsRulesOptions } from './rules/dns-rules.ts';
+
+const DNS_PORT = 53;
+const [TCP, UDP] = [6, 17];
+/** For a container whose rules have changed since it sent a query. */
+const UNRESTRICTED: NameRules = { isAllowed: () => true, onAnswer: () => {} };
+
+interface Options extends NamesOptions, Pick<DnsRulesOptions, 'learnedNames' | 'onUsed' | 'policyLabels'> {
+  /** Shows a denial in the monitor. */
+  publish: (event: Omit<FlowEvent, 'revision'>) => void;
+}
+
+/**
+ * While it is not running, queries go directly to the DNS server, and those of containers with DNS rules are dropped.
+ */
+export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules } {
+  const { datapath, endpoints, publish, sandboxes, supervisor } = options;
+  const { names, object } = datapath;
+  let redirect: DnsRedirect | undefined;
+  const rules = new DnsRules({
+    ...options,
+    onDenied: (query) => publish(deniedQueryEvent(query)),
+    onLimit: (answer) => publish(refusedAnswerEvent(answer)),
+  });
+  const datagrams = new DatagramProxy({
+    port: DNS_PORT,
+    listen: (server) => {
+      if (redirect === undefined) throw new BugError('the DNS proxy is closed');
+      return redirect.openDatagramsOf(server);
+    },
+    serverOf: (client) => redirect?.serverOf(client),
+    rulesOf: (client, server) => rules.of(client, server, UDP) ?? UNRESTRICTED,
+  });
+  const proxy = new DnsProxy({
+    rulesOf: (client, server) => rules.of(client, server, TCP),
+    resolverOf: (client) => {
+      const groups = object.maps.endpoint.get(client)?.groups ?? [];
+      return (name) => names.resolve(name, groups);
+    },
+    connect: (client, server) => {
+      const sandbox = endpoints.sandboxOf(client);
+      const path = sandbox === undefined ? undefined : findSandbox(sandboxes, sandbox);
+      return path === undefined ? undefined : redirect?.connect(path, client, server);
+    },
+    redirect: (client, isOn) => redirect?.set(client, isOn),
+  });
+  const stop = (): void => {
+    redirect?.close();
+    redirect = undefined;
+    proxy.close();
+    datagrams.close();
+  };
+  const run = async (): Promise<void> => {
+    stop(); // a failed run may have left sockets open
+    redirect = await DnsRedirect.open(object);
+    for (const fd of redirect.openListeners()) await proxy.listen({ fd });
+    for (const socket of redirect.openDatagrams()) datagrams.serve(socket);
+  };
+  const tasks = backgroundTasks(supervisor, [{ name: 'answer and forward DNS queries', run }]);
+  return {
+    dnsRules: rules,
+    serve: tasks.serve,
+    close: async () => {
+      await tasks.close();
+      stop();
+    },
+  };
+}

@@ -1,0 +1,189 @@
+/**
+ * Answers DNS queries of containers in place of Docker's DNS server, where that bypasses the datapath: it may forward
+ * queries from the host's network namespace, and forwards none from internal networks or without
+ * servers. Names of services would not
+ * resolve then, DNS rules would allow nothing, and a container without any access could still send data in DNS queries.
+ * All other containers keep Docker's server.
+ */
+import type { Subsystem, Task } from '../base/index.ts';
+import { admitToDockerDns, findSandbox } from '../datapath/index.ts';
+import type { Owner } from '../datapath/index.ts';
+import { RESERVED } from '../identity/index.ts';
+import { KernelError } from '../kernel/index.ts';
+import type { NamesOptions } from './options.ts';
+import { type Client, ServedContainer, type ServingParts } from './served-container.ts';
+
+/** The agent is notified of most changes earlier. An error in one container must not delay others for longer. */
+const UPDATE_MS = 1000;
+/** Time between attempts while a container starts, and their number. */
+const STARTING_MS = 50;
+const MAX_ATTEMPTS = 100;
+
+type DockerDnsOptions = ServingParts & NamesOptions;
+
+class DockerDns {
+  readonly #options: DockerDnsOptions;
+  readonly #served = new Map<string, ServedContainer>();
+  /** Numbers of attempts for containers that start. */
+  #attempts = new Map<string, number>();
+  /** Network namespaces of containers that may not resolve all names. */
+  #restricted: ReadonlySet<string> | undefined;
+
+  constructor(options: DockerDnsOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Starts to answer queries of containers that need it now, and stops for all others. Returns whether some are not ready
+   * yet. If it fails for a container, throws KernelError after the others.
+   */
+  update(): boolean {
+    const wanted = this.#wanted();
+    for (const [key, served] of this.#served) {
+      if (wanted.has(key)) continue;
+      served.close();
+      this.#served.delete(key);
+    }
+    this.#attempts = new Map([...this.#attempts].filter(([key]) => wanted.has(key)));
+    const results = [...wanted].map(([key, client]) => this.#attempt(key, client));
+    this.#admitOthers([...wanted.values()].filter(({ hasRules }) => hasRules));
+    const error = results.find((result) => result instanceof KernelError);
+    if (error !== undefined) throw error;
+    return results.includes(false);
+  }
+
+  /** Containers with DNS rules get no answers then, and all others those of Docker. */
+  close(): void {
+    for (const served of this.#served.values()) served.close();
+    this.#served.clear();
+  }
+
+  /** Containers without rules reach Docker again, also if an earlier process has restricted them. */
+  #admitOthers(clients: Client[]): void {
+    const { datapath, endpoints, sandboxes } = this.#options;
+    const restricted = new Set(clients.map(({ sandbox }) => sandbox));
+    this.#restricted ??= new Set(
+      datapath.endpoints
+        .list()
+        .flatMap(({ addresses: [address = ''] }) => endpoints.sandboxOf(address) ?? []),
+    );
+    for (const sandbox of this.#restricted) {
+      const path = restricted.has(sandbox) ? undefined : findSandbox(sandboxes, sandbox);
+      if (path !== undefined) admitToDockerDns(path);
+    }
+    this.#restricted = restricted;
+  }
+
+  /** Returns one endpoint of each container that needs the agent. */
+  #wanted(): Map<string, Client> {
+    const { datapath, endpoints } = this.#options;
+    const clients = new Map<string, Client>();
+    for (const { addresses, owner } of datapath.endpoints.list()) {
+      if (owner === undefined) continue;
+      const [address = ''] = addresses;
+      const hasRules = this.#hasRules(owner, address);
+      const sandbox = endpoints.sandboxOf(address);
+      if (sandbox === undefined) continue;
+      const client = {
+        sandbox,
+        address,
+        owner,
+        hasRules,
+        isWaiting: hasRules && owner.identity === RESERVED.init,
+      };
+      if (!this.#needsAgent(client)) continue;
+      // rules allow no external name on an internal network, but on the container's other networks
+      if (!owner.noWorld || !clients.has(sandbox)) clients.set(sandbox, client);
+    }
+    return new Map([...clients.values()].map((client) => [keyOf(client), client]));
+  }
+
+  #needsAgent(client: Client): boolean {
+    const { names } = this.#options.datapath;
+    return (
+      client.hasRules ||
+      names.isUsedBy(client.owner.groups) ||
+      this.#served.get(keyOf(client))?.hasJustWaited === true
+    );
+  }
+
+  /**
+   * Whether a container may not resolve all names. Without names in its rules, it may if it is also on a network of another
+   * driver: no rules apply there, and it would reach other machines only by their addresses.
+   */
+  #hasRules({ identity }: Owner, address: string): boolean {
+    const { datapath, endpoints } = this.#options;
+    const { enforcement } = datapath;
+    if (enforcement.allowsDns(identity)) return false;
+    return enforcement.hasNames(identity) || !endpoints.isMixed(address);
+  }
+
+  /** Returns false while Docker configures the network namespace or labels are due, and the error if it fails. */
+  #attempt(key: string, client: Client): boolean | KernelError {
+    const served = this.#served.get(key) ?? this.#find(client);
+    if (served === undefined) return this.#isLate(key);
+    const isReady = this.#readServers(served, client) || this.#isLate(key);
+    if (!isReady && !client.isWaiting && !this.#served.has(key)) return false;
+    this.#served.set(key, served);
+    try {
+      // rules cannot be applied without the servers
+      served.update(isReady ? client : { ...client, isWaiting: client.hasRules });
+      return isReady && (!client.isWaiting || this.#isLate(key));
+    } catch (error) {
+      if (error instanceof KernelError) return error;
+      throw error;
+    }
+  }
+
+  #find(client: Client): ServedContainer | undefined {
+    const path = findSandbox(this.#options.sandboxes, client.sandbox);
+    return path === undefined ? undefined : new ServedContainer(this.#options, path, client);
+  }
+
+  /** Returns whether the servers of a container are known, or it has none. */
+  #readServers(served: ServedContainer, { owner: { containerId } }: Client): boolean {
+    const { dnsServers } = this.#options.files;
+    served.servers ??= dnsServers.hostServersOf(served.path, containerId);
+    return served.servers !== undefined || dnsServers.hasNone(containerId);
+  }
+
+  /** Counts an attempt. Returns whether Docker should have configured the network namespace by now. */
+  #isLate(key: string): boolean {
+    const attempts = (this.#attempts.get(key) ?? 0) + 1;
+    this.#attempts.set(key, attempts);
+    return attempts > MAX_ATTEMPTS;
+  }
+}
+
+function keyOf({ sandbox, address }: Client): string {
+  return `${sandbox} ${address}`;
+}
+
+/** `prepare` answers the queries of a container that starts now, from the first one on. */
+export function openDockerDns(options: DockerDnsOptions): Subsystem & { prepare: () => void } {
+  const { datapath, supervisor } = options;
+  const dockerDns = new DockerDns(options);
+  let task: Task | undefined;
+  const wake = (): void => task?.wake();
+  datapath.onLinkChange.add(wake);
+  datapath.enforcement.onApplied.add(wake);
+  datapath.names.onChange.add(wake);
+  const run = (): number => (dockerDns.update() ? STARTING_MS : UPDATE_MS);
+  const prepare = (): void => {
+    try {
+      dockerDns.update();
+    } catch {
+      wake(); // the task reports the error
+    }
+  };
+  return {
+    prepare,
+    serve: () => {
+      task = supervisor.start({ name: "replace Docker's DNS server", run, maxRetryMs: UPDATE_MS });
+    },
+    close: async () => {
+      await task?.stop();
+      dockerDns.close();
+    },
+  };
+}

@@ -1,0 +1,51 @@
+/** A file with one JSON object per line. New addresses are appended, because there may be hundreds per second. */
+import { appendFileSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import type { LearnedName } from './learned-name.ts';
+
+export class LearnedNamesFile {
+  readonly #path: string;
+  /** Lines in the file, some of which later ones replace. */
+  #lines = 0;
+
+  constructor(path: string) {
+    this.#path = path;
+  }
+
+  get lines(): number {
+    return this.#lines;
+  }
+
+  /** Returns the entries without those that were not written completely. */
+  read(): LearnedName[] {
+    let text = '';
+    try {
+      text = readFileSync(this.#path, 'utf8');
+    } catch {
+      return []; // no name was resolved yet
+    }
+    return text.split('\n').flatMap(parseLine);
+  }
+
+  append(entries: readonly LearnedName[]): void {
+    appendFileSync(this.#path, entries.map(lineOf).join(''));
+    this.#lines += entries.length;
+  }
+
+  replace(entries: readonly LearnedName[]): void {
+    writeFileSync(`${this.#path}.new`, entries.map(lineOf).join(''), { mode: 0o600 });
+    renameSync(`${this.#path}.new`, this.#path);
+    this.#lines = entries.length;
+  }
+}
+
+function parseLine(line: string): LearnedName[] {
+  try {
+    return [JSON.parse(line) as LearnedName];
+  } catch {
+    return [];
+  }
+}
+
+function lineOf(entry: LearnedName): string {
+  return `${JSON.stringify(entry)}\n`;
+}

@@ -1,0 +1,201 @@
+/** Decides which DNS names a container may resolve with which server. */
+import { monotonicClock } from '../../base/index.ts';
+import type { Datapath, Endpoint, Owner } from '../../datapath/index.ts';
+import { acceptsQuery, isResolvable, resolvableNames, withRules } from '../../policy/index.ts';
+import type { CompiledPolicy } from '../../policy/index.ts';
+import type { ClientPort, NameRules } from '../proxy/name-rules.ts';
+import type { PolicyLabels } from '../../endpoint/index.ts';
+import type { Resolvers } from '../options.ts';
+import { Aliases } from './aliases.ts';
+import type { DeniedQuery, RefusedAnswer } from './denied-query.ts';
+import { type DnsServer, serversAt } from './dns-server.ts';
+import type { LearnedNames } from '../learned/learned-names.ts';
+
+const DNS_PORT = 53;
+const MAX_CACHED = 10_000;
+/** The server can be a container that starts, ends or changes its labels. */
+const MAX_AGE_MS = 1000;
+
+export interface DnsRulesOptions {
+  datapath: Datapath;
+  files: Pick<Resolvers, 'dnsServers'>;
+  learnedNames: LearnedNames;
+  policyLabels: Pick<PolicyLabels, 'rulesOf'>;
+  /** Called for each query that is not allowed. */
+  onDenied: (query: DeniedQuery) => void;
+  /** Called with the first address of an answer that a limit keeps from being allowed. */
+  onLimit?: (answer: RefusedAnswer) => void;
+  /** Called about once a second while queries of a client are forwarded to a server. */
+  onUsed: (client: Endpoint, server: DnsServer, protocol: number) => void;
+}
+
+/** Valid for a short time, as long as the endpoint exists, and its owner and the policy are the same. */
+interface Cached {
+  endpoint: Endpoint;
+  owner: Owner;
+  policy: CompiledPolicy;
+  resolvedAt: number;
+  rules: NameRules;
+}
+
+interface Way {
+  client: string;
+  server: string;
+  /** IANA number. */
+  protocol: number;
+  /** Whether Docker would forward the query to this server. */
+  isOfDocker: boolean;
+}
+
+type Query = Way & Omit<Cached, 'resolvedAt' | 'rules'>;
+
+export class DnsRules {
+  readonly #options: DnsRulesOptions;
+  readonly #aliases = new Aliases(() => monotonicClock.now());
+  readonly #cache = new Map<string, Cached>();
+
+  constructor(options: DnsRulesOptions) {
+    this.#options = options;
+  }
+
+  /** Returns undefined if no rule for the container with this address contains DNS names. */
+  of(client: string, server: string, protocol: number): NameRules | undefined {
+    const { owner, rules } = this.#find({ client, server, protocol, isOfDocker: false }) ?? {};
+    return owner && this.#options.datapath.enforcement.hasNames(owner.identity) ? rules : undefined;
+  }
+
+  /** Returns the rules for queries that the agent forwards from the host; undefined if the container does not exist. */
+  ofForwarded(client: string, server: string, protocol: number): NameRules | undefined {
+    return this.#find({ client, server, protocol, isOfDocker: true })?.rules;
+  }
+
+  #find(way: Way): Pick<Cached, 'owner' | 'rules'> | undefined {
+    const { client, server, protocol, isOfDocker } = way;
+    const { endpoints, enforcement } = this.#options.datapath;
+    const key = `${client} ${server} ${protocol} ${isOfDocker}`;
+    const cached = this.#cache.get(key);
+    if (cached !== undefined && this.#isValid(cached)) return cached;
+    const endpoint = endpoints.list().find(({ addresses }) => addresses.includes(client));
+    const owner = endpoint?.owner;
+    if (endpoint === undefined || owner === undefined) return undefined;
+    if (this.#cache.size >= MAX_CACHED) this.#cache.clear();
+    const subject = { endpoint, owner, policy: enforcement.compiled };
+    const rules = this.#resolve({ ...way, ...subject });
+    this.#cache.set(key, { ...subject, resolvedAt: monotonicClock.now(), rules });
+    return { owner, rules };
+  }
+
+  #isValid({ endpoint, owner, policy, resolvedAt }: Cached): boolean {
+    const { endpoints, enforcement } = this.#options.datapath;
+    return (
+      monotonicClock.now() - resolvedAt < MAX_AGE_MS &&
+      endpoints.get(endpoint.key) === endpoint &&
+      endpoint.owner === owner &&
+      enforcement.compiled === policy
+    );
+  }
+
+  #resolve(query: Query): NameRules {
+    const { client, endpoint, owner, policy, protocol, server } = query;
+    const { datapath, files, onDenied } = this.#options;
+    const isTrusted = query.isOfDocker || files.dnsServers.of(owner.containerId).includes(server);
+    const [address = ''] = server.split('%'); // of a link-local address, without its device
+    // any backend of a service can get the query, so the rules must allow all
+    const servers = serversAt(datapath, address, protocol);
+    const subject = { id: owner.identity, labels: owner.labels };
+    const lists = servers.flatMap((each) => {
+      const to = { server: each.peer, sameNetwork: isOnNetwork(owner, each), protocol, port: each.port };
+      return resolvableNames(policy, subject, { ...to, isForeign: !isTrusted }, datapath.enforcement.context);
+    });
+    const isOpen = servers.every((each) => this.#accepts(each, query, isTrusted));
+    const isListed = (name: string): boolean => isResolvable(lists, name);
+    const aliasesOf = (name: string): string[] => this.#aliases.of(endpoint.key, name);
+    const isAudited = (): boolean => isOpen && (owner.audit === true || datapath.audit);
+    let domains: string[] | undefined;
+    return {
+      searchDomains: () => (domains ??= files.dnsServers.searchDomainsOf(owner.containerId)),
+      isAllowed: (name) => isOpen && (isListed(name) || aliasesOf(name).some(isListed)),
+      isAudited,
+      onAlias: (name, targets) => {
+        if (isTrusted) this.#aliases.add(endpoint.key, name, targets);
+      },
+      onAnswer: (name, addresses, ttl) => {
+        if (!isTrusted || owner.noWorld) return;
+        const aliases = aliasesOf(name);
+        const names = aliases.length === 0 || isListed(name) ? [name, ...aliases] : aliases;
+        for (const each of names) this.#learn(query, each, addresses, ttl);
+      },
+      onDenied: (name, port) =>
+        onDenied({
+          name,
+          direction: 'egress',
+          isAudited: isAudited(),
+          client: { ...port, address: client, endpoint },
+          server: { address, port: DNS_PORT, identity: servers[0]!.peer.id },
+        }),
+      onForwarded: this.#reporterOf(servers, query),
+    };
+  }
+
+  #learn({ client, endpoint, owner }: Query, name: string, addresses: string[], ttl: number): void {
+    const { learnedNames, onLimit } = this.#options;
+    const [address] = learnedNames.add(name, addresses, ttl, owner.containerId);
+    if (address !== undefined) onLimit?.({ name, address, client: { address: client, endpoint } });
+  }
+
+  /** Returns a function that reports forwarded queries. The datapath sees only the host as their client. */
+  #reporterOf(servers: readonly DnsServer[], query: Query): (name: string, port: ClientPort) => void {
+    const { onDenied, onUsed } = this.#options;
+    const { client: address, endpoint, protocol } = query;
+    const audited = servers.filter((each) => this.#isAudited(each) && !this.#isAllowedBy(each, query));
+    let isReported = false;
+    return (name, port) => {
+      if (!isReported) for (const server of servers) onUsed(endpoint, server, protocol);
+      isReported = true;
+      for (const each of audited) {
+        const [client, server] = [
+          { ...port, address, endpoint },
+          { ...each, identity: each.peer.id },
+        ];
+        onDenied({ name, direction: 'ingress', isAudited: true, client, server });
+      }
+    };
+  }
+
+  #isAudited({ container }: DnsServer): boolean {
+    return container !== undefined && (container.audit === true || this.#options.datapath.audit);
+  }
+
+  /** Whether a server accepts the client. The agent forwards queries as the host, which reaches more servers. */
+  #accepts(server: DnsServer, query: Query, isTrusted: boolean): boolean {
+    const { uplinks } = this.#options.datapath;
+    if (query.owner.noWorld && !isNeighbour(query.owner, server)) return false;
+    if (server.container === undefined) return isTrusted || !uplinks.leadsInside(server.address);
+    return this.#isAudited(server) || this.#isAllowedBy(server, query);
+  }
+
+  /** Whether the ingress policy of a container allows the client. */
+  #isAllowedBy(server: DnsServer, { owner, policy, protocol }: Query): boolean {
+    const { datapath, policyLabels } = this.#options;
+    const { peer, port, published } = server;
+    // the policy of this host lacks the rules in the labels of containers on other hosts
+    const known = new Set(policy.rules.flatMap(({ rule, isRetired }) => (isRetired ? [] : rule)));
+    const missing = policyLabels.rulesOf(peer.labels).filter((rule) => !known.has(rule));
+    const complete = missing.length === 0 ? policy : withRules(policy, missing);
+    const from = {
+      peer: { id: owner.identity, labels: owner.labels },
+      sameNetwork: isOnNetwork(owner, server),
+    };
+    return acceptsQuery(complete, peer, { ...from, protocol, port, published }, datapath.enforcement.context);
+  }
+}
+
+/** Whether a client is on the network of a server's address, and that network is not closed. */
+function isOnNetwork({ groups }: Owner, { container }: DnsServer): boolean {
+  return container !== undefined && container.network !== 0 && groups.includes(container.network);
+}
+
+/** Whether a client reaches a container over a network of both, and not through a port of the host. */
+function isNeighbour({ groups }: Owner, { container, published }: DnsServer): boolean {
+  return !published && container?.groups.some((group) => group !== 0 && groups.includes(group)) === true;
+}

@@ -1,0 +1,100 @@
+/** Replaces and protects Docker's DNS server in the network namespace of one container, as far as the container needs it. */
+import { connect } from 'node:net';
+import { monotonicClock } from '../base/index.ts';
+import {
+  admitToDockerDns,
+  connectToDockerDns,
+  DOCKER_DNS,
+  openDockerDatagrams,
+  protectDockerDns,
+  replaceDockerDns,
+} from '../datapath/index.ts';
+import type { Owner } from '../datapath/index.ts';
+import { ContainerDns } from './proxy/container.ts';
+import type { NamesOptions } from './options.ts';
+import type { DnsRules } from './rules/dns-rules.ts';
+
+const PORT = 53;
+/** Time for the answers to queries that have waited for the labels of their container. */
+const HANDOVER_MS = 5000;
+
+export interface ServingParts extends Pick<NamesOptions, 'datapath' | 'files'> {
+  dnsRules: DnsRules;
+}
+
+export interface Client {
+  sandbox: string;
+  address: string;
+  owner: Owner;
+  /** Whether it may not resolve all names. */
+  hasRules: boolean;
+  /** Whether queries that no rule allows have to wait, because its labels are not known yet. */
+  isWaiting: boolean;
+}
+
+export class ServedContainer {
+  /** Of the network namespace. */
+  readonly path: string;
+  /** The servers that Docker queries from the host; undefined while Docker has stored no server at all. */
+  servers: readonly string[] | undefined;
+  readonly #parts: ServingParts;
+  #client: Client;
+  /** Undefined if the container keeps Docker's server. */
+  #dns: ContainerDns | undefined;
+  #isProtected = false;
+  #waitedAt = -Infinity;
+
+  constructor(parts: ServingParts, path: string, client: Client) {
+    this.#parts = parts;
+    this.path = path;
+    this.#client = client;
+  }
+
+  get hasJustWaited(): boolean {
+    return monotonicClock.now() - this.#waitedAt < HANDOVER_MS;
+  }
+
+  /** Follows a change of the client or of `servers`. The sockets stay open, so no query is lost. Throws KernelError. */
+  update(client: Client): void {
+    const { servers } = this;
+    this.#client = client;
+    this.#protect(servers === undefined ? client.isWaiting : client.hasRules && servers.length > 0);
+    if (client.isWaiting) this.#waitedAt = monotonicClock.now();
+    if (servers?.length === 0 && !client.owner.noWorld) this.close();
+    else (this.#dns ??= this.#serve()).resume();
+  }
+
+  close(): void {
+    this.#dns?.close();
+    this.#dns = undefined;
+  }
+
+  #protect(isOn: boolean): void {
+    if (isOn === this.#isProtected) return;
+    if (isOn) protectDockerDns(this.path, this.#parts.datapath.object);
+    else admitToDockerDns(this.path);
+    this.#isProtected = isOn;
+  }
+
+  #serve(): ContainerDns {
+    const { datapath, dnsRules, files } = this.#parts;
+    const { agentSocket, endpoint } = datapath.object.maps;
+    const [{ path }, { address }] = [this, this.#client];
+    const groups = (): number[] => endpoint.get(address)?.groups ?? [];
+    return new ContainerDns({
+      sockets: replaceDockerDns(path, agentSocket),
+      isOfDocker: (name) => files.resolves(this.#client.owner.containerId, name),
+      isWaiting: () => this.#client.isWaiting,
+      resolve: (name) => datapath.names.resolve(name, groups()),
+      routesOf: (protocol) =>
+        (this.#client.hasRules ? (this.servers ?? []) : []).flatMap((server) => {
+          const rules = dnsRules.ofForwarded(address, server, protocol);
+          return rules === undefined ? [] : { server, rules };
+        }),
+      ...{ docker: DOCKER_DNS, port: PORT },
+      openDatagrams: () => openDockerDatagrams(path, agentSocket),
+      connect: (server) =>
+        server === DOCKER_DNS ? connectToDockerDns(path, agentSocket) : connect({ host: server, port: PORT }),
+    });
+  }
+}

@@ -1,0 +1,79 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { silentLog } from '../../base/index.ts';
+import { sketchOf } from '../../base/sketch.test-support.ts';
+import type { SpanOptions } from '../options.ts';
+import type { SharedContainer } from './containers.ts';
+import { RemoteNames } from './remote-names.ts';
+
+const GROUPS = new Map([['shop', 7]]);
+
+function container(name: string, service?: string): SharedContainer {
+  const labels = service === undefined ? [] : [`container:com.docker.compose.service=${service}`];
+  return { name, network: 'shop', identity: 300, labels, host: '192.0.2.1' };
+}
+
+function open() {
+  const map = new Map<string, string>();
+  const setContainer = ({
+    name,
+    group,
+    addresses,
+  }: {
+    name: string;
+    group: number;
+    addresses: readonly string[];
+  }) => {
+    if (addresses.length === 0) map.delete(`${group} ${name}`);
+    else map.set(`${group} ${name}`, addresses.join());
+  };
+  const { datapath } = sketchOf<SpanOptions>({ datapath: { names: { setContainer } } });
+  const absent = new Set<string>();
+  return {
+    map,
+    absent,
+    names: new RemoteNames({ datapath, log: silentLog }, (address) => absent.has(address)),
+  };
+}
+
+test('containers have their own name and that of their Compose service, in lower case', () => {
+  const { map, names } = open();
+  names.set('10.0.0.2', container('Shop-web-1', 'web'), GROUPS);
+  names.set('10.0.0.3', container('shop-web-2', 'web'), GROUPS);
+  names.set('10.0.0.4', container('web', 'web'), GROUPS);
+  assert.deepEqual(Object.fromEntries(map), {
+    '7 shop-web-1': '10.0.0.2',
+    '7 shop-web-2': '10.0.0.3',
+    '7 web': '10.0.0.2,10.0.0.3,10.0.0.4',
+  });
+});
+
+test('names follow their containers', () => {
+  const { map, names } = open();
+  names.set('10.0.0.2', container('old', 'web'), GROUPS);
+  names.set('10.0.0.3', container('other', 'web'), GROUPS);
+  names.set('10.0.0.2', container('new'), GROUPS);
+  assert.deepEqual(Object.fromEntries(map), {
+    '7 web': '10.0.0.3',
+    '7 other': '10.0.0.3',
+    '7 new': '10.0.0.2',
+  });
+  names.set('10.0.0.2', undefined, GROUPS);
+  names.set('10.0.0.3', container('other', 'web'), new Map([['shop', 8]]));
+  assert.deepEqual(Object.fromEntries(map), { '8 web': '10.0.0.3', '8 other': '10.0.0.3' });
+  names.set('10.0.0.3', container('other', 'web'), new Map());
+  assert.equal(map.size, 0);
+});
+
+test('a name resolves to a container of an unreachable host only if no other one has it', () => {
+  const { map, absent, names } = open();
+  absent.add('10.0.0.2');
+  names.set('10.0.0.2', container('db'), GROUPS);
+  assert.equal(map.get('7 db'), '10.0.0.2');
+  names.set('10.0.0.3', container('db'), GROUPS);
+  assert.equal(map.get('7 db'), '10.0.0.3,10.0.0.2');
+  absent.clear();
+  absent.add('10.0.0.3');
+  names.reorder();
+  assert.equal(map.get('7 db'), '10.0.0.2,10.0.0.3');
+});

@@ -1,0 +1,74 @@
+/** Background tasks that compare the networks and services of this host with those of the cluster. */
+import type { Subsystem, Task } from '../../base/index.ts';
+import type { NetworkSpecs } from '../../endpoint/index.ts';
+import type { IdentityAllocator } from '../../identity/index.ts';
+import type { ServiceCommands } from '../../service/index.ts';
+import type { SpanOptions } from '../options.ts';
+import { claimAddresses, claimInAdvance, confirmClaims, releaseUnused } from './claims.ts';
+import type { ClusterContainers } from '../containers/containers.ts';
+import { ClusterNetworks } from './networks.ts';
+import { ClusterServices } from './services.ts';
+
+const INTERVALS = { everyMs: 1_000, maxRetryMs: 250 };
+
+interface Options extends SpanOptions {
+  containers: ClusterContainers;
+  identities: IdentityAllocator;
+  serviceCommands: ServiceCommands;
+  networkSpecs: NetworkSpecs;
+}
+
+export function openDefinitions(
+  options: Options,
+): Required<Pick<Subsystem, 'serve' | 'close'>> & { problems: () => string[] } {
+  const { cluster, containers, networks, identities, ipam, services, serviceCommands: commands } = options;
+  const { slices, store: shared } = cluster;
+  const common = { shared, local: options.store, log: options.log };
+  const sharedNetworks: ClusterNetworks = new ClusterNetworks({
+    ...{ ...common, networks, docker: options.networkSpecs },
+    isUsedElsewhere: (network) => containers.on(network).length > 0,
+    confirm: async () => {
+      // without confirmed claims, a copy of another host publishes no containers
+      await cluster.nodes.requireUnique(options.address());
+      return confirmClaims(options, cluster);
+    },
+    claim: async () => {
+      const conflicts = await claimAddresses({ containers, slices, networks, services });
+      await claimInAdvance(cluster, { identities, ipam }, sharedNetworks.list());
+      await releaseUnused(cluster, { ipam }, sharedNetworks.list());
+      return conflicts;
+    },
+    release: (subnet) => slices.release(subnet),
+    onRemoved: (network, isEverywhere) => sharedServices.remove(network, isEverywhere),
+  });
+  const sharedServices = new ClusterServices({
+    ...common,
+    services,
+    commands,
+    networks: () =>
+      sharedNetworks.list().filter(({ subnets }) => subnets.every((subnet) => slices.of(subnet).length > 0)),
+  });
+  const kinds = Object.entries({ networks: sharedNetworks, services: sharedServices });
+  const tasks = new Map<string, Task>();
+  // with its first container, a host gets addresses for the services of a network
+  containers.beforeStart.push(() => sharedServices.compare());
+  services.onChange.add(() => {
+    tasks.get('services')?.wake();
+    containers.publishSoon();
+  });
+  networks.onChange.add(() => tasks.get('networks')?.wake());
+  return {
+    problems: () => kinds.flatMap(([, { problems }]) => problems),
+    serve: async () => {
+      for (const [kind, objects] of kinds) {
+        await objects.open(() => tasks.get(kind)?.wake());
+        const name = `compare ${kind} with the cluster`;
+        tasks.set(kind, options.supervisor.start({ ...INTERVALS, name, run: () => objects.compare() }));
+      }
+    },
+    close: async () => {
+      for (const [, objects] of kinds) objects.close();
+      await Promise.all([...tasks.values()].map((task) => task.stop()));
+    },
+  };
+}

@@ -1,0 +1,13 @@
+/**
+ * Networks, containers and services of other hosts: publishes those of this host in the shared store, and writes those of
+ * the others to the datapath.
+ * Guarantees: containers start and run while the shared store does not answer. A host publishes only its own containers.
+ */
+export type { ClusterContainers } from './containers/containers.ts';
+export { confirmClaims } from './definitions/claims.ts';
+export { openDefinitions } from './definitions/definitions.ts';
+export { removeStaleCopies } from './definitions/networks.ts';
+export type { ClusterHosts } from './hosts.ts';
+export type { SpanOptions } from './options.ts';
+export { openOutageExchange } from './outage.ts';
+export { disconnect, openTraffic } from './traffic.ts';

@@ -1,0 +1,68 @@
+/** Connects containers of this host with those of other hosts. */
+import type { Subsystem } from '../base/index.ts';
+import type { Datapath, Routing } from '../datapath/index.ts';
+import type { SpanOptions } from './options.ts';
+import { ClusterBackends } from './containers/backends.ts';
+import type { SharedBackend } from './containers/backends.ts';
+import { ClusterContainers } from './containers/containers.ts';
+import { ClusterHosts } from './hosts.ts';
+import { localAddresses } from './containers/local-addresses.ts';
+
+interface Options extends SpanOptions {
+  routing: Routing;
+  /** Whether the present policy of the cluster is in force. */
+  hasPolicy: () => boolean;
+  /** Called with the labels of containers of other hosts. */
+  onLabels: (labels: readonly string[]) => void;
+}
+
+export function openTraffic(
+  options: Options,
+): Subsystem & { containers: ClusterContainers; hosts: ClusterHosts } {
+  const { cluster, store, datapath, networks, services, address, routing, hasPolicy, onLabels, log } =
+    options;
+  const backends = new ClusterBackends({
+    ...{ services, log },
+    networks: () => {
+      const used = new Set(
+        [...datapath.endpoints.list(), ...services.definitions()].map(({ networkId }) => networkId),
+      );
+      const shared = networks.list().filter(({ id, isSpanned }) => isSpanned === true && used.has(id));
+      return new Map(shared.flatMap(({ name, id }) => (name === undefined ? [] : [[name, id] as const])));
+    },
+    isLost: (node) => cluster.nodes.isLost(node),
+  });
+  const backendOf = (containerId: string, endpoint: string): { backend?: SharedBackend } => {
+    const [declared, state] = [services.declarationOf(containerId), services.containerState(containerId)];
+    return declared === undefined || state === undefined
+      ? {}
+      : { backend: { containerId, endpoint, ...declared, state } };
+  };
+  const common = { shared: cluster.store, local: store, node: cluster.node, datapath, address };
+  const hosts = new ClusterHosts({ ...common, routing });
+  const containers = new ClusterContainers({
+    ...{ ...common, cluster, backends, backendOf, networks, hasPolicy, onLabels, log },
+    isLocal: localAddresses(options),
+  });
+  networks.onChange.add(() => containers.connect());
+  const restore = async (): Promise<void> => {
+    await datapath.overlay.open();
+    await Promise.all([hosts.restore(), containers.restore()]);
+  };
+  const serve = (): void => {
+    datapath.overlay.sweep();
+    hosts.open();
+    containers.open();
+  };
+  const close = (): void => {
+    hosts.close();
+    containers.close();
+  };
+  return { containers, hosts, restore, serve, close };
+}
+
+/** Removes the hosts and containers of a former cluster from the datapath. */
+export function disconnect({ hosts, overlay }: Datapath): Promise<void> {
+  hosts.set(new Map());
+  return overlay.shut();
+}
