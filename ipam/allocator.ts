@@ -1,0 +1,157 @@
+/** Chooses the address of a gateway, a container or a service, and adds addresses to pools that are full. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { UserError, cidrContains, parseAddress } from '../base/index.ts';
+import { ANY, NONE, UNKNOWN } from './address-block.ts';
+import type { Claims } from './address-block.ts';
+import type { AddressBook } from './address-book.ts';
+import type { AddressOwner } from './address-claims.ts';
+import { addressOf, commonRange, numberOf, rangeOf, upperHalfOf } from './address-number.ts';
+import type { NumberRange } from './address-number.ts';
+import type { IpamOptions } from './contract.ts';
+import { exhausted, unknownPool } from './pool-error.ts';
+import type { Pool } from './pool-id.ts';
+import type { PoolRegistry } from './pool-registry.ts';
+import type { SwarmReplay } from './swarm-replay.ts';
+
+/** Time after which the address of a stopped container is preferred to waiting for a further slice. */
+const GROW_MS = 1_000;
+
+type Sources = Required<Pick<IpamOptions, 'claims' | 'reclaim' | 'slices'>>;
+
+export interface AllocatorOptions {
+  book: AddressBook;
+  pools: PoolRegistry;
+  replay: SwarmReplay;
+  sources: Sources;
+}
+
+export class Allocator {
+  readonly #book: AddressBook;
+  readonly #pools: PoolRegistry;
+  readonly #replay: SwarmReplay;
+  readonly #sources: Sources;
+
+  constructor({ book, pools, replay, sources }: AllocatorOptions) {
+    this.#book = book;
+    this.#pools = pools;
+    this.#replay = replay;
+    this.#sources = sources;
+  }
+
+  /** Returns a pool. Throws UserError POOL_UNKNOWN. */
+  find(poolId: string): Pool {
+    const pool = this.#pools.find(poolId);
+    if (pool === undefined) throw unknownPool(poolId);
+    return pool;
+  }
+
+  /**
+   * Allocates the gateway: the first address of the subnet if it is free. On a shared subnet, the gateway is an address
+   * of the host and is not allocated.
+   */
+  async gateway(pool: Pool, wanted: string): Promise<string> {
+    const shared = this.#pools.isShared(pool) ? this.#pools.gatewayOf(pool) : undefined;
+    if (shared !== undefined && (wanted === '' || wanted === shared)) return shared;
+    const first = rangeOf(pool.cidr).first + 1n;
+    const isFree = this.#pools.blockOf(pool).holders(first) === undefined;
+    const named = wanted === '' && isFree ? addressOf(first) : wanted;
+    const gateway = named === '' ? await this.#next(pool, UNKNOWN) : await this.allocate(pool, named);
+    try {
+      await this.#pools.setGateway(pool, gateway);
+      return gateway;
+    } catch (error) {
+      await this.#book.free(gateway, pool.addressSpace, pool.id);
+      throw error;
+    }
+  }
+
+  /** Allocates the address `wanted`, or any if it is "". */
+  async allocate(pool: Pool, wanted: string, containerName?: string): Promise<string> {
+    if (wanted !== '') {
+      const address = this.#inside(pool, wanted);
+      if (this.#sources.slices.of(pool.cidr.text) !== undefined)
+        await this.#sources.slices.extendTo(pool.cidr.text, address);
+      return this.#allocateNamed(pool, address);
+    }
+    // A swarm manager requests addresses for tasks that have no container yet.
+    const claims =
+      pool.addressSpace === 'local' ? await this.#sources.claims(pool.cidr.text, containerName) : undefined;
+    return this.#next(pool, claims ?? UNKNOWN);
+  }
+
+  /** Allocates an address for a service. */
+  async forService(pool: Pool, owner: AddressOwner): Promise<string> {
+    const claims = (await this.#sources.claims(pool.cidr.text, owner.name)) ?? UNKNOWN;
+    const wanted = { ...claims, claimant: owner };
+    // users often assign low addresses to containers
+    let address =
+      (await this.#take(pool, wanted, [upperHalfOf(pool.range ?? pool.cidr)])) ??
+      (await this.#take(pool, wanted));
+    while (address === undefined && (await this.#grow(pool))) address = await this.#take(pool, wanted);
+    address ??= await this.#take(pool, { ...wanted, existing: NONE });
+    if (address === undefined) throw await exhausted(pool, this.#pools.blockOf(pool), this.#sources.slices);
+    return address;
+  }
+
+  async #next(pool: Pool, claims: Claims): Promise<string> {
+    let address = await this.#take(pool, claims);
+    let failure: Error | undefined;
+    const ofStopped = { configured: claims.configured, existing: NONE };
+    try {
+      address ??= await this.#takeFurther(pool, claims, ofStopped);
+    } catch (error) {
+      failure = error as Error; // a further slice needs the shared store
+    }
+    // If no other address is free, uses that of a stopped container, and at last one that a container is configured
+    // with.
+    address ??= await this.#take(pool, ofStopped);
+    if (address === undefined && failure !== undefined) throw failure;
+    address ??= await this.#take(pool, ANY);
+    while (address === undefined && (await this.#sources.reclaim(pool.cidr.text)))
+      address = await this.#take(pool, ANY);
+    if (address === undefined) throw await exhausted(pool, this.#pools.blockOf(pool), this.#sources.slices);
+    return address;
+  }
+
+  /** Takes an address that is added to a full pool, or one of `fallback` if the shared store is slow. */
+  async #takeFurther(pool: Pool, claims: Claims, fallback: Claims): Promise<string | undefined> {
+    const grown = this.#grow(pool);
+    const isShared = this.#sources.slices.of(pool.cidr.text) !== undefined;
+    const isLate = isShared && (await Promise.race([grown, sleep(GROW_MS)])) === undefined;
+    const address = isLate ? await this.#take(pool, fallback) : undefined;
+    if (address !== undefined || !(await grown)) return address;
+    return (await this.#take(pool, claims)) ?? this.#takeFurther(pool, claims, fallback);
+  }
+
+  /** Adds addresses to a full pool: a slice of its subnet, or a further subnet. */
+  #grow(pool: Pool): Promise<boolean> {
+    const subnet = pool.cidr.text;
+    return this.#sources.slices.of(subnet) === undefined
+      ? this.#pools.grow(pool)
+      : this.#sources.slices.extend(subnet, pool.range?.text);
+  }
+
+  /** Rejects with UserError POOL_UNKNOWN if the pool was released during the request. */
+  #take(pool: Pool, claims: Claims, within?: readonly NumberRange[]): Promise<string | undefined> {
+    const block = this.#pools.blockOf(this.find(pool.id));
+    const slices = this.#sources.slices
+      .of(pool.cidr.text)
+      ?.flatMap((slice) => commonRange(slice, pool.range ?? slice));
+    const ranges = slices ?? within ?? (pool.range === undefined ? block.parts : [rangeOf(pool.range)]);
+    return this.#book.take(pool, { block, ranges }, claims);
+  }
+
+  async #allocateNamed(pool: Pool, address: string): Promise<string> {
+    const block = this.#pools.blockOf(pool);
+    const holder = pool.addressSpace === 'global' ? block.holders(numberOf(address))?.global : undefined;
+    if (holder !== undefined && this.#replay.takeAddress(address, holder))
+      await this.#book.free(address, 'global', holder); // the pool of this request allocates it below
+    return this.#book.hold(block, address, pool);
+  }
+
+  #inside(pool: Pool, text: string): string {
+    const address = parseAddress(text);
+    if (this.#pools.subnetsOf(pool).some((cidr) => cidrContains(cidr, address))) return address;
+    throw new UserError('ADDRESS_OUTSIDE', `address ${address} is not inside the pool ${pool.cidr.text}`);
+  }
+}

@@ -1,0 +1,75 @@
+/** Finds pools and addresses that Docker no longer has, but has not released. */
+import type { AddressBook } from './address-book.ts';
+import type { InUse } from './contract.ts';
+import { allocationKey } from './pool-id.ts';
+import type { Pool } from './pool-id.ts';
+import type { PoolRegistry } from './pool-registry.ts';
+import { isOfService } from './service-addresses.ts';
+
+export class Leaks {
+  readonly #book: AddressBook;
+  readonly #pools: PoolRegistry;
+  /** Pools and allocations from before weir or Docker started, or whose release failed. Only these can be leaked. */
+  readonly #unconfirmed = new Set<string>();
+
+  constructor(book: AddressBook, pools: PoolRegistry) {
+    this.#book = book;
+    this.#pools = pools;
+  }
+
+  get hasUnconfirmed(): boolean {
+    return this.#unconfirmed.size > 0;
+  }
+
+  /** Lets `find` check everything that is allocated now. */
+  expect(): void {
+    for (const { id } of this.#pools.all()) this.#unconfirmed.add(id);
+    for (const { address, holders } of this.#book.held())
+      for (const poolId of Object.values(holders)) this.#unconfirmed.add(allocationKey(address, poolId));
+  }
+
+  /** Notes that Docker has an address and its pool. */
+  confirm(address: string, poolId: string): void {
+    this.#unconfirmed.delete(allocationKey(address, poolId));
+    this.#unconfirmed.delete(poolId);
+  }
+
+  confirmAll(): void {
+    this.#unconfirmed.clear();
+  }
+
+  /** Calls `release`. After a failure, `find` checks the item again, because Docker does not repeat releases. */
+  async release(what: string, release: () => Promise<unknown>): Promise<void> {
+    try {
+      await release();
+    } catch (error) {
+      this.#unconfirmed.add(what);
+      throw error;
+    }
+  }
+
+  /** Returns the unconfirmed local addresses and pools that are not in use. */
+  find(inUse: InUse): { addresses: { address: string; poolId: string }[]; pools: Pool[] } {
+    const used = new Set(inUse.addresses);
+    const gateways = new Set(this.#pools.all().map((pool) => this.#pools.gatewayOf(pool)));
+    const addresses = [...this.#book.held()].filter(({ address, holders }) => {
+      const isOld =
+        holders.local !== undefined && this.#unconfirmed.has(allocationKey(address, holders.local));
+      return isOld && !used.has(address) && !gateways.has(address) && !isOfService(this.#book, address);
+    });
+    const pools = this.#pools.all().filter((pool) => {
+      const isOld = this.#unconfirmed.has(pool.id) && pool.addressSpace === 'local';
+      return isOld && !inUse.subnets.includes(pool.cidr.text) && !this.#isUsedBySwarm(pool);
+    });
+    return {
+      addresses: addresses.map(({ address, holders }) => ({ address, poolId: holders.local! })),
+      pools,
+    };
+  }
+
+  /** Returns whether a swarm manager has allocated addresses from a shared subnet. */
+  #isUsedBySwarm(pool: Pool): boolean {
+    const holders = [...this.#pools.blockOf(pool).heldBy()];
+    return this.#pools.isShared(pool) && holders.some(([, { global }]) => global !== undefined);
+  }
+}

@@ -1,0 +1,36 @@
+/** Global pools and addresses that a swarm manager may request again, once each. */
+import type { AddressBook } from './address-book.ts';
+import { allocationKey, isSamePool } from './pool-id.ts';
+import type { Pool } from './pool-id.ts';
+import type { PoolRegistry } from './pool-registry.ts';
+
+export class SwarmReplay {
+  readonly #book: AddressBook;
+  readonly #pools: PoolRegistry;
+  readonly #replayable = new Set<string>();
+
+  constructor(book: AddressBook, pools: PoolRegistry) {
+    this.#book = book;
+    this.#pools = pools;
+  }
+
+  /** Allows one repetition of everything that is allocated now. */
+  expect(): void {
+    this.#replayable.clear();
+    for (const { id, addressSpace } of this.#pools.all())
+      if (addressSpace === 'global') this.#replayable.add(id);
+    for (const { address, holders } of this.#book.held())
+      if (holders.global !== undefined) this.#replayable.add(allocationKey(address, holders.global));
+  }
+
+  /** Returns the ID of the global pool that a swarm manager requests again. */
+  takePool(pool: Pool): string | undefined {
+    return this.#pools.all().find((other) => isSamePool(other, pool) && this.#replayable.delete(other.id))
+      ?.id;
+  }
+
+  /** Returns whether a swarm manager may request this address again. */
+  takeAddress(address: string, poolId: string): boolean {
+    return this.#replayable.delete(allocationKey(address, poolId));
+  }
+}
