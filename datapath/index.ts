@@ -24,7 +24,8 @@ export { findSandbox, SandboxRoutes, type SandboxRoutesBy } from './endpoint/san
 export { LOCAL_GSO, LOCAL_MTU } from './endpoint/local-segments.ts';
 export { Balancer } from './service/balancer.ts';
 export type { Backend, BalancedPort } from './service/balancer.ts';
-export type { PortRequest, PublishedPort, Service } from './service/services.ts';
+export type { PublishedPort, Service } from './service/port-table.ts';
+export type { PortRequest } from './service/services.ts';
 export { PolicyTooLargeError } from './policy/map.ts';
 export type { Uplink } from './uplink/choice.ts';
 export type { HostFacts, Routing, Way } from './overlay/way.ts';

@@ -1,7 +1,24 @@
 /** The published ports in memory, indexed by endpoint and by port. Each look-up takes constant time. */
 import { familyOf } from '../../base/index.ts';
 import type { HostPort } from '../../kernel/index.ts';
-import type { Service } from './services.ts';
+
+/** A port of the host that is forwarded to an endpoint. */
+export interface PublishedPort {
+  /** A small number that does not change while the port is published. */
+  id: number;
+  protocol: 'tcp' | 'udp';
+  /** 0.0.0.0 and :: stand for all addresses of the family. */
+  hostAddress: string;
+  hostPort: number;
+  /** Address of the container. */
+  address: string;
+  port: number;
+}
+
+export interface Service extends PublishedPort {
+  /** Docker's endpoint id. */
+  key: string;
+}
 
 /** A published port, and the socket that keeps other processes from binding it. */
 export interface Entry extends Service {

@@ -9,7 +9,7 @@ import { KernelError } from '../../kernel/index.ts';
 import type { HostPort } from '../../kernel/index.ts';
 import { isBalanced } from './backend-numbers.ts';
 import { ANY, isWildcard, PortTable } from './port-table.ts';
-import type { Entry } from './port-table.ts';
+import type { Entry, PublishedPort, Service } from './port-table.ts';
 
 /** A port that `docker run -p` requests. */
 export interface PortRequest {
@@ -23,19 +23,6 @@ export interface PortRequest {
   hostPortEnd: number;
 }
 
-/** A port of the host that is forwarded to an endpoint. */
-export interface PublishedPort {
-  /** A small number that does not change while the port is published. */
-  id: number;
-  protocol: 'tcp' | 'udp';
-  /** 0.0.0.0 and :: stand for all addresses of the family. */
-  hostAddress: string;
-  hostPort: number;
-  /** Address of the container. */
-  address: string;
-  port: number;
-}
-
 /** The container of an endpoint, and the endpoint's addresses. */
 export interface PortOwner {
   /** Endpoints of the same container can share published ports. */
@@ -43,11 +30,6 @@ export interface PortOwner {
   containerName: string;
   /** At most one of each family. */
   addresses: readonly string[];
-}
-
-export interface Service extends PublishedPort {
-  /** Docker's endpoint id. */
-  key: string;
 }
 
 export interface ServicesOptions {

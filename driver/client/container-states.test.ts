@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { type ContainerDetails, type ContainerState, ContainerStates } from './container-states.ts';
+import { type ContainerState, ContainerStates } from './container-states.ts';
+import type { ContainerDetails } from './docker-client.ts';
 
 const RUNNING: ContainerDetails = {
   isRunning: true,

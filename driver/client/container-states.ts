@@ -5,22 +5,10 @@
 import { constants } from 'node:os';
 import type { TaskOptions } from '../../base/index.ts';
 import { type Clock, monotonicClock } from '../../base/index.ts';
-import type { DockerClient, DockerEvent } from './docker-client.ts';
+import type { ContainerDetails, DockerClient, DockerEvent } from './docker-client.ts';
 import { withinMs } from './time-limit.ts';
 
 export type ContainerState = 'healthy' | 'starting' | 'unhealthy' | 'paused' | 'stopping';
-
-/** The fields of a container's details that matter here. */
-export interface ContainerDetails {
-  isRunning: boolean;
-  isPaused: boolean;
-  /** Result of the HEALTHCHECK; "" or "none" if there is none. */
-  health: string;
-  /** Such as "SIGQUIT" or "3"; "" for SIGTERM. */
-  stopSignal: string;
-  /** Time from the stop signal until Docker ends the container by force. */
-  stopSeconds: number;
-}
 
 export interface ContainerStatesOptions {
   docker: Pick<DockerClient, 'details'>;

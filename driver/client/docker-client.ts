@@ -11,7 +11,6 @@ import type { Readable } from 'node:stream';
 import { describeError, HostError } from '../../base/index.ts';
 import { type AddressesInUse, addressesInUse, type NetworkAddresses } from './addresses-in-use.ts';
 import type { Container, EndpointFacts } from '../../endpoint/index.ts';
-import type { ContainerDetails } from './container-states.ts';
 import { type Docker, Dockerode } from './dockerode.ts';
 import { type DockerEvent, EVENT_FILTERS, eventsOf } from './events.ts';
 import type { LabelledContainer, OwnLabels } from '../labels/own-labels.ts';
@@ -19,6 +18,18 @@ import { NetworkSpecs } from './network-specs.ts';
 import { withinMs } from './time-limit.ts';
 
 export type { DockerEvent };
+
+/** The fields of a container's details that decide its state. */
+export interface ContainerDetails {
+  isRunning: boolean;
+  isPaused: boolean;
+  /** Result of the HEALTHCHECK; "" or "none" if there is none. */
+  health: string;
+  /** Such as "SIGQUIT" or "3"; "" for SIGTERM. */
+  stopSignal: string;
+  /** Time from the stop signal until Docker ends the container by force. */
+  stopSeconds: number;
+}
 
 export interface DockerNetwork {
   id: string;
