@@ -7,4 +7,5 @@ const manifest = JSON.parse(readFileSync(new URL('../../package.json', import.me
 
 export const VERSION = manifest.version;
 /** Written by scripts/build. */
-export const COMMIT = readFileSync(new URL('../commit', import.meta.url), 'utf8').trim();
+const commit = readFileSync(new URL('../commit', import.meta.url), 'utf8').trim();
+export const BUILD = { version: VERSION, commit };

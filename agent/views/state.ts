@@ -22,7 +22,7 @@ import { ClusterCommands } from '../cluster/commands.ts';
 import { nodeFacts } from './node.ts';
 import { isAudited, labelsOfParty, networkOfParty, refusedAddress, resolvedParties } from './trace-party.ts';
 import { withBackend } from './trace-service.ts';
-import { COMMIT, VERSION } from '../version.ts';
+import { BUILD } from '../version.ts';
 
 const AUDIT_SETTING = 'policy-audit-mode';
 const NETWORK_PREFIX = `${NETWORK_LABEL}=`;
@@ -34,13 +34,7 @@ export function createState(parts: Parts, settings: api.Setting[]): AgentState {
   const clusterCommands = new ClusterCommands(parts);
   return {
     status: () => statusOf(parts),
-    version: () => ({
-      version: VERSION,
-      commit: COMMIT,
-      api: 'v1',
-      node: process.version,
-      kernel: release(),
-    }),
+    version: () => ({ ...BUILD, api: 'v1', node: process.version, kernel: release() }),
     config: () => currentSettings(parts, settings),
     setConfig: ({ policyAuditMode }) => {
       parts.datapath.audit = policyAuditMode === 'enable';

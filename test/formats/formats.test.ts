@@ -12,6 +12,7 @@ import { copyFileSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
 import { type api, silentLog } from '../../base/index.ts';
+// oxlint-disable-next-line no-restricted-imports -- index.ts exports no test support
 import { EtcdServer } from '../../kvstore/etcd/etcd-server.test-support.ts';
 import { openEtcdStore } from '../../kvstore/index.ts';
 import { call, Place } from '../kernel/place.ts';
@@ -35,8 +36,8 @@ function fixture(path: string): URL {
   return new URL(`../../../test/formats/${path}`, import.meta.url);
 }
 
-function jsonOf<T>(path: string): T {
-  return JSON.parse(readFileSync(fixture(path), 'utf8')) as T;
+function jsonOf(path: string): unknown {
+  return JSON.parse(readFileSync(fixture(path), 'utf8'));
 }
 
 async function assertRule(place: Place): Promise<void> {
@@ -86,7 +87,7 @@ test('the agent joins the etcd keys of daf25aa, and stops when they get a newer 
   await using etcd = await EtcdServer.start();
   const store = await openEtcdStore({ urls: [etcd.url], prefix: '/weir/default/', log: silentLog });
   await using _ = { [Symbol.asyncDispose]: () => store.close() };
-  const keys = jsonOf<api.ClusterBackup['entries']>('daf25aa/etcd.json');
+  const keys = jsonOf('daf25aa/etcd.json') as api.ClusterBackup['entries'];
   await store.apply(keys.map(({ key, value }) => ({ put: key, value })));
   await using place = new Place();
   const options = { ...HOST, kvstore: 'etcd', etcd: etcd.url };
@@ -99,7 +100,7 @@ test('the agent joins the etcd keys of daf25aa, and stops when they get a newer 
   for (const { key, value } of keys) assert.deepEqual((await store.get(key))?.value, value, key);
   assert.deepEqual((await store.get('format'))?.value, { version: 1 });
   const backup = await call<api.ClusterBackup>(place.api, '/v1/cluster/backup');
-  assert.deepEqual(backup, { version: 1, ...jsonOf<api.ClusterBackup>('daf25aa/backup') });
+  assert.deepEqual(backup, { version: 1, ...(jsonOf('daf25aa/backup') as api.ClusterBackup) });
 
   await store.put('format', { version: 2 });
   const { code, stderr } = await ended;
@@ -117,7 +118,7 @@ test('the agent refuses a backup of a newer format, and restores that of daf25aa
   assert.equal(code, 'STORE_VERSION');
   assert.equal(message, 'read the backup: format version 2 is not supported, only 1');
 
-  const backup = jsonOf<api.ClusterBackup>('daf25aa/backup');
+  const backup = jsonOf('daf25aa/backup') as api.ClusterBackup;
   assert.ok((await call<api.JoinToken>(place.api, path, backup)).token);
   const restored = async (): Promise<api.ClusterBackup | false> => {
     const answer = await call<api.ClusterBackup>(place.api, path).catch(() => undefined);
