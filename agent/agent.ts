@@ -118,16 +118,8 @@ export class Agent {
     const parts: Parts = {
       ...environment,
       ...state,
-      managed,
-      containers,
-      hosts,
-      monitor,
-      connections,
-      docker,
-      files,
-      runtime,
-      endpoints,
-      claimants,
+      ...{ managed, containers, hosts, monitor, connections },
+      ...{ docker, files, runtime, endpoints, claimants },
     };
     const { proxy, dockerDns } = openDns(parts);
     await this.#add('DNS', proxy);
