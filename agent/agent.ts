@@ -2,13 +2,13 @@
  * Starts the subsystems in order: each one may use those opened before it. The agent restores its state and enforces
  * policy before dockerd can connect to the plugin socket. It never waits for Docker.
  */
-import type { api } from '../base/index.ts';
+import type { api, Checks, Subsystem } from '../base/index.ts';
 import type { EarlyLoad } from '../bpf/index.ts';
 import { requireHost } from '../kernel/index.ts';
 import { enlargeMap } from './map-size.ts';
 import type { Parts } from './parts.ts';
 import { ShutdownHooks } from './shutdown-hooks.ts';
-import type { Environment, Subsystem } from './subsystem.ts';
+import type { Environment } from './subsystem.ts';
 import { openCluster, withName } from './cluster/cluster.ts';
 import { openClusterContainers, openOutages } from './cluster/span.ts';
 import { openClusterSync } from './cluster/sync.ts';
@@ -36,6 +36,7 @@ export interface AgentOptions extends Environment {
 export class Agent {
   readonly #options: AgentOptions;
   readonly #subsystems: Subsystem[] = [];
+  readonly #checks: Checks = {};
   readonly #hooks: ShutdownHooks;
 
   private constructor(options: AgentOptions) {
@@ -95,7 +96,7 @@ export class Agent {
     const { learnedNames } = await this.#add('DNS names', openNames(environment, { datapath }));
     const { policy, revisions } = await this.#add(
       'policy',
-      openPolicy(environment, { store, datapath, policyLabels }),
+      openPolicy(environment, { store, datapath, policyLabels }, later),
     );
     const labelsOf = (identity: number): string[] => labelsOfIdentity({ identities, datapath }, identity);
     const { services, serviceCommands } = await this.#add(
@@ -121,21 +122,27 @@ export class Agent {
       ...{ managed, containers, hosts, monitor, connections },
       ...{ docker, files, runtime, endpoints, claimants },
     };
+    await this.#openServers(parts);
+  }
+
+  /** Opens the subsystems that no other one uses. */
+  async #openServers(parts: Parts): Promise<void> {
     const { proxy, dockerDns } = openDns(parts);
     await this.#add('DNS', proxy);
     await this.#add('DNS in place of Docker', dockerDns);
-    await this.#add('API', openApi(environment, parts, environment.settings));
-    await this.#add("Docker's API", openDockerSocket(environment, parts));
-    await this.#add('plugin', openPlugin(environment, parts, dockerDns.prepare));
-    const { states } = await this.#add('states of services', openServiceTasks(environment, parts));
-    await this.#add('Docker events', openDockerSync(environment, { ...parts, states }));
+    await this.#add('API', openApi(parts, parts, this.#options.settings, this.#checks));
+    await this.#add("Docker's API", openDockerSocket(parts, parts));
+    await this.#add('plugin', openPlugin(parts, parts, dockerDns.prepare));
+    const { states } = await this.#add('states of services', openServiceTasks(parts, parts));
+    await this.#add('Docker events', openDockerSync(parts, { ...parts, states }));
     await this.#add('containers during outages', openOutages(parts));
-    await this.#add('cluster', openClusterSync(environment, parts));
+    await this.#add('cluster', openClusterSync(parts, parts));
   }
 
   async #add<T extends Subsystem>(name: string, opening: T | Promise<T>): Promise<T> {
     const subsystem = await opening;
     this.#subsystems.push(subsystem);
+    Object.assign(this.#checks, subsystem.status);
     this.#hooks.add(name, () => subsystem.close?.());
     return subsystem;
   }

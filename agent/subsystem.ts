@@ -2,8 +2,6 @@ import type { Log, Supervisor } from '../base/index.ts';
 import type { SizableMap } from '../bpf/index.ts';
 import type { AgentConfig } from './config/config.ts';
 
-export { backgroundTasks, type Subsystem } from '../base/index.ts';
-
 /** Available to every subsystem. */
 export interface Environment {
   config: AgentConfig;

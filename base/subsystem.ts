@@ -2,9 +2,14 @@
  * A part of the agent with a life cycle. An `open…` function creates it; then each step runs for all subsystems in
  * order.
  */
+import type { Component } from './api.gen.ts';
 import type { Supervisor, Task, TaskOptions } from './supervisor.ts';
 
+/** Functions that return the health of components, by the name of their line in `weir status`. */
+export type Checks = Record<string, () => Component | Promise<Component>>;
+
 export interface Subsystem {
+  status?: Checks;
   /** Restores the state from before a restart. Docker and users cannot connect yet. */
   restore?: () => void | Promise<void>;
   /** Starts to serve requests and to watch for changes. */

@@ -29,3 +29,4 @@ export type { PortRequest } from './service/services.ts';
 export { PolicyTooLargeError } from './policy/map.ts';
 export type { Uplink } from './uplink/choice.ts';
 export type { HostFacts, Routing, Way } from './overlay/way.ts';
+export { datapathChecks } from './status.ts';

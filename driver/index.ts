@@ -23,3 +23,4 @@ export { LabelSync } from './labels/label-sync.ts';
 export { OwnLabels } from './labels/own-labels.ts';
 export * from './socket/index.ts';
 export { DockerRuntime } from './runtime.ts';
+export { dockerStatus } from './status.ts';

@@ -34,3 +34,4 @@ export type {
   NetworkOptions,
   NetworkRequest,
 } from './requests.ts';
+export { endpointsStatus } from './status.ts';

@@ -19,3 +19,4 @@ export type {
 } from './contract.ts';
 export { Ipam } from './ipam.ts';
 export type { ClusterRange, HostRoute, RouteConflict } from './pool-registry.ts';
+export { ipamStatus } from './status.ts';

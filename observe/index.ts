@@ -15,3 +15,4 @@ export { Monitor } from './monitor/monitor.ts';
 export { hasPorts, protocolName } from './protocol.ts';
 export type { FlowSink, FlowSubscription } from './monitor/subscription.ts';
 export { WallClock } from './wall-clock.ts';
+export { monitorStatus } from './status.ts';

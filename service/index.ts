@@ -25,3 +25,4 @@ export { type RegistryOptions, ServiceRegistry } from './registry.ts';
 export type { VirtualService } from './sources/swarm-source.ts';
 export type { Definition } from './sources/definition.ts';
 export { type BackendView, type ServiceView, viewsOfLabels } from './view.ts';
+export { servicesStatus } from './status.ts';

@@ -1,10 +1,10 @@
 /** Background tasks for the certificates of a cluster that weir manages itself. */
-import type { Task } from '../../base/index.ts';
+import { backgroundTasks } from '../../base/index.ts';
+import type { Subsystem, Task } from '../../base/index.ts';
 import { recordCertificate, watchRevoked } from '../../cluster/index.ts';
 import type { Store, Watch } from '../../kvstore/index.ts';
 import type { Parts } from '../parts.ts';
-import { backgroundTasks } from '../subsystem.ts';
-import type { Environment, Subsystem } from '../subsystem.ts';
+import type { Environment } from '../subsystem.ts';
 
 const RENEW_MS = 3_600_000;
 /**

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { HostError, monotonicClock } from '../../base/index.ts';
-import type { Log } from '../../base/index.ts';
+import type { Log, Subsystem } from '../../base/index.ts';
 import {
   CERTIFICATE_FILES,
   checkFormat,
@@ -21,7 +21,7 @@ import type { Access, Certificates, Cluster } from '../../cluster/index.ts';
 import { openEtcdStore } from '../../kvstore/index.ts';
 import type { Store } from '../../kvstore/index.ts';
 import type { AgentConfig } from '../config/config.ts';
-import type { Environment, Subsystem } from '../subsystem.ts';
+import type { Environment } from '../subsystem.ts';
 
 /** Prefix of the keys in the host's own store that belong to its cluster. */
 const LOCAL = 'cluster/';

@@ -1,10 +1,11 @@
 /** Background tasks of a cluster that weir manages itself: admitting hosts, members of etcd, and certificates. */
 import type { Server } from 'node:https';
+import { backgroundTasks } from '../../base/index.ts';
+import type { Subsystem } from '../../base/index.ts';
 import { admit, isRevoked, serveJoins } from '../../cluster/index.ts';
 import { openEtcdMembership } from '../../kvstore/index.ts';
 import type { Parts } from '../parts.ts';
-import { backgroundTasks } from '../subsystem.ts';
-import type { Environment, Subsystem } from '../subsystem.ts';
+import type { Environment } from '../subsystem.ts';
 import { addressOfNode, mdnsAddresses } from '../views/node.ts';
 import { openCertificates } from './certificates.ts';
 import type { Cluster } from '../../cluster/index.ts';

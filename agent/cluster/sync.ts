@@ -1,15 +1,16 @@
 /** Watches the other hosts of the cluster, and publishes this one: its addresses, containers and networks. */
-import type { Task } from '../../base/index.ts';
+import { backgroundTasks } from '../../base/index.ts';
+import type { Subsystem, Task } from '../../base/index.ts';
 import type { Watch } from '../../kvstore/index.ts';
 import type { Parts } from '../parts.ts';
-import { backgroundTasks } from '../subsystem.ts';
-import type { Environment, Subsystem } from '../subsystem.ts';
+import type { Environment } from '../subsystem.ts';
 import { addressOfNode, nodeFacts } from '../views/node.ts';
 import type { Cluster } from '../../cluster/index.ts';
 import { openDefinitions } from '../../span/index.ts';
 import { followEviction, handleEviction, wasEvicted } from './eviction.ts';
 import { openManagedCluster } from './managed.ts';
 import { spanOptions } from './span.ts';
+import { clusterChecks } from './status.ts';
 
 const PUBLISH_MS = 1_000;
 /** Interval for retrying to apply a policy that was refused. */
@@ -18,7 +19,8 @@ const MAX_RETRY_MS = 250;
 
 export function openClusterSync(environment: Environment, parts: Parts): Subsystem {
   const { cluster, containers, hosts, policy } = parts;
-  if (cluster === undefined || containers === undefined || hosts === undefined) return {};
+  const status = clusterChecks(parts);
+  if (cluster === undefined || containers === undefined || hosts === undefined) return { status };
   const { nodes, store } = cluster;
   const definitions = openDefinitions({
     ...parts,
@@ -50,6 +52,7 @@ export function openClusterSync(environment: Environment, parts: Parts): Subsyst
   let eviction: Watch | undefined;
   let publishing: Task[] = [];
   return {
+    status,
     restore: () => void policy.share(store),
     serve: async () => {
       if (await wasEvicted(environment, store)) {
@@ -97,8 +100,9 @@ function startConfirming({ supervisor }: Environment, { confirmations, nodes }: 
     ...{ name: 'confirm changes of the cluster', run },
     ...{ everyMs: PUBLISH_MS, maxRetryMs: MAX_RETRY_MS },
   });
-  confirmations.onReport = () => task.wake();
-  policy.onChange = () => confirmations.report({ policy: policy.revision });
-  policy.onChange();
+  confirmations.onReport.add(() => task.wake());
+  const report = (): void => confirmations.report({ policy: policy.revision });
+  policy.onChange.add(report);
+  report();
   return task;
 }

@@ -1,13 +1,17 @@
 /** The policy of this host: stores it and applies it to the datapath. */
+import type { Subsystem } from '../../base/index.ts';
 import type { Parts } from '../parts.ts';
-import type { Environment, Subsystem } from '../subsystem.ts';
+import type { Environment } from '../subsystem.ts';
 import { excludedLabels } from '../views/excluded-labels.ts';
 import { PolicyRepository } from './repository.ts';
 import { PolicyRevisions } from './revisions.ts';
+import { policyStatus } from './status.ts';
 
+/** `later` returns all parts, once they are open. */
 export function openPolicy(
   { config, log }: Environment,
   { store, datapath, policyLabels }: Pick<Parts, 'store' | 'datapath' | 'policyLabels'>,
+  later: () => Parts,
 ): Subsystem & { policy: PolicyRepository; revisions: PolicyRevisions } {
   const revisions = new PolicyRevisions();
   const policy = new PolicyRepository({
@@ -35,5 +39,5 @@ export function openPolicy(
   const serve = (): void => {
     policyLabels.isRestoring = false;
   };
-  return { policy, revisions, restore, serve };
+  return { policy, revisions, status: { policy: () => policyStatus(later()) }, restore, serve };
 }

@@ -4,7 +4,7 @@
  * own store has a copy for starts without it.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { Changes, describeError, HostError, UserError } from '../../base/index.ts';
+import { Changes, describeError, HostError, Listeners, UserError } from '../../base/index.ts';
 import type { Log } from '../../base/index.ts';
 import type { Entry, Store, Watch, WatchEvent } from '../../kvstore/index.ts';
 import { deleteRules, isDeclared, mergeRules, parsePolicy, selectRules } from '../../policy/index.ts';
@@ -66,7 +66,7 @@ export class PolicyRepository {
   /** Whether this process has received the policy of the cluster. */
   isCaughtUp = false;
   /** Called when another revision is in force. */
-  onChange: () => void = () => {};
+  readonly onChange = new Listeners();
 
   constructor(options: { records: PolicyRecords; target: PolicyTarget; log?: Log }) {
     this.#records = options.records;
@@ -254,7 +254,7 @@ export class PolicyRepository {
     this.#state = state;
     this.#problem = undefined;
     this.#changes.notify();
-    this.onChange();
+    this.onChange.emit();
   }
 
   /** Never rejects. */

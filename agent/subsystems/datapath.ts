@@ -1,15 +1,16 @@
 /** The datapath in the kernel. It stays active after the agent has stopped. */
+import type { Subsystem } from '../../base/index.ts';
 import type { EarlyLoad } from '../../bpf/index.ts';
-import { Datapath } from '../../datapath/index.ts';
+import { Datapath, datapathChecks } from '../../datapath/index.ts';
 import type { Parts } from '../parts.ts';
-import type { Environment, Subsystem } from '../subsystem.ts';
+import type { Environment } from '../subsystem.ts';
 import { tunnelSources } from '../views/node.ts';
 import { clusterRanges } from '../cluster/prefixes.ts';
 import { afterPredecessor } from './predecessor.ts';
 
 /** `later` returns parts that are opened after this one. Throws HostError DATAPATH_IN_USE if another agent uses the datapath. */
 export async function openDatapath(
-  { config, log, supervisor }: Environment,
+  { config, log, supervisor, enlargedMaps }: Environment,
   { networks, ipam, cluster, policyLabels }: Pick<Parts, 'networks' | 'ipam' | 'cluster' | 'policyLabels'>,
   later: () => Pick<Parts, 'services'>,
   loading?: Promise<EarlyLoad | undefined>,
@@ -46,5 +47,6 @@ export async function openDatapath(
     });
   const datapath: Datapath = await afterPredecessor(open);
   networks.onChange.add(() => datapath.updateNetworks());
-  return { datapath, restore: () => datapath.start(), close: () => datapath.close() };
+  const status = datapathChecks(datapath, enlargedMaps);
+  return { datapath, status, restore: () => datapath.start(), close: () => datapath.close() };
 }

@@ -1,11 +1,12 @@
 /** Serves Docker's API with the ports of weir networks, unless the configuration turns it off. */
 import { lstatSync, rmdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { DockerApiProxy, isSameSocket } from '../../driver/index.ts';
 import { isListening, listenOn } from '../../base/index.ts';
+import type { Subsystem } from '../../base/index.ts';
+import { DockerApiProxy, isSameSocket } from '../../driver/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import type { Parts } from '../parts.ts';
-import type { Environment, Subsystem } from '../subsystem.ts';
+import type { Environment } from '../subsystem.ts';
 
 export function openDockerSocket(
   { config, supervisor }: Environment,

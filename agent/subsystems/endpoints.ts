@@ -1,6 +1,7 @@
 /** Endpoints of containers, and the metadata of these containers from Docker's API and files. */
 import { dirname, join } from 'node:path';
-import { monotonicClock } from '../../base/index.ts';
+import { backgroundTasks, monotonicClock } from '../../base/index.ts';
+import type { Checks, Subsystem } from '../../base/index.ts';
 import { SandboxRoutes } from '../../datapath/index.ts';
 import {
   AddressClaimants,
@@ -9,6 +10,7 @@ import {
   DockerClient,
   DockerFiles,
   dockerFolder,
+  dockerStatus,
   DockerImageFiles,
   DockerRuntime,
   LabelSync,
@@ -16,12 +18,11 @@ import {
   Reconciler,
   releaseLostAddresses,
 } from '../../driver/index.ts';
-import { Endpoints } from '../../endpoint/index.ts';
+import { Endpoints, endpointsStatus } from '../../endpoint/index.ts';
 import type { ContainerStates } from '../../driver/index.ts';
 import { LabelFilter } from '../../identity/index.ts';
 import type { Parts } from '../parts.ts';
-import { backgroundTasks } from '../subsystem.ts';
-import type { Environment, Subsystem } from '../subsystem.ts';
+import type { Environment } from '../subsystem.ts';
 
 type DockerParts = Pick<Parts, 'docker' | 'files' | 'runtime' | 'endpoints' | 'claimants'>;
 
@@ -98,7 +99,11 @@ export function openEndpoints(
     revisions.add(datapath.policyMap.generation, policy.revision, datapath.enforcement.rules);
     policyLabels.onNames.add((names) => endpoints.updateNames(names));
   };
-  return { docker, files, runtime, endpoints, claimants, restore };
+  const status: Checks = {
+    docker: () => dockerStatus(docker, config.dockerSocket),
+    endpoints: () => endpointsStatus(endpoints),
+  };
+  return { docker, files, runtime, endpoints, claimants, status, restore };
 }
 
 /** Watches Docker for container names, missing labels, and endpoints that were removed without a call to the driver. */

@@ -1,8 +1,9 @@
 /** Identities of label sets. Identities that no endpoint uses are released after some time. */
+import { backgroundTasks } from '../../base/index.ts';
+import type { Subsystem } from '../../base/index.ts';
 import { IdentityAllocator } from '../../identity/index.ts';
 import type { Parts } from '../parts.ts';
-import { backgroundTasks } from '../subsystem.ts';
-import type { Environment, Subsystem } from '../subsystem.ts';
+import type { Environment } from '../subsystem.ts';
 
 const COLLECT_MS = 60_000;
 

@@ -1,13 +1,14 @@
 /** Publishes flow events from the datapath to `weir monitor` and other subscribers of the API. */
+import { backgroundTasks } from '../../base/index.ts';
+import type { Checks, Subsystem } from '../../base/index.ts';
 import type { Datapath } from '../../datapath/index.ts';
 import { EventStream } from '../../bpf/index.ts';
 import type { RawEvent } from '../../bpf/index.ts';
 import { Netlink } from '../../kernel/index.ts';
-import { ConnectionLog, Monitor } from '../../observe/index.ts';
+import { ConnectionLog, Monitor, monitorStatus } from '../../observe/index.ts';
 import { defaultDenyOf } from '../../policy/index.ts';
 import type { Parts } from '../parts.ts';
-import { backgroundTasks } from '../subsystem.ts';
-import type { Environment, Subsystem } from '../subsystem.ts';
+import type { Environment } from '../subsystem.ts';
 import { lostEvents } from '../views/bpf.ts';
 import { flowNames } from '../views/flow-names.ts';
 import { endNamesOf } from '../views/observations.ts';
@@ -65,7 +66,8 @@ export function openMonitor(
     await stream.stop();
     netlink.close();
   };
-  return { monitor, connections, serve: tasks.serve, close };
+  const status: Checks = { monitor: () => monitorStatus(monitor, lostEvents(datapath)) };
+  return { monitor, connections, status, serve: tasks.serve, close };
 }
 
 function countLostEvents(datapath: Datapath, monitor: Monitor) {

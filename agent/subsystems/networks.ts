@@ -1,11 +1,13 @@
 /** Docker networks that use weir, with their subnets and addresses. */
 import { monotonicClock } from '../../base/index.ts';
+import type { Subsystem } from '../../base/index.ts';
 import { withinMs } from '../../driver/index.ts';
 import { Networks } from '../../endpoint/index.ts';
 import type { Ipam, IpamOptions } from '../../ipam/index.ts';
+import { ipamStatus } from '../../ipam/index.ts';
 import { Netlink } from '../../kernel/index.ts';
 import type { Parts } from '../parts.ts';
-import type { Environment, Subsystem } from '../subsystem.ts';
+import type { Environment } from '../subsystem.ts';
 import type { Cluster } from '../../cluster/index.ts';
 import { clusterRanges, hostRoutes, openIpam } from '../cluster/prefixes.ts';
 
@@ -40,7 +42,7 @@ export async function openNetworks(
       ...sources,
       ...(cluster && sharedSubnets(cluster, networks)),
     });
-    return { networks, ipam, close: () => netlink.close() };
+    return { networks, ipam, status: { ipam: () => ipamStatus(ipam) }, close: () => netlink.close() };
   } catch (error) {
     netlink.close();
     throw error;

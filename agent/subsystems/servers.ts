@@ -1,7 +1,7 @@
 /** Serves the two sockets of the agent: the API for `weir` and scripts, and the plugin socket for dockerd. */
 import { join } from 'node:path';
 import { listenOnSocket, makeSocketFolder, requireUnusedSocket, UnfinishedCalls } from '../../base/index.ts';
-import type { api, Listener } from '../../base/index.ts';
+import type { api, Checks, Listener, Subsystem } from '../../base/index.ts';
 import {
   createNetworkDriver,
   createPluginApp,
@@ -15,7 +15,7 @@ import { createApi } from '../api/api.ts';
 import { CALLS_FOLDER } from '../config/config.ts';
 import type { AgentConfig } from '../config/config.ts';
 import type { Parts } from '../parts.ts';
-import type { Environment, Subsystem } from '../subsystem.ts';
+import type { Environment } from '../subsystem.ts';
 import { createState } from '../views/state.ts';
 import { afterPredecessor } from './predecessor.ts';
 
@@ -28,8 +28,13 @@ export async function checkSockets(config: AgentConfig): Promise<void> {
   }
 }
 
-export function openApi({ config, log }: Environment, parts: Parts, settings: api.Setting[]): Subsystem {
-  const app = createApi(createState(parts, settings), { log: log.child('api') });
+export function openApi(
+  { config, log }: Environment,
+  parts: Parts,
+  settings: api.Setting[],
+  checks: Checks,
+): Subsystem {
+  const app = createApi(createState(parts, settings, checks), { log: log.child('api') });
   return listening(() => listenOnSocket(app, apiSocket(config)));
 }
 

@@ -1,9 +1,10 @@
 /** Services: their registry, and the tasks that follow the health of their backends. */
+import { backgroundTasks } from '../../base/index.ts';
+import type { Checks, Subsystem } from '../../base/index.ts';
 import { ContainerStates, readSwarmServices } from '../../driver/index.ts';
-import { checkBackends, ServiceCommands, ServiceRegistry } from '../../service/index.ts';
+import { checkBackends, ServiceCommands, ServiceRegistry, servicesStatus } from '../../service/index.ts';
 import type { Parts } from '../parts.ts';
-import { backgroundTasks } from '../subsystem.ts';
-import type { Environment, Subsystem } from '../subsystem.ts';
+import type { Environment } from '../subsystem.ts';
 
 /** Time between attempts to publish a port of the host that another process has. */
 const PUBLISH_MS = 5_000;
@@ -25,7 +26,8 @@ export function openServices(
   });
   networks.onChange.add(() => services.networksChanged());
   const serviceCommands = new ServiceCommands(services, networks);
-  return { services, serviceCommands, restore: () => services.load() };
+  const status: Checks = { services: () => servicesStatus(services, datapath) };
+  return { services, serviceCommands, status, restore: () => services.load() };
 }
 
 /** Follows containers by Docker's events, and checks backends outside of Docker. */

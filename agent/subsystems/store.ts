@@ -2,11 +2,12 @@
 import { chmodSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { HostError } from '../../base/index.ts';
+import type { Subsystem } from '../../base/index.ts';
 import { lockFolder } from '../../kernel/index.ts';
 import { openEmbeddedStore } from '../../kvstore/index.ts';
 import type { Store } from '../../kvstore/index.ts';
 import { STORE_FILE } from '../config/config.ts';
-import type { Environment, Subsystem } from '../subsystem.ts';
+import type { Environment } from '../subsystem.ts';
 import { afterPredecessor } from './predecessor.ts';
 
 /** Throws HostError STORE_LOCKED if another agent uses the state folder. */

@@ -1,7 +1,7 @@
 /** Implements the state that the API serves, in the format of openapi.yaml. */
 import { release } from 'node:os';
 import { addressBits, familyOf } from '../../base/index.ts';
-import type { api } from '../../base/index.ts';
+import type { api, Checks } from '../../base/index.ts';
 import { isCidrIdentity, NETWORK_LABEL } from '../../identity/index.ts';
 import { compile, selectRules, trace } from '../../policy/index.ts';
 import type { Rule } from '../../policy/index.ts';
@@ -28,12 +28,12 @@ const AUDIT_SETTING = 'policy-audit-mode';
 const NETWORK_PREFIX = `${NETWORK_LABEL}=`;
 
 /** Returns the API's view of a running agent. Every call reads the current state. */
-export function createState(parts: Parts, settings: api.Setting[]): AgentState {
+export function createState(parts: Parts, settings: api.Setting[], checks: Checks = {}): AgentState {
   const { policy, monitor, labelsOf } = parts;
   const named = (view: ServiceView): api.Service => namedService(view, parts.config.nodeName);
   const clusterCommands = new ClusterCommands(parts);
   return {
-    status: () => statusOf(parts),
+    status: () => statusOf(checks, parts.supervisor),
     version: () => ({ ...BUILD, api: 'v1', node: process.version, kernel: release() }),
     config: () => currentSettings(parts, settings),
     setConfig: ({ policyAuditMode }) => {

@@ -8,7 +8,30 @@ import type { Routing, Way } from '../../datapath/index.ts';
 import type { EndpointState } from '../../endpoint/index.ts';
 import { partsOf } from '../parts.test-support.ts';
 import type { Parts } from '../parts.ts';
-import { statusOf } from './status.ts';
+import { dockerStatus } from '../../driver/index.ts';
+import { datapathChecks } from '../../datapath/index.ts';
+import { endpointsStatus } from '../../endpoint/index.ts';
+import { ipamStatus } from '../../ipam/index.ts';
+import { monitorStatus } from '../../observe/index.ts';
+import { servicesStatus } from '../../service/index.ts';
+import { clusterChecks } from '../cluster/status.ts';
+import { policyStatus } from '../policy/status.ts';
+import { lostEvents } from './bpf.ts';
+import { statusOf as collect } from './status.ts';
+
+function statusOf(all: Parts) {
+  const checks = {
+    ...clusterChecks(all),
+    ...datapathChecks(all.datapath, all.enlargedMaps),
+    docker: () => dockerStatus(all.docker, all.config.dockerSocket),
+    endpoints: () => endpointsStatus(all.endpoints),
+    ipam: () => ipamStatus(all.ipam),
+    monitor: () => monitorStatus(all.monitor, lostEvents(all.datapath)),
+    policy: () => policyStatus(all),
+    services: () => servicesStatus(all.services, all.datapath),
+  };
+  return collect(checks, all.supervisor);
+}
 
 const UPLINK = { ifindex: 2, name: 'eth0', mtu: 1500, ipv4: '192.0.2.7', ipv6: '2001:db8::7' };
 const POOL = { cidr: '10.210.0.0/24', allocated: 3, capacity: 254, isFull: false };

@@ -4,7 +4,7 @@
  * hosts.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Changes, monotonicClock } from '../../base/index.ts';
+import { Changes, Listeners, monotonicClock } from '../../base/index.ts';
 import type { Entry, Store, Watch, WatchEvent } from '../../kvstore/index.ts';
 
 /** What is in force on a host. */
@@ -53,7 +53,7 @@ export class Confirmations {
   #waiting = 0;
   #watch: Watch | undefined;
   /** Called when `publish` has something to write. */
-  onReport: () => void = () => {};
+  readonly onReport = new Listeners();
 
   constructor(options: ConfirmationsOptions) {
     this.#options = options;
@@ -64,7 +64,7 @@ export class Confirmations {
     const own = { ...this.#own, ...change };
     if (own.containers === this.#own.containers && own.policy === this.#own.policy) return;
     this.#own = own;
-    this.onReport();
+    this.onReport.emit();
   }
 
   /**

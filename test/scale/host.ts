@@ -2,10 +2,11 @@
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { silentLog, Supervisor } from '../../base/index.ts';
+import type { Subsystem } from '../../base/index.ts';
 import { loadConfig } from '../../agent/config/config.ts';
 import { partsOf } from '../../agent/parts.test-support.ts';
 import type { Parts } from '../../agent/parts.ts';
-import type { Environment, Subsystem } from '../../agent/subsystem.ts';
+import type { Environment } from '../../agent/subsystem.ts';
 import { openCluster, repeated } from '../../agent/cluster/cluster.ts';
 import { openClusterSync } from '../../agent/cluster/sync.ts';
 import { openClusterContainers } from '../../agent/cluster/span.ts';
@@ -59,7 +60,9 @@ export class SimulatedHost {
       context: { mode: 'default', groupOf: (name) => networks.groupOf(name) ?? 0 },
     });
     const policyLabels = new PolicyLabels(environment.config, networks, environment.log);
-    const { policy, revisions } = await add(openPolicy(environment, { store, datapath, policyLabels }));
+    const { policy, revisions } = await add(
+      openPolicy(environment, { store, datapath, policyLabels }, (): Parts => parts),
+    );
     const addRevision = revisions.add.bind(revisions);
     revisions.add = (generation, revision, rules) => {
       addRevision(generation, revision, rules);

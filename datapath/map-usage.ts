@@ -1,7 +1,7 @@
 /** Usage of the datapath's maps. */
-import { SIZABLE } from '../../bpf/index.ts';
-import type { SizableMap } from '../../bpf/index.ts';
-import type { Datapath } from '../../datapath/index.ts';
+import { SIZABLE } from '../bpf/index.ts';
+import type { SizableMap } from '../bpf/index.ts';
+import type { Datapath } from './datapath.ts';
 
 export interface MapUsage {
   name: SizableMap;

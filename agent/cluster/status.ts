@@ -1,0 +1,56 @@
+/** The lines of `weir status` about this host and its stores. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { describeError } from '../../base/index.ts';
+import type { api, Checks } from '../../base/index.ts';
+import type { Parts } from '../parts.ts';
+import { addressOfNode } from '../views/node.ts';
+
+/** Timeout for etcd's answer. */
+const PING_MS = 1_000;
+
+export function clusterChecks(parts: Parts): Checks {
+  return { node: () => node(parts), kvstore: () => kvstore(parts) };
+}
+
+/** Hosts with different settings, or on different segments, use the tunnel. */
+function node(parts: Parts): api.Component {
+  const { nodeName, routing } = parts.config;
+  const address = addressOfNode(parts) ?? 'no address';
+  const tunnels = [...parts.datapath.hosts.list()].flatMap(([name, { reason }]) =>
+    reason === undefined ? [] : `${name} (${reason})`,
+  );
+  const native = routing === 'native' ? ['native routing'] : [];
+  const warnings = tunnels.length > 0 ? [`VXLAN is used to ${tunnels.join(', ')}`] : [];
+  return {
+    state: tunnels.length > 0 ? 'warning' : 'ok',
+    message: [nodeName, address, ...native, ...warnings].join(', '),
+  };
+}
+
+/** While the disk cannot be written, traffic and policy enforcement continue, but changes are rejected. */
+async function kvstore({ store, cluster, containers }: Parts): Promise<api.Component> {
+  try {
+    await store.probe();
+  } catch (error) {
+    return { state: 'failure', message: describeError(error) };
+  }
+  if (cluster === undefined) return { state: 'ok', message: 'embedded, this host only' };
+  const hosts = `${cluster.nodes.list().length} hosts in cluster ${cluster.name}`;
+  try {
+    const isLate = sleep(PING_MS, true, { ref: false });
+    if ((await Promise.race([cluster.store.probe(), isLate])) === true)
+      throw new Error('etcd does not answer');
+    const problems = cluster.problems();
+    return {
+      state: problems.length > 0 ? 'warning' : 'ok',
+      message: [`etcd at ${cluster.urls.join(', ')}`, hosts, ...problems].join(', '),
+      details: { unconfirmedStarts: containers?.announcements.unconfirmed ?? 0 },
+    };
+  } catch (error) {
+    const reason = describeError(error).replace(/ \(.*/, '');
+    return {
+      state: 'warning',
+      message: `${reason}: the policy stays in force, but cannot be changed; start most hosts with etcd, see \`weir cluster status\``,
+    };
+  }
+}

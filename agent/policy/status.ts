@@ -1,0 +1,35 @@
+import type { api } from '../../base/index.ts';
+import type { Parts } from '../parts.ts';
+import { excludedLabels } from '../views/excluded-labels.ts';
+
+export function policyStatus(parts: Parts): api.Component {
+  const { policy, config } = parts;
+  const message = `revision ${policy.revision}, ${policy.rules.length} rules, mode ${config.policyMode}`;
+  const excluded = excludedLabels(policy.rules, config.labels);
+  const warnings = [
+    policy.problem,
+    parts.policyLabels.problem,
+    excluded,
+    unprotected(parts),
+    refusedNames(parts),
+  ].filter((warning) => warning !== undefined);
+  return { state: warnings.length > 0 ? 'warning' : 'ok', message: [message, ...warnings].join('; ') };
+}
+
+/** Warns about rules in labels of containers that can bypass them through another network. */
+function unprotected({ files, networks, config }: Parts): string | undefined {
+  if (config.policyLabels === 'off') return undefined;
+  const names = files.unprotected((id) => networks.find(id) !== undefined);
+  if (names.length === 0) return undefined;
+  return `rules in labels do not apply on networks of other drivers: disconnect ${names.join(', ')} from them`;
+}
+
+/** Warns about addresses of allowed DNS names that a limit keeps unreachable. */
+function refusedNames({ learnedNames, endpoints }: Parts): string | undefined {
+  const refused = learnedNames.refused();
+  const last = refused.at(-1);
+  if (last === undefined) return undefined;
+  const container = endpoints.list().find(({ containerId }) => containerId === last.container)?.containerName;
+  const others = refused.length > 1 ? ` and ${refused.length - 1} other names` : '';
+  return `${container ?? 'a container'} cannot reach new addresses of ${last.name}${others}: ${last.reason}`;
+}

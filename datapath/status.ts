@@ -1,0 +1,77 @@
+/** The datapath's lines of `weir status`. */
+import type { api, Checks } from '../base/index.ts';
+import type { SizableMap } from '../bpf/index.ts';
+import type { Datapath } from './datapath.ts';
+import { mapUsageOf } from './map-usage.ts';
+
+/** Warns before the policy map is full, because a policy that does not fit is rejected. */
+const NEARLY_FULL = 0.8;
+/** Share of a map's entries from which on its usage is a warning. */
+const HIGH_USAGE = 0.9;
+
+/** `enlargedMaps` are larger than configured. */
+export function datapathChecks(datapath: Datapath, enlargedMaps: readonly SizableMap[] = []): Checks {
+  return {
+    datapath: () => programs(datapath),
+    maps: () => maps(datapath, enlargedMaps),
+    uplink: () => uplink(datapath),
+    firewall: () => firewall(datapath),
+  };
+}
+
+function programs(datapath: Datapath): api.Component {
+  const { generation, size, capacity } = datapath.policyMap;
+  const warnings = datapath.problems.list();
+  if (size > capacity * NEARLY_FULL) warnings.push(`policy uses ${size} of ${capacity} entries`);
+  const attached = `programs attached to ${datapath.endpoints.list().length} endpoints`;
+  const segments = datapath.localSegments ? ['large TCP segments between containers'] : [];
+  return {
+    state: warnings.length > 0 ? 'warning' : 'ok',
+    message: [attached, ...segments, ...warnings].join(', '),
+    details: { generation, policyEntries: size, policyCapacity: capacity },
+  };
+}
+
+/** When a map for connections is full, it evicts the least recently used entry. All other maps reject new entries. */
+function maps(datapath: Datapath, enlargedMaps: readonly SizableMap[]): api.Component {
+  const usage = mapUsageOf(datapath);
+  const nearlyFull = usage.filter(({ used, size }) => used >= size * HIGH_USAGE);
+  const details = Object.fromEntries(usage.map(({ name, used, size }) => [name, `${used}/${size}`]));
+  const names = nearlyFull.map(({ name, used, size }) => `${name} ${used}/${size}`).join(', ');
+  const warnings = usage
+    .filter(({ name }) => enlargedMaps.includes(name))
+    .map(({ name, size }) => `${name} is larger than configured: set --bpf-map-size ${name}=${size}`);
+  if (nearlyFull.length > 0) warnings.unshift(`${names}: enlarge with --bpf-map-size`);
+  if (warnings.length === 0) return { state: 'ok', message: 'none is nearly full', details };
+  return { state: 'warning', message: warnings.join('; '), details };
+}
+
+function uplink(datapath: Datapath): api.Component {
+  const found = datapath.uplinks.current;
+  if (found.length === 0)
+    return { state: 'warning', message: 'none: containers cannot reach other hosts; set one with --uplink' };
+  const names = found.map(({ name, ipv4, ipv6, mtu }) => {
+    const addresses = [ipv4, ipv6].filter(Boolean).join(', ');
+    return `${name} (${addresses || 'no address'}, MTU ${mtu})`;
+  });
+  return {
+    state: found.some(({ ipv4, ipv6 }) => (ipv4 ?? ipv6) !== undefined) ? 'ok' : 'warning',
+    message: names.join(', '),
+  };
+}
+
+function firewall(datapath: Datapath): api.Component {
+  if (datapath.isLeftOpen()) {
+    const fix = 'unless it is meant to be a router, run `iptables -P FORWARD DROP` or reboot';
+    return {
+      state: 'warning',
+      message: `the previous version of weir may have made this host forward all packets: ${fix}`,
+    };
+  }
+  const bypassed = datapath.uplinks.bypassedRules();
+  if (bypassed.length === 0) return { state: 'ok', message: 'the host has no rules for forwarded traffic' };
+  return {
+    state: 'warning',
+    message: `traffic of weir networks bypasses the host's ${bypassed.join(', ')}: restrict containers with weir's policy (docs/host.md)`,
+  };
+}

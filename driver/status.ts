@@ -1,0 +1,17 @@
+import type { api } from '../base/index.ts';
+import type { DockerClient } from './client/docker-client.ts';
+import { withinMs } from './client/time-limit.ts';
+
+/** Timeout for Docker's answer, which usually takes a few milliseconds. */
+const PING_MS = 1_000;
+export async function dockerStatus(docker: DockerClient, socket: string): Promise<api.Component> {
+  try {
+    await withinMs(PING_MS, (signal) => docker.networks(signal));
+    return { state: 'ok', message: `connected to ${socket}` };
+  } catch {
+    return {
+      state: 'warning',
+      message: `cannot connect to ${socket}: existing containers keep working, new ones wait for their labels`,
+    };
+  }
+}

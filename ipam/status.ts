@@ -1,0 +1,15 @@
+import type { api } from '../base/index.ts';
+import type { Ipam } from './ipam.ts';
+
+export function ipamStatus(ipam: Ipam): api.Component {
+  const pools = ipam.list();
+  const used = pools.reduce((sum, { allocated }) => sum + allocated, 0);
+  const warnings = [
+    ...ipam.conflicts().map(({ subnet, route }) => `${subnet} overlaps the host's route to ${route}`),
+    ...pools.filter(({ isFull }) => isFull).map(({ cidr }) => `${cidr} is full`),
+  ];
+  return {
+    state: warnings.length > 0 ? 'warning' : 'ok',
+    message: [`${used} addresses of ${pools.length} subnets in use`, ...warnings].join('; '),
+  };
+}
