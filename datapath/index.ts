@@ -20,7 +20,7 @@ export * from './proxy/docker-dns.ts';
 export { Names, type ServiceName } from './service/names.ts';
 export { releasePorts } from './service/reserved-ports.ts';
 export type { PortRange } from './service/reserved-ports.ts';
-export { findSandbox, SandboxRoutes, type SandboxRoutesBy } from './endpoint/sandbox-routes.ts';
+export { SandboxRoutes, type SandboxRoutesBy } from './endpoint/sandbox-routes.ts';
 export { LOCAL_GSO, LOCAL_MTU } from './endpoint/local-segments.ts';
 export { Balancer } from './service/balancer.ts';
 export type { Backend, BalancedPort } from './service/balancer.ts';

@@ -20,7 +20,7 @@ export * from './host/accepted-socket.ts';
 export * from './host/descriptor-store.ts';
 export { lockFolder } from './host/folder-lock.ts';
 export { holdPort } from './host/held-port.ts';
-export type { HostPort } from './host/held-port.ts';
+export type { HostPort } from './host/port-user.ts';
 export { requireBpffs, requireHost } from './host/host.ts';
 export { endConnections } from './netlink/connection.ts';
 export type { AddressOptions, InterfaceAddress, Scope } from './netlink/interface-address.ts';

@@ -2,7 +2,7 @@
  * Handles DNS queries that the datapath does not answer itself: names of services and containers over TCP, and all queries
  * of containers with DNS rules.
  */
-import { DnsRedirect, findSandbox } from '../datapath/index.ts';
+import { DnsRedirect } from '../datapath/index.ts';
 import type { FlowEvent } from '../observe/index.ts';
 import { backgroundTasks, BugError } from '../base/index.ts';
 import type { Subsystem } from '../base/index.ts';
@@ -27,7 +27,7 @@ interface Options extends NamesOptions, Pick<DnsRulesOptions, 'learnedNames' | '
  * While it is not running, queries go directly to the DNS server, and those of containers with DNS rules are dropped.
  */
 export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules } {
-  const { datapath, endpoints, publish, sandboxes, supervisor } = options;
+  const { datapath, endpoints, publish, runtime, supervisor } = options;
   const { names, object } = datapath;
   let redirect: DnsRedirect | undefined;
   const rules = new DnsRules({
@@ -52,7 +52,7 @@ export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules
     },
     connect: (client, server) => {
       const sandbox = endpoints.sandboxOf(client);
-      const path = sandbox === undefined ? undefined : findSandbox(sandboxes, sandbox);
+      const path = sandbox === undefined ? undefined : runtime.namespaceOf(sandbox);
       return path === undefined ? undefined : redirect?.connect(path, client, server);
     },
     redirect: (client, isOn) => redirect?.set(client, isOn),

@@ -6,7 +6,7 @@
  * All other containers keep Docker's server.
  */
 import type { Subsystem, Task } from '../base/index.ts';
-import { admitToDockerDns, findSandbox } from '../datapath/index.ts';
+import { admitToDockerDns } from '../datapath/index.ts';
 import type { Owner } from '../datapath/index.ts';
 import { RESERVED } from '../identity/index.ts';
 import { KernelError } from '../kernel/index.ts';
@@ -60,7 +60,7 @@ class DockerDns {
 
   /** Containers without rules reach Docker again, also if an earlier process has restricted them. */
   #admitOthers(clients: Client[]): void {
-    const { datapath, endpoints, sandboxes } = this.#options;
+    const { datapath, endpoints, runtime } = this.#options;
     const restricted = new Set(clients.map(({ sandbox }) => sandbox));
     this.#restricted ??= new Set(
       datapath.endpoints
@@ -68,7 +68,7 @@ class DockerDns {
         .flatMap(({ addresses: [address = ''] }) => endpoints.sandboxOf(address) ?? []),
     );
     for (const sandbox of this.#restricted) {
-      const path = restricted.has(sandbox) ? undefined : findSandbox(sandboxes, sandbox);
+      const path = restricted.has(sandbox) ? undefined : runtime.namespaceOf(sandbox);
       if (path !== undefined) admitToDockerDns(path);
     }
     this.#restricted = restricted;
@@ -136,7 +136,7 @@ class DockerDns {
   }
 
   #find(client: Client): ServedContainer | undefined {
-    const path = findSandbox(this.#options.sandboxes, client.sandbox);
+    const path = this.#options.runtime.namespaceOf(client.sandbox);
     return path === undefined ? undefined : new ServedContainer(this.#options, path, client);
   }
 

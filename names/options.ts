@@ -1,14 +1,11 @@
 /** What the DNS servers of this folder need from the rest of the agent. */
 import type { Supervisor } from '../base/index.ts';
 import type { Datapath } from '../datapath/index.ts';
-import type { Endpoints } from '../endpoint/index.ts';
+import type { Endpoints, Runtime } from '../endpoint/index.ts';
 
-/** The DNS configuration that the container runtime gives to containers. */
+/** The DNS server that the container runtime has in each container. */
 export interface Resolvers {
   dnsServers: {
-    /** Returns the DNS servers of a container. */
-    of(containerId: string): string[];
-    searchDomainsOf(containerId: string): string[];
     /** Returns the servers that the runtime queries from the host for a container; undefined while it starts. */
     hostServersOf(sandbox: string, containerId: string): readonly string[] | undefined;
     /** Whether a container has started without any server. */
@@ -22,7 +19,6 @@ export interface NamesOptions {
   datapath: Datapath;
   endpoints: Pick<Endpoints, 'isMixed' | 'sandboxOf'>;
   files: Resolvers;
-  /** Folder of the network namespaces of containers. */
-  sandboxes: string;
+  runtime: Runtime;
   supervisor: Supervisor;
 }

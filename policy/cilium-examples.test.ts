@@ -9,7 +9,8 @@ import { UserError } from '../base/index.ts';
 import { compile } from './resolve/compile.ts';
 import type { PolicyContext } from './resolve/isolation.ts';
 import { parsePolicy } from './parse/parse.ts';
-import { type TracePort, trace } from './trace/trace.ts';
+import type { TracePort } from './trace/query.ts';
+import { trace } from './trace/trace.ts';
 
 const GROUPS: Record<string, number> = { ns1: 2, ns2: 3, 'kube-system': 4 };
 const CONTEXT: PolicyContext = { mode: 'default', groupOf: (network) => GROUPS[network] ?? 0 };

@@ -4,7 +4,8 @@ import test from 'node:test';
 import { compile } from './resolve/compile.ts';
 import type { PolicyContext } from './resolve/isolation.ts';
 import { parsePolicy } from './parse/parse.ts';
-import { type TracePort, trace } from './trace/trace.ts';
+import type { TracePort } from './trace/query.ts';
+import { trace } from './trace/trace.ts';
 
 const FOLDER = new URL('../../examples/', import.meta.url);
 const FILES = readdirSync(new URL('policies/', FOLDER)).filter((name) => !name.endsWith('.md'));

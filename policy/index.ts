@@ -45,5 +45,6 @@ export { type RuleReport, containerNamesIn, labelKeysOf, reportRules } from './r
 export type { HostState } from './report/rule-warning.ts';
 export type { Rule } from './rule.ts';
 export { defaultDenyOf } from './trace/default-deny.ts';
-export { type TracePort, type TraceQuery, type TraceResult, trace } from './trace/trace.ts';
+export type { TracePort, TraceQuery, TraceResult } from './trace/query.ts';
+export { trace } from './trace/trace.ts';
 export { PolicyComparison, type VerdictChange } from './trace/verdict-change.ts';

@@ -6,7 +6,8 @@ import type { Server } from 'node:net';
 import { backgroundTasks, describeError, KeyedLock, monotonicClock } from '../base/index.ts';
 import type { Subsystem } from '../base/index.ts';
 import { PEER_CHANNEL_PORT as PORT, PeerChannel } from '../cluster/index.ts';
-import type { ClusterContainers, SharedContainer } from './containers/containers.ts';
+import type { ClusterContainers } from './containers/containers.ts';
+import type { SharedContainer } from './containers/shared-container.ts';
 import type { ClusterHosts } from './hosts.ts';
 import type { SpanOptions } from './options.ts';
 

@@ -3,7 +3,7 @@ import type { Subsystem } from '../base/index.ts';
 import type { Datapath, Routing } from '../datapath/index.ts';
 import type { SpanOptions } from './options.ts';
 import { ClusterBackends } from './containers/backends.ts';
-import type { SharedBackend } from './containers/backends.ts';
+import type { SharedBackend } from './containers/shared-container.ts';
 import { ClusterContainers } from './containers/containers.ts';
 import { ClusterHosts } from './hosts.ts';
 import { localAddresses } from './containers/local-addresses.ts';

@@ -43,33 +43,15 @@ function openDocker(
   };
 }
 
-export function openEndpoints(
-  { config, log }: Environment,
-  {
-    store,
-    networks,
-    ipam,
-    identities,
-    datapath,
-    policy,
-    revisions,
-    services,
-    containers,
-    policyLabels,
-  }: Pick<
-    Parts,
-    | 'store'
-    | 'networks'
-    | 'ipam'
-    | 'identities'
-    | 'datapath'
-    | 'policy'
-    | 'revisions'
-    | 'services'
-    | 'containers'
-    | 'policyLabels'
-  >,
-): Subsystem & DockerParts {
+type Used = Pick<
+  Parts,
+  'store' | 'networks' | 'ipam' | 'identities' | 'datapath' | 'services' | 'containers'
+> &
+  Pick<Parts, 'policy' | 'revisions' | 'policyLabels'>;
+
+export function openEndpoints({ config, log }: Environment, parts: Used): Subsystem & DockerParts {
+  const { store, networks, ipam, identities, datapath, services, containers } = parts;
+  const { policy, revisions, policyLabels } = parts;
   const { docker, files } = openDocker({ config, log }, store);
   if (containers !== undefined) containers.own.aliasesOf = (id, network) => files.aliasesOf(id, network);
   const namespaces = join(dirname(config.dockerSocket), 'docker/netns');

@@ -1,5 +1,5 @@
 /** Connects DNS for containers with the monitor and with suggestions for rules. */
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import type { Subsystem } from '../../base/index.ts';
 import { openDnsProxy, openDockerDns, openLearnedNames } from '../../names/index.ts';
 import { NAMES_FILE } from '../config/config.ts';
@@ -17,11 +17,10 @@ export function openNames(
 }
 
 export function openDns(parts: Parts): { proxy: Subsystem; dockerDns: Subsystem & { prepare: () => void } } {
-  const { config, connections, datapath, monitor, revisions } = parts;
-  const options = { ...parts, sandboxes: join(dirname(config.dockerSocket), 'docker/netns') };
+  const { connections, datapath, monitor, revisions } = parts;
   const names = endNamesOf(parts);
   const proxy = openDnsProxy({
-    ...options,
+    ...parts,
     publish: (event) => {
       if (monitor.subscribers === 0) return;
       const revision = revisions.revisionOf(datapath.object.maps.config.get(0)?.generation ?? 0);
@@ -33,5 +32,5 @@ export function openDns(parts: Parts): { proxy: Subsystem; dockerDns: Subsystem 
         connections.store(client.endpointId, { ...ends, protocol, port, lastSeen: Date.now() });
     },
   });
-  return { proxy, dockerDns: openDockerDns({ ...options, dnsRules: proxy.dnsRules }) };
+  return { proxy, dockerDns: openDockerDns({ ...parts, dnsRules: proxy.dnsRules }) };
 }

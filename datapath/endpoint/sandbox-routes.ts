@@ -2,8 +2,6 @@
  * Manages routes inside running containers. Docker only sets static routes when a container joins a network, and
  * cannot change them later.
  */
-import { existsSync } from 'node:fs';
-import { basename, join } from 'node:path';
 import { addressBits, cidrContains, familyOf, parseCidr } from '../../base/index.ts';
 import { Netlink, TABLE } from '../../kernel/index.ts';
 import type { Link } from '../../kernel/index.ts';
@@ -22,14 +20,6 @@ export interface SandboxRoutesBy {
   /** Next hop. Without it, the destinations are on-link. */
   gateway?: string;
   destinations: string[];
-}
-
-/**
- * Returns the path of a container's network namespace, or undefined if it does not exist. `folder` contains Docker's
- * network namespaces, if they are not at the path that Docker reports.
- */
-export function findSandbox(folder: string, sandbox: string): string | undefined {
-  return [sandbox, join(folder, basename(sandbox))].find((path) => existsSync(path));
 }
 
 export class SandboxRoutes {

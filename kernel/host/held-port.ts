@@ -6,7 +6,7 @@ import { familyOf } from '../../base/index.ts';
 import { closeSync } from 'node:fs';
 import { ERRNO, KernelError } from '../failure.ts';
 import { lastErrno, libc } from '../ebpf/libbpf.ts';
-import { isPortUsed } from './port-user.ts';
+import { type HostPort, isPortUsed } from './port-user.ts';
 import {
   AF_INET,
   AF_INET6,
@@ -18,14 +18,6 @@ import {
 } from '../netlink/socket-address.ts';
 
 /** A port of the host. `address` is an address of the host, or 0.0.0.0 or :: for all addresses of a family. */
-export interface HostPort {
-  address: string;
-  port: number;
-  protocol: 'tcp' | 'udp';
-  /** With 0.0.0.0: also for all IPv6 addresses. */
-  hasBothFamilies?: boolean;
-}
-
 const SO_REUSEADDR = 2;
 const IPPROTO_IPV6 = 41;
 const IPV6_V6ONLY = 26;

@@ -1,6 +1,13 @@
 /** Finds the process that uses a port of the host, through procfs. */
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
-import type { HostPort } from './held-port.ts';
+
+export interface HostPort {
+  address: string;
+  port: number;
+  protocol: 'tcp' | 'udp';
+  /** With 0.0.0.0: also for all IPv6 addresses. */
+  hasBothFamilies?: boolean;
+}
 
 const TIME_WAIT = '06';
 

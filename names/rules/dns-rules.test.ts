@@ -59,7 +59,7 @@ function rig({ rule, ingress, noWorld, audit }: Setup) {
       uplinks: { leadsInside: () => false },
       enforcement: { ranges: [], context: { mode: 'default', groupOf: () => 1 } },
     },
-    files: { dnsServers: { of: () => [...SERVERS, OUTSIDE] } },
+    runtime: { dnsServersOf: () => [...SERVERS, OUTSIDE] },
     policyLabels: { rulesOf: (each) => declared.of(each) },
   });
   Object.assign(parts.datapath.enforcement, { compiled: compile(parsePolicy(text, 'test')) });

@@ -4,8 +4,7 @@ import type { Datapath, Endpoint, Owner } from '../../datapath/index.ts';
 import { acceptsQuery, isResolvable, resolvableNames, withRules } from '../../policy/index.ts';
 import type { CompiledPolicy } from '../../policy/index.ts';
 import type { ClientPort, NameRules } from '../proxy/name-rules.ts';
-import type { PolicyLabels } from '../../endpoint/index.ts';
-import type { Resolvers } from '../options.ts';
+import type { PolicyLabels, Runtime } from '../../endpoint/index.ts';
 import { Aliases } from './aliases.ts';
 import type { DeniedQuery, RefusedAnswer } from './denied-query.ts';
 import { type DnsServer, serversAt } from './dns-server.ts';
@@ -18,7 +17,7 @@ const MAX_AGE_MS = 1000;
 
 export interface DnsRulesOptions {
   datapath: Datapath;
-  files: Pick<Resolvers, 'dnsServers'>;
+  runtime: Pick<Runtime, 'dnsServersOf' | 'searchDomainsOf'>;
   learnedNames: LearnedNames;
   policyLabels: Pick<PolicyLabels, 'rulesOf'>;
   /** Called for each query that is not allowed. */
@@ -97,8 +96,8 @@ export class DnsRules {
 
   #resolve(query: Query): NameRules {
     const { client, endpoint, owner, policy, protocol, server } = query;
-    const { datapath, files, onDenied } = this.#options;
-    const isTrusted = query.isOfDocker || files.dnsServers.of(owner.containerId).includes(server);
+    const { datapath, runtime, onDenied } = this.#options;
+    const isTrusted = query.isOfDocker || runtime.dnsServersOf(owner.containerId).includes(server);
     const [address = ''] = server.split('%'); // of a link-local address, without its device
     // any backend of a service can get the query, so the rules must allow all
     const servers = serversAt(datapath, address, protocol);
@@ -113,7 +112,7 @@ export class DnsRules {
     const isAudited = (): boolean => isOpen && (owner.audit === true || datapath.audit);
     let domains: string[] | undefined;
     return {
-      searchDomains: () => (domains ??= files.dnsServers.searchDomainsOf(owner.containerId)),
+      searchDomains: () => (domains ??= [...runtime.searchDomainsOf(owner.containerId)]),
       isAllowed: (name) => isOpen && (isListed(name) || aliasesOf(name).some(isListed)),
       isAudited,
       onAlias: (name, targets) => {

@@ -6,7 +6,8 @@ import { compile } from '../resolve/compile.ts';
 import type { PolicyContext } from '../resolve/isolation.ts';
 import * as kubernetes from './network-policy-model.test-support.ts';
 import { parsePolicy } from './parse.ts';
-import { type TraceQuery, trace } from '../trace/trace.ts';
+import type { TraceQuery } from '../trace/query.ts';
+import { trace } from '../trace/trace.ts';
 
 const GROUPS: Record<string, number> = { front: 2, back: 3 };
 const CONTEXT: PolicyContext = { mode: 'default', groupOf: (network) => GROUPS[network] ?? 0 };

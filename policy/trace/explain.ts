@@ -4,7 +4,7 @@ import { PEER_ANY, PEER_DNS, entryCovers } from '../resolve/entry.ts';
 import { type PolicyContext, classOf, isOtherMachine } from '../resolve/isolation.ts';
 import { SubjectPolicy } from '../resolve/resolve.ts';
 import { formatLabels } from './trace-peers.ts';
-import type { NetworkVerdict, Probe, SideTrace, TraceQuery, TraceResult } from './trace.ts';
+import type { NetworkVerdict, Probe, SideTrace, TraceQuery, TraceResult } from './query.ts';
 
 export interface Outcome {
   verdict: TraceResult['verdict'];

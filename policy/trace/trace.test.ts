@@ -4,7 +4,8 @@ import { UserError } from '../../base/index.ts';
 import { compile } from '../resolve/compile.ts';
 import type { PolicyContext } from '../resolve/isolation.ts';
 import { parsePolicy } from '../parse/parse.ts';
-import { type TraceQuery, type TraceResult, trace } from './trace.ts';
+import type { TraceQuery, TraceResult } from './query.ts';
+import { trace } from './trace.ts';
 
 const RULES = compile(
   parsePolicy(

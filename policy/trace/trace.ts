@@ -1,7 +1,7 @@
 import { RESERVED, isEndpointIdentity } from '../../identity/index.ts';
 import type { CompiledPolicy } from '../resolve/compile.ts';
 import { type Decision, decide } from '../resolve/decide.ts';
-import type { Direction, Verdict } from '../resolve/entry.ts';
+import type { Direction } from '../resolve/entry.ts';
 import {
   type Peer,
   type PolicyContext,
@@ -10,100 +10,19 @@ import {
   isOutside,
 } from '../resolve/isolation.ts';
 import { LabelIndex } from '../resolve/label-index.ts';
-import { type Resolution, resolve } from '../resolve/resolve.ts';
+import { resolve } from '../resolve/resolve.ts';
 import { defaultDenyOf } from './default-deny.ts';
 import { type TracePeers, tracePeersOf } from './trace-peers.ts';
 import { type Outcome, explain, reasonFor } from './explain.ts';
-
-export interface TracePort {
-  /** Destination port, or ICMP type. */
-  port: number;
-  /** ANY: allowed if TCP, UDP or SCTP is allowed. */
-  protocol: 'TCP' | 'UDP' | 'SCTP' | 'ICMP' | 'ICMPv6' | 'ANY';
-}
-
-export interface TraceQuery {
-  /**
-   * Labels of a container (default source: `container:`), one reserved label such as `reserved:host`, or
-   * `cidr:<address>`. Without `weir:network=<name>` the container is on the networks of the other side.
-   */
-  source: readonly string[];
-  destination: readonly string[];
-  /** All of these ports must be allowed. Empty: all ports of all protocols must be allowed. */
-  dports: readonly TracePort[];
-  /** Network of the destination address. Default: a network that both sides are on, if there is one. */
-  destinationNetwork?: string;
-  /** Whether all networks of the source are `--internal`. */
-  sourceInternal?: boolean;
-  /** Whether all networks of the destination are `--internal`. */
-  destinationInternal?: boolean;
-  /** Container ports of the destination that are published on the host. */
-  publishedPorts?: readonly TracePort[];
-  /** Whether PolicyAuditMode is on for the source: denied traffic is logged and allowed. */
-  sourceAudited?: boolean;
-  destinationAudited?: boolean;
-}
-
-/**
- * The verdict of egress or ingress policy. "audited": policy denies it, but PolicyAuditMode lets it pass. "none": no
- * rule applies and the default isolation allows it, or this side has no policy (the host, the world).
- */
-export type SideVerdict = 'allowed' | 'denied' | 'audited' | 'none';
-
-export interface TraceMatch {
-  direction: Direction;
-  /** 1-based position of the rule; 0 for the default isolation. */
-  rule: number;
-  labels: string[];
-  verdict: Verdict;
-}
-
-export interface TraceResult {
-  verdict: 'allowed' | 'denied' | 'audited' | 'redirected';
-  ingress: SideVerdict;
-  egress: SideVerdict;
-  matched: TraceMatch[];
-  reason: string;
-  /** The verdict for each address of the destination, if it is on several networks. */
-  networks?: NetworkVerdict[];
-  /** A detailed explanation that lists every rule. */
-  lines: string[];
-}
-
-export interface NetworkVerdict {
-  network: string;
-  verdict: TraceResult['verdict'];
-  reason: string;
-}
-
-/** The evaluation of egress policy (subject: the source) or ingress policy (subject: the destination). */
-export interface SideTrace {
-  direction: Direction;
-  subject: Peer;
-  peer: Peer;
-  /** Undefined if the subject has no policy: the host, the world. */
-  resolution: Resolution | undefined;
-  /** The labels and network options that turn on default deny. */
-  defaultDeny: string[];
-  /** One decision for each port of the query. */
-  decisions: Decision[];
-  verdict: SideVerdict;
-  /** Whether the source is on the network of the destination address. */
-  sameNetwork: boolean;
-  /** Whether the traffic is denied because the subject has only `--internal` networks and the peer is external. */
-  deniedAsInternal: boolean;
-  /** Published ports, as "<protocol number> <port>". Empty if the source is not another machine. */
-  published: ReadonlySet<string>;
-  /** Whether PolicyAuditMode is on for the subject. */
-  audited: boolean;
-}
-
-/** A port of the query with the IANA protocol numbers to check. */
-export interface Probe {
-  text: string;
-  port: number;
-  protocols: number[];
-}
+import type {
+  Probe,
+  SideTrace,
+  SideVerdict,
+  TraceMatch,
+  TracePort,
+  TraceQuery,
+  TraceResult,
+} from './query.ts';
 
 const PROTOCOLS = { TCP: [6], UDP: [17], SCTP: [132], ICMP: [1], ICMPv6: [58], ANY: [6, 17, 132] };
 

@@ -4,7 +4,7 @@ import type { Log } from '../../base/index.ts';
 import { silentLog } from '../../base/index.ts';
 import type { Member } from '../../service/index.ts';
 import { ClusterBackends } from './backends.ts';
-import type { SharedContainer } from './containers.ts';
+import type { SharedContainer } from './shared-container.ts';
 
 const backend = { containerId: 'c1', ports: 'web:80', state: 'healthy' as const };
 const container: SharedContainer = {

@@ -6,16 +6,8 @@ import { isDeepStrictEqual } from 'node:util';
 import { describeError, KeyedLock } from '../../base/index.ts';
 import type { Log } from '../../base/index.ts';
 import { labelsOf, viewsOfLabels } from '../../service/index.ts';
-import type { BackendState, Declaration, Member, ServiceRegistry, ServiceView } from '../../service/index.ts';
-import type { SharedContainer } from './containers.ts';
-
-/** How a container declares services. */
-export interface SharedBackend extends Declaration {
-  containerId: string;
-  /** Docker's id of its endpoint on the network. */
-  endpoint?: string;
-  state: BackendState;
-}
+import type { BackendState, Member, ServiceRegistry, ServiceView } from '../../service/index.ts';
+import type { SharedContainer } from './shared-container.ts';
 
 export interface ClusterBackendsOptions {
   services: Pick<ServiceRegistry, 'join' | 'leave' | 'setContainerState'>;

@@ -4,57 +4,18 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describeError } from '../../base/index.ts';
-import type { Log } from '../../base/index.ts';
 import { CONTAINERS as PREFIX, SharedRecords } from '../../cluster/index.ts';
 import type { Datapath } from '../../datapath/index.ts';
-import type { EndpointDatapath, Networks } from '../../endpoint/index.ts';
-import type { Store } from '../../kvstore/index.ts';
+import type { EndpointDatapath } from '../../endpoint/index.ts';
 import type { ServiceView } from '../../service/index.ts';
 import { Announcements } from './announcements.ts';
 import { catchingUp } from './catch-up.ts';
-import type { Cluster } from '../../cluster/index.ts';
-import type { ClusterBackends, SharedBackend } from './backends.ts';
+import type { ClusterContainersOptions } from './options.ts';
 import { OwnContainers } from './own-containers.ts';
 import { RemoteContainers } from './remote-containers.ts';
+import type { SharedContainer } from './shared-container.ts';
 
 const START_MS = 200;
-
-/** A container's address, as other hosts need to know it. */
-export interface SharedContainer {
-  name: string;
-  /** Further DNS names on this network. */
-  aliases?: readonly string[];
-  /** Name of the network that has the address. */
-  network: string;
-  identity: number;
-  /** Labels of the identity. */
-  labels: readonly string[];
-  /** Address of the container's host. */
-  host: string;
-  /** Undefined if it declares no service. */
-  backend?: SharedBackend;
-}
-
-export interface ClusterContainersOptions {
-  shared: Store;
-  local: Store;
-  node: string;
-  datapath: Pick<Datapath, 'endpoints' | 'overlay' | 'names'>;
-  networks: Networks;
-  /** Returns how a container of this host declares services. */
-  backendOf: (containerId: string, endpoint: string) => Pick<SharedContainer, 'backend'>;
-  backends: ClusterBackends;
-  /** Called with the labels of each container of another host: they may contain rules. */
-  onLabels: (labels: readonly string[]) => void;
-  /** Whether this host uses an address otherwise than for a network of the cluster with this name. */
-  isLocal: (address: string, network: string) => boolean;
-  cluster: Pick<Cluster, 'blocks' | 'claims' | 'confirmations' | 'nodes' | 'slices'>;
-  /** Whether the present policy of the cluster is in force. */
-  hasPolicy: () => boolean;
-  /** Returns the address of this host. */
-  address: () => string | undefined;
-  log: Log;
-}
 
 export class ClusterContainers {
   readonly #options: ClusterContainersOptions;

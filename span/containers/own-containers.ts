@@ -1,7 +1,8 @@
 /** This host's containers on networks of the cluster. */
 import { cidrContains, familyOf, parseCidr } from '../../base/index.ts';
 import type { Endpoint } from '../../datapath/index.ts';
-import type { ClusterContainersOptions, SharedContainer } from './containers.ts';
+import type { ClusterContainersOptions } from './options.ts';
+import type { SharedContainer } from './shared-container.ts';
 
 export class OwnContainers {
   /** Returns the aliases of a container; undefined if they are not known yet. */

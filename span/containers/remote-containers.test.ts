@@ -4,7 +4,7 @@ import { silentLog } from '../../base/index.ts';
 import { sketchOf } from '../../base/sketch.test-support.ts';
 import type { SpanOptions } from '../options.ts';
 import type { ClusterBackends } from './backends.ts';
-import type { SharedContainer } from './containers.ts';
+import type { SharedContainer } from './shared-container.ts';
 import { RemoteContainers } from './remote-containers.ts';
 
 const BACKEND = { containerId: 'c1', ports: '80', state: 'healthy' } as const;

@@ -1,7 +1,8 @@
 /** Connects the containers of this host with those of other hosts. Handles each change on its own: there may be thousands. */
 import { describeError } from '../../base/index.ts';
 import { NETWORK_LABEL } from '../../identity/index.ts';
-import type { ClusterContainersOptions, SharedContainer } from './containers.ts';
+import type { ClusterContainersOptions } from './options.ts';
+import type { SharedContainer } from './shared-container.ts';
 import { RemoteNames } from './remote-names.ts';
 
 const NETWORK = `${NETWORK_LABEL}=`;

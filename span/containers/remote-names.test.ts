@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { silentLog } from '../../base/index.ts';
 import { sketchOf } from '../../base/sketch.test-support.ts';
 import type { SpanOptions } from '../options.ts';
-import type { SharedContainer } from './containers.ts';
+import type { SharedContainer } from './shared-container.ts';
 import { RemoteNames } from './remote-names.ts';
 
 const GROUPS = new Map([['shop', 7]]);

@@ -1,7 +1,8 @@
 /** Names of containers on other hosts. Containers resolve them by name, alias or Compose service. */
 import { describeError } from '../../base/index.ts';
 import type { ServiceName } from '../../datapath/index.ts';
-import type { ClusterContainersOptions, SharedContainer } from './containers.ts';
+import type { ClusterContainersOptions } from './options.ts';
+import type { SharedContainer } from './shared-container.ts';
 
 const COMPOSE_SERVICE = 'container:com.docker.compose.service=';
 

@@ -1,0 +1,28 @@
+import type { Log } from '../../base/index.ts';
+import type { Cluster } from '../../cluster/index.ts';
+import type { Datapath } from '../../datapath/index.ts';
+import type { Networks } from '../../endpoint/index.ts';
+import type { Store } from '../../kvstore/index.ts';
+import type { ClusterBackends } from './backends.ts';
+import type { SharedContainer } from './shared-container.ts';
+
+export interface ClusterContainersOptions {
+  shared: Store;
+  local: Store;
+  node: string;
+  datapath: Pick<Datapath, 'endpoints' | 'overlay' | 'names'>;
+  networks: Networks;
+  /** Returns how a container of this host declares services. */
+  backendOf: (containerId: string, endpoint: string) => Pick<SharedContainer, 'backend'>;
+  backends: ClusterBackends;
+  /** Called with the labels of each container of another host: they may contain rules. */
+  onLabels: (labels: readonly string[]) => void;
+  /** Whether this host uses an address otherwise than for a network of the cluster with this name. */
+  isLocal: (address: string, network: string) => boolean;
+  cluster: Pick<Cluster, 'blocks' | 'claims' | 'confirmations' | 'nodes' | 'slices'>;
+  /** Whether the present policy of the cluster is in force. */
+  hasPolicy: () => boolean;
+  /** Returns the address of this host. */
+  address: () => string | undefined;
+  log: Log;
+}

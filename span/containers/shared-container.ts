@@ -1,0 +1,26 @@
+/** The record of a container in the shared store. */
+import type { BackendState, Declaration } from '../../service/index.ts';
+
+/** How a container declares services. */
+export interface SharedBackend extends Declaration {
+  containerId: string;
+  /** Docker's id of its endpoint on the network. */
+  endpoint?: string;
+  state: BackendState;
+}
+
+/** A container's address, as other hosts need to know it. */
+export interface SharedContainer {
+  name: string;
+  /** Further DNS names on this network. */
+  aliases?: readonly string[];
+  /** Name of the network that has the address. */
+  network: string;
+  identity: number;
+  /** Labels of the identity. */
+  labels: readonly string[];
+  /** Address of the container's host. */
+  host: string;
+  /** Undefined if it declares no service. */
+  backend?: SharedBackend;
+}
