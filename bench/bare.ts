@@ -6,7 +6,7 @@
 import { join } from 'node:path';
 import { LOCAL_GSO, LOCAL_MTU } from '../datapath/index.ts';
 import { Netlink } from '../kernel/index.ts';
-import { run } from '../test/index.ts';
+import { CLANG, run } from '../test/index.ts';
 import { NETWORKS, source } from './testbed.ts';
 import type { Testbed } from './testbed.ts';
 
@@ -111,7 +111,7 @@ async function redirect({ host }: Testbed, from: string, to: string): Promise<vo
   const object = join(host.machine.folder, `${from}.o`);
   const include = `-I/usr/include/${await run(['uname', '-m'])}-linux-gnu`;
   const flags = ['-O2', '-g', '-target', 'bpf', include, `-DTARGET=${link?.ifindex}`];
-  await run(['clang-14', ...flags, '-c', source('redirect.bpf.c'), '-o', object]);
+  await run([CLANG, ...flags, '-c', source('redirect.bpf.c'), '-o', object]);
   const filter = ['ingress', 'bpf', 'da', 'obj', object, 'sec', 'classifier'];
   await host.run(['tc', 'qdisc', 'add', 'dev', from, 'clsact']);
   await host.run(['tc', 'filter', 'add', 'dev', from, ...filter]);

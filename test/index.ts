@@ -7,3 +7,4 @@ export { Lan } from './lab/lan.ts';
 export type { LabNamespace } from './lab/namespace.ts';
 export { createOnAll } from './lab/network-tests.ts';
 export { run, sleep, until } from './lab/run.ts';
+export { CLANG } from './support/clang.ts';

@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Conversion, DatapathObject } from '../../bpf/index.ts';
 import { BpfMap } from '../../kernel/index.ts';
+import { CLANG } from '../support/clang.ts';
 
 const SOURCE = fileURLToPath(new URL('../../../bpf', import.meta.url));
 /** Struct → additional fields at its start in the former version. */
@@ -43,7 +44,7 @@ export function formerObject(): Buffer {
     const triplet = process.arch === 'arm64' ? 'aarch64-linux-gnu' : 'x86_64-linux-gnu';
     const flags = ['-O2', '-g', '-target', 'bpf', '-mcpu=v2', `-I/usr/include/${triplet}`];
     const { status, stderr } = spawnSync(
-      'clang-14',
+      CLANG,
       [...flags, '-c', join(folder, 'datapath.bpf.c'), '-o', output],
       {
         encoding: 'utf8',

@@ -4,6 +4,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Netlink, requireBpffs } from '../../kernel/index.ts';
+import { CLANG } from '../support/clang.ts';
 
 let made = 0;
 
@@ -44,7 +45,7 @@ export function compile(source: string): Buffer {
     writeFileSync(input, `#include <linux/bpf.h>\n#include <bpf/bpf_helpers.h>\n${source}\n`);
     const triplet = process.arch === 'arm64' ? 'aarch64-linux-gnu' : 'x86_64-linux-gnu';
     const flags = ['-O2', '-g', '-target', 'bpf', '-mcpu=v2', `-I/usr/include/${triplet}`];
-    run('clang-14', ...flags, '-c', input, '-o', output);
+    run(CLANG, ...flags, '-c', input, '-o', output);
     return readFileSync(output);
   } finally {
     rmSync(folder, { recursive: true });
