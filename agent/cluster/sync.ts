@@ -22,12 +22,8 @@ export function openClusterSync(environment: Environment, parts: Parts): Subsyst
   const status = clusterChecks(parts);
   if (cluster === undefined || containers === undefined || hosts === undefined) return { status };
   const { nodes, store } = cluster;
-  const definitions = openDefinitions({
-    ...parts,
-    ...spanOptions(environment, parts, cluster),
-    containers,
-    networkSpecs: parts.docker.networkSpecs,
-  });
+  const span = { ...parts, ...spanOptions(environment, parts, cluster), containers };
+  const definitions = openDefinitions({ ...span, networkSpecs: parts.docker.networkSpecs });
   cluster.problems = () => [
     ...definitions.problems(),
     ...containers.announcements.problems,
