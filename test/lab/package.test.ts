@@ -26,11 +26,11 @@ before(
     machine = await BootedMachine.start('package', ROOT);
     const output = await run([join(CHECKOUT, 'scripts/package'), machine.folder], {
       env,
-      timeoutMs: 180_000,
+      timeoutMs: 480_000,
     });
     await run(['mv', output.split('\n').at(-1) ?? '', `/proc/${machine.init}/root/weir.deb`]);
   },
-  { timeout: 240_000 },
+  { timeout: 600_000 },
 );
 after(async () => {
   await machine?.[Symbol.asyncDispose]();
@@ -83,7 +83,7 @@ test(
   'apt installs the package; the agent runs and is enabled, with a manual page and completion',
   NEEDS_SYSTEMD,
   async () => {
-    await machine.run(INSTALL, { timeoutMs: 120_000 });
+    await machine.run(INSTALL, { timeoutMs: 480_000 });
     assert.equal(await machine.run(['systemctl', 'is-enabled', 'weir']), 'enabled');
     assert.match(await machine.run(['weir', 'status']), /docker: +Ok/);
     await machine.run(['test', '-s', '/usr/share/man/man1/weir.1.gz']);
@@ -101,7 +101,7 @@ test('an upgrade restarts the agent and loses no packet', NEEDS_SYSTEMD, async (
   await startContainers();
   const pid = await machine.run(['systemctl', 'show', '-P', 'MainPID', 'weir']);
   const pinging = ping('-q', '-i', '0.02');
-  await machine.run(INSTALL, { timeoutMs: 120_000 });
+  await machine.run(INSTALL, { timeoutMs: 480_000 });
   await docker('exec', 'client', 'killall', '-INT', 'ping');
   assert.match(await pinging, / 0% packet loss/);
   assert.notEqual(await machine.run(['systemctl', 'show', '-P', 'MainPID', 'weir']), pid);

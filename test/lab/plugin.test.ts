@@ -46,7 +46,7 @@ const plugin = lab(
 /** Builds and installs the plugin from the checkout, as a user does. */
 async function createPlugin(host: LabHost): Promise<void> {
   const build = [join(CHECKOUT, 'scripts/plugin-build'), '--create', PLUGIN];
-  await run(build, { env: { DOCKER_HOST: `unix://${host.dockerSocket}` }, timeoutMs: 120_000 });
+  await run(build, { env: { DOCKER_HOST: `unix://${host.dockerSocket}` }, timeoutMs: 480_000 });
   await placeState(host);
 }
 

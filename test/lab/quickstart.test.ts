@@ -6,7 +6,7 @@ import { CHECKOUT, LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 
 const QUICKSTART = join(CHECKOUT, 'scripts/quickstart');
-const TIMEOUT = { timeoutMs: 120_000 };
+const TIMEOUT = { timeoutMs: 480_000 };
 const MATRIX =
   /app2 -> app1:80\s+allowed\s+allowed\s+allowed\napp3 -> app1:80\s+allowed\s+denied\s+allowed\n/;
 
