@@ -6,6 +6,9 @@ import type { TestContext } from 'node:test';
 import { withLong, type WithLong } from '../support/long.ts';
 import type { LabHost } from './host.ts';
 
+// for the folders below, which cannot import test/support
+export { isLong, withLong, type WithLong } from '../support/long.ts';
+
 type LabTest = (title: string, body: (host: LabHost, context: TestContext) => Promise<void>) => void;
 
 export interface Lab {

@@ -1,6 +1,6 @@
 /** Runs each test of a Compose stack with weir. With `--long`, a second host runs it with Docker's bridge, for comparison. */
 import { after, before, test } from 'node:test';
-import { isLong, withLong, type WithLong } from '../../support/long.ts';
+import { isLong, withLong, type WithLong } from '../lab-test.ts';
 import { DRIVER } from '../driver.ts';
 import { LabHost } from '../host.ts';
 import { Lan } from '../lan.ts';
