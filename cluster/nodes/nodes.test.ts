@@ -30,7 +30,7 @@ test('lists all running hosts with their latest data', async () => {
   ];
   assert.deepEqual(two.list(), expected);
   let changes = 0;
-  two.onPresence = () => changes++;
+  two.onPresence.add(() => void changes++);
   await one.close();
   assert.deepEqual([two.list(), changes], [[expected[1]], 1]);
   await two.close();

@@ -1,5 +1,5 @@
 /** Publishes this host in the shared store, and watches the others. */
-import { describeError, monotonicClock, UserError } from '../../base/index.ts';
+import { describeError, Listeners, monotonicClock, UserError } from '../../base/index.ts';
 import type { Clock, Log } from '../../base/index.ts';
 import type { Entry, Lease, Store, Watch, WatchEvent } from '../../kvstore/index.ts';
 
@@ -50,7 +50,7 @@ export class Nodes {
   #lease: Promise<Lease> | undefined;
   #watch: Watch | undefined;
   /** Called when hosts may have appeared or disappeared. */
-  onPresence: () => void = () => {};
+  readonly onPresence = new Listeners();
 
   constructor(options: NodesOptions) {
     this.#options = options;
@@ -179,7 +179,7 @@ export class Nodes {
     }
     // another host had the name, or etcd has lost its data: publish again
     if (this.#others.get(this.#options.name)?.id !== this.#options.id) this.#published = '';
-    if (event.type === 'resync' || this.#others.size !== count) this.onPresence();
+    if (event.type === 'resync' || this.#others.size !== count) this.onPresence.emit();
   }
 
   #set({ key, value }: Entry): void {

@@ -42,7 +42,7 @@ export class ClusterContainers {
     });
     this.own = new OwnContainers(options);
     this.#remote = new RemoteContainers({ ...options, isAbsent: (name) => cluster.nodes.isAbsent(name) });
-    cluster.nodes.onPresence = () => this.#remote.updateNames();
+    cluster.nodes.onPresence.add(() => this.#remote.updateNames());
     this.announcements = new Announcements({
       ...{ confirmations, log },
       publish: () => this.publish(),

@@ -194,7 +194,7 @@ function ndMessage(type: number, from: Place, about: string): Packet {
     .payload(Buffer.concat([ipBytes(about), option]));
 }
 
-security.test.long(
+security.test(
   'raw IPv6 frames: spoofed neighbour and router messages and routing headers are dropped',
   async (host) => {
     const { hostile, friend, victim } = await cast(host);
