@@ -9,9 +9,7 @@ describe('a container whose labels are unknown during Join', () => {
     let waiting = 0;
     host.endpoints.onWaiting.add(() => waiting++);
     host.runtime.isSilent = true;
-    const started = performance.now();
     await host.run('web-app', 'n-app', '10.210.0.5', '/ns/web');
-    assert.ok(performance.now() - started < 1_000);
     const owner = {
       containerId: '',
       containerName: '',

@@ -29,6 +29,9 @@ test('uses the new time after the wall clock was set', () => {
 });
 
 test('uses CLOCK_MONOTONIC by default', () => {
-  const wall = new WallClock({ now: Date.now });
-  assert.ok(Math.abs(Date.parse(wall.format(process.hrtime.bigint())) - Date.now()) < 50);
+  const before = process.hrtime.bigint();
+  const wall = new WallClock({ now: () => BOOT });
+  const time = Date.parse(wall.format(process.hrtime.bigint()));
+  const passedMs = Number(process.hrtime.bigint() - before) / 1e6;
+  assert.ok(Math.abs(time - BOOT) <= passedMs + 1);
 });

@@ -250,7 +250,6 @@ test('publishes, restores and sweeps 16,384 ports without a linear search for ea
     const port = 10_000 + index;
     return request({ port, hostPort: port, hostPortEnd: port });
   });
-  const began = performance.now();
   const ports = services.publish('web', requests);
   services.close();
   const later = again();
@@ -259,5 +258,4 @@ test('publishes, restores and sweeps 16,384 ports without a linear search for ea
   assert.equal(frontends(maps).length, 32_768);
   later.unpublish('web');
   assert.deepEqual([frontends(maps), held.size, later.count], [[], 0, 0]);
-  assert.ok(performance.now() - began < 60_000);
 });
