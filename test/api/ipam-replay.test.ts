@@ -2,7 +2,6 @@
 import { test } from 'node:test';
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import path from 'node:path';
 import express from 'express';
 import type { Express } from 'express';
@@ -14,7 +13,8 @@ import type { Store } from '../../kvstore/index.ts';
 import { DOCKER_VERSIONS, loadScenarios } from './traces.ts';
 import type { RecordedAnswer, RecordedRequest, Scenario } from './traces.ts';
 
-const root = mkdtempSync(path.join(tmpdir(), 'weir-replay-'));
+/** In memory, because the store syncs each change to its disk. */
+const root = mkdtempSync(path.join('/dev/shm', 'weir-replay-'));
 process.on('exit', () => rmSync(root, { recursive: true }));
 let made = 0;
 

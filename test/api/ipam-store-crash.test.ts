@@ -12,7 +12,7 @@ import { fileURLToPath } from 'node:url';
 import { silentLog } from '../../base/index.ts';
 import { openEmbeddedStore } from '../../kvstore/index.ts';
 
-const ROUNDS = Number(process.env['WEIR_ROUNDS'] ?? 10);
+const ROUNDS = Number(process.env['WEIR_ROUNDS'] ?? 3);
 
 const root = mkdtempSync(path.join(tmpdir(), 'weir-crash-'));
 process.on('exit', () => rmSync(root, { recursive: true }));

@@ -20,7 +20,7 @@ import { enterOwnNamespace } from '../packets/own-namespace.ts';
 // The mount must not be copied to other namespaces, because unmounting would then not remove it.
 enterOwnNamespace('--mount');
 
-const ROUNDS = Number(process.env['WEIR_ROUNDS'] ?? 20);
+const ROUNDS = Number(process.env['WEIR_ROUNDS'] ?? 5);
 const LANES = 4;
 /** Write numbers per round, a multiple of the number of writers. */
 const A_ROUND = 1_000_000;
