@@ -72,13 +72,14 @@ function assertKept(found: Contents, expected: Contents, underWay: Write[], salt
 }
 
 test(
-  `loses no acknowledged write when the process is killed ${ROUNDS} times`,
+  `loses no acknowledged write when the process is killed at least ${ROUNDS} times`,
   { timeout: 120_000 },
   async () => {
     const file = path.join(root, 'killed', 'store.json');
     let contents: Contents = new Map();
     let writes = 0;
-    for (let round = 0; round < ROUNDS; round++) {
+    // a slow machine needs more rounds for the same number of writes
+    for (let round = 0; round < ROUNDS || writes <= 300; round++) {
       const salt = `round${round}`;
       const acknowledged = await writeAndKill(file, salt, 5 + Math.random() * 250);
       writes += acknowledged.length;
@@ -94,7 +95,6 @@ test(
           assert.equal(found.get(`${key}/twin`), found.get(key), `${key} was written only partly`);
       contents = new Map([...found].filter(([key]) => !key.endsWith('/twin')));
     }
-    assert.ok(writes > 300, `only ${writes} writes`);
     assert.deepEqual(readdirSync(path.dirname(file)).toSorted(), ['store.json', 'store.json.journal']);
   },
 );

@@ -128,12 +128,13 @@ async function check(store: Store, written: Written): Promise<void> {
   }
 }
 
-test(`loses no acknowledged write in ${ROUNDS} power failures`, async () => {
+test(`loses no acknowledged write in at least ${ROUNDS} power failures`, async () => {
   using disk = new Disk();
   const file = path.join(disk.mountPoint, 'state', 'store.json');
   const written: Written = new Map();
   let writes = 0;
-  for (let round = 0; round < ROUNDS; round++) {
+  // a slow machine needs more rounds for the same number of writes
+  for (let round = 0; round < ROUNDS || writes <= ROUNDS; round++) {
     const store = await openEmbeddedStore({ file, log: silentLog });
     await check(store, written);
     const first = (round + 1) * A_ROUND;
@@ -150,6 +151,5 @@ test(`loses no acknowledged write in ${ROUNDS} power failures`, async () => {
   await check(store, written);
   await store.close();
   await startAgent(path.dirname(file), disk.mountPoint);
-  assert.ok(writes > ROUNDS, `only ${writes} writes`);
   assert.deepEqual(readdirSync(path.dirname(file)).toSorted(), ['store.json', 'store.json.journal']);
 });

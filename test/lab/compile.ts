@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { copyFileSync, existsSync, renameSync } from 'node:fs';
+import { copyFileSync, existsSync, renameSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { LabHost } from './host.ts';
@@ -18,6 +18,8 @@ export async function compile(host: LabHost, name: string, compiler = 'gcc'): Pr
     await run([compiler, '-static', '-O2', '-o', own, source]);
     renameSync(own, built);
   }
-  if (built !== binary) copyFileSync(built, binary);
+  if (built === binary) return binary;
+  rmSync(binary, { force: true }); // a process that still runs it would make the copy fail
+  copyFileSync(built, binary);
   return binary;
 }
