@@ -57,10 +57,39 @@ export interface NameSelector {
   matchPattern?: string;
 }
 
+/** Without `value` and `regex`, the header only has to be present. */
+export interface HeaderMatch {
+  name: string;
+  value?: string;
+  regex?: string;
+}
+
+/** All fields must match. `method`, `path` (with the query) and `host` are RE2 patterns for the whole value. */
+export interface HttpRule {
+  method?: string;
+  path?: string;
+  host?: string;
+  /** `Name`, or `Name: value` with a literal value. */
+  headers?: string[];
+  headerMatches?: HeaderMatch[];
+}
+
+/** All fields must match. At most one of `role` and `apiKey` is set. */
+export interface KafkaRule {
+  role?: 'produce' | 'consume';
+  /** Name of the request in lower case. */
+  apiKey?: string;
+  apiVersion?: string;
+  clientID?: string;
+  topic?: string;
+}
+
 export interface PortRule {
   ports: PortSpec[];
-  /** Names that may be resolved through these ports. */
-  rules?: { dns: NameSelector[] };
+  /** Names that TLS handshakes may ask for, as in `NameSelector.matchPattern`. */
+  serverNames?: string[];
+  /** Exactly one kind: names that may be resolved through these ports, or requests that may be sent to them. */
+  rules?: { dns?: NameSelector[]; http?: HttpRule[]; kafka?: KafkaRule[] };
 }
 
 export type IcmpFamily = 'IPv4' | 'IPv6';

@@ -188,7 +188,7 @@ function compileItem(verdict: Verdict, fields: PeerFields, item: IngressItem | E
     verdict,
     peers: isWildcard ? { ...NO_PEERS, ids: [PEER_ANY] } : compilePeers(fields),
     ports: ports.length === 0 ? [EVERY_PORT] : ports,
-    ...(item.toPorts?.some(({ rules }) => rules !== undefined) && { dns }),
+    ...(item.toPorts?.some(({ rules }) => rules?.dns !== undefined) && { dns }),
     text: JSON.stringify(item),
   };
 }

@@ -1,0 +1,32 @@
+/** What rules on requests look at. */
+
+export interface HttpRequest {
+  kind: 'http';
+  method: string;
+  /** With the query, as it was sent. */
+  path: string;
+  host: string;
+  headers: (readonly [name: string, value: string])[];
+}
+
+export interface KafkaRequest {
+  kind: 'kafka';
+  apiKey: number;
+  apiVersion: number;
+  clientID: string;
+  topics: string[];
+}
+
+/** A TLS handshake. `serverName` is empty if it has none. */
+export interface TlsRequest {
+  kind: 'tls';
+  serverName: string;
+}
+
+export type Request = HttpRequest | KafkaRequest | TlsRequest;
+
+export interface RequestVerdict {
+  isAllowed: boolean;
+  /** The rule that allows the request, or the first one of the layer that does not; 0 if there is none. */
+  rule: number;
+}
