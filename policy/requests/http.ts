@@ -1,0 +1,58 @@
+/** Decides on HTTP requests, as the proxy does. */
+import type { HeaderMatch, HttpRule } from '../rule.ts';
+import { automatonOf } from './automaton.ts';
+import type { Clause } from './filter.ts';
+import { decideLayers } from './layers.ts';
+import { parsePattern } from './pattern.ts';
+import type { HttpRequest, RequestVerdict } from './request.ts';
+
+type Layers = readonly (readonly Clause<HttpRule>[])[];
+
+/** Returns why a path is refused whatever the rules say: a server could read it as another path than they do. */
+export function pathProblem(path: string): string | undefined {
+  const [beforeQuery = ''] = path.split('?', 1);
+  if (/%(?![\da-f]{2})|%00/i.test(beforeQuery)) return 'the path has an invalid escape';
+  const decoded = beforeQuery.replace(/%(..)/g, (_, hex: string) =>
+    String.fromCodePoint(Number.parseInt(hex, 16)),
+  );
+  return /(^|[/\\;])\.\.?($|[/\\;])/.test(decoded) ? 'the path has a dot segment' : undefined;
+}
+
+/** Whether each layer has the clause `{}`. Such a filter shows requests, and refuses none, whatever their path. */
+export function allowsEveryRequest(layers: Layers): boolean {
+  return layers.every((layer) => layer.some(({ match }) => Object.keys(match).length === 0));
+}
+
+/** Returns the conditions of both `headers` and `headerMatches`, with names in lower case. */
+export function headerMatchesOf({ headers = [], headerMatches = [] }: HttpRule): HeaderMatch[] {
+  const literals = headers.map((text): HeaderMatch => {
+    const [, name = '', value = ''] = /^([^:\s]*):?\s*(.*)$/s.exec(text) ?? [];
+    return value === '' ? { name } : { name, value };
+  });
+  return [...literals, ...headerMatches].map((match) => ({ ...match, name: match.name.toLowerCase() }));
+}
+
+export function decideHttp(layers: Layers, request: HttpRequest): RequestVerdict {
+  const isRefused = pathProblem(request.path) !== undefined;
+  return decideLayers(layers, (layer) =>
+    layer.find(({ match }) => (isRefused ? Object.keys(match).length === 0 : allows(match, request))),
+  );
+}
+
+function allows(rule: HttpRule, { method, path, host, headers }: HttpRequest): boolean {
+  return (
+    matches(rule.method, method) &&
+    matches(rule.path, path) &&
+    [host, host.replace(/:\d+$/, '')].some((each) => matches(rule.host, each, true)) &&
+    headerMatchesOf(rule).every((match) => hasHeader(match, headers))
+  );
+}
+
+function hasHeader({ name, value, regex }: HeaderMatch, headers: HttpRequest['headers']): boolean {
+  const values = headers.filter(([each]) => each.toLowerCase() === name).map(([, text]) => text);
+  return values.length > 0 && values.every((text) => text === (value ?? text) && matches(regex, text));
+}
+
+function matches(pattern: string | undefined, value: string, ignoresCase = false): boolean {
+  return pattern === undefined || automatonOf(parsePattern(pattern, ignoresCase))(value);
+}

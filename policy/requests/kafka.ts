@@ -1,0 +1,74 @@
+/** Decides on Kafka requests. The proxy loads this file, so it imports little. */
+import type { KafkaRule } from '../rule.ts';
+import type { Clause } from './filter.ts';
+import { decideLayers } from './layers.ts';
+import type { KafkaRequest, RequestVerdict } from './request.ts';
+
+/** In the order of their keys. */
+const NAMES = `produce fetch listoffsets metadata leaderandisr stopreplica updatemetadata controlledshutdown
+  offsetcommit offsetfetch findcoordinator joingroup heartbeat leavegroup syncgroup describegroups listgroups
+  saslhandshake apiversions createtopics deletetopics deleterecords initproducerid offsetforleaderepoch
+  addpartitionstotxn addoffsetstotxn endtxn writetxnmarkers txnoffsetcommit describeacls createacls deleteacls
+  describeconfigs alterconfigs alterreplicalogdirs describelogdirs saslauthenticate createpartitions
+  createdelegationtoken renewdelegationtoken expiredelegationtoken describedelegationtoken deletegroups electleaders
+  incrementalalterconfigs alterpartitionreassignments listpartitionreassignments offsetdelete describeclientquotas
+  alterclientquotas describeuserscramcredentials alteruserscramcredentials vote beginquorumepoch endquorumepoch
+  describequorum alterpartition updatefeatures envelope fetchsnapshot describecluster describeproducers
+  brokerregistration brokerheartbeat unregisterbroker describetransactions listtransactions allocateproducerids
+  consumergroupheartbeat consumergroupdescribe controllerregistration gettelemetrysubscriptions pushtelemetry
+  assignreplicastodirs listconfigresources describetopicpartitions sharegroupheartbeat sharegroupdescribe sharefetch
+  shareacknowledge addraftvoter removeraftvoter updateraftvoter initializesharegroupstate readsharegroupstate
+  writesharegroupstate deletesharegroupstate readsharegroupstatesummary streamsgroupheartbeat streamsgroupdescribe
+  describesharegroupoffsets altersharegroupoffsets deletesharegroupoffsets`.split(/\s+/);
+
+/** The key of each request by its name in lower case, and by the other names that Cilium and Kafka 4.0 use. */
+export const KAFKA_API_KEYS: ReadonlyMap<string, number> = new Map([
+  ...NAMES.map((name, key) => [name, key] as const),
+  ['offsets', 2],
+  ['listclientmetricsresources', 74],
+]);
+
+/** Returns the name of a request, or its key as text if it is unknown. */
+export function kafkaApiName(apiKey: number): string {
+  return NAMES[apiKey] ?? String(apiKey);
+}
+
+function keysOf(names: string): ReadonlySet<number> {
+  return new Set(names.split(/\s+/).map((name) => NAMES.indexOf(name)));
+}
+
+const EVERY_CLIENT = 'apiversions saslhandshake saslauthenticate metadata';
+const EVERY_ROLE = `${EVERY_CLIENT} findcoordinator gettelemetrysubscriptions pushtelemetry`;
+const BASIC_KEYS = keysOf(EVERY_CLIENT);
+const ROLE_KEYS = {
+  produce: keysOf(
+    `${EVERY_ROLE} produce initproducerid addpartitionstotxn addoffsetstotxn endtxn txnoffsetcommit`,
+  ),
+  consume: keysOf(
+    `${EVERY_ROLE} fetch listoffsets offsetcommit offsetfetch joingroup heartbeat leavegroup syncgroup
+    offsetforleaderepoch consumergroupheartbeat sharegroupheartbeat sharefetch shareacknowledge`,
+  ),
+};
+
+/** A request with several topics passes a layer if each of them is allowed by one of its clauses. */
+export function decideKafka(layers: readonly Clause<KafkaRule>[][], request: KafkaRequest): RequestVerdict {
+  const topics = request.topics.length === 0 ? [undefined] : request.topics;
+  return decideLayers(layers, (layer) => {
+    let first: Clause<KafkaRule> | undefined;
+    for (const topic of topics) {
+      const clause = layer.find(({ match }) => allows(match, request, topic));
+      if (clause === undefined) return undefined;
+      first ??= clause;
+    }
+    return first;
+  });
+}
+
+function allows(rule: KafkaRule, request: KafkaRequest, topic: string | undefined): boolean {
+  if (rule.topic !== undefined && topic !== undefined && rule.topic !== topic) return false;
+  if (rule.clientID !== undefined && rule.clientID !== request.clientID) return false;
+  if (rule.apiVersion !== undefined && Number(rule.apiVersion) !== request.apiVersion) return false;
+  if (rule.role !== undefined) return ROLE_KEYS[rule.role].has(request.apiKey);
+  if (rule.apiKey !== undefined) return KAFKA_API_KEYS.get(rule.apiKey) === request.apiKey;
+  return rule.topic === undefined || topic !== undefined || BASIC_KEYS.has(request.apiKey);
+}

@@ -1,0 +1,49 @@
+/**
+ * Writes patterns for PCRE2 over bytes. A user's signs appear only as `\xHH`, so the result needs no quoting, and no
+ * part of it matches CR or LF.
+ */
+import { ALL_BYTES, type ByteSet, hasByte } from './byte-set.ts';
+import { parsePattern, type Pattern } from './pattern.ts';
+
+const NEVER = '(?!)';
+
+/** Returns a group without captures and anchors: the text around it must delimit the value. Throws as `parsePattern`. */
+export function patternToPcre(text: string, ignoresCase = false): string {
+  return `(?:${write(parsePattern(text, ignoresCase))})`;
+}
+
+/** Returns a pattern for exactly this text. */
+export function literalToPcre(text: string): string {
+  return /[\r\n]/.test(text) ? NEVER : Array.from(Buffer.from(text), writeByte).join('');
+}
+
+function write(pattern: Pattern): string {
+  if (pattern.kind === 'byte') return writeSet(pattern.set);
+  if (pattern.kind === 'repeat') {
+    const { part, min, max } = pattern;
+    const atom = part.kind === 'byte' && part.set !== 0n ? write(part) : `(?:${write(part)})`;
+    return `${atom}{${min},${max === Infinity ? '' : max}}`;
+  }
+  if (!('parts' in pattern)) return '';
+  const parts = pattern.parts.map(write);
+  return pattern.kind === 'choice' ? `(?:${parts.join('|')})` : parts.join('');
+}
+
+function writeSet(set: ByteSet): string {
+  if (set === 0n) return NEVER;
+  if ((set & (set - 1n)) === 0n) return writeByte(set.toString(2).length - 1);
+  // A negated class stays one, so that it keeps its meaning inside (?i).
+  return hasByte(set, 255) ? `[^${writeRanges(set ^ ALL_BYTES)}]` : `[${writeRanges(set)}]`;
+}
+
+function writeRanges(set: ByteSet): string {
+  const bits = Array.from(set.toString(2)).toReversed().join('');
+  return Array.from(bits.matchAll(/1+/g), ({ index, 0: run }) =>
+    run.length === 1 ? writeByte(index) : `${writeByte(index)}-${writeByte(index + run.length - 1)}`,
+  ).join('');
+}
+
+function writeByte(byte: number): string {
+  const character = String.fromCodePoint(byte);
+  return /[A-Za-z\d]/.test(character) ? character : `\\x${byte.toString(16).padStart(2, '0')}`;
+}
