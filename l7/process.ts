@@ -1,0 +1,231 @@
+/**
+ * Runs a proxy as a detached process without privileges, and restarts it when it ends.
+ *
+ * Only root can enter the folder. The proxy starts in its subfolder `work`, and so reaches its files and sockets by
+ * relative paths, or below /proc/self/cwd. No other process of any user but root can.
+ */
+import { spawn } from 'node:child_process';
+import { chmodSync, chownSync, closeSync, mkdirSync, openSync, readFileSync } from 'node:fs';
+import { renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { describeError, HostError, Listeners, monotonicClock } from '../base/index.ts';
+import type { Log, Supervisor, Task } from '../base/index.ts';
+import { inNetworkNamespace } from '../kernel/index.ts';
+import { birthOf, isRunning, readRecords, retire, signal, STOP_MS, writeRecord } from './process-record.ts';
+import type { ProcessRecord } from './process-record.ts';
+
+/** User and group of the proxies. Debian and systemd give this number to no account. */
+const PROXY_ID = 65_527;
+const UNPRIVILEGED = [
+  ...[`--reuid=${PROXY_ID}`, `--regid=${PROXY_ID}`, '--clear-groups', '--no-new-privs'],
+  ...['--inh-caps', '--ambient-caps', '--bounding-set'].map((set) => `${set}=-all,+net_raw`),
+];
+const CHECK_MS = 250;
+const POLL_MS = 10;
+const START_MS = 30_000;
+/** How long `problem` reports a restart. */
+const REPORT_MS = 300_000;
+const OUTPUT_FILE = 'output.log';
+
+/** Where the proxy finds `ProxyProcessOptions.shared`. */
+export const SHARED = '/proc/self/fd/3';
+/** Runs a script below `SHARED` or /proc/self/cwd. Without the flags, Node.js would use the real path. */
+export const NODE = [process.execPath, '--preserve-symlinks', '--preserve-symlinks-main'];
+
+export interface ProxyProcessOptions {
+  /** For messages: "the HTTP proxy". */
+  name: string;
+  /** Path of the network namespace. */
+  namespace: string;
+  folder: string;
+  /** The program, which may be in a folder that only root can enter, and its arguments. */
+  command: readonly string[];
+  /** A folder that the proxy can read as `SHARED`, even if it cannot enter the folders above. */
+  shared?: string;
+  /** A process that was started with another version, command or namespace is stopped softly and replaced. */
+  version: string;
+  /** Makes the proxy close its listeners at once, and end after the requests in progress. */
+  stopSignal: NodeJS.Signals;
+  /** Whether the process with this ID serves. Called repeatedly after a start; a rejection counts as false. */
+  isReady(pid: number): Promise<boolean>;
+  supervisor: Supervisor;
+  log: Log;
+}
+
+export class ProxyProcess {
+  /** Called when a process is ready that has been started or taken over. */
+  readonly onReady = new Listeners();
+  readonly #options: ProxyProcessOptions;
+  #current: ProcessRecord | undefined;
+  #starting: Promise<void> | undefined;
+  #task: Task | undefined;
+  #failure: string | undefined;
+  #endedAt = -Infinity;
+
+  constructor(options: ProxyProcessOptions) {
+    this.#options = options;
+  }
+
+  /** Why the proxy does not run, or that it has been restarted recently. */
+  get problem(): string | undefined {
+    if (this.#failure !== undefined) return this.#failure;
+    const ago = monotonicClock.now() - this.#endedAt;
+    if (ago > REPORT_MS) return undefined;
+    return `${this.#options.name} ended unexpectedly ${Math.round(ago / 1000)} s ago and was restarted`;
+  }
+
+  /** ID of the process that was ready last. */
+  get pid(): number | undefined {
+    return this.#current?.pid;
+  }
+
+  /** Returns the agent's path of a file or socket in the proxy's working folder. */
+  path(name: string): string {
+    return join(this.#options.folder, 'work', name);
+  }
+
+  /** Replaces a file in the working folder atomically. The proxy can read it, but not change it. */
+  write(name: string, content: string | Uint8Array): void {
+    this.#createFolders();
+    const temporary = join(this.#options.folder, 'file.tmp');
+    writeFileSync(temporary, content);
+    chmodSync(temporary, 0o644);
+    renameSync(temporary, this.path(name));
+  }
+
+  /**
+   * Takes over or starts the process unless it runs, and resolves when it is ready. From then on it is kept running,
+   * also if this call rejects with HostError PROXY_FAILED.
+   */
+  start(): Promise<void> {
+    const { name, supervisor } = this.#options;
+    this.#task ??= supervisor.start({
+      ...{ name: `run ${name}`, afterMs: CHECK_MS, everyMs: CHECK_MS, maxRetryMs: 5_000 },
+      run: () => this.#ensure(),
+    });
+    return this.#ensure();
+  }
+
+  /** Stops the process softly, kills it after `limitMs`, and resolves when it has ended. `start` may follow. */
+  async stop(limitMs = STOP_MS): Promise<void> {
+    await this.close();
+    await stopProxyProcess(this.#options.folder, limitMs);
+    this.#failure = undefined;
+    this.#endedAt = -Infinity;
+  }
+
+  /** Leaves the process running, and no longer restarts it. */
+  async close(): Promise<void> {
+    await this.#task?.stop();
+    await this.#starting?.catch(() => undefined); // the caller of `start` gets the error
+    this.#task = this.#current = undefined;
+  }
+
+  #ensure(): Promise<void> {
+    this.#starting ??= this.#check()
+      .catch((error: unknown) => {
+        this.#failure = describeError(error);
+        throw error;
+      })
+      .finally(() => (this.#starting = undefined));
+    return this.#starting;
+  }
+
+  async #check(): Promise<void> {
+    const { folder, namespace, command, version } = this.#options;
+    const signature = JSON.stringify([version, command, statSync(namespace).ino]);
+    const records = readRecords(folder);
+    const found = records.find((one) => one.signature === signature && one.deadline === undefined);
+    for (const record of records) if (record !== found) retire(folder, record);
+    if (found !== undefined && found.pid === this.#current?.pid) return;
+    if (this.#current !== undefined && !isRunning(this.#current)) this.#noteEnd();
+    this.#current = undefined;
+    const record = found ?? (await this.#spawn(signature));
+    await this.#untilReady(record);
+    this.#current = record;
+    this.#failure = undefined;
+    this.onReady.emit();
+  }
+
+  #noteEnd(): void {
+    const { name, log } = this.#options;
+    this.#endedAt = monotonicClock.now();
+    log.warn(`${name} has ended, restarting it`, { output: this.#output() });
+  }
+
+  #createFolders(): void {
+    mkdirSync(this.path(''), { recursive: true });
+    chmodSync(this.#options.folder, 0o700);
+    chownSync(this.path(''), 0, PROXY_ID);
+    chmodSync(this.path(''), 0o1770);
+  }
+
+  async #spawn(signature: string): Promise<ProcessRecord> {
+    const { name, folder, namespace, command, shared, stopSignal, log } = this.#options;
+    this.#createFolders();
+    rmSync(join(folder, OUTPUT_FILE), { force: true });
+    const output = openSync(join(folder, OUTPUT_FILE), 'a', 0o600);
+    const files = shared === undefined ? [] : [openSync(shared, 'r')];
+    try {
+      const child = inNetworkNamespace(namespace, () =>
+        spawn('setpriv', [...UNPRIVILEGED, '--', ...command], {
+          ...{ detached: true, cwd: this.path(''), env: { PATH: process.env['PATH'] ?? '/usr/bin:/bin' } },
+          stdio: ['ignore', output, output, ...files],
+        }),
+      );
+      if (child.pid === undefined)
+        throw this.#error(describeError(await new Promise((resolve) => child.once('error', resolve))));
+      child.unref();
+      child.once('exit', () => child.pid === this.#current?.pid && this.#task?.wake());
+      const record = { pid: child.pid, birth: birthOf(child.pid) ?? '', signature, stopSignal };
+      try {
+        writeRecord(folder, record);
+      } catch (error) {
+        child.kill('SIGKILL'); // no agent would find it
+        throw error;
+      }
+      log.info(`started ${name}`, { pid: child.pid });
+      return record;
+    } finally {
+      for (const file of [output, ...files]) closeSync(file);
+    }
+  }
+
+  async #untilReady(record: ProcessRecord): Promise<void> {
+    const deadline = monotonicClock.now() + START_MS;
+    while (!(await this.#options.isReady(record.pid).catch(() => false))) {
+      if (!isRunning(record)) throw this.#error(this.#output() || 'it has ended');
+      if (monotonicClock.now() > deadline) {
+        signal(record, 'SIGKILL');
+        throw this.#error('it does not respond');
+      }
+      await sleep(POLL_MS);
+    }
+  }
+
+  /** Returns the end of what the process has printed, as one line. */
+  #output(): string {
+    try {
+      const text = readFileSync(join(this.#options.folder, OUTPUT_FILE), 'utf8');
+      return text.slice(-500).replaceAll(/\s+/g, ' ').trim();
+    } catch {
+      return '';
+    }
+  }
+
+  #error(reason: string): HostError {
+    return new HostError('PROXY_FAILED', `start ${this.#options.name}: ${reason}`);
+  }
+}
+
+/**
+ * Ends the processes of the proxy with this folder, and resolves when they are gone. They get `limitMs` for the requests
+ * in progress; by default they are killed at once.
+ */
+export async function stopProxyProcess(folder: string, limitMs = 0): Promise<void> {
+  for (let records = readRecords(folder); records.length > 0; records = readRecords(folder)) {
+    for (const record of records) retire(folder, record, limitMs);
+    await sleep(5 * POLL_MS);
+  }
+}
