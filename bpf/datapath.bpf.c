@@ -8,6 +8,7 @@
 #include "lib/container.h"
 #include "lib/dns/docker-dns.h"
 #include "lib/connection/fast.h"
+#include "lib/l7/sets.h"
 #include "lib/service/loopback.h"
 #include "lib/gateway/tcp-reset.h"
 #include "lib/uplink.h"

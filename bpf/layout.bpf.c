@@ -7,6 +7,7 @@
 #include "lib/dns/dns-proxy.h"
 #include "lib/connection/fast.h"
 #include "lib/dns/name.h"
+#include "lib/l7/sets.h"
 #include "lib/overlay/node.h"
 #include "lib/packet/parse.h"
 #include "lib/service/socket.h"
@@ -20,6 +21,8 @@ EXPORT(struct, ipcache_key);
 EXPORT(struct, ipcache_entry);
 EXPORT(struct, policy_key);
 EXPORT(struct, policy_entry);
+EXPORT(struct, request_entry);
+EXPORT(struct, slot_key);
 EXPORT(struct, ct_key);
 EXPORT(struct, ct_end);
 EXPORT(struct, ct_entry);

@@ -243,6 +243,50 @@ export function encodePolicyEntry(value: PolicyEntry, bytes: Buffer = Buffer.all
   return bytes;
 }
 
+/** struct request_entry */
+export interface RequestEntry {
+  far: number;
+  near: number;
+}
+export const requestEntrySize = 4;
+export const requestEntryOffset = { far: 0, near: 2 } as const;
+export function decodeRequestEntry(bytes: Buffer, at = 0): RequestEntry {
+  return {
+    far: bytes.readUInt16LE(at),
+    near: bytes.readUInt16LE(at + 2),
+  };
+}
+export function encodeRequestEntry(value: RequestEntry, bytes: Buffer = Buffer.alloc(4), at = 0): Buffer {
+  bytes.writeUInt16LE(value.far, at);
+  bytes.writeUInt16LE(value.near, at + 2);
+  return bytes;
+}
+
+/** struct slot_key */
+export interface SlotKey {
+  egress: number;
+  ingress: number;
+  egressAudited: number;
+  ingressAudited: number;
+}
+export const slotKeySize = 8;
+export const slotKeyOffset = { egress: 0, ingress: 2, egressAudited: 4, ingressAudited: 5 } as const;
+export function decodeSlotKey(bytes: Buffer, at = 0): SlotKey {
+  return {
+    egress: bytes.readUInt16LE(at),
+    ingress: bytes.readUInt16LE(at + 2),
+    egressAudited: bytes.readUInt8(at + 4),
+    ingressAudited: bytes.readUInt8(at + 5),
+  };
+}
+export function encodeSlotKey(value: SlotKey, bytes: Buffer = Buffer.alloc(8), at = 0): Buffer {
+  bytes.writeUInt16LE(value.egress, at);
+  bytes.writeUInt16LE(value.ingress, at + 2);
+  bytes.writeUInt8(value.egressAudited, at + 4);
+  bytes.writeUInt8(value.ingressAudited, at + 5);
+  return bytes;
+}
+
 /** struct ct_key */
 export interface CtKey {
   low: string;

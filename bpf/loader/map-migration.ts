@@ -22,6 +22,9 @@ const STATE = [
   'weir_source',
   'weir_name',
   'weir_metrics',
+  'weir_request',
+  'weir_released',
+  'weir_slot',
 ] as const;
 /** State that only the datapath has. weir_established is missing: the next packets fill it again. */
 const FLOWS = ['weir_ct', 'weir_nat', 'weir_balance', 'weir_fragment'] as const;

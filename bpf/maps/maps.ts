@@ -30,6 +30,7 @@ export const MAPS = [
     'weir_query',
     'weir_agent_socket',
   ],
+  ...['weir_request', 'weir_released', 'weir_slot'],
 ] as const;
 
 /** Maps with a configurable size (`--bpf-map-size`), without the prefix "weir_". */
@@ -76,6 +77,10 @@ function decodeMetric(bytes: Buffer): layout.Metric {
 }
 
 const address: Codec<string> = codec(16, addressBytes, addressFromBytes);
+const policyKey = codec(layout.policyKeySize, layout.encodePolicyKey, layout.decodePolicyKey);
+const policyEntry = codec(layout.policyEntrySize, layout.encodePolicyEntry, layout.decodePolicyEntry);
+const requestEntry = codec(layout.requestEntrySize, layout.encodeRequestEntry, layout.decodeRequestEntry);
+const slotKey = codec(layout.slotKeySize, layout.encodeSlotKey, layout.decodeSlotKey);
 const serviceKey = codec(layout.serviceKeySize, layout.encodeServiceKey, layout.decodeServiceKey);
 const service = codec(layout.serviceSize, layout.encodeService, layout.decodeService);
 const backendKey = codec(layout.backendKeySize, layout.encodeBackendKey, layout.decodeBackendKey);
@@ -117,11 +122,10 @@ export function openMaps(object: Pick<BpfObject, 'map'>) {
       codec(l.ipcacheEntrySize, l.encodeIpcacheEntry, l.decodeIpcacheEntry),
       startEpoch,
     ),
-    policy: typed(
-      'weir_policy',
-      codec(l.policyKeySize, l.encodePolicyKey, l.decodePolicyKey),
-      codec(l.policyEntrySize, l.encodePolicyEntry, l.decodePolicyEntry),
-    ),
+    policy: typed('weir_policy', policyKey, policyEntry),
+    request: typed('weir_request', policyKey, requestEntry),
+    released: typed('weir_released', number32, number32),
+    slot: typed('weir_slot', slotKey, number32, startEpoch),
     ct: typed(
       'weir_ct',
       codec(l.ctKeySize, l.encodeCtKey, l.decodeCtKey),

@@ -1,0 +1,71 @@
+/* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
+/*
+ * Which rules on requests apply to a TCP connection. The agent numbers the rules of each side as a set, and gives each
+ * pair of sets a slot: the listener of the proxy that enforces both.
+ */
+#pragma once
+#include "../policy/ipcache.h"
+#include "../policy/policy.h"
+
+/* Numbers of sets, 0 = none. See enum connection_kind for near and far. */
+struct request_entry {
+	__u16 far;
+	__u16 near;
+};
+
+/* Has the keys and generations of weir_policy. Each port with such rules has an entry for PEER_ANY. */
+struct {
+	__uint(type, BPF_MAP_TYPE_LPM_TRIE);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__uint(max_entries, 131072);
+	__type(key, struct policy_key);
+	__type(value, struct request_entry);
+} weir_request SEC(".maps");
+
+/* Sets whose rules were removed. Their connections stay with the proxy, which lets all requests pass. */
+struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__uint(max_entries, 256);
+	__type(key, __u32);
+	__type(value, __u32);
+} weir_released SEC(".maps");
+
+struct slot_key {
+	__u16 egress; /* set of the client */
+	__u16 ingress;
+	__u8 egress_audited;
+	__u8 ingress_audited;
+	__u16 unused;
+};
+
+/* The agent writes a slot when the proxy has its rules. */
+struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__uint(max_entries, 2048);
+	__type(key, struct slot_key);
+	__type(value, __u32);
+} weir_slot SEC(".maps");
+
+static __always_inline const struct request_entry *request_entry_of(struct policy_key *key, __u32 peer)
+{
+	key->peer = peer;
+	return bpf_map_lookup_elem(&weir_request, key);
+}
+
+/* Returns the set of one side. Unlike in weir_policy, an entry is complete for its peer, so the first one decides. */
+static __always_inline __u16 set_find(struct policy_key *key, __u32 peer, __u32 class)
+{
+	const struct request_entry *any = request_entry_of(key, PEER_ANY), *entry;
+	const bool is_node = peer == IDENTITY_REMOTE_NODE;
+
+	if (!any)
+		return 0;
+	entry = request_entry_of(key, is_node && class ? class : peer);
+	if (!entry)
+		entry = request_entry_of(key, is_node ? peer : class);
+	if (!entry)
+		entry = any;
+	return is_node || class == PEER_NETWORK ? entry->near : entry->far;
+}
