@@ -446,7 +446,9 @@ paths:
       parameters:
         - name: type
           in: query
-          description: Event types, separated by commas or repeated; the default is all.
+          description: >-
+            Event types, separated by commas or repeated; the default is all. Denied requests also match drop and
+            policy-verdict, and audited ones policy-verdict.
           schema: { type: string, examples: ['drop,policy-verdict'] }
         - name: from
           in: query
@@ -1385,7 +1387,7 @@ components:
         bytes: { type: integer }
     FlowType:
       type: string
-      enum: [drop, trace, policy-verdict]
+      enum: [drop, trace, policy-verdict, l7]
     FlowPeer:
       type: object
       additionalProperties: false
@@ -1424,6 +1426,47 @@ components:
             type: string,
             description: 'EchoRequest, DestinationUnreachable, …; the number if it has no name',
           }
+    FlowHttp:
+      type: object
+      additionalProperties: false
+      required: [kind, method, path, host]
+      properties:
+        kind: { type: string, const: http }
+        method: { type: string }
+        path: { type: string, description: 'Without the values of the query, unless the agent records them' }
+        host: { type: string }
+        protocol: { type: string, description: 'HTTP/1.1, HTTP/2 or gRPC' }
+        headers:
+          type: array
+          items: { type: string }
+          description: '"name", or "name: value" if the agent records values; absent if none was recorded'
+        status: { type: integer, description: Absent without an answer }
+        latencyMs: { type: number, description: Time until the answer began }
+    FlowKafka:
+      type: object
+      additionalProperties: false
+      required: [kind, apiKey, apiVersion, clientID, topics]
+      properties:
+        kind: { type: string, const: kafka }
+        apiKey: { type: string, description: 'produce, fetch, …; the number if it has no name' }
+        apiVersion: { type: integer }
+        clientID: { type: string }
+        topics: { type: array, items: { type: string } }
+        errorCode: { type: integer, description: Absent if it is not known }
+        latencyMs: { type: number, description: Time until the answer began }
+    FlowTls:
+      type: object
+      additionalProperties: false
+      required: [kind, serverName]
+      properties:
+        kind: { type: string, const: tls }
+        serverName: { type: string, description: Empty if the handshake has none }
+    FlowRequest:
+      description: The request of a flow of type l7
+      oneOf:
+        - { $ref: '#/components/schemas/FlowHttp' }
+        - { $ref: '#/components/schemas/FlowKafka' }
+        - { $ref: '#/components/schemas/FlowTls' }
     Flow:
       type: object
       additionalProperties: false
@@ -1470,6 +1513,7 @@ components:
         tcpFlags: { type: array, items: { type: string } }
         icmp: { $ref: '#/components/schemas/FlowIcmp' }
         dnsName: { type: string, description: 'The name in a DNS query that was refused' }
+        request: { $ref: '#/components/schemas/FlowRequest' }
         ctState: { type: string, enum: [new, established, reply, related] }
         rule: { type: integer, description: 'Position in the rule list, starting at 1; 0 means no rule' }
         ruleLabels:
@@ -1478,8 +1522,8 @@ components:
           description: For a denial without a rule, the labels and network options that turn on default deny
         policyLog: { type: string, description: 'The log value of the rule; absent if it has none' }
         policyRevision: { type: integer }
-        length: { type: integer, description: Bytes }
-        interface: { type: string }
+        length: { type: integer, description: Bytes; 0 for a request }
+        interface: { type: string, description: Empty for a request }
         summary: { type: string, description: '10.210.0.4:40312 -> 10.210.0.2:80 tcp SYN' }
     Lost:
       type: object

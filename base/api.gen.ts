@@ -9,7 +9,9 @@ export type ChangedVerdict = 'allowed' | 'denied';
 export type DirectionVerdict = 'allowed' | 'denied' | 'audited' | 'none';
 /** ANY, with port 0: all protocols and ports */
 export type ServiceProtocol = 'TCP' | 'UDP' | 'SCTP' | 'ANY';
-export type FlowType = 'drop' | 'trace' | 'policy-verdict';
+export type FlowType = 'drop' | 'trace' | 'policy-verdict' | 'l7';
+/** The request of a flow of type l7 */
+export type FlowRequest = FlowHttp | FlowKafka | FlowTls;
 export type MonitorRecord = Flow | Lost;
 
 export interface Error {
@@ -581,6 +583,38 @@ export interface FlowIcmp {
   /** EchoRequest, DestinationUnreachable, …; the number if it has no name */
   name: string;
 }
+export interface FlowHttp {
+  kind: 'http';
+  method: string;
+  /** Without the values of the query, unless the agent records them */
+  path: string;
+  host: string;
+  /** HTTP/1.1, HTTP/2 or gRPC */
+  protocol?: string;
+  /** "name", or "name: value" if the agent records values; absent if none was recorded */
+  headers?: string[];
+  /** Absent without an answer */
+  status?: number;
+  /** Time until the answer began */
+  latencyMs?: number;
+}
+export interface FlowKafka {
+  kind: 'kafka';
+  /** produce, fetch, …; the number if it has no name */
+  apiKey: string;
+  apiVersion: number;
+  clientID: string;
+  topics: string[];
+  /** Absent if it is not known */
+  errorCode?: number;
+  /** Time until the answer began */
+  latencyMs?: number;
+}
+export interface FlowTls {
+  kind: 'tls';
+  /** Empty if the handshake has none */
+  serverName: string;
+}
 export interface Flow {
   /** RFC 3339 in UTC, with nanoseconds */
   time: string;
@@ -601,6 +635,7 @@ export interface Flow {
   icmp?: FlowIcmp;
   /** The name in a DNS query that was refused */
   dnsName?: string;
+  request?: FlowRequest;
   ctState: 'new' | 'established' | 'reply' | 'related';
   /** Position in the rule list, starting at 1; 0 means no rule */
   rule: number;
@@ -609,8 +644,9 @@ export interface Flow {
   /** The log value of the rule; absent if it has none */
   policyLog?: string;
   policyRevision: number;
-  /** Bytes */
+  /** Bytes; 0 for a request */
   length: number;
+  /** Empty for a request */
   interface: string;
   /** 10.210.0.4:40312 -> 10.210.0.2:80 tcp SYN */
   summary: string;

@@ -33,7 +33,7 @@ for (const line of [
   'policy trace -s a -d b --dport 70000',
   'bpf policy get',
   'monitor -t agent',
-  'monitor -t drop,l7',
+  'monitor -t drop,l8',
   'completion zsh',
   '-H /x agent',
   '',

@@ -1,6 +1,7 @@
 /** Names of the numbers in a datapath event. */
 import { CtState, type Event, ObservationPoint, PolicyDirection, PolicyMatch } from '../bpf/index.ts';
 import type { api } from '../base/index.ts';
+import type { Direction, Request } from '../policy/index.ts';
 
 /** A record of the event ring buffer; `time` is CLOCK_MONOTONIC in nanoseconds. */
 export interface FlowEvent extends Omit<Event, 'generation'> {
@@ -8,6 +9,27 @@ export interface FlowEvent extends Omit<Event, 'generation'> {
   revision: number;
   /** The name in a DNS query that the agent has refused. */
   dnsName?: string;
+}
+
+/** The addresses of a connection, with their identities and endpoint numbers. */
+export type EventEnds = Pick<
+  FlowEvent,
+  `${'source' | 'destination'}${'' | 'Port' | 'Endpoint' | 'Identity'}`
+>;
+
+/** A request that a proxy has decided on. The source is the client. */
+export interface RequestEvent extends EventEnds, Pick<FlowEvent, 'rule' | 'revision'> {
+  /** Milliseconds since 1970. */
+  time: number;
+  request: Request;
+  verdict: 'allowed' | 'denied' | 'audited';
+  direction: Direction;
+  /** Why the request was refused whatever the rules say. */
+  reason?: string;
+  protocol?: string;
+  /** HTTP status or Kafka error code. */
+  status?: number;
+  latencyMs?: number;
 }
 
 export const OBSERVATION_POINTS: Record<number, string> = {

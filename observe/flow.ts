@@ -2,7 +2,7 @@
 import type { api } from '../base/index.ts';
 import { CtState, DropReason, EventType } from '../bpf/index.ts';
 import { CT_STATES, DIRECTIONS, DROP_NAME_LIMIT, OBSERVATION_POINTS, POLICY_MATCHES } from './event.ts';
-import type { FlowEvent } from './event.ts';
+import type { EventEnds, FlowEvent } from './event.ts';
 import { hasPorts, icmpName, isIcmp, protocolName, tcpFlagNames } from './protocol.ts';
 
 /** Resolves the numbers of an event to names, as they are on this host now. Called once per event that has a subscriber. */
@@ -33,7 +33,9 @@ function unusedAddress(event: FlowEvent, names: FlowNames): Partial<api.FlowPeer
   return { labels: [], ...(lastContainer && { lastContainer }) };
 }
 
-function peerOf(event: FlowEvent, side: 'source' | 'destination', names: FlowNames): api.FlowPeer {
+type Packet = EventEnds & Pick<FlowEvent, 'protocol' | 'ctState' | 'service'>;
+
+export function peerOf(event: Packet, side: 'source' | 'destination', names: FlowNames): api.FlowPeer {
   const endpoint = side === 'source' ? event.sourceEndpoint : event.destinationEndpoint;
   const identity = side === 'source' ? event.sourceIdentity : event.destinationIdentity;
   const ip = event[side];
@@ -82,7 +84,7 @@ function defaultDenyLabels(event: FlowEvent, names: FlowNames): string[] {
     : names.defaultDeny(event.destinationIdentity, 'ingress');
 }
 
-function hostPort(address: string, port: number | undefined): string {
+export function hostPort(address: string, port: number | undefined): string {
   if (port === undefined) return address;
   return address.includes(':') ? `[${address}]:${port}` : `${address}:${port}`;
 }

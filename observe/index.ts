@@ -1,5 +1,5 @@
 /**
- * Delivers datapath events to subscribers, with container names, labels, drop reason and rule.
+ * Delivers datapath events and requests to subscribers, with container names, labels, drop reason and rule.
  *
  * Guarantees: a slow subscriber never slows down the datapath or the agent. It loses events and gets their number.
  * Does not: decide about packets, use Docker, or keep events. It only records which connections there were
@@ -8,7 +8,7 @@
  * the flow has only its address and identity.
  */
 export { type ConnectionEnds, ConnectionLog, type SeenConnection } from './connections.ts';
-export { DROP_NAME_LIMIT, type FlowEvent } from './event.ts';
+export { DROP_NAME_LIMIT, type FlowEvent, type RequestEvent } from './event.ts';
 export type { FlowFilter } from './monitor/filter.ts';
 export type { FlowNames } from './flow.ts';
 export { Monitor } from './monitor/monitor.ts';

@@ -1,5 +1,5 @@
 /** A sample event and its names, for tests. */
-import type { FlowEvent } from './event.ts';
+import type { FlowEvent, RequestEvent } from './event.ts';
 import type { FlowNames } from './flow.ts';
 
 /** Returns a dropped SYN from the container client to port 80 of the container web, with the fields of `change` replaced. */
@@ -47,3 +47,17 @@ export const sampleNames: FlowNames = {
   dropReason: (code) => (code === 133 ? 'Policy denied' : `code ${code}`),
   time: (ns) => `t${ns}`,
 };
+
+/** Returns an allowed GET on the connection of `sampleEvent`, with the fields of `change` replaced. */
+export function sampleRequest(change: Partial<RequestEvent> = {}): RequestEvent {
+  const { reason: _reason, protocol: _protocol, ...connection } = sampleEvent();
+  return {
+    ...connection,
+    time: 1_500,
+    request: { kind: 'http', method: 'GET', path: '/public/a', host: 'web', headers: [] },
+    verdict: 'allowed',
+    direction: 'ingress',
+    rule: 9,
+    ...change,
+  };
+}

@@ -6,7 +6,7 @@ import { badRequest } from './error.ts';
 import { clip, integer, queryOf } from './request.ts';
 import type { AgentState } from './state.ts';
 
-const TYPES: readonly string[] = ['drop', 'trace', 'policy-verdict'] satisfies api.FlowType[];
+const TYPES: readonly string[] = ['drop', 'trace', 'policy-verdict', 'l7'] satisfies api.FlowType[];
 
 function typesOf(values: string[]): api.FlowType[] {
   const names = values.flatMap((value) => value.split(','));

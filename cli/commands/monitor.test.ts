@@ -64,6 +64,30 @@ for (const { name, record, numeric = false, verbose = false, want } of [
     want: 'Policy verdict flow to endpoint 12, identity 261->264 (app3->app1), ingress, action audit, Policy denied: s',
   },
   {
+    name: 'a denied request',
+    record: {
+      ...drop,
+      type: 'l7',
+      verdict: 'denied',
+      request: { kind: 'tls', serverName: '' },
+      summary: 's',
+      rule: 2,
+    },
+    want: 'xx Request tls to endpoint 12, identity 261->264 (app3->app1), ingress, action deny, Policy denied: s, no match in rule 2',
+  },
+  {
+    name: 'an allowed request',
+    record: {
+      ...drop,
+      type: 'l7',
+      verdict: 'allowed',
+      request: { kind: 'tls', serverName: '' },
+      summary: 's',
+      rule: 2,
+    },
+    want: '-> Request tls to endpoint 12, identity 261->264 (app3->app1), ingress, action allow: s, rule 2',
+  },
+  {
     name: 'lost events',
     record: { type: 'lost', count: 3 },
     want: '!! 3 events lost: the reader is too slow',
@@ -115,6 +139,14 @@ for (const flag of ['-j', '-o json', '-o jsonpath={.source.containerName}']) {
     assert.match(err, stopped);
   });
 }
+
+test('monitor -o json escapes all control characters', async () => {
+  const record = { ...drop, summary: '\u009B2J\u007F\u001B' };
+  await using agent = await fakeAgent({ 'GET /v1/monitor': streamOf([record], { stop: true }) });
+  const { out } = await agent.weir('monitor -o json');
+  assert.doesNotMatch(out.trimEnd(), /\p{Cc}/u);
+  assert.deepEqual(JSON.parse(out), record);
+});
 
 test('monitor sends its filters to the agent, with the numbers of all endpoints of a container', async () => {
   const wanted = 'GET /v1/monitor?type=drop%2Ctrace%2Cpolicy-verdict&to=12&to=13&relatedTo=4';

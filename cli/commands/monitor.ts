@@ -1,4 +1,4 @@
-/** weir monitor: prints datapath events as they happen. */
+/** weir monitor: prints events of packets and requests as they happen. */
 import { InvalidArgumentError, type Command } from 'commander';
 import type { api } from '../../base/index.ts';
 import type { Client } from '../client.ts';
@@ -16,7 +16,7 @@ interface Options extends OutputOptions {
   numeric?: boolean;
 }
 
-const TYPES: readonly string[] = ['drop', 'trace', 'policy-verdict'] satisfies api.FlowType[];
+const TYPES: readonly string[] = ['drop', 'trace', 'policy-verdict', 'l7'] satisfies api.FlowType[];
 
 function collectTypes(text: string, before: string[] | undefined): string[] {
   const names = text.split(',');
@@ -35,8 +35,14 @@ async function endpointNumbers(client: Client, id: string | undefined): Promise<
 
 type Line = (record: api.MonitorRecord) => string | Promise<string>;
 
+/** JSON may contain these control characters as they are, but a terminal would act on them. */
+function jsonLine(record: api.MonitorRecord): string {
+  const escape = (character: string): string => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  return `${JSON.stringify(record).replace(/\p{Cc}/gu, escape)}\n`;
+}
+
 function lineOf({ output, json, verbose = false, numeric = false }: Options): Line {
-  if (json === true || output === 'json') return (record) => `${JSON.stringify(record)}\n`;
+  if (json === true || output === 'json') return jsonLine;
   return output ?? ((record) => monitorLine(record, { verbose, numeric }));
 }
 
@@ -55,15 +61,15 @@ async function watch(client: Client, options: Options, { io }: Context): Promise
 
 export function addMonitor(program: Command, context: Context): void {
   withOutput(program.command('monitor'))
-    .description('print dropped packets, policy verdicts and traces until interrupted')
+    .description('print dropped packets, policy verdicts, traces and requests until interrupted')
     .option(
       '-t, --type <type>',
       `only events of these types: ${TYPES.join(', ')} (comma-separated or repeated)`,
       collectTypes,
     )
-    .option('--from <endpoint>', 'only packets from this endpoint or container')
-    .option('--to <endpoint>', 'only packets to this endpoint or container')
-    .option('--related-to <endpoint>', 'only packets from or to this endpoint or container')
+    .option('--from <endpoint>', 'only events from this endpoint or container')
+    .option('--to <endpoint>', 'only events to this endpoint or container')
+    .option('--related-to <endpoint>', 'only events from or to this endpoint or container')
     .option('-j, --json', 'print one JSON object per line, like -o json')
     .option('-n, --numeric', 'omit names')
     .option('-v, --verbose', 'add time, labels and policy revision')

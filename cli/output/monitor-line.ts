@@ -58,6 +58,14 @@ function duration(seconds: number): string {
   return seconds < 7200 ? `${Math.round(seconds / 60)} min` : `${Math.round(seconds / 3600)} h`;
 }
 
+function requestLine(flow: api.Flow, peers: string): string {
+  const { verdict, request, rule } = flow;
+  const start = `${verdict === 'denied' ? 'xx' : '->'} Request ${request?.kind} ${endpointOf(flow)}, ${peers}`;
+  const decision = verdict === 'allowed' ? 'allow' : action(flow);
+  const by = verdict === 'allowed' || rule === 0 ? ruleOf(flow) : `, no match in${ruleOf(flow).slice(1)}`;
+  return `${start}, ${flow.direction}, action ${decision}: ${flow.summary}${by}`;
+}
+
 function body(flow: api.Flow, { numeric }: LineOptions): string {
   const peers = identities(flow, numeric);
   switch (flow.type) {
@@ -67,13 +75,18 @@ function body(flow: api.Flow, { numeric }: LineOptions): string {
       return `${observationPoint(flow)}, ${peers} state ${flow.ctState} interface ${flow.interface}: ${flow.summary}`;
     case 'policy-verdict':
       return `Policy verdict flow ${endpointOf(flow)}, ${peers}, ${flow.direction}, action ${action(flow)}: ${flow.summary}${ruleOf(flow)}`;
+    case 'l7':
+      return requestLine(flow, peers);
   }
 }
 
 function details(flow: api.Flow): string[] {
   const labels = (peer: api.FlowPeer): string => peer.labels.join(' ') || '-';
+  const packet = ` interface ${flow.interface} length ${flow.length} state ${flow.ctState}`;
+  const headers = flow.request?.kind === 'http' ? (flow.request.headers ?? []) : [];
   return [
-    `    ${flow.time} ${flow.direction} interface ${flow.interface} length ${flow.length} state ${flow.ctState}`,
+    `    ${flow.time} ${flow.direction}${flow.type === 'l7' ? '' : packet}`,
+    ...headers.map((header) => `    header ${header}`),
     `    from ${labels(flow.source)}`,
     `    to ${labels(flow.destination)}`,
     `    policy revision ${flow.policyRevision}${flow.policyLog === undefined ? '' : `, log "${flow.policyLog}"`}`,

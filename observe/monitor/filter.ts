@@ -1,7 +1,7 @@
 /** Event filters. They run on the raw event, before any name is looked up. */
 import type { api } from '../../base/index.ts';
 import { EventType } from '../../bpf/index.ts';
-import type { FlowEvent } from '../event.ts';
+import type { FlowEvent, RequestEvent } from '../event.ts';
 
 /** An event must match every field that is set, and at least one item of each list. */
 export interface FlowFilter {
@@ -14,18 +14,28 @@ export interface FlowFilter {
   relatedTo?: readonly number[];
 }
 
-const TYPE_NUMBERS: Record<api.FlowType, number> = {
-  drop: EventType.EVENT_DROP,
-  trace: EventType.EVENT_TRACE,
-  'policy-verdict': EventType.EVENT_POLICY_VERDICT,
+const PACKET_TYPES: Record<number, api.FlowType[]> = {
+  [EventType.EVENT_DROP]: ['drop'],
+  [EventType.EVENT_TRACE]: ['trace'],
+  [EventType.EVENT_POLICY_VERDICT]: ['policy-verdict'],
 };
 
+/** Users look among drops and verdicts for why something fails, or would fail. */
+const REQUEST_TYPES: Record<RequestEvent['verdict'], api.FlowType[]> = {
+  allowed: ['l7'],
+  audited: ['l7', 'policy-verdict'],
+  denied: ['l7', 'policy-verdict', 'drop'],
+};
+
+function typesOf(event: FlowEvent | RequestEvent): api.FlowType[] {
+  return 'request' in event ? REQUEST_TYPES[event.verdict] : (PACKET_TYPES[event.type] ?? []);
+}
+
 /** Returns a predicate that checks only the fields set in `filter`. */
-export function compileFilter(filter: FlowFilter): (event: FlowEvent) => boolean {
-  const types = filter.types?.map((type) => TYPE_NUMBERS[type]);
-  const { from, to, relatedTo } = filter;
+export function compileFilter(filter: FlowFilter): (event: FlowEvent | RequestEvent) => boolean {
+  const { types, from, to, relatedTo } = filter;
   return (event) =>
-    (types === undefined || types.includes(event.type)) &&
+    (types === undefined || typesOf(event).some((type) => types.includes(type))) &&
     (from === undefined || from.includes(event.sourceEndpoint)) &&
     (to === undefined || to.includes(event.destinationEndpoint)) &&
     (relatedTo === undefined ||

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import * as fc from 'fast-check';
 import type { api } from '../../base/index.ts';
 import { Monitor } from './monitor.ts';
-import { sampleEvent, sampleNames } from '../sample.test-support.ts';
+import { sampleEvent, sampleNames, sampleRequest } from '../sample.test-support.ts';
 
 /** A client that is full after `room` records, until `makeRoom` is called. */
 function slowClient(room: number): {
@@ -37,7 +37,7 @@ for (const { name, filter, want } of [
     const seen = collect(monitor, filter);
     for (const type of [1, 4, 5]) monitor.publish(sampleEvent({ type, reason: 0 }));
     monitor.publish(sampleEvent({ sourceEndpoint: 12, destinationEndpoint: 4 }));
-    const numbers = { drop: 1, trace: 4, 'policy-verdict': 5, lost: 0 };
+    const numbers = { drop: 1, trace: 4, 'policy-verdict': 5, l7: 0, lost: 0 };
     assert.deepEqual(
       seen.map((record) => numbers[record.type]),
       want,
@@ -115,3 +115,23 @@ test('for any stalls of a client, received plus lost events equal published even
     }),
   );
 });
+
+for (const { filter, want } of [
+  { filter: {}, want: ['allowed', 'audited', 'denied'] },
+  { filter: { types: ['l7'], to: [12] }, want: ['allowed', 'audited', 'denied'] },
+  { filter: { types: ['policy-verdict'] }, want: ['audited', 'denied'] },
+  { filter: { types: ['drop'] }, want: ['denied'] },
+  { filter: { types: ['trace'] }, want: [] },
+  { filter: { from: [12] }, want: [] },
+] as const) {
+  test(`the filter ${JSON.stringify(filter)} matches these requests: ${want.join() || 'none'}`, () => {
+    const monitor = new Monitor(sampleNames);
+    const seen = collect(monitor, filter);
+    for (const verdict of ['allowed', 'audited', 'denied'] as const)
+      monitor.publish(sampleRequest({ verdict }));
+    assert.deepEqual(
+      seen.map((record) => record.type === 'l7' && record.verdict),
+      want,
+    );
+  });
+}

@@ -1,13 +1,15 @@
-/** Delivers events from the ring buffer to subscribers. */
-import type { FlowEvent } from '../event.ts';
+/** Delivers events from the ring buffer and the proxies to subscribers. */
+import type { api } from '../../base/index.ts';
+import type { FlowEvent, RequestEvent } from '../event.ts';
 import { compileFilter, type FlowFilter } from './filter.ts';
 import { enrich, type FlowNames } from '../flow.ts';
+import { requestFlow } from '../request-flow.ts';
 import { FlowQueue, type FlowSink, type FlowSubscription } from './subscription.ts';
 
 const QUEUE_LIMIT = 4096;
 
 interface Client {
-  matches: (event: FlowEvent) => boolean;
+  matches: (event: FlowEvent | RequestEvent) => boolean;
   queue: FlowQueue;
 }
 
@@ -25,15 +27,17 @@ export class Monitor {
     return this.#clients.size;
   }
 
-  publish(event: FlowEvent): void {
-    let flow: ReturnType<typeof enrich> | undefined;
+  publish(event: FlowEvent | RequestEvent): void {
+    let flow: api.Flow | undefined;
     for (const client of this.#clients) {
-      if (client.matches(event)) client.queue.push((flow ??= enrich(event, this.#names)));
+      if (!client.matches(event)) continue;
+      flow ??= 'request' in event ? requestFlow(event, this.#names) : enrich(event, this.#names);
+      client.queue.push(flow);
     }
   }
 
   /**
-   * Reports `count` events that were lost because the kernel's ring buffer was full. Every subscriber gets the report,
+   * Reports `count` events that were lost because the kernel's ring buffer or a proxy's log was full. Every subscriber gets the report,
    * because the filters cannot be applied to lost events.
    */
   lost(count: number): void {

@@ -1,0 +1,46 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { RequestEvent } from './event.ts';
+import { requestFlow } from './request-flow.ts';
+import { sampleNames, sampleRequest } from './sample.test-support.ts';
+
+const ENDS = '10.210.0.4:4242 -> 10.210.0.2:80';
+
+test('the flow of a request has names, answer and rule', () => {
+  const flow = requestFlow(sampleRequest({ protocol: 'HTTP/1.1', status: 200, latencyMs: 3 }), sampleNames);
+  assert.deepEqual(
+    [
+      flow.time,
+      flow.source.containerName,
+      flow.destination.containerName,
+      flow.ruleLabels[0],
+      flow.policyLog,
+    ],
+    ['1970-01-01T00:00:01.500000000Z', 'client', 'web', 'container:rule=9', 'ticket 9'],
+  );
+  assert.deepEqual(flow.request, {
+    ...{ kind: 'http', method: 'GET', path: '/public/a', host: 'web' },
+    ...{ protocol: 'HTTP/1.1', status: 200, latencyMs: 3 },
+  });
+  assert.equal(flow.summary, `${ENDS} GET http://web/public/a => 200 in 3 ms`);
+});
+
+test('a denied request has the reason of the proxy, or else that of policy', () => {
+  const reasonOf = (change: Partial<RequestEvent>): string =>
+    requestFlow(sampleRequest({ verdict: 'denied', ...change }), sampleNames).reason;
+  assert.deepEqual([reasonOf({}), reasonOf({ reason: 'dot segment' })], ['Policy denied', 'dot segment']);
+});
+
+const kafka = { kind: 'kafka', apiKey: 0, apiVersion: 9, clientID: 'app', topics: ['a', 'b'] };
+const http = { kind: 'http', method: 'GET', host: '', headers: [] };
+
+for (const [change, want] of [
+  [{ request: kafka, status: 29 }, 'produce v9 topic a,b client app => error 29'],
+  [{ request: { ...kafka, apiKey: 999, topics: [], clientID: '' } }, '999 v9'],
+  [{ request: { kind: 'tls', serverName: 'a.example' } }, 'server name a.example'],
+  [{ request: { kind: 'tls', serverName: '' } }, 'no server name'],
+  [{ request: { ...http, path: '/a.B/C' }, protocol: 'gRPC' }, 'GET /a.B/C gRPC'],
+  [{ request: { ...http, path: '/\u001B[2J \u009B\u202E\n' } }, String.raw`GET /\x1b[2J\x20\x9b\u{202e}\x0a`],
+] as [Partial<RequestEvent>, string][])
+  test(`summarizes a request as ${want}`, () =>
+    assert.equal(requestFlow(sampleRequest(change), sampleNames).summary, `${ENDS} ${want}`));
