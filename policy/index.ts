@@ -35,6 +35,14 @@ export {
   isOutside,
 } from './resolve/isolation.ts';
 export { CONNECTIONS, type Direction, type Match, PEER_DNS, type PolicyEntry } from './resolve/entry.ts';
+export {
+  DISTANCES,
+  type Distance,
+  lookUp,
+  lookupOrder,
+  type RequestEntry,
+  type RequestKey,
+} from './resolve/request-entry.ts';
 export { allowsDns } from './resolve/decide.ts';
 export { acceptsQuery, isResolvable, resolvableNames } from './resolve/decide-name.ts';
 export { METADATA } from './resolve/metadata.ts';

@@ -2,7 +2,7 @@ import { parseCidr } from '../../base/index.ts';
 import { RESERVED } from '../../identity/index.ts';
 import { clusterDnsOf, dnsPortsOf } from './cluster-dns.ts';
 import { type Direction, PEER_ANY, PEER_DNS, PEER_WORLD, type PortSet, type Verdict } from './entry.ts';
-import { EVERY_PORT, portSetsOf } from './item-ports.ts';
+import { EVERY_PORT, portSetsOf, portSetsOfRule } from './item-ports.ts';
 import { NameSelectors } from './name-selectors.ts';
 import { nestedRanges } from './nested-ranges.ts';
 import { selectorName } from './dns-name.ts';
@@ -13,8 +13,10 @@ import type {
   IngressItem,
   LabelSelector,
   NameSelector,
+  PortRule,
   Rule,
 } from '../rule.ts';
+import { hasRequestRules } from '../requests/port-rule.ts';
 import { Selector } from './selector.ts';
 
 /** The peers that an item matches, independent of which endpoints exist. */
@@ -36,6 +38,8 @@ export interface CompiledItem {
   verdict: Verdict;
   peers: PeerSpec;
   ports: PortSet[];
+  /** Set if the item has rules on requests: the ports of each port rule, and that rule if it has some. */
+  portRules?: { ports: PortSet[]; requests?: PortRule }[];
   /** Selectors of the names that may be resolved; undefined if all may. */
   dns?: string[];
   /** Set if the rule has no DNS names for this item: only the agent knows which servers it allows. */
@@ -189,8 +193,13 @@ function compileItem(verdict: Verdict, fields: PeerFields, item: IngressItem | E
     peers: isWildcard ? { ...NO_PEERS, ids: [PEER_ANY] } : compilePeers(fields),
     ports: ports.length === 0 ? [EVERY_PORT] : ports,
     ...(item.toPorts?.some(({ rules }) => rules?.dns !== undefined) && { dns }),
+    ...(item.toPorts?.some(hasRequestRules) && { portRules: item.toPorts.map(compilePortRule) }),
     text: JSON.stringify(item),
   };
+}
+
+function compilePortRule(rule: PortRule): { ports: PortSet[]; requests?: PortRule } {
+  return { ports: portSetsOfRule(rule), ...(hasRequestRules(rule) && { requests: rule }) };
 }
 
 const NO_PEERS: PeerSpec = {

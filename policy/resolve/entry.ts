@@ -18,6 +18,7 @@ export const PEER_WORLD = 2;
 /** An entry for this peer means that the agent handles the subject's DNS queries. Same as in bpf/lib/policy/policy.h. */
 export const PEER_DNS = 0xffff_fffe;
 
+export const TCP = 6;
 export const DNS_PORT = 53;
 /** TCP and UDP. */
 export const DNS_PROTOCOLS: readonly number[] = [6, 17];

@@ -1,6 +1,7 @@
 import { type PortSet, portSet } from './entry.ts';
 import { portPrefixes } from './port-prefix.ts';
-import type { EgressItem, IcmpFamily, IcmpType, IngressItem, PortSpec, Protocol } from '../rule.ts';
+import type { EgressItem, IcmpFamily, IcmpType, IngressItem, PortRule, PortSpec, Protocol } from '../rule.ts';
+import { hasRequestRules } from '../requests/port-rule.ts';
 import { servicePort } from '../service-name.ts';
 
 const PROTOCOLS: Record<Exclude<Protocol, 'ANY'>, number> = { TCP: 6, UDP: 17, SCTP: 132 };
@@ -12,8 +13,16 @@ export const EVERY_PORT: PortSet = portSet(0, { port: 0, bits: 0 });
 
 /** Returns the ports and ICMP types of an item; empty if it has neither. */
 export function portSetsOf({ toPorts = [], icmps = [] }: IngressItem | EgressItem): PortSet[] {
-  const ports = toPorts.flatMap((rule) => rule.ports).flatMap(portSets);
+  const ports = toPorts.flatMap(portSetsOfRule);
   return [...ports, ...icmps.flatMap((rule) => rule.fields).map(icmpSet)];
+}
+
+/** Only TCP passes through a proxy, so with rules on requests, protocol ANY means TCP. */
+export function portSetsOfRule(rule: PortRule): PortSet[] {
+  if (!hasRequestRules(rule)) return rule.ports.flatMap(portSets);
+  return rule.ports.flatMap((spec) =>
+    portSets(spec.protocol === 'ANY' ? { ...spec, protocol: 'TCP' } : spec),
+  );
 }
 
 /** Protocol ANY with a port means TCP, UDP and SCTP. With port 0 it means all protocols, also those without ports. */

@@ -25,16 +25,22 @@ import {
   shareOpenNetwork,
 } from './isolation.ts';
 import { LabelIndex } from './label-index.ts';
+import type { RequestEntry } from './request-entry.ts';
+import { resolveRequests } from './resolve-requests.ts';
 import { RuleIndex } from './rule-index.ts';
 import type { Selector } from './selector.ts';
 
 export interface Resolution {
   /** Unordered; the combination of direction, peer, protocol and port prefix is unique. */
   entries: PolicyEntry[];
+  /** Entries of the request map; empty without rules on requests. */
+  requests: RequestEntry[];
   /** Whether ingress is denied by default. If not, the default isolation applies in addition to the rules. */
   ingressEnforced: boolean;
   egressEnforced: boolean;
 }
+
+type Entries = Pick<Resolution, 'entries' | 'requests'>;
 
 /**
  * Returns the policy map entries of an endpoint for the given peers. Entries for peer classes and reserved identities
@@ -58,18 +64,23 @@ export function resolver(
   peers: readonly Peer[] | PeerIndex,
   context: PolicyContext,
 ): (subject: Peer) => Resolution {
-  const known = new Map<string, readonly PolicyEntry[]>();
-  const entriesOf = (direction: Direction, subject: SubjectPolicy): readonly PolicyEntry[] => {
+  const known = new Map<string, Entries>();
+  const entriesOf = (direction: Direction, subject: SubjectPolicy): Entries => {
     const key = subject.keyOf(direction);
-    let entries = known.get(key);
-    if (entries === undefined) known.set(key, (entries = resolveDirection(direction, subject)));
-    return entries;
+    const found = known.get(key) ?? {
+      entries: resolveDirection(direction, subject),
+      requests: resolveRequests(direction, subject),
+    };
+    known.set(key, found);
+    return found;
   };
   return (subject) => {
     const own = new SubjectPolicy(policy, subject, peers, context);
+    const [ingress, egress] = [entriesOf('ingress', own), entriesOf('egress', own)];
     const names = own.hasNames ? [DNS_ENTRY] : [];
     return {
-      entries: [...entriesOf('ingress', own), ...entriesOf('egress', own), ...names],
+      entries: [...ingress.entries, ...egress.entries, ...names],
+      requests: [...ingress.requests, ...egress.requests],
       ingressEnforced: own.isEnforced('ingress'),
       egressEnforced: own.isEnforced('egress'),
     };

@@ -1,0 +1,71 @@
+/** Entries of the request map, and the datapath's lookups in it. */
+import { RESERVED } from '../../identity/index.ts';
+import type { RequestFilter } from '../requests/filter.ts';
+import type { Query } from './decide.ts';
+import { type Direction, PEER_ANY, PEER_NETWORK, PEER_WORLD, TCP } from './entry.ts';
+import { classOf, isOutside } from './isolation.ts';
+import { prefixCovers } from './port-prefix.ts';
+
+/** See `CONNECTIONS`. */
+export type Distance = 'far' | 'near';
+export const DISTANCES: readonly Distance[] = ['far', 'near'];
+
+/** A peer or peer class, and a prefix of TCP ports. */
+export interface RequestKey {
+  direction: Direction;
+  peer: number;
+  port: number;
+  portBits: number;
+}
+
+/** The complete result for a peer: it includes the rules for its class and for any peer. No filter: all requests pass. */
+export interface RequestEntry extends RequestKey, Partial<Record<Distance, RequestFilter>> {}
+
+/**
+ * Returns the peers whose rules apply to an identity or class, in the order of the lookups. The identity of a CIDR is near
+ * if it stands for another host of the cluster. The others that have only one distance give the same result for both.
+ */
+export function lookupOrder(peer: number, distance: Distance): number[] {
+  if (peer === PEER_ANY) return [peer];
+  if (peer === PEER_NETWORK || peer === PEER_WORLD || peer === RESERVED['remote-node'])
+    return [peer, PEER_ANY];
+  if (isOutside(peer)) return [peer, distance === 'near' ? RESERVED['remote-node'] : PEER_WORLD, PEER_ANY];
+  return distance === 'near' ? [peer, PEER_NETWORK, PEER_ANY] : [peer, PEER_ANY];
+}
+
+/** Returns the entry that the datapath finds for the ports of a key. `entriesOf` returns the entries for a peer. */
+export function lookUp<Entry extends RequestKey>(
+  entriesOf: (peer: number) => readonly Entry[],
+  key: RequestKey,
+  distance: Distance,
+): Entry | undefined {
+  if (longestMatch(entriesOf(PEER_ANY), key) === undefined) return undefined;
+  for (const peer of lookupOrder(key.peer, distance)) {
+    const hit = longestMatch(entriesOf(peer), key);
+    if (hit !== undefined) return hit;
+  }
+  return undefined;
+}
+
+/** Returns the filter for the requests of a new connection, by the datapath's lookups; undefined if it has none. */
+export function decideFilter(entries: readonly RequestEntry[], query: Query): RequestFilter | undefined {
+  const { direction, peer, protocol, port } = query;
+  if (protocol !== TCP) return undefined;
+  const isNear = classOf(peer, query.sameNetwork) === PEER_NETWORK || peer.id === RESERVED['remote-node'];
+  const distance = isNear ? 'near' : 'far';
+  const key = { direction, peer: peer.range ?? peer.id, port, portBits: 16 };
+  return lookUp((id) => entries.filter((entry) => entry.peer === id), key, distance)?.[distance];
+}
+
+function longestMatch<Entry extends RequestKey>(
+  entries: readonly Entry[],
+  key: RequestKey,
+): Entry | undefined {
+  const wanted = { port: key.port, bits: key.portBits };
+  let best: Entry | undefined;
+  for (const entry of entries) {
+    if (entry.direction !== key.direction || entry.portBits <= (best?.portBits ?? -1)) continue;
+    if (prefixCovers({ port: entry.port, bits: entry.portBits }, wanted)) best = entry;
+  }
+  return best;
+}
