@@ -30,3 +30,5 @@ export { PolicyTooLargeError } from './policy/map.ts';
 export type { Uplink } from './uplink/choice.ts';
 export type { HostFacts, Routing, Way } from './overlay/way.ts';
 export { datapathChecks } from './status.ts';
+export type { RequestSets } from './policy/request-map.ts';
+export type { SetPair } from './policy/set-pairs.ts';

@@ -33,8 +33,18 @@ export {
   type PolicyMode,
   isOtherMachine,
   isOutside,
+  shareOpenNetwork,
 } from './resolve/isolation.ts';
-export { CONNECTIONS, type Direction, type Match, PEER_DNS, type PolicyEntry } from './resolve/entry.ts';
+export {
+  CONNECTIONS,
+  type Direction,
+  type Match,
+  PEER_ANY,
+  PEER_DNS,
+  PEER_NETWORK,
+  type PolicyEntry,
+  TCP,
+} from './resolve/entry.ts';
 export {
   DISTANCES,
   type Distance,
@@ -43,7 +53,7 @@ export {
   type RequestEntry,
   type RequestKey,
 } from './resolve/request-entry.ts';
-export { allowsDns } from './resolve/decide.ts';
+export { allowsDns, decide } from './resolve/decide.ts';
 export { acceptsQuery, isResolvable, resolvableNames } from './resolve/decide-name.ts';
 export { METADATA } from './resolve/metadata.ts';
 export { deleteRules, mergeRules, selectRules } from './merge.ts';

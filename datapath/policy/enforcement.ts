@@ -8,32 +8,19 @@ import type { CidrIdentities, CidrIdentity } from '../../identity/index.ts';
 import {
   allowsDns,
   compile,
-  EndpointIndex,
   isDeclared,
   PEER_DNS,
   PeerIndex,
-  resolve,
-  resolver,
   withCidrs,
   withoutRules,
   withRules,
 } from '../../policy/index.ts';
-import type {
-  CompiledPolicy,
-  Peer,
-  PolicyContext,
-  PolicyEntry,
-  Resolution,
-  Rule,
-} from '../../policy/index.ts';
+import type { CompiledPolicy, Peer, PolicyContext, Rule } from '../../policy/index.ts';
 import type { Ipcache } from './ipcache.ts';
 import { NamedAddresses, type NamedPeers } from './named-addresses.ts';
 import { type PolicyMap, PolicyTooLargeError } from './map.ts';
-
-export interface Enforced {
-  ingress: boolean;
-  egress: boolean;
-}
+import type { RequestSets } from './request-map.ts';
+import { type Enforced, Subjects } from './subjects.ts';
 
 /**
  * Maximum number of rules of removed containers that stay in the policy, because removing them rewrites the whole
@@ -56,12 +43,9 @@ export class Enforcement {
   /** Called after `apply`. */
   readonly onApplied = new Listeners();
   readonly #options: EnforcementOptions;
-  readonly #subjects = new Map<number, Peer>();
+  readonly #subjects: Subjects;
   /** Identities of containers on other hosts. They are only peers. */
   readonly #remote = new Map<number, Peer>();
-  /** All identities of containers. It is updated with each change, because there may be thousands. */
-  readonly #endpoints = new EndpointIndex();
-  readonly #enforced = new Map<number, Enforced>();
   readonly #named: NamedAddresses;
   /** The imported rules, followed by those that the identities on this host declare. */
   #compiled: CompiledPolicy = compile([]);
@@ -72,6 +56,7 @@ export class Enforcement {
 
   constructor(options: EnforcementOptions) {
     this.#options = options;
+    this.#subjects = new Subjects(options.policyMap, options.context);
     this.#ranges = options.cidrs.list();
     this.#named = new NamedAddresses(options.ipcache, options.cidrs);
   }
@@ -84,6 +69,11 @@ export class Enforcement {
     return this.#options.context;
   }
 
+  /** The sets of rules on requests. */
+  get requests(): RequestSets {
+    return this.#options.policyMap.requests;
+  }
+
   /** All rules in the order of their numbers. */
   get rules(): Rule[] {
     return this.#compiled.rules.map(({ rule }) => rule);
@@ -91,7 +81,7 @@ export class Enforcement {
 
   /** The rules that containers on this host and their networks declare. */
   get declared(): Rule[] {
-    return [...new Set([...this.#subjects.values()].flatMap(({ labels }) => this.#declaredBy(labels)))];
+    return [...new Set(this.#subjects.list().flatMap(({ labels }) => this.#declaredBy(labels)))];
   }
 
   /** Address ranges with identities. */
@@ -111,7 +101,7 @@ export class Enforcement {
 
   /** Returns in which directions policy is enforced for an identity. */
   enforced(identity: number): Enforced {
-    return this.#enforced.get(identity) ?? { ingress: false, egress: false };
+    return this.#subjects.enforced(identity);
   }
 
   /**
@@ -121,7 +111,7 @@ export class Enforcement {
   apply(rules: readonly Rule[]): void {
     const compiled = compile([...rules, ...this.declared]);
     if (this.#isRestoring) this.#compiled = compiled;
-    else this.#enforce(compiled);
+    else this.#subjects.change(() => this.#enforce(compiled));
     this.onApplied.emit();
   }
 
@@ -129,15 +119,15 @@ export class Enforcement {
   check(rules: readonly Rule[]): void {
     const compiled = compile([...rules, ...this.declared]);
     const peers = this.#peers(compiled.cidrs.map((cidr, index) => ({ id: -1 - index, cidr })));
-    const resolveOne = resolver(compiled, peers, this.#snapshot());
-    const entries = [...this.#subjects.values()].map((subject) => resolveOne(subject).entries.length);
-    this.#options.policyMap.requireSpace(entries.reduce((sum, count) => sum + count, 0));
+    this.#subjects.check(compiled, peers);
   }
 
   /** Ends restoring: puts the applied policy and all added identities into force at once. */
   commit(): void {
-    this.#enforce(withRules(this.#compiled, this.#undeclared(this.declared)));
-    this.#isRestoring = false;
+    this.#subjects.change(() => {
+      this.#enforce(withRules(this.#compiled, this.#undeclared(this.declared)));
+      this.#isRestoring = false;
+    });
   }
 
   /**
@@ -147,22 +137,18 @@ export class Enforcement {
   addIdentity(identity: number, labels: readonly string[]): void {
     if (this.#subjects.has(identity)) return;
     const added: Peer = { id: identity, labels };
-    if (this.#isRestoring) {
-      this.#subjects.set(identity, added);
-      this.#endpoints.add(added);
-      return;
-    }
-    try {
-      this.#declare(this.#undeclared(this.#declaredBy(labels)));
-      this.#addPeers([added]);
-      this.#subjects.set(identity, added);
-      this.#endpoints.add(added);
-      this.#add(identity, resolve(this.#compiled, added, this.#peers(), this.#snapshot()));
-    } catch (error) {
-      this.#subjects.set(identity, added);
-      this.removeIdentity(identity);
-      throw error;
-    }
+    if (this.#isRestoring) return this.#subjects.add(added);
+    this.#subjects.change(() => {
+      try {
+        this.#declare(this.#undeclared(this.#declaredBy(labels)));
+        this.#subjects.addPeers(this.#compiled, [added]);
+        this.#subjects.add(added);
+        this.#subjects.addPeers(this.#compiled, this.#peers(), [added]);
+      } catch (error) {
+        this.#remove(identity);
+        throw error;
+      }
+    });
   }
 
   /**
@@ -173,10 +159,10 @@ export class Enforcement {
     if (this.#remote.has(identity)) return;
     const added: Peer = { id: identity, labels };
     this.#remote.set(identity, added);
-    this.#endpoints.add(added);
+    this.#subjects.endpoints.add(added);
     if (this.#isRestoring) return;
     try {
-      this.#addPeers([added]);
+      this.#subjects.change(() => this.#subjects.addPeers(this.#compiled, [added]));
     } catch (error) {
       this.removePeer(identity);
       throw error;
@@ -188,19 +174,13 @@ export class Enforcement {
     const removed = this.#remote.get(identity);
     if (removed === undefined) return;
     this.#remote.delete(identity);
-    this.#endpoints.delete(removed);
-    this.#options.policyMap.remove([identity]);
+    this.#subjects.endpoints.delete(removed);
+    this.#subjects.change(() => this.#options.policyMap.remove([identity]));
   }
 
   /** Removes an identity with all its entries. It must have no endpoints. */
   removeIdentity(identity: number): void {
-    const removed = this.#subjects.get(identity);
-    if (removed === undefined) return;
-    this.#subjects.delete(identity);
-    this.#endpoints.delete(removed);
-    this.#enforced.delete(identity);
-    this.#options.policyMap.remove([identity]);
-    this.#retire();
+    if (this.#subjects.has(identity)) this.#subjects.change(() => this.#remove(identity));
   }
 
   /**
@@ -213,7 +193,7 @@ export class Enforcement {
     try {
       const planned = this.#named.planName(this.#compiled, name, added);
       this.#options.ipcache.requireSpaceForNamed(planned.keys());
-      this.#addNamed(planned);
+      this.#subjects.change(() => this.#addNamed(planned));
       this.#named.extend(planned);
     } catch (error) {
       for (const address of added) this.#named.remove(name, address); // so that the next answer allows them
@@ -224,7 +204,7 @@ export class Enforcement {
   /** Removes addresses of DNS names. An address that has other names stays allowed without a gap. Idempotent. */
   removeNames(removed: readonly { name: string; address: string }[]): void {
     for (const { name, address } of removed) this.#named.remove(name, address);
-    this.#assignNames();
+    this.#subjects.change(() => this.#assignNames());
   }
 
   /** Returns the labels of an identity that stands for addresses of DNS names. */
@@ -239,7 +219,12 @@ export class Enforcement {
 
   /** Computes all entries again, for example after a change of network groups. */
   refresh(): void {
-    if (!this.#isRestoring) this.#replace(this.#compiled);
+    if (!this.#isRestoring) this.#subjects.change(() => this.#replace(this.#compiled));
+  }
+
+  #remove(identity: number): void {
+    this.#subjects.delete(identity);
+    this.#retire();
   }
 
   #declaredBy(labels: readonly string[]): Rule[] {
@@ -273,7 +258,7 @@ export class Enforcement {
     const added = new Map([...planned.values()].map((peer) => [peer.id, peer]));
     for (const id of this.#named.peers.keys()) added.delete(id);
     if (added.size === 0) return;
-    this.#addPeers([...added.values()]);
+    this.#subjects.addPeers(this.#compiled, [...added.values()]);
   }
 
   /**
@@ -321,7 +306,7 @@ export class Enforcement {
     if (cidrs.every((cidr) => known.has(cidr))) return;
     this.#ranges = identities.replace([...known, ...cidrs]);
     const added = this.#ranges.filter(({ cidr }) => !known.has(cidr));
-    if (!this.#isRestoring) this.#addPeers(added, this.#withCidrs(this.#compiled));
+    if (!this.#isRestoring) this.#subjects.addPeers(this.#withCidrs(this.#compiled), added);
     ipcache.update({ policy: this.#ranges });
   }
 
@@ -338,29 +323,7 @@ export class Enforcement {
 
   /** `planned` are peers that addresses get after this. */
   #replace(policy: CompiledPolicy, planned: readonly Peer[] = []): void {
-    const wide = this.#withCidrs(policy);
-    const peers = this.#peers(this.#ranges, planned);
-    const resolveOne = resolver(wide, peers, this.#snapshot());
-    const desired = new Map<number, PolicyEntry[]>();
-    const enforced = new Map<number, Enforced>();
-    for (const subject of this.#subjects.values()) {
-      const { entries, ingressEnforced, egressEnforced } = resolveOne(subject);
-      desired.set(subject.id, entries);
-      enforced.set(subject.id, { ingress: ingressEnforced, egress: egressEnforced });
-    }
-    this.#options.policyMap.replace(desired);
-    for (const [id, value] of enforced) this.#enforced.set(id, value);
-  }
-
-  /** Adds the entries of all endpoints for new peers. */
-  #addPeers(peers: readonly Peer[], policy = this.#compiled): void {
-    const resolveOne = resolver(policy, peers, this.#snapshot());
-    for (const subject of this.#subjects.values()) this.#add(subject.id, resolveOne(subject));
-  }
-
-  #add(identity: number, { entries, ingressEnforced, egressEnforced }: Resolution): void {
-    this.#options.policyMap.add(identity, entries);
-    this.#enforced.set(identity, { ingress: ingressEnforced, egress: egressEnforced });
+    this.#subjects.replace(this.#withCidrs(policy), this.#peers(this.#ranges, planned));
   }
 
   #withCidrs(policy: CompiledPolicy): CompiledPolicy {
@@ -370,18 +333,6 @@ export class Enforcement {
     );
   }
 
-  /** Returns the context with cached network groups, so that they do not change during a computation. */
-  #snapshot(): PolicyContext {
-    const { context } = this.#options;
-    const groups = new Map<string, number>();
-    const groupOf = (network: string): number => {
-      let group = groups.get(network);
-      if (group === undefined) groups.set(network, (group = context.groupOf(network)));
-      return group;
-    };
-    return { ...context, groupOf };
-  }
-
   /** `planned` are peers that addresses of DNS names get soon. */
   #peers(
     ranges: readonly Pick<CidrIdentity, 'cidr' | 'id'>[] = this.#ranges,
@@ -389,6 +340,6 @@ export class Enforcement {
   ): PeerIndex {
     const named = new Map([...this.#named.peers.values(), ...planned].map((peer) => [peer.id, peer]));
     const cidrIds = new Map(ranges.map(({ cidr, id }) => [cidr, id]));
-    return new PeerIndex(this.#endpoints, cidrIds, [...named.values()]);
+    return new PeerIndex(this.#subjects.endpoints, cidrIds, [...named.values()]);
   }
 }

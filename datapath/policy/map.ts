@@ -2,6 +2,9 @@
  * Writes policy entries to the policy map. A new policy is written completely under a new generation, then one write
  * to the config map puts that generation into force. Identities that are added or removed later change the entries of
  * the current generation.
+ *
+ * A connection without an entry in the request map passes unchecked. So those entries are written before the ones that
+ * allow it, and deleted after them.
  */
 import { UserError } from '../../base/index.ts';
 import type { Supervisor, Task } from '../../base/index.ts';
@@ -11,19 +14,18 @@ import {
   encodePolicyKey,
   policyEntrySize,
   policyKeySize,
-  PolicyDirection,
   PolicyScope,
   PolicyVerdict,
 } from '../../bpf/index.ts';
-import type { Maps, PolicyEntry as MapEntry, PolicyKey } from '../../bpf/index.ts';
-import { CONNECTIONS, type PolicyEntry } from '../../policy/index.ts';
+import type { Maps, PolicyEntry as MapEntry } from '../../bpf/index.ts';
+import { CONNECTIONS, type PolicyEntry, type RequestEntry } from '../../policy/index.ts';
+import { GENERATIONS, keyOf } from './policy-key.ts';
+import type { NextPolicy } from './renumber.ts';
+import { RequestMap } from './request-map.ts';
 
-const DIRECTION = { ingress: PolicyDirection.DIRECTION_INGRESS, egress: PolicyDirection.DIRECTION_EGRESS };
-/** Bits of struct policy_key between prefix_length and protocol: generation, subject, peer and direction. */
-const FIXED_BITS = 104;
-const PROTOCOL_BITS = 8;
-/** The map must have space for the old and the new generation. */
-const GENERATIONS = 2;
+type PolicyMaps = Pick<Maps, 'policy' | 'config' | 'request' | 'released'>;
+
+const NO_REQUESTS: NextPolicy = { subjects: new Map(), hasPeer: () => false };
 /** Delay before the old generation is deleted. Packets that still use it are processed much faster. */
 const RETIRE_MS = 20;
 /** Entries deleted per batch, so that deleting a large policy does not block the agent. */
@@ -50,19 +52,9 @@ type Owned = readonly [subject: number, entry: PolicyEntry];
 /** The entries of a subject, by peer. */
 type ByPeer = Map<number, PolicyEntry[]>;
 
-function prefixLength(entry: PolicyEntry): number {
-  return entry.protocol === 0 ? FIXED_BITS : FIXED_BITS + PROTOCOL_BITS + entry.portBits;
-}
-
 function scopeOf(entry: PolicyEntry): number {
   if (entry.protocol === 0) return PolicyScope.SCOPE_ANY;
   return entry.portBits === 0 ? PolicyScope.SCOPE_PROTOCOL : PolicyScope.SCOPE_PORT;
-}
-
-function keyOf(generation: number, [subject, entry]: Owned): PolicyKey {
-  const { peer, protocol, port } = entry;
-  const direction = DIRECTION[entry.direction];
-  return { prefixLength: prefixLength(entry), generation, subject, peer, direction, protocol, port };
 }
 
 function verdictOf({ verdict, only }: PolicyEntry): number {
@@ -78,7 +70,9 @@ function valueOf(entry: PolicyEntry): MapEntry {
 
 function encodeKeys(generation: number, entries: readonly Owned[]): Buffer {
   const keys = Buffer.alloc(entries.length * policyKeySize);
-  entries.forEach((owned, at) => encodePolicyKey(keyOf(generation, owned), keys, at * policyKeySize));
+  entries.forEach(([subject, entry], at) =>
+    encodePolicyKey(keyOf(generation, subject, entry), keys, at * policyKeySize),
+  );
   return keys;
 }
 
@@ -104,7 +98,8 @@ function* entriesOf(bySubject: ReadonlyMap<number, ByPeer>): Generator<Owned, un
 }
 
 export class PolicyMap {
-  readonly #maps: Pick<Maps, 'policy' | 'config'>;
+  readonly requests: RequestMap;
+  readonly #maps: PolicyMaps;
   readonly #supervisor: Supervisor;
   /** Entries of the generation in force. */
   #bySubject = new Map<number, ByPeer>();
@@ -116,7 +111,8 @@ export class PolicyMap {
   /** Whether the map contains entries of an earlier process. */
   #isInherited = true;
 
-  constructor(maps: Pick<Maps, 'policy' | 'config'>, supervisor: Supervisor) {
+  constructor(maps: PolicyMaps, supervisor: Supervisor) {
+    this.requests = new RequestMap(maps);
     this.#maps = maps;
     this.#supervisor = supervisor;
     this.#generation = maps.config.get(0)?.generation ?? 0;
@@ -156,7 +152,7 @@ export class PolicyMap {
    * Puts `desired` into force atomically. If this throws, the old policy stays in force. Throws UserError
    * POLICY_TOO_LARGE before anything is written.
    */
-  replace(desired: ReadonlyMap<number, readonly PolicyEntry[]>): void {
+  replace(desired: ReadonlyMap<number, readonly PolicyEntry[]>, requests = NO_REQUESTS): void {
     const next = this.#generation + 1;
     const bySubject = new Map([...desired].map(([subject, entries]) => [subject, byPeer(entries)]));
     const entries = [...entriesOf(bySubject)];
@@ -164,7 +160,9 @@ export class PolicyMap {
     this.#finishRetiring();
     // delete what an interrupted import may have left under this generation
     if (this.#isInherited) this.#sweep();
-    this.#write(next, entries, () => this.#activate(next));
+    this.requests.replace(this.#generation, requests, () =>
+      this.#write(next, entries, () => this.#activate(next)),
+    );
     if (this.#isInherited) this.#sweep();
     else this.#retire(next - 1, entriesOf(this.#bySubject));
     this.#isInherited = false;
@@ -173,14 +171,12 @@ export class PolicyMap {
   }
 
   /** Adds entries of a subject for new peers. Entries for peers that it already has are ignored. */
-  add(subject: number, entries: readonly PolicyEntry[]): void {
+  add(subject: number, entries: readonly PolicyEntry[], requests: readonly RequestEntry[] = []): void {
     const present = this.#bySubject.get(subject) ?? new Map<number, PolicyEntry[]>();
     const fresh = entries.filter((entry) => !present.has(entry.peer));
     this.requireSpace(this.#size + fresh.length);
-    this.#write(
-      this.#generation,
-      fresh.map((entry) => [subject, entry] as const),
-    );
+    const owned = fresh.map((entry) => [subject, entry] as const);
+    this.requests.add(this.#generation, subject, requests, () => this.#write(this.#generation, owned));
     for (const [peer, group] of byPeer(fresh)) present.set(peer, group);
     this.#bySubject.set(subject, present);
     this.#size += fresh.length;
@@ -204,6 +200,7 @@ export class PolicyMap {
     }
     this.#size -= removed.length;
     this.#maps.policy.map.deleteBatch(encodeKeys(this.#generation, removed), removed.length);
+    this.requests.remove(this.#generation, identities);
   }
 
   /** Stops deleting old entries. The next process deletes the rest. */
@@ -262,6 +259,7 @@ export class PolicyMap {
     }
     this.#maps.policy.map.deleteBatch(encodeKeys(generation, some), some.length);
     if (next.done !== true) return;
+    this.requests.sweep(this.#generation);
     this.#retired = undefined;
     void this.#retiring?.stop();
   }
@@ -271,5 +269,6 @@ export class PolicyMap {
     const { map } = this.#maps.policy;
     const stale = [...map.keys()].filter((key) => decodePolicyKey(key).generation !== this.#generation);
     map.deleteBatch(Buffer.concat(stale), stale.length);
+    this.requests.sweep(this.#generation);
   }
 }

@@ -1,0 +1,47 @@
+/** Gives numbers to filters. A filter with its number is a set. */
+import { UserError } from '../../base/index.ts';
+import type { RequestFilter } from '../../policy/index.ts';
+
+const LAST_SET = 65_535;
+
+/** Returns a function that computes a text once for each filter. */
+function cached(textOf: (filter: RequestFilter) => string): (filter: RequestFilter) => string {
+  const texts = new WeakMap<RequestFilter, string>();
+  return (filter) => {
+    const text = texts.get(filter) ?? textOf(filter);
+    texts.set(filter, text);
+    return text;
+  };
+}
+
+export const textOf = cached((filter) => JSON.stringify(filter));
+
+/** Returns what a filter allows, without the numbers of its rules, which change when other rules are removed. */
+export const contentOf = cached(({ kind, layers }) =>
+  JSON.stringify([kind, layers.map((layer) => layer.map(({ match }) => match))]),
+);
+
+/** Hands out numbers in turn, because an idle connection may still have a number that is no longer in use. */
+export class SetNumbers {
+  #last = 0;
+
+  /** Continues after the highest of these numbers. */
+  skip(used: Iterable<number>): void {
+    for (const set of used) this.#last = Math.max(this.#last, set);
+  }
+
+  /** Throws UserError POLICY_TOO_LARGE if all numbers are taken. */
+  next(isTaken: (set: number) => boolean): number {
+    for (let tries = 0; tries < LAST_SET; tries++) {
+      this.#last = (this.#last % LAST_SET) + 1;
+      if (!isTaken(this.#last)) return this.#last;
+    }
+    throw new UserError(
+      'POLICY_TOO_LARGE',
+      `the policy has more than ${LAST_SET} sets of rules on requests`,
+      {
+        hint: 'use the same rules for more peers and ports',
+      },
+    );
+  }
+}

@@ -1,0 +1,123 @@
+/** The identities of containers, and their entries in the policy map and the request map. */
+import { isEndpointIdentity, isCidrIdentity, RESERVED } from '../../identity/index.ts';
+import {
+  EndpointIndex,
+  PEER_NETWORK,
+  type PeerIndex,
+  resolver,
+  shareOpenNetwork,
+} from '../../policy/index.ts';
+import type { CompiledPolicy, Peer, PolicyContext, Resolution } from '../../policy/index.ts';
+import type { PolicyMap } from './map.ts';
+
+export interface Enforced {
+  ingress: boolean;
+  egress: boolean;
+}
+
+export class Subjects {
+  /** All identities of containers, also of other hosts. It is updated with each change, because there may be thousands. */
+  readonly endpoints = new EndpointIndex();
+  readonly #policyMap: PolicyMap;
+  readonly #context: PolicyContext;
+  /** Identities of containers on this host. */
+  readonly #local = new Map<number, Peer>();
+  readonly #enforced = new Map<number, Enforced>();
+
+  constructor(policyMap: PolicyMap, context: PolicyContext) {
+    this.#policyMap = policyMap;
+    this.#context = context;
+  }
+
+  list(): Peer[] {
+    return [...this.#local.values()];
+  }
+
+  has(identity: number): boolean {
+    return this.#local.has(identity);
+  }
+
+  enforced(identity: number): Enforced {
+    return this.#enforced.get(identity) ?? { ingress: false, egress: false };
+  }
+
+  /** Adds a subject without entries. */
+  add(subject: Peer): void {
+    this.#local.set(subject.id, subject);
+    this.endpoints.add(subject);
+  }
+
+  /** Removes a subject with its entries, and those that have it as a peer. */
+  delete(identity: number): void {
+    const known = this.#local.get(identity);
+    if (known !== undefined) this.endpoints.delete(known);
+    this.#local.delete(identity);
+    this.#enforced.delete(identity);
+    this.#policyMap.remove([identity]);
+  }
+
+  /** Throws UserError POLICY_TOO_LARGE if the maps have no space for a policy. */
+  check(policy: CompiledPolicy, peers: PeerIndex): void {
+    const resolutions = this.list().map(resolver(policy, peers, this.#snapshot()));
+    this.#policyMap.requireSpace(resolutions.reduce((sum, { entries }) => sum + entries.length, 0));
+    this.#policyMap.requests.requireSpace(
+      resolutions.reduce((sum, { requests }) => sum + requests.length, 0),
+    );
+  }
+
+  /** Replaces the entries of all subjects. */
+  replace(policy: CompiledPolicy, peers: PeerIndex): void {
+    const resolveOne = resolver(policy, peers, this.#snapshot());
+    const subjects = new Map(this.list().map((subject) => [subject.id, resolveOne(subject)]));
+    const outside = new Set([...peers.cidrIds.values(), ...peers.named.map(({ id }) => id)]);
+    const hasPeer = (peer: number): boolean => {
+      if (isCidrIdentity(peer)) return outside.has(peer);
+      return peer === PEER_NETWORK || !isEndpointIdentity(peer) || this.endpoints.get(peer) !== undefined;
+    };
+    this.#policyMap.replace(new Map([...subjects].map(([id, { entries }]) => [id, entries])), {
+      subjects,
+      hasPeer,
+    });
+    for (const [id, resolution] of subjects) this.#note(id, resolution);
+  }
+
+  /** Adds the entries of subjects for new peers. Default: of all subjects. */
+  addPeers(policy: CompiledPolicy, peers: readonly Peer[] | PeerIndex, subjects = this.list()): void {
+    const resolveOne = resolver(policy, peers, this.#snapshot());
+    for (const subject of subjects) {
+      const resolution = resolveOne(subject);
+      this.#policyMap.add(subject.id, resolution.entries, resolution.requests);
+      this.#note(subject.id, resolution);
+    }
+  }
+
+  /** Runs a change, then tells the listeners of the request sets about it, also if it fails halfway. */
+  change(run: () => void): void {
+    try {
+      run();
+    } finally {
+      const context = this.#snapshot();
+      this.#policyMap.requests.announce((...ids) => {
+        const [client, server] = ids.map((id) => this.#local.get(id));
+        // The labels of an endpoint with the identity init, and so its networks, are not known yet.
+        return ids.includes(RESERVED.init) || !client || !server || shareOpenNetwork(client, server, context);
+      });
+    }
+  }
+
+  #note(identity: number, { ingressEnforced, egressEnforced }: Resolution): void {
+    this.#enforced.set(identity, { ingress: ingressEnforced, egress: egressEnforced });
+  }
+
+  /** Returns the context with cached network groups, so that they do not change during a computation. */
+  #snapshot(): PolicyContext {
+    const context = this.#context;
+    const groups = new Map<string, number>();
+    const groupOf = (network: string): number => {
+      let group = groups.get(network);
+      if (group === undefined) groups.set(network, (group = context.groupOf(network)));
+      return group;
+    };
+    return { ...context, groupOf };
+  }
+}
