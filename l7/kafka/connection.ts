@@ -1,0 +1,199 @@
+/** Relays one connection between a client and a broker. */
+import type { RequestRecord, Slot, SocketAddress } from '../engine.ts';
+import { Malformed } from './decode.ts';
+import { Signal, SMALL_BYTES } from './peer.ts';
+import type { Peer } from './peer.ts';
+import { planRequest, planUnreadable } from './plan.ts';
+import type { Expected, Outcome, Plan } from './plan.ts';
+import type { Quota } from './quota.ts';
+
+/** The default of a broker's `socket.request.max.bytes`. */
+export const MAX_FRAME = 100 << 20;
+/** How long a large frame may count against a quota. */
+const LARGE_FRAME_MS = 120_000;
+const MAX_PENDING = 128;
+const MAX_RECORDED = { topics: 100, clientID: 255 };
+
+export interface ConnectionOptions {
+  client: Peer;
+  broker: Peer;
+  addresses: { client: SocketAddress; server: SocketAddress };
+  /** Returns the rules that are in force. */
+  slot(): Slot;
+  /** Bytes of large frames in memory. Each direction has its own, or it could wait for the other forever. */
+  quotas: { requests: Quota; responses: Quota };
+  report(record: RequestRecord): void;
+}
+
+interface Pending extends Expected {
+  record: RequestRecord;
+  start: number;
+}
+
+export class Connection {
+  readonly #options: ConnectionOptions;
+  readonly #changed = new Signal();
+  readonly #closed = new AbortController();
+  /** Requests whose responses have not begun, oldest first. */
+  readonly #pending: Pending[] = [];
+  #isRequesting = false;
+  #isResponding = false;
+  #isFinishing = false;
+  #isTunnel = false;
+
+  constructor(options: ConnectionOptions) {
+    this.#options = options;
+    // After an error of the broker's socket, the client still gets the responses that have arrived.
+    options.client.socket.on('error', () => this.close());
+  }
+
+  /** Resolves when the connection is closed. Rejects only for a bug. */
+  async run(): Promise<void> {
+    const closeOnError = (error: unknown): void => {
+      this.close();
+      if (!(error instanceof Malformed)) throw error;
+    };
+    await Promise.all([
+      this.#relayRequests().catch(closeOnError),
+      this.#relayResponses().catch(closeOnError),
+    ]);
+  }
+
+  /** Closes the connection after the requests in progress. */
+  async finish(): Promise<void> {
+    this.#isFinishing = true;
+    await this.#until(() => !this.#isRequesting && this.#isAnswered());
+    await Promise.all([this.#options.client.flush(), this.#options.broker.flush()]);
+    this.close();
+  }
+
+  /** Closes a tunnel that the rules no longer allow. */
+  review(): void {
+    if (this.#isTunnel && planUnreadable(this.#options.slot(), '').next === 'close') this.close();
+  }
+
+  close(): void {
+    this.#closed.abort();
+    this.#options.client.socket.destroy();
+    this.#options.broker.socket.destroy();
+    for (const { record } of this.#pending.splice(0)) this.#options.report(record);
+    this.#changed.raise();
+  }
+
+  async #relayRequests(): Promise<void> {
+    const { client, broker, quotas } = this.#options;
+    while (!this.#isTunnel) {
+      const head = await client.peek(4);
+      if (this.#isFinishing || this.#closed.signal.aborted) return;
+      if (head.length < 4) break;
+      const size = head.readUInt32BE();
+      this.#isRequesting = true;
+      if (size > MAX_FRAME) await this.#follow(planUnreadable(this.#options.slot(), whyTooLarge(head)));
+      else await this.#withFrame(client, quotas.requests, size, (frame) => this.#request(frame));
+      this.#isRequesting = false;
+      this.#changed.raise();
+    }
+    if (this.#isTunnel) await copy(client, broker, Infinity);
+    broker.socket.end();
+  }
+
+  #request(frame: Buffer): Promise<void> {
+    return this.#follow(planRequest(this.#options.slot(), frame));
+  }
+
+  async #follow({ outcome, forward, expected, answer, next }: Plan): Promise<void> {
+    const { client, broker, report } = this.#options;
+    const record = this.#recordOf(outcome);
+    if (expected === undefined) report(record);
+    else this.#pending.push({ ...expected, record, start: performance.now() });
+    if (next === 'tunnel') this.#isTunnel = true;
+    if (forward !== undefined) await broker.write(forward);
+    // Waiting keeps the responses in order, and only one request of those that are kept whole in memory.
+    if (answer ?? expected?.rewrite ?? next === 'close') await this.#until(() => this.#isAnswered());
+    else if (this.#pending.length >= MAX_PENDING) await this.#until(() => this.#pending.length < MAX_PENDING);
+    if (answer !== undefined) await client.write(answer);
+    if (next === 'close') await this.#end();
+  }
+
+  async #relayResponses(): Promise<void> {
+    const { client, broker } = this.#options;
+    for (;;) {
+      await broker.peek(1);
+      if (this.#isTunnel && this.#pending.length === 0) await copy(broker, client, Infinity);
+      const head = await broker.peek(8);
+      if (head.length < 8) return this.#end();
+      this.#isResponding = true;
+      await this.#respond(head.readUInt32BE(), head.readInt32BE(4));
+      this.#isResponding = false;
+      this.#changed.raise();
+    }
+  }
+
+  async #respond(size: number, correlation: number): Promise<void> {
+    const { client, broker, quotas, report } = this.#options;
+    // Some brokers respond to a Produce with acks=0, too. Then the number is another one.
+    const pending = this.#pending[0]?.correlation === correlation ? this.#pending.shift() : undefined;
+    if (pending !== undefined)
+      report({ ...pending.record, latencyMs: Math.round(1000 * (performance.now() - pending.start)) / 1000 });
+    const rewrite = pending?.rewrite;
+    if (rewrite === undefined) return copy(broker, client, 4 + size);
+    if (size > MAX_FRAME) throw new Malformed('a response is too large');
+    return this.#withFrame(broker, quotas.responses, size, (frame) => client.write(rewrite(frame)));
+  }
+
+  /** Reads a frame into memory and passes it to `use`. */
+  async #withFrame(
+    from: Peer,
+    quota: Quota,
+    size: number,
+    use: (frame: Buffer) => Promise<void>,
+  ): Promise<void> {
+    const { address } = this.#options.addresses.client;
+    const isLarge = size > SMALL_BYTES;
+    if (isLarge && !(await quota.wait(address, size, this.#closed.signal)))
+      throw new Malformed('it is closed');
+    const timer = isLarge ? setTimeout(() => this.close(), LARGE_FRAME_MS) : undefined;
+    try {
+      const frame = await from.read(4 + size);
+      if (frame !== undefined) await use(frame);
+    } finally {
+      clearTimeout(timer);
+      if (isLarge) quota.release(address, size);
+    }
+  }
+
+  #recordOf(outcome: Outcome): RequestRecord {
+    const topics = outcome.request.topics.slice(0, MAX_RECORDED.topics);
+    const clientID = outcome.request.clientID.slice(0, MAX_RECORDED.clientID);
+    const request = { ...outcome.request, topics, clientID };
+    return { time: Date.now(), ...this.#options.addresses, ...outcome, request };
+  }
+
+  #isAnswered(): boolean {
+    return this.#pending.length === 0 && !this.#isResponding;
+  }
+
+  #until(condition: () => boolean): Promise<void> {
+    return this.#changed.until(() => this.#closed.signal.aborted || condition());
+  }
+
+  async #end(): Promise<void> {
+    await this.#options.client.flush();
+    this.close();
+  }
+}
+
+async function copy(from: Peer, to: Peer, size: number): Promise<void> {
+  for (let left = size; left > 0;) {
+    const bytes = await from.some(left);
+    if (bytes === undefined) return;
+    left -= bytes.length;
+    await to.write(bytes);
+  }
+}
+
+function whyTooLarge(head: Buffer): string {
+  const isTls = head[0] === 0x16 && head[1] === 3;
+  if (isTls) return 'the connection uses TLS, and Kafka rules need a PLAINTEXT or SASL_PLAINTEXT listener';
+  return `the data is no Kafka request, or is larger than ${MAX_FRAME >> 20} MiB`;
+}

@@ -1,0 +1,114 @@
+/** Reads Kafka's messages. */
+import type { Field, Layout, Scalar } from './layout.ts';
+
+/** Strings are read as Latin-1, so that any bytes can be written again. Values of other types refer to the frame. */
+export type Value = number | string | Buffer | Structure[] | null;
+
+/** Values by the names of fields. `tags` has the tagged fields as they were sent. */
+export interface Structure {
+  [name: string]: Value | undefined;
+}
+
+/** The bytes are not a valid message, or exceed a limit. */
+export class Malformed extends Error {}
+
+export const FIXED_SIZE = { bool: 1, i8: 1, i16: 2, i32: 4, i64: 8, uuid: 16 } as const;
+
+export class Decoder {
+  readonly #bytes: Buffer;
+  #at: number;
+  #itemsLeft: number;
+  #isFlexible = false;
+
+  /** `maxItems` limits the items of all lists together: as objects, they need far more memory than on the wire. */
+  constructor(bytes: Buffer, at: number, maxItems: number) {
+    this.#bytes = bytes;
+    this.#at = at;
+    this.#itemsLeft = maxItems;
+  }
+
+  get offset(): number {
+    return this.#at;
+  }
+
+  /** Reads the fields of a layout, which may end before the message does. Throws Malformed. */
+  read({ fields, isFlexible }: Layout): Structure {
+    this.#isFlexible = isFlexible;
+    return this.#structure(fields, false);
+  }
+
+  skipTags(): void {
+    for (let count = this.#spend(this.#varint()); count > 0; count--) {
+      this.#varint();
+      this.#advance(this.#varint());
+    }
+  }
+
+  #structure(fields: Field[], hasTags: boolean): Structure {
+    const structure: Structure = {};
+    for (const field of fields) structure[field.name] = this.#value(field);
+    if (!hasTags) return structure;
+    const start = this.#at;
+    this.skipTags();
+    if (this.#at > start + 1) structure['tags'] = this.#bytes.subarray(start, this.#at);
+    return structure;
+  }
+
+  #value({ type, fields }: Field): Value {
+    if (type !== 'structures' && type !== 'values') return this.#scalar(type);
+    const count = this.#length(4);
+    if (count < 0) return null;
+    const items: Structure[] = [];
+    this.#spend(count);
+    while (items.length < count)
+      items.push(this.#structure(fields, this.#isFlexible && type === 'structures'));
+    return items;
+  }
+
+  #scalar(type: Scalar): Value {
+    if (type === 'string') {
+      const length = this.#length(2);
+      if (length > 0x7fff) throw new Malformed('a string is too long');
+      return length < 0 ? null : this.#bytes.toString('latin1', this.#advance(length), this.#at);
+    }
+    if (type === 'bytes' || type === 'i32s') {
+      const length = this.#length(4);
+      return length < 0 ? null : this.#slice(type === 'bytes' ? length : 4 * length);
+    }
+    const size = FIXED_SIZE[type];
+    return size > 4 ? this.#slice(size) : this.#bytes.readIntBE(this.#advance(size), size);
+  }
+
+  /** Negative for null. */
+  #length(size: number): number {
+    return this.#isFlexible ? this.#varint() - 1 : this.#bytes.readIntBE(this.#advance(size), size);
+  }
+
+  /** Refuses what does not fit into 31 bits, because a broker would read another number. */
+  #varint(): number {
+    let value = 0;
+    for (let factor = 1; factor <= 2 ** 28; factor *= 128) {
+      const byte = this.#bytes[this.#advance(1)]!;
+      value += (byte & 0x7f) * factor;
+      if (byte < 0x80 && value < 2 ** 31) return value;
+    }
+    throw new Malformed('a length is too large');
+  }
+
+  #slice(size: number): Buffer {
+    return this.#bytes.subarray(this.#advance(size), this.#at);
+  }
+
+  /** Returns the offset before. */
+  #advance(size: number): number {
+    if (size > this.#bytes.length - this.#at) throw new Malformed('it ends too early');
+    this.#at += size;
+    return this.#at - size;
+  }
+
+  #spend(items: number): number {
+    this.#itemsLeft -= items;
+    if (this.#itemsLeft < 0) throw new Malformed('its lists have too many items');
+    return items;
+  }
+}

@@ -1,0 +1,122 @@
+/** The agent's side of the Kafka proxy. */
+import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import { closeSync, existsSync, openSync, readFileSync } from 'node:fs';
+import { connect } from 'node:net';
+import type { Socket } from 'node:net';
+import { dirname, join, relative } from 'node:path';
+import { createInterface } from 'node:readline';
+import { fileURLToPath } from 'node:url';
+import { HostError, Listeners } from '../../base/index.ts';
+import type { Engine, EngineOptions, RequestRecord, Slot } from '../engine.ts';
+import { NODE, ProxyProcess, SHARED } from '../process.ts';
+import { controlSocket, RULES_FILE } from './control.ts';
+import type { FromProxy, ToProxy } from './control.ts';
+
+const NAME = 'the Kafka proxy';
+const REPLY_MS = 10_000;
+/** The default lets garbage grow to 32 MB. */
+const NODE_FLAGS = ['--max-semi-space-size=2'];
+
+/** Returns the engine for slots of kind `kafka`. It starts no process before `apply`. */
+export function openKafka(options: EngineOptions): Engine {
+  return new KafkaEngine(options);
+}
+
+class KafkaEngine implements Engine {
+  readonly onRequest = new Listeners<[record: RequestRecord]>();
+  readonly onLost = new Listeners<[count: number]>();
+  readonly #options: EngineOptions;
+  #process: ProxyProcess | undefined;
+  #control: Socket | undefined;
+
+  constructor(options: EngineOptions) {
+    this.#options = options;
+  }
+
+  get problem(): string | undefined {
+    return this.#process?.problem;
+  }
+
+  async apply(slots: readonly Slot[]): Promise<void> {
+    const process = this.#open();
+    process.write(RULES_FILE, JSON.stringify(slots));
+    await process.start();
+    try {
+      await this.#reload(process.pid!);
+    } catch {
+      await process.stop(0); // it has just ended, or hangs with the old rules
+      await process.start();
+    }
+  }
+
+  async stop(): Promise<void> {
+    await this.#open().stop();
+    this.#control?.destroy();
+  }
+
+  async close(): Promise<void> {
+    await this.#process?.close();
+    this.#control?.destroy();
+  }
+
+  #open(): ProxyProcess {
+    if (this.#process !== undefined) return this.#process;
+    const script = fileURLToPath(new URL('./kafka-proxy.js', import.meta.url));
+    const shared = folderWithPackages(script);
+    return (this.#process = new ProxyProcess({
+      ...this.#options,
+      name: NAME,
+      shared,
+      command: [...NODE, ...NODE_FLAGS, join(SHARED, relative(shared, script))],
+      version: createHash('sha256').update(readFileSync(script)).digest('hex'),
+      stopSignal: 'SIGTERM',
+      isReady: (pid) => this.#connect(pid).then(() => this.#reload(pid).then(() => true)),
+    }));
+  }
+
+  /** Resolves when the proxy has read the rules again. */
+  async #reload(pid: number): Promise<void> {
+    const control = this.#control?.writable ? this.#control : await this.#connect(pid);
+    control.write(`${JSON.stringify({ reload: true } satisfies ToProxy)}\n`);
+    const timer = setTimeout(() => control.destroy(), REPLY_MS);
+    const [error] = (await once(control, 'reloaded').finally(() => clearTimeout(timer))) as [string?];
+    if (error !== undefined) throw new HostError('PROXY_FAILED', `change the rules of ${NAME}: ${error}`);
+  }
+
+  async #connect(pid: number): Promise<Socket> {
+    this.#control?.destroy();
+    const folder = openSync(this.#open().path(''), 'r'); // the whole path may be too long for a socket
+    const control = (this.#control = connect(`/proc/self/fd/${folder}/${controlSocket(pid)}`));
+    control.on('error', () => undefined).on('close', () => control.emit('reloaded', 'it does not respond'));
+    await once(control, 'connect').finally(() => closeSync(folder));
+    createInterface({ input: control })
+      .on('line', (line) => this.#receive(control, line))
+      .on('error', () => undefined);
+    return control;
+  }
+
+  #receive(control: Socket, line: string): void {
+    const message = parse(line);
+    if (message === undefined) return;
+    if ('reloaded' in message) return void control.emit('reloaded', message.error);
+    if (message.lost > 0) this.onLost.emit(message.lost);
+    for (const record of message.records) this.onRequest.emit(record);
+  }
+}
+
+/** The last line of a proxy that is killed can be incomplete. */
+function parse(line: string): FromProxy | undefined {
+  try {
+    return JSON.parse(line) as FromProxy;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Returns the nearest folder above a script that has all the packages which it imports. */
+function folderWithPackages(script: string): string {
+  let folder = dirname(script);
+  while (folder !== '/' && !existsSync(join(folder, 'node_modules/koffi'))) folder = dirname(folder);
+  return folder;
+}

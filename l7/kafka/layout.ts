@@ -1,0 +1,63 @@
+/**
+ * A notation for Kafka's messages. A field is `name:type@versions`; name and versions are optional.
+ *
+ * Types: `bool`, `i8`, `i16`, `i32`, `i64`, `uuid`, `string`, `bytes`, `i32s` (a list of `i32`), `[fields]` (a list of
+ * structures) and `<field>` (a list of plain values, each treated as a structure with this field). With `?` after the
+ * type, a missing value is written as null. Versions: `3`, `3+` or `3-7`.
+ */
+
+export type Scalar = 'bool' | 'i8' | 'i16' | 'i32' | 'i64' | 'uuid' | 'string' | 'bytes' | 'i32s';
+
+export interface Field {
+  name: string;
+  type: Scalar | 'structures' | 'values';
+  /** Of each item of a list. */
+  fields: Field[];
+  isNullable: boolean;
+}
+
+/** A message in one version. Flexible versions have lengths of variable size, and tagged fields after each structure. */
+export interface Layout {
+  fields: Field[];
+  isFlexible: boolean;
+}
+
+const ABBREVIATIONS: Record<string, string> = {
+  throttle: 'i32',
+  error: 'i16',
+  topic: 'string',
+  index: 'i32',
+};
+const TOKEN = /(?:(\w+):)?(\w+|[[<\]>])(\?)?(?:@(\d+)(?:(\+)|-(\d+))?)?/g;
+
+let unnamed = 0;
+
+/** Returns the fields that a version has. `throttle`, `error`, `topic` and `index` stand for a name with its type. */
+export function parseFields(text: string, version: number): Field[] {
+  const tokens = [...text.matchAll(TOKEN)];
+  const list = (): Field[] => {
+    const fields: Field[] = [];
+    while (tokens.length > 0 && !']>'.includes(tokens[0]![2]!)) {
+      const first = tokens.shift()!;
+      const isList = '[<'.includes(first[2]!);
+      const items = isList ? list() : [];
+      const last = isList ? tokens.shift()! : first;
+      if (includes(last, version))
+        fields.push({ ...nameAndType(first), fields: items, isNullable: !!last[3] });
+    }
+    return fields;
+  };
+  return list();
+}
+
+function nameAndType([, name, word]: RegExpMatchArray): Pick<Field, 'name' | 'type'> {
+  const abbreviated = ABBREVIATIONS[word!];
+  if (abbreviated !== undefined) return { name: word!, type: abbreviated as Scalar };
+  const type = word === '[' ? 'structures' : word === '<' ? 'values' : (word as Scalar);
+  return { name: name ?? `_${unnamed++}`, type };
+}
+
+function includes([, , , , first, isOpen, last]: RegExpMatchArray, version: number): boolean {
+  if (first === undefined) return true;
+  return version >= Number(first) && (isOpen !== undefined || version <= Number(last ?? first));
+}

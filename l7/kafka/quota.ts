@@ -1,0 +1,45 @@
+/** Limits a resource for each client and for all together. */
+export class Quota {
+  readonly #perClient: number;
+  readonly #used = new Map<string, number>();
+  #free: number;
+  #waiting: { client: string; amount: number; settle(isTaken: boolean): void }[] = [];
+
+  constructor(perClient: number, total: number) {
+    this.#perClient = perClient;
+    this.#free = total;
+  }
+
+  /** Takes an amount if it is available. */
+  take(client: string, amount: number): boolean {
+    const used = (this.#used.get(client) ?? 0) + amount;
+    if (used > this.#perClient || amount > this.#free) return false;
+    this.#used.set(client, used);
+    this.#free -= amount;
+    return true;
+  }
+
+  /** Waits for an amount and takes it. Resolves to false if the signal aborts before. */
+  wait(client: string, amount: number, signal: AbortSignal): Promise<boolean> {
+    if (signal.aborted) return Promise.resolve(false);
+    if (this.take(client, amount)) return Promise.resolve(true);
+    return new Promise((resolve) => {
+      const abort = (): void => settle(false);
+      const settle = (isTaken: boolean): void => {
+        this.#waiting = this.#waiting.filter((one) => one.settle !== settle);
+        signal.removeEventListener('abort', abort);
+        resolve(isTaken);
+      };
+      signal.addEventListener('abort', abort);
+      this.#waiting.push({ client, amount, settle });
+    });
+  }
+
+  release(client: string, amount: number): void {
+    const used = this.#used.get(client)! - amount;
+    if (used === 0) this.#used.delete(client);
+    else this.#used.set(client, used);
+    this.#free += amount;
+    for (const one of this.#waiting) if (this.take(one.client, one.amount)) one.settle(true);
+  }
+}
