@@ -261,13 +261,11 @@ const SUPPORTED: { name: string; text: string; verdicts: string[] }[] = [
 
 /** Unsupported policies and their error messages. */
 const UNSUPPORTED: { name: string; text: string; says: RegExp }[] = [
-  ...['http: [{method: GET}]', 'HTTP: [{method: GET}]', 'kafka: [{role: produce}]', 'l7: [{}]'].map(
-    (rules) => ({
-      name: `rules {${rules}}`,
-      text: `[{${subject}, ingress: [{toPorts: [{ports: [{port: "80", protocol: TCP}], rules: {${rules}}}]}]}]`,
-      says: /toPorts\[0\]\.rules\.\w+: L7 rules are not supported yet/,
-    }),
-  ),
+  ...['l7proto: cassandra', 'l7: [{}]'].map((rules) => ({
+    name: `rules {${rules}}`,
+    text: `[{${subject}, ingress: [{toPorts: [{ports: [{port: "80", protocol: TCP}], rules: {${rules}}}]}]}]`,
+    says: /toPorts\[0\]\.rules\.\w+: rules on other protocols are not supported yet/,
+  })),
   ...[
     ['toServices: [{k8sService: {serviceName: x, namespace: default}}]', 'services are'],
     ['toGroups: [{aws: {}}]', 'groups are'],
@@ -275,7 +273,6 @@ const UNSUPPORTED: { name: string; text: string; says: RegExp }[] = [
     ['toEndpoints: [{}], auth: {type: "null"}', 'authentication is'],
     ['toEndpoints: [{}], authentication: {mode: required}', 'authentication is'],
     ['toCIDRSet: [{cidrGroupRef: x}]', 'CIDR groups are'],
-    ['toPorts: [{ports: [{port: "443"}], serverNames: [a.io]}]', 'server names are'],
     ['toPorts: [{ports: [{port: "443"}], terminatingTLS: {}}]', 'TLS termination is'],
     ['toPorts: [{ports: [{port: "80"}], listener: {name: x}}]', 'listeners are'],
     ['toPorts: [{ports: [{port: "80", protocol: VRRP}]}]', 'protocol VRRP is'],

@@ -32,6 +32,11 @@ const VERDICTS: Record<string, string[]> = {
     'role=gateway > reserved:world 53/UDP: allowed',
     'role=gateway > reserved:world 443/TCP: denied',
   ],
+  'requests.yaml': [
+    'app=web > app=api 81/TCP: denied',
+    'app=web > app=kafka 9092/TCP: denied',
+    'reserved:world > app=gateway 443/UDP: denied',
+  ],
   'deny-all.json': ['role=vault > id=x 80/TCP: denied', 'reserved:host > role=vault 80/TCP: denied'],
   'own-network.yaml': [
     'id=x > id=y 80/TCP: allowed',
@@ -166,7 +171,7 @@ test('the examples cover every field of a rule', () => {
     ...['ingress', 'egress', 'ingressDeny', 'egressDeny', 'enableDefaultDeny'],
     ...['fromEndpoints', 'fromRequires', 'fromCIDR', 'fromCIDRSet', 'fromEntities'],
     ...['toEndpoints', 'toRequires', 'toCIDR', 'toCIDRSet', 'toEntities'],
-    ...['toPorts', 'endPort', 'icmps', 'except'],
+    ...['toPorts', 'endPort', 'icmps', 'except', 'http', 'kafka', 'serverNames'],
   ];
   assert.deepEqual(
     fields.filter((field) => !text.includes(`"${field}":`)),

@@ -72,3 +72,4 @@ export { allowsEveryRequest, headerMatchesOf, pathProblem } from './requests/htt
 export { decideKafka, KAFKA_API_KEYS, kafkaApiName } from './requests/kafka.ts';
 export { decideRequest } from './requests/match.ts';
 export { literalToPcre, patternToPcre } from './requests/pcre.ts';
+export { requestKindsOf } from './requests/kinds.ts';

@@ -3,15 +3,20 @@
  * names. They are derived from the labels of identities, so they apply as soon as a container has one, and need no
  * storage. The label itself is part of the identity, and selects the containers of the rule.
  */
-import { describeError, splitList, UserError } from '../../base/index.ts';
+import { describeError, UserError } from '../../base/index.ts';
 import { NAME_LABEL, NETWORK_LABEL, parseLabel } from '../../identity/index.ts';
+import { RequestWarnings } from '../report/request-warnings.ts';
+import { compile } from '../resolve/compile.ts';
 import type { Direction } from '../resolve/entry.ts';
 import { METADATA } from '../resolve/metadata.ts';
 import type { EgressItem, IngressItem, Rule } from '../rule.ts';
-import { isTooLarge } from './image-limit.ts';
+import { isTooLarge, isTooLargeWhenSplit } from './image-limit.ts';
+import { invalidItem } from './invalid-item.ts';
 import { meantDirection } from './misspelt-key.ts';
 import { doubtAbout, explain, rejectMistake } from './peer-mistakes.ts';
-import { invalidItem, parseItem, type PeerItem, STACK_LABEL } from './peer-text.ts';
+import { parseItem, type PeerItem, STACK_LABEL } from './peer-text.ts';
+import { splitItems } from './request-text.ts';
+import { withServerNames } from './server-names.ts';
 
 /** Keys of the labels and of the network options. */
 export const POLICY_KEYS = { ingress: 'weir.ingress', egress: 'weir.egress' } as const;
@@ -35,6 +40,8 @@ export interface DeclaredSources {
   mode: PolicyLabelsMode;
   /** Whether containers reach the metadata services of clouds only if a rule contains the address. */
   deniesMetadata?: boolean;
+  /** Whether DNS names also restrict the server names of TLS on port 443. That needs the proxy. */
+  checksServerNames?: boolean;
   /** Returns the policy options of a network. */
   optionsOf(network: string): PolicyTexts;
 }
@@ -88,12 +95,20 @@ export function checkPolicyTexts(texts: PolicyTexts, what: string): void {
 
 /** Returns a line for each item in the labels of a container that is valid, but probably means something else. */
 export function doubtsAbout(labels: Readonly<Record<string, string>>): string[] {
-  return Object.values(POLICY_KEYS).flatMap((key) =>
-    splitList(labels[key] ?? '').flatMap((item) => {
-      const doubt = doubtAbout(item);
-      return doubt === undefined ? [] : `label ${key}: ${doubt}`;
-    }),
-  );
+  return DIRECTIONS.flatMap((direction) => {
+    const text = labels[POLICY_KEYS[direction]] ?? '';
+    const doubts = splitItems(text).flatMap((item) => doubtAbout(item) ?? []);
+    return [...doubts, ...requestDoubts(text, direction)].map(
+      (doubt) => `label ${POLICY_KEYS[direction]}: ${doubt}`,
+    );
+  });
+}
+
+function requestDoubts(text: string, direction: Direction): string[] {
+  const items = itemsOrNone(text, direction);
+  if (!items.some(({ toPorts }) => toPorts?.[0]?.rules)) return [];
+  const policy = compile([ruleOfTexts({}, { [direction]: text })]);
+  return policy.rules.flatMap((rule) => new RequestWarnings(policy).check(rule, []));
 }
 
 /**
@@ -138,9 +153,10 @@ export class DeclaredRules {
   }
 
   #rule(declaration: Declaration): Rule {
-    const key = JSON.stringify(declaration);
+    const { checksServerNames = false } = this.#sources;
+    const key = JSON.stringify([declaration, checksServerNames]);
     let rule = this.#cache.get(key);
-    if (rule === undefined) this.#cache.set(key, (rule = ruleOf(declaration)));
+    if (rule === undefined) this.#cache.set(key, (rule = ruleOf(declaration, checksServerNames)));
     return rule;
   }
 }
@@ -162,18 +178,23 @@ export function isDeclared({ labels = [] }: Rule): boolean {
   return labels.some((label) => label.startsWith(`${ORIGIN}=`));
 }
 
-function ruleOf({ direction, label, value, text, layer, stack }: Declaration): Rule {
+function ruleOf(declaration: Declaration, checksServerNames: boolean): Rule {
+  const { direction, label, value, text, layer, stack } = declaration;
   const origin = label === NETWORK_LABEL ? `${layer} ${POLICY_KEYS[direction]}` : POLICY_KEYS[direction];
   const listed = itemsOrNone(text, direction, stack);
-  const items = label === IMAGE_LABELS[direction] && isTooLarge(listed) ? NONE : listed;
+  const egress = (list: readonly PeerItem[]): EgressItem[] =>
+    checksServerNames ? withServerNames(egressOf(list)) : egressOf(list);
+  const isRefused =
+    label === IMAGE_LABELS[direction] && (isTooLarge(listed) || isTooLargeWhenSplit(egress(listed)));
+  const items = isRefused ? NONE : listed;
   return {
-    labels: [`${ORIGIN}=${origin}=${/[\r\n]/.test(text) ? splitList(text).join(', ') : text}`],
+    labels: [`${ORIGIN}=${origin}=${/[\r\n]/.test(text) ? splitItems(text).join(', ') : text}`],
     endpointSelector: {
       matchLabels: { [label]: value, ...(stack !== undefined && { [STACK_LABEL]: stack }) },
     },
     ...(direction === 'ingress'
       ? { ingress: items.map(ingressItem) }
-      : { egress: [...egressOf(items), ...containersOf(items).map(egressItem)] }),
+      : { egress: [...egress(items), ...containersOf(items).map(egressItem)] }),
     ...(layer !== undefined && { layer }),
   };
 }
@@ -238,7 +259,7 @@ function itemOf(text: string, direction: Direction, stack?: string): PeerItem {
 
 /** Parses each item of a list. An error gets the position of the item, and its likely cause. */
 function mapItems(text: string, where: string, parse: (item: string) => PeerItem): PeerItem[] {
-  const items = splitList(text);
+  const items = splitItems(text);
   return (items.length === 0 ? [''] : items).map((item, at) => {
     try {
       return parse(item);

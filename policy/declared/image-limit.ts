@@ -1,9 +1,17 @@
 /** Limits the rules of images. All containers share the policy map, and no image may fill it. */
 import { cidrContains, parseCidr } from '../../base/index.ts';
 import { portSetsOf } from '../resolve/item-ports.ts';
+import type { EgressItem } from '../rule.ts';
 import type { PeerItem } from './peer-text.ts';
 
 const MAX_ENTRIES = 256;
+/** The check of server names splits a name without a port into about 50 entries. */
+const MAX_SPLIT_ENTRIES = 2048;
+
+/** Whether the items of a list need too many entries after `withServerNames`. */
+export function isTooLargeWhenSplit(items: readonly EgressItem[]): boolean {
+  return items.reduce((sum, item) => sum + portSetsOf(item).length, 0) > MAX_SPLIT_ENTRIES;
+}
 
 /** Whether a list needs more entries than an image may use, if each of its peers has one identity. */
 export function isTooLarge(items: readonly PeerItem[]): boolean {

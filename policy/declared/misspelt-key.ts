@@ -1,8 +1,8 @@
 /** Recognizes labels that are meant as `weir.ingress` or `weir.egress`, without claiming those of other tools. */
-import { splitList } from '../../base/index.ts';
 import { editDistance, nearestName } from '../nearest-name.ts';
 import type { Direction } from '../resolve/entry.ts';
 import { parseItem } from './peer-text.ts';
+import { splitItems } from './request-text.ts';
 
 const DIRECTIONS: readonly Direction[] = ['ingress', 'egress'];
 
@@ -32,7 +32,7 @@ export function meantDirection(key: string, value: string): Direction | undefine
 /** A single word is a valid peer too, but so is the value of almost any label. */
 function looksLikeRule(text: string): boolean {
   try {
-    const items = splitList(text).map((item) => parseItem(item));
+    const items = splitItems(text).map((item) => parseItem(item));
     return items.some(({ entity, cidr, toPorts }) => (entity ?? cidr ?? toPorts) !== undefined);
   } catch {
     return false;

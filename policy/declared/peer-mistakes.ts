@@ -1,6 +1,8 @@
 /** Recognizes common mistakes in the items of `weir.ingress` and `weir.egress`. */
 import type { UserError } from '../../base/index.ts';
-import { ENTITIES, invalidItem } from './peer-text.ts';
+import { invalidItem } from './invalid-item.ts';
+import { ENTITIES } from './peer-text.ts';
+import { splitRequest } from './request-text.ts';
 
 const PORT = /^\d+(-\d+)?(\/[a-z]+)?$/i;
 const URL_PARTS = /^([a-z][a-z\d+]*):\/\/(?:[^/@]*@)?(\[[^\]]*\]|[^/:?#]+)(?::(\d+))?/i;
@@ -23,11 +25,12 @@ function peerOf(item: string): string {
  * Throws UserError POLICY_LABEL_INVALID for an item that is valid, but would select other peers than it is meant to.
  * Only new containers and networks are checked: the other items of a running container must stay in force.
  */
-export function rejectMistake(item: string): void {
+export function rejectMistake(text: string): void {
+  const [item] = splitRequest(text);
   const peer = peerOf(item);
   const keyword = KEYWORDS.find((name) => name !== peer && name === peer.toLowerCase());
   if (keyword !== undefined) {
-    const hint = `write ${keyword}${item.slice(peer.length)}, or weir:name=${item} for a container with this name`;
+    const hint = `write ${keyword}${text.slice(peer.length)}, or weir:name=${text} for a container with this name`;
     throw invalidItem(`"${keyword}" must be in lower case`, hint);
   }
   if (/^\d+-\d+$/.test(item.replace(/\/[a-z]+$/i, '')))
@@ -49,7 +52,7 @@ export function explain(item: string, before: readonly string[]): UserError | un
       `write ${host}:${port ?? DEFAULT_PORTS.get(scheme.toLowerCase()) ?? 'PORT'}`,
     );
   if (PORT.test(item)) {
-    const peer = peerOf(before.findLast((each) => !PORT.test(each)) ?? 'world');
+    const peer = peerOf(splitRequest(before.findLast((each) => !PORT.test(each)) ?? 'world')[0]);
     return invalidItem('is a port without a peer', `write the peer before each port, as in ${peer}:${item}`);
   }
   const found = CAUSES.find(([pattern]) => pattern.test(item));
@@ -59,11 +62,26 @@ export function explain(item: string, before: readonly string[]): UserError | un
 const CAUSES: readonly [item: RegExp, problem: string, hint: string][] = [
   [/^["']|["']$|^\[(?![\da-f:.]+(\/\d+)?\])/i, 'has quotes or brackets', 'write the list without them'],
   [/\s#/, 'has a comment', 'write comments on lines of their own'],
-  [/;/, 'has a semicolon', 'separate peers with commas'],
+  [/^(?!.*\s[/(^]).*;/, 'has a semicolon', 'separate peers with commas'],
   [
     /^[\w.*-]+\.[a-z]+(:\d+)?\/(?!(tcp|udp|sctp|icmp)\b)[^=]*$/i,
     'has a path',
-    'write HOST:PORT: rules do not see paths',
+    'write HOST:PORT; for plain HTTP, a path can follow after a space',
+  ],
+  [
+    /^[\w-]+:\d+\/(?!(tcp|udp|sctp|icmp)\b)\w*[/.*]/i,
+    'has a path',
+    'write a space before it, as in web:80 /public/.*',
+  ],
+  [
+    /^(\/|(GET|HEAD|POST|PUT|PATCH|DELETE|produce|consume)[\s|])/,
+    'is a request without a peer',
+    'write the peer before each request, as in web:80 GET /a, web:80 POST /b',
+  ],
+  [
+    /^[^\s:]+\s+(\/|(GET|HEAD|POST|PUT|PATCH|DELETE|produce|consume)\b)/,
+    'has a request without a port',
+    'write PEER:PORT before it, as in web:80 GET /public/.*',
   ],
   [/^\*(:|$)/, '"*" is not a peer', 'write world for external addresses, or all for every peer'],
   [/^\.[a-z]/i, 'starts with a dot', 'write *.example.com for the names below a domain'],
@@ -76,7 +94,7 @@ const CAUSES: readonly [item: RegExp, problem: string, hint: string][] = [
 
 /** Returns how an item is read if that may be a surprise, but may also be intended. */
 export function doubtAbout(item: string): string | undefined {
-  const peer = peerOf(item);
+  const peer = peerOf(splitRequest(item)[0]);
   if (LIKE_KEYWORD.test(peer))
     return `"${peer}" means a service or container with this name; other peers are ${ENTITIES.join(', ')}`;
   const value = /=(.*[\s;|"'*].*)/.exec(peer)?.[1];

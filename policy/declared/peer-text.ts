@@ -1,8 +1,11 @@
-/** Parses one item of the labels `weir.ingress` and `weir.egress`: `PEER[:PORT[-PORT]][/PROTOCOL]`. */
-import { parseCidr, UserError } from '../../base/index.ts';
+/** Parses one item of the labels `weir.ingress` and `weir.egress`: `PEER[:PORT[-PORT]][/PROTOCOL] [REQUEST]`. */
+import { parseCidr } from '../../base/index.ts';
 import { NAME_LABEL, parseLabel } from '../../identity/index.ts';
 import { canonicalName } from '../parse/names.ts';
+import { HTTPS, sharesTcpPort } from '../parse/ports.ts';
 import type { Entity, LabelSelector, NameSelector, PortRule, PortSpec, Protocol } from '../rule.ts';
+import { invalidItem } from './invalid-item.ts';
+import { parseRequest, splitRequest } from './request-text.ts';
 
 export interface PeerItem {
   endpoints?: LabelSelector[];
@@ -30,14 +33,23 @@ export const SERVICE_LABELS = [
 
 export const STACK_LABEL = 'container:com.docker.stack.namespace';
 
-/** Returns what is wrong with an item, and what would be right. */
-export function invalidItem(problem: string, hint: string): UserError {
-  return new UserError('POLICY_LABEL_INVALID', problem, { hint });
-}
-
 /** `stack` is the Swarm stack of the container. Throws UserError POLICY_LABEL_INVALID. */
 export function parseItem(text: string, stack?: string): PeerItem {
-  if (/:[\d-]+(\/\w+)?\s/.test(text)) throw invalidItem('a comma is missing', 'write db:5432, web:80');
+  const [peerText, request] = splitRequest(text);
+  if (request === '') return parsePeerAndPorts(text, stack);
+  const rules = parseRequest(request);
+  const peer = parsePeerAndPorts(peerText, stack);
+  const ports = peer.toPorts?.[0]?.ports.filter(({ protocol }) => protocol === 'TCP') ?? [];
+  if (ports.length === 0) throw invalidItem('rules on requests need TCP', 'remove the protocol');
+  if (peer.name !== undefined && sharesTcpPort(ports, [HTTPS]))
+    throw invalidItem(
+      'requests to port 443 of a DNS name are not supported yet: weir does not open TLS',
+      'write NAME:443 alone',
+    );
+  return { ...peer, toPorts: [{ ports, rules }] };
+}
+
+function parsePeerAndPorts(text: string, stack?: string): PeerItem {
   const [, address = '', protocolText] = /^(.*?)(?:\/([a-z]+))?$/i.exec(text) ?? [];
   const [, peerText = address, portText] = /^(.*?):([^:=\]]*)$/.exec(requireBrackets(address)) ?? [];
   if (peerText === '') throw invalidItem('the peer is missing', 'write PEER:PORT, as in web:8080');

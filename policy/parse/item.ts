@@ -3,7 +3,8 @@ import type { Field } from './field.ts';
 import { parseIcmpRule } from './icmps.ts';
 import { parseCidrRange, parseCidrText, parseEntity } from './peers.ts';
 import { parseNameSelector } from './names.ts';
-import { parsePortRule } from './ports.ts';
+import { parsePortRules } from './port-rule.ts';
+import { HTTPS, sharesTcpPort } from './ports.ts';
 import { DNS_NAMES, DNS_NAMESPACES, isClusterDns } from '../resolve/cluster-dns.ts';
 import type { Direction } from '../resolve/entry.ts';
 import type { EgressItem, IcmpRule, IngressItem, LabelSelector, PortRule } from '../rule.ts';
@@ -49,7 +50,7 @@ export function parseEgress(field: Field, peer: SelectorParser): EgressItem {
   const parts = itemMembers(field, EGRESS);
   const toEndpoints =
     parts.toEndpoints?.list().map(peer) ?? (parts.toServices && parseServices(parts.toServices));
-  return {
+  const item: EgressItem = {
     ...(toEndpoints && { toEndpoints }),
     ...(parts.toRequires && { toRequires: parts.toRequires.list().map(peer) }),
     ...(parts.toCIDR && { toCIDR: parts.toCIDR.list().map(parseCidrText) }),
@@ -58,6 +59,12 @@ export function parseEgress(field: Field, peer: SelectorParser): EgressItem {
     ...(parts.toFQDNs && { toFQDNs: parts.toFQDNs.list().map(parseNameSelector) }),
     ...portsAndTypes(parts, 'egress', toEndpoints?.every(isClusterDns)),
   };
+  if (item.toFQDNs && item.toPorts?.some(({ ports, rules }) => rules?.http && sharesTcpPort(ports, [HTTPS])))
+    parts.toPorts?.fail(
+      'HTTP rules on port 443 of a DNS name are not supported yet: weir does not open TLS',
+      'write serverNames instead',
+    );
+  return item;
 }
 
 /** Accepts only the service of the cluster's DNS server, and returns the selector of its pods. */
@@ -85,7 +92,7 @@ function portsAndTypes(
 } {
   return {
     ...(parts.toPorts && {
-      toPorts: parts.toPorts.list().map((port) => parsePortRule(port, direction, isToDns)),
+      toPorts: parsePortRules(parts.toPorts, direction, isToDns),
     }),
     ...(parts.icmps && { icmps: parts.icmps.list().map(parseIcmpRule) }),
   };

@@ -241,10 +241,10 @@ rejects([
     text: `{apiVersion: v1, kind: List, items: [${cilium({
       spec: {
         endpointSelector: {},
-        ingress: [{ toPorts: [{ ports: [{ port: '80' }], rules: { http: [] } }] }],
+        ingress: [{ toPorts: [{ ports: [{ port: '80' }], rules: { l7: [] } }] }],
       },
     })}]}`,
-    says: '$.items[0].spec.ingress[0].toPorts[0].rules.http: L7 rules are not supported yet',
+    says: '$.items[0].spec.ingress[0].toPorts[0].rules.l7: rules on other protocols are not supported yet',
   },
   { name: 'a list without items', text: '{apiVersion: v1, kind: List}', says: 'has no items' },
   { name: 'no spec', text: JSON.stringify(NETWORK_POLICY), says: '$: has no spec' },

@@ -8,16 +8,16 @@ export const VARIABLE_HINT =
 /** Each entry has the path of a field, a wrong value, and the hint. */
 const HINTS: readonly [path: RegExp, value: RegExp, hint: string][] = [
   [
-    /\.match(name|pattern)$/i,
+    /\.(matchname|matchpattern|servernames\[\d+\])$/i,
     /^\w+:\/\/|^[\w.*-]+\//,
     'write only the host of a URL, such as api.example.com, and its port in toPorts',
   ],
-  [/\.match(name|pattern)$/i, /^[\w.*-]+:\d+$/, 'write the port in toPorts'],
+  [/\.(matchname|matchpattern|servernames\[\d+\])$/i, /^[\w.*-]+:\d+$/, 'write the port in toPorts'],
   [/\.port$/i, /^\d+ ?[-:] ?\d+$/, 'write a range as {port: 8000, endPort: 8099}'],
   [/\.port$/i, /^\d+\/[a-z]+$/i, 'write the protocol separately, as in {port: 80, protocol: TCP}'],
   [/cidr(\[\d+\])?$/i, /^(\w+:\/\/|[\w*-]+(\.[\w-]+)*\.[a-z]{2,}$)/i, 'write an address; names need toFQDNs'],
   [
-    /(\.(port|protocol|cidr|matchname|matchpattern)|(cidr|entities|except)\[\d+\])$/i,
+    /(\.(port|protocol|cidr|matchname|matchpattern)|(cidr|entities|except|servernames)\[\d+\])$/i,
     /[^\s,;][\s,;]+[^\s,;]/,
     'write one value in each item of the list',
   ],

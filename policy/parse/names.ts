@@ -23,6 +23,10 @@ export function parseNameSelector(field: Field): NameSelector {
   return field.fail('needs either matchName or matchPattern', 'write {matchName: api.example.com}');
 }
 
+export function parseServerName(field: Field): string {
+  return parseText(field, PATTERN, 'write a name such as api.example.com or *.example.com');
+}
+
 function parseText(field: Field, valid: RegExp, hint: string): string {
   const text = canonicalName(field.text());
   if (text.length <= MAX_LENGTH && text.split('.').every((label) => valid.test(label))) return text;

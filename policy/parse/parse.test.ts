@@ -92,14 +92,7 @@ const L7 = (rules: object): string =>
     toPorts: [{ ports: [{ port: '80', protocol: 'TCP' }], rules }],
   });
 const UNSUPPORTED: [name: string, text: string][] = [
-  ['http', L7({ http: [{ method: 'GET', path: '/public/.*' }] })],
-  ['HTTP in upper case', L7({ HTTP: [{ method: 'GET' }] })],
-  ['kafka', L7({ kafka: [{ role: 'produce', topic: 'topic1' }] })],
-  ['headers', L7({ http: [{ headers: ['X-Token: [0-9]+'] }] })],
-  [
-    'L7 in a deny rule',
-    '[{endpointSelector: {}, ingressDeny: [{toPorts: [{ports: [{port: 80}], RULES: {http: []}}]}]}]',
-  ],
+  ['l7proto', L7({ l7proto: 'cassandra' })],
   ['authentication', rule({ authentication: {} })],
   ['fromGroups', rule({ fromGroups: [] })],
   ['fromNodes', rule({ fromNodes: [] })],
@@ -108,7 +101,6 @@ const UNSUPPORTED: [name: string, text: string][] = [
     `endpointSelector: {}\negress: [{${name}: []}]`,
   ]),
   ['nodeSelector', '[{nodeSelector: {}, ingress: [{}]}]'],
-  ['server names', rule({ toPorts: [{ ports: [{ port: 443 }], serverNames: ['a.io'] }] })],
 ];
 
 for (const [name, text] of UNSUPPORTED) {

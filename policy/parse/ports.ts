@@ -1,50 +1,33 @@
 import { type Field, quote } from './field.ts';
 import { nearestName, suggest } from '../nearest-name.ts';
-import { DNS_POD_PORT } from '../resolve/cluster-dns.ts';
-import type { Direction } from '../resolve/entry.ts';
-import type { NameSelector, PortRule, PortSpec, Protocol } from '../rule.ts';
+import type { PortSpec, Protocol } from '../rule.ts';
 import { SERVICE_NAMES, servicePort } from '../service-name.ts';
-import { parseNameSelector } from './names.ts';
 import { members } from './shape.ts';
 
 const PROTOCOLS: readonly Protocol[] = ['TCP', 'UDP', 'SCTP', 'ANY'];
 const UNSUPPORTED_PROTOCOLS = ['VRRP', 'IGMP'];
-const UNSUPPORTED = {
-  terminatingtls: 'TLS termination is',
-  originatingtls: 'TLS origination is',
-  servernames: 'server names are',
-  listener: 'listeners are',
-};
 const PORT_NUMBER = /^(0|[1-9]\d{0,4})$/;
-
-const UNSUPPORTED_RULES = Object.fromEntries(
-  ['http', 'kafka', 'l7', 'l7proto'].map((kind) => [kind, 'L7 rules are']),
-);
-const DNS_PORTS = ['53', 'domain'];
 /** Names of the ports of a Kubernetes cluster's DNS server. */
 const DNS_PORT_NAMES = ['dns', 'dns-tcp'];
 
-/** `isToDns` says that all peers of the item are the DNS server of a Kubernetes cluster. */
-export function parsePortRule(field: Field, direction: Direction, isToDns = false): PortRule {
-  const { ports, rules } = members(field, { known: ['ports', 'rules'], unsupported: UNSUPPORTED });
-  const specs = ports?.list().map(parsePort) ?? [];
-  if (specs.length === 0)
-    (ports ?? field).fail('has no ports', 'list ports as {port, protocol}, or remove toPorts');
-  if (rules === undefined) return { ports: specs };
-  const dns = parseRules(rules, isToDns ? specs.filter(({ port }) => port !== String(DNS_POD_PORT)) : specs);
-  if (direction === 'ingress') rules.fail('DNS rules apply to egress only', 'move them to egress');
-  return { ports: specs, rules: { dns } };
+export const HTTPS: PortSpec = { port: '443', protocol: 'TCP' };
+
+/** Whether both lists include the same port of TCP. */
+export function sharesTcpPort(some: readonly PortSpec[], others: readonly PortSpec[]): boolean {
+  const ranges = tcpRangesOf(others);
+  return tcpRangesOf(some).some(([first, last]) => ranges.some(([from, to]) => first <= to && from <= last));
 }
 
-function parseRules(field: Field, ports: readonly PortSpec[]): NameSelector[] {
-  const { dns } = members(field, { known: ['dns'], unsupported: UNSUPPORTED_RULES });
-  if (dns === undefined) return field.fail('has no dns', 'write {dns: [{matchName: api.example.com}]}');
-  if (ports.some(({ port, endPort }) => endPort !== undefined || !DNS_PORTS.includes(port)))
-    dns.fail('DNS rules need port 53', 'write other ports in an item of their own');
-  return dns.list().map(parseNameSelector);
+function tcpRangesOf(specs: readonly PortSpec[]): [first: number, last: number][] {
+  return specs
+    .filter(({ protocol }) => protocol === 'TCP' || protocol === 'ANY')
+    .map(({ port, endPort }) => {
+      const first = servicePort(port) ?? Number(port);
+      return [first, first === 0 ? 65_535 : (endPort ?? first)];
+    });
 }
 
-function parsePort(field: Field): PortSpec {
+export function parsePort(field: Field): PortSpec {
   const parts = members(field, { known: ['port', 'endPort', 'protocol'] });
   if (parts.port === undefined)
     return field.fail('has no port', 'write {port, protocol}; port "0" means all ports');

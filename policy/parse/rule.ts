@@ -2,6 +2,7 @@ import { UserError } from '../../base/index.ts';
 import { canonicalLabels, formatLabel, isLabelSource } from '../../identity/index.ts';
 import { type Field, quote } from './field.ts';
 import { type SelectorParser, parseEgress, parseIngress } from './item.ts';
+import { requestKindOf } from '../requests/kinds.ts';
 import type { LabelSelector, PortRule, Rule } from '../rule.ts';
 import { members } from './shape.ts';
 
@@ -83,10 +84,11 @@ function checkDenial(field: Field, item: object): void {
   if (Object.keys(item).length === 0) field.fail('denies no peer', 'write entity "all" to deny all peers');
   if ('toFQDNs' in item)
     field.fail('has toFQDNs in a deny rule', 'a name can have addresses in common with others');
-  const hasNames = ((item as { toPorts?: PortRule[] }).toPorts ?? []).some(
-    ({ rules }) => rules !== undefined,
-  );
-  if (hasNames) field.fail('has DNS rules in a deny rule', 'list the allowed names in egress');
+  const { toPorts = [] } = item as { toPorts?: PortRule[] };
+  if (toPorts.some(({ rules }) => rules?.dns !== undefined))
+    field.fail('has DNS rules in a deny rule', 'list the allowed names in egress');
+  if (toPorts.some((each) => requestKindOf(each) !== undefined))
+    field.fail('has rules on requests in a deny rule', 'list the allowed requests in ingress or egress');
   const requires = Object.keys(item).find((name) => name.endsWith('Requires'));
   if (requires === undefined) return;
   field.fail(

@@ -4,7 +4,7 @@ import { suggest } from '../nearest-name.ts';
 /** The allowed fields of an object, and fields of Cilium that weir does not support. */
 export interface Shape<Name extends string> {
   known: readonly Name[];
-  /** Field name in lower case, and the start of the error message, such as "L7 rules are". */
+  /** Field name in lower case, and the start of the error message, such as "listeners are". */
   unsupported?: Readonly<Record<string, string>>;
 }
 

@@ -152,7 +152,6 @@ for (const [egress, message] of [
     [{ toPorts: [{ ports: [{ port: '443' }], rules: { dns: [{ matchName: 'a' }] } }] }],
     /DNS rules need port 53/,
   ],
-  [[{ toPorts: [{ ports: [{ port: '80' }], rules: { http: [] } }] }], /L7 rules are not supported yet/],
 ] as const) {
   test(`refuses ${JSON.stringify(egress)}`, () => assert.throws(() => rule([...egress]), message));
 }

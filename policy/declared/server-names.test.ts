@@ -1,0 +1,51 @@
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import type { EgressItem } from '../rule.ts';
+import { DeclaredRules } from './declared-rules.ts';
+
+function egressOf(label: string, checksServerNames = true): EgressItem[] {
+  return (
+    new DeclaredRules({ mode: 'on', optionsOf: () => ({}), checksServerNames }).of([label])[0]?.egress ?? []
+  );
+}
+
+/** Returns a line for each item with DNS names. */
+function namesOf(text: string, checksServerNames = true): string[] {
+  const items = egressOf(`container:weir.egress=${text}`, checksServerNames).filter(({ toFQDNs }) => toFQDNs);
+  return items.map(({ toFQDNs = [], toPorts: [rule] = [], icmps }) => {
+    const ports = rule?.ports.map(
+      ({ port, endPort, protocol }) => `${port}${endPort ? `-${endPort}` : ''}/${protocol}`,
+    );
+    const names = toFQDNs.flatMap((name) => Object.values(name));
+    return [names, icmps ? 'ping' : ports, rule?.serverNames ?? []].join(' ').trim();
+  });
+}
+
+test('all names of a label that allow TCP 443 share one list of server names', () => {
+  assert.deepEqual(namesOf('a.io:443, *.b.io:442-450/tcp, c.io:22/tcp, a.io:443/tcp, d.io:443/udp'), [
+    '*.b.io 442/TCP,444-450/TCP',
+    'c.io 22/TCP',
+    'd.io 443/UDP',
+    'a.io,*.b.io 443/TCP a.io,*.b.io',
+  ]);
+});
+
+test('a name without a port keeps all other ports and ping, but not QUIC', () => {
+  assert.deepEqual(namesOf('a.io'), [
+    'a.io 1-442/TCP,444-65535/TCP,1-442/UDP,444-65535/UDP,0/SCTP',
+    'a.io ping',
+    'a.io 443/TCP a.io',
+  ]);
+});
+
+test('without the proxy, a name allows both protocols and checks nothing', () => {
+  assert.deepEqual(namesOf('a.io:443', false), ['a.io 443/TCP,443/UDP']);
+});
+
+test('an image can list some names without a port, but not so many that they fill the policy map', () => {
+  const isNone = (length: number): boolean => {
+    const names = Array.from({ length }, (_, at) => `n${at}.io`);
+    return egressOf(`weir:image-egress=${names.join()}`)[0]?.toEntities?.[0] === 'none';
+  };
+  assert.deepEqual([isNone(35), isNone(200)], [false, true]);
+});

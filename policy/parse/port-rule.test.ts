@@ -1,0 +1,128 @@
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import { requestKindsOf } from '../requests/kinds.ts';
+import { rejects, rule } from './invalid-policy.test-support.ts';
+import { parsePolicy } from './parse.ts';
+
+const TCP = [{ port: '80', protocol: 'TCP' }];
+
+function on80(fields: object): string {
+  return rule({ toPorts: [{ ports: TCP, ...fields }] });
+}
+const http = (clause: object): string => on80({ rules: { http: [clause] } });
+const kafka = (clause: object): string => on80({ rules: { kafka: [clause] } });
+
+for (const [text, expected, kind] of [
+  [
+    'rules: {HTTP: [{Method: GET, path: "/a/.*", host: "", headers: [X-A, "X-B: 1", X-C: 02]}, {}]}',
+    { rules: { http: [{ method: 'GET', path: '/a/.*', headers: ['X-A', 'X-B: 1', 'X-C: 02'] }, {}] } },
+    'http',
+  ],
+  [
+    'rules: {http: [{headerMatches: [{name: A, regex: "[0-9]+"}, {name: B, value: 1}, {name: C}]}]}',
+    {
+      rules: {
+        http: [{ headerMatches: [{ name: 'A', regex: '[0-9]+' }, { name: 'B', value: '1' }, { name: 'C' }] }],
+      },
+    },
+    'http',
+  ],
+  [
+    'rules: {kafka: [{role: Produce, topic: T.1}, {apiKey: LIST_OFFSETS, apiVersion: 0, clientId: c}, {apiKey: 18}]}',
+    {
+      rules: {
+        kafka: [
+          { role: 'produce', topic: 'T.1' },
+          { apiKey: 'listoffsets', apiVersion: '0', clientID: 'c' },
+          { apiKey: 'apiversions' },
+        ],
+      },
+    },
+    'kafka',
+  ],
+  ['serverNames: [A.io., "**.b.io"]', { serverNames: ['a.io', '**.b.io'] }, 'tls'],
+] as const) {
+  test(`parses ${text} for TCP alone, and again from JSON`, () => {
+    const rules = parsePolicy(
+      `{endpointSelector: {}, egress: [{toPorts: [{ports: [{port: 80}], ${text}}]}]}`,
+      'f',
+    );
+    assert.deepEqual(rules[0]?.egress, [{ toPorts: [{ ports: TCP, ...expected }] }]);
+    assert.deepEqual(parsePolicy(JSON.stringify(rules), 'f'), rules);
+    assert.deepEqual([...requestKindsOf(rules)], [kind]);
+  });
+}
+
+test('an empty list of requests or server names restricts nothing', () => {
+  for (const fields of [{ rules: { http: [] } }, { rules: { kafka: [] } }, { serverNames: [] }])
+    assert.deepEqual(parsePolicy(on80(fields), 'f')[0]?.ingress, [{ toPorts: [{ ports: TCP }] }]);
+});
+
+const NAMES = { ports: TCP, serverNames: ['a.io'] };
+const ALL = { rules: { http: [{}] } };
+
+rejects([
+  {
+    name: 'requests over UDP',
+    text: on80({ ...ALL, ports: [{ port: 80, protocol: 'UDP' }] }),
+    says: 'ports[0]: rules on requests need TCP',
+  },
+  { name: 'requests on port 0', text: on80({ ...ALL, ports: [{ port: 0 }] }), says: 'need a port' },
+  {
+    name: 'http with kafka',
+    text: on80({ rules: { http: [], kafka: [] } }),
+    says: 'has both http and kafka',
+  },
+  { name: 'http with server names', text: on80({ ...ALL, ...NAMES }), says: 'does not open TLS' },
+  {
+    name: 'two kinds on overlapping ports',
+    text: rule({ toPorts: [NAMES, { ...ALL, ports: [{ port: 70, endPort: 90 }] }] }),
+    says: 'different kinds',
+  },
+  {
+    name: 'server names in a deny rule',
+    text: rule({}, { egressDeny: [{ toPorts: [NAMES] }] }),
+    says: 'has rules on requests in a deny rule',
+  },
+  {
+    name: 'HTTP on port 443 of a name',
+    text: rule(
+      {},
+      { egress: [{ toFQDNs: [{ matchName: 'a.io' }], toPorts: [{ ...ALL, ports: [{ port: 'https' }] }] }] },
+    ),
+    says: 'does not open TLS; write serverNames',
+  },
+  {
+    name: 'URL as server name',
+    text: on80({ serverNames: ['https://a.io'] }),
+    says: 'only the host of a URL',
+  },
+  {
+    name: 'lookahead',
+    text: http({ path: '/(?!admin).*' }),
+    says: '.path: the pattern "/(?!admin).*" looks',
+  },
+  { name: 'list of methods', text: http({ method: ['GET'] }), says: '"GET|HEAD"' },
+  { name: 'line break in a pattern', text: http({ path: '/a\n' }), says: 'has a line break' },
+  { name: 'line break in a header', text: http({ headers: ['A: b\r\nC: d'] }), says: 'not a valid value' },
+  { name: 'pseudo header', text: http({ headers: [':path: /'] }), says: 'is not a header' },
+  {
+    name: 'header with a secret',
+    text: http({ headerMatches: [{ name: 'A', secret: {} }] }),
+    says: 'not supported yet',
+  },
+  {
+    name: 'value with regex',
+    text: http({ headerMatches: [{ name: 'A', value: 'a', regex: 'a' }] }),
+    says: 'cannot be combined',
+  },
+  {
+    name: 'large patterns in one rule',
+    text: http({ path: 'a{900}', host: 'a{900}' }),
+    says: 'is too large',
+  },
+  { name: 'role with apiKey', text: kafka({ role: 'produce', apiKey: 'fetch' }), says: 'cannot be combined' },
+  { name: 'unknown role', text: kafka({ role: 'consumer' }), says: 'did you mean "consume"?' },
+  { name: 'unknown request', text: kafka({ apiKey: 'fetsh' }), says: 'did you mean "fetch"?' },
+  { name: 'pattern as topic', text: kafka({ topic: 'a*' }), says: 'write the exact name' },
+]);

@@ -1,0 +1,59 @@
+/** Compares the peers of two items by their text, whichever endpoints exist. */
+import { cidrContains, parseCidr } from '../../base/index.ts';
+import { NETWORK_LABEL } from '../../identity/index.ts';
+import { exampleOf, selectorName, selectsName } from '../resolve/dns-name.ts';
+import { requirementsOf } from '../resolve/selector.ts';
+import type { CidrRange, EgressItem, Entity, IngressItem, LabelSelector } from '../rule.ts';
+
+type Item = IngressItem & EgressItem;
+
+interface Peers {
+  endpoints: LabelSelector[];
+  ranges: CidrRange[];
+  entities: Entity[];
+  names: string[];
+}
+
+/** Whether `outer` surely includes one of the peers that `inner` lists. */
+export function includesPeerOf(outer: Item, inner: Item): boolean {
+  const [wide, { endpoints, ranges, entities, names }] = [peersOf(outer), peersOf(inner)];
+  const has = (entity: Entity): boolean => wide.entities.includes(entity) || wide.entities.includes('all');
+  return (
+    entities.some((entity) => has(entity) || (entity === 'host' && has('cluster'))) ||
+    endpoints.some((each) => has('cluster') || wide.endpoints.some((other) => includes(other, each))) ||
+    ranges.some((each) => has('world') || wide.ranges.some((other) => contains(other, each))) ||
+    names.some((each) => has('world') || wide.names.some((other) => selectsName(other, exampleOf(each))))
+  );
+}
+
+function peersOf(item: Item): Peers {
+  const endpoints = item.fromEndpoints ?? item.toEndpoints;
+  const ranges =
+    item.fromCIDRSet ?? item.toCIDRSet ?? (item.fromCIDR ?? item.toCIDR)?.map((cidr) => ({ cidr }));
+  const entities = item.fromEntities ?? item.toEntities;
+  const isEveryPeer = !(endpoints ?? ranges ?? entities ?? item.toFQDNs) && Boolean(item.toPorts?.length);
+  return {
+    endpoints: endpoints ?? [],
+    ranges: ranges ?? [],
+    entities: isEveryPeer ? ['all'] : (entities ?? []).filter((entity) => entity !== 'none'),
+    names: item.toFQDNs?.map(selectorName) ?? [],
+  };
+}
+
+/** A selector without a network is limited to those of the subject, so it does not include one with a network. */
+function includes(outer: LabelSelector, inner: LabelSelector): boolean {
+  const [wide, narrow] = [conditionsOf(outer), conditionsOf(inner)];
+  const namesNetwork = (text: string): boolean => text.startsWith(`${NETWORK_LABEL} `);
+  return wide.every((each) => narrow.includes(each)) && wide.some(namesNetwork) === narrow.some(namesNetwork);
+}
+
+function conditionsOf(selector: LabelSelector): string[] {
+  return requirementsOf(selector).map(({ name, operator, values }) =>
+    [name.replace(/^container:/, 'any:'), operator, ...values].join(' '),
+  );
+}
+
+function contains({ cidr, except = [] }: CidrRange, inner: CidrRange): boolean {
+  const isAround = (text: string): boolean => cidrContains(parseCidr(text), parseCidr(inner.cidr));
+  return isAround(cidr) && !except.some(isAround);
+}

@@ -1,0 +1,87 @@
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import test from 'node:test';
+import fc from 'fast-check';
+import { automatonOf } from './automaton.ts';
+import { parsePattern } from './pattern.ts';
+import { literalToPcre, patternToPcre } from './pcre.ts';
+
+const CASES: [pattern: string, matching: string[], others: string[]][] = [
+  ['/public/.*', ['/public/', '/public/ä?x=1'], ['/public', 'x/public/', '/public/\r']],
+  ['^/x$|^/y($|/.*)', ['/x', '/y', '/y/z'], ['/xy', '/yz']],
+  ['GET|HEAD', ['GET', 'HEAD'], ['GETHEAD', 'get']],
+  ['(?i)a[^b](?-i:c)d', ['AacD'], ['aBcd', 'aaCd']],
+  ['((?i)a)b', ['Ab'], ['AB']],
+  ['[[:alpha:]_-]+\\d{2,3}?', ['a_-12', 'Z123'], ['a1', 'a1234']],
+  ['[]a][^]\\s]\\S\\W', [']xy!'], [']]y!', 'a y!', 'axyz']],
+  ['\\Q.*\\E+(?P<n>\\x41|\\101|ö+)', ['.**A', '.*öö'], ['.*.*A', 'xA']],
+  ['a{,2}{x} "\'#', ['a{,2}{x} "\'#'], ['a']],
+  ['(a*)*b|\\n+', ['aab', 'b'], ['aa', '']],
+];
+
+for (const [pattern, matching, others] of CASES) {
+  test(`the matcher and PCRE read ${pattern} alike`, () => {
+    const values = [...matching, ...others];
+    assert.deepEqual(values.filter(automatonOf(parsePattern(pattern))), matching);
+    const pcre = patternToPcre(pattern);
+    assert.doesNotMatch(pcre, /[^!-~]|["'#$]/);
+    const options = { input: `${values.join('\n')}\n`, env: { ...process.env, LC_ALL: 'C' } };
+    const found = spawnSync('grep', ['-aP', `^${pcre}$`], options);
+    assert.equal(String(found.stderr) + String(found.stdout), `${matching.join('\n')}\n`);
+  });
+}
+
+test('random patterns match as in JavaScript, also after they are written again', () => {
+  const { choice } = fc.letrec<Record<'choice' | 'atom', string>>((tie) => ({
+    atom: fc.oneof(
+      { maxDepth: 2 },
+      fc.constantFrom('a', 'b', '.', '[^a]', '\\w', '/'),
+      tie('choice').map((text) => `(${text})`),
+    ),
+    choice: fc
+      .array(fc.tuple(tie('atom'), fc.constantFrom('', '', '*', '+', '?', '{2}', '{0,2}', '|')), {
+        maxLength: 3,
+      })
+      .map((parts) => parts.flat().join('')),
+  }));
+  const value = fc.string({ unit: fc.constantFrom('a', 'b', '/'), maxLength: 4 });
+  const property = fc.property(choice, value, (pattern, text) => {
+    const expected = new RegExp(`^(?:${pattern})$`).test(text);
+    assert.equal(automatonOf(parsePattern(pattern))(text), expected);
+    assert.equal(new RegExp(`^${patternToPcre(pattern)}$`).test(text), expected);
+  });
+  fc.assert(property, { numRuns: 500 });
+});
+
+test('no pattern or literal matches a line break', () => {
+  const patterns = ['(?s).', '[^a]', '\\s', '\\D', '[[:space:]]', '\\n', '[\\x00-\\x7f]'];
+  for (const written of [...patterns.map((each) => patternToPcre(each)), literalToPcre('\n')])
+    assert.doesNotMatch('\r\n', new RegExp(written));
+  assert.equal(literalToPcre('a. ä'), 'a\\x2e\\x20\\xc3\\xa4');
+});
+
+test('a pattern on which backtracking would never end gets an answer', () => {
+  assert.equal(automatonOf(parsePattern('(a|aa)*(a*)*b'))('a'.repeat(500)), false);
+});
+
+for (const [pattern, message] of [
+  ['(a)\\1', /backreference/],
+  ['(?!a).*', /looks ahead or behind/],
+  ['(?<=a)b', /looks ahead or behind/],
+  ['(*ACCEPT)', /nothing to repeat/],
+  ['(?R)', /unknown kind of group/],
+  ['/a/**', /two repeats/],
+  ['a{1001}', /invalid count/],
+  ['(a{100}){100}', /repeats too much/],
+  ['a$b', /\$ in the middle/],
+  ['(^a)*', /\^ in the middle/],
+  ['(a', /\( without \)/],
+  ['a)', /\) without \(/],
+  ['[a-', /\[ without \]/],
+  ['[z-a]', /backwards/],
+  ['[ä]', /outside ASCII/],
+  ['\\pL', /not supported/],
+  ['a\\', /ends with/],
+  ['('.repeat(30), /levels of groups/],
+] as const)
+  test(`refuses the pattern ${pattern}`, () => assert.throws(() => parsePattern(pattern), message));
