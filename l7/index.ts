@@ -4,3 +4,7 @@
  * Guarantees: a server sees no byte of a denied request. Without a proxy, nothing passes. The proxies outlive the agent.
  */
 export type { RequestRecord } from './engine.ts';
+export type { Engine, Slot, SlotSide } from './engine.ts';
+export { FIRST_PORT, SLOTS } from './engine.ts';
+export { findHaproxy, openHaproxy } from './haproxy/index.ts';
+export { stopProxyProcess } from './process.ts';

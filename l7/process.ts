@@ -53,6 +53,10 @@ export interface ProxyProcessOptions {
   log: Log;
 }
 
+export function workFolder(folder: string): string {
+  return join(folder, 'work');
+}
+
 export class ProxyProcess {
   /** Called when a process is ready that has been started or taken over. */
   readonly onReady = new Listeners();
@@ -82,7 +86,7 @@ export class ProxyProcess {
 
   /** Returns the agent's path of a file or socket in the proxy's working folder. */
   path(name: string): string {
-    return join(this.#options.folder, 'work', name);
+    return join(workFolder(this.#options.folder), name);
   }
 
   /** Replaces a file in the working folder atomically. The proxy can read it, but not change it. */

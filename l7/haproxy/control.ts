@@ -1,0 +1,64 @@
+/** HAProxy's runtime API, on its control socket. */
+import { connect } from 'node:net';
+import { addAbortSignal } from 'node:stream';
+import { text } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { HostError } from '../../base/index.ts';
+
+const ANSWER_MS = 30_000;
+/** A command must fit into HAProxy's buffer. A longer line is sent alone. */
+const PAYLOAD_SIZE = 32_000;
+/** Reading the log in batches takes less time in both processes. */
+const BATCH_MS = 10;
+
+async function ask(socket: string, command: string): Promise<string> {
+  const connection = connect(socket);
+  connection.setTimeout(ANSWER_MS, () => connection.destroy(new Error('HAProxy does not respond')));
+  connection.write(`${command}\n`);
+  return (await text(connection)).trim();
+}
+
+export async function processId(socket: string): Promise<number> {
+  return Number(/^Pid: (\d+)$/m.exec(await ask(socket, 'show info'))?.[1]);
+}
+
+/** Replaces the lines of a map at once. If it rejects, the map has either all old lines or all new ones. */
+export async function replaceMap(socket: string, map: string, lines: readonly string[]): Promise<void> {
+  const expect = async (command: string, answer = /^$/): Promise<string> => {
+    const got = await ask(socket, command);
+    if (answer.test(got)) return got;
+    throw new HostError('PROXY_FAILED', `change the rules of HAProxy: ${got.slice(0, 200) || 'no answer'}`);
+  };
+  const version = /\d+/.exec(await expect(`prepare map ${map}`, /^New version created: \d+$/))?.[0];
+  for (const payload of payloadsOf(lines)) await expect(`add map @${version} ${map} <<\n${payload}`);
+  await expect(`commit map @${version} ${map}`);
+}
+
+function payloadsOf(lines: readonly string[]): string[] {
+  const payloads: string[] = [];
+  for (const line of lines) {
+    const hasRoom = (payloads.at(-1)?.length ?? Infinity) + line.length < PAYLOAD_SIZE;
+    payloads.push(`${hasRoom ? payloads.pop() : ''}${line}\n`);
+  }
+  return payloads;
+}
+
+/**
+ * Yields the lines that are in a ring, and then new ones, until HAProxy ends. If the reader is slow, HAProxy drops lines
+ * and later writes their number.
+ */
+export async function* followRing(
+  socket: string,
+  ring: string,
+  signal: AbortSignal,
+): AsyncGenerator<string[]> {
+  const connection = addAbortSignal(signal, connect(socket)).setEncoding('latin1');
+  connection.write(`show events ${ring} -w\n`);
+  let rest = '';
+  for await (const chunk of connection as AsyncIterable<string>) {
+    const lines = (rest + chunk).split('\n');
+    rest = lines.pop() ?? '';
+    yield lines;
+    if (chunk.length < PAYLOAD_SIZE) await sleep(BATCH_MS);
+  }
+}

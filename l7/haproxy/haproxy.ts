@@ -1,0 +1,150 @@
+/** The engine for HTTP, gRPC and TLS server names. */
+import { createHash } from 'node:crypto';
+import { existsSync, readFileSync } from 'node:fs';
+import { HostError, Listeners } from '../../base/index.ts';
+import type { Task } from '../../base/index.ts';
+import type { Direction } from '../../policy/index.ts';
+import type { Engine, EngineOptions, RequestRecord, Slot } from '../engine.ts';
+import { ProxyProcess, SHARED, stopProxyProcess, workFolder } from '../process.ts';
+import { STOP_MS } from '../process-record.ts';
+import { configOf, SOCKET } from './config.ts';
+import { followRing, processId, replaceMap } from './control.ts';
+import { findHaproxy } from './find.ts';
+import { linesOf, mapsOf, type SlotLines } from './maps.ts';
+import { parseRecord, RING } from './records.ts';
+
+const CONFIG_FILE = 'haproxy.cfg';
+
+export interface HaproxyOptions extends EngineOptions {
+  /** Default: `findHaproxy`. */
+  find?: typeof findHaproxy;
+  /** Default: the agent's limit of open files. The limits of connections follow from it. */
+  maxFiles?: number;
+}
+
+/** Starts nothing before the first `apply`, which ignores Kafka slots and rejects with HostError PROXY_FAILED. */
+export function openHaproxy(options: HaproxyOptions): Engine {
+  return new Haproxy(options);
+}
+
+class Haproxy implements Engine {
+  readonly onRequest = new Listeners<[record: RequestRecord]>();
+  readonly onLost = new Listeners<[count: number]>();
+  readonly #options: HaproxyOptions;
+  #process: ProxyProcess | undefined;
+  #reader: Task | undefined;
+  /** Lines that HAProxy has logged before this time belong to an earlier reader. */
+  #since = 0;
+  #slots: readonly Slot[] = [];
+  /** By the JSON of a slot. */
+  #lines = new Map<string, SlotLines>();
+  /** The text of each map that is known to be both in its file and in the process. */
+  readonly #loaded = new Map<string, string>();
+
+  constructor(options: HaproxyOptions) {
+    this.#options = options;
+  }
+
+  get problem(): string | undefined {
+    return this.#process?.problem ?? [...this.#lines.values()].flatMap(({ problems }) => problems)[0];
+  }
+
+  async apply(slots: readonly Slot[]): Promise<void> {
+    const process = (this.#process ??= this.#createProcess());
+    const changed = [...this.#translate(slots)].filter(
+      ([name, lines]) => this.#loaded.get(name) !== textOf(lines),
+    );
+    for (const [name, lines] of changed) {
+      this.#loaded.delete(name);
+      process.write(name, textOf(lines));
+    }
+    const load = async (): Promise<void> => {
+      await process.start();
+      for (const [name, lines] of changed) await replaceMap(process.path(SOCKET), `${SHARED}/${name}`, lines);
+    };
+    await load().catch(load); // the process may have ended meanwhile
+    for (const [name, lines] of changed) this.#loaded.set(name, textOf(lines));
+  }
+
+  async stop(): Promise<void> {
+    await this.close();
+    await stopProxyProcess(this.#options.folder, STOP_MS);
+  }
+
+  async close(): Promise<void> {
+    await this.#process?.close();
+    await this.#reader?.stop();
+    this.#process = this.#reader = undefined;
+    this.#loaded.clear();
+    this.#lines.clear();
+  }
+
+  #translate(slots: readonly Slot[]): Map<string, string[]> {
+    const known = this.#lines;
+    this.#lines = new Map();
+    this.#slots = slots.filter(({ kind }) => kind !== 'kafka').toSorted((a, b) => a.number - b.number);
+    const entries = this.#slots.map((slot): [Slot, SlotLines] => {
+      const json = JSON.stringify(slot);
+      const lines = known.get(json) ?? linesOf(slot);
+      if (!known.has(json)) for (const problem of lines.problems) this.#options.log.warn(problem);
+      this.#lines.set(json, lines);
+      return [slot, lines];
+    });
+    return mapsOf(new Map(entries));
+  }
+
+  #createProcess(): ProxyProcess {
+    const { find = findHaproxy, maxFiles = fileLimit(), recordsValues } = this.#options;
+    const program = find();
+    if ('problem' in program) throw new HostError('PROXY_FAILED', program.problem);
+    const config = configOf({ hasIpv6: existsSync('/proc/net/if_inet6'), recordsValues, maxFiles });
+    const process: ProxyProcess = new ProxyProcess({
+      ...this.#options,
+      name: 'the HTTP proxy',
+      // HAProxy needs a working folder that it can enter by its absolute path.
+      command: [program.path, '-db', '-C', '/', '-f', `${SHARED}/${CONFIG_FILE}`],
+      shared: workFolder(this.#options.folder),
+      version: `${program.version} ${createHash('sha256').update(config).digest('hex')}`,
+      stopSignal: 'SIGUSR1',
+      isReady: async (pid) => (await processId(process.path(SOCKET))) === pid,
+    });
+    process.write(CONFIG_FILE, config);
+    this.#since = Date.now();
+    process.onReady.add(() => this.#follow(process.path(SOCKET)));
+    return process;
+  }
+
+  #follow(socket: string): void {
+    this.#reader?.wake();
+    this.#reader ??= this.#options.supervisor.start({
+      ...{ name: 'read the requests of the HTTP proxy', everyMs: 1_000, maxRetryMs: 1_000 },
+      run: async (signal, works) => {
+        for await (const lines of followRing(socket, RING, signal)) {
+          works();
+          for (const line of lines) this.#report(line);
+        }
+        this.#since = Date.now();
+      },
+    });
+  }
+
+  #report(line: string): void {
+    const record = parseRecord(line, this.#since, this.#directionOf);
+    const lost = record === undefined ? /^(\d+) events? dropped/.exec(line)?.[1] : undefined;
+    if (record !== undefined) this.onRequest.emit(record);
+    if (lost !== undefined) this.onLost.emit(Number(lost));
+  }
+
+  readonly #directionOf = (number: number): Direction =>
+    this.#slots.find((slot) => slot.number === number)?.egress === undefined ? 'ingress' : 'egress';
+}
+
+function textOf(lines: readonly string[]): string {
+  return lines.map((line) => `${line}\n`).join('');
+}
+
+function fileLimit(): number {
+  return Number(
+    /^Max open files +\S+ +(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1] ?? Infinity,
+  );
+}

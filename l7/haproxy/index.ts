@@ -1,0 +1,2 @@
+export { findHaproxy } from './find.ts';
+export { openHaproxy } from './haproxy.ts';

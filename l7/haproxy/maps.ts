@@ -1,0 +1,110 @@
+/**
+ * Writes the rules of slots as HAProxy's maps of patterns.
+ *
+ * A request takes one step for each layer, first those of egress. A step looks up the request's key, which starts with
+ * the numbers of step and slot. All steps of a slot are in one map, so one commit changes them together.
+ */
+import { allowsEveryRequest } from '../../policy/index.ts';
+import type { Direction } from '../../policy/index.ts';
+import type { Slot, SlotSide } from '../engine.ts';
+import { type Branch, httpBranch, PLAIN_TARGET, serverNameBranch } from './branch.ts';
+import { combine } from './combine.ts';
+
+export const MAX_LAYERS = 4;
+/** Slots share maps, because each map needs a frontend, which needs memory. */
+export const MAP_COUNTS = { http: 64, tls: 16 };
+export type HaproxyKind = keyof typeof MAP_COUNTS;
+
+/**
+ * The first letter of a step's result. `open` also allows the request, and says that no enforced rule restricts the
+ * slot. The rest is for the record: verdict, direction, rule, and the part of the ruler that is added to the rule.
+ */
+export const ACTION = { allow: 'A', open: 'O', next: 'N', deny: 'D' };
+/** Work of PCRE for each branch, up to ten. A pattern that needs more does not match. */
+const MATCH_LIMIT = 100_000;
+
+export interface SlotLines {
+  /** Lines with clauses. */
+  matches: string[];
+  /** Lines for the requests that match no clause. They come last in the map, where they slow no other request. */
+  defaults: string[];
+  problems: string[];
+}
+
+interface Step {
+  direction: Direction;
+  isAudited: boolean;
+  branches: Branch[];
+  /** The rule that allows the requests that match no branch. */
+  otherwise?: number | undefined;
+}
+
+export function mapName(kind: HaproxyKind, slot: number): string {
+  return `${kind}${slot % MAP_COUNTS[kind]}.map`;
+}
+
+export function linesOf(slot: Slot): SlotLines {
+  const lines: SlotLines = { matches: [], defaults: [], problems: [] };
+  const steps = (['egress', 'ingress'] as const).flatMap((direction) => {
+    const side = slot[direction];
+    return side === undefined ? [] : stepsOf(side, direction, lines.problems);
+  });
+  const isOpen = steps.every((step) => step.isAudited || step.otherwise !== undefined);
+  for (const [at, step] of steps.entries()) {
+    const last = isOpen ? ACTION.open : ACTION.allow;
+    addStep(lines, step, {
+      tag: String.raw`\A${at === 0 ? '' : at + 1}s${slot.number}\n`,
+      start: slot.kind === 'http' ? PLAIN_TARGET : '',
+      action: at === steps.length - 1 ? last : ACTION.next,
+    });
+  }
+  return lines;
+}
+
+function stepsOf({ filter, isAudited }: SlotSide, direction: Direction, problems: string[]): Step[] {
+  const side = { direction, isAudited };
+  if (filter.layers.length === 0) return [{ ...side, branches: [], otherwise: 0 }];
+  if (filter.kind === 'kafka') return [{ ...side, branches: [] }];
+  if (filter.layers.length > MAX_LAYERS) {
+    problems.push(
+      `${filter.layers.length} sets of ${direction} rules restrict the same requests, so all are denied; at most ${MAX_LAYERS} can`,
+    );
+    return [{ ...side, branches: [] }];
+  }
+  if (filter.kind === 'tls')
+    return filter.layers.map((layer) => ({ ...side, branches: layer.map(serverNameBranch) }));
+  return filter.layers.map((layer) => ({
+    ...{ ...side, branches: layer.map(httpBranch) },
+    otherwise: layer.find((clause) => allowsEveryRequest([[clause]]))?.rule,
+  }));
+}
+
+function addStep(
+  lines: SlotLines,
+  { direction, isAudited, branches, otherwise }: Step,
+  { tag, start, action }: Record<'tag' | 'start' | 'action', string>,
+): void {
+  const side = direction.slice(0, 1);
+  const { patterns, tooLarge } = combine(branches);
+  for (const { pattern, firstRule, count } of patterns) {
+    const limit = `(*LIMIT_MATCH=${MATCH_LIMIT * Math.min(count, 10)})`;
+    lines.matches.push(String.raw`${limit}${tag}${start}${pattern} ${action}a${side}${firstRule}\1`);
+  }
+  for (const { rule } of tooLarge)
+    lines.problems.push(
+      `an entry of rule ${rule} allows nothing, because its patterns are too large together`,
+    );
+  const refusal = `${isAudited ? `${action}u` : `${ACTION.deny}d`}${side}${branches[0]?.rule ?? 0}`;
+  lines.defaults.push(`${tag} ${otherwise === undefined ? refusal : `${action}a${side}${otherwise}`}`);
+}
+
+/** Returns the lines of every map by its name. */
+export function mapsOf(slots: ReadonlyMap<Slot, SlotLines>): Map<string, string[]> {
+  const maps = new Map<string, string[]>();
+  for (const kind of ['http', 'tls'] as const)
+    for (let at = 0; at < MAP_COUNTS[kind]; at++) maps.set(mapName(kind, at), []);
+  for (const part of ['matches', 'defaults'] as const)
+    for (const [{ kind, number }, lines] of slots)
+      if (kind !== 'kafka') maps.get(mapName(kind, number))?.push(...lines[part]);
+  return maps;
+}

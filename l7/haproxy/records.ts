@@ -1,0 +1,152 @@
+/** The format of HAProxy's log, and its translation into records. */
+import { pathProblem } from '../../policy/index.ts';
+import type { Direction, HttpRequest } from '../../policy/index.ts';
+import type { RequestRecord } from '../engine.ts';
+import type { HaproxyKind } from './maps.ts';
+
+export const RING = 'requests';
+/** How long a client of a TLS slot may take for its first message. */
+export const HELLO_MS = 10_000;
+
+type Decision = Pick<RequestRecord, 'verdict' | 'direction' | 'rule'>;
+/** Returns the side to name for a request that was refused before the rules were read. */
+export type DirectionOf = (slot: number) => Direction;
+
+const VERDICTS = { a: 'allowed', u: 'audited', d: 'denied' } as const;
+const AUTHORITY = /^[a-z][a-z\d+.-]*:\/\/[^/?]*/i;
+
+/** Fields are separated by tabs, which HAProxy escapes in the text of requests. */
+export function logFormat(kind: HaproxyKind, recordsValues: boolean): string {
+  const common = ['%[date(0,ms)]', '%[so_name]', '%[var(txn.result)]', '%ci', '%cp', '%fi', '%fp'];
+  const tls = ['%Tt', '%ts', '%[var(txn.whole)]', '%[var(txn.name)]'];
+  const values = recordsValues ? ['%HU', '%[var(txn.key),bytes(0,8192),base64]'] : ['%HP'];
+  const http = ['%Ta', '%ST', '%HV', '%HM', '%hr', ...values];
+  return [kind, ...common, ...(kind === 'tls' ? tls : http)].join(String.raw`\t`);
+}
+
+/** Returns undefined for a line that describes no request, or was written before the time `since`. */
+export function parseRecord(
+  line: string,
+  since: number,
+  directionOf: DirectionOf,
+): RequestRecord | undefined {
+  const [kind, now, slot, results = '', client = '', from, server = '', to, elapsed, ...rest] =
+    line.split('\t');
+  if (rest.length < 3 || Number(now) < since) return undefined;
+  const elapsedMs = Math.max(0, Number(elapsed));
+  const { verdict, direction, rule } = decisionOf(results) ?? {
+    ...{ verdict: 'denied' as const, direction: directionOf(Number(slot)), rule: 0 },
+  };
+  const record: RequestRecord = {
+    time: Number(now) - elapsedMs,
+    client: { address: client, port: Number(from) },
+    server: { address: server, port: Number(to) },
+    request: kind === 'tls' ? { kind, serverName: textOf(rest[2]) } : httpRequestOf(rest),
+    verdict,
+    direction,
+    rule,
+  };
+  const isDecided = results !== '-';
+  return kind === 'tls'
+    ? withTlsDetails(record, rest, { isDecided, elapsedMs })
+    : withHttpDetails(record, rest, { isDecided, elapsedMs });
+}
+
+/** `results` has those of the last step first. */
+function decisionOf(results: string): Decision | undefined {
+  let decision: Decision | undefined;
+  for (const result of results.split('/').toReversed()) {
+    const [, letter, side, rule, ruler = ''] = /^.([aud])([ei])(\d+)(x*)$/.exec(result) ?? [];
+    if (letter === undefined) return undefined;
+    const verdict = VERDICTS[letter as keyof typeof VERDICTS];
+    const step: Decision = {
+      verdict,
+      direction: side === 'e' ? 'egress' : 'ingress',
+      rule: Number(rule) + ruler.length,
+    };
+    if (decision === undefined || outweighs(step, decision)) decision = step;
+  }
+  return decision;
+}
+
+function outweighs(later: Decision, earlier: Decision): boolean {
+  if (later.verdict === 'denied') return true;
+  return (
+    earlier.verdict === 'allowed' && (later.verdict === 'audited' || later.direction !== earlier.direction)
+  );
+}
+
+interface Progress {
+  isDecided: boolean;
+  elapsedMs: number;
+}
+
+function withTlsDetails(
+  record: RequestRecord,
+  [state = '', whole]: string[],
+  { isDecided, elapsedMs }: Progress,
+): RequestRecord | undefined {
+  // Without a decision, the connection has another protocol, or has ended before its first byte.
+  if (!isDecided)
+    return state.startsWith('P') && elapsedMs >= HELLO_MS / 2
+      ? { ...record, reason: 'the client sent nothing' }
+      : undefined;
+  if (record.verdict !== 'allowed' && whole === '-')
+    record.reason = 'the handshake does not start with a complete hello in one TLS record';
+  return record;
+}
+
+function httpRequestOf([, , method = '', captured = '', target = '', key]: string[]): HttpRequest {
+  if (method === '<BADREQ>') return { kind: 'http', method: '', path: '', host: '', headers: [] };
+  const host = unescape(captured.slice(1, captured.indexOf('|')));
+  const path = unescape(target.startsWith('/') ? target : target.replace(AUTHORITY, ''));
+  return {
+    kind: 'http',
+    method: unescape(method),
+    path,
+    host,
+    headers: key === undefined ? [] : headersOf(key),
+  };
+}
+
+function withHttpDetails(
+  record: RequestRecord,
+  [status, version, , captured = '']: string[],
+  { isDecided, elapsedMs }: Progress,
+): RequestRecord {
+  if (Number(status) > 0) {
+    record.status = Number(status);
+    record.latencyMs = elapsedMs;
+  }
+  if (version === 'HTTP/2.0') record.protocol = captured.endsWith('|application/grpc}') ? 'gRPC' : 'HTTP/2';
+  else if (version?.startsWith('HTTP/') === true) record.protocol = version;
+  if (record.verdict === 'allowed') return record;
+  const reason = isDecided
+    ? refusalOf(record.request as HttpRequest)
+    : 'the request is not valid HTTP, or too large';
+  return reason === undefined ? record : { ...record, reason };
+}
+
+function refusalOf({ method, path }: HttpRequest): string | undefined {
+  if (method === 'CONNECT') return 'CONNECT needs a rule with this method';
+  return /^(\/|\*?$)/.test(path) ? pathProblem(path) : 'the target is not a path';
+}
+
+function headersOf(key: string): HttpRequest['headers'] {
+  const lines = Buffer.from(key, 'base64')
+    .toString()
+    .matchAll(/^([^:\s]+): (.*)\r$/gm);
+  return Array.from(lines, ([, name = '', value = '']) => [name, value]);
+}
+
+function textOf(field = '-'): string {
+  return field === '-' ? '' : field;
+}
+
+/** HAProxy writes special bytes as #HH. */
+function unescape(text: string): string {
+  if (!text.includes('#')) return text;
+  return text.replaceAll(/(?:#[\dA-F]{2})+/g, (run) =>
+    Buffer.from(run.replaceAll('#', ''), 'hex').toString(),
+  );
+}
