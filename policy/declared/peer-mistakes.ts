@@ -97,6 +97,8 @@ export function doubtAbout(item: string): string | undefined {
   const peer = peerOf(splitRequest(item)[0]);
   if (LIKE_KEYWORD.test(peer))
     return `"${peer}" means a service or container with this name; other peers are ${ENTITIES.join(', ')}`;
+  if (/^(GET|HEAD|POST|PUT|PATCH|DELETE)$/.test(item))
+    return `"${item}" means a service or container with this name; write several methods as GET|POST`;
   const value = /=(.*[\s;|"'*].*)/.exec(peer)?.[1];
   return value === undefined ? undefined : `${JSON.stringify(value)} is read as one exact label value`;
 }

@@ -59,12 +59,18 @@ export function parseEgress(field: Field, peer: SelectorParser): EgressItem {
     ...(parts.toFQDNs && { toFQDNs: parts.toFQDNs.list().map(parseNameSelector) }),
     ...portsAndTypes(parts, 'egress', toEndpoints?.every(isClusterDns)),
   };
-  if (item.toFQDNs && item.toPorts?.some(({ ports, rules }) => rules?.http && sharesTcpPort(ports, [HTTPS])))
-    parts.toPorts?.fail(
+  if (hasHttpInTls(item))
+    field.fail(
       'HTTP rules on port 443 of a DNS name are not supported yet: weir does not open TLS',
       'write serverNames instead',
     );
   return item;
+}
+
+function hasHttpInTls({ toFQDNs, toPorts = [] }: EgressItem): boolean {
+  return (
+    toFQDNs !== undefined && toPorts.some(({ ports, rules }) => rules?.http && sharesTcpPort(ports, [HTTPS]))
+  );
 }
 
 /** Accepts only the service of the cluster's DNS server, and returns the selector of its pods. */

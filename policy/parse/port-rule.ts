@@ -35,19 +35,19 @@ function parsePortRule(field: Field, direction: Direction, isToDns: boolean): Po
   const ports = parts.ports?.list().map(parsePort) ?? [];
   if (ports.length === 0)
     (parts.ports ?? field).fail('has no ports', 'list ports as {port, protocol}, or remove toPorts');
-  const rules = parts.rules && parseRules(parts.rules, ports, isToDns);
-  if (rules?.dns && direction === 'ingress')
-    parts.rules?.fail('DNS rules apply to egress only', 'move them to egress');
-  const serverNames = clausesOf(parts.serverNames).map(parseServerName);
-  if (rules && serverNames.length > 0)
-    parts.serverNames?.fail('cannot be combined with rules: weir does not open TLS', 'remove one of them');
-  const rule = { ports, ...(serverNames.length > 0 && { serverNames }), ...(rules && { rules }) };
+  const rules = parts.rules && parseRules(parts.rules, ports, direction, isToDns);
+  const rule = { ports, ...parseServerNames(parts.serverNames, rules), ...(rules && { rules }) };
   if (requestKindOf(rule) === undefined) return rule;
   return { ...rule, ports: ports.map((port, at) => asTcp(port, () => parts.ports?.list()[at] ?? field)) };
 }
 
 /** An empty list of requests restricts nothing, as in Cilium. */
-function parseRules(field: Field, ports: readonly PortSpec[], isToDns: boolean): PortRule['rules'] {
+function parseRules(
+  field: Field,
+  ports: readonly PortSpec[],
+  direction: Direction,
+  isToDns: boolean,
+): PortRule['rules'] {
   const parts = members(field, { known: ['dns', 'http', 'kafka'], unsupported: UNSUPPORTED_RULES });
   const [first, second] = Object.keys(parts);
   if (first === undefined)
@@ -60,7 +60,15 @@ function parseRules(field: Field, ports: readonly PortSpec[], isToDns: boolean):
   const allowed = isToDns ? [...DNS_PORTS, String(DNS_POD_PORT)] : DNS_PORTS;
   if (ports.some(({ port, endPort }) => endPort !== undefined || !allowed.includes(port)))
     parts.dns.fail('DNS rules need port 53', 'write other ports in an item of their own');
+  if (direction === 'ingress') field.fail('DNS rules apply to egress only', 'move them to egress');
   return { dns: parts.dns.list().map(parseNameSelector) };
+}
+
+function parseServerNames(field: Field | undefined, rules: PortRule['rules']): { serverNames?: string[] } {
+  const serverNames = clausesOf(field).map(parseServerName);
+  if (serverNames.length === 0) return {};
+  if (rules) field?.fail('cannot be combined with rules: weir does not open TLS', 'remove one of them');
+  return { serverNames };
 }
 
 function clausesOf(field: Field | undefined): Field[] {

@@ -16,6 +16,10 @@ export function httpMistakesOf(rule: HttpRule): string[] {
     mistakes.push(`the path ${path} is a regular expression, in which /* means only slashes; write ${meant}`);
   }
   if (/^[\w-]+(\/|$)/.test(path)) mistakes.push(`the path ${path} matches no request; write /${path}`);
+  if (/\/\{[a-z_]\w*\}/i.test(path))
+    mistakes.push(`the path ${path} has no variables; write [^/]+ for a segment`);
+  if (/\w\?\w+=/.test(path))
+    mistakes.push(`in the path ${path}, ? makes a letter optional; write \\? before the query`);
   if (/^[a-z|]+$/i.test(method) && method !== method.toUpperCase())
     mistakes.push(`the method ${method} is case-sensitive; write ${method.toUpperCase()}`);
   if (/^[a-z]+([\s,]+[a-z]+)+$/i.test(method))

@@ -51,6 +51,8 @@ for (const [clause, message] of [
   ['path: /public/*', /write \/public\/\.\*$/],
   ['path: /*/a/*.png', /write \/\.\*\/a\/\.\*\\\.png$/],
   ['path: public/.*', /write \/public/],
+  ['path: "/users/{id}"', /for a segment$/],
+  ['path: "/find?q=.*"', /before the query$/],
   ['method: get', /write GET$/],
   ['method: "GET, POST"', /write GET\|POST$/],
   ['path: "/a/[^/]*/.*", headers: ["Accept: */*", "Content-Type: application/ld+json"]', /^$/],

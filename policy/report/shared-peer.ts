@@ -27,15 +27,16 @@ export function includesPeerOf(outer: Item, inner: Item): boolean {
 }
 
 function peersOf(item: Item): Peers {
-  const endpoints = item.fromEndpoints ?? item.toEndpoints;
-  const ranges =
-    item.fromCIDRSet ?? item.toCIDRSet ?? (item.fromCIDR ?? item.toCIDR)?.map((cidr) => ({ cidr }));
-  const entities = item.fromEntities ?? item.toEntities;
-  const isEveryPeer = !(endpoints ?? ranges ?? entities ?? item.toFQDNs) && Boolean(item.toPorts?.length);
+  const either = <Peer>(from: Peer[] = [], to: Peer[] = []): Peer[] => [...from, ...to];
+  const hasPeerField = Object.keys(item).some((key) => /^(from|to)(?!Ports)/.test(key));
+  const entities = either(item.fromEntities, item.toEntities).filter((entity) => entity !== 'none');
   return {
-    endpoints: endpoints ?? [],
-    ranges: ranges ?? [],
-    entities: isEveryPeer ? ['all'] : (entities ?? []).filter((entity) => entity !== 'none'),
+    endpoints: either(item.fromEndpoints, item.toEndpoints),
+    ranges: [
+      ...either(item.fromCIDRSet, item.toCIDRSet),
+      ...either(item.fromCIDR, item.toCIDR).map((cidr) => ({ cidr })),
+    ],
+    entities: !hasPeerField && item.toPorts?.length ? ['all'] : entities,
     names: item.toFQDNs?.map(selectorName) ?? [],
   };
 }

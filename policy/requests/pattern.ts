@@ -42,23 +42,22 @@ function fail(problem: string, hint: string): never {
 }
 
 function checkAnchors(pattern: Pattern, isFirst: boolean, isLast: boolean): void {
-  if ((pattern.kind === 'start' && !isFirst) || (pattern.kind === 'end' && !isLast)) {
-    const sign = pattern.kind === 'start' ? '^' : '$';
-    fail(
-      `has ${sign} in the middle`,
-      `a pattern always matches the whole value; write \\${sign} for the sign`,
-    );
-  }
+  if (pattern.kind === 'start' && !isFirst) misplaced('^');
+  if (pattern.kind === 'end' && !isLast) misplaced('$');
   if (pattern.kind === 'repeat')
     checkAnchors(pattern.part, isFirst && pattern.max <= 1, isLast && pattern.max <= 1);
-  if (!('parts' in pattern)) return;
-  const isChoice = pattern.kind === 'choice';
-  for (const [at, part] of pattern.parts.entries())
-    checkAnchors(
-      part,
-      isFirst && (isChoice || at === 0),
-      isLast && (isChoice || at === pattern.parts.length - 1),
+  if (pattern.kind === 'choice') for (const part of pattern.parts) checkAnchors(part, isFirst, isLast);
+  if (pattern.kind === 'sequence')
+    pattern.parts.forEach((part, at, { length }) =>
+      checkAnchors(part, isFirst && at === 0, isLast && at === length - 1),
     );
+}
+
+function misplaced(sign: string): never {
+  return fail(
+    `has ${sign} in the middle`,
+    `a pattern always matches the whole value; write \\${sign} for the sign`,
+  );
 }
 
 function join(kind: 'sequence' | 'choice', parts: Pattern[]): Pattern {
@@ -195,7 +194,10 @@ class Parser {
 
   #character(): string {
     const plain = this.#take(/^(?:([^\\])|\\([ -/:-@[-`{-~]))/u);
-    if (plain !== undefined) return plain[1] ?? plain[2] ?? '';
+    return plain === undefined ? this.#escape() : (plain[1] ?? plain[2] ?? '');
+  }
+
+  #escape(): string {
     const [, short, long = short] = this.#take(/^\\x(?:([\da-fA-F]{2})|\{([\da-fA-F]{1,5})\})/) ?? [];
     if (long !== undefined) return String.fromCodePoint(Number.parseInt(long, 16));
     const octal = this.#take(/^\\(0[0-7]{0,2}|[1-7][0-7]{1,2})/)?.[1];
