@@ -180,7 +180,7 @@ paths:
   /v1/policy/suggestions:
     get:
       operationId: suggestPolicy
-      summary: Suggest rules that allow exactly the observed connections
+      summary: Suggest rules that allow exactly the observed connections and requests
       parameters:
         - { name: network, in: query, schema: { type: string }, description: Only containers on this network }
         - name: seconds

@@ -12,6 +12,7 @@ function open() {
   const state = { now: 1_000, name: '' };
   const log = new ConnectionLog({
     now: () => state.now,
+    describeRequest: () => [],
     describe: ({ source, destination }, direction) =>
       destination === '10.0.0.9'
         ? undefined

@@ -5,40 +5,12 @@
 import { CtState, EventType, PolicyDirection } from '../bpf/index.ts';
 import { isOutside } from '../policy/index.ts';
 import type { FlowEvent } from './event.ts';
+import { RequestLog, type RequestLogOptions } from './requests/request-log.ts';
+import type { ConnectionEnds, SeenConnection } from './seen-connection.ts';
 
-/** Names of both ends, as in rules. */
-export interface ConnectionEnds {
-  /** Name of the container, or of its service. */
-  subject: string;
-  isService: boolean;
-  /** Its Compose project or Swarm stack. */
-  project?: string;
-  /** Labels that select it and no other one. */
-  selector: Record<string, string>;
-  /** Networks of the container. */
-  networks: readonly string[];
-  peer: string;
-  /**
-   * Container ID and address, if the peer is a host or outside: the container may resolve names to it, also later.
-   * `name` is one that was known when the connection began.
-   */
-  resolved?: { container: string; address: string; isHost: boolean; name?: string };
-}
-
-export interface SeenConnection extends ConnectionEnds {
-  direction: 'ingress' | 'egress';
-  /** IANA number. */
-  protocol: number;
-  /** Port of the server. */
-  port: number;
-  /** Start of the last such connection. */
-  lastSeen: number;
-}
-
-export interface ConnectionLogOptions {
+export interface ConnectionLogOptions extends RequestLogOptions {
   /** Returns the names of both ends; undefined if no rule can contain one of them. */
   describe: (event: FlowEvent, direction: SeenConnection['direction']) => ConnectionEnds | undefined;
-  now: () => number;
 }
 
 const CAPACITY = 10_000;
@@ -54,6 +26,7 @@ const SECOND = 1_000;
 const PORTS = new Set([6, 17, 132]);
 
 export class ConnectionLog {
+  readonly requests: RequestLog;
   readonly #options: ConnectionLogOptions;
   /** By endpoint, sorted by the last connection, oldest first. */
   readonly #seen = new Map<number, Map<string, SeenConnection>>();
@@ -66,6 +39,7 @@ export class ConnectionLog {
 
   constructor(options: ConnectionLogOptions) {
     this.#options = options;
+    this.requests = new RequestLog(options);
   }
 
   /** Counts an event. Returns whether it is within the limit per second, so that it should be decoded and added. */
@@ -100,10 +74,10 @@ export class ConnectionLog {
     this.#trim();
   }
 
-  /** Returns the connections observed since a time. */
+  /** Returns the connections observed since a time. Those with requests have a further entry for these. */
   since(time: number): SeenConnection[] {
     const all = [...this.#seen.values()].flatMap((own) => [...own.values()]);
-    return all.filter(({ lastSeen }) => lastSeen >= time);
+    return [...all.filter(({ lastSeen }) => lastSeen >= time), ...this.requests.since(time)];
   }
 
   #isRepeated(kind: string): boolean {

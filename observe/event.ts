@@ -25,11 +25,11 @@ export interface RequestEvent extends EventEnds, Pick<FlowEvent, 'rule' | 'revis
   verdict: 'allowed' | 'denied' | 'audited';
   direction: Direction;
   /** Why the request was refused whatever the rules say. */
-  reason?: string;
-  protocol?: string;
+  reason?: string | undefined;
+  protocol?: string | undefined;
   /** HTTP status or Kafka error code. */
-  status?: number;
-  latencyMs?: number;
+  status?: number | undefined;
+  latencyMs?: number | undefined;
 }
 
 export const OBSERVATION_POINTS: Record<number, string> = {

@@ -2,12 +2,13 @@
  * Delivers datapath events and requests to subscribers, with container names, labels, drop reason and rule.
  *
  * Guarantees: a slow subscriber never slows down the datapath or the agent. It loses events and gets their number.
- * Does not: decide about packets, use Docker, or keep events. It only records which connections there were
+ * Does not: decide about packets, use Docker, or keep events. It only records which connections and requests there were
  * (`ConnectionLog`). Names come from the caller's `FlowNames`.
  * Note: names are looked up when the event is read, not when the packet passed. If the endpoint was deleted in between,
  * the flow has only its address and identity.
  */
-export { type ConnectionEnds, ConnectionLog, type SeenConnection } from './connections.ts';
+export { ConnectionLog } from './connections.ts';
+export type { ConnectionEnds, SeenConnection } from './seen-connection.ts';
 export { DROP_NAME_LIMIT, type FlowEvent, type RequestEvent } from './event.ts';
 export type { FlowFilter } from './monitor/filter.ts';
 export type { FlowNames } from './flow.ts';

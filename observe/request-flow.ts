@@ -43,6 +43,7 @@ function answerText(answer: string | undefined, latencyMs: number | undefined): 
 }
 
 function httpText({ method, host, path, protocol, status, latencyMs }: api.FlowHttp): string {
+  if (method === '') return `invalid request${answerText(status?.toString(), latencyMs)}`;
   const target = host !== '' && path.startsWith('/') ? `http://${host}${path}` : path;
   const version = protocol === undefined || protocol === 'HTTP/1.1' ? '' : ` ${word(protocol)}`;
   return `${word(method)} ${word(target)}${version}${answerText(status?.toString(), latencyMs)}`;

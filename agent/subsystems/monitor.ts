@@ -12,7 +12,7 @@ import type { Environment } from '../subsystem.ts';
 import { lostEvents } from '../views/bpf.ts';
 import { flowNames } from '../views/flow-names.ts';
 import { endNamesOf } from '../views/observations.ts';
-import { endsOf } from '../views/suggestions.ts';
+import { endsOf, endsOfRequest } from '../views/suggestions.ts';
 
 /** Interval at which subscribers get the number of events lost because the ring buffer was full. */
 const LOST_MS = 1_000;
@@ -49,6 +49,7 @@ export function openMonitor(
   const ends = endNamesOf({ datapath, learnedNames });
   const connections = new ConnectionLog({
     describe: (event, direction) => endsOf(ends, event, direction),
+    describeRequest: (event) => endsOfRequest(ends, event),
     now: Date.now,
   });
   const publish = ({ decode, isAllowed }: RawEvent): void => {

@@ -1,4 +1,4 @@
-/** Publishes the requests that the proxies have decided on. */
+/** Publishes the requests that the proxies have decided on, and records them for suggestions. */
 import { RESERVED } from '../../identity/index.ts';
 import type { RequestRecord } from '../../l7/index.ts';
 import type { RequestEvent } from '../../observe/index.ts';
@@ -38,7 +38,9 @@ function cachedParties(datapath: Parts['datapath']): (address: string) => Party 
 /** Returns the function to call for each request. */
 export function requestPublisher(parts: Sources): (record: RequestRecord) => void {
   const partyOf = cachedParties(parts.datapath);
-  const eventOf = ({ client, server, ...decision }: RequestRecord): RequestEvent => {
+  const eventOf = (record: RequestRecord): RequestEvent => {
+    const { client, server, time, request, verdict, direction, rule, reason, protocol, status, latencyMs } =
+      record;
     const [from, to] = [partyOf(client.address), partyOf(server.address)];
     return {
       source: client.address,
@@ -50,10 +52,20 @@ export function requestPublisher(parts: Sources): (record: RequestRecord) => voi
       destinationEndpoint: to.endpoint,
       destinationIdentity: to.identity,
       revision: parts.policy.revision,
-      ...decision,
+      time,
+      request,
+      verdict,
+      direction,
+      rule,
+      reason,
+      protocol,
+      status,
+      latencyMs,
     };
   };
   return (record) => {
-    if (parts.monitor.subscribers > 0) parts.monitor.publish(eventOf(record));
+    const event = eventOf(record);
+    parts.connections.requests.add(event);
+    parts.monitor.publish(event);
   };
 }

@@ -1,11 +1,13 @@
-/** Suggests rules that allow exactly the observed connections. */
+/** Suggests rules that allow exactly the observed connections and requests. */
 import { familyOf } from '../../base/index.ts';
 import type { api } from '../../base/index.ts';
 import type { Endpoint } from '../../datapath/index.ts';
 import { isEndpointIdentity, NAME_LABEL, NETWORK_LABEL, RESERVED } from '../../identity/index.ts';
 import type { ConnectionEnds, FlowEvent, SeenConnection } from '../../observe/index.ts';
 import { isPeerName, ruleOfTexts, SERVICE_LABELS, STACK_LABEL } from '../../policy/index.ts';
+import type { Rule } from '../../policy/index.ts';
 import type { LearnedName } from '../../names/index.ts';
+import { labelItemsOf, type RequestRules, requestRulesOf } from './suggested-requests.ts';
 
 const PROJECT_LABEL = 'container:com.docker.compose.project';
 const DNS_PORT = 53;
@@ -83,7 +85,28 @@ export function endsOfQuery(
     return [
       { ...client, direction: 'egress', peer: identity === RESERVED.host ? 'host' : bracketed(address) },
     ];
-  if (server.subject === '') return [];
+  return endsBetween(client, server);
+}
+
+/**
+ * Returns the ends of a request for the client and for the server, if they are containers. That includes one on another
+ * host, because only a host with rules on requests sees them.
+ */
+export function endsOfRequest(
+  names: EndNames,
+  event: Parameters<typeof endsOf>[1],
+): (ConnectionEnds & Pick<SeenConnection, 'direction'>)[] {
+  const client = event.sourceIdentity === RESERVED.host ? undefined : containerAt(names, event.source);
+  const server = containerAt(names, event.destination);
+  if (client !== undefined && server !== undefined) return endsBetween(client, server);
+  return (['egress', 'ingress'] as const).flatMap((direction) => {
+    const ends = endsOf(names, event, direction);
+    return ends === undefined ? [] : { ...ends, direction };
+  });
+}
+
+function endsBetween(client: Named, server: Named): (ConnectionEnds & Pick<SeenConnection, 'direction'>)[] {
+  if (client.subject === '' || server.subject === '') return [];
   return [
     { ...client, direction: 'egress', peer: peerText(server, client) },
     { ...server, direction: 'ingress', peer: peerText(client, server) },
@@ -134,12 +157,31 @@ export function withAllNames(
   });
 }
 
-/** Returns the items for the label of one direction. A name in a label allows the DNS queries that it needs. */
-function itemsOf(connections: readonly SeenConnection[]): string[] {
+/** A peer with its port, as in a label, and the requests to it. */
+type Item = [text: string, requests: RequestRules | undefined];
+
+/** Returns the items of one direction. A name in a label allows the DNS queries that it needs. */
+function itemsOf(connections: readonly SeenConnection[]): Item[] {
   const hasNames = connections.some(({ peer }) => isPeerName(peer));
-  const needed = hasNames ? connections.filter(({ port }) => port !== DNS_PORT) : connections;
-  const items = needed.map(({ peer, port, protocol }) => `${peer}:${port}${SUFFIX[protocol] ?? ''}`);
-  return [...new Set(items)].toSorted();
+  const groups = new Map<string, SeenConnection[]>();
+  for (const each of hasNames ? connections.filter(({ port }) => port !== DNS_PORT) : connections) {
+    const text = `${each.peer}:${each.port}${SUFFIX[each.protocol] ?? ''}`;
+    (groups.get(text) ?? groups.set(text, []).get(text)!).push(each);
+  }
+  return [...groups.keys()].toSorted().map((text) => [text, requestRulesOf(groups.get(text)!)]);
+}
+
+/** Returns the rule that labels with these items would declare, but also with requests that labels have no form for. */
+function ruleOf(selector: Named['selector'], items: Record<SeenConnection['direction'], Item[]>): Rule {
+  const textOf = (list: Item[]): string =>
+    list.map(([text, requests]) => (requests === undefined ? text : `${text}/tcp`)).join() || 'none';
+  const rule = ruleOfTexts(selector, { ingress: textOf(items.ingress), egress: textOf(items.egress) });
+  for (const direction of ['ingress', 'egress'] as const)
+    for (const [at, [, requests]] of items[direction].entries()) {
+      const [ports] = rule[direction]?.[at]?.toPorts ?? [];
+      if (ports !== undefined && requests !== undefined) ports.rules = requests;
+    }
+  return rule;
 }
 
 /**
@@ -170,8 +212,7 @@ function suggestionFor(
 ): api.PolicySuggestion {
   const [ingress, egress] = (['ingress', 'egress'] as const).map((direction) =>
     itemsOf(own.filter((each) => each.direction === direction)),
-  ) as [string[], string[]];
-  const texts = { ingress: ingress.join() || 'none', egress: egress.join() || 'none' };
+  ) as [Item[], Item[]];
   // as in the file of the stack
   const name = STACK_LABEL in selector ? subject.replace(`${project}_`, '') : subject;
   // an import replaces the rule with the same labels
@@ -180,8 +221,8 @@ function suggestionFor(
     name,
     isService,
     ...(project !== undefined && { project }),
-    ingress,
-    egress,
-    rule: { labels, ...ruleOfTexts(selector, texts) },
+    ingress: ingress.flatMap((item) => labelItemsOf(...item)),
+    egress: egress.flatMap((item) => labelItemsOf(...item)),
+    rule: { labels, ...ruleOf(selector, { ingress, egress }) },
   };
 }

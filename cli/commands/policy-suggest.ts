@@ -27,12 +27,18 @@ const forShell: Quote = (text) => `'${printable(text).replaceAll("'", "'\\''")}'
 const nameOf = (name: string, quote: Quote): string => (/^\w[-\w.]*$/.test(name) ? name : quote(name));
 const textOf = (items: readonly string[], quote: Quote): string => quote(items.join(', ') || 'none');
 
+/** A list with requests is long, so it gets a line for each item. */
+function labelLines(key: string, items: readonly string[]): string[] {
+  if (!items.some((item) => /:\d+ /.test(item))) return [`      ${key}: ${textOf(items, forYaml)}`];
+  return [`      ${key}: |`, ...items.map((item) => `        ${printable(item)}`)];
+}
+
 function serviceLines({ name, ingress, egress }: api.PolicySuggestion): string[] {
   return [
     `  ${nameOf(name, forYaml)}:`,
     '    labels:',
-    `      weir.ingress: ${textOf(ingress, forYaml)}`,
-    `      weir.egress: ${textOf(egress, forYaml)}`,
+    ...labelLines('weir.ingress', ingress),
+    ...labelLines('weir.egress', egress),
   ];
 }
 
@@ -58,7 +64,9 @@ function labelsText(suggestions: readonly api.PolicySuggestion[]): string {
 
 export function addSuggest(group: Command, context: Context): void {
   withOutput(group.command('suggest'))
-    .description('write rules that allow the observed connections, as labels or as a policy file')
+    .description(
+      'write rules that allow the observed connections and requests, as labels or as a policy file',
+    )
     .option('--network <name>', 'only containers on this network')
     .option(
       '--since <time>',

@@ -1,0 +1,35 @@
+/** Writes the segments of a path as patterns. IDs become patterns that match other IDs of their kind. */
+
+/** Matches one segment that is not empty. */
+export const ANY = '[^/?]+';
+/** Matches the rest of a path. */
+export const REST = '.*';
+
+/** These limits keep a pattern within the size that a rule may have. */
+const MAX_SEGMENTS = 12;
+const MAX_SEGMENT = 80;
+
+const IDS: readonly [RegExp, string][] = [
+  [/^\d+$/, '[0-9]+'],
+  [/^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i, '[-0-9a-fA-F]{36}'],
+  [/^[\da-f]{16,}$/i, '[0-9a-fA-F]{16,}'],
+];
+
+/** Signs with a meaning in labels, Compose files or shells are written as `\xHH`. */
+function escape(text: string): string {
+  return text.replace(/[^!-~]+|[^-\w~%@:=&]/g, (sign) => {
+    if (/[^!-~]/.test(sign)) return '[^!-~]+';
+    return '.+*()[]{}|^\\'.includes(sign) ? `\\${sign}` : `\\x${sign.charCodeAt(0).toString(16)}`;
+  });
+}
+
+function segmentPattern(segment: string): string {
+  const pattern = IDS.find(([id]) => id.test(segment))?.[1] ?? escape(segment);
+  return pattern.length > MAX_SEGMENT ? `[^/?]{${Math.min(segment.length, MAX_SEGMENT)},}` : pattern;
+}
+
+/** Returns the patterns between the slashes of a path without a query. The first one is empty if it starts with one. */
+export function segmentPatterns(path: string): string[] {
+  const segments = path.split('/', MAX_SEGMENTS + 1);
+  return segments.map((segment, at) => (at === MAX_SEGMENTS ? REST : segmentPattern(segment)));
+}

@@ -1,0 +1,124 @@
+/** Records the requests that have passed, by client and port, so that rules can be suggested for them. */
+import { isOutside, pathProblem } from '../../policy/index.ts';
+import type { Direction, HttpRequest, KafkaRequest } from '../../policy/index.ts';
+import type { ConnectionEnds, SeenConnection } from '../seen-connection.ts';
+import type { RequestEvent } from '../event.ts';
+import { SeenHttp, SeenKafka } from './seen-requests.ts';
+
+/** The ends of a connection, as the client or the server has them in its rules. */
+export type Side = ConnectionEnds & { direction: Direction };
+
+export interface RequestLogOptions {
+  /** Returns the sides that are containers. */
+  describeRequest: (event: RequestEvent) => Side[];
+  now: () => number;
+}
+
+interface Group {
+  sides: Side[];
+  port: number;
+  lastSeen: number;
+  seen: SeenHttp | SeenKafka;
+}
+
+/** What two addresses have sent in the current interval. */
+interface Recent {
+  group: Group | undefined;
+  kinds: Set<string>;
+}
+
+/** Of patterns and topics together. Beyond it, the group that has been silent the longest is removed. */
+const CAPACITY = 10_000;
+/** Repeated requests are skipped within this interval. Later, their address may belong to another container. */
+const INTERVAL_MS = 200;
+/** Different requests per interval between two addresses. Further ones are skipped. */
+const MAX_KINDS = 200;
+const TCP = 6;
+
+/** Requests that differ only in numbers and in the query are of one kind. */
+function kindOf(request: HttpRequest | KafkaRequest): string {
+  if (request.kind === 'kafka') return `${request.apiKey} ${request.topics.join()}`;
+  return `${request.method} ${request.path.replace(/\?.*/s, '?').replace(/\/\d+(?=[/?]|$)/g, '/0')}`;
+}
+
+/** Whether a rule on methods and paths can allow a request. One that is not valid HTTP has no method. */
+function isAllowable({ method, path }: HttpRequest): boolean {
+  return method !== '' && pathProblem(path) === undefined;
+}
+
+export class RequestLog {
+  readonly #options: RequestLogOptions;
+  /** Sorted by the last request, oldest first. */
+  readonly #groups = new Map<string, Group>();
+  readonly #recent = new Map<string, Recent>();
+  #interval = 0;
+  #size = 0;
+
+  constructor(options: RequestLogOptions) {
+    this.#options = options;
+  }
+
+  add(event: RequestEvent): void {
+    const { request } = event;
+    if (event.verdict === 'denied' || request.kind === 'tls') return;
+    const now = this.#options.now();
+    const { group, kinds } = this.#recentOf(event, now);
+    if (group === undefined || kinds.size >= MAX_KINDS || kinds.size === kinds.add(kindOf(request)).size)
+      return;
+    const { seen } = group;
+    const before = seen.size;
+    if (request.kind === 'kafka' && seen instanceof SeenKafka) seen.add(request, now);
+    if (request.kind === 'http' && seen instanceof SeenHttp && isAllowable(request)) seen.add(request, now);
+    this.#size += seen.size - before;
+    this.#trim();
+  }
+
+  /** Returns the connections with requests since a time, and the rules that allow these. */
+  since(time: number): SeenConnection[] {
+    return [...this.#groups.values()].flatMap(({ sides, port, lastSeen, seen }) => {
+      const requests = seen instanceof SeenHttp ? { http: seen.since(time) } : { kafka: seen.since(time) };
+      if ((requests.http ?? requests.kafka).length === 0) return [];
+      return sides.map((side) => ({ ...side, protocol: TCP, port, lastSeen, requests }));
+    });
+  }
+
+  #recentOf(event: RequestEvent, now: number): Recent {
+    const interval = Math.floor(now / INTERVAL_MS);
+    if (interval !== this.#interval) this.#recent.clear();
+    this.#interval = interval;
+    const client = isOutside(event.sourceIdentity) ? event.sourceIdentity : event.source;
+    const key = `${client} ${event.destination} ${event.destinationPort}`;
+    let recent = this.#recent.get(key);
+    if (recent === undefined)
+      this.#recent.set(key, (recent = { group: this.#groupOf(event, now), kinds: new Set() }));
+    return recent;
+  }
+
+  #groupOf(event: RequestEvent, lastSeen: number): Group | undefined {
+    const sides = this.#options.describeRequest(event);
+    if (sides.length === 0) return undefined;
+    const { destinationPort: port, request } = event;
+    const key = JSON.stringify([sides, port]);
+    const Seen = request.kind === 'http' ? SeenHttp : SeenKafka;
+    const known = this.#groups.get(key);
+    const group = known?.seen instanceof Seen ? known : { sides, port, lastSeen, seen: new Seen() };
+    this.#remove(key);
+    this.#groups.set(key, Object.assign(group, { lastSeen }));
+    this.#size += group.seen.size + 1;
+    return group;
+  }
+
+  #remove(key: string): void {
+    const group = this.#groups.get(key);
+    if (group !== undefined) this.#size -= group.seen.size + 1;
+    this.#groups.delete(key);
+  }
+
+  #trim(): void {
+    while (this.#size > CAPACITY) {
+      const [oldest = ''] = this.#groups.keys();
+      this.#remove(oldest);
+      this.#recent.clear();
+    }
+  }
+}

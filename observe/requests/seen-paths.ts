@@ -1,0 +1,98 @@
+/** A bounded set of patterns that match all paths that were added. It widens them only where there are too many. */
+import { ANY, REST, segmentPatterns } from './path-pattern.ts';
+
+/** More names than this in one folder become a pattern for any name. */
+const MAX_SIBLINGS = 16;
+/** With more patterns than this, the fullest folder becomes a pattern for everything below it. */
+const MAX_PATTERNS = 100;
+/** A subfolder with this many patterns is widened in place of its parent. */
+const FULL_FOLDER = 8;
+
+interface Entry {
+  segments: string[];
+  hasQuery: boolean;
+  lastSeen: number;
+}
+
+/** Groups entries by their segment at a depth. Leaves out shorter ones. */
+function childrenOf(entries: readonly Entry[], depth: number): Map<string, Entry[]> {
+  const children = new Map<string, Entry[]>();
+  for (const entry of entries) {
+    const name = entry.segments[depth];
+    if (name !== undefined) (children.get(name) ?? children.set(name, []).get(name)!).push(entry);
+  }
+  return children;
+}
+
+/** Widens the segments in place where the same folder has been widened before. */
+function fit(segments: string[], entries: readonly Entry[]): void {
+  let near = entries;
+  for (let depth = 0; depth < segments.length && near.length > 0; depth++) {
+    const has = (name: string): boolean => near.some((each) => each.segments[depth] === name);
+    if (has(REST)) return void segments.splice(depth, Infinity, REST);
+    if (segments[depth] !== '' && segments[depth] !== REST && has(ANY)) segments[depth] = ANY;
+    near = near.filter((each) => each.segments[depth] === segments[depth]);
+  }
+}
+
+/** Widens the entries in place in each folder that has too many names. */
+function widenSiblings(entries: readonly Entry[], depth: number): void {
+  const children = childrenOf(entries, depth);
+  const isWide = children.size > MAX_SIBLINGS;
+  if (isWide)
+    for (const [name, below] of children)
+      if (name !== '' && name !== REST) for (const { segments } of below) segments[depth] = ANY;
+  for (const below of (isWide ? childrenOf(entries, depth) : children).values())
+    if (below.length > MAX_SIBLINGS) widenSiblings(below, depth + 1);
+}
+
+/** Widens the entries in place in the deepest folder that has many. */
+function widenFolder(entries: readonly Entry[], depth: number): void {
+  const [fullest = []] = [...childrenOf(entries, depth).values()].toSorted((a, b) => b.length - a.length);
+  if (depth < 2 || fullest.length >= FULL_FOLDER) return widenFolder(fullest, depth + 1);
+  for (const { segments } of entries) if (segments.length > depth) segments.splice(depth, Infinity, REST);
+}
+
+export class SeenPaths {
+  readonly #entries = new Map<string, Entry>();
+
+  get size(): number {
+    return this.#entries.size;
+  }
+
+  add(path: string, now: number): void {
+    const [beforeQuery = ''] = path.split('?', 1);
+    const segments = segmentPatterns(beforeQuery);
+    if (!this.#entries.has(segments.join('/'))) fit(segments, [...this.#entries.values()]);
+    const isNew = this.#merge({ segments, hasQuery: beforeQuery !== path, lastSeen: now });
+    if (!isNew) return;
+    if (this.size > MAX_SIBLINGS) this.#widen(widenSiblings);
+    if (this.size > MAX_PATTERNS) this.#widen(widenFolder);
+  }
+
+  /** Returns the patterns of the paths that were added since a time. */
+  since(time: number): string[] {
+    return [...this.#entries]
+      .filter(([, { lastSeen }]) => lastSeen >= time)
+      .map(([pattern, { segments, hasQuery }]) =>
+        hasQuery && segments.at(-1) !== REST ? `${pattern}(\\?.*)?` : pattern,
+      );
+  }
+
+  /** Returns whether the pattern is new. */
+  #merge(entry: Entry): boolean {
+    const pattern = entry.segments.join('/');
+    const known = this.#entries.get(pattern);
+    this.#entries.set(pattern, entry);
+    entry.hasQuery ||= known?.hasQuery ?? false;
+    entry.lastSeen = Math.max(entry.lastSeen, known?.lastSeen ?? 0);
+    return known === undefined;
+  }
+
+  #widen(widen: (entries: readonly Entry[], depth: number) => void): void {
+    const entries = [...this.#entries.values()];
+    widen(entries, 0);
+    this.#entries.clear();
+    for (const entry of entries) this.#merge(entry);
+  }
+}

@@ -1,0 +1,90 @@
+/** Bounded sets of the requests from one client to one port, and the rules that allow them. */
+import { decideKafka, KAFKA_API_KEYS, kafkaApiName } from '../../policy/index.ts';
+import type { HttpRequest, HttpRule, KafkaRequest, KafkaRule } from '../../policy/index.ts';
+import { SeenPaths } from './seen-paths.ts';
+
+/** Further methods, and those with unusual names, get rules for any method. */
+const MAX_METHODS = 12;
+/** Of pairs of a request and a topic. Further ones get rules for any topic. */
+const MAX_PAIRS = 500;
+const TOPIC = /^[-\w.]{1,255}$/;
+const ANY_TOPIC = '*';
+const ROLES: Record<string, KafkaRule['role']> = {
+  produce: 'produce',
+  fetch: 'consume',
+  sharefetch: 'consume',
+};
+
+export class SeenHttp {
+  readonly #methods = new Map<string, SeenPaths>();
+
+  get size(): number {
+    return [...this.#methods.values()].reduce((sum, { size }) => sum + size, 0);
+  }
+
+  add({ method, path }: HttpRequest, now: number): void {
+    const hasRoom = this.#methods.has(method) || this.#methods.size < MAX_METHODS;
+    const key = hasRoom && /^[A-Z]{1,16}$/.test(method) ? method : '';
+    const paths = this.#methods.get(key) ?? new SeenPaths();
+    this.#methods.set(key, paths);
+    paths.add(path, now);
+  }
+
+  since(time: number): HttpRule[] {
+    return [...this.#methods].flatMap(([method, paths]) =>
+      paths.since(time).map((path) => ({ ...(method !== '' && { method }), ...(path !== '' && { path }) })),
+    );
+  }
+}
+
+interface Pair {
+  apiKey: number;
+  /** Absent if the request has none. */
+  topic: string | undefined;
+  lastSeen: number;
+}
+
+/** Returns a role for reading or writing, and a rule for just this request otherwise. */
+function ruleFor({ apiKey, topic }: Pair): KafkaRule {
+  const name = kafkaApiName(apiKey);
+  const role = ROLES[name];
+  return {
+    ...(role ? { role } : { apiKey: name }),
+    ...(topic !== undefined && topic !== ANY_TOPIC && { topic }),
+  };
+}
+
+/** Roles with topics come first, because they allow most other requests too. */
+function rankOf(pair: Pair): number {
+  if (pair.topic === undefined) return 2;
+  return ruleFor(pair).role === undefined ? 1 : 0;
+}
+
+export class SeenKafka {
+  readonly #pairs = new Map<string, Pair>();
+
+  get size(): number {
+    return this.#pairs.size;
+  }
+
+  add({ apiKey, topics }: KafkaRequest, lastSeen: number): void {
+    if (!KAFKA_API_KEYS.has(kafkaApiName(apiKey))) return;
+    if (topics.length === 0) this.#pairs.set(`${apiKey}`, { apiKey, topic: undefined, lastSeen });
+    for (const name of topics) {
+      const hasRoom = this.size < MAX_PAIRS || this.#pairs.has(`${apiKey} ${name}`);
+      const topic = hasRoom ? name : ANY_TOPIC;
+      if (TOPIC.test(name)) this.#pairs.set(`${apiKey} ${topic}`, { apiKey, topic, lastSeen });
+    }
+  }
+
+  since(time: number): KafkaRule[] {
+    const pairs = [...this.#pairs.values()].filter(({ lastSeen }) => lastSeen >= time);
+    const layer: { rule: number; match: KafkaRule }[] = [];
+    for (const pair of pairs.toSorted((a, b) => rankOf(a) - rankOf(b))) {
+      const topics = pair.topic === undefined ? [] : [pair.topic];
+      const request = { kind: 'kafka' as const, apiKey: pair.apiKey, apiVersion: 0, clientID: '', topics };
+      if (!decideKafka([layer], request).isAllowed) layer.push({ rule: 0, match: ruleFor(pair) });
+    }
+    return layer.map(({ match }) => match);
+  }
+}

@@ -1,0 +1,33 @@
+/** A kind of connection that was observed, in the terms of rules. */
+import type { HttpRule, KafkaRule } from '../policy/index.ts';
+
+/** Names of both ends, as in rules. */
+export interface ConnectionEnds {
+  /** Name of the container, or of its service. */
+  subject: string;
+  isService: boolean;
+  /** Its Compose project or Swarm stack. */
+  project?: string;
+  /** Labels that select it and no other one. */
+  selector: Record<string, string>;
+  /** Networks of the container. */
+  networks: readonly string[];
+  peer: string;
+  /**
+   * Container ID and address, if the peer is a host or outside: the container may resolve names to it, also later.
+   * `name` is one that was known when the connection began.
+   */
+  resolved?: { container: string; address: string; isHost: boolean; name?: string };
+}
+
+export interface SeenConnection extends ConnectionEnds {
+  direction: 'ingress' | 'egress';
+  /** IANA number. */
+  protocol: number;
+  /** Port of the server. */
+  port: number;
+  /** Start of the last such connection. */
+  lastSeen: number;
+  /** Rules that allow the requests that were seen. */
+  requests?: { http?: HttpRule[]; kafka?: KafkaRule[] };
+}
