@@ -1,6 +1,7 @@
 /** The engine for HTTP, gRPC and TLS server names. */
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { HostError, Listeners } from '../../base/index.ts';
 import type { Task } from '../../base/index.ts';
 import type { Direction } from '../../policy/index.ts';
@@ -14,6 +15,8 @@ import { linesOf, mapsOf, type SlotLines } from './maps.ts';
 import { parseRecord, RING } from './records.ts';
 
 const CONFIG_FILE = 'haproxy.cfg';
+const ATTEMPTS = 6;
+const RETRY_MS = 100;
 
 export interface HaproxyOptions extends EngineOptions {
   /** Default: `findHaproxy`. */
@@ -58,11 +61,7 @@ class Haproxy implements Engine {
       this.#loaded.delete(name);
       process.write(name, textOf(lines));
     }
-    const load = async (): Promise<void> => {
-      await process.start();
-      for (const [name, lines] of changed) await replaceMap(process.path(SOCKET), `${SHARED}/${name}`, lines);
-    };
-    await load().catch(load); // the process may have ended meanwhile
+    await load(process, changed);
     for (const [name, lines] of changed) this.#loaded.set(name, textOf(lines));
   }
 
@@ -137,6 +136,20 @@ class Haproxy implements Engine {
 
   readonly #directionOf = (number: number): Direction =>
     this.#slots.find((slot) => slot.number === number)?.egress === undefined ? 'ingress' : 'egress';
+}
+
+async function load(process: ProxyProcess, maps: readonly [string, string[]][]): Promise<void> {
+  for (let attempt = 1; ; attempt++) {
+    await process.start();
+    try {
+      for (const [name, lines] of maps) await replaceMap(process.path(SOCKET), `${SHARED}/${name}`, lines);
+      return;
+    } catch (error) {
+      // A process that has been killed closes its sockets some time before it is gone.
+      if (attempt === ATTEMPTS) throw error;
+      await sleep(RETRY_MS * attempt);
+    }
+  }
 }
 
 function textOf(lines: readonly string[]): string {

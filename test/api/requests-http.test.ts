@@ -39,7 +39,7 @@ function upgrade(name: string): string[] {
 
 function tunnel(request: IncomingMessage, socket: Socket): void {
   seen.push(request);
-  const status = `101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: ${request.headers.upgrade}`;
+  const status = `101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: ${request.headers.upgrade}\r\nSec-WebSocket-Accept: ICX+Yqv66kxgM0FcWaLWlFLwTAI=`;
   socket.write(`HTTP/1.1 ${request.method === 'CONNECT' ? '200 OK' : status}\r\n\r\n`);
   socket.pipe(socket);
 }

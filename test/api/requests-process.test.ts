@@ -1,0 +1,159 @@
+import assert from 'node:assert/strict';
+import { spawn, spawnSync } from 'node:child_process';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { createServer, type ServerResponse } from 'node:http';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { findHaproxy, stopProxyProcess } from '../../l7/index.ts';
+import { enterOwnNamespace } from '../packets/own-namespace.ts';
+import {
+  CLIENT,
+  httpSlot,
+  OTHER_CLIENT,
+  pathOf,
+  portOf,
+  ProxyRig,
+  requestText,
+  SERVER,
+  type Talk,
+  until,
+} from './requests-rig.ts';
+
+enterOwnNamespace();
+const [SLOT, OTHER] = [1, 2];
+const rig = await ProxyRig.start([SLOT, OTHER]);
+after(() => rig[Symbol.asyncDispose]());
+const held: ServerResponse[] = [];
+for (const slot of [SLOT, OTHER])
+  await rig.serve(
+    slot,
+    createServer(({ url }, response) => (url === '/held' ? held.push(response) : response.end())),
+  );
+
+const allow = (path: string): Promise<void> => rig.engine.apply([httpSlot(SLOT, { path })]);
+const statuses = async (talk: Talk): Promise<number[]> => [
+  await talk.status('GET /a'),
+  await talk.status('GET /b'),
+];
+
+async function hold(): Promise<{ talk: Talk; response: ServerResponse }> {
+  const talk = rig.connect(SLOT).send(requestText('GET /held'));
+  return { talk, response: await until('the request', () => held.pop()) };
+}
+
+test('runs with only CAP_NET_RAW, in at most 30 MB, and out of the reach of other processes of its user', async () => {
+  await allow('/a');
+  const status = readFileSync(`/proc/${rig.pids[0]}/status`, 'utf8');
+  const field = (name: string): string => new RegExp(`^${name}:\\s+(\\S+)`, 'm').exec(status)?.[1] ?? '';
+  assert.deepEqual(
+    ['CapEff', 'CapPrm', 'CapBnd'].map((name) => BigInt(`0x${field(name)}`)),
+    [8192n, 8192n, 8192n],
+  );
+  assert.deepEqual([field('Uid'), field('NoNewPrivs')], ['65527', '1']);
+  assert.ok(Number(field('RssAnon')) < 30_000, field('RssAnon'));
+  const socket = join(rig.folder, 'work/control.sock');
+  assert.ok(existsSync(socket));
+  assert.equal(spawnSync('test', ['-e', socket], { uid: 65_527, gid: 65_527 }).status, 1);
+});
+
+test('keeps its rules and connections without an engine, and a new engine takes it over', async () => {
+  await allow('/a');
+  const [talk, { pids }] = [rig.connect(SLOT), rig];
+  await rig.reopen();
+  assert.deepEqual(await statuses(talk), [200, 403]);
+  await allow('/b');
+  assert.deepEqual([await statuses(talk), rig.pids], [[403, 200], pids]);
+  assert.equal(
+    (await rig.record((record) => pathOf(record) === '/b' && record.verdict === 'allowed')).rule,
+    1,
+  );
+});
+
+test('is restarted with the current rules when it dies, and reports that', async () => {
+  await allow('/a');
+  assert.equal(rig.engine.problem, undefined);
+  process.kill(rig.pids[0]!, 'SIGKILL');
+  await until('the report', () => rig.engine.problem?.includes('ended unexpectedly'));
+  await until('the restart', async () => (await rig.connect(SLOT).status('GET /new')) === 403);
+  assert.deepEqual(await statuses(rig.connect(SLOT)), [200, 403]);
+  await rig.record((record) => pathOf(record) === '/new');
+  process.kill(rig.pids[0]!, 'SIGKILL');
+  await allow('/b');
+  assert.deepEqual(await statuses(rig.connect(SLOT)), [403, 200]);
+});
+
+test('counts the records that a blocked agent has missed, and serves meanwhile', async () => {
+  await allow('/a');
+  await rig.connect(SLOT).status('GET /first');
+  await rig.record((record) => pathOf(record) === '/first');
+  rig.records.length = 0;
+  const url = `http://${SERVER}:${portOf(SLOT)}/${'x'.repeat(1900)}[1-2000]`;
+  const { stdout } = spawnSync('curl', ['-s', '--noproxy', '*', url], { encoding: 'utf8' });
+  assert.equal(stdout, 'Access denied\r\n'.repeat(2000));
+  const talk = rig.connect(SLOT);
+  let sent = 2000;
+  await until('the count', async () => (sent++, await talk.status('GET /a'), rig.lost > 0));
+  await until('all records', () => rig.records.length + rig.lost === sent);
+});
+
+test('replaces a process with another configuration, which finishes its requests', async () => {
+  await allow('/held|/a');
+  const [{ talk, response }, [old]] = [await hold(), rig.pids];
+  await rig.reopen({ maxFiles: 2100 });
+  await allow('/b');
+  assert.deepEqual([await statuses(rig.connect(SLOT)), rig.pids.length], [[403, 200], 2]);
+  response.end();
+  assert.equal((await talk.response()).status, 200);
+  await until('the end of the old process', () => !rig.pids.includes(old!));
+});
+
+test('limits the connections of one address and of one slot, and serves the others', async () => {
+  await rig.reopen({ maxFiles: 2100 });
+  const talks: Talk[] = [];
+  const fill = async (slot: number, from: string): Promise<number> => {
+    for (let count = 0; ; count++) {
+      talks.push(rig.connect(slot, from));
+      if ((await talks.at(-1)?.status('GET /')) !== 200) return count;
+    }
+  };
+  const more = [4, 5, 6, 7].map((host) => `10.1.0.${host}`);
+  for (const address of more) spawnSync('ip', ['address', 'add', `${address}/24`, 'dev', 'eth0']);
+  await rig.engine.stop(); // ends the connections of other tests
+  await rig.engine.apply([httpSlot(SLOT, {}), httpSlot(OTHER, {})]);
+  const counts: number[] = [];
+  for (const address of [CLIENT, ...more]) counts.push(await fill(SLOT, address));
+  assert.deepEqual([counts, await fill(OTHER, OTHER_CLIENT)], [[6, 6, 6, 6, 3], 6]);
+  for (const talk of talks) talk.socket.destroy();
+  await until('a free connection', async () => (await rig.connect(SLOT).status('GET /')) === 200);
+});
+
+test('stops after the requests in progress', async () => {
+  await allow('/held');
+  const { talk, response } = await hold();
+  const stopped = rig.engine.stop();
+  await until('closed listeners', () => rig.proxy.run(['ss', '-Hltn']).stdout === '');
+  response.end();
+  assert.equal((await talk.response()).status, 200);
+  await stopped;
+  assert.deepEqual(rig.pids, []);
+});
+
+test('does not signal another process that has the ID of a former proxy', async (context) => {
+  const other = spawn('sleep', ['60']);
+  context.after(() => other.kill());
+  const record = { pid: other.pid, birth: 'earlier', signature: '', stopSignal: 'SIGTERM' };
+  writeFileSync(join(rig.folder, `${other.pid}.pid`), JSON.stringify(record));
+  await stopProxyProcess(rig.folder);
+  assert.deepEqual([rig.pids, other.signalCode], [[], null]);
+});
+
+test('says how to install HAProxy if it is missing, too old or without PCRE', () => {
+  const problems = ['', 'HAProxy version 2.4.22', 'HAProxy version 3.0.1'].map((output, at) => {
+    const folder = join(rig.folder, `bin${at}`);
+    mkdirSync(folder);
+    if (output !== '') writeFileSync(join(folder, 'haproxy'), `#!/bin/sh\necho ${output}`, { mode: 0o755 });
+    return JSON.stringify(findHaproxy([folder]));
+  });
+  for (const [at, what] of ['not installed', 'version 2.4.22', 'without PCRE'].entries())
+    assert.match(problems[at] ?? '', new RegExp(`${what}.*apt-get install haproxy`));
+});

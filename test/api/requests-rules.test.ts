@@ -1,0 +1,178 @@
+/** HAProxy must decide as `decideRequest` does. */
+import assert from 'node:assert/strict';
+import { createServer } from 'node:http';
+import { after, test } from 'node:test';
+import type { RequestRecord, Slot, SlotSide } from '../../l7/index.ts';
+import { decideRequest } from '../../policy/index.ts';
+import type { HttpRequest, HttpRule } from '../../policy/index.ts';
+import { enterOwnNamespace } from '../packets/own-namespace.ts';
+import { isLong } from '../support/long.ts';
+import { Random } from '../support/random.ts';
+import { httpSide, httpSlot, pathOf, ProxyRig, requestText, until } from './requests-rig.ts';
+
+enterOwnNamespace();
+/** They have the same map. */
+const [SLOT, NEIGHBOUR] = [1, 129];
+const rig = await ProxyRig.start([SLOT, NEIGHBOUR]);
+after(() => rig[Symbol.asyncDispose]());
+for (const slot of [SLOT, NEIGHBOUR])
+  await rig.serve(
+    slot,
+    createServer((_, response) => response.end()),
+  );
+
+const random = new Random(Number(process.env['WEIR_MODEL_SEED'] ?? 1));
+const some = <T>(most: number, make: () => T): T[] => Array.from({ length: random.below(most + 1) }, make);
+const PIECES = [
+  'a',
+  'b',
+  '/',
+  '.*',
+  '.*',
+  '[ab]+',
+  '(a|/b)',
+  'a?',
+  '\\.',
+  '[^/]*',
+  '\\?.*',
+  '(?i:A)',
+  '(a/){1,2}',
+  '%2e',
+];
+const VALUES = ['1', '12', 'a', '', '1, 2', 'a "b" \\1 %[src] #', 'ä'];
+
+function randomRule(): HttpRule {
+  const name = (): string => random.pick(['X-A', 'x-b']);
+  const regex = (): string => random.pick(['[0-9]+', '.*', '[^a]*', '1|ä', '\\S+\\s.*']);
+  return {
+    ...(random.once(3) && { method: random.pick(['GET', 'GET|PUT', 'P.*', 'GE']) }),
+    ...(!random.once(4) && { path: `/${some(3, () => random.pick(PIECES)).join('')}` }),
+    ...(random.once(4) && { host: random.pick(['api', 'API:80', '.*\\.org', '[^x]+']) }),
+    ...(random.once(5) && { headers: [`${name()}: ${random.pick(VALUES)}`] }),
+    ...(random.once(4) && { headerMatches: [{ name: name(), regex: regex() }] }),
+  };
+}
+
+function randomSide(): SlotSide {
+  return { ...httpSide(...some(4, () => some(20, randomRule))), isAudited: random.once(4) };
+}
+
+function randomRequest(): HttpRequest {
+  const pieces = ['a', 'a', 'b', 'b', '/', '/', 'A', '.', '?', '%2e', ';', '%2F', '%'];
+  return {
+    kind: 'http',
+    method: random.pick(['GET', 'PUT', 'POST']),
+    path: `/${some(4, () => random.pick(pieces)).join('')}`,
+    host: random.pick(['api', 'Api:80', 'x.org', 'x.org:8080']),
+    headers: some(3, () => [random.pick(['x-a', 'X-B', 'xx-a']), random.pick(VALUES)] as const),
+  };
+}
+
+function expectedOf(
+  slot: Slot,
+  request: HttpRequest,
+): Pick<RequestRecord, 'verdict' | 'direction' | 'rule'> | undefined {
+  const sides = (['egress', 'ingress'] as const).flatMap((direction) => {
+    const side = slot[direction];
+    if (side === undefined) return [];
+    const { isAllowed, rule } = decideRequest(side.filter, request);
+    return [
+      { verdict: isAllowed ? 'allowed' : side.isAudited ? 'audited' : 'denied', direction, rule } as const,
+    ];
+  });
+  const first = (wanted: string) => sides.find(({ verdict }) => verdict === wanted);
+  return first('denied') ?? first('audited') ?? sides.at(-1);
+}
+
+async function compare(slot: Slot, requests: HttpRequest[]): Promise<void> {
+  rig.records.length = 0;
+  const talk = rig.connect(slot.number);
+  const statuses: number[] = [];
+  for (const { method, path, host, headers } of requests) {
+    const lines = headers.map(([name, value]) => `${name}: ${value}`);
+    statuses.push(await talk.status(`${method} ${path}`, `Host: ${host}`, ...lines));
+  }
+  talk.socket.destroy();
+  await until('all records', () => rig.records.length === requests.length);
+  for (const [at, request] of requests.entries()) {
+    const { verdict, direction, rule } = rig.records[at]!;
+    assert.deepEqual(
+      { verdict, direction, rule },
+      expectedOf(slot, request),
+      JSON.stringify([request, slot]),
+    );
+    assert.equal(statuses[at], verdict === 'denied' ? 403 : 200);
+  }
+}
+
+function get(path: string): HttpRequest {
+  return { kind: 'http', method: 'GET', path, host: 'api', headers: [] };
+}
+
+test('gives random requests the verdict, side and rule of decideRequest', async () => {
+  for (let round = 0; round < (isLong ? 1000 : 8); round++) {
+    const slots = [SLOT, NEIGHBOUR].map((number): Slot => ({
+      ...{ number, kind: 'http' },
+      ...random.pick([
+        { egress: randomSide() },
+        { ingress: randomSide() },
+        { egress: randomSide(), ingress: randomSide() },
+      ]),
+    }));
+    await rig.engine.apply(slots);
+    for (const slot of slots) await compare(slot, Array.from({ length: 25 }, randomRequest));
+  }
+});
+
+test('finds the first of 1,000 rules that allows a request', async () => {
+  const rules = Array.from({ length: 1000 }, (_, at) => ({ method: 'GET', path: `/api/${999 - at}(/.*|0)` }));
+  const slot = httpSlot(SLOT, ...rules);
+  await rig.engine.apply([slot]);
+  await compare(
+    slot,
+    ['999/', '900/a', '899/', '10', '0/', '1'].map((end) => get(`/api/${end}`)),
+  );
+});
+
+test('loads the largest patterns, and reports an entry that is too large without affecting others', async () => {
+  const large = '([ab][cd]){490}';
+  const headerMatches = ['a', 'b', 'c'].map((name) => ({ name, regex: large }));
+  const wide = { path: `/${'\\W'.repeat(500)}` };
+  const slot = httpSlot(
+    SLOT,
+    { path: `/${large}` },
+    { path: `/x${large}` },
+    wide,
+    wide,
+    wide,
+    { headerMatches },
+    { path: '/a' },
+  );
+  await rig.engine.apply([slot]);
+  await compare(slot, [`/x${'ac'.repeat(490)}`, `/${'-'.repeat(500)}`, '/a'].map(get));
+  assert.match(rig.engine.problem ?? '', /rule 6 allows nothing/);
+});
+
+test('denies a request on which a pattern needs too much work', async () => {
+  const slot = httpSlot(SLOT, { path: '/(a+)+[bc]x?/.*' });
+  await rig.engine.apply([slot]);
+  await compare(slot, [get(`/${'a'.repeat(1000)}b`), get('/ab/')]);
+});
+
+test('denies everything and reports it if a side has five layers', async () => {
+  await rig.engine.apply([{ number: SLOT, kind: 'http', egress: httpSide([{}], [{}], [{}], [{}], [{}]) }]);
+  assert.equal(await rig.connect(SLOT).status('GET /'), 403);
+  assert.match(rig.engine.problem ?? '', /at most 4/);
+});
+
+test('records queries and headers if the settings ask for values', async () => {
+  await rig.reopen({ recordsValues: true });
+  await rig.engine.apply([httpSlot(SLOT, {})]);
+  rig.connect(SLOT).send(requestText('GET http://api/a?b="c"', 'X-A: ä\t|#'));
+  const { request } = await rig.record((record) => pathOf(record)?.includes('?') === true);
+  const headers = [
+    ['host', 'api'],
+    ['x-a', 'ä\t|#'],
+  ];
+  assert.deepEqual(request, { ...get('/a?b="c"'), headers });
+});

@@ -1,0 +1,167 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer } from 'node:net';
+import { PassThrough } from 'node:stream';
+import { after, beforeEach, test as nodeTest } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { connect } from 'node:tls';
+import type { RequestRecord, SlotSide } from '../../l7/index.ts';
+import { decideRequest } from '../../policy/index.ts';
+import { enterOwnNamespace } from '../packets/own-namespace.ts';
+import { isLong, withLong } from '../support/long.ts';
+import { Random } from '../support/random.ts';
+import { CLIENT, CLIENT6, ProxyRig } from './requests-rig.ts';
+
+enterOwnNamespace();
+const test = withLong((name: string, run: () => Promise<void>) => nodeTest(name, run));
+const SLOT = 896;
+const rig = await ProxyRig.start([SLOT]);
+after(() => rig[Symbol.asyncDispose]());
+
+let connections = 0;
+await rig.serve(
+  SLOT,
+  createServer((socket) => {
+    connections++;
+    socket.once('data', () => socket.write('passed'));
+  }),
+);
+
+function side(...layers: string[][]): SlotSide {
+  let rule = 0;
+  const clauses = layers.map((layer) => layer.map((match) => ({ rule: ++rule, match })));
+  return { filter: { kind: 'tls', layers: clauses }, isAudited: false };
+}
+
+const allow = (egress: SlotSide): Promise<void> => rig.engine.apply([{ number: SLOT, kind: 'tls', egress }]);
+
+beforeEach(async () => {
+  await allow(side(['a.example', '*.b.example']));
+  connections = 0;
+});
+
+/** Returns the first message of a real TLS client. Names of protocols make it as large as a post-quantum key does. */
+async function helloOf(servername?: string, protocols = 0): Promise<Buffer> {
+  const socket = new PassThrough();
+  const hello = new Promise<Buffer>((resolve) => (socket._write = resolve));
+  const ALPNProtocols = Array.from({ length: protocols }, () => 'p'.repeat(200));
+  const client = connect({ socket, ALPNProtocols, ...(servername !== undefined && { servername }) });
+  return Buffer.from(await hello.finally(() => client.destroy()));
+}
+
+function tlsRecord(content: Buffer): Buffer {
+  return Buffer.concat([Buffer.from([22, 3, 1, content.length >> 8, content.length & 255]), content]);
+}
+
+/** Sends each piece as a segment. */
+async function send(
+  pieces: Buffer[],
+  from = CLIENT,
+): Promise<{ passes: boolean; record(): Promise<RequestRecord> }> {
+  const talk = rig.connect(SLOT, from);
+  await once(talk.socket, 'connect');
+  const { localPort } = talk.socket;
+  for (const [at, piece] of pieces.entries()) {
+    if (at > 0) await sleep(10);
+    talk.send(piece);
+  }
+  const passes = (await talk.read(/passed/)) !== '';
+  talk.socket.destroy();
+  return { passes, record: () => rig.record(({ client }) => client.port === localPort) };
+}
+
+test('passes a handshake with an allowed server name, and records its rule', async () => {
+  const { passes, record } = await send([await helloOf('WWW.b.example')], CLIENT6);
+  const { request, verdict, direction, rule, client } = await record();
+  assert.deepEqual(
+    [passes, request, verdict, direction, rule, client.address],
+    [true, { kind: 'tls', serverName: 'www.b.example' }, 'allowed', 'egress', 2, CLIENT6],
+  );
+});
+
+test('refuses and records a handshake with another server name or none', async () => {
+  for (const name of ['c.example', 'a.example.org', 'x.y.b.example', undefined]) {
+    const { passes, record } = await send([await helloOf(name)]);
+    const { request, verdict } = await record();
+    assert.deepEqual([passes, request, verdict], [false, { kind: 'tls', serverName: name ?? '' }, 'denied']);
+  }
+  assert.equal(connections, 0);
+});
+
+test('refuses an allowed server name that continues after a control character', async () => {
+  for (const byte of [0, 10]) {
+    const hello = await helloOf('a.example.x');
+    hello[hello.indexOf('a.example') + 9] = byte;
+    assert.equal((await send([hello])).passes, false);
+  }
+});
+
+test('finds the server name in a hello of 12 KB that arrives in segments', async () => {
+  for (const name of ['a.example', 'c.example']) {
+    const hello = await helloOf(name, 60);
+    const cuts = [0, 1, 2, 4, 7, 100, 1400, hello.length - 2];
+    const { passes } = await send(cuts.map((start, at) => hello.subarray(start, cuts[at + 1])));
+    assert.equal(passes, name === 'a.example');
+  }
+});
+
+test('refuses a handshake in several records, after an alert, or in the format of SSLv2', async () => {
+  const hello = await helloOf('a.example');
+  const split = (at: number): Buffer[] => [hello.subarray(5, at), hello.subarray(at)].map(tlsRecord);
+  const alert = Buffer.from([21, 3, 1, 0, 2, 1, 90]);
+  const old = Buffer.from([0x80, 46, 1, 3, 1, ...Buffer.alloc(43)]);
+  for (const pieces of [split(6), split(60), [alert, hello], [old.subarray(0, 1), old.subarray(1)]]) {
+    const { passes, record } = await send(pieces);
+    assert.equal(passes, false);
+    assert.match((await record()).reason ?? '', /one TLS record/);
+  }
+  assert.equal(connections, 0);
+});
+
+test('passes other protocols, such as SSH', async () => {
+  for (const first of ['SSH-2.0-OpenSSH_9.2\r\n', 'G', '\0\x0e8', '\xff\0\0'])
+    assert.equal((await send([Buffer.from(first, 'latin1')])).passes, true);
+});
+
+test('passes and records a handshake that an audited side denies', async () => {
+  await allow({ ...side(['a.example']), isAudited: true });
+  const { passes, record } = await send([await helloOf('c.example')]);
+  assert.deepEqual([passes, (await record()).verdict], [true, 'audited']);
+});
+
+test.long(
+  'closes the connection of a client that sends nothing, or only the start of a handshake',
+  async () => {
+    const [silent, ...others] = await Promise.all(
+      [[], [Buffer.from([22])], [Buffer.from([128])]].map((each) => send(each)),
+    );
+    assert.deepEqual(
+      [silent?.passes, ...others.map(({ passes }) => passes), connections],
+      [false, false, false, 0],
+    );
+    assert.equal((await silent?.record())?.reason, 'the client sent nothing');
+  },
+);
+
+test('decides on random server names as decideRequest does', async () => {
+  const random = new Random(1);
+  const some = <T>(most: number, make: () => T): T[] => Array.from({ length: 1 + random.below(most) }, make);
+  const name = (labels: string[]): string => some(3, () => random.pick(labels)).join('.');
+  const selector = (): string => (random.once(5) ? '**.' : '') + name(['a', 'ab', '*', 'a*', '*b', 'b']);
+  for (let round = 0; round < (isLong ? 200 : 8); round++) {
+    const egress = side(...some(2, () => some(8, selector)));
+    await allow(egress);
+    const checks = Array.from({ length: 12 }, async () => {
+      const serverName = name(['a', 'ab', 'b', 'Ab', 'a', 'b', '', 'a+b']);
+      const { passes, record } = await send([await helloOf(serverName)]);
+      const expected = decideRequest(egress.filter, { kind: 'tls', serverName });
+      assert.deepEqual(
+        { isAllowed: passes, rule: (await record()).rule },
+        expected,
+        JSON.stringify([serverName, egress]),
+      );
+    });
+    rig.records.length = 0;
+    await Promise.all(checks);
+  }
+});
