@@ -868,6 +868,30 @@ components:
         moreChanges: { type: integer, description: Number of further changes that are not listed }
         connections: { type: array, items: { $ref: '#/components/schemas/ConnectionChange' } }
         moreConnections: { type: integer, description: Number of further connections that are not listed }
+        requestChanges: { type: array, items: { $ref: '#/components/schemas/RequestChange' } }
+        moreRequestChanges: { type: integer, description: Number of further changes that are not listed }
+        resets: { type: array, items: { $ref: '#/components/schemas/ConnectionReset' } }
+        moreResets: { type: integer, description: Number of further connections that are not listed }
+    RequestChange:
+      type: object
+      description: Allowed connections whose rules on requests would change
+      additionalProperties: false
+      required: [source, destination, ports, change, ruleLabels]
+      properties:
+        source: { $ref: '#/components/schemas/PreviewPeer' }
+        destination: { $ref: '#/components/schemas/PreviewPeer' }
+        ports: { type: string, description: 'TCP ports: any, one port, or first-last' }
+        change: { type: string, enum: [added, changed, removed] }
+        ruleLabels: { type: array, items: { type: string }, description: Labels of the old and the new rules }
+    ConnectionReset:
+      type: object
+      description: A live connection that would be reset, because it gets rules on requests
+      additionalProperties: false
+      required: [source, destination, ruleLabels]
+      properties:
+        source: { $ref: '#/components/schemas/FlowPeer' }
+        destination: { $ref: '#/components/schemas/FlowPeer' }
+        ruleLabels: { type: array, items: { type: string }, description: Labels of the old and the new rules }
     ChangedVerdict:
       type: string
       enum: [allowed, denied]
@@ -966,6 +990,19 @@ components:
           }
         labels: { type: array, items: { type: string }, description: Labels of the rule }
         verdict: { type: string, enum: [allow, deny] }
+    TraceRequestRule:
+      type: object
+      description: A clause of the rules on requests. A request passes a side if a clause of each layer matches.
+      additionalProperties: false
+      required: [direction, port, kind, layer, rule, match]
+      properties:
+        direction: { type: string, enum: [ingress, egress] }
+        port: { type: integer }
+        kind: { type: string, enum: [http, kafka, tls] }
+        layer:
+          { type: integer, description: 'Imported rules and each kind of label are layers, counted from 0' }
+        rule: { type: integer, description: 'Position in the rule list, starting at 1' }
+        match: { type: string, description: The clause as JSON }
     TraceResult:
       type: object
       additionalProperties: false
@@ -980,6 +1017,7 @@ components:
         ingress: { $ref: '#/components/schemas/DirectionVerdict' }
         egress: { $ref: '#/components/schemas/DirectionVerdict' }
         matched: { type: array, items: { $ref: '#/components/schemas/TraceMatch' } }
+        requestRules: { type: array, items: { $ref: '#/components/schemas/TraceRequestRule' } }
         reason: { type: string }
         networks:
           {

@@ -185,6 +185,12 @@ export interface PolicyPreview {
   connections: ConnectionChange[];
   /** Number of further connections that are not listed */
   moreConnections: number;
+  requestChanges?: RequestChange[];
+  /** Number of further changes that are not listed */
+  moreRequestChanges?: number;
+  resets?: ConnectionReset[];
+  /** Number of further connections that are not listed */
+  moreResets?: number;
 }
 /** New connections whose verdict would change */
 export interface VerdictChange {
@@ -239,6 +245,23 @@ export interface LastContainer {
   name: string;
   stoppedAt: string;
 }
+/** Allowed connections whose rules on requests would change */
+export interface RequestChange {
+  source: PreviewPeer;
+  destination: PreviewPeer;
+  /** TCP ports: any, one port, or first-last */
+  ports: string;
+  change: 'added' | 'changed' | 'removed';
+  /** Labels of the old and the new rules */
+  ruleLabels: string[];
+}
+/** A live connection that would be reset, because it gets rules on requests */
+export interface ConnectionReset {
+  source: FlowPeer;
+  destination: FlowPeer;
+  /** Labels of the old and the new rules */
+  ruleLabels: string[];
+}
 /** Exactly one of these properties */
 export interface TraceParty {
   /**
@@ -271,12 +294,25 @@ export interface TraceMatch {
   labels: string[];
   verdict: 'allow' | 'deny';
 }
+/** A clause of the rules on requests. A request passes a side if a clause of each layer matches. */
+export interface TraceRequestRule {
+  direction: 'ingress' | 'egress';
+  port: number;
+  kind: 'http' | 'kafka' | 'tls';
+  /** Imported rules and each kind of label are layers, counted from 0 */
+  layer: number;
+  /** Position in the rule list, starting at 1 */
+  rule: number;
+  /** The clause as JSON */
+  match: string;
+}
 export interface TraceResult {
   /** audited: denied by policy, but allowed because of audit mode */
   verdict: 'allowed' | 'denied' | 'audited' | 'redirected';
   ingress: DirectionVerdict;
   egress: DirectionVerdict;
   matched: TraceMatch[];
+  requestRules?: TraceRequestRule[];
   reason: string;
   /** The verdict in each network, if the destination is on several */
   networks?: NetworkVerdict[];

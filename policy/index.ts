@@ -67,9 +67,10 @@ export type { HttpRequest, KafkaRequest, Request, RequestVerdict } from './reque
 export { defaultDenyOf } from './trace/default-deny.ts';
 export type { TracePort, TraceQuery, TraceResult } from './trace/query.ts';
 export { trace } from './trace/trace.ts';
-export { PolicyComparison, type VerdictChange } from './trace/verdict-change.ts';
+export { PolicyComparison, type RequestChange, type VerdictChange } from './trace/verdict-change.ts';
 export { allowsEveryRequest, headerMatchesOf, pathProblem } from './requests/http.ts';
 export { decideKafka, KAFKA_API_KEYS, kafkaApiName } from './requests/kafka.ts';
 export { decideRequest } from './requests/match.ts';
 export { literalToPcre, patternToPcre } from './requests/pcre.ts';
 export { requestKindsOf } from './requests/kinds.ts';
+export { filterContent, filterText } from './requests/filter-text.ts';

@@ -215,3 +215,22 @@ test('yields to other tasks while it checks many connections', async () => {
   const without = await turnsDuring(() => preview(WEB_FOR_TWO));
   assert.ok((await turnsDuring(() => preview(WEB_FOR_TWO, many))) > without + 4);
 });
+
+test('lists where rules on requests are added, changed or removed, and the connections that are reset', async () => {
+  const withPath = (path: string): string =>
+    WEB_FOR_TWO.replace('TCP}]', `TCP}], rules: {http: [{path: ${path}}]}`);
+  const open = [connection({}), connection({ closing: true }), connection({ destinationPort: 81 })];
+  const linesOf = async (before: string, after: string): Promise<string[]> => {
+    const { requestChanges = [], resets = [] } = await preview(after, open, before);
+    return [
+      ...requestChanges.map(
+        ({ source, ports, change }) => `${source.containers.join('+')} ${ports} ${change}`,
+      ),
+      ...resets.map(({ source, destination }) => `reset ${source.containerName} ${destination.port}`),
+    ];
+  };
+  assert.deepEqual(await linesOf(WEB_FOR_TWO, withPath('/a')), ['client+twin 80 added', 'reset client 80']);
+  assert.deepEqual(await linesOf(withPath('/a'), withPath('/b')), ['client+twin 80 changed']);
+  assert.deepEqual(await linesOf(withPath('/a'), WEB_FOR_TWO), ['client+twin 80 removed']);
+  assert.deepEqual(await linesOf(withPath('/a'), withPath('/a')), []);
+});

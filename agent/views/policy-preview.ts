@@ -7,6 +7,7 @@ import { hasPorts, protocolName } from '../../observe/index.ts';
 import {
   type Peer,
   PolicyComparison,
+  type RequestChange,
   type Rule,
   type VerdictChange,
   compile,
@@ -42,22 +43,9 @@ export async function previewOf(parts: Parts, plan: PolicyPlan): Promise<api.Pol
     published: snapshot.published,
     resolved: resolvedOf(parts),
   });
-  const changes = new LimitedList<api.VerdictChange>();
-  for (const batch of comparison.changes()) {
-    for (const change of batch) if (canConnect(snapshot, change)) changes.add(() => viewOf(change, snapshot));
-    await setImmediate();
-  }
-  const connections = new LimitedList<api.ConnectionChange>();
-  for (const [at, connection] of (await parts.datapath.conntrack.list()).entries()) {
-    if (at % BATCH === 0) await setImmediate();
-    const ends = endsOf(connection, snapshot);
-    const verdicts = comparison.compareConnection(ends);
-    if (verdicts.before !== verdicts.after)
-      connections.add(() => ({
-        ...connectionView(connection, snapshot, verdicts.after),
-        ruleLabels: comparison.ruleLabelsOf(ends),
-      }));
-  }
+  const changes = await listOf(comparison.changes(), snapshot, viewOf);
+  const requestChanges = await listOf(comparison.requestChanges(), snapshot, requestView);
+  const { connections, resets } = await compareConnections(parts, comparison, snapshot);
   return {
     revision: plan.revision,
     count: plan.imported.length,
@@ -67,7 +55,48 @@ export async function previewOf(parts: Parts, plan: PolicyPlan): Promise<api.Pol
     moreChanges: changes.more,
     connections: connections.listed,
     moreConnections: connections.more,
+    requestChanges: requestChanges.listed,
+    moreRequestChanges: requestChanges.more,
+    resets: resets.listed,
+    moreResets: resets.more,
   };
+}
+
+async function listOf<Change extends VerdictChange | RequestChange, View>(
+  batches: Iterable<Change[]>,
+  snapshot: HostSnapshot,
+  view: (change: Change, snapshot: HostSnapshot) => View,
+): Promise<LimitedList<View>> {
+  const list = new LimitedList<View>();
+  for (const batch of batches) {
+    for (const change of batch) if (canConnect(snapshot, change)) list.add(() => view(change, snapshot));
+    await setImmediate();
+  }
+  return list;
+}
+
+/** Returns the live connections whose verdict changes, and those that are reset because they get rules on requests. */
+async function compareConnections(
+  { datapath }: Parts,
+  comparison: PolicyComparison,
+  snapshot: HostSnapshot,
+): Promise<{ connections: LimitedList<api.ConnectionChange>; resets: LimitedList<api.ConnectionReset> }> {
+  const connections = new LimitedList<api.ConnectionChange>();
+  const resets = new LimitedList<api.ConnectionReset>();
+  for (const [at, connection] of (await datapath.conntrack.list()).entries()) {
+    if (at % BATCH === 0) await setImmediate();
+    const ends = endsOf(connection, snapshot);
+    const { before, after } = comparison.compareConnection(ends);
+    const view = (): api.ConnectionChange => connectionView(connection, snapshot, after);
+    if (before !== after) connections.add(() => ({ ...view(), ruleLabels: comparison.ruleLabelsOf(ends) }));
+    const requests = before && !connection.closing ? comparison.requestChangeOf(ends) : undefined;
+    if (requests?.change !== 'added') continue;
+    resets.add(() => {
+      const { source, destination } = view();
+      return { source, destination, ruleLabels: requests.ruleLabels };
+    });
+  }
+  return { connections, resets };
 }
 
 /** Returns the DNS names of each address that a name can allow. */
@@ -105,23 +134,32 @@ function differenceOf({ before, after }: PolicyPlan): { added: number; removed: 
  * Returns whether packets can pass between two peers. Internal networks are isolated from the outside, whatever the
  * policy allows.
  */
-function canConnect(snapshot: HostSnapshot, { source, destination }: VerdictChange): boolean {
+function canConnect(snapshot: HostSnapshot, { source, destination }: VerdictChange | RequestChange): boolean {
   if (snapshot.isInternal(destination.id)) return !isOutside(source.id);
   return !snapshot.isInternal(source.id) || !isOtherMachine(destination.id);
 }
 
 function viewOf(change: VerdictChange, snapshot: HostSnapshot): api.VerdictChange {
-  const { protocol, except, first, last, after, ruleLabels } = change;
-  const isWhole = first === 0 && last === LAST_PORT;
+  const { protocol, except, after, ruleLabels } = change;
   return {
     source: peerView(change.source, snapshot),
     destination: peerView(change.destination, snapshot),
     protocol: nameOf(protocol),
     except: except.map(nameOf),
-    ports: isWhole ? 'any' : first === last ? String(first) : `${first}-${last}`,
+    ports: portsText(change),
     after,
     ruleLabels,
   };
+}
+
+function requestView(found: RequestChange, snapshot: HostSnapshot): api.RequestChange {
+  const [source, destination] = [peerView(found.source, snapshot), peerView(found.destination, snapshot)];
+  return { source, destination, ports: portsText(found), change: found.change, ruleLabels: found.ruleLabels };
+}
+
+function portsText({ first, last }: VerdictChange | RequestChange): string {
+  if (first === 0 && last === LAST_PORT) return 'any';
+  return first === last ? String(first) : `${first}-${last}`;
 }
 
 function nameOf(protocol: number): string {

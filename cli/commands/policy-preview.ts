@@ -17,7 +17,11 @@ function nameOf({ containers, labels }: api.PreviewPeer): string {
   return more > 0 ? `${named} and ${more} more` : named;
 }
 
-function portsOf({ protocol, ports, except }: api.VerdictChange): string {
+function portsOf({
+  protocol,
+  ports,
+  except,
+}: Pick<api.VerdictChange, 'protocol' | 'ports' | 'except'>): string {
   const all = protocol === 'any' ? 'all' : `all ${protocol}`;
   const traffic = ports === 'any' ? all : `${ports}/${protocol}`;
   return except.length === 0 ? traffic : `${traffic} except ${except.join(', ')}`;
@@ -39,6 +43,10 @@ function tableOf(headers: string[], rows: string[][], changes: readonly { ruleLa
   );
 }
 
+function moreText(count: number): string {
+  return count === 0 ? '' : `… and ${count} more\n`;
+}
+
 function connectionsText({ connections, moreConnections }: api.PolicyPreview): string {
   if (connections.length === 0) return 'No verdict changes for open connections.\n';
   const rows = connections.map(({ protocol, source, destination, after }) => [
@@ -47,8 +55,7 @@ function connectionsText({ connections, moreConnections }: api.PolicyPreview): s
     endOf(destination),
     protocol,
   ]);
-  const more = moreConnections === 0 ? '' : `… and ${moreConnections} more\n`;
-  return `Changes for open connections, from their next packet on:\n${tableOf(['VERDICT', 'FROM', 'TO', 'PROTOCOL'], rows, connections)}${more}`;
+  return `Changes for open connections, from their next packet on:\n${tableOf(['VERDICT', 'FROM', 'TO', 'PROTOCOL'], rows, connections)}${moreText(moreConnections)}`;
 }
 
 function changesText({ changes, moreChanges }: api.PolicyPreview): string {
@@ -59,8 +66,29 @@ function changesText({ changes, moreChanges }: api.PolicyPreview): string {
     nameOf(change.destination),
     portsOf(change),
   ]);
-  const more = moreChanges === 0 ? '' : `… and ${moreChanges} more\n`;
-  return `Changes for new connections:\n${tableOf(['VERDICT', 'FROM', 'TO', 'TRAFFIC'], rows, changes)}${more}`;
+  return `Changes for new connections:\n${tableOf(['VERDICT', 'FROM', 'TO', 'TRAFFIC'], rows, changes)}${moreText(moreChanges)}`;
+}
+
+function requestsText({ requestChanges = [], moreRequestChanges = 0 }: api.PolicyPreview): string[] {
+  if (requestChanges.length === 0) return [];
+  const rows = requestChanges.map(({ change, source, destination, ports }) => [
+    change,
+    nameOf(source),
+    nameOf(destination),
+    portsOf({ protocol: 'TCP', ports, except: [] }),
+  ]);
+  const list = tableOf(['CHANGE', 'FROM', 'TO', 'TRAFFIC'], rows, requestChanges);
+  const isAdded = requestChanges.some(({ change }) => change === 'added');
+  const note = isAdded ? 'Where rules on requests are added, open connections are reset.\n' : '';
+  return [`Changes of rules on requests:\n${list}${moreText(moreRequestChanges)}${note}`];
+}
+
+function resetsText({ resets = [], moreResets = 0 }: api.PolicyPreview): string[] {
+  if (resets.length === 0) return [];
+  const rows = resets.map(({ source, destination }) => [endOf(source), endOf(destination)]);
+  return [
+    `Open connections that are reset:\n${tableOf(['FROM', 'TO'], rows, resets)}${moreText(moreResets)}`,
+  ];
 }
 
 export function previewText(preview: api.PolicyPreview): string {
@@ -69,5 +97,7 @@ export function previewText(preview: api.PolicyPreview): string {
     `Dry run: ${rules(count)} in the files, ${added} to add, ${removed} to delete; policy revision ${revision} is unchanged\n${reportText(preview.rules)}`,
     changesText(preview),
     connectionsText(preview),
+    ...requestsText(preview),
+    ...resetsText(preview),
   ].join('\n');
 }

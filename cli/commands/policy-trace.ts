@@ -102,6 +102,11 @@ function ruleLine({ direction, rule, labels, verdict }: api.TraceMatch): string 
   return `  ${direction}: ${verdict} by ${name}`;
 }
 
+function requestRuleLine({ direction, port, kind, layer, rule, match }: api.TraceRequestRule): string {
+  const traffic = { http: 'HTTP', kafka: 'Kafka', tls: 'the server name' }[kind];
+  return `  ${direction} ${port}/TCP: rule ${rule} ${layer === 0 ? 'allows' : 'limits that to'} ${traffic} ${match}`;
+}
+
 function human(request: api.TraceRequest, verbose: boolean): (result: api.TraceResult) => string {
   return (result) => {
     if (verbose && result.lines !== undefined) return asText(result.lines);
@@ -111,6 +116,7 @@ function human(request: api.TraceRequest, verbose: boolean): (result: api.TraceR
       RULER,
       `Tracing ${from} Ports: [${ports.join(' ') || 'any'}]`,
       ...result.matched.map(ruleLine),
+      ...(result.requestRules ?? []).map(requestRuleLine),
       '',
       `Egress verdict: ${result.egress}`,
       `Ingress verdict: ${result.ingress}`,

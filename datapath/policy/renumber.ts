@@ -3,10 +3,9 @@
  * wherever it can: old and new sets are matched by their positions, not by their contents.
  */
 import { RESERVED } from '../../identity/index.ts';
-import { decide, DISTANCES, isOutside, TCP } from '../../policy/index.ts';
+import { decide, DISTANCES, filterContent, filterText, isOutside, TCP } from '../../policy/index.ts';
 import type { Distance, RequestFilter, RequestKey, Resolution } from '../../policy/index.ts';
 import { allEntries, entriesOf, insert, type Position, type RequestTable, valueAt } from './request-table.ts';
-import { contentOf, textOf } from './set-numbers.ts';
 
 export interface Numbering {
   table: RequestTable;
@@ -46,15 +45,15 @@ export function renumber(
   for (const set of released) moves.delete(set);
   const sets = keepUnchanged(moves, before.sets);
   // The proxy learns of a change later than the datapath, so further connections must not get a set that changes.
-  const shared = new Map([...sets].map(([set, filter]) => [textOf(filter), set]));
+  const shared = new Map([...sets].map(([set, filter]) => [filterText(filter), set]));
   for (const [set, own] of moves) {
     const filter = sets.has(set) ? undefined : assign(set, largestPart(set, own, before.sets.get(set)));
     if (filter !== undefined) sets.set(set, filter);
   }
   const setOf = (place: Place | undefined): number => {
     if (place === undefined || place.set !== 0) return place?.set ?? 0;
-    const set = shared.get(textOf(place.filter)) ?? newSet();
-    shared.set(textOf(place.filter), set);
+    const set = shared.get(filterText(place.filter)) ?? newSet();
+    shared.set(filterText(place.filter), set);
     sets.set(set, place.filter);
     return set;
   };
@@ -113,7 +112,7 @@ function keepUnchanged(moves: ReadonlyMap<number, Move[]>, before: Numbering['se
   const sets: Numbering['sets'] = new Map();
   for (const [set, own] of moves) {
     const old = before.get(set);
-    const same = freePlaces(own).filter(({ filter }) => old && contentOf(filter) === contentOf(old));
+    const same = freePlaces(own).filter(({ filter }) => old && filterContent(filter) === filterContent(old));
     const filter = assign(set, same);
     if (filter !== undefined) sets.set(set, filter);
   }
@@ -126,7 +125,7 @@ function largestPart(set: number, moves: readonly Move[], old: RequestFilter | u
   for (const place of freePlaces(moves)) {
     const isSameKind = old === undefined || old.kind === place.filter.kind;
     if (isSameKind && [...place.previous].every((each) => each === set))
-      append(parts, contentOf(place.filter), place);
+      append(parts, filterContent(place.filter), place);
   }
   return [...parts.values()].toSorted((a, b) => b.length - a.length)[0] ?? [];
 }

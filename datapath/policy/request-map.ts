@@ -4,11 +4,11 @@
  */
 import { Listeners, UserError } from '../../base/index.ts';
 import type { Maps, PolicyKey } from '../../bpf/index.ts';
-import { type RequestEntry, type RequestFilter, TCP } from '../../policy/index.ts';
+import { filterText, type RequestEntry, type RequestFilter, TCP } from '../../policy/index.ts';
 import { entryOf, GENERATIONS, keyOf } from './policy-key.ts';
 import { type NextPolicy, type Numbering, renumber } from './renumber.ts';
 import { allEntries, insert, type RequestTable, type SetEntry } from './request-table.ts';
-import { SetNumbers, textOf } from './set-numbers.ts';
+import { SetNumbers } from './set-numbers.ts';
 import { type CanBeNear, pairsOf, type SetPair } from './set-pairs.ts';
 
 const MAX_RELEASED = 64;
@@ -163,12 +163,12 @@ export class RequestMap implements RequestSets {
 
   /** Returns the entries with the numbers of equal sets. Adds the other filters to `sets`. */
   #numbered(requests: readonly RequestEntry[], sets: Map<number, RequestFilter>): SetEntry[] {
-    const known = new Map([...sets].map(([set, filter]) => [textOf(filter), set]));
+    const known = new Map([...sets].map(([set, filter]) => [filterText(filter), set]));
     const taken = new Set([...sets.keys(), ...this.#released]);
     const setOf = (filter: RequestFilter | undefined): number => {
       if (filter === undefined) return 0;
-      const set = known.get(textOf(filter)) ?? this.#newSet(taken);
-      known.set(textOf(filter), set);
+      const set = known.get(filterText(filter)) ?? this.#newSet(taken);
+      known.set(filterText(filter), set);
       sets.set(set, filter);
       return set;
     };
@@ -200,7 +200,7 @@ export class RequestMap implements RequestSets {
     const sets = [...this.#sets].toSorted(([a], [b]) => a - b);
     const state = [
       JSON.stringify([this.#pairs, [...this.#released], sets.map(([set]) => set)]),
-      ...sets.map(([, filter]) => textOf(filter)),
+      ...sets.map(([, filter]) => filterText(filter)),
     ];
     if (state.every((text, at) => text === this.#announced[at])) return;
     this.#announced = state;

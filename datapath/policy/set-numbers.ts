@@ -1,25 +1,7 @@
 /** Gives numbers to filters. A filter with its number is a set. */
 import { UserError } from '../../base/index.ts';
-import type { RequestFilter } from '../../policy/index.ts';
 
 const LAST_SET = 65_535;
-
-/** Returns a function that computes a text once for each filter. */
-function cached(textOf: (filter: RequestFilter) => string): (filter: RequestFilter) => string {
-  const texts = new WeakMap<RequestFilter, string>();
-  return (filter) => {
-    const text = texts.get(filter) ?? textOf(filter);
-    texts.set(filter, text);
-    return text;
-  };
-}
-
-export const textOf = cached((filter) => JSON.stringify(filter));
-
-/** Returns what a filter allows, without the numbers of its rules, which change when other rules are removed. */
-export const contentOf = cached(({ kind, layers }) =>
-  JSON.stringify([kind, layers.map((layer) => layer.map(({ match }) => match))]),
-);
 
 /** Hands out numbers in turn, because an idle connection may still have a number that is no longer in use. */
 export class SetNumbers {

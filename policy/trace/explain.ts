@@ -1,10 +1,10 @@
 import type { CompiledItem, CompiledPolicy, CompiledRule } from '../resolve/compile.ts';
-import type { Decision } from '../resolve/decide.ts';
 import { PEER_ANY, PEER_DNS, entryCovers } from '../resolve/entry.ts';
 import { type PolicyContext, classOf, isOtherMachine } from '../resolve/isolation.ts';
 import { SubjectPolicy } from '../resolve/resolve.ts';
+import { requestReason } from './request-trace.ts';
 import { formatLabels } from './trace-peers.ts';
-import type { NetworkVerdict, Probe, SideTrace, TraceQuery, TraceResult } from './query.ts';
+import type { NetworkVerdict, Probe, SideDecision, SideTrace, TraceQuery, TraceResult } from './query.ts';
 
 export interface Outcome {
   verdict: TraceResult['verdict'];
@@ -26,7 +26,7 @@ export function reasonFor({ verdict, probes, sides }: Outcome): string {
   return [...new Set(parts)].join('; ');
 }
 
-function reasonOf(side: SideTrace, decision: Decision): string {
+function reasonOf(side: SideTrace, decision: SideDecision): string {
   if (side.deniedAsInternal) {
     const party = side.direction === 'egress' ? 'source' : 'destination';
     return `all networks of the ${party} are internal: no traffic from or to the world`;
@@ -34,6 +34,9 @@ function reasonOf(side: SideTrace, decision: Decision): string {
   if (side.resolution === undefined) return 'no policy on this side';
   if (decision.redirected) return 'the agent forwards DNS queries for the names that rules allow';
   const audited = side.audited ? '; allowed because PolicyAuditMode is on' : '';
+  const { requests } = decision;
+  if (requests?.asked !== undefined)
+    return requestReason(requests) + (requests.asked.isAllowed ? '' : audited);
   if (decision.match === 'none') {
     const subject = isEnforced(side) ? 'no rule allows' : 'the default isolation does not allow';
     const hint = isEnforced(side) ? defaultDenyHint(side) : publishedPortHint(side);
@@ -42,9 +45,10 @@ function reasonOf(side: SideTrace, decision: Decision): string {
   if (decision.verdict === 'deny') {
     return `rule ${decision.rule} denies it (Policy denied by denylist)${audited}`;
   }
-  if (decision.published) return 'the default isolation allows published ports';
+  const checked = requests === undefined ? '' : `, and ${requestReason(requests)}`;
+  if (decision.published) return `the default isolation allows published ports${checked}`;
   const allower = decision.rule === 0 ? 'the default isolation' : `rule ${decision.rule}`;
-  return `${allower} allows it (${decision.match})`;
+  return `${allower} allows it (${decision.match})${checked}`;
 }
 
 function defaultDenyHint({ defaultDeny }: SideTrace): string {

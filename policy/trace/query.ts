@@ -1,4 +1,6 @@
 /** The question and the result of a trace. */
+import type { RequestFilter, RequestKind } from '../requests/filter.ts';
+import type { Request, RequestVerdict } from '../requests/request.ts';
 import type { Decision } from '../resolve/decide.ts';
 import type { Direction, Verdict } from '../resolve/entry.ts';
 import type { Peer } from '../resolve/isolation.ts';
@@ -20,6 +22,8 @@ export interface TraceQuery {
   destination: readonly string[];
   /** All of these ports must be allowed. Empty: all ports of all protocols must be allowed. */
   dports: readonly TracePort[];
+  /** A request on these ports, which must be TCP ports then. */
+  request?: Request;
   /** Network of the destination address. Default: a network that both sides are on, if there is one. */
   destinationNetwork?: string;
   /** Whether all networks of the source are `--internal`. */
@@ -47,11 +51,26 @@ export interface TraceMatch {
   verdict: Verdict;
 }
 
+/** A clause of the rules on requests. A request passes a side if a clause of each of its layers matches. */
+export interface RequestRule {
+  direction: Direction;
+  port: number;
+  kind: RequestKind;
+  /** Counted from 0. */
+  layer: number;
+  rule: number;
+  /** The clause as JSON. */
+  match: string;
+}
+
 export interface TraceResult {
+  /** "redirected": the agent's DNS proxy or the proxy for requests decides on what is sent. */
   verdict: 'allowed' | 'denied' | 'audited' | 'redirected';
   ingress: SideVerdict;
   egress: SideVerdict;
   matched: TraceMatch[];
+  /** The rules on requests that apply, if there are any. */
+  requestRules?: RequestRule[];
   reason: string;
   /** The verdict for each address of the destination, if it is on several networks. */
   networks?: NetworkVerdict[];
@@ -65,6 +84,18 @@ export interface NetworkVerdict {
   reason: string;
 }
 
+export interface RequestDecision {
+  filter: RequestFilter;
+  /** The request of the query, with its verdict. */
+  asked?: RequestVerdict & { request: Request };
+}
+
+/** With a request that rules on requests decide on, `verdict` and `rule` are theirs. */
+export interface SideDecision extends Decision {
+  /** Set if the connection is allowed, and has rules on requests. */
+  requests?: RequestDecision;
+}
+
 /** The evaluation of egress policy (subject: the source) or ingress policy (subject: the destination). */
 export interface SideTrace {
   direction: Direction;
@@ -75,7 +106,7 @@ export interface SideTrace {
   /** The labels and network options that turn on default deny. */
   defaultDeny: string[];
   /** One decision for each port of the query. */
-  decisions: Decision[];
+  decisions: SideDecision[];
   verdict: SideVerdict;
   /** Whether the source is on the network of the destination address. */
   sameNetwork: boolean;

@@ -1,4 +1,5 @@
 import { RESERVED, isEndpointIdentity } from '../../identity/index.ts';
+import type { Request } from '../requests/request.ts';
 import type { CompiledPolicy } from '../resolve/compile.ts';
 import { type Decision, decide } from '../resolve/decide.ts';
 import type { Direction } from '../resolve/entry.ts';
@@ -12,10 +13,12 @@ import {
 import { LabelIndex } from '../resolve/label-index.ts';
 import { resolve } from '../resolve/resolve.ts';
 import { defaultDenyOf } from './default-deny.ts';
+import { decideRequests, portsOf, requestRulesOf } from './request-trace.ts';
 import { type TracePeers, tracePeersOf } from './trace-peers.ts';
 import { type Outcome, explain, reasonFor } from './explain.ts';
 import type {
   Probe,
+  SideDecision,
   SideTrace,
   SideVerdict,
   TraceMatch,
@@ -32,7 +35,7 @@ const PROTOCOLS = { TCP: [6], UDP: [17], SCTP: [132], ICMP: [1], ICMPv6: [58], A
  */
 export function trace(policy: CompiledPolicy, query: TraceQuery, context: PolicyContext): TraceResult {
   const peers = tracePeersOf(policy, query, context);
-  const probes = query.dports.map(probeOf);
+  const probes = portsOf(query).map(probeOf);
   if (probes.length === 0) probes.push({ text: 'any port', port: 0, protocols: [0] });
   const at = (sameNetwork: boolean): Outcome => {
     const sides = evaluate(policy, peers, { probes, query, sameNetwork });
@@ -45,11 +48,13 @@ export function trace(policy: CompiledPolicy, query: TraceQuery, context: Policy
     const outcome = at(isShared);
     return { network, verdict: outcome.verdict, reason: reasonFor(outcome) };
   });
+  const requestRules = result.sides.flatMap((side) => requestRulesOf(side, probes));
   return {
     verdict: result.verdict,
     ingress: ingress.verdict,
     egress: egress.verdict,
     matched: result.sides.flatMap((side) => matchesOf(policy, side)),
+    ...(requestRules.length > 0 && { requestRules }),
     reason: reasonFor(result),
     ...(networkVerdicts.length > 1 && { networks: networkVerdicts }),
     lines: explain(policy, result, { query, context: peers.context, networkVerdicts }),
@@ -70,9 +75,11 @@ function verdictOf(...sides: SideTrace[]): TraceResult['verdict'] {
   const verdicts = sides.map(({ verdict }) => verdict);
   if (verdicts.includes('denied')) return 'denied';
   if (verdicts.includes('audited')) return 'audited';
-  return sides.some(({ decisions }) => decisions.some(({ redirected }) => redirected))
-    ? 'redirected'
-    : 'allowed';
+  return sides.some(({ decisions }) => decisions.some(isRedirected)) ? 'redirected' : 'allowed';
+}
+
+function isRedirected({ redirected, requests }: SideDecision): boolean {
+  return redirected === true || (requests !== undefined && requests.asked === undefined);
 }
 
 function probeOf({ port, protocol }: TracePort): Probe {
@@ -98,7 +105,7 @@ function evaluate(policy: CompiledPolicy, peers: TracePeers, evaluation: Evaluat
   }
   for (const probe of probes) {
     const each = probe.protocols.map((protocol) =>
-      [egress, ingress].map((side) => decideProbe(side, probe, protocol)),
+      [egress, ingress].map((side) => decideProbe(side, probe, protocol, query.request)),
     );
     // Protocol ANY is allowed if one protocol is allowed on both sides.
     const best = each.find((pair) => pair.every((decision) => decision.verdict === 'allow')) ?? each[0] ?? [];
@@ -144,13 +151,24 @@ function decideProbe(
   { direction, peer, sameNetwork, resolution, published }: SideTrace,
   probe: Probe,
   protocol: number,
-): Decision {
+  request: Request | undefined,
+): SideDecision {
   if (resolution === undefined) return NO_POLICY;
   const { port } = probe;
-  return decide(resolution.entries, {
-    ...{ direction, peer, sameNetwork, protocol, port },
+  const query = {
+    direction,
+    peer,
+    sameNetwork,
+    protocol,
+    port,
     published: published.has(`${protocol} ${port}`),
-  });
+  };
+  const decision = decide(resolution.entries, query);
+  if (decision.verdict === 'deny' || decision.redirected) return decision;
+  const requests = decideRequests(resolution.requests, query, request);
+  if (requests === undefined) return decision;
+  const { isAllowed = true, rule = decision.rule } = requests.asked ?? {};
+  return { ...decision, requests, rule, verdict: isAllowed ? 'allow' : 'deny' };
 }
 
 function sideVerdictOf({
@@ -164,13 +182,15 @@ function sideVerdictOf({
   if (decisions.some((decision) => decision.verdict === 'deny')) return audited ? 'audited' : 'denied';
   if (resolution === undefined) return 'none';
   const enforced = direction === 'ingress' ? resolution.ingressEnforced : resolution.egressEnforced;
-  return enforced || decisions.some((decision) => decision.rule > 0) ? 'allowed' : 'none';
+  return enforced || decisions.some(({ rule, requests }) => rule > 0 || requests !== undefined)
+    ? 'allowed'
+    : 'none';
 }
 
 function matchesOf(policy: CompiledPolicy, { direction, decisions }: SideTrace): TraceMatch[] {
   const matches = new Map<number, TraceMatch>();
-  for (const { rule, verdict, match } of decisions) {
-    if (match === 'none') continue;
+  for (const { rule, verdict, match, requests } of decisions) {
+    if (match === 'none' || (rule === 0 && requests?.asked !== undefined)) continue;
     matches.set(rule, { direction, rule, labels: policy.rules[rule - 1]?.rule.labels ?? [], verdict });
   }
   return [...matches.values()];

@@ -1,19 +1,15 @@
 import { type Family, familyOf, parseCidr, prefixAround } from '../../base/index.ts';
-import { CidrIdentities, type CidrIdentity, RESERVED, isEndpointIdentity } from '../../identity/index.ts';
-import { type CompiledPolicy, compile, withCidrs } from '../resolve/compile.ts';
+import { CidrIdentities, type CidrIdentity, RESERVED } from '../../identity/index.ts';
+import { compile, withCidrs } from '../resolve/compile.ts';
 import { decide } from '../resolve/decide.ts';
-import { type Direction, PEER_ANY, type PolicyEntry, type PortSet } from '../resolve/entry.ts';
-import {
-  type Peer,
-  type PolicyContext,
-  classOf,
-  isOtherMachine,
-  openGroupsOf,
-} from '../resolve/isolation.ts';
+import type { Direction } from '../resolve/entry.ts';
+import { type Peer, type PolicyContext, isOtherMachine } from '../resolve/isolation.ts';
 import { NameSelectors } from '../resolve/name-selectors.ts';
-import { resolver } from '../resolve/resolve.ts';
 import type { Rule } from '../rule.ts';
+import { EntryIndex, type Flow, isAllowed, type SideEntries } from './entry-index.ts';
 import { NamedPeers } from './named-peers.ts';
+import { isAdjacent, type Port, type PortRange, splitPorts } from './port-ranges.ts';
+import { compareRequestPorts, compareRequests, type RequestDifference } from './request-change.ts';
 
 /** A port range for which two policies have different verdicts on new connections between two peers. */
 export interface VerdictChange {
@@ -30,9 +26,14 @@ export interface VerdictChange {
   ruleLabels: string[];
 }
 
+/** TCP ports on which the rules on requests between two peers differ. */
+export interface RequestChange extends PortRange, RequestDifference {
+  source: Peer;
+  destination: Peer;
+}
+
 /** Represents all protocols without entries of their own. */
 const OTHER_PROTOCOL = 255;
-const LAST_PORT = 65_535;
 
 /**
  * Compares the verdicts of two policies for endpoints, reserved identities, and the CIDRs and DNS names in either policy. Does not
@@ -80,6 +81,23 @@ export class PolicyComparison {
     }
   }
 
+  /** Yields the changes of rules on requests, as `changes` does. */
+  *requestChanges(): Generator<RequestChange[], void> {
+    const hasRules = (peer: Peer, direction: Direction): boolean =>
+      [this.#before, this.#after].some((index) => index.hasRequestRules(peer, direction));
+    const servers = this.#peers.filter((peer) => hasRules(peer, 'ingress'));
+    for (const source of this.#peers.filter(({ named }) => named === undefined)) {
+      const destinations = hasRules(source, 'egress') ? this.#peers : servers;
+      if (destinations.length > 0) yield destinations.flatMap((each) => this.#compareRequests(source, each));
+    }
+  }
+
+  /** Returns how the rules on requests change for a connection that the new policy allows. */
+  requestChangeOf({ source, destination, ...flow }: LiveConnection): RequestDifference | undefined {
+    const [from, to] = [this.#peerOf(source), this.#peerOf(destination)];
+    return compareRequests(this.#before.sidesOf(from, to), this.#after.sidesOf(from, to), flow);
+  }
+
   /** Returns whether each policy allows a connection. */
   compareConnection({ source, destination, ...flow }: LiveConnection): { before: boolean; after: boolean } {
     const [from, to] = [this.#peerOf(source), this.#peerOf(destination)];
@@ -106,12 +124,31 @@ export class PolicyComparison {
     const before = this.#before.sidesOf(source, destination);
     const after = this.#after.sidesOf(source, destination);
     if (!before.some(({ keys }) => keys.some((key) => this.#changedKeys.has(key)))) return [];
-    // for a source without rules for a name, its addresses are part of the world
-    const entries = [...before, ...after].flatMap((side) => side.entries);
-    if (destination.named !== undefined && entries.every(({ peer }) => peer !== destination.id)) return [];
-    const published = isOtherMachine(source.id) ? (this.#published.get(destination.id) ?? []) : [];
+    if (isPartOfWorld(destination, [...before, ...after])) return [];
+    const published = this.#publishedFor(source, destination);
     return comparePorts(before, after, published).map((change) => ({ source, destination, ...change }));
   }
+
+  #compareRequests(source: Peer, destination: Peer): RequestChange[] {
+    const before = this.#before.sidesOf(source, destination);
+    const after = this.#after.sidesOf(source, destination);
+    if (isPartOfWorld(destination, [...before, ...after])) return [];
+    const published = this.#publishedFor(source, destination);
+    return compareRequestPorts(before, after, published).map((change) => ({
+      source,
+      destination,
+      ...change,
+    }));
+  }
+
+  #publishedFor(source: Peer, destination: Peer): readonly Port[] {
+    return isOtherMachine(source.id) ? (this.#published.get(destination.id) ?? []) : [];
+  }
+}
+
+/** For a source without rules for a name, its addresses are part of the world. */
+function isPartOfWorld({ id, named }: Peer, sides: readonly SideEntries[]): boolean {
+  return named !== undefined && sides.every(({ entries }) => entries.every(({ peer }) => peer !== id));
 }
 
 /** The endpoints, networks and published ports for which policies are compared. */
@@ -123,12 +160,6 @@ export interface ComparedHost {
   published?: ReadonlyMap<number, readonly Port[]>;
   /** The DNS names that have resolved to each external address. */
   resolved?: ReadonlyMap<string, readonly string[]>;
-}
-
-interface Port {
-  /** IANA number. */
-  protocol: number;
-  port: number;
 }
 
 /**
@@ -174,93 +205,6 @@ class CidrLookup {
   }
 }
 
-function hasPolicy({ id }: Peer): boolean {
-  return id === RESERVED.init || isEndpointIdentity(id);
-}
-
-/** The policy entries of all endpoints under one policy, by "<subject> <direction> <peer>". */
-class EntryIndex {
-  readonly #entries = new Map<string, PolicyEntry[]>();
-  readonly #policy: CompiledPolicy;
-  readonly #context: PolicyContext;
-  /** Caches the network groups of each identity. */
-  readonly #groupsById = new Map<number, number[]>();
-
-  constructor(policy: CompiledPolicy, peers: readonly Peer[], context: PolicyContext) {
-    this.#policy = policy;
-    this.#context = context;
-    const resolveOne = resolver(policy, peers, context);
-    for (const subject of peers.filter(hasPolicy)) {
-      for (const entry of resolveOne(subject).entries) {
-        const key = `${subject.id} ${entry.direction} ${entry.peer}`;
-        const list = this.#entries.get(key);
-        if (list === undefined) this.#entries.set(key, [entry]);
-        else list.push(entry);
-      }
-    }
-  }
-
-  /** Returns the keys whose entries differ in ports or verdicts. The rule numbers are ignored. */
-  difference(other: EntryIndex): Set<string> {
-    const keys = [...new Set([...this.#entries.keys(), ...other.#entries.keys()])];
-    return new Set(keys.filter((key) => this.#fingerprint(key) !== other.#fingerprint(key)));
-  }
-
-  #fingerprint(key: string): string {
-    const entries = this.#entries.get(key) ?? [];
-    const texts = entries.map(
-      (entry) => `${entry.protocol} ${entry.port} ${entry.portBits} ${entry.verdict} ${entry.only ?? ''}`,
-    );
-    return texts.toSorted().join();
-  }
-
-  /** Returns the egress entries of the source and the ingress entries of the destination. */
-  sidesOf(source: Peer, destination: Peer): SideEntries[] {
-    return [this.#sideOf('egress', source, destination), this.#sideOf('ingress', destination, source)];
-  }
-
-  #sideOf(direction: Direction, subject: Peer, peer: Peer): SideEntries {
-    const sameNetwork = this.#shareNetwork(subject, peer);
-    const peerIds = [...new Set([peer.id, classOf(peer, sameNetwork), PEER_ANY])];
-    const keys = peerIds.map((id) => `${subject.id} ${direction} ${id}`);
-    const entries = keys.flatMap((key) => this.#entries.get(key) ?? []);
-    return { direction, subject, peer, sameNetwork, keys, entries, rules: this.#policy.rules };
-  }
-
-  /** Whether two identities have a network group in common, closed networks excluded. */
-  #shareNetwork(subject: Peer, peer: Peer): boolean {
-    const peerGroups = this.#groupsOf(peer);
-    return this.#groupsOf(subject).some((group) => peerGroups.includes(group));
-  }
-
-  #groupsOf(peer: Peer): number[] {
-    let groups = this.#groupsById.get(peer.id);
-    if (groups === undefined) this.#groupsById.set(peer.id, (groups = openGroupsOf(peer, this.#context)));
-    return groups;
-  }
-}
-
-/** The policy entries that apply to one direction between two peers. */
-interface SideEntries {
-  direction: Direction;
-  subject: Peer;
-  peer: Peer;
-  sameNetwork: boolean;
-  /** Keys of the entries in the index. */
-  keys: string[];
-  entries: PolicyEntry[];
-  rules: CompiledPolicy['rules'];
-}
-
-type Flow = Pick<LiveConnection, 'protocol' | 'port' | 'published'>;
-
-function isAllowed(sides: SideEntries[], flow: Flow): boolean {
-  return sides.every(({ direction, subject, peer, sameNetwork, entries }) => {
-    if (!hasPolicy(subject)) return true;
-    return decide(entries, { direction, peer, sameNetwork, ...flow }).verdict === 'allow';
-  });
-}
-
 function ruleLabelsOf(sides: SideEntries[], flow: Flow): string[] {
   const labels = sides.flatMap(({ direction, peer, sameNetwork, entries, rules }) => {
     const { rule } = decide(entries, { direction, peer, sameNetwork, ...flow });
@@ -290,36 +234,4 @@ function comparePorts(before: SideEntries[], after: SideEntries[], published: re
     } else changes.push({ ...range, after: verdict, ruleLabels });
   }
   return changes;
-}
-
-function isAdjacent(previous: PortRange, next: PortRange): boolean {
-  return previous.protocol === next.protocol && previous.last === next.first - 1;
-}
-
-interface PortRange {
-  protocol: number;
-  except: number[];
-  first: number;
-  last: number;
-}
-
-/** Splits all ports of all protocols into ranges in which every entry matches either all ports or none. */
-function splitPorts(entries: readonly PortSet[]): PortRange[] {
-  const startsByProtocol = new Map<number, Set<number>>();
-  for (const { protocol, port, portBits } of entries) {
-    const starts = startsByProtocol.get(protocol) ?? new Set([0]);
-    startsByProtocol.set(protocol, starts.add(port).add(port + 2 ** (16 - portBits)));
-  }
-  const withEntries = [...startsByProtocol.keys()].filter((protocol) => protocol !== 0);
-  startsByProtocol.set(0, new Set([0]));
-  return [...startsByProtocol].flatMap(([protocol, starts]) => {
-    const except = protocol === 0 ? withEntries : [];
-    const sorted = [...starts].filter((start) => start <= LAST_PORT).toSorted((a, b) => a - b);
-    return sorted.map((first, at) => ({
-      protocol,
-      except,
-      first,
-      last: (sorted[at + 1] ?? LAST_PORT + 1) - 1,
-    }));
-  });
 }

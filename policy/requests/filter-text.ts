@@ -1,0 +1,19 @@
+/** Texts by which filters are compared. */
+import type { RequestFilter } from './filter.ts';
+
+/** Returns a function that computes a text once for each filter. */
+function cached(compute: (filter: RequestFilter) => string): (filter: RequestFilter) => string {
+  const texts = new WeakMap<RequestFilter, string>();
+  return (filter) => {
+    const text = texts.get(filter) ?? compute(filter);
+    texts.set(filter, text);
+    return text;
+  };
+}
+
+export const filterText = cached((filter) => JSON.stringify(filter));
+
+/** Returns what a filter allows, without the numbers of its rules, which change when other rules are removed. */
+export const filterContent = cached(({ kind, layers }) =>
+  JSON.stringify([kind, layers.map((layer) => layer.map(({ match }) => match))]),
+);
