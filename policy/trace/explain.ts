@@ -45,6 +45,11 @@ function reasonOf(side: SideTrace, decision: SideDecision): string {
   if (decision.verdict === 'deny') {
     return `rule ${decision.rule} denies it (Policy denied by denylist)${audited}`;
   }
+  return allowReason(decision);
+}
+
+function allowReason(decision: SideDecision): string {
+  const { requests } = decision;
   const checked = requests === undefined ? '' : `, and ${requestReason(requests)}`;
   if (decision.published) return `the default isolation allows published ports${checked}`;
   const allower = decision.rule === 0 ? 'the default isolation' : `rule ${decision.rule}`;
