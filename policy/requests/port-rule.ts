@@ -23,7 +23,8 @@ export function unionOf(allowing: readonly Clause<PortRule>[]): RequestFilter {
 
 /** Returns the filter that lets pass what all filters allow; undefined for none. No request is of two kinds. */
 export function intersectionOf(filters: readonly RequestFilter[]): RequestFilter | undefined {
-  const [first] = filters;
+  // Server names restrict only TLS, so a filter of that kind cannot deny everything.
+  const first = filters.find(({ kind }) => kind !== 'tls') ?? filters[0];
   if (first === undefined) return undefined;
   if (filters.some(({ kind }) => kind !== first.kind)) return { kind: first.kind, layers: [[]] };
   return { kind: first.kind, layers: filters.flatMap(({ layers }): unknown[] => layers) } as RequestFilter;

@@ -84,7 +84,7 @@ function expectedFilter(rules: Rule[], packet: ModelPacket, context: ModelContex
     const clauses = found.flatMap((one) => (one.kind === kind ? one.clauses : []));
     return kind === undefined ? [] : { kind, clauses };
   });
-  const kind = layers[0]?.kind;
+  const kind = (layers.find((layer) => layer.kind !== 'tls') ?? layers[0])?.kind;
   if (kind === undefined) return undefined;
   const isMixed = layers.some((layer) => layer.kind !== kind);
   return { kind, layers: isMixed ? [[]] : layers.map(({ clauses }) => clauses) };
@@ -179,6 +179,16 @@ test('a port rule with rules on requests allows no UDP, which would go around th
   const { entries } = resolved([{ toPorts: get('/a') }]);
   assert.equal(decide(entries, QUERY).verdict, 'allow');
   assert.equal(decide(entries, { ...QUERY, protocol: 17 }).verdict, 'deny');
+});
+
+test('layers with server names and HTTP rules on one port deny HTTP too', () => {
+  const names = { ports: [{ port: '80', protocol: 'TCP' as const }], serverNames: ['example.com'] };
+  const policy = compile([
+    { endpointSelector: {}, ingress: [{ toPorts: [names] }] },
+    { endpointSelector: {}, ingress: [{ toPorts: get('/a') }], layer: 'labels' },
+  ]);
+  const { requests } = resolve(policy, WEB, [CLIENT], contextOf({ mode: 'default' }));
+  assert.deepEqual(decideFilter(requests, QUERY), { kind: 'http', layers: [[]] });
 });
 
 test('a subject without rules on requests has no request entries', () => {

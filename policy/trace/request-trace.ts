@@ -23,7 +23,7 @@ export function portsOf({ dports, request }: TraceQuery): readonly TracePort[] {
   throw new UserError('TRACE_INVALID', 'trace: a request needs a TCP port', { hint: 'write --dport 80/tcp' });
 }
 
-/** Returns the filter of a connection with its verdict on the request; undefined if it has no filter. */
+/** Returns the filter of a connection with its verdict on the request; undefined if no filter applies. */
 export function decideRequests(
   entries: readonly RequestEntry[],
   query: Query,
@@ -31,6 +31,8 @@ export function decideRequests(
 ): RequestDecision | undefined {
   const filter = decideFilter(entries, query);
   if (filter === undefined) return undefined;
+  // Server names restrict only TLS.
+  if (filter.kind === 'tls' && request !== undefined && request.kind !== 'tls') return undefined;
   return request === undefined
     ? { filter }
     : { filter, asked: { request, ...decideRequest(filter, request) } };
