@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import test, { type TestContext } from 'node:test';
+import * as fc from 'fast-check';
 import { silentLog, Supervisor } from '../../base/index.ts';
 import { EMPTY_CONFIG } from '../../bpf/index.ts';
 import { CidrIdentities } from '../../identity/index.ts';
@@ -195,4 +196,31 @@ test('two sets are paired only if one connection can have both', (t) => {
   const ruleOf = (set: number): number => requests.sets.get(set)?.layers[0]?.[0]?.rule ?? 0;
   const pairs = requests.pairs().map(({ egress, ingress }) => `${ruleOf(egress)} ${ruleOf(ingress)}`);
   assert.deepEqual(pairs.toSorted(), ['0 1', '2 0', '2 1', '3 0', '4 0']);
+});
+
+test('after any series of policies, each peer has the rules of a fresh start, and old entries are gone', (t) => {
+  const client = fc.constantFrom<Name | undefined>('a', 'b', undefined);
+  const rule = fc
+    .tuple(client, fc.constantFrom('/1', '/2', undefined))
+    .map(([name, path]) => from(name, http(path)));
+  fc.assert(
+    fc.property(fc.array(fc.array(rule, { maxLength: 3 }), { maxLength: 5 }), (policies) => {
+      const grown = start(t, []);
+      const allowed = ({ requests, setOf }: typeof grown): unknown =>
+        (['a', 'b', 'web'] as const).map((name) =>
+          requests.sets
+            .get(setOf(name))
+            ?.layers.flat()
+            .map(({ match }) => match),
+        );
+      for (const rules of policies) {
+        grown.enforcement.apply(rules);
+        assert.deepEqual(allowed(grown), allowed(start(t, rules)));
+        assert.ok(grown.released().every((set) => !grown.requests.sets.has(set)));
+        const generations = new Set([...grown.fake.maps.request.entries()].map(([key]) => key.generation));
+        assert.ok(generations.size <= 2);
+      }
+    }),
+    { numRuns: 60 },
+  );
 });
