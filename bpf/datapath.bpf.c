@@ -8,7 +8,7 @@
 #include "lib/container.h"
 #include "lib/dns/docker-dns.h"
 #include "lib/connection/fast.h"
-#include "lib/l7/sets.h"
+#include "lib/l7/listener.h"
 #include "lib/service/loopback.h"
 #include "lib/gateway/tcp-reset.h"
 #include "lib/uplink.h"
@@ -110,7 +110,37 @@ int to_container(struct __sk_buff *skb)
 	struct context *context = context_begin(skb, DIRECTION_INGRESS);
 	int reason = context ? host_frame(skb, context) : DROP_NO_CONFIGURATION;
 
-	return reason ? drop(skb, context ? context->direction : DIRECTION_INGRESS, reason) : TC_ACT_OK;
+	if (reason || !context)
+		return drop(skb, context ? context->direction : DIRECTION_INGRESS, reason);
+	return context->to_proxy ? deliver_proxy(skb, context) : TC_ACT_OK;
+}
+
+/* Ingress of the device to the proxy for requests. */
+SEC("tc")
+int from_l7(struct __sk_buff *skb)
+{
+	int action = fast_forward(skb), reason;
+	struct context *context;
+
+	if (action != FAST_MISS)
+		return action;
+	context = context_begin(skb, DIRECTION_EGRESS);
+	/* other packets are from the network stack of that namespace */
+	if (!context || parse(skb) || context->packet.protocol != IPPROTO_TCP)
+		return TC_ACT_SHOT;
+	reason = proxy_send(skb, context);
+	if (!reason)
+		return context->action;
+	drop(skb, context->direction, reason);
+	icmp_error_reply(skb, reason);
+	return context->action ? context->action : TC_ACT_SHOT;
+}
+
+/* Ingress of its peer, in the proxy's namespace. */
+SEC("tc")
+int to_l7(struct __sk_buff *skb)
+{
+	return listener_receive(skb);
 }
 
 /* Ingress of a network card or of a bridge of the host. */

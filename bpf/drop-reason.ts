@@ -43,6 +43,7 @@ const TEXT: Record<keyof typeof codes, string> = {
   DROP_FOREIGN_SENDER: 'Source address does not belong to the sending host',
   DROP_NO_DNS_PROXY: 'DNS rules need the agent',
   DROP_DNS_NAME: 'DNS query denied',
+  DROP_NO_REQUEST_PROXY: 'Rules on requests need the proxy',
 };
 
 const BY_CODE = new Map(

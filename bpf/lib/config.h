@@ -21,6 +21,8 @@ struct config {
 	__u32 flags;   /* enum config_flag */
 	__u32 overlay; /* ifindex of the VXLAN device, 0 = none */
 	__u64 netns;   /* cookie of the host's network namespace, 0 = not known */
+	__u32 proxy;   /* ifindex of the device to the proxy for requests, 0 = none */
+	__u32 unused;
 };
 
 struct {

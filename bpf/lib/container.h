@@ -131,6 +131,11 @@ static __always_inline int container_decide(struct context *context, const struc
 	if (!is_forwardable(&packet->destination))
 		return DROP_UNKNOWN_L3_TARGET;
 	endpoint = side_resolve(&packet->destination, destination);
+	/* the proxy uses the addresses that the server is to see, so there is nothing to translate */
+	if (!endpoint && leg_is_upstream(context))
+		return context->from_proxy && (destination->ipcache_flags & IPCACHE_UNROUTABLE)
+			       ? DROP_STALE_OR_UNROUTABLE
+			       : flow_verdict(false);
 	/* only the host can have the gateway's address, or an IPv6 client that is translated to it */
 	if (is_gateway(device, &packet->destination) && !endpoint && destination->identity != IDENTITY_HOST) {
 		if (!nat_find(&packet->tuple))
@@ -178,7 +183,7 @@ static __always_inline int container_send(struct __sk_buff *skb, struct context 
 	const struct addr outside = context->packet.destination;
 	const __be16 outside_port = context->packet.tuple.destination_port;
 	const struct side *destination = &context->destination;
-	int reason = container_admit(skb->ifindex);
+	int reason = container_admit(source_device(context));
 
 	if (reason)
 		return reason;
@@ -195,6 +200,20 @@ static __always_inline int container_send(struct __sk_buff *skb, struct context 
 	if (destination->end.ifindex)
 		return deliver_local(skb, context);
 	return context->link ? deliver_link(skb, context) : deliver_host(context);
+}
+
+/* Sends a packet of the proxy for requests, as the container for which it stands would. Returns 0 or a drop reason. */
+static __always_inline int proxy_send(struct __sk_buff *skb, struct context *context)
+{
+	const struct endpoint *owner = side_resolve(&context->packet.source, &context->source);
+
+	if (!owner)
+		owner = bpf_map_lookup_elem(&weir_endpoint, &context->packet.destination);
+	if (!owner)
+		return DROP_STALE_OR_UNROUTABLE;
+	context->from_proxy = true;
+	context->owner = owner->ifindex;
+	return container_send(skb, context);
 }
 
 static __always_inline int container_frame(struct __sk_buff *skb, struct context *context)

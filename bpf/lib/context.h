@@ -10,6 +10,7 @@
 #pragma once
 #include "config.h"
 #include "connection/conntrack.h"
+#include "l7/sets.h"
 #include "policy/ipcache.h"
 #include "policy/policy.h"
 
@@ -92,18 +93,24 @@ struct context {
 	 * verifier of Linux 6.1 may treat a variable that is kept across a call as a constant and skip a branch.
 	 */
 	__u8 hairpin;
-	__u8 host_masqueraded;	 /* forwarded and masqueraded by the host */
-	__u8 on_link;		 /* from a container to another one on the same network, not through a published port */
-	__u8 is_virtual;	 /* the frontend is a service's own address, not one of the host */
-	__u8 stamped;		 /* the packet has extended the timeout of its connection */
-	__u8 answered;		 /* struct ct_entry */
-	__u8 is_open;		 /* there is an entry of the same connection, with `place` */
-	__u8 place;		 /* struct ct_entry */
-	__u8 guessed;		 /* CT_GUESSED or 0 */
-	__u8 is_unproven;	 /* the entry's handshake is not complete; it has `expected` */
-	__u8 is_refused;	 /* a dropped SYN gets a reset */
-	__u8 to_ipv6;		 /* an IPv4 reply to an IPv6 client */
-	__u8 is_copy;		 /* of a broadcast or multicast: has no connection */
+	__u8 host_masqueraded; /* forwarded and masqueraded by the host */
+	__u8 on_link;	       /* from a container to another one on the same network, not through a published port */
+	__u8 is_virtual;       /* the frontend is a service's own address, not one of the host */
+	__u8 stamped;	       /* the packet has extended the timeout of its connection */
+	__u8 answered;	       /* struct ct_entry */
+	__u8 is_open;	       /* there is an entry of the same connection, with `place` */
+	__u8 place;	       /* struct ct_entry */
+	__u8 guessed;	       /* CT_GUESSED or 0 */
+	__u8 is_unproven;      /* the entry's handshake is not complete; it has `expected` */
+	__u8 is_refused;       /* a dropped SYN gets a reset */
+	__u8 to_ipv6;	       /* an IPv4 reply to an IPv6 client */
+	__u8 is_copy;	       /* of a broadcast or multicast: has no connection */
+	__u8 from_proxy;       /* sent by the proxy for requests */
+	__u8 to_proxy;
+	__u8 upstream; /* struct ct_key */
+	struct slot_key sets;
+	__u32 proxy;		 /* struct config */
+	__u32 owner;		 /* with from_proxy or to_proxy: device of a container of the connection */
 	__u16 backend;		 /* number of the service's backend, 0 = not balanced */
 	__u32 expected;		 /* struct ct_entry */
 	__u32 affinity;		 /* time for which the client keeps the backend, in ticks; 0 = none */
@@ -140,6 +147,7 @@ static __always_inline struct context *context_reset(enum policy_direction direc
 	context->epoch = *epoch;
 	context->trace_level = config->trace_level;
 	context->flags = config->flags;
+	context->proxy = config->proxy;
 	context->direction = direction;
 	return context;
 }
@@ -154,6 +162,18 @@ static __always_inline struct context *context_begin(struct __sk_buff *skb, enum
 	context->ifindex = skb->ifindex;
 	context->length = skb->len;
 	return context;
+}
+
+/* Returns the device of the container that has sent the packet, or for which the proxy has sent it. */
+static __always_inline __u32 source_device(const struct context *context)
+{
+	return context->from_proxy ? context->owner : context->ifindex;
+}
+
+/* Returns the device of the packet's destination, also if the proxy takes its place. */
+static __always_inline __u32 destination_device(const struct context *context)
+{
+	return context->to_proxy ? context->owner : context->destination.end.ifindex;
 }
 
 /* Returns the time in ns. The clock is read once for each packet. */

@@ -27,6 +27,19 @@ static __always_inline int deliver_local(struct __sk_buff *skb, struct context *
 	return 0;
 }
 
+/* Delivers a packet of the host's stack to the proxy for requests. Returns the tc action. */
+static __always_inline int deliver_proxy(struct __sk_buff *skb, const struct context *context)
+{
+	const struct ct_end *end = &context->destination.end;
+	struct ethhdr *eth = HEADER_AT(skb, 0, struct ethhdr);
+
+	if (!eth)
+		return TC_ACT_SHOT;
+	mac_copy(eth->h_dest, end->mac);
+	mac_copy(eth->h_source, end->gateway_mac);
+	return bpf_redirect(end->ifindex, 0);
+}
+
 static __always_inline int deliver_host(struct context *context)
 {
 	trace_forward(context, TRACE_TO_STACK);
@@ -214,7 +227,7 @@ static __always_inline int masquerade_choose(struct __sk_buff *skb, struct conte
 	if (!nat_confirm(skb, context) && (!nat_search(true, NAT_FREE) || !nat_confirm(skb, context)))
 		return DROP_NO_MASQUERADE_PORT;
 	if (rewrite->new_port != context->nat_port || !addr_equal(&rewrite->new_address, &context->nat_address))
-		nat_store(&packet->tuple, &rewrite->new_address, rewrite->new_port);
+		nat_store(context, &rewrite->new_address, rewrite->new_port);
 	return 0;
 }
 

@@ -50,4 +50,5 @@ enum drop_reason {
 	DROP_NO_DNS_PROXY = 221,
 	DROP_DNS_NAME = 222,
 	/* 223 is reported by the agent: observe/event.ts */
+	DROP_NO_REQUEST_PROXY = 224,
 };

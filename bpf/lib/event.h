@@ -125,7 +125,10 @@ __noinline int event_send(__u32 word)
 
 static __always_inline void trace_send(const struct context *context, enum observation_point point)
 {
-	if (context->trace_level >= TRACE_MAX || (context->trace_level == TRACE_MEDIUM && context->changed))
+	/* the client's leg stands for the connection */
+	const bool is_news = context->changed && !context->upstream;
+
+	if (context->trace_level >= TRACE_MAX || (context->trace_level == TRACE_MEDIUM && is_news))
 		event_send(EVENT_WORD(EVENT_TRACE, point, context->direction));
 }
 

@@ -34,6 +34,8 @@ export type ProgramName =
   | 'from_overlay'
   | 'to_overlay'
   | 'from_proxy'
+  | 'from_l7'
+  | 'to_l7'
   | 'from_docker_dns'
   | 'to_docker_dns'
   | UplinkProgram;

@@ -56,7 +56,7 @@ struct ct_key {
 	__u8 protocol;
 	__u8 initiator_high; /* ICMP only: the second end is the initiator; both ends may send echoes with one id */
 	__u8 message;	     /* ICMP: message type, 0 for echo */
-	__u8 unused;
+	__u8 upstream;	     /* the leg from the proxy for requests to the server */
 };
 
 /* An end that is an endpoint of this host, with what the fast path needs to deliver packets to it. */
@@ -96,6 +96,9 @@ struct ct_entry {
 	__u8 place;	   /* lowest bits of its place in weir_recent */
 	__u16 backend;	   /* number of the service's backend, 0 = not balanced */
 	__u32 link;	   /* device of an initiator with a link-local address, else 0 */
+	__u16 egress_set;  /* rules on requests, which the proxy enforces; 0 = none */
+	__u16 ingress_set;
+	__u32 unused;
 };
 
 /* A reset may follow data that was not acknowledged yet. */
@@ -181,14 +184,14 @@ static __always_inline bool ct_key_of(const struct tuple *tuple, struct ct_key *
 	key->protocol = tuple->protocol;
 	key->initiator_high = is_icmp(tuple->protocol) && high != tuple->is_reply;
 	key->message = tuple->message;
-	key->unused = 0;
+	key->upstream = false;
 	return high;
 }
 
 static __always_inline bool ct_key_equal(const struct ct_key *a, const struct ct_key *b)
 {
 	return a->low_port == b->low_port && a->high_port == b->high_port && a->protocol == b->protocol &&
-	       addr_equal(&a->low, &b->low) && addr_equal(&a->high, &b->high);
+	       a->upstream == b->upstream && addr_equal(&a->low, &b->low) && addr_equal(&a->high, &b->high);
 }
 
 /*

@@ -77,15 +77,17 @@ struct fast {
 	__u8 headers;	/* length of all headers */
 	__u8 tcp_flags; /* 0 for UDP */
 	bool reply;
+	bool upstream;
 };
 
 /* Returns whether the packet belongs to a connection for which the fast path is possible, and fills `fast`. */
-static __always_inline bool fast_find(struct fast *fast)
+static __always_inline bool fast_find(struct fast *fast, bool upstream)
 {
 	struct ct_entry *entry;
 	struct ct_key key;
 	bool high = ct_key_of(&fast->tuple, &key);
 
+	fast->upstream = key.upstream = upstream;
 	entry = bpf_map_lookup_elem(&weir_ct, &key);
 	if (!entry || !is_current(entry))
 		return false;
@@ -113,11 +115,26 @@ static __always_inline bool fast_changes(const struct fast *fast)
 	return entry->flags & CT_REPLIED ? !fast->reply && !entry->answered : fast->reply;
 }
 
-/* Whether a container of this host has sent the frame, to its gateway. */
+static __always_inline __u32 proxy_device(void)
+{
+	const struct config *config = config_get();
+
+	return config ? config->proxy : 0;
+}
+
+/* Finds the connection of a packet that a container of this host or the proxy has sent, on either leg. */
+static __always_inline bool fast_find_local(struct __sk_buff *skb, struct fast *fast)
+{
+	if (fast_find(fast, false) && fast->from->ifindex == skb->ifindex)
+		return true;
+	return fast->tcp_flags && proxy_device() && fast_find(fast, true) && fast->from->ifindex == skb->ifindex;
+}
+
+/* Whether the frame is from the end of the connection to its gateway. The proxy has one gateway for all slots. */
 static __always_inline bool fast_is_local(struct __sk_buff *skb, const struct ethhdr *eth, const struct ct_end *from)
 {
-	return from->ifindex == skb->ifindex && mac_equal(eth->h_source, from->mac) &&
-	       mac_equal(eth->h_dest, from->gateway_mac);
+	return mac_equal(eth->h_source, from->mac) &&
+	       (mac_equal(eth->h_dest, from->gateway_mac) || skb->ifindex == proxy_device());
 }
 
 /*
@@ -215,6 +232,7 @@ static __always_inline bool fast_advance(struct __sk_buff *skb, const struct fas
 	context->packet.tcp_flags = fast->tcp_flags;
 	context->entry = *entry;
 	context->reply = fast->reply;
+	context->upstream = fast->upstream;
 	transition_apply();
 	entry->flags |= context->entry.flags;
 	/* another CPU may have changed the entry meanwhile */
@@ -233,7 +251,7 @@ static __noinline int fast_forward(struct __sk_buff *skb)
 	struct ethhdr *eth;
 	struct fast fast;
 
-	if (!fast_parse(skb, &fast) || !fast_find(&fast))
+	if (!fast_parse(skb, &fast) || !fast_find_local(skb, &fast))
 		return FAST_MISS;
 	eth = HEADER_AT(skb, 0, struct ethhdr);
 	if (!eth || !fast_is_local(skb, eth, fast.from))
@@ -256,7 +274,7 @@ static __noinline int fast_receive(struct __sk_buff *skb, const struct addr *sen
 	struct ethhdr *eth;
 	struct fast fast;
 
-	if (!fast_parse(skb, &fast) || !fast_find(&fast))
+	if (!fast_parse(skb, &fast) || !fast_find(&fast, false))
 		return FAST_MISS;
 	eth = HEADER_AT(skb, 0, struct ethhdr);
 	if (!eth || fast_changes(&fast) || !fast.to->ifindex || !(fast.entry->path & CT_AWAY) ||

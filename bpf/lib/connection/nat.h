@@ -153,12 +153,13 @@ static __always_inline bool nat_is_lost(const struct tuple *tuple)
 }
 
 /* Stores the masquerade address and port in the connection entry. */
-static __always_inline void nat_store(const struct tuple *tuple, const struct addr *address, __be16 port)
+static __always_inline void nat_store(const struct context *context, const struct addr *address, __be16 port)
 {
 	struct ct_entry *entry;
 	struct ct_key key;
 
-	ct_key_of(tuple, &key);
+	ct_key_of(&context->packet.tuple, &key);
+	key.upstream = context->upstream;
 	entry = bpf_map_lookup_elem(&weir_ct, &key);
 	if (!entry)
 		return;

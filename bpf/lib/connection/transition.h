@@ -54,6 +54,7 @@ __noinline int transition_apply(void)
 	context->stamped = true;
 	if (ct_closes(entry, entry->flags, context)) {
 		ct_key_of(&context->packet.tuple, &context->key);
+		context->key.upstream = context->upstream;
 		entry->place = recent_add();
 	}
 	if (entry->acknowledged)

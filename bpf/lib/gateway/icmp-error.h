@@ -95,7 +95,7 @@ static __always_inline void icmp_error_send6(struct __sk_buff *skb, struct conte
 static __noinline int icmp_error_reply(struct __sk_buff *skb, __u32 reason)
 {
 	struct context *context = context_get();
-	__u32 ifindex = skb->ifindex;
+	__u32 ifindex = context ? source_device(context) : 0;
 	const struct device *device = bpf_map_lookup_elem(&weir_device, &ifindex);
 	__u8 type4 = ICMP_DEST_UNREACH, code4 = ICMP_NET_UNREACHABLE;
 	__u8 type6 = ICMP6_UNREACH, code6 = ICMP6_NO_ROUTE;

@@ -5,6 +5,7 @@
  */
 #pragma once
 #include "../connection/resume.h"
+#include "../l7/legs.h"
 
 /*
  * Updates location and time of a validated connection. The location is written first, because other CPUs read the
@@ -154,6 +155,21 @@ static __always_inline bool ct_prove(struct ct_entry *entry, const struct contex
 	return true;
 }
 
+/* Evaluates policy for the flow, and finds its rules on requests. Returns 0 or a drop reason. */
+static __always_inline int flow_permit(struct context *context)
+{
+	int reason;
+
+	if (context->from_proxy && !context->reply)
+		return DROP_NO_CONNECTION;
+	reason = context->guessed ? reverse_decide(context) : 0;
+	if (!reason)
+		reason = flow_decide();
+	if (!reason)
+		sets_find();
+	return reason;
+}
+
 /* Evaluates policy for the flow and, if it is allowed, writes the connection entry. Returns 0 or a drop reason. */
 __noinline int flow_admit(void)
 {
@@ -165,9 +181,9 @@ __noinline int flow_admit(void)
 	if (!context)
 		return DROP_NO_CONFIGURATION;
 	client_resolve(context);
-	reason = context->guessed ? reverse_decide(context) : 0;
+	reason = context->upstream ? 0 : flow_permit(context);
 	if (!reason)
-		reason = flow_decide();
+		reason = leg_place(context);
 	if (reason)
 		return reason;
 	entry = &context->entry;
@@ -188,6 +204,8 @@ __noinline int flow_admit(void)
 	entry->is_virtual = context->is_virtual;
 	entry->backend = context->backend;
 	entry->link = context->link;
+	entry->egress_set = context->sets.egress;
+	entry->ingress_set = context->sets.ingress;
 	entry->path = context->guessed;
 	entry->flags =
 		ct_flags_after(context->ct_flags & ~(CT_INITIATOR_HIGH | CT_AUDITED), &context->packet, context->reply);
@@ -346,6 +364,8 @@ static __always_inline int reversal_admit(struct ct_entry *entry, struct context
 	reason = flow_decide();
 	if (reason)
 		return reason;
+	if (sets_find())
+		return DROP_PORT_CLASH;
 	entry->path |= CT_REVERSING | CT_GUESSED;
 	entry->stamp = 0; /* the answer takes the slow path */
 	return 0;
@@ -373,6 +393,7 @@ __noinline int flow_verdict(__u32 is_reply)
 		return DROP_NO_CONFIGURATION;
 	packet = &context->packet;
 	high = context->high = ct_key_of(&packet->tuple, &context->key);
+	context->key.upstream = context->upstream = leg_is_upstream(context);
 	entry = bpf_map_lookup_elem(&weir_ct, &context->key);
 	if (entry) {
 		fresh = entry->stamp == ct_stamp();
@@ -419,6 +440,8 @@ __noinline int flow_verdict(__u32 is_reply)
 		context->nat_port = entry->nat_port;
 		context->nat_address = entry->nat_address;
 		context->answered = entry->answered;
+		context->sets.egress = entry->egress_set;
+		context->sets.ingress = entry->ingress_set;
 		if (entry->flags & CT_SERVICE) {
 			context->translated = true;
 			context->frontend = entry->frontend;
@@ -428,7 +451,7 @@ __noinline int flow_verdict(__u32 is_reply)
 			context->link = entry->link;
 		}
 		client_resolve(context);
-		if (ct_is_valid(entry, context)) {
+		if (ct_is_valid(entry, context) && !leg_place(context)) {
 			context->ct_state = packet->is_error ? CT_RELATED : context->reply ? CT_REPLY : CT_ESTABLISHED;
 			ct_advance(entry, context, fresh);
 			return 0;
@@ -445,7 +468,7 @@ __noinline int flow_verdict(__u32 is_reply)
 		return DROP_NO_CONNECTION;
 	} else if (context->host_masqueraded) {
 		return DROP_HOST_MASQUERADED;
-	} else if ((context->translated || !balance_restore()) && !is_reply) {
+	} else if (!context->upstream && (context->translated || !balance_restore()) && !is_reply) {
 		frontend_restore();
 		reason = entry ? 0 : direction_restore();
 		if (reason)

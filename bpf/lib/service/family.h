@@ -156,7 +156,7 @@ static __noinline int family_to_ipv4(struct __sk_buff *skb)
 		return DROP_NO_CONFIGURATION;
 	packet = &context->packet;
 	rewrite = &context->rewrite;
-	ifindex = context->destination.end.ifindex;
+	ifindex = destination_device(context);
 	device = bpf_map_lookup_elem(&weir_device, &ifindex);
 	if (!device)
 		return DROP_STALE_OR_UNROUTABLE;

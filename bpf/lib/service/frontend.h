@@ -78,7 +78,7 @@ static __noinline int link_masquerade(struct __sk_buff *skb)
 
 	if (!context)
 		return DROP_NO_CONFIGURATION;
-	ifindex = context->destination.end.ifindex;
+	ifindex = destination_device(context);
 	device = bpf_map_lookup_elem(&weir_device, &ifindex);
 	return device ? frontend_masquerade(skb, context, &device->gateway6) : DROP_STALE_OR_UNROUTABLE;
 }

@@ -1,0 +1,148 @@
+/* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
+/*
+ * A connection with rules on requests has two legs, each with its own entry. Downstream is the client's connection, with
+ * policy and translations as any other; the proxy takes the place of its responder. Upstream is the proxy's connection
+ * to the server, with the client's address; the proxy takes the place of its initiator, and no policy applies.
+ */
+#pragma once
+#include "../policy/decision.h"
+
+/* The proxy's MAC address. Frames to it have the first four bytes as their source, followed by the slot. */
+#define PROXY_MAC_0 0x02
+#define PROXY_MAC_1 0x77
+#define PROXY_MAC_2 0x6c
+#define PROXY_MAC_3 0x37
+
+/* Whether the packet belongs to an upstream leg: a request from the proxy, or a reply to it. Both legs may have the same ports. */
+__noinline int leg_find(void)
+{
+	struct context *context = context_get();
+	const struct ct_entry *entry;
+	struct ct_key key;
+	bool high;
+
+	if (!context)
+		return false;
+	if (!context->packet.is_error && !ct_is_resumed(&context->packet))
+		return context->from_proxy;
+	high = ct_key_of(&context->packet.tuple, &key);
+	key.upstream = true;
+	entry = bpf_map_lookup_elem(&weir_ct, &key);
+	if (!entry || (ct_is_closed(entry->flags) && entry->expires < context_tick(context)))
+		return false;
+	return context->from_proxy == (high == (entry->flags & CT_INITIATOR_HIGH));
+}
+
+static __always_inline bool leg_is_upstream(const struct context *context)
+{
+	return context->proxy && context->packet.tuple.protocol == IPPROTO_TCP && leg_find();
+}
+
+static __always_inline bool has_sets(const struct slot_key *sets)
+{
+	return sets->egress || sets->ingress;
+}
+
+/* Returns the set of one side. As a global function, it is verified once. */
+__noinline int side_set(__u32 direction, __u32 subject, __u32 peer, __u32 class)
+{
+	struct policy_key key = { .prefix_length = POLICY_PREFIX_FULL, .subject = subject, .direction = direction };
+	const struct context *context = context_get();
+
+	if (!context)
+		return 0;
+	key.generation = context->generation;
+	key.protocol = IPPROTO_TCP;
+	key.port = policy_port(&context->packet.tuple, context->reply);
+	return set_find(&key, peer, class);
+}
+
+/* Returns the slot for the sets in the context, or 0 if the proxy has none. */
+__noinline int slot_find(void)
+{
+	struct context *context = context_get();
+	const __u32 *slot;
+
+	if (!context || !context->proxy)
+		return 0;
+	context->sets.egress_audited = context->sets.egress && is_audited(context, initiator_of(context));
+	context->sets.ingress_audited = context->sets.ingress && is_audited(context, responder_of(context));
+	slot = bpf_map_lookup_elem(&weir_slot, &context->sets);
+	return slot ? *slot : 0;
+}
+
+static __always_inline __u16 set_keep(__u32 before, __u16 now)
+{
+	return !now && before && bpf_map_lookup_elem(&weir_released, &before) ? before : now;
+}
+
+/*
+ * Replaces the sets in the context, which are those of the open connection, by those of the policy in force. Released
+ * sets stay while the proxy has a slot for them. Returns whether the connection needs the proxy.
+ */
+__noinline int sets_find(void)
+{
+	struct context *context = context_get();
+	const struct side *initiator, *responder;
+	__u16 egress = 0, ingress = 0;
+
+	if (!context || context->packet.tuple.protocol != IPPROTO_TCP)
+		return false;
+	initiator = initiator_of(context);
+	responder = responder_of(context);
+	if (initiator->endpoint)
+		egress = side_set(DIRECTION_EGRESS, initiator->identity, responder->identity,
+				  peer_class(initiator, responder, responder));
+	if (responder->endpoint)
+		ingress = side_set(DIRECTION_INGRESS, responder->identity, initiator->identity,
+				   peer_class(initiator, responder, initiator));
+	if (has_sets(&context->sets)) {
+		context->sets.egress = set_keep(context->sets.egress, egress);
+		context->sets.ingress = set_keep(context->sets.ingress, ingress);
+		if (slot_find())
+			return true;
+	}
+	context->sets.egress = egress;
+	context->sets.ingress = ingress;
+	return egress || ingress;
+}
+
+/* Puts the proxy in the place of one end. Returns 0 or a drop reason. */
+__noinline int proxy_place(void)
+{
+	struct context *context = context_get();
+	struct ct_end *end;
+	__u32 slot = 0;
+
+	if (!context)
+		return DROP_NO_CONFIGURATION;
+	if (!context->upstream) {
+		if (context->from_proxy && !context->reply)
+			return DROP_NO_CONNECTION;
+		/* the proxy still answers on a connection that has no rules any more, until the server resets it */
+		if (!has_sets(&context->sets))
+			return 0;
+		slot = slot_find();
+		if (!slot)
+			return DROP_NO_REQUEST_PROXY;
+	}
+	context->to_proxy = context->upstream == context->reply;
+	end = context->to_proxy ? &context->destination.end : &context->source.end;
+	if (context->to_proxy)
+		context->owner = end->ifindex;
+	end->ifindex = context->proxy;
+	end->mac[0] = end->gateway_mac[0] = PROXY_MAC_0;
+	end->mac[1] = end->gateway_mac[1] = PROXY_MAC_1;
+	end->mac[2] = end->gateway_mac[2] = PROXY_MAC_2;
+	end->mac[3] = end->gateway_mac[3] = PROXY_MAC_3;
+	end->mac[4] = end->mac[5] = 0xff;
+	end->gateway_mac[4] = slot >> 8;
+	end->gateway_mac[5] = slot;
+	return 0;
+}
+
+/* The same for any packet. */
+static __always_inline int leg_place(const struct context *context)
+{
+	return context->upstream || context->from_proxy || has_sets(&context->sets) ? proxy_place() : 0;
+}
