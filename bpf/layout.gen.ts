@@ -22,9 +22,10 @@ export interface Config {
   flags: number;
   overlay: number;
   netns: bigint;
+  proxy: number;
 }
-export const configSize = 32;
-export const configOffset = { generation: 0, traceLevel: 4, uplink: 8, natLow: 12, natHigh: 14, flags: 16, overlay: 20, netns: 24 } as const;
+export const configSize = 40;
+export const configOffset = { generation: 0, traceLevel: 4, uplink: 8, natLow: 12, natHigh: 14, flags: 16, overlay: 20, netns: 24, proxy: 32 } as const;
 export function decodeConfig(bytes: Buffer, at = 0): Config {
   return {
     generation: bytes.readUInt32LE(at),
@@ -35,9 +36,10 @@ export function decodeConfig(bytes: Buffer, at = 0): Config {
     flags: bytes.readUInt32LE(at + 16),
     overlay: bytes.readUInt32LE(at + 20),
     netns: bytes.readBigUInt64LE(at + 24),
+    proxy: bytes.readUInt32LE(at + 32),
   };
 }
-export function encodeConfig(value: Config, bytes: Buffer = Buffer.alloc(32), at = 0): Buffer {
+export function encodeConfig(value: Config, bytes: Buffer = Buffer.alloc(40), at = 0): Buffer {
   bytes.writeUInt32LE(value.generation, at);
   bytes.writeUInt32LE(value.traceLevel, at + 4);
   bytes.writeUInt32LE(value.uplink, at + 8);
@@ -46,6 +48,7 @@ export function encodeConfig(value: Config, bytes: Buffer = Buffer.alloc(32), at
   bytes.writeUInt32LE(value.flags, at + 16);
   bytes.writeUInt32LE(value.overlay, at + 20);
   bytes.writeBigUInt64LE(value.netns, at + 24);
+  bytes.writeUInt32LE(value.proxy, at + 32);
   return bytes;
 }
 
@@ -296,9 +299,10 @@ export interface CtKey {
   protocol: number;
   initiatorHigh: number;
   message: number;
+  upstream: number;
 }
 export const ctKeySize = 40;
-export const ctKeyOffset = { low: 0, high: 16, lowPort: 32, highPort: 34, protocol: 36, initiatorHigh: 37, message: 38 } as const;
+export const ctKeyOffset = { low: 0, high: 16, lowPort: 32, highPort: 34, protocol: 36, initiatorHigh: 37, message: 38, upstream: 39 } as const;
 export function decodeCtKey(bytes: Buffer, at = 0): CtKey {
   return {
     low: addressFromBytes(bytes, at),
@@ -308,6 +312,7 @@ export function decodeCtKey(bytes: Buffer, at = 0): CtKey {
     protocol: bytes.readUInt8(at + 36),
     initiatorHigh: bytes.readUInt8(at + 37),
     message: bytes.readUInt8(at + 38),
+    upstream: bytes.readUInt8(at + 39),
   };
 }
 export function encodeCtKey(value: CtKey, bytes: Buffer = Buffer.alloc(40), at = 0): Buffer {
@@ -318,6 +323,7 @@ export function encodeCtKey(value: CtKey, bytes: Buffer = Buffer.alloc(40), at =
   bytes.writeUInt8(value.protocol, at + 36);
   bytes.writeUInt8(value.initiatorHigh, at + 37);
   bytes.writeUInt8(value.message, at + 38);
+  bytes.writeUInt8(value.upstream, at + 39);
   return bytes;
 }
 
@@ -368,9 +374,11 @@ export interface CtEntry {
   place: number;
   backend: number;
   link: number;
+  egressSet: number;
+  ingressSet: number;
 }
-export const ctEntrySize = 112;
-export const ctEntryOffset = { expires: 0, generation: 4, sourceIdentity: 8, destinationIdentity: 12, sourceEndpoint: 16, destinationEndpoint: 18, natPort: 20, frontendPort: 22, stamp: 24, epoch: 28, low: 32, high: 48, frontend: 64, natAddress: 80, expected: 96, flags: 100, acknowledged: 101, path: 102, answered: 103, isVirtual: 104, place: 105, backend: 106, link: 108 } as const;
+export const ctEntrySize = 120;
+export const ctEntryOffset = { expires: 0, generation: 4, sourceIdentity: 8, destinationIdentity: 12, sourceEndpoint: 16, destinationEndpoint: 18, natPort: 20, frontendPort: 22, stamp: 24, epoch: 28, low: 32, high: 48, frontend: 64, natAddress: 80, expected: 96, flags: 100, acknowledged: 101, path: 102, answered: 103, isVirtual: 104, place: 105, backend: 106, link: 108, egressSet: 112, ingressSet: 114 } as const;
 export function decodeCtEntry(bytes: Buffer, at = 0): CtEntry {
   return {
     expires: bytes.readUInt32LE(at),
@@ -396,9 +404,11 @@ export function decodeCtEntry(bytes: Buffer, at = 0): CtEntry {
     place: bytes.readUInt8(at + 105),
     backend: bytes.readUInt16LE(at + 106),
     link: bytes.readUInt32LE(at + 108),
+    egressSet: bytes.readUInt16LE(at + 112),
+    ingressSet: bytes.readUInt16LE(at + 114),
   };
 }
-export function encodeCtEntry(value: CtEntry, bytes: Buffer = Buffer.alloc(112), at = 0): Buffer {
+export function encodeCtEntry(value: CtEntry, bytes: Buffer = Buffer.alloc(120), at = 0): Buffer {
   bytes.writeUInt32LE(value.expires, at);
   bytes.writeUInt32LE(value.generation, at + 4);
   bytes.writeUInt32LE(value.sourceIdentity, at + 8);
@@ -422,6 +432,8 @@ export function encodeCtEntry(value: CtEntry, bytes: Buffer = Buffer.alloc(112),
   bytes.writeUInt8(value.place, at + 105);
   bytes.writeUInt16LE(value.backend, at + 106);
   bytes.writeUInt32LE(value.link, at + 108);
+  bytes.writeUInt16LE(value.egressSet, at + 112);
+  bytes.writeUInt16LE(value.ingressSet, at + 114);
   return bytes;
 }
 
@@ -981,6 +993,7 @@ export const DropReason = {
   DROP_FOREIGN_SENDER: 218,
   DROP_NO_DNS_PROXY: 221,
   DROP_DNS_NAME: 222,
+  DROP_NO_REQUEST_PROXY: 224,
 } as const;
 
 /** enum config_flag */

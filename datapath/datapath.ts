@@ -21,6 +21,7 @@ import { HostDevice } from './uplink/host-device.ts';
 import { HostProblems } from './uplink/host-problems.ts';
 import { Ipcache } from './policy/ipcache.ts';
 import { PolicyMap } from './policy/map.ts';
+import { RequestRedirect } from './proxy/request-redirect.ts';
 import { Names } from './service/names.ts';
 import { localPorts, reservePorts } from './service/reserved-ports.ts';
 import type { PortRange } from './service/reserved-ports.ts';
@@ -52,12 +53,15 @@ export class Datapath {
   /** Other hosts of the cluster. */
   readonly hosts: Hosts;
   readonly problems: HostProblems;
+  readonly redirect: RequestRedirect;
   /** Whether containers of this host use larger TCP segments with each other. */
   readonly localSegments: boolean;
   /** The reason why the host's own sockets do not reach published ports, or undefined if they do. */
   socketsRefused: string | undefined;
   /** Called after a link of this host was added, changed or removed. */
   readonly onLinkChange = new Listeners();
+  /** Called after an endpoint was activated or the audit mode has changed. Activation waits for the listeners. */
+  readonly onActivated = new Listeners<[], Promise<void>>();
   readonly #options: DatapathOptions;
   readonly #netlink: Netlink;
   readonly #devices: EndpointDevices;
@@ -131,8 +135,12 @@ export class Datapath {
       isContainer: (address) => this.#isOurs(address),
     });
     this.names = new Names(maps.name);
-    const onChange = (): void => this.updateNetworks();
-    this.overlay = new Overlay({ netlink, object, ipcache, enforcement: this.enforcement, onChange });
+    this.redirect = new RequestRedirect(object, netlink);
+    this.overlay = new Overlay({
+      ...{ netlink, object, ipcache, enforcement: this.enforcement },
+      onChange: () => this.updateNetworks(),
+      onRemove: (address) => this.redirect.endConnectionsOf(address),
+    });
   }
 
   /** Configures the host device and the uplinks, and starts to watch for changes. */
@@ -189,6 +197,7 @@ export class Datapath {
     if (current === undefined) return;
     const others = current.flags & ~ConfigFlag.CONFIG_AUDIT;
     config.set(0, { ...current, flags: audit ? others | ConfigFlag.CONFIG_AUDIT : others });
+    void Promise.allSettled(this.onActivated.emit());
   }
 
   /**
@@ -221,6 +230,7 @@ export class Datapath {
     } finally {
       for (const identity of new Set([before?.identity, owner.identity])) this.#release(identity);
     }
+    await Promise.all(this.onActivated.emit());
   }
 
   /**
@@ -242,6 +252,7 @@ export class Datapath {
    * Removes an endpoint. When this returns, all its traffic is dropped; `close` waits until its device is deleted.
    */
   async removeEndpoint(key: string): Promise<void> {
+    for (const address of this.endpoints.get(key)?.addresses ?? []) this.redirect.endConnectionsOf(address);
     this.services.unpublish(key);
     const endpoint = this.endpoints.remove(key);
     if (endpoint === undefined) return;
@@ -260,6 +271,7 @@ export class Datapath {
     this.policyMap.close();
     this.services.close();
     this.balancer.close();
+    this.redirect.close();
     await Promise.allSettled([
       this.#sweeps.close(),
       this.#updateInProgress,
@@ -333,6 +345,7 @@ export class Datapath {
     await this.#attempt('repair devices, routes and addresses', () => {
       this.#setUpHost();
       this.endpoints.repair();
+      this.redirect.repair();
     });
     await this.#updateUplinks();
   }

@@ -17,6 +17,8 @@ export interface OverlayOptions {
   enforcement: Pick<Enforcement, 'addPeer' | 'removePeer'>;
   /** Called after the device was created or removed. */
   onChange: () => void;
+  /** Called before a container is removed. */
+  onRemove?: (address: string) => void;
 }
 
 /** A container of another host, with the labels of its identity. */
@@ -89,6 +91,7 @@ export class Overlay {
   /** Idempotent. */
   remove(address: string): void {
     const remote = this.#remotes.get(address);
+    if (remote !== undefined) this.#options.onRemove?.(address);
     this.#options.ipcache.remove(address);
     this.#remotes.delete(address);
     if (remote !== undefined) this.#release(remote.identity);

@@ -9,12 +9,10 @@ import { createSocket } from 'node:dgram';
 import type { Socket as Datagrams, SocketOptions } from 'node:dgram';
 import { isIPv6, Socket } from 'node:net';
 import { familyOf } from '../../base/index.ts';
-import type { Family } from '../../base/index.ts';
 import type { DatapathObject } from '../../bpf/index.ts';
 import {
   createNetworkNamespace,
   ensureSysctl,
-  hasIpv6,
   inNetworkNamespace,
   Netlink,
   openAnyAddress,
@@ -22,15 +20,14 @@ import {
   openUdpServers,
   startConnecting,
 } from '../../kernel/index.ts';
+import { families, setUpInside } from './namespace.ts';
 
 const DNS_PORT = 53;
 const DEVICE = 'weirdns';
 const INSIDE = 'weirdns1';
 const MTU = 1500;
-const LOOPBACK = 1;
 const UDP = 17;
 const UNSPECIFIED = { 4: '0.0.0.0', 6: '::' } as const;
-const TABLE = 100;
 /**
  * Number of sockets for each server. Node reads some datagrams from each in turn, so that no container can delay
  * others.
@@ -39,11 +36,6 @@ const LANES = 16;
 /** High, because the kernel gives low numbers to other namespaces. */
 const NUMBERS = { first: 2 ** 20, last: 2 ** 30 } as const;
 const MAC = { host: '02:77:64:6e:73:01', inside: '02:77:64:6e:73:02' } as const;
-/** Next hops to containers. No device has these addresses. */
-const FAMILIES = {
-  4: { all: '0.0.0.0/0', gateway: '169.254.1.1' },
-  6: { all: '::/0', gateway: 'fe80::1' },
-} as const;
 /** Half-open connections need no memory, so a container cannot keep others from connecting. */
 const ALWAYS_COOKIES = '2';
 const NONE = { ifindex: 0, netns: 0, mac: MAC.inside };
@@ -155,30 +147,9 @@ export class DnsRedirect {
     netlink.moveLink(peerIndex, this.#namespace);
     netlink.setLinkUp(index);
     this.#object.attachFilter(this.#object.program('from_proxy'), index, 'ingress');
-    const inside = Netlink.openIn(this.#path);
-    try {
-      setUpInside(inside);
-    } finally {
-      inside.close();
-    }
+    setUpInside(this.#path, INSIDE, MAC.host);
     inNetworkNamespace(this.#path, () => ensureSysctl('net.ipv4.tcp_syncookies', ALWAYS_COOKIES));
     direct.deleteAll([...direct.entries()].map(([key]) => key));
     proxy.set(0, { ifindex: index, netns, mac: MAC.inside });
-  }
-}
-
-function families(): Family[] {
-  return hasIpv6() ? [4, 6] : [4];
-}
-
-function setUpInside(netlink: Netlink): void {
-  const ifindex = netlink.link(INSIDE)?.index ?? 0;
-  for (const index of [LOOPBACK, ifindex]) netlink.setLinkUp(index);
-  for (const family of families()) {
-    const { all, gateway } = FAMILIES[family];
-    netlink.addRoute({ destination: all, type: 'local', ifindex: LOOPBACK, table: TABLE });
-    netlink.addRule({ family, priority: TABLE, table: TABLE, input: INSIDE });
-    netlink.addNeighbour({ ifindex, address: gateway, mac: MAC.host });
-    netlink.addRoute({ destination: all, ifindex, gateway, onlink: true });
   }
 }

@@ -1,5 +1,5 @@
 /** Ends connections of other processes, through the kernel's socket diagnostics. */
-import { addressBytes } from '../../base/index.ts';
+import { addressBytes, familyOf } from '../../base/index.ts';
 import { KernelError } from '../failure.ts';
 import { NetlinkSocket } from './socket.ts';
 
@@ -10,8 +10,8 @@ const AF_INET6 = 10;
 const PROTOCOLS = [6, 17] as const;
 /** Bits of the states of sockets: established (also of connected UDP sockets), and connecting. */
 const CONNECTED = 0x6;
-/** Offset and size of struct inet_diag_sockid in struct inet_diag_msg, and offset of the remote address in it. */
-const ID = { at: 4, size: 48, remote: 20 } as const;
+/** Offset and size of struct inet_diag_sockid in struct inet_diag_msg, and offsets of the addresses in it. */
+const ID = { at: 4, size: 48, local: 4, remote: 20 } as const;
 
 /** Encodes struct inet_diag_req_v2. Without `id`, it selects all connections. */
 function encode(family: number, protocol: number, id: Buffer = Buffer.alloc(ID.size)): Buffer {
@@ -19,20 +19,22 @@ function encode(family: number, protocol: number, id: Buffer = Buffer.alloc(ID.s
 }
 
 /**
- * Ends all connections of this network namespace to an IPv4 address. Their processes get an error (ECONNABORTED). Does
+ * Ends all connections of this network namespace to an address, or also those from it. Their processes get an error (ECONNABORTED). Does
  * nothing on kernels without CONFIG_INET_DIAG_DESTROY.
  */
-export function endConnections(address: string): void {
+export function endConnections(address: string, end: 'remote' | 'either' = 'remote'): void {
+  const offsets = end === 'remote' ? [ID.remote] : [ID.remote, ID.local];
+  const bytes = addressBytes(address);
   const socket = new NetlinkSocket(NETLINK_SOCK_DIAG);
   const action = `end connections to ${address}`;
   try {
-    for (const family of [AF_INET, AF_INET6])
+    for (const family of familyOf(address) === 4 ? [AF_INET, AF_INET6] : [AF_INET6])
       for (const protocol of PROTOCOLS) {
-        const remote = addressBytes(address).subarray(family === AF_INET ? 12 : 0);
+        const wanted = bytes.subarray(family === AF_INET ? 12 : 0);
         const list = { type: REQUEST.list, body: encode(family, protocol), action };
         for (const found of orNone(() => socket.dump(list))) {
           const id = found.subarray(ID.at, ID.at + ID.size);
-          if (!id.subarray(ID.remote, ID.remote + remote.length).equals(remote)) continue;
+          if (!offsets.some((at) => id.subarray(at, at + wanted.length).equals(wanted))) continue;
           orNone(() => socket.request({ type: REQUEST.destroy, body: encode(family, protocol, id), action }));
         }
       }

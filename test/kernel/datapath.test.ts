@@ -51,6 +51,7 @@ function connect({ object }: Datapath, address: string): void {
     protocol: 6,
     initiatorHigh: 0,
     message: 0,
+    upstream: 0,
   };
   object.maps.ct.set(key, entry);
   const outside = { remote: world, remotePort: 443, local: '192.0.2.7', localPort: 61000, protocol: 6 };

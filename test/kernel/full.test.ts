@@ -93,6 +93,7 @@ test('a larger map size takes effect at the next start and keeps all entries', a
     protocol: 6,
     initiatorHigh: 0,
     message: 0,
+    upstream: 0,
   };
   first.object.maps.ct.set(key, { ...decodeCtEntry(Buffer.alloc(ctEntrySize)), expires: 2 ** 31 });
   await first.close();

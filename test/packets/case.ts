@@ -64,6 +64,8 @@ const DIRECTION = {
   from_overlay: 1,
   to_overlay: 2,
   from_proxy: 1,
+  from_l7: 2,
+  to_l7: 1,
   from_docker_dns: 1,
   to_docker_dns: 2,
 } as const;

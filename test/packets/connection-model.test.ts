@@ -306,6 +306,7 @@ function ctKey(low: End, high: End): CtKey {
     protocol: TCP,
     message: 0,
     initiatorHigh: 0,
+    upstream: 0,
   };
 }
 

@@ -1,0 +1,136 @@
+/**
+ * The network namespace of the proxies for requests, and the device that leads there. The proxies keep both alive while
+ * no agent runs.
+ */
+import { closeSync, openSync } from 'node:fs';
+import type { DatapathObject } from '../../bpf/index.ts';
+import {
+  attachClsact,
+  createNetworkNamespace,
+  endConnections,
+  ensureSysctl,
+  inNetworkNamespace,
+  Netlink,
+} from '../../kernel/index.ts';
+import { enableForwarding } from '../endpoint/forwarding.ts';
+import { families, setUpInside } from './namespace.ts';
+
+export const REQUEST_DEVICE = 'weirl7';
+const INSIDE = 'weirl7p';
+/** The inner one is also in bpf/lib/l7/legs.h. */
+const MAC = { host: '02:77:6c:37:00:00', inside: '02:77:6c:37:ff:ff' } as const;
+/** The proxies stand for containers of all networks, and must not ask for larger packets than one of them would. */
+const MTU = 1280;
+/** Reverse path filtering drops all packets of a device without an address. The host never uses this one as a source. */
+const ADDRESS = '127.77.0.1/32';
+const INSIDE_SETTINGS = {
+  // a client may use its port again at once
+  'net.ipv4.tcp_max_tw_buckets': '0',
+  // sockets keep their slot: bpf/lib/l7/listener.h
+  'net.ipv4.tcp_fwmark_accept': '1',
+};
+
+export class RequestRedirect {
+  readonly #object: DatapathObject;
+  readonly #netlink: Netlink;
+  #namespace: number | undefined;
+
+  constructor(object: DatapathObject, netlink: Netlink) {
+    this.#object = object;
+    this.#netlink = netlink;
+  }
+
+  /** Path of the namespace, while it is open. */
+  get path(): string | undefined {
+    return this.#namespace === undefined ? undefined : `/proc/self/fd/${this.#namespace}`;
+  }
+
+  /** Continues with the namespace of a running proxy, and replaces the programs of the earlier agent. */
+  adopt(pid: number): void {
+    this.#namespace = openSync(`/proc/${pid}/ns/net`, 'r');
+    this.repair();
+  }
+
+  /** Creates the namespace unless it is open, and returns its path. Throws KernelError. */
+  async open(): Promise<string> {
+    if (this.#namespace === undefined) {
+      await this.shut();
+      this.#namespace = createNetworkNamespace();
+      this.#connect(this.#namespace);
+    }
+    return `/proc/self/fd/${this.#namespace}`;
+  }
+
+  /** Restores the device and its settings, which other programs may have changed. */
+  repair(): void {
+    if (this.#namespace !== undefined) this.#connect(this.#namespace);
+  }
+
+  /** Resets the proxies' connections from and to a container. Call it while its packets are still forwarded. */
+  endConnectionsOf(address: string): void {
+    const { path } = this;
+    if (path !== undefined) inNetworkNamespace(path, () => endConnections(address, 'either'));
+  }
+
+  /** Removes the device. Connections with rules on requests are dropped afterwards. Idempotent. */
+  async shut(): Promise<void> {
+    this.close();
+    this.#configure(0);
+    const link = this.#netlink.link(REQUEST_DEVICE);
+    if (link !== undefined) await this.#netlink.deleteLink(link.index);
+  }
+
+  /** Leaves the namespace to the proxies. */
+  close(): void {
+    if (this.#namespace !== undefined) closeSync(this.#namespace);
+    this.#namespace = undefined;
+  }
+
+  /** Idempotent. The device is up only after its programs are attached. */
+  #connect(namespace: number): void {
+    const path = `/proc/self/fd/${namespace}`;
+    const link = this.#netlink.link(REQUEST_DEVICE);
+    const ifindex = link?.index ?? this.#createPair(namespace);
+    this.#object.attachFilter(this.#object.program('from_l7'), ifindex, 'ingress');
+    inNetworkNamespace(path, () => this.#attachInside());
+    setUpHostSide();
+    if (link?.up !== true) {
+      setUpInside(path, INSIDE, MAC.host);
+      this.#netlink.addAddress(ifindex, ADDRESS, { scope: 'host' });
+      this.#netlink.setLinkUp(ifindex);
+    }
+    this.#configure(ifindex);
+  }
+
+  #createPair(namespace: number): number {
+    const pair = { name: REQUEST_DEVICE, peer: INSIDE, mac: MAC.host, peerMac: MAC.inside, mtu: MTU };
+    const { index, peerIndex } = this.#netlink.createVeth({ ...pair, withoutLinkLocal: true });
+    this.#netlink.moveLink(peerIndex, namespace);
+    return index;
+  }
+
+  #attachInside(): void {
+    const netlink = Netlink.open();
+    try {
+      attachClsact(this.#object.program('to_l7'), netlink.link(INSIDE)?.index ?? 0, 'ingress');
+    } finally {
+      netlink.close();
+    }
+    for (const [name, value] of Object.entries(INSIDE_SETTINGS)) ensureSysctl(name, value);
+  }
+
+  #configure(proxy: number): void {
+    const { config } = this.#object.maps;
+    const current = config.get(0);
+    if (current !== undefined && current.proxy !== proxy) config.set(0, { ...current, proxy });
+  }
+}
+
+/** The settings are those of the devices of containers, for the same reasons. */
+function setUpHostSide(): void {
+  ensureSysctl(`net.ipv4.conf.${REQUEST_DEVICE}.rp_filter`, '2');
+  ensureSysctl(`net.ipv4.conf.${REQUEST_DEVICE}.route_localnet`, '1');
+  for (const setting of ['accept_ra', 'disable_ipv6'])
+    ensureSysctl(`net.ipv6.conf.${REQUEST_DEVICE}.${setting}`, '0');
+  for (const family of families()) enableForwarding(family, [REQUEST_DEVICE]);
+}
