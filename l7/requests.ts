@@ -1,0 +1,200 @@
+/** Keeps the proxies and the datapath's slots in line with the rules on requests that are in force. */
+import { join } from 'node:path';
+import { describeError, KeyedLock, Listeners, monotonicClock } from '../base/index.ts';
+import type { api, Log, Supervisor, Task } from '../base/index.ts';
+import type { SlotKey } from '../bpf/index.ts';
+import type { Datapath } from '../datapath/index.ts';
+import type { RequestKind } from '../policy/index.ts';
+import { type Engine, type EngineOptions, type RequestRecord, SLOTS } from './engine.ts';
+import { openHaproxy } from './haproxy/index.ts';
+import { openKafka } from './kafka/engine.ts';
+import { stopProxyProcess } from './process.ts';
+import { Proxy } from './proxy.ts';
+import { type Assigned, type Plan, Slots, textOf } from './slots.ts';
+
+const ENGINES = { haproxy: openHaproxy, kafka: openKafka };
+type EngineName = keyof typeof ENGINES;
+const NAMES = Object.keys(ENGINES) as EngineName[];
+const ENGINE_OF: Record<RequestKind, EngineName> = { http: 'haproxy', tls: 'haproxy', kafka: 'kafka' };
+/** A proxy outlasts its last rule this long, because Compose replaces a container by removing it first. */
+const LINGER_MS = 5_000;
+const CHECK_MS = 1_000;
+
+export interface RequestsOptions {
+  datapath: Datapath;
+  /** It outlasts the agent, but not a reboot. */
+  folder: string;
+  /** Whether records contain the values of headers and queries. */
+  recordsValues: boolean;
+  supervisor: Supervisor;
+  log: Log;
+}
+
+export class Requests {
+  readonly onRequest = new Listeners<[record: RequestRecord]>();
+  /** Called with the number of records that were lost. */
+  readonly onLost = new Listeners<[count: number]>();
+  readonly #options: RequestsOptions;
+  readonly #proxies: Record<EngineName, Proxy>;
+  /** When each proxy had a rule last. */
+  readonly #usedAt: Record<EngineName, number> = { haproxy: 0, kafka: 0 };
+  readonly #slots = new Slots();
+  readonly #lock = new KeyedLock();
+  #plan: Plan = { assigned: [], exhausted: new Set() };
+  /** The audit modes that the slots were made for. */
+  #keys = '';
+  #isStale = true;
+  #task: Task | undefined;
+
+  /** Takes over the namespace of proxies that run. Create it before the datapath's `commit`. */
+  constructor(options: RequestsOptions) {
+    this.#options = options;
+    this.#proxies = { haproxy: this.#proxy('haproxy'), kafka: this.#proxy('kafka') };
+    const [pid] = NAMES.flatMap((name) => this.#proxies[name].pid ?? []);
+    if (pid !== undefined) options.datapath.redirect.adopt(pid);
+  }
+
+  /** Starts to follow the policy. Call it after the datapath's `commit`. */
+  async start(): Promise<void> {
+    const { datapath, supervisor } = this.#options;
+    this.#task = supervisor.start({
+      ...{ name: 'update the proxies for requests', afterMs: CHECK_MS, everyMs: CHECK_MS, maxRetryMs: 5_000 },
+      run: () => this.#lock.run('', () => this.#update().then(() => this.#retire())),
+    });
+    datapath.enforcement.requests.onChanged.add(() => {
+      this.#isStale = true;
+      void this.settled();
+    });
+    datapath.onActivated.add(() => this.settled());
+    await this.settled();
+  }
+
+  /** Resolves when the proxies have the rules in force, or their connections are dropped. Never rejects. */
+  settled(): Promise<void> {
+    // the background task tries again, and reports the error
+    return this.#lock.run('', () => this.#update()).catch(() => undefined);
+  }
+
+  status(): api.Component {
+    const { assigned, exhausted } = this.#plan;
+    const details = { slots: assigned.length };
+    const proxies = NAMES.map((name) => this.#proxies[name]);
+    const failures = [
+      ...proxies.flatMap(({ failure }) => failure ?? []),
+      ...[...exhausted].map((kind) => `more than ${SLOTS[kind].count} different combinations of ${kind} rules are in force`),
+    ];
+    if (failures.length > 0)
+      return { state: 'failure', message: `connections are dropped: ${failures.join('; ')}`, details };
+    const problems = proxies.flatMap(({ problem }) => problem ?? []);
+    if (problems.length > 0) return { state: 'warning', message: problems.join('; '), details };
+    const kinds = [...new Set(assigned.map(({ slot }) => slot.kind))].toSorted().join(', ');
+    return { state: 'ok', message: kinds === '' ? 'no rules on requests apply' : `rules for ${kinds}`, details };
+  }
+
+  /** Leaves the proxies running. */
+  async close(): Promise<void> {
+    const task = this.#task;
+    this.#task = undefined;
+    await task?.stop();
+    await this.#lock.run('', () => Promise.all(NAMES.map((name) => this.#proxies[name].close())));
+  }
+
+  #proxy(name: EngineName): Proxy {
+    const { recordsValues, supervisor, log } = this.#options;
+    const folder = join(this.#options.folder, name);
+    return new Proxy(folder, (namespace) => {
+      const options: EngineOptions = { namespace, folder, recordsValues, supervisor, log };
+      const engine: Engine = ENGINES[name](options);
+      engine.onRequest.add((record) => this.onRequest.emit(record));
+      engine.onLost.add((count) => this.onLost.emit(count));
+      return engine;
+    });
+  }
+
+  /** A slot is in the datapath only while its proxy has its rules. */
+  async #update(): Promise<void> {
+    if (this.#task === undefined) return;
+    const { enforcement, object } = this.#options.datapath;
+    const keys = slotKeysOf(this.#options.datapath);
+    const text = keys.map(textOf).join();
+    if (!this.#isStale && text === this.#keys) return;
+    this.#isStale = false;
+    try {
+      const { sets, released } = enforcement.requests;
+      this.#plan = this.#slots.plan([...object.maps.slot.entries()], { keys, sets, released });
+      this.#keep(this.#plan.assigned);
+      const results = await Promise.all(NAMES.map((name) => this.#apply(name)));
+      this.#keep(results.flat());
+      this.#keys = text;
+      if (NAMES.some((name) => this.#proxies[name].failure !== undefined)) throw new Error(this.status().message);
+    } catch (error) {
+      this.#isStale = true;
+      throw error;
+    }
+  }
+
+  /** Returns the slots of a proxy that are in force afterwards. */
+  async #apply(name: EngineName): Promise<Assigned[]> {
+    const { redirect, object } = this.#options.datapath;
+    const proxy = this.#proxies[name];
+    const own = this.#plan.assigned.filter(({ slot }) => ENGINE_OF[slot.kind] === name);
+    if (!this.#isNeeded(name) && !proxy.isOpen && proxy.pid === undefined) return [];
+    this.#usedAt[name] = monotonicClock.now();
+    const slots = own.map(({ slot }) => slot);
+    if (!(await proxy.apply(await redirect.open(), slots))) return [];
+    const missing = own.filter(({ key }) => object.maps.slot.get(key) === undefined);
+    object.maps.slot.setAll(missing.map(({ key, slot }) => [key, slot.number]));
+    return own;
+  }
+
+  /** Deletes all other slots from the datapath. */
+  #keep(assigned: readonly Assigned[]): void {
+    const { slot: map } = this.#options.datapath.object.maps;
+    const kept = new Map(assigned.map(({ key, slot }) => [textOf(key), slot.number]));
+    const others = [...map.entries()].filter(([key, number]) => kept.get(textOf(key)) !== number);
+    if (others.length > 0) map.deleteAll(others.map(([key]) => key));
+  }
+
+  #isNeeded(name: EngineName): boolean {
+    const { sets } = this.#options.datapath.enforcement.requests;
+    return [...sets.values()].some(({ kind }) => ENGINE_OF[kind] === name);
+  }
+
+  /** Stops the proxies that no rule needs, and removes the namespace after the last one. */
+  async #retire(): Promise<void> {
+    const { datapath, log } = this.#options;
+    for (const name of NAMES) {
+      const isIdle = !this.#isNeeded(name) && monotonicClock.now() - this.#usedAt[name] > LINGER_MS;
+      if (isIdle && this.#proxies[name].isOpen)
+        this.#proxies[name].stop((error) => log.warn('cannot stop a proxy', { reason: describeError(error) }));
+    }
+    const isGone = ({ isOpen, pid }: Proxy): boolean => !isOpen && pid === undefined;
+    if (datapath.redirect.path === undefined || !Object.values(this.#proxies).every(isGone)) return;
+    const { requests } = datapath.enforcement;
+    for (const set of Array.from(requests.released)) requests.forget(set);
+    await datapath.redirect.shut();
+  }
+}
+
+/** Returns the pairs of sets in force, in the audit modes of the containers that have them. */
+function slotKeysOf(datapath: Datapath): SlotKey[] {
+  const { requests } = datapath.enforcement;
+  const pairs = requests.pairs();
+  if (pairs.length === 0) return [];
+  const { audit } = datapath;
+  const modes = new Map<number, Set<number>>([[0, new Set([0])]]);
+  for (const { owner } of datapath.endpoints.list())
+    for (const set of owner === undefined ? [] : requests.setsOf(owner.identity))
+      modes.set(set, (modes.get(set) ?? new Set<number>()).add(Number(audit || owner?.audit === true)));
+  const modesOf = (set: number): number[] => [...(modes.get(set) ?? [Number(audit)])];
+  return pairs.flatMap((pair) =>
+    modesOf(pair.egress).flatMap((egressAudited) =>
+      modesOf(pair.ingress).map((ingressAudited) => ({ ...pair, egressAudited, ingressAudited })),
+    ),
+  );
+}
+
+/** Ends the proxies of an agent that does not run. */
+export async function stopProxies(folder: string): Promise<void> {
+  await Promise.all(NAMES.map((name) => stopProxyProcess(join(folder, name))));
+}
