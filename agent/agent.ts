@@ -5,6 +5,7 @@
 import type { api, Checks, Subsystem } from '../base/index.ts';
 import type { EarlyLoad } from '../bpf/index.ts';
 import { requireHost } from '../kernel/index.ts';
+import { HaproxyCheck } from '../l7/index.ts';
 import { enlargeMap } from './map-size.ts';
 import type { Parts } from './parts.ts';
 import { ShutdownHooks } from './shutdown-hooks.ts';
@@ -19,6 +20,7 @@ import { openIdentities } from './subsystems/identities.ts';
 import { openMonitor } from './subsystems/monitor.ts';
 import { openDns, openNames } from './subsystems/names.ts';
 import { ipamSources, openNetworks } from './subsystems/networks.ts';
+import { openRequests } from './subsystems/requests.ts';
 import { openPolicy } from './policy/policy.ts';
 import { checkSockets, openApi, openPlugin } from './subsystems/servers.ts';
 import { PolicyLabels } from '../endpoint/index.ts';
@@ -88,7 +90,13 @@ export class Agent {
       'networks',
       openNetworks(environment, { store, cluster }, ipamSources(later)),
     );
-    const policyLabels = new PolicyLabels(environment.config, networks, environment.log.child('policy'));
+    const haproxy = new HaproxyCheck();
+    const policyLabels = new PolicyLabels(
+      environment.config,
+      networks,
+      environment.log.child('policy'),
+      haproxy,
+    );
     const { datapath } = await this.#add(
       'datapath',
       openDatapath(environment, { networks, ipam, cluster, policyLabels }, later, loading),
@@ -96,7 +104,7 @@ export class Agent {
     const { learnedNames } = await this.#add('DNS names', openNames(environment, { datapath }));
     const { policy, revisions } = await this.#add(
       'policy',
-      openPolicy(environment, { store, datapath, policyLabels }, later),
+      openPolicy(environment, { store, datapath, policyLabels, haproxy }, later),
     );
     const labelsOf = (identity: number): string[] => labelsOfIdentity({ identities, datapath }, identity);
     const { services, serviceCommands } = await this.#add(
@@ -116,10 +124,14 @@ export class Agent {
       'endpoints',
       openEndpoints(environment, { ...state, containers }),
     );
+    const { requests } = await this.#add(
+      'requests',
+      openRequests(environment, { ...state, monitor, connections }, haproxy),
+    );
     const parts: Parts = {
       ...environment,
       ...state,
-      ...{ managed, containers, hosts, monitor, connections },
+      ...{ managed, containers, hosts, monitor, connections, requests },
       ...{ docker, files, runtime, endpoints, claimants },
     };
     await this.#openServers(parts);

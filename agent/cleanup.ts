@@ -5,13 +5,14 @@ import { createLog, HostError, isListening } from '../base/index.ts';
 import { ManagedCluster } from '../cluster/index.ts';
 import { releasePorts, tearDownHost } from '../datapath/index.ts';
 import { lockFolder, Netlink } from '../kernel/index.ts';
-import { CALLS_FOLDER, NAMES_FILE, STORE_FILE } from './config/config.ts';
+import { stopProxies } from '../l7/index.ts';
+import { CALLS_FOLDER, NAMES_FILE, PROXY_FOLDER, STORE_FILE } from './config/config.ts';
 import type { AgentConfig } from './config/config.ts';
 import { removeDockerSocket } from './subsystems/docker-socket.ts';
 
 /** Error codes of rmdir for a folder that is not empty or is a mount point. */
 const NOT_REMOVABLE = new Set(['ENOTEMPTY', 'EEXIST', 'EBUSY']);
-const DEVICE = /^weir\d+c?$/;
+const DEVICE = /^weir(?:\d+c?|l7)$/;
 
 /**
  * Returns one line per removed item. Throws HostError AGENT_RUNNING if an agent listens on the API socket or uses the
@@ -24,6 +25,7 @@ export async function cleanUp(config: AgentConfig): Promise<string[]> {
   using lock = existsSync(pins) ? lockFolder(pins) : undefined;
   if (lock === undefined && existsSync(pins)) throw agentRunning(`uses the datapath in ${pins}`);
   const cluster = await leaveCluster(config);
+  await stopProxies(join(config.runDir, PROXY_FOLDER));
   const netlink = Netlink.open();
   try {
     const devices = netlink.links().filter((link) => DEVICE.test(link.name) && link.kind === 'veth');
@@ -34,7 +36,7 @@ export async function cleanUp(config: AgentConfig): Promise<string[]> {
     await removeDockerSocket(config);
     removeFiles(
       config.runDir,
-      (name) => name === 'weir.sock' || name === CALLS_FOLDER || name.startsWith(NAMES_FILE),
+      (name) => ['weir.sock', CALLS_FOLDER, PROXY_FOLDER].includes(name) || name.startsWith(NAMES_FILE),
     );
     removeFiles(config.stateDir, (name) => name.startsWith(STORE_FILE));
     const places = [pins, config.pluginSocket, api, join(config.stateDir, STORE_FILE)];

@@ -843,6 +843,7 @@ components:
               no-name-resolution,
               container-addresses,
               other-hosts,
+              requests,
             ]
         message: { type: string }
         fix: { $ref: '#/components/schemas/Rule' }

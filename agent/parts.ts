@@ -6,6 +6,7 @@ import type { Endpoints, Networks, Runtime, PolicyLabels } from '../endpoint/ind
 import type { IdentityAllocator } from '../identity/index.ts';
 import type { Ipam } from '../ipam/index.ts';
 import type { Store } from '../kvstore/index.ts';
+import type { Requests } from '../l7/index.ts';
 import type { ConnectionLog, Monitor } from '../observe/index.ts';
 import type { ServiceCommands, ServiceRegistry } from '../service/index.ts';
 import type { Environment } from './subsystem.ts';
@@ -32,6 +33,7 @@ export interface Parts extends Environment {
   docker: DockerClient;
   files: DockerFiles;
   claimants: AddressClaimants;
+  requests: Requests;
   monitor: Monitor;
   connections: ConnectionLog;
   revisions: PolicyRevisions;

@@ -159,7 +159,8 @@ export interface RuleWarning {
     | 'unknown-label'
     | 'no-name-resolution'
     | 'container-addresses'
-    | 'other-hosts';
+    | 'other-hosts'
+    | 'requests';
   message: string;
   fix?: Rule;
 }

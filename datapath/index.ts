@@ -17,7 +17,6 @@ export { Ipcache, textOf as prefixText } from './policy/ipcache.ts';
 export type { NodeAddress } from './policy/ipcache.ts';
 export { DnsRedirect } from './proxy/dns-redirect.ts';
 export * from './proxy/docker-dns.ts';
-export { REQUEST_DEVICE } from './proxy/request-redirect.ts';
 export { Names, type ServiceName } from './service/names.ts';
 export { releasePorts } from './service/reserved-ports.ts';
 export type { PortRange } from './service/reserved-ports.ts';

@@ -22,6 +22,15 @@ export interface PolicyLabelsSettings {
   cloudMetadata: 'allow' | 'deny';
 }
 
+/** The proxy that rules on requests need. */
+export interface RequestProxy {
+  readonly checksServerNames: boolean;
+  /** Throws if it cannot enforce the rules. */
+  require(rules: readonly Rule[]): void;
+}
+
+const NO_PROXY: RequestProxy = { checksServerNames: false, require: () => {} };
+
 export class PolicyLabels {
   /** Called with names that rules contain for the first time. A listener resolves when the identities contain them. */
   readonly onNames = new Listeners<[names: readonly string[]], Promise<void>>();
@@ -38,18 +47,24 @@ export class PolicyLabels {
   /** A container does not start before the names in its rules are included. */
   readonly #changes = new KeyedLock();
   readonly #log: Log;
+  readonly #proxy: RequestProxy;
 
   constructor(
     { policyLabels: mode, cloudMetadata }: PolicyLabelsSettings,
     networks: Pick<Networks, 'find' | 'policyOf'>,
     log: Log,
+    proxy = NO_PROXY,
   ) {
+    this.#proxy = proxy;
     this.#log = log;
     this.#mode = mode;
     this.#networks = networks;
     this.#declared = new DeclaredRules({
       mode,
       deniesMetadata: cloudMetadata === 'deny',
+      get checksServerNames() {
+        return proxy.checksServerNames;
+      },
       optionsOf: (network) => networks.policyOf(network),
     });
   }
@@ -100,7 +115,9 @@ export class PolicyLabels {
       join: async (member) => {
         if (this.isRestoring) this.#restored.add(member.key);
         if (this.#mode !== 'off') this.#check(member);
-        await this.use(this.#rulesOfMember(member));
+        const rules = this.#rulesOfMember(member);
+        if (!this.#restored.has(member.key)) this.#proxy.require(rules);
+        await this.use(rules);
         await next.join(member);
       },
       leave: (key) => {

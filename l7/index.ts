@@ -7,4 +7,6 @@ export type { RequestRecord } from './engine.ts';
 export type { Engine, Slot, SlotSide } from './engine.ts';
 export { FIRST_PORT, SLOTS } from './engine.ts';
 export { findHaproxy, openHaproxy } from './haproxy/index.ts';
+export { HaproxyCheck } from './haproxy-check.ts';
 export { stopProxyProcess } from './process.ts';
+export { Requests, stopProxies } from './requests.ts';

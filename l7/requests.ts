@@ -81,14 +81,20 @@ export class Requests {
     const proxies = NAMES.map((name) => this.#proxies[name]);
     const failures = [
       ...proxies.flatMap(({ failure }) => failure ?? []),
-      ...[...exhausted].map((kind) => `more than ${SLOTS[kind].count} different combinations of ${kind} rules are in force`),
+      ...[...exhausted].map(
+        (kind) => `more than ${SLOTS[kind].count} different combinations of ${kind} rules are in force`,
+      ),
     ];
     if (failures.length > 0)
       return { state: 'failure', message: `connections are dropped: ${failures.join('; ')}`, details };
     const problems = proxies.flatMap(({ problem }) => problem ?? []);
     if (problems.length > 0) return { state: 'warning', message: problems.join('; '), details };
     const kinds = [...new Set(assigned.map(({ slot }) => slot.kind))].toSorted().join(', ');
-    return { state: 'ok', message: kinds === '' ? 'no rules on requests apply' : `rules for ${kinds}`, details };
+    return {
+      state: 'ok',
+      message: kinds === '' ? 'no rules on requests apply' : `rules for ${kinds}`,
+      details,
+    };
   }
 
   /** Leaves the proxies running. */
@@ -126,7 +132,8 @@ export class Requests {
       const results = await Promise.all(NAMES.map((name) => this.#apply(name)));
       this.#keep(results.flat());
       this.#keys = text;
-      if (NAMES.some((name) => this.#proxies[name].failure !== undefined)) throw new Error(this.status().message);
+      if (NAMES.some((name) => this.#proxies[name].failure !== undefined))
+        throw new Error(this.status().message);
     } catch (error) {
       this.#isStale = true;
       throw error;
@@ -166,7 +173,9 @@ export class Requests {
     for (const name of NAMES) {
       const isIdle = !this.#isNeeded(name) && monotonicClock.now() - this.#usedAt[name] > LINGER_MS;
       if (isIdle && this.#proxies[name].isOpen)
-        this.#proxies[name].stop((error) => log.warn('cannot stop a proxy', { reason: describeError(error) }));
+        this.#proxies[name].stop((error) =>
+          log.warn('cannot stop a proxy', { reason: describeError(error) }),
+        );
     }
     const isGone = ({ isOpen, pid }: Proxy): boolean => !isOpen && pid === undefined;
     if (datapath.redirect.path === undefined || !Object.values(this.#proxies).every(isGone)) return;

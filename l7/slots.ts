@@ -72,11 +72,14 @@ export class Slots {
     for (const key of demand.keys) {
       const kind = kindFor(key, demand.sets);
       const former = spare.find(
-        ([{ egress, ingress }, number]) => egress === key.egress && ingress === key.ingress && !taken.has(number),
+        ([{ egress, ingress }, number]) =>
+          egress === key.egress && ingress === key.ingress && !taken.has(number),
       );
       const kept = numbers.get(textOf(key)) ?? former?.[1];
       const number =
-        kept !== undefined && kindOf(kept) === kind ? kept : (this.#free(kind, taken, avoided) ?? this.#free(kind, taken));
+        kept !== undefined && kindOf(kept) === kind
+          ? kept
+          : (this.#free(kind, taken, avoided) ?? this.#free(kind, taken));
       if (number === undefined) plan.exhausted.add(kind);
       else {
         taken.add(number);

@@ -18,6 +18,8 @@ export const STORE_FILE = 'store.json';
 
 /** Name of the folder in the run folder that records unanswered calls from Docker. */
 export const CALLS_FOLDER = 'calls';
+/** Folder in the run folder with the files of the proxies for requests. */
+export const PROXY_FOLDER = 'proxy';
 /** File in the run folder with the addresses of DNS names. */
 export const NAMES_FILE = 'dns-names.jsonl';
 

@@ -203,6 +203,12 @@ export const SETTINGS = {
     'disable',
     oneOf('enable', 'disable'),
   ),
+  requestValues: setting(
+    '<hide|show>',
+    'whether events of HTTP requests contain the values of queries and headers',
+    'hide',
+    oneOf('hide', 'show'),
+  ),
   labels: setting(
     '<spec>',
     'label filter: container labels that are part of the identity, such as "team app !build"',

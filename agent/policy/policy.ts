@@ -1,5 +1,6 @@
 /** The policy of this host: stores it and applies it to the datapath. */
 import type { Subsystem } from '../../base/index.ts';
+import type { HaproxyCheck } from '../../l7/index.ts';
 import type { Parts } from '../parts.ts';
 import type { Environment } from '../subsystem.ts';
 import { excludedLabels } from '../views/excluded-labels.ts';
@@ -10,7 +11,12 @@ import { policyStatus } from './status.ts';
 /** `later` returns all parts, once they are open. */
 export function openPolicy(
   { config, log }: Environment,
-  { store, datapath, policyLabels }: Pick<Parts, 'store' | 'datapath' | 'policyLabels'>,
+  {
+    store,
+    datapath,
+    policyLabels,
+    haproxy,
+  }: Pick<Parts, 'store' | 'datapath' | 'policyLabels'> & { haproxy: HaproxyCheck },
   later: () => Parts,
 ): Subsystem & { policy: PolicyRepository; revisions: PolicyRevisions } {
   const revisions = new PolicyRevisions();
@@ -18,6 +24,8 @@ export function openPolicy(
     records: store,
     log: log.child('policy'),
     target: {
+      accept: (rules) => haproxy.require(rules),
+      settled: () => later().requests.settled(),
       check: (rules) => datapath.enforcement.check(rules),
       apply: (rules, revision) => {
         datapath.enforcement.apply(rules);

@@ -23,6 +23,10 @@ export interface PolicyTarget {
   apply(rules: Rule[], revision: number): void;
   /** Throws what `apply` would throw, without an effect. */
   check(rules: Rule[]): void;
+  /** Throws if this host lacks something that imported rules need. */
+  accept?(rules: Rule[]): void;
+  /** Resolves when the proxies have the rules of the last `apply` too. Never rejects. */
+  settled?(): Promise<void>;
 }
 
 /** The current rules with their revision, and the rules after an import of `imported`. */
@@ -159,6 +163,7 @@ export class PolicyRepository {
   /** Imports all files, or none if it throws. Throws UserError POLICY_INVALID. */
   async import(files: Files, options: { replaceAll: boolean }): Promise<Imported> {
     const imported = this.parse(files);
+    this.#target.accept?.(imported);
     const { revision } = await this.#change((current) => {
       return { rules: mergeRules(current, imported, options), count: imported.length };
     });
@@ -205,6 +210,7 @@ export class PolicyRepository {
       this.#target.apply(this.#state.rules, this.#state.revision);
       throw error;
     }
+    await this.#target.settled?.();
     this.#install(next);
     return { revision: next.revision, count };
   }
@@ -219,6 +225,7 @@ export class PolicyRepository {
     if (!(await this.#replace(shared, next, found?.revision ?? 0))) return this.#changeShared(shared, plan);
     this.#followed = Math.max(this.#followed, found?.revision ?? 0);
     this.#target.apply(rules, next.revision);
+    await this.#target.settled?.();
     this.#install(next);
     await this.#keepCopy(next);
     return { revision: next.revision, count };
@@ -293,6 +300,7 @@ export class PolicyRepository {
         revision: state.revision,
         rules: state.rules.length,
       });
+      await this.#target.settled?.();
     }
     this.#followed = entry.revision;
     this.#install(state);

@@ -7,7 +7,7 @@ import type { Maps, PolicyKey } from '../../bpf/index.ts';
 import { filterText, type RequestEntry, type RequestFilter, TCP } from '../../policy/index.ts';
 import { entryOf, GENERATIONS, keyOf } from './policy-key.ts';
 import { type NextPolicy, type Numbering, renumber } from './renumber.ts';
-import { allEntries, insert, type RequestTable, type SetEntry } from './request-table.ts';
+import { allEntries, entriesOf, insert, type RequestTable, type SetEntry } from './request-table.ts';
 import { SetNumbers } from './set-numbers.ts';
 import { type CanBeNear, pairsOf, type SetPair } from './set-pairs.ts';
 
@@ -22,6 +22,8 @@ export interface RequestSets {
   readonly released: ReadonlySet<number>;
   /** Returns every combination of sets that a new connection on this host can get. */
   pairs(): SetPair[];
+  /** Returns the sets of a subject. */
+  setsOf(subject: number): number[];
   /** Drops a released set, so that its connections are reset. Ignores other numbers. */
   forget(set: number): void;
 }
@@ -58,6 +60,10 @@ export class RequestMap implements RequestSets {
 
   pairs(): SetPair[] {
     return [...this.#pairs];
+  }
+
+  setsOf(subject: number): number[] {
+    return entriesOf(this.#table, subject).flatMap(({ far, near }) => [far, near].filter((set) => set !== 0));
   }
 
   forget(set: number): void {

@@ -15,7 +15,7 @@ import {
 import { enableForwarding } from '../endpoint/forwarding.ts';
 import { families, setUpInside } from './namespace.ts';
 
-export const REQUEST_DEVICE = 'weirl7';
+const DEVICE = 'weirl7';
 const INSIDE = 'weirl7p';
 /** The inner one is also in bpf/lib/l7/legs.h. */
 const MAC = { host: '02:77:6c:37:00:00', inside: '02:77:6c:37:ff:ff' } as const;
@@ -76,7 +76,7 @@ export class RequestRedirect {
   async shut(): Promise<void> {
     this.close();
     this.#configure(0);
-    const link = this.#netlink.link(REQUEST_DEVICE);
+    const link = this.#netlink.link(DEVICE);
     if (link !== undefined) await this.#netlink.deleteLink(link.index);
   }
 
@@ -89,7 +89,7 @@ export class RequestRedirect {
   /** Idempotent. The device is up only after its programs are attached. */
   #connect(namespace: number): void {
     const path = `/proc/self/fd/${namespace}`;
-    const link = this.#netlink.link(REQUEST_DEVICE);
+    const link = this.#netlink.link(DEVICE);
     const ifindex = link?.index ?? this.#createPair(namespace);
     this.#object.attachFilter(this.#object.program('from_l7'), ifindex, 'ingress');
     inNetworkNamespace(path, () => this.#attachInside());
@@ -103,7 +103,7 @@ export class RequestRedirect {
   }
 
   #createPair(namespace: number): number {
-    const pair = { name: REQUEST_DEVICE, peer: INSIDE, mac: MAC.host, peerMac: MAC.inside, mtu: MTU };
+    const pair = { name: DEVICE, peer: INSIDE, mac: MAC.host, peerMac: MAC.inside, mtu: MTU };
     const { index, peerIndex } = this.#netlink.createVeth({ ...pair, withoutLinkLocal: true });
     this.#netlink.moveLink(peerIndex, namespace);
     return index;
@@ -128,9 +128,9 @@ export class RequestRedirect {
 
 /** The settings are those of the devices of containers, for the same reasons. */
 function setUpHostSide(): void {
-  ensureSysctl(`net.ipv4.conf.${REQUEST_DEVICE}.rp_filter`, '2');
-  ensureSysctl(`net.ipv4.conf.${REQUEST_DEVICE}.route_localnet`, '1');
+  ensureSysctl(`net.ipv4.conf.${DEVICE}.rp_filter`, '2');
+  ensureSysctl(`net.ipv4.conf.${DEVICE}.route_localnet`, '1');
   for (const setting of ['accept_ra', 'disable_ipv6'])
-    ensureSysctl(`net.ipv6.conf.${REQUEST_DEVICE}.${setting}`, '0');
-  for (const family of families()) enableForwarding(family, [REQUEST_DEVICE]);
+    ensureSysctl(`net.ipv6.conf.${DEVICE}.${setting}`, '0');
+  for (const family of families()) enableForwarding(family, [DEVICE]);
 }

@@ -182,11 +182,13 @@ function ruleOf(declaration: Declaration, checksServerNames: boolean): Rule {
   const { direction, label, value, text, layer, stack } = declaration;
   const origin = label === NETWORK_LABEL ? `${layer} ${POLICY_KEYS[direction]}` : POLICY_KEYS[direction];
   const listed = itemsOrNone(text, direction, stack);
-  const egress = (list: readonly PeerItem[]): EgressItem[] =>
-    checksServerNames ? withServerNames(egressOf(list)) : egressOf(list);
-  const isRefused =
-    label === IMAGE_LABELS[direction] && (isTooLarge(listed) || isTooLargeWhenSplit(egress(listed)));
-  const items = isRefused ? NONE : listed;
+  const isOfImage = label === IMAGE_LABELS[direction];
+  const items = isOfImage && isTooLarge(listed) ? NONE : listed;
+  const egress = (list: readonly PeerItem[]): EgressItem[] => {
+    const checked = checksServerNames ? withServerNames(egressOf(list)) : undefined;
+    // an image's list only restricts what the image could leave open
+    return checked === undefined || (isOfImage && isTooLargeWhenSplit(checked)) ? egressOf(list) : checked;
+  };
   return {
     labels: [`${ORIGIN}=${origin}=${/[\r\n]/.test(text) ? splitItems(text).join(', ') : text}`],
     endpointSelector: {

@@ -42,10 +42,12 @@ test('without the proxy, a name allows both protocols and checks nothing', () =>
   assert.deepEqual(namesOf('a.io:443', false), ['a.io 443/TCP,443/UDP']);
 });
 
-test('an image can list some names without a port, but not so many that they fill the policy map', () => {
-  const isNone = (length: number): boolean => {
+test("an image's names check no server names if that would fill the policy map", () => {
+  const isChecked = (length: number): boolean => {
     const names = Array.from({ length }, (_, at) => `n${at}.io`);
-    return egressOf(`weir:image-egress=${names.join()}`)[0]?.toEntities?.[0] === 'none';
+    const items = egressOf(`weir:image-egress=${names.join()}`);
+    assert.equal(items.flatMap(({ toFQDNs = [] }) => toFQDNs).at(-1)?.matchName, names.at(-1));
+    return items.some(({ toPorts = [] }) => toPorts.some(({ serverNames }) => serverNames !== undefined));
   };
-  assert.deepEqual([isNone(35), isNone(200)], [false, true]);
+  assert.deepEqual([isChecked(35), isChecked(200)], [true, false]);
 });

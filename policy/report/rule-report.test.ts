@@ -271,3 +271,11 @@ test('in a cluster, warns about rules that allow the world but no other hosts', 
   assert.equal(warned('egress: [{toEntities: [world]}, {toEntities: [cluster]}]'), false);
   assert.equal(warned('ingressDeny: [{fromEntities: [world]}]'), false);
 });
+
+test('warns about rules on requests that another rule for the same endpoints overrides', () => {
+  const text = `[{endpointSelector: {matchLabels: {id: web}}, ingress: [{toPorts: [{ports: [{port: 80}], rules: {http: [{method: GET}]}}]}]},
+    {endpointSelector: {matchLabels: {env: prod}}, ingress: [{fromEntities: [all]}]}]`;
+  assert.deepEqual(warningsOn(text), [
+    'its HTTP rules for ingress on port 80 have no effect on peers for which rule 2 allows all requests',
+  ]);
+});

@@ -5,6 +5,7 @@ import { clusterDnsOf } from '../resolve/cluster-dns.ts';
 import type { CompiledPolicy, CompiledRule } from '../resolve/compile.ts';
 import { KnownLabels } from './known-labels.ts';
 import { NameResolution } from './name-resolution.ts';
+import { RequestWarnings } from './request-warnings.ts';
 import type { HostState, RuleWarning } from './rule-warning.ts';
 import type { CidrRange, EgressItem, IngressItem, LabelSelector, Rule } from '../rule.ts';
 import { requirementsOf } from '../resolve/selector.ts';
@@ -30,6 +31,7 @@ export function reportRules(
   const wanted = new Set(imported);
   const labels = new KnownLabels(host);
   const names = new NameResolution(policy, host.context);
+  const requests = new RequestWarnings(policy);
   const reportOf = (compiled: CompiledRule): RuleReport => {
     const { rule, number, subject } = compiled;
     const subjects = host.identities.filter((identity) => subject.matches(identity));
@@ -43,6 +45,7 @@ export function reportRules(
         ...(subjects.length === 0 ? [SELECTS_NOTHING] : []),
         ...labels.check(containerSelectorsOf(rule)),
         ...names.check(compiled, subjects),
+        ...requests.check(compiled, subjects).map((message): RuleWarning => ({ kind: 'requests', message })),
         ...rangeWarnings(rule, host.containerRanges),
         ...(host.hasOthers && [rule.ingress, rule.egress].some(isForWorldOnly) ? [OTHER_HOSTS] : []),
       ],

@@ -7,7 +7,8 @@ export type WarningKind =
   | 'unknown-label'
   | 'no-name-resolution'
   | 'container-addresses'
-  | 'other-hosts';
+  | 'other-hosts'
+  | 'requests';
 
 export interface RuleWarning {
   kind: WarningKind;

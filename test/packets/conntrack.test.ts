@@ -50,6 +50,7 @@ for (const cast of CASTS) {
             highPort: 80,
             protocol: TCP,
             initiatorHigh: 0,
+            upstream: 0,
             message: 0,
           });
           const { expires, stamp, epoch, place: _place, ...rest } = entry;

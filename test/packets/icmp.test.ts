@@ -52,6 +52,7 @@ for (const { family, client, db, host, web, world, beyond, headerSize, icmp } of
             highPort: 0,
             protocol: icmp.protocol,
             initiatorHigh: 0,
+            upstream: 0,
             message: 0,
           });
         },

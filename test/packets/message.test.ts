@@ -50,7 +50,7 @@ for (const { family, client, db, host, native, web, world, icmp } of CASTS) {
         check: (rig) => {
           const [key] = [...rig.maps.ct.entries()][0] ?? [];
           const ends = { low: web.ip, high: db.ip, lowPort: 0, highPort: 0, protocol: icmp.protocol };
-          assert.deepEqual(key, { ...ends, initiatorHigh: 0, message: ask });
+          assert.deepEqual(key, { ...ends, initiatorHigh: 0, message: ask, upstream: 0 });
         },
       }),
       passes('a second message belongs to the same connection', request, {

@@ -104,7 +104,7 @@ export class Rig {
     for (const map of [maps.endpoint, maps.device, maps.ipcache]) clear(map.map);
     for (const map of [maps.policy, maps.uplink, maps.source]) clear(map.map);
     for (const map of [maps.service, maps.frontend, maps.backend, maps.name]) clear(map.map);
-    for (const map of [maps.node, maps.nodeMac]) clear(map.map);
+    for (const map of [maps.node, maps.nodeMac, maps.request, maps.slot]) clear(map.map);
     this.configure({
       generation: GENERATION,
       traceLevel: TraceLevel.TRACE_MEDIUM,

@@ -13,6 +13,7 @@ import { openClusterContainers } from '../../agent/cluster/span.ts';
 import { openIdentities } from '../../agent/subsystems/identities.ts';
 import { openNetworks } from '../../agent/subsystems/networks.ts';
 import { openPolicy } from '../../agent/policy/policy.ts';
+import { HaproxyCheck } from '../../l7/index.ts';
 import { PolicyLabels, type EndpointDatapath } from '../../endpoint/index.ts';
 import { openServices } from '../../agent/subsystems/services.ts';
 import { openStore } from '../../agent/subsystems/store.ts';
@@ -61,7 +62,11 @@ export class SimulatedHost {
     });
     const policyLabels = new PolicyLabels(environment.config, networks, environment.log);
     const { policy, revisions } = await add(
-      openPolicy(environment, { store, datapath, policyLabels }, (): Parts => parts),
+      openPolicy(
+        environment,
+        { store, datapath, policyLabels, haproxy: new HaproxyCheck() },
+        (): Parts => parts,
+      ),
     );
     const addRevision = revisions.add.bind(revisions);
     revisions.add = (generation, revision, rules) => {

@@ -1,0 +1,103 @@
+import { CASTS } from '../support/cast.ts';
+import { delivered, leaving, packetFrom, pass, runCases } from './case.ts';
+import type { Packet } from '../support/packet.ts';
+import type { Rig } from './rig.ts';
+
+const SET = 7;
+const SLOT = 0x0102;
+const PROXY_MAC = '02:77:6c:37:ff:ff';
+
+for (const { family, db, web, world } of CASTS) {
+  const syn = packetFrom(web, db.ip).tcp();
+  const fromProxy = { program: 'from_l7', device: 'uplink' } as const;
+  const toProxy = (packet: Packet, slot: string): Packet =>
+    packet.ethernet({ source: `02:77:6c:37:${slot}`, destination: PROXY_MAC }).ip({ ttl: 63 });
+
+  /** db has rules on requests for port 80. */
+  const withRules = (rig: Rig): void => {
+    const { generation } = rig.maps.config.get(0)!;
+    const key = {
+      prefixLength: 128,
+      generation,
+      subject: db.identity,
+      peer: 0,
+      direction: 1,
+      protocol: 6,
+      port: 80,
+    };
+    rig.maps.request.set(key, { far: SET, near: SET });
+    rig.configure({ proxy: rig.ifindex('uplink') });
+  };
+  const withProxy = (rig: Rig): void => {
+    withRules(rig);
+    rig.maps.slot.set({ egress: 0, ingress: SET, egressAudited: 0, ingressAudited: 0 }, SLOT);
+  };
+  const withBothLegs = (rig: Rig): void => {
+    withProxy(rig);
+    pass(rig, leaving(web), syn);
+    pass(rig, fromProxy, syn);
+  };
+  const synAck = packetFrom(db, web.ip).tcp({ sourcePort: 80, destinationPort: 40000, flags: 'SA' });
+  const ack = syn.tcp({ flags: 'A' }).payload('data');
+  const other = syn.tcp({ destinationPort: 81 });
+
+  runCases(
+    [
+      {
+        name: 'drops a connection with rules on requests while the proxy has no slot for them',
+        where: leaving(web),
+        given: withRules,
+        packet: syn,
+        verdict: 'DROP_NO_REQUEST_PROXY',
+      },
+      {
+        name: 'gives a connection with rules on requests to the proxy, with its slot',
+        where: leaving(web),
+        given: withProxy,
+        packet: syn,
+        verdict: 'redirect',
+        becomes: toProxy(syn, '01:02'),
+      },
+      {
+        name: 'forwards connections to other ports directly',
+        where: leaving(web),
+        given: withProxy,
+        packet: other,
+        verdict: 'redirect',
+        becomes: delivered(other, db),
+      },
+      {
+        name: "gives the server's reply to the proxy, although both legs have the same ports",
+        where: leaving(db),
+        given: withBothLegs,
+        packet: synAck,
+        verdict: 'redirect',
+        becomes: toProxy(synAck, '00:00'),
+      },
+      {
+        name: "gives the proxy's reply to the client",
+        where: fromProxy,
+        given: withBothLegs,
+        packet: synAck,
+        verdict: 'redirect',
+        becomes: delivered(synAck, web),
+      },
+      {
+        name: "keeps the client's packets out of the proxy's connection to the server",
+        where: leaving(web),
+        given: withBothLegs,
+        packet: ack,
+        verdict: 'redirect',
+        becomes: toProxy(ack, '01:02'),
+      },
+      {
+        name: 'drops segments of the proxy that belong to no connection',
+        where: fromProxy,
+        given: withProxy,
+        packet: packetFrom(web, world.ip).tcp({ flags: 'A' }),
+        verdict: 'DROP_NO_CONNECTION',
+      },
+    ],
+    family,
+  );
+}
