@@ -1,6 +1,13 @@
 /** Finds the combinations of an egress and an ingress set that connections on this host can get. */
-import { DISTANCES, type Direction, lookupOrder, PEER_ANY, type RequestKey } from '../../policy/index.ts';
-import { allEntries, type Position, type RequestTable, valueAt } from './request-table.ts';
+import {
+  DISTANCES,
+  type Direction,
+  lookupOrder,
+  PEER_ANY,
+  PEER_NETWORK,
+  type RequestKey,
+} from '../../policy/index.ts';
+import { allEntries, type Position, type RequestTable, type SetEntry, valueAt } from './request-table.ts';
 
 /** Numbers of sets; 0 for none. */
 export type SetPair = Record<Direction, number>;
@@ -10,16 +17,27 @@ export type CanBeNear = (client: number, server: number) => boolean;
 
 type Ports = Pick<RequestKey, 'port' | 'portBits'>;
 
+/** One direction of a subject. */
+interface Side {
+  subject: number;
+  /** The ports with rules on requests. */
+  ports: Ports[];
+  /** Whether it can have a set for a peer. This spares the lookups for most pairs of subjects. */
+  restricts: (peer: number) => boolean;
+}
+
 /** Returns the pairs in ascending order. Each set is also paired with 0, for peers without rules on this host. */
 export function pairsOf(table: RequestTable, canBeNear: CanBeNear): SetPair[] {
   const pairs = new Map<number, SetPair>();
   const add = (pair: SetPair): unknown => pairs.set(pair.egress * 65_536 + pair.ingress, pair);
   for (const [, entry] of allEntries(table))
     for (const distance of DISTANCES) add({ egress: 0, ingress: 0, [entry.direction]: entry[distance] });
-  const servers = restrictedPorts(table, 'ingress');
-  for (const [client, ports] of restrictedPorts(table, 'egress')) {
-    for (const [server, others] of servers) {
-      if (!ports.some((one) => others.some((other) => overlap(one, other)))) continue;
+  const servers = sidesOf(table, 'ingress');
+  for (const { subject: client, ports, restricts } of sidesOf(table, 'egress')) {
+    for (const { subject: server, ...other } of servers.filter(
+      (each) => restricts(each.subject) && each.restricts(client),
+    )) {
+      if (!ports.some((one) => other.ports.some((each) => overlap(one, each)))) continue;
       for (const distance of canBeNear(client, server) ? DISTANCES : (['far'] as const))
         pairsBetween(table, { client, server, distance }).forEach(add);
     }
@@ -28,14 +46,17 @@ export function pairsOf(table: RequestTable, canBeNear: CanBeNear): SetPair[] {
   return [...pairs].toSorted(([a], [b]) => a - b).map(([, pair]) => pair);
 }
 
-/** Returns the subjects that have rules on requests in a direction, with the ports of these rules. */
-function restrictedPorts(table: RequestTable, direction: Direction): [subject: number, ports: Ports[]][] {
-  return [...table]
-    .map(([subject, peers]): [number, Ports[]] => [
-      subject,
-      peers.get(PEER_ANY)?.filter((entry) => entry.direction === direction) ?? [],
-    ])
-    .filter(([, ports]) => ports.length > 0);
+/** Returns the subjects that have rules on requests in a direction. */
+function sidesOf(table: RequestTable, direction: Direction): Side[] {
+  return [...table].flatMap(([subject, peers]) => {
+    const entriesFor = (peer: number): SetEntry[] =>
+      peers.get(peer)?.filter((entry) => entry.direction === direction) ?? [];
+    const ports = entriesFor(PEER_ANY);
+    const isGeneral = [...ports, ...entriesFor(PEER_NETWORK)].some(({ far, near }) => far + near > 0);
+    return ports.length === 0
+      ? []
+      : { subject, ports, restricts: (peer: number) => isGeneral || peers.has(peer) };
+  });
 }
 
 function overlap(a: Ports, b: Ports): boolean {

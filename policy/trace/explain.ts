@@ -37,15 +37,17 @@ function reasonOf(side: SideTrace, decision: SideDecision): string {
   const { requests } = decision;
   if (requests?.asked !== undefined)
     return requestReason(requests) + (requests.asked.isAllowed ? '' : audited);
-  if (decision.match === 'none') {
-    const subject = isEnforced(side) ? 'no rule allows' : 'the default isolation does not allow';
-    const hint = isEnforced(side) ? defaultDenyHint(side) : publishedPortHint(side);
-    return `${subject} it (Policy denied)${hint}${audited}`;
-  }
+  if (decision.match === 'none') return unmatchedReason(side) + audited;
   if (decision.verdict === 'deny') {
     return `rule ${decision.rule} denies it (Policy denied by denylist)${audited}`;
   }
   return allowReason(decision);
+}
+
+function unmatchedReason(side: SideTrace): string {
+  return isEnforced(side)
+    ? `no rule allows it (Policy denied)${defaultDenyHint(side)}`
+    : `the default isolation does not allow it (Policy denied)${publishedPortHint(side)}`;
 }
 
 function allowReason(decision: SideDecision): string {
