@@ -6,6 +6,7 @@ import { createServer, Socket } from 'node:net';
 import type { Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { silentLog, Supervisor } from '../../base/index.ts';
 import {
   createNetworkNamespace,
@@ -16,7 +17,7 @@ import {
 import type { RequestRecord } from '../../l7/index.ts';
 import { FIRST_PORT, openKafka, slotOf } from '../../l7/kafka.test-support.ts';
 import type { Engine } from '../../l7/kafka.test-support.ts';
-import { attempt, background, exitCode, run } from '../lab/run.ts';
+import { attempt, background, exitCode, run, until } from '../lab/run.ts';
 import type { Result, RunOptions } from '../lab/run.ts';
 
 export const BROKER = { 4: '10.2.0.2', 6: 'fd02::2' };
@@ -93,6 +94,22 @@ export class KafkaRig implements AsyncDisposable {
     const child = background(this.enter(place, command), ['pipe', 'ignore', 'ignore']);
     this.#children.push(child);
     return child;
+  }
+
+  /** Starts librdkafka's mock broker. */
+  async startMock(): Promise<void> {
+    const library = join(this.folder, 'kafka-mock.so');
+    const source = fileURLToPath(new URL('../../../test/lab/kafka-mock.c', import.meta.url));
+    await run(['gcc', '-shared', '-fPIC', '-o', library, source]);
+    const mock = 'kcat -P -b unused -t unused -X test.mock.num.brokers=1'.split(' ');
+    this.background('broker', ['env', `LD_PRELOAD=${library}`, `BROKER_ADDRESS=${BROKER[4]}`, ...mock]);
+    await this.untilBrokerListens();
+  }
+
+  async untilBrokerListens(timeoutMs?: number): Promise<void> {
+    const isListening = async (): Promise<boolean> =>
+      (await run(this.enter('broker', ['ss', '-ltnH']))).includes(`:${PORT}`);
+    await until('the broker listens', isListening, timeoutMs);
   }
 
   /** Listens as the broker. */

@@ -1,9 +1,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
-import { join } from 'node:path';
 import { test } from 'node:test';
-import { fileURLToPath } from 'node:url';
 import {
   CONNECTIONS_PER_CLIENT,
   Peer,
@@ -11,24 +9,13 @@ import {
   responseTo,
   slotOf,
 } from '../../l7/kafka.test-support.ts';
-import { run, until } from '../lab/run.ts';
+import { until } from '../lab/run.ts';
 import type { Result } from '../lab/run.ts';
 import { BROKER, CLIENT6, CLIENTS, KafkaRig, PORT } from './kafka-rig.ts';
 
 const PRODUCER = slotOf([{ role: 'produce', topic: 'topic1' }], 0);
 const CONSUMER = slotOf([{ role: 'consume', topic: 'topic1' }], 1);
 const TLS_HELLO = Buffer.from('160301020001', 'hex');
-
-async function startMock(rig: KafkaRig): Promise<void> {
-  const library = join(rig.folder, 'kafka-mock.so');
-  const source = fileURLToPath(new URL('../../../test/lab/kafka-mock.c', import.meta.url));
-  await run(['gcc', '-shared', '-fPIC', '-o', library, source]);
-  const mock = 'kcat -P -b unused -t unused -X test.mock.num.brokers=1'.split(' ');
-  rig.background('broker', ['env', `LD_PRELOAD=${library}`, `BROKER_ADDRESS=${BROKER[4]}`, ...mock]);
-  await until('the mock broker listens', async () =>
-    (await rig.attempt('broker', ['ss', '-ltnH'])).stdout.includes(`:${PORT}`),
-  );
-}
 
 async function readFrame(peer: Peer): Promise<Buffer | undefined> {
   const head = await peer.peek(4);
@@ -64,7 +51,7 @@ async function produce(peer: Peer, topic: string, size = 10): Promise<string> {
 
 test('with kcat, one service produces to a topic, another consumes it in a group, and all else is rejected', async () => {
   await using rig = await KafkaRig.start();
-  await Promise.all([startMock(rig), rig.engine.apply([PRODUCER, CONSUMER])]);
+  await Promise.all([rig.startMock(), rig.engine.apply([PRODUCER, CONSUMER])]);
   const kcat = (place: 'client0' | 'client1' | 'broker', words: string, input = ''): Promise<Result> =>
     rig.attempt(place, ['kcat', '-b', `${BROKER[4]}:${PORT}`, ...words.split(' ')], { input });
   assert.equal((await kcat('broker', '-P -t topic2', 'secret\n')).code, 0);
