@@ -25,7 +25,9 @@ async function produce(): Promise<number> {
 
 async function produceDirectly(): Promise<number> {
   await rig.bypass(true);
-  return produce().finally(() => rig.bypass(false));
+  const speed = await produce();
+  await rig.bypass(false);
+  return speed;
 }
 
 const { direct, proxied } = await paired(

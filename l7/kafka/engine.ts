@@ -15,8 +15,8 @@ import type { FromProxy, ToProxy } from './control.ts';
 
 const NAME = 'the Kafka proxy';
 const REPLY_MS = 10_000;
-/** The default lets garbage grow to 32 MB. */
-const NODE_FLAGS = ['--max-semi-space-size=2'];
+/** By default, garbage grows to 32 MB, and two compilers that the proxy can do without take 4 MB. */
+const NODE_FLAGS = ['--max-semi-space-size=2', '--no-maglev', '--no-sparkplug'];
 
 /** Returns the engine for slots of kind `kafka`. It starts no process before `apply`. */
 export function openKafka(options: EngineOptions): Engine {

@@ -137,7 +137,10 @@ export class KafkaRig implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     for (const child of this.#children) child.kill('SIGKILL');
-    for (const one of this.#sockets) one instanceof Socket ? one.destroy() : one.close();
+    for (const one of this.#sockets) {
+      if (one instanceof Socket) one.destroy();
+      else one.close();
+    }
     await Promise.all([this.engine.stop(), ...this.#children.map(exitCode)]);
     for (const fd of Object.values(this.#namespaces)) closeSync(fd);
     rmSync(this.folder, { recursive: true });
