@@ -18,6 +18,7 @@ import { policyImport } from './policy-import.ts';
 import { policySize } from './policy-size.ts';
 import { formatReport, missed } from './report.ts';
 import { publishedPort } from './published-port.ts';
+import { requests } from './requests.ts';
 import { roundTrip } from './round-trip.ts';
 import { service } from './service.ts';
 import { serviceCount } from './service-count.ts';
@@ -40,6 +41,7 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   convergence: { run: convergence, rounds: 100 },
   'dns-denial': { run: dnsDenial, rounds: 9 },
   'dns-rules': { run: dnsRules, rounds: 9 },
+  requests: { run: requests, rounds: 15 },
   'policy-import': { run: policyImport, rounds: 15 },
   'policy-size': { run: policySize, rounds: 11 },
   footprint: { run: footprint, rounds: 1 },
@@ -50,6 +52,7 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
 const IPV4_ONLY = new Set([
   ...['dockerd-restart', 'plugin-calls', 'published-port', 'service', 'service-count', 'between-hosts'],
   ...['cluster-footprint', 'convergence', 'dns-denial', 'dns-rules', 'outside-stream', 'docker-api'],
+  'requests',
 ]);
 
 const ARGUMENTS = {

@@ -97,9 +97,14 @@ export class Testbed implements AsyncDisposable {
     return address;
   }
 
+  /** Returns the ID of a container's first process. */
+  pidOf(name: string): string {
+    return this.#pids.get(name) ?? '';
+  }
+
   /** Runs a command in a running container and returns its output. `docker exec` would leave work for Docker. */
   enter(name: string, ...command: string[]): Promise<string> {
-    return this.host.run(['nsenter', '-t', this.#pids.get(name) ?? '', '-n', '-m', '--', ...command]);
+    return this.host.run(['nsenter', '-t', this.pidOf(name), '-n', '-m', '--', ...command]);
   }
 
   /** Returns the parsed output of the traffic program in a running container. The caller defines the type. */
