@@ -973,6 +973,22 @@ components:
         source: { $ref: '#/components/schemas/TraceParty' }
         destination: { $ref: '#/components/schemas/TraceParty' }
         dports: { type: array, maxItems: 64, items: { $ref: '#/components/schemas/TracePort' } }
+        request: { $ref: '#/components/schemas/TracedRequest' }
+    TracedRequest:
+      type: object
+      description: An HTTP request, a Kafka request or a TLS handshake on the TCP ports of a trace
+      additionalProperties: false
+      properties:
+        method: { type: string, maxLength: 8192, description: 'Default: GET' }
+        path: { type: string, maxLength: 8192, description: 'With the query. Default: /' }
+        host: { type: string, maxLength: 8192 }
+        headers:
+          { type: array, maxItems: 64, items: { type: string, maxLength: 8192 }, description: 'Name: value' }
+        serverName: { type: string, maxLength: 8192, description: Empty for a handshake without a name }
+        kafkaApiKey: { type: string, maxLength: 8192, description: 'A name such as produce, or a number' }
+        kafkaApiVersion: { type: integer, minimum: 0, maximum: 32767, description: 'Default: 0' }
+        kafkaClientId: { type: string, maxLength: 8192 }
+        kafkaTopics: { type: array, maxItems: 64, items: { type: string, maxLength: 8192 } }
     DirectionVerdict:
       type: string
       description: 'audited: denied by policy, but allowed because of audit mode'

@@ -285,6 +285,30 @@ export interface TraceRequest {
   destination: TraceParty;
   /** @maxItems 64 */
   dports?: TracePort[];
+  request?: TracedRequest;
+}
+/** An HTTP request, a Kafka request or a TLS handshake on the TCP ports of a trace */
+export interface TracedRequest {
+  /** Default: GET */
+  method?: string;
+  /** With the query. Default: / */
+  path?: string;
+  host?: string;
+  /**
+   * Name: value
+   *
+   * @maxItems 64
+   */
+  headers?: string[];
+  /** Empty for a handshake without a name */
+  serverName?: string;
+  /** A name such as produce, or a number */
+  kafkaApiKey?: string;
+  /** Default: 0 */
+  kafkaApiVersion?: number;
+  kafkaClientId?: string;
+  /** @maxItems 64 */
+  kafkaTopics?: string[];
 }
 /** A rule that matched */
 export interface TraceMatch {

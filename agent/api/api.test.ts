@@ -211,6 +211,14 @@ const CASES: { method: Method; path: string; url?: string; body?: object; status
       body: { ...trace, dports: [{ port: 80, protocol: 'tcp' }] },
       status: 400,
     },
+    {
+      method: 'post',
+      path: '/v1/policy/trace',
+      body: { ...trace, request: { path: '/', headers: ['A: 1'] } },
+    },
+    ...[{ path: 1 }, { headers: 'A' }, { kafkaApiVersion: -1 }, { url: '/' }].map((request) => {
+      return { method: 'post' as const, path: '/v1/policy/trace', body: { ...trace, request }, status: 400 };
+    }),
     { method: 'get', path: '/v1/policy/suggestions', want: { length: 1 } },
     {
       method: 'get',

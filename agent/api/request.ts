@@ -3,6 +3,7 @@ import express, { type Request, type RequestHandler } from 'express';
 import { type api, UserError } from '../../base/index.ts';
 import { BACKED_UP, formatProblem } from '../../cluster/index.ts';
 import { badRequest } from './error.ts';
+import type { ParsedTrace } from './state.ts';
 
 const SMALL_BODY = 64 * 1024;
 const POLICY_BODY = 16 * 1024 * 1024;
@@ -223,11 +224,27 @@ function portAt(value: unknown, path: string): api.TracePort {
   return { port: Number(port), protocol: protocol as api.TracePort['protocol'] };
 }
 
-export function traceRequestOf(request: Request): Required<api.TraceRequest> {
-  const body = objectAt(jsonOf(request).value, '$', ['source', 'destination', 'dports']);
+const REQUEST_TEXTS = ['method', 'path', 'host', 'serverName', 'kafkaApiKey', 'kafkaClientId'];
+const REQUEST_LISTS = ['headers', 'kafkaTopics'];
+
+function tracedRequestAt(value: unknown, path: string): api.TracedRequest {
+  const fields = objectAt(value, path, [...REQUEST_TEXTS, ...REQUEST_LISTS, 'kafkaApiVersion']);
+  for (const [name, field] of Object.entries(fields)) {
+    const place = `${path}.${name}`;
+    if (name === 'kafkaApiVersion') integer(String(numberAt(field, place)), place, [0, 32_767]);
+    else if (REQUEST_LISTS.includes(name))
+      for (const item of arrayAt(field, place, 64)) textAt(item, place, 8192);
+    else if (field !== '') textAt(field, place, 8192);
+  }
+  return fields;
+}
+
+export function traceRequestOf(request: Request): ParsedTrace {
+  const body = objectAt(jsonOf(request).value, '$', ['source', 'destination', 'dports', 'request']);
   return {
     source: partyAt(body['source'], '$.source'),
     destination: partyAt(body['destination'], '$.destination'),
     dports: arrayAt(body['dports'] ?? [], '$.dports', 64).map((port, i) => portAt(port, `$.dports[${i}]`)),
+    ...(body['request'] !== undefined && { request: tracedRequestAt(body['request'], '$.request') }),
   };
 }

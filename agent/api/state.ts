@@ -4,6 +4,8 @@ import type { Store } from '../../kvstore/index.ts';
 import type { FlowFilter, FlowSink, FlowSubscription } from '../../observe/index.ts';
 import type { PolicyFile } from '../policy/large-files.ts';
 
+export type ParsedTrace = api.TraceRequest & { dports: api.TracePort[] };
+
 export type Awaitable<T> = T | Promise<T>;
 
 /**
@@ -35,7 +37,7 @@ export interface AgentState {
   /** Returns rules for the connections of the last seconds. */
   suggestions(options: { network: string | undefined; seconds: number }): Awaitable<api.PolicySuggestion[]>;
   /** An empty `dports` means any port. */
-  tracePolicy(query: Required<api.TraceRequest>): Awaitable<api.TraceResult>;
+  tracePolicy(query: ParsedTrace): Awaitable<api.TraceResult>;
   /** Resolves when the revision is enforced, on timeout, or when `signal` aborts because the client disconnected. */
   waitRevision(revision: number, timeoutMs: number, signal: AbortSignal): Awaitable<api.Wait>;
   networks(): Awaitable<api.Network[]>;

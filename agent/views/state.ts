@@ -7,7 +7,7 @@ import { compile, selectRules, trace } from '../../policy/index.ts';
 import type { Rule } from '../../policy/index.ts';
 import type { ServiceView } from '../../service/index.ts';
 import { selectEndpoints } from '../api/select.ts';
-import type { AgentState } from '../api/state.ts';
+import type { AgentState, ParsedTrace } from '../api/state.ts';
 import { bpfViews } from './bpf.ts';
 import { clusterOf } from './cluster.ts';
 import { optionsOf, setAudit } from './endpoint-options.ts';
@@ -21,6 +21,7 @@ import { statusOf } from './status.ts';
 import { ClusterCommands } from '../cluster/commands.ts';
 import { nodeFacts } from './node.ts';
 import { isAudited, labelsOfParty, networkOfParty, refusedAddress, resolvedParties } from './trace-party.ts';
+import { requestOf } from './trace-request.ts';
 import { withBackend } from './trace-service.ts';
 import { BUILD } from '../version.ts';
 
@@ -242,7 +243,7 @@ function addressViews({ datapath, labelsOf }: Parts): api.Address[] {
 }
 
 /** A DNS name that rules allow can have an address that they deny. Returns the trace of that address then. */
-function traceAddresses(parts: Parts, request: Required<api.TraceRequest>): api.TraceResult {
+function traceAddresses(parts: Parts, request: ParsedTrace): api.TraceResult {
   const result = traceOf(parts, request);
   if (result.verdict === 'denied') return result;
   const results = resolvedParties(parts, request.destination).map((destination) =>
@@ -252,7 +253,7 @@ function traceAddresses(parts: Parts, request: Required<api.TraceRequest>): api.
 }
 
 /** Returns the trace of an address that is denied only because of a limit, if the destination has one. */
-function traceRefused(parts: Parts, request: Required<api.TraceRequest>): api.TraceResult | undefined {
+function traceRefused(parts: Parts, request: ParsedTrace): api.TraceResult | undefined {
   const refused = refusedAddress(parts, request, endpointViews(parts));
   if (refused === undefined) return undefined;
   const result = traceOf(parts, { ...request, destination: { address: refused.address } });
@@ -264,7 +265,7 @@ function traceRefused(parts: Parts, request: Required<api.TraceRequest>): api.Tr
   return { ...result, reason, lines };
 }
 
-function traceOf(parts: Parts, request: Required<api.TraceRequest>): api.TraceResult {
+function traceOf(parts: Parts, request: ParsedTrace): api.TraceResult {
   const { datapath, networks } = parts;
   const { compiled, context } = datapath.enforcement;
   const endpoints = endpointViews(parts);
@@ -281,8 +282,10 @@ function traceOf(parts: Parts, request: Required<api.TraceRequest>): api.TraceRe
     );
   };
   const destinationNetwork = networkOfParty(request.destination, endpoints);
+  const asked = requestOf(request.request);
   const query = {
     ...{ source, destination, dports: request.dports },
+    ...(asked !== undefined && { request: asked }),
     ...(destinationNetwork !== undefined && { destinationNetwork }),
     sourceInternal: isInternal(source),
     destinationInternal: isInternal(destination),

@@ -2,16 +2,15 @@
 import { UserError } from '../../base/index.ts';
 import type { api } from '../../base/index.ts';
 import type { ServiceView } from '../../service/index.ts';
+import type { ParsedTrace } from '../api/state.ts';
 import type { Parts } from '../parts.ts';
-
-type Request = Required<api.TraceRequest>;
 
 /**
  * Replaces a service by a backend, and ports of the service by ports of the backend: policy is decided on these. Other
  * requests are returned unchanged. Throws UserError SERVICE_NOT_FOUND, SERVICE_AMBIGUOUS, or TRACE_INVALID if the service
  * has no such port, no backend, or backends with different identities.
  */
-export function withBackend(parts: Pick<Parts, 'services' | 'endpoints'>, request: Request): Request {
+export function withBackend(parts: Pick<Parts, 'services' | 'endpoints'>, request: ParsedTrace): ParsedTrace {
   const text = /^service:(.+)$/.exec(request.destination.endpoint ?? '')?.[1];
   if (text === undefined) return request;
   const ports = portsOf(parts.services.list(), text);

@@ -38,6 +38,20 @@ test('policy trace sends its options to the agent', async () => {
   assert.deepEqual(agent.requests, [{ line: 'POST /v1/policy/trace', body }]);
 });
 
+test('policy trace sends the parts of a request to the agent', async () => {
+  await using agent = await fakeAgent(ANSWERS);
+  await agent.weir('policy trace -s a -d b --path /x --http-host web --header A:1 --header B');
+  await agent.weir('policy trace -s a -d b --kafka-api-key fetch --kafka-api-version 4 --kafka-topic t');
+  const parties = { source: { labels: ['a'] }, destination: { labels: ['b'] }, dports: [] };
+  assert.deepEqual(
+    agent.requests.map(({ body }) => body),
+    [
+      { ...parties, request: { path: '/x', host: 'web', headers: ['A:1', 'B'] } },
+      { ...parties, request: { kafkaApiKey: 'fetch', kafkaApiVersion: 4, kafkaTopics: ['t'] } },
+    ],
+  );
+});
+
 for (const { line, body } of [
   {
     line: '--src container-name:web --dst endpoint:12 --dport 8/icmp --dport 128/ICMPv6 --dport 9/sctp',

@@ -14,6 +14,15 @@ interface Options extends OutputOptions {
   srcIdentity?: number;
   dstIdentity?: number;
   dport?: api.TracePort[];
+  method?: string;
+  path?: string;
+  httpHost?: string;
+  header?: string[];
+  serverName?: string;
+  kafkaApiKey?: string;
+  kafkaApiVersion?: number;
+  kafkaTopic?: string[];
+  kafkaClientId?: string;
   verbose?: boolean;
 }
 
@@ -55,6 +64,29 @@ function identityOf(text: string): number {
   const number = /^[1-9]\d{0,9}$/.test(text) ? Number(text) : Number.NaN;
   if (number < 2 ** 32) return number;
   throw new InvalidArgumentError('It must be an identity number.');
+}
+
+function versionOf(text: string): number {
+  if (/^\d{1,4}$/.test(text)) return Number(text);
+  throw new InvalidArgumentError('It must be a number.');
+}
+
+/** Returns undefined if no option describes a request. */
+function requestOf(options: Options): api.TracedRequest | undefined {
+  const {
+    method,
+    path,
+    httpHost: host,
+    header,
+    serverName,
+    kafkaApiKey,
+    kafkaApiVersion,
+    kafkaClientId,
+  } = options;
+  const kafka = { kafkaApiKey, kafkaApiVersion, kafkaClientId, kafkaTopics: options.kafkaTopic };
+  const parts = Object.entries({ method, path, host, headers: header, serverName, ...kafka });
+  const given = parts.filter(([, value]) => value !== undefined);
+  return given.length === 0 ? undefined : Object.fromEntries(given);
 }
 
 /** Parses the values of --src or --dst: labels, or one endpoint or address. */
@@ -139,7 +171,7 @@ function asText(lines: string[]): string {
 
 export function addTrace(group: Command, context: Context): void {
   withOutput(group.command('trace'))
-    .description('show the policy verdict for a connection, without sending a packet')
+    .description('show the policy verdict for a connection or a request, without sending a packet')
     .option('-s, --src <side>', 'label of the source (may be repeated), endpoint or address', collect)
     .option(
       '-d, --dst <side>',
@@ -151,6 +183,15 @@ export function addTrace(group: Command, context: Context): void {
     .option('--src-identity <number>', 'the source as an identity', identityOf)
     .option('--dst-identity <number>', 'the destination as an identity', identityOf)
     .option('--dport <port/protocol>', 'destination port, as in 80/tcp or 8/icmp (may be repeated)', portOf)
+    .option('--method <method>', 'method of an HTTP request (default: GET)')
+    .option('--path <path>', 'path of an HTTP request, with its query (default: /)')
+    .option('--http-host <name>', 'host of an HTTP request')
+    .option('--header <header>', 'header of an HTTP request, as in "X-Token: 123" (may be repeated)', collect)
+    .option('--server-name <name>', 'server name of a TLS handshake')
+    .option('--kafka-api-key <key>', 'kind of a Kafka request, such as produce or fetch')
+    .option('--kafka-api-version <number>', 'version of a Kafka request (default: 0)', versionOf)
+    .option('--kafka-topic <topic>', 'topic of a Kafka request (may be repeated)', collect)
+    .option('--kafka-client-id <id>', 'client ID of a Kafka request')
     .option('-v, --verbose', 'show how each rule affects the verdict')
     .addHelpText(
       'after',
@@ -160,10 +201,12 @@ export function addTrace(group: Command, context: Context): void {
         '\nBoth are assumed to be on the same network unless a label weir:network=NAME is given.',
     )
     .action(async (options: Options, command: Command) => {
+      const request = requestOf(options);
       const body: api.TraceRequest = {
         source: partyOf('source', options),
         destination: partyOf('destination', options),
         dports: options.dport ?? [],
+        ...(request !== undefined && { request }),
       };
       const result = await context
         .client(command)
