@@ -34,7 +34,9 @@ async function expectNothingLeft(host: LabHost): Promise<void> {
 }
 
 quickstart.test('shows the verdicts, also when it is run again', async (host) => {
-  assert.match(await host.run([QUICKSTART], TIMEOUT), MATRIX);
+  const output = await host.run([QUICKSTART], TIMEOUT);
+  assert.match(output, MATRIX);
+  assert.match(output, /GET \/public\/ +200\n.*GET \/private +403.*\nxx Request http .*\/private => 403/);
   const agent = await host.run(['cat', '/run/weir-quickstart/supervisor.pid']);
   assert.match(await host.run([QUICKSTART], TIMEOUT), MATRIX);
   assert.equal(await host.run(['cat', '/run/weir-quickstart/supervisor.pid']), agent);
