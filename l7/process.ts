@@ -6,7 +6,7 @@
  */
 import { spawn } from 'node:child_process';
 import { chmodSync, chownSync, closeSync, mkdirSync, openSync, readFileSync } from 'node:fs';
-import { renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describeError, HostError, Listeners, monotonicClock } from '../base/index.ts';
@@ -21,6 +21,8 @@ const UNPRIVILEGED = [
   ...[`--reuid=${PROXY_ID}`, `--regid=${PROXY_ID}`, '--clear-groups', '--no-new-privs'],
   ...['--inh-caps', '--ambient-caps', '--bounding-set'].map((set) => `${set}=-all,+net_raw`),
 ];
+/** The host's root cgroup, as the managed plugin sees it. */
+const HOST_CGROUP = '/host/cgroup/cgroup.procs';
 const CHECK_MS = 250;
 const POLL_MS = 10;
 const START_MS = 30_000;
@@ -189,6 +191,7 @@ export class ProxyProcess {
         child.kill('SIGKILL'); // no agent would find it
         throw error;
       }
+      leavePlugin(child.pid, log);
       log.info(`started ${name}`, { pid: child.pid });
       return record;
     } finally {
@@ -220,6 +223,15 @@ export class ProxyProcess {
 
   #error(reason: string): HostError {
     return new HostError('PROXY_FAILED', `start ${this.#options.name}: ${reason}`);
+  }
+}
+
+/** When a managed plugin ends, all processes of its cgroup are killed. */
+function leavePlugin(pid: number, log: Log): void {
+  try {
+    if (existsSync(HOST_CGROUP)) writeFileSync(HOST_CGROUP, String(pid));
+  } catch (error) {
+    log.warn('a proxy will end with the plugin', { reason: describeError(error) });
   }
 }
 

@@ -25,16 +25,19 @@ const SEPARATOR = String.raw`(?:[/\\;]|%2[fF]|%5[cC]|%3[bB])`;
 const DOT_SEGMENT = String.raw`${SEPARATOR}${DOT}{1,2}(?:${SEPARATOR}|[?\n])`;
 const BAD_ESCAPE = String.raw`%(?:00|(?![\da-fA-F]{2}))`;
 
-/**
- * Skips scheme and authority of a target, and fails if servers may read the rest in different ways: see `pathProblem`.
- * HAProxy's own `path` is not safe: it finds /public in http://host?/public.
- */
-export const PLAIN_TARGET = [
-  String.raw`(?:[A-Za-z][A-Za-z\d+.-]*+://[^/?\x23\\\n]*+)?+`,
+/** Scheme and authority of a target. HAProxy's own `path` is not safe: it finds /public in http://host?/public. */
+const AUTHORITY = String.raw`(?:[A-Za-z][A-Za-z\d+.-]*+://[^/?\x23\\\n]*+)?+`;
+/** Fails if servers may read a path in different ways: see `pathProblem`. */
+const IS_PLAIN = [
   String.raw`(?=[/\n]|\*\n|[\w.:\[\]-]++\nCONNECT\n)`,
   String.raw`(?=[^\x23\n]*+\n)`,
   String.raw`(?![^?\n]*?(?:${DOT_SEGMENT}|${BAD_ESCAPE}))`,
 ].join('');
+
+/** Completes a pattern of HTTP branches. The check of the path comes last, because most patterns do not match. */
+export function httpPattern(branches: string): string {
+  return `${AUTHORITY}(?=${branches})${IS_PLAIN}`;
+}
 
 export function httpBranch({ rule, match }: Clause<HttpRule>): Branch {
   const { path, method, host } = match;

@@ -1,15 +1,16 @@
 /** HAProxy's runtime API, on its control socket. */
+import { once } from 'node:events';
 import { connect } from 'node:net';
 import { addAbortSignal } from 'node:stream';
 import { text } from 'node:stream/consumers';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { HostError } from '../../base/index.ts';
 
 const ANSWER_MS = 30_000;
 /** A command must fit into HAProxy's buffer. A longer line is sent alone. */
 const PAYLOAD_SIZE = 32_000;
 /** Reading the log in batches takes less time in both processes. */
-const BATCH_MS = 10;
+const BATCH_MS = 20;
+const READ_SIZE = 65_536;
 
 async function ask(socket: string, command: string): Promise<string> {
   const connection = connect(socket);
@@ -44,21 +45,30 @@ function payloadsOf(lines: readonly string[]): string[] {
 }
 
 /**
- * Yields the lines that are in a ring, and then new ones, until HAProxy ends. If the reader is slow, HAProxy drops lines
- * and later writes their number.
+ * Reports the lines that are in a ring, and then new ones. Resolves when HAProxy ends. If the reader is slow, HAProxy
+ * drops lines and later writes their number.
  */
-export async function* followRing(
+export async function followRing(
   socket: string,
   ring: string,
   signal: AbortSignal,
-): AsyncGenerator<string[]> {
-  const connection = addAbortSignal(signal, connect(socket)).setEncoding('latin1');
-  connection.write(`show events ${ring} -w\n`);
+  report: (lines: string[]) => void,
+): Promise<void> {
+  const buffer = Buffer.alloc(READ_SIZE);
   let rest = '';
-  for await (const chunk of connection as AsyncIterable<string>) {
-    const lines = (rest + chunk).split('\n');
+  const callback = (length: number): boolean => {
+    const lines = (rest + buffer.toString('latin1', 0, length)).split('\n');
     rest = lines.pop() ?? '';
-    yield lines;
-    if (chunk.length < PAYLOAD_SIZE) await sleep(BATCH_MS);
-  }
+    try {
+      report(lines);
+    } catch (error) {
+      connection.destroy(error as Error);
+    }
+    if (length === READ_SIZE) return true;
+    setTimeout(() => connection.resume(), BATCH_MS);
+    return false;
+  };
+  const connection = addAbortSignal(signal, connect({ path: socket, onread: { buffer, callback } }));
+  connection.write(`show events ${ring} -w\n`);
+  await once(connection, 'close');
 }

@@ -15,6 +15,8 @@ import { linesOf, mapsOf, type SlotLines } from './maps.ts';
 import { parseRecord, RING } from './records.ts';
 
 const CONFIG_FILE = 'haproxy.cfg';
+/** Reuses buffers instead of calling malloc for each request. */
+const POOLS = '-dMglobal';
 const ATTEMPTS = 6;
 const RETRY_MS = 100;
 
@@ -101,7 +103,7 @@ class Haproxy implements Engine {
       ...this.#options,
       name: 'the HTTP proxy',
       // HAProxy needs a working folder that it can enter by its absolute path.
-      command: [program.path, '-db', '-C', '/', '-f', `${SHARED}/${CONFIG_FILE}`],
+      command: [program.path, '-db', POOLS, '-C', '/', '-f', `${SHARED}/${CONFIG_FILE}`],
       shared: workFolder(this.#options.folder),
       version: `${program.version} ${createHash('sha256').update(config).digest('hex')}`,
       stopSignal: 'SIGUSR1',
@@ -118,11 +120,14 @@ class Haproxy implements Engine {
     this.#reader ??= this.#options.supervisor.start({
       ...{ name: 'read the requests of the HTTP proxy', everyMs: 1_000, maxRetryMs: 1_000 },
       run: async (signal, works) => {
-        for await (const lines of followRing(socket, RING, signal)) {
+        let hasRead = false;
+        await followRing(socket, RING, signal, (lines) => {
+          hasRead = true;
           works();
           for (const line of lines) this.#report(line);
-        }
-        this.#since = Date.now();
+        }).finally(() => {
+          if (hasRead) this.#since = Date.now();
+        });
       },
     });
   }

@@ -7,7 +7,7 @@
 import { allowsEveryRequest } from '../../policy/index.ts';
 import type { Direction } from '../../policy/index.ts';
 import type { Slot, SlotSide } from '../engine.ts';
-import { type Branch, httpBranch, PLAIN_TARGET, serverNameBranch } from './branch.ts';
+import { type Branch, httpBranch, httpPattern, serverNameBranch } from './branch.ts';
 import { combine } from './combine.ts';
 
 export const MAX_LAYERS = 4;
@@ -54,7 +54,7 @@ export function linesOf(slot: Slot): SlotLines {
     const last = isOpen ? ACTION.open : ACTION.allow;
     addStep(lines, step, {
       tag: String.raw`\A${at === 0 ? '' : at + 1}s${slot.number}\n`,
-      start: slot.kind === 'http' ? PLAIN_TARGET : '',
+      isHttp: slot.kind === 'http',
       action: at === steps.length - 1 ? last : ACTION.next,
     });
   }
@@ -82,13 +82,15 @@ function stepsOf({ filter, isAudited }: SlotSide, direction: Direction, problems
 function addStep(
   lines: SlotLines,
   { direction, isAudited, branches, otherwise }: Step,
-  { tag, start, action }: Record<'tag' | 'start' | 'action', string>,
+  { tag, isHttp, action }: { tag: string; isHttp: boolean; action: string },
 ): void {
   const side = direction.slice(0, 1);
   const { patterns, tooLarge } = combine(branches);
   for (const { pattern, firstRule, count } of patterns) {
     const limit = `(*LIMIT_MATCH=${MATCH_LIMIT * Math.min(count, 10)})`;
-    lines.matches.push(String.raw`${limit}${tag}${start}${pattern} ${action}a${side}${firstRule}\1`);
+    lines.matches.push(
+      String.raw`${limit}${tag}${isHttp ? httpPattern(pattern) : pattern} ${action}a${side}${firstRule}\1`,
+    );
   }
   for (const { rule } of tooLarge)
     lines.problems.push(
