@@ -172,7 +172,7 @@ test('opens a tunnel only for WebSocket, and for CONNECT if a rule has this meth
     httpSlot(WEB, PUBLIC, { headers: ['X-Token'] }, { method: 'CONNECT', host: 'db' }),
   ]);
   const talk = rig.connect(WEB);
-  for (const name of ['h2c', 'tcp', 'websocket, h2c'])
+  for (const name of ['h2c', 'tcp', 'websocket, tcp'])
     assert.equal(await talk.status('GET /public/a', ...upgrade(name)), 200);
   assert.equal(await talk.status('GET /secret', ...upgrade('websocket')), 403);
   assert.equal(await talk.status('GET /public/a', ...upgrade('WebSocket')), 101);
