@@ -19,7 +19,7 @@ const AUTHORITY = /^[a-z][a-z\d+.-]*:\/\/[^/?]*/i;
 export function logFormat(kind: HaproxyKind, recordsValues: boolean): string {
   const common = ['%[date(0,ms)]', '%[so_name]', '%[var(txn.result)]', '%ci', '%cp', '%fi', '%fp'];
   const tls = ['%Tt', '%ts', '%[var(txn.whole)]', '%[var(txn.name)]'];
-  const values = recordsValues ? ['%HU', '%[var(txn.key),bytes(0,8192),base64]'] : ['%HP'];
+  const values = recordsValues ? ['%HU', '%[var(txn.key),bytes(0,8192),base64]'] : ['%HU'];
   const http = ['%Ta', '%ST', '%HV', '%HM', '%hr', ...values];
   return [kind, ...common, ...(kind === 'tls' ? tls : http)].join(String.raw`\t`);
 }
@@ -99,7 +99,9 @@ function withTlsDetails(
 function httpRequestOf([, , method = '', captured = '', target = '', key]: string[]): HttpRequest {
   if (method === '<BADREQ>') return { kind: 'http', method: '', path: '', host: '', headers: [] };
   const host = unescape(captured.slice(1, captured.indexOf('|')));
-  const path = unescape(target.startsWith('/') ? target : target.replace(AUTHORITY, ''));
+  const whole = unescape(target.startsWith('/') ? target : target.replace(AUTHORITY, ''));
+  // Without values, only the sign remains: suggested rules must allow a query where there was one.
+  const path = key === undefined ? whole.replace(/\?.*/s, '?') : whole;
   return {
     kind: 'http',
     method: unescape(method),

@@ -75,7 +75,7 @@ for (const [client, server] of [
     assert.deepEqual(record, {
       client: { address: client, port: talk.socket.localPort },
       server: { address: server, port: portOf(WEB) },
-      request: { kind: 'http', method: 'GET', path: '/public/a', host: 'api', headers: [] },
+      request: { kind: 'http', method: 'GET', path: '/public/a?', host: 'api', headers: [] },
       ...{ verdict: 'allowed', direction: 'ingress', rule: 2, protocol: 'HTTP/1.1', status: 200 },
     });
     const denied = await rig.record((each) => pathOf(each) === '/secret');

@@ -74,7 +74,7 @@ example.test(
 );
 
 example.test('the API needs a token that is a number', async (host) => {
-  assert.equal(await curl(host, '-H "X-Token: 42" api/private.txt'), 'for staff only');
+  assert.equal(await curl(host, '-H "X-Token: 42" "api/private.txt?key=secret"'), 'for staff only');
   assert.equal(await curl(host, '-H "X-Token: abc" "api/private.txt?key=secret"'), DENIED);
   await shown(/http:..api.private.txt.* => 200.*requests-token/);
   await shown(/http:..api.private.txt.* => 403/);
@@ -98,7 +98,7 @@ example.test('suggested rules allow the allowed and audited requests, and deny o
   await audit('disable');
   const suggestions = await host.weirJson<api.PolicySuggestion[]>('policy', 'suggest');
   assert.deepEqual(Object.fromEntries(suggestions.map(({ name, ingress }) => [name, ingress])), {
-    api: [String.raw`client:80 GET /private\.txt`, String.raw`client:80 GET /public/hello\.txt`],
+    api: [String.raw`client:80 GET /private\.txt(\?.*)?`, String.raw`client:80 GET /public/hello\.txt`],
     site: [String.raw`client:80 GET /public/hello\.txt`],
     kafka: ['service1:9092 produce topic1', 'service2:9092 consume topic1'],
     ...{ client: [], service1: [], service2: [] },
@@ -107,6 +107,6 @@ example.test('suggested rules allow the allowed and audited requests, and deny o
   writeFileSync(file, await host.weir('policy', 'suggest', '--policy'));
   await host.weir('policy', 'delete', '--all');
   await host.weir('policy', 'import', file);
-  assert.equal(await curl(host, 'api/private.txt'), 'for staff only');
+  assert.equal(await curl(host, 'api/private.txt?key=other'), 'for staff only');
   assert.equal(await curl(host, 'api/public/other.txt'), DENIED);
 });
