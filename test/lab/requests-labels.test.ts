@@ -166,7 +166,7 @@ labels.test(
     assert.equal(await kcat('service2', '-C -t topic1 -p 0 -c 1'), 'hello\n');
     assert.match(await kcat('service2', '-P -t topic1 -p 0'), /authorization failed/);
     assert.match(await kcat('service1', '-P -t topic2 -p 0'), /authorization failed/);
-    broker.kill();
+    broker.kill('SIGKILL');
     await once(broker, 'exit');
     await remove(host);
   },
