@@ -2,6 +2,7 @@
  * Compares requests under rules with the same HAProxy as a plain reverse proxy, and with a direct connection. Client,
  * proxy, agent and a trivial server share the CPUs.
  */
+import type { ChildProcess } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { until } from '../test/index.ts';
@@ -41,13 +42,10 @@ function inNetworkOf(testbed: Testbed, container: string, ...command: string[]):
   return ['nsenter', '-t', testbed.pidOf(container), '-n', ...command];
 }
 
-function startHaproxy(testbed: Testbed, container: string, config: string): Disposable {
+function startHaproxy(testbed: Testbed, container: string, config: string): ChildProcess {
   const file = join(testbed.host.machine.folder, `${container}.cfg`);
   writeFileSync(file, `${DEFAULTS}${config}\n`);
-  const child = testbed.host.machine.background(
-    inNetworkOf(testbed, container, 'haproxy', '-db', '-f', file),
-  );
-  return { [Symbol.dispose]: () => void child.kill() };
+  return testbed.host.machine.background(inNetworkOf(testbed, container, 'haproxy', '-db', '-f', file));
 }
 
 async function rateOf(testbed: Testbed, address: string, port: number): Promise<number> {
@@ -66,16 +64,10 @@ export async function requests(testbed: Testbed, rounds: number): Promise<Report
   const start = (name: string): Promise<string> =>
     testbed.start(name, NETWORKS.weir, ['sleep', '1d'], [`app=${name}`]);
   const [server, proxy] = [await start('server'), await start('plain'), await start('client')];
-  using _server = startHaproxy(
-    testbed,
-    'server',
-    'frontend all\n bind :80-82\n http-request return status 200',
-  );
-  using _plain = startHaproxy(
-    testbed,
-    'plain',
-    `listen all\n bind :80\n server one ${server}:${PORTS.direct}`,
-  );
+  const children = [
+    startHaproxy(testbed, 'server', 'frontend all\n bind :80-82\n http-request return status 200'),
+    startHaproxy(testbed, 'plain', `listen all\n bind :80\n server one ${server}:${PORTS.direct}`),
+  ];
   await importRules(testbed);
   const memory = await proxyMegabytes(testbed);
   await until('the plain proxy works', () => rateOf(testbed, proxy, 80).catch(() => undefined));
@@ -86,6 +78,7 @@ export async function requests(testbed: Testbed, rounds: number): Promise<Report
     again: () => rateOf(testbed, proxy, 80),
     many: () => rateOf(testbed, server, PORTS.many),
   });
+  for (const child of children) child.kill();
   await testbed.host.weir('policy', 'delete', '--all');
   const noisy = (base: number[]): { base: number[]; again: number[] } => ({
     base,

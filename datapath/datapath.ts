@@ -1,10 +1,11 @@
 /** The datapath of this host: devices, uplinks, endpoints, policy, published ports and connection tracking. */
 import { join } from 'node:path';
 import { cidrContains, describeError, Listeners, parseCidr } from '../base/index.ts';
-import { attachSockets, ConfigFlag, DatapathObject, EMPTY_CONFIG, TraceLevel } from '../bpf/index.ts';
+import { attachSockets, ConfigFlag, DatapathObject } from '../bpf/index.ts';
 import { CidrIdentities, RESERVED } from '../identity/index.ts';
 import { hasFeature, hasIpv6, holdPort, Netlink, portUser, readChains, readSysctl } from '../kernel/index.ts';
 import { hasLocalSegments } from './endpoint/local-segments.ts';
+import { configure } from './config.ts';
 import { ConnectionSweeps } from './connection-sweeps.ts';
 import { Conntrack } from './conntrack.ts';
 import type { DatapathOptions } from './options.ts';
@@ -92,9 +93,8 @@ export class Datapath {
     });
     const { object } = this;
     const { maps } = object;
-    const netlink = Netlink.open();
-    this.#netlink = netlink;
-    this.#formerPorts = this.#configure();
+    const netlink = (this.#netlink = Netlink.open());
+    this.#formerPorts = configure(maps.config, options);
     this.policyMap = new PolicyMap(maps, supervisor);
     this.ipcache = new Ipcache(maps.ipcache);
     const { policyMap, ipcache } = this;
@@ -281,24 +281,6 @@ export class Datapath {
     this.#netlink.close();
     this.object.close();
     this.#lock[Symbol.dispose]();
-  }
-
-  /** Returns the masquerade ports that were configured before. */
-  #configure(): PortRange | undefined {
-    const { first, last } = this.#options.masqueradePorts;
-    const { config } = this.object.maps;
-    const before = config.get(0);
-    config.set(0, {
-      ...(before ?? EMPTY_CONFIG),
-      traceLevel: TraceLevel.TRACE_MEDIUM,
-      natLow: first,
-      natHigh: last,
-      flags:
-        (this.#options.audit === true ? ConfigFlag.CONFIG_AUDIT : 0) |
-        (this.#options.denyIcmp === true ? ConfigFlag.CONFIG_DENY_ICMP : 0),
-    });
-    if (before === undefined || before.natHigh === 0) return undefined;
-    return { first: before.natLow, last: before.natHigh };
   }
 
   #portOwner(key: string): PortOwner {
