@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { BootedMachine, NEEDS_SYSTEMD } from './booted-machine.ts';
 import { CHECKOUT } from './host.ts';
 import { importImage } from './image.ts';
-import { run } from './run.ts';
+import { run, until } from './run.ts';
 
 const ROOT = process.env['WEIR_TEST_ROOT'] ?? '/';
 const NETWORK = 'harbour';
@@ -60,6 +60,12 @@ async function startContainers(): Promise<void> {
     );
 }
 
+/** Waits for the HTTP proxy, and returns its process ID. */
+function proxyPid(): Promise<string> {
+  const find = 'cd /run/weir/proxy/haproxy && for f in *.pid; do cd /proc/${f%.pid} && echo ${f%.pid}; done';
+  return until('the proxy runs', () => machine.run(['sh', '-c', find]).catch(() => undefined));
+}
+
 function ping(...flags: string[]): Promise<string> {
   return docker('exec', 'client', 'ping', ...flags, 'server');
 }
@@ -99,6 +105,9 @@ test(
 
 test('an upgrade restarts the agent and loses no packet', NEEDS_SYSTEMD, async () => {
   await startContainers();
+  const label = 'weir.ingress=server:80 GET /public/.*';
+  await docker('run', '-d', '--restart', 'always', '-l', label, '--network', NETWORK, 'lab', 'sleep', '3600');
+  const proxy = await proxyPid();
   const pid = await machine.run(['systemctl', 'show', '-P', 'MainPID', 'weir']);
   const pinging = ping('-q', '-i', '0.02');
   await machine.run(INSTALL, { timeoutMs: 480_000 });
@@ -106,6 +115,7 @@ test('an upgrade restarts the agent and loses no packet', NEEDS_SYSTEMD, async (
   assert.match(await pinging, / 0% packet loss/);
   assert.notEqual(await machine.run(['systemctl', 'show', '-P', 'MainPID', 'weir']), pid);
   assert.match(await machine.run(['weir', 'endpoint', 'list']), /server/);
+  assert.equal(await proxyPid(), proxy);
 });
 
 test(
@@ -131,7 +141,9 @@ test(
 );
 
 test('apt purge removes everything', NEEDS_SYSTEMD, async () => {
+  const proxy = await proxyPid();
   await machine.run(['apt-get', 'purge', '-y', 'weir']);
+  await until('the proxy has ended', async () => (await machine.attempt(['test', '-e', `/proc/${proxy}`])).code !== 0);
   assert.doesNotMatch(await machine.run(['ip', '-o', 'link']), /weir/);
   for (const family of ['-4', '-6'])
     assert.doesNotMatch(await machine.run(['ip', family, 'rule']), /^(?!0:|32766:|32767:)/m);
