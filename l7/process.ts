@@ -21,7 +21,7 @@ const UNPRIVILEGED = [
   ...[`--reuid=${PROXY_ID}`, `--regid=${PROXY_ID}`, '--clear-groups', '--no-new-privs'],
   ...['--inh-caps', '--ambient-caps', '--bounding-set'].map((set) => `${set}=-all,+net_raw`),
 ];
-/** The host's root cgroup, as the managed plugin sees it. */
+/** The host's root cgroup, as the managed plugin sees it. It exists only with cgroup v2. */
 const HOST_CGROUP = '/host/cgroup/cgroup.procs';
 const CHECK_MS = 250;
 const POLL_MS = 10;
@@ -170,6 +170,7 @@ export class ProxyProcess {
   async #spawn(signature: string): Promise<ProcessRecord> {
     const { name, folder, namespace, command, shared, stopSignal, log } = this.#options;
     this.#createFolders();
+    openPluginRoot();
     rmSync(join(folder, OUTPUT_FILE), { force: true });
     const output = openSync(join(folder, OUTPUT_FILE), 'a', 0o600);
     const files = shared === undefined ? [] : [openSync(shared, 'r')];
@@ -224,6 +225,11 @@ export class ProxyProcess {
   #error(reason: string): HostError {
     return new HostError('PROXY_FAILED', `start ${this.#options.name}: ${reason}`);
   }
+}
+
+/** Docker gives the root folder of a managed plugin mode 0700, so only root could load libraries there. */
+function openPluginRoot(): void {
+  if (existsSync('/host/proc/sys') && (statSync('/').mode & 0o001) === 0) chmodSync('/', 0o711);
 }
 
 /** When a managed plugin ends, all processes of its cgroup are killed. */

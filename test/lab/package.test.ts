@@ -143,7 +143,10 @@ test(
 test('apt purge removes everything', NEEDS_SYSTEMD, async () => {
   const proxy = await proxyPid();
   await machine.run(['apt-get', 'purge', '-y', 'weir']);
-  await until('the proxy has ended', async () => (await machine.attempt(['test', '-e', `/proc/${proxy}`])).code !== 0);
+  await until(
+    'the proxy has ended',
+    async () => (await machine.attempt(['test', '-e', `/proc/${proxy}`])).code !== 0,
+  );
   assert.doesNotMatch(await machine.run(['ip', '-o', 'link']), /weir/);
   for (const family of ['-4', '-6'])
     assert.doesNotMatch(await machine.run(['ip', family, 'rule']), /^(?!0:|32766:|32767:)/m);
