@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { PassThrough } from 'node:stream';
-import { after, beforeEach, test as nodeTest } from 'node:test';
+import { after, beforeEach, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'node:tls';
 import type { RequestRecord, SlotSide } from '../../l7/index.ts';
@@ -13,7 +13,7 @@ import { Random } from '../support/random.ts';
 import { CLIENT, CLIENT6, ProxyRig } from './requests-rig.ts';
 
 enterOwnNamespace();
-const test = withLong((name: string, run: () => Promise<void>) => nodeTest(name, run));
+const { long } = withLong((name: string, run: () => Promise<void>) => void test(name, run));
 const SLOT = 896;
 const rig = await ProxyRig.start([SLOT]);
 after(() => rig[Symbol.asyncDispose]());
@@ -129,19 +129,16 @@ test('passes and records a handshake that an audited side denies', async () => {
   assert.deepEqual([passes, (await record()).verdict], [true, 'audited']);
 });
 
-test.long(
-  'closes the connection of a client that sends nothing, or only the start of a handshake',
-  async () => {
-    const [silent, ...others] = await Promise.all(
-      [[], [Buffer.from([22])], [Buffer.from([128])]].map((each) => send(each)),
-    );
-    assert.deepEqual(
-      [silent?.passes, ...others.map(({ passes }) => passes), connections],
-      [false, false, false, 0],
-    );
-    assert.equal((await silent?.record())?.reason, 'the client sent nothing');
-  },
-);
+long('closes the connection of a client that sends nothing, or only the start of a handshake', async () => {
+  const [silent, ...others] = await Promise.all(
+    [[], [Buffer.from([22])], [Buffer.from([128])]].map((each) => send(each)),
+  );
+  assert.deepEqual(
+    [silent?.passes, ...others.map(({ passes }) => passes), connections],
+    [false, false, false, 0],
+  );
+  assert.equal((await silent?.record())?.reason, 'the client sent nothing');
+});
 
 test('decides on random server names as decideRequest does', async () => {
   const random = new Random(1);
