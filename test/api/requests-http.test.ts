@@ -86,7 +86,7 @@ test('decides on each pipelined request, and skips the body of a denied one', as
   await rig.engine.apply([httpSlot(WEB, { path: '/public/.*' })]);
   const hidden = requestText('GET /public/hidden');
   const talk = rig.connect(WEB).send(requestText('GET /public/1'));
-  talk.send(`${requestText('POST /secret', `Content-Length: ${hidden.length}`)}`);
+  talk.send(requestText('POST /secret', `Content-Length: ${hidden.length}`));
   assert.equal((await talk.response()).status, 200);
   talk.send(`${hidden}${requestText('POST /public/2', 'Transfer-Encoding: chunked')}3\r\nabc\r\n0\r\n\r\n`);
   assert.equal((await talk.response()).status, 403);

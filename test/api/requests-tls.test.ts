@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
-import { PassThrough } from 'node:stream';
+import { Duplex } from 'node:stream';
 import { after, beforeEach, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'node:tls';
@@ -42,8 +42,8 @@ beforeEach(async () => {
 
 /** Returns the first message of a real TLS client. Names of protocols make it as large as a post-quantum key does. */
 async function helloOf(servername?: string, protocols = 0): Promise<Buffer> {
-  const socket = new PassThrough();
-  const hello = new Promise<Buffer>((resolve) => (socket._write = resolve));
+  const socket: Duplex = new Duplex({ read() {}, write: (bytes: Buffer) => void socket.emit('sent', bytes) });
+  const hello = once(socket, 'sent').then(([bytes]) => bytes as Buffer);
   const ALPNProtocols = Array.from({ length: protocols }, () => 'p'.repeat(200));
   const client = connect({ socket, ALPNProtocols, ...(servername !== undefined && { servername }) });
   return Buffer.from(await hello.finally(() => client.destroy()));
