@@ -14,7 +14,7 @@ interface Codec {
 
 const l = layout;
 const CODECS: Record<string, Codec> = {
-  config: { size: l.configSize, decode: l.decodeConfig, encode: l.encodeConfig, unused: 0 },
+  config: { size: l.configSize, decode: l.decodeConfig, encode: l.encodeConfig, unused: 4 },
   endpoint: { size: l.endpointSize, decode: l.decodeEndpoint, encode: l.encodeEndpoint, unused: 2 },
   device: { size: l.deviceSize, decode: l.decodeDevice, encode: l.encodeDevice, unused: 6 },
   ipcacheKey: { size: l.ipcacheKeySize, decode: l.decodeIpcacheKey, encode: l.encodeIpcacheKey, unused: 0 },
@@ -31,9 +31,16 @@ const CODECS: Record<string, Codec> = {
     encode: l.encodePolicyEntry,
     unused: 0,
   },
-  ctKey: { size: l.ctKeySize, decode: l.decodeCtKey, encode: l.encodeCtKey, unused: 1 },
+  requestEntry: {
+    size: l.requestEntrySize,
+    decode: l.decodeRequestEntry,
+    encode: l.encodeRequestEntry,
+    unused: 0,
+  },
+  slotKey: { size: l.slotKeySize, decode: l.decodeSlotKey, encode: l.encodeSlotKey, unused: 2 },
+  ctKey: { size: l.ctKeySize, decode: l.decodeCtKey, encode: l.encodeCtKey, unused: 0 },
   ctEnd: { size: l.ctEndSize, decode: l.decodeCtEnd, encode: l.encodeCtEnd, unused: 0 },
-  ctEntry: { size: l.ctEntrySize, decode: l.decodeCtEntry, encode: l.encodeCtEntry, unused: 0 },
+  ctEntry: { size: l.ctEntrySize, decode: l.decodeCtEntry, encode: l.encodeCtEntry, unused: 4 },
   established: {
     size: l.establishedSize,
     decode: l.decodeEstablished,

@@ -54,6 +54,7 @@ test('has the documented defaults', () => {
     bpffs: '/sys/fs/bpf',
     scope: 'local',
     policyMode: 'default',
+    requestValues: 'hide',
     policyLabels: 'on',
     cloudMetadata: 'deny',
     policyDenyResponse: 'none',

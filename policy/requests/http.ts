@@ -40,6 +40,8 @@ export function decideHttp(layers: Layers, request: HttpRequest): RequestVerdict
 }
 
 function allows(rule: HttpRule, { method, path, host, headers }: HttpRequest): boolean {
+  // nothing is checked in a tunnel, so it needs a method in the rule
+  if (method.toUpperCase() === 'CONNECT' && rule.method === undefined) return Object.keys(rule).length === 0;
   return (
     matches(rule.method, method) &&
     matches(rule.path, path) &&

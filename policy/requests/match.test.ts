@@ -65,6 +65,14 @@ test('dot segments and invalid escapes pass only the empty rule', () => {
     assert.ok(allowsHttp({ path: '.*' }, { path }), path);
 });
 
+test('CONNECT needs a rule with a method, or the empty rule', () => {
+  const rules = [{ host: '.*' }, { method: 'CONNECT' }, {}];
+  assert.deepEqual(
+    rules.map((rule) => allowsHttp(rule, { method: 'CONNECT' })),
+    [false, true, true],
+  );
+});
+
 test('a server name matches by labels, and a handshake without one never does', () => {
   const names = ['', 'a.io', 'X.a.io', 'y.x.a.io'];
   const allowed = (match: string): string[] =>

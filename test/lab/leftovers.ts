@@ -59,9 +59,10 @@ function contentOf(path: string): string {
  * their children. The first process of a container does not have the mount itself.
  */
 function processesIn(folder: string): number[] {
-  const mark = `${basename(folder)}/var/lib/weir /var/lib/weir `;
+  const marks = ['var/lib/weir /var/lib/weir ', 'data/plugins/'].map((path) => `${basename(folder)}/${path}`);
+  const isInside = (mounts: string): boolean => marks.some((mark) => mounts.includes(mark));
   const pids = readdirSync('/proc').filter((pid) => /^\d+$/.test(pid) && Number(pid) !== process.pid);
-  const inside = new Set(pids.filter((pid) => contentOf(`/proc/${pid}/mountinfo`).includes(mark)));
+  const inside = new Set(pids.filter((pid) => isInside(contentOf(`/proc/${pid}/mountinfo`))));
   const parentOf = (pid: string): string =>
     /^PPid:\t(\d+)$/m.exec(contentOf(`/proc/${pid}/status`))?.[1] ?? '';
   return [...inside, ...pids.filter((pid) => !inside.has(pid) && inside.has(parentOf(pid)))].map(Number);
