@@ -126,7 +126,7 @@ int from_l7(struct __sk_buff *skb)
 		return action;
 	context = context_begin(skb, DIRECTION_EGRESS);
 	/* other packets are from the network stack of that namespace */
-	if (!context || parse(skb) || context->packet.protocol != IPPROTO_TCP)
+	if (!context || parse(skb) || context->packet.tuple.protocol != IPPROTO_TCP)
 		return TC_ACT_SHOT;
 	reason = proxy_send(skb, context);
 	if (!reason)

@@ -63,7 +63,10 @@ export class Requests {
     });
     datapath.enforcement.requests.onChanged.add(() => {
       this.#isStale = true;
-      void this.settled();
+      const loading: Promise<void> = this.settled().then(() => {
+        if (datapath.redirect.loading === loading) datapath.redirect.loading = undefined;
+      });
+      datapath.redirect.loading = loading;
     });
     datapath.onActivated.add(() => this.settled());
     await this.settled();

@@ -205,7 +205,7 @@ static __always_inline int container_send(struct __sk_buff *skb, struct context 
 /* Sends a packet of the proxy for requests, as the container for which it stands would. Returns 0 or a drop reason. */
 static __always_inline int proxy_send(struct __sk_buff *skb, struct context *context)
 {
-	const struct endpoint *owner = side_resolve(&context->packet.source, &context->source);
+	const struct endpoint *owner = side_resolve(&context->packet.tuple.source, &context->source);
 
 	if (!owner)
 		owner = bpf_map_lookup_elem(&weir_endpoint, &context->packet.destination);

@@ -31,6 +31,8 @@ const INSIDE_SETTINGS = {
 };
 
 export class RequestRedirect {
+  /** Set while the proxies get new rules, whose connections are dropped until it resolves. Never rejects. */
+  loading: Promise<void> | undefined;
   readonly #object: DatapathObject;
   readonly #netlink: Netlink;
   #namespace: number | undefined;

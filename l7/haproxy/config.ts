@@ -70,6 +70,7 @@ ${httpBackend('h2')}`;
 function httpBackend(protocol: string): string {
   return `backend ${protocol}
   mode http
+  option abortonclose
   option http-no-delay
   option h1-case-adjust-bogus-server
   http-reuse never
@@ -121,6 +122,8 @@ function httpRules(map: string): string[] {
   const isGrpc = '{ req.fhdr(content-type) -m beg application/grpc }';
   return [
     'mode http',
+    'timeout http-request 10m',
+    'timeout http-keep-alive 2h',
     'option http-ignore-probes',
     'option h1-case-adjust-bogus-client',
     'capture request header host len 255',

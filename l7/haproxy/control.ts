@@ -23,6 +23,12 @@ export async function processId(socket: string): Promise<number> {
   return Number(/^Pid: (\d+)$/m.exec(await ask(socket, 'show info'))?.[1]);
 }
 
+/** Returns the keys of a table that have at least so many connections. */
+export async function busyKeys(socket: string, table: string, connections: number): Promise<string[]> {
+  const lines = await ask(socket, `show table ${table} data.conn_cur ge ${connections}`);
+  return [...lines.matchAll(/ key=(?:::ffff:)?(\S+)/g)].map(([, key = '']) => key);
+}
+
 /** Replaces the lines of a map at once. If it rejects, the map has either all old lines or all new ones. */
 export async function replaceMap(socket: string, map: string, lines: readonly string[]): Promise<void> {
   const expect = async (command: string, answer = /^$/): Promise<string> => {

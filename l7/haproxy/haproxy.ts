@@ -8,12 +8,13 @@ import type { Direction } from '../../policy/index.ts';
 import type { Engine, EngineOptions, RequestRecord, Slot } from '../engine.ts';
 import { ProxyProcess, SHARED, stopProxyProcess, workFolder } from '../process.ts';
 import { STOP_MS } from '../process-record.ts';
-import { configOf, SOCKET } from './config.ts';
-import { followRing, processId, replaceMap } from './control.ts';
+import { configOf, connectionLimits, SOCKET } from './config.ts';
+import { busyKeys, followRing, processId, replaceMap } from './control.ts';
 import { findHaproxy } from './find.ts';
 import { linesOf, mapsOf, type SlotLines } from './maps.ts';
 import { parseRecord, RING } from './records.ts';
 
+const LIMIT_CHECK_MS = 2_000;
 const CONFIG_FILE = 'haproxy.cfg';
 /** Reuses buffers instead of calling malloc for each request. */
 const POOLS = '-dMglobal';
@@ -38,6 +39,9 @@ class Haproxy implements Engine {
   readonly #options: HaproxyOptions;
   #process: ProxyProcess | undefined;
   #reader: Task | undefined;
+  #limitCheck: Task | undefined;
+  /** Says which limit of connections is reached. */
+  #limit: string | undefined;
   /** Lines that HAProxy has logged before this time belong to an earlier reader. */
   #since = 0;
   #slots: readonly Slot[] = [];
@@ -51,7 +55,11 @@ class Haproxy implements Engine {
   }
 
   get problem(): string | undefined {
-    return this.#process?.problem ?? [...this.#lines.values()].flatMap(({ problems }) => problems)[0];
+    return (
+      this.#process?.problem ??
+      this.#limit ??
+      [...this.#lines.values()].flatMap(({ problems }) => problems)[0]
+    );
   }
 
   async apply(slots: readonly Slot[]): Promise<void> {
@@ -75,7 +83,8 @@ class Haproxy implements Engine {
   async close(): Promise<void> {
     await this.#process?.close();
     await this.#reader?.stop();
-    this.#process = this.#reader = undefined;
+    await this.#limitCheck?.stop();
+    this.#process = this.#reader = this.#limitCheck = this.#limit = undefined;
     this.#loaded.clear();
     this.#lines.clear();
   }
@@ -112,6 +121,15 @@ class Haproxy implements Engine {
     process.write(CONFIG_FILE, config);
     this.#since = Date.now();
     process.onReady.add(() => this.#follow(process.path(SOCKET)));
+    this.#limitCheck = this.#options.supervisor.start({
+      ...{ name: 'check the limits of the HTTP proxy', afterMs: LIMIT_CHECK_MS, everyMs: LIMIT_CHECK_MS },
+      run: async () => {
+        // the process reports its own problems
+        const limit = await reachedLimit(process.path(SOCKET), maxFiles).catch(() => undefined);
+        if (limit !== undefined && this.#limit === undefined) this.#options.log.warn(limit);
+        this.#limit = limit;
+      },
+    });
     return process;
   }
 
@@ -155,6 +173,14 @@ async function load(process: ProxyProcess, maps: readonly [string, string[]][]):
       await sleep(RETRY_MS * attempt);
     }
   }
+}
+
+async function reachedLimit(socket: string, maxFiles: number): Promise<string | undefined> {
+  const { client, slot } = connectionLimits(maxFiles);
+  const [address] = await busyKeys(socket, 'clients', client);
+  if (address !== undefined) return `the HTTP proxy refuses connections of ${address}, which has ${client}`;
+  const [full] = await busyKeys(socket, 'slots', slot);
+  return full && `the HTTP proxy refuses connections for a set of rules that has ${slot}`;
 }
 
 function textOf(lines: readonly string[]): string {

@@ -9,7 +9,7 @@ import type { Resolve } from './answer.ts';
 import { send } from './connection.ts';
 import { HEADER, isFailure, questionOf } from './message.ts';
 import { MessageSplitter } from './message-splitter.ts';
-import { type ClientPort, type NameRules, orIgnore, passes, refuse, report } from './name-rules.ts';
+import { type ClientPort, type NameRules, orIgnore, passes, refuse, reportAndDeliver } from './name-rules.ts';
 import { Upstreams } from './upstreams.ts';
 
 /** Limits the connections of one container. */
@@ -227,9 +227,10 @@ export class ContainerDns {
         const isUsable = others.length === 0 || !isFailure(response.subarray(PREFIX));
         upstream.destroy(isUsable ? undefined : NO_ANSWER);
         if (!isUsable) return;
-        report(response.subarray(PREFIX), route.rules);
-        send(client, response, client);
-        this.#await(client, -1);
+        reportAndDeliver(response.subarray(PREFIX), route.rules, () => {
+          send(client, response, client);
+          this.#await(client, -1);
+        });
       })
       .write(message);
   }

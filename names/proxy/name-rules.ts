@@ -9,6 +9,8 @@ export interface NameRules {
   isAllowed(name: string): boolean;
   /** Called with the addresses of a name before the container gets them. */
   onAnswer(name: string, addresses: string[], ttlSeconds: number): void;
+  /** Returns a promise if connections to the addresses of an answer have to wait for a proxy. It never rejects. */
+  pending?(): Promise<void> | undefined;
   /** Called with the names for which a name is an alias, before the container gets them. */
   onAlias?(name: string, targets: Target[]): void;
   /** Called with the name of a query that is not allowed. */
@@ -63,6 +65,14 @@ export function report(response: Buffer, rules: NameRules): void {
   const { addresses, targets, ttl } = answerOf(response, question);
   if (targets.length > 0) rules.onAlias?.(question.name, targets);
   if (addresses.length > 0) rules.onAnswer(question.name, addresses, ttl);
+}
+
+/** Reports a response, and calls `deliver` as soon as its addresses can be used. */
+export function reportAndDeliver(response: Buffer, rules: NameRules, deliver: () => void): void {
+  report(response, rules);
+  const pending = rules.pending?.();
+  if (pending === undefined) deliver();
+  else void pending.then(() => orIgnore(deliver));
 }
 
 /** Handles a query. If an exception occurs, which would otherwise end the process, the client gets no answer. */

@@ -6,7 +6,7 @@ import { randomInt } from 'node:crypto';
 import type { Socket } from 'node:dgram';
 import type { Clock } from '../../base/index.ts';
 import { failureOf, HEADER, questionKey, truncate, withId } from './message.ts';
-import { type NameRules, orIgnore, report } from './name-rules.ts';
+import { type NameRules, orIgnore, reportAndDeliver } from './name-rules.ts';
 import { ServerSocket } from './server-socket.ts';
 
 const IDS = 0x1_0000;
@@ -186,12 +186,13 @@ export class Upstream {
 
   /** Other clients with the same question may need another answer, for example with signatures. */
   #answer({ sender, waiting }: Query, response: Buffer): void {
-    report(response, sender.rules);
     const message = response.length > LARGEST ? truncate(response) : response;
-    for (const client of waiting)
-      if (client === sender || isEqual(client, sender))
-        client.reply(withId(message, client.query.readUInt16BE()));
-      else this.send(client);
+    reportAndDeliver(response, sender.rules, () => {
+      for (const client of waiting)
+        if (client === sender || isEqual(client, sender))
+          client.reply(withId(message, client.query.readUInt16BE()));
+        else this.send(client);
+    });
   }
 }
 

@@ -124,6 +124,7 @@ export class DnsRules {
         const names = aliases.length === 0 || isListed(name) ? [name, ...aliases] : aliases;
         for (const each of names) this.#learn(query, each, addresses, ttl);
       },
+      pending: () => datapath.redirect.loading,
       onDenied: (name, port) =>
         onDenied({
           name,

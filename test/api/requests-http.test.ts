@@ -122,11 +122,13 @@ test('passes server-sent events one by one, and records the request when the ans
   assert.equal((await rig.record((record) => pathOf(record) === '/public/held')).status, 200);
 });
 
-test('answers a client that has closed its sending side', async () => {
+test('closes the connection to the server when the client cancels its request', async () => {
   await rig.engine.apply([httpSlot(WEB, PUBLIC)]);
-  const talk = rig.connect(WEB);
-  talk.socket.end(requestText('GET /public/a'));
-  assert.equal((await talk.response()).status, 200);
+  const talk = rig.connect(WEB).send(requestText('GET /public/held'));
+  const closed = once(await until('the request', () => held[0]), 'close');
+  talk.socket.destroy();
+  await closed;
+  assert.equal(held[0]?.writableEnded, false);
 });
 
 test('accepts 48 KB of headers, and checks the last one', async () => {

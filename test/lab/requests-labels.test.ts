@@ -100,7 +100,6 @@ async function startSandbox(host: LabHost): Promise<Place> {
     labels: ['weir.egress=api.example:443'],
     flags: ['--dns', SITE],
   });
-  await host.docker('exec', 'sandbox', 'nslookup', '-type=A', 'api.example');
   return placeOf(host, 'sandbox');
 }
 
@@ -111,6 +110,12 @@ async function handshake(place: Place, servername: string): Promise<string> {
 
 labels.test('a name in weir.egress allows only that server name on port 443, and no QUIC', async (host) => {
   const sandbox = await startSandbox(host);
+  assert.equal(
+    await host.docker('exec', 'sandbox', 'curl', '-sk', '-4', '--http0.9', 'https://api.example'),
+    'tls',
+  );
+  const drops = await callApi<api.BpfMetric[]>(host, '/v1/bpf/metrics');
+  assert.ok(!drops.some(({ reason }) => reason.includes('proxy')), 'the answer has waited for the proxy');
   const monitor = host.machine.background([WEIR, 'monitor']);
   let lines = '';
   monitor.stdout!.on('data', (chunk) => (lines += chunk));
@@ -192,7 +197,9 @@ labels.test('without HAProxy, rules on HTTP are refused, and names work with a w
     'true',
   );
   assert.match(refused.stderr, /apt-get install haproxy/);
-  assert.equal(await handshake(await startSandbox(host), 'other.example'), 'tls');
+  const sandbox = await startSandbox(host);
+  await host.docker('exec', 'sandbox', 'nslookup', '-type=A', 'api.example');
+  assert.equal(await handshake(sandbox, 'other.example'), 'tls');
   const { components } = await callApi<api.Status>(host, '/v1/status');
   assert.match(components['requests']!.message, /also allows other HTTPS sites.*apt-get install haproxy/);
 });

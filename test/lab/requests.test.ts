@@ -133,6 +133,32 @@ requests.test('egress rules hold on every path, also together with ingress rules
   }
 });
 
+requests.test(
+  'a client is not connected if its server cannot be reached, so it can try another address',
+  async (host) => {
+    const toPorts = [{ ports: [{ port: '9', protocol: 'TCP' }], rules: { http: [{}] } }];
+    await setPolicy(host, [{ endpointSelector: { matchLabels: { app: 'app' } }, egress: [{ toPorts }] }]);
+    const closed = [web, far, own, world].flatMap(({ ipv4, ipv6 }) => [ipv4, `[${ipv6}]`]);
+    const [withoutRoute, silent] = ['[2001:db8:99::1]', '192.168.80.99'];
+    const curl = async (seconds: string, addresses: string[]): Promise<string[]> => {
+      const flags = ['-sm', seconds, '-w', '%{num_connects} %{exitcode}\n'];
+      const { stdout } = await host.attemptDocker(
+        'exec',
+        'app',
+        'curl',
+        ...flags,
+        ...addresses.map((each) => `${each}:9`),
+      );
+      return stdout.trim().split('\n');
+    };
+    assert.deepEqual(
+      await curl('20', [...closed, withoutRoute]),
+      Array.from({ length: 9 }, () => '0 7'),
+    );
+    assert.deepEqual(await curl('0.5', [silent]), ['0 28']);
+  },
+);
+
 requests.test('the proxy finds the MTU of a narrow route', async (host) => {
   await setPolicy(host, [rule('app', 'egress', '/public/.*'), rule('web', 'ingress', '/public/.*')]);
   await host.run(['ip', 'route', 'add', WORLD.ipv4, 'dev', 'eth0', 'mtu', '1000']);

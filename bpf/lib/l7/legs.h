@@ -7,11 +7,22 @@
 #pragma once
 #include "../policy/decision.h"
 
-/* The proxy's MAC address. Frames to it have the first four bytes as their source, followed by the slot. */
+/* MAC addresses on the proxy's device end with a slot, or with PROXY_ITSELF. Same as in request-redirect.ts. */
 #define PROXY_MAC_0 0x02
 #define PROXY_MAC_1 0x77
 #define PROXY_MAC_2 0x6c
 #define PROXY_MAC_3 0x37
+#define PROXY_ITSELF 0xffff
+
+static __always_inline void proxy_mac(__u8 *mac, __u16 slot)
+{
+	mac[0] = PROXY_MAC_0;
+	mac[1] = PROXY_MAC_1;
+	mac[2] = PROXY_MAC_2;
+	mac[3] = PROXY_MAC_3;
+	mac[4] = slot >> 8;
+	mac[5] = slot;
+}
 
 /* Whether the packet belongs to an upstream leg: a request from the proxy, or a reply to it. Both legs may have the same ports. */
 __noinline int leg_find(void)
@@ -131,13 +142,8 @@ __noinline int proxy_place(void)
 	if (context->to_proxy)
 		context->owner = end->ifindex;
 	end->ifindex = context->proxy;
-	end->mac[0] = end->gateway_mac[0] = PROXY_MAC_0;
-	end->mac[1] = end->gateway_mac[1] = PROXY_MAC_1;
-	end->mac[2] = end->gateway_mac[2] = PROXY_MAC_2;
-	end->mac[3] = end->gateway_mac[3] = PROXY_MAC_3;
-	end->mac[4] = end->mac[5] = 0xff;
-	end->gateway_mac[4] = slot >> 8;
-	end->gateway_mac[5] = slot;
+	proxy_mac(end->mac, PROXY_ITSELF);
+	proxy_mac(end->gateway_mac, slot);
 	return 0;
 }
 

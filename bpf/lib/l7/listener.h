@@ -6,7 +6,7 @@
  */
 #pragma once
 #include "../packet/parse.h"
-#include "legs.h"
+#include "probe.h"
 
 #define FIRST_LISTENER_PORT 10000 /* same as in l7/engine.ts */
 
@@ -53,45 +53,55 @@ static __always_inline bool socket_takes(struct __sk_buff *skb, const struct pac
 	return takes;
 }
 
-/* Returns 0 or a drop reason. */
-static __always_inline int listener_assign(struct __sk_buff *skb, const struct packet *packet, __u32 slot)
+static __always_inline struct bpf_sock *listener_find(struct __sk_buff *skb, const struct packet *packet, __u32 slot)
 {
 	struct tuple flow = { .source = packet->source, .destination_port = bpf_htons(FIRST_LISTENER_PORT + slot) };
-	struct bpf_sock *listener;
-	long error;
 
 	if (packet->is6)
 		flow.destination.word[3] = bpf_htonl(1);
 	else
 		flow.destination = addr_from4(bpf_htonl(0x7f000001));
-	listener = socket_find(skb, &flow);
-	if (!listener)
-		return DROP_NO_REQUEST_PROXY;
-	skb->mark = slot;
-	error = bpf_sk_assign(skb, listener, 0);
-	bpf_sk_release(listener);
-	return error ? DROP_NO_REQUEST_PROXY : 0;
+	return socket_find(skb, &flow);
 }
 
-/* Returns the tc action. */
+/* Gives a packet without a socket to a listener, or sends it to the server as a probe. Returns the tc action. */
+static __always_inline int listener_assign(struct __sk_buff *skb, struct context *context, __u32 slot)
+{
+	struct bpf_sock *listener = listener_find(skb, &context->packet, slot);
+	int action = TC_ACT_SHOT;
+
+	if (!listener) {
+		side_resolve(&context->packet.source, &context->source);
+		side_resolve(&context->packet.destination, &context->destination);
+		context->ifindex = context->proxy;
+		return drop(skb, DIRECTION_INGRESS, DROP_NO_REQUEST_PROXY);
+	}
+	skb->mark = slot;
+	if (!ct_is_resumed(&context->packet) && probe_begin(skb, slot))
+		action = frame_return(skb);
+	else if (!bpf_sk_assign(skb, listener, 0))
+		action = TC_ACT_OK;
+	bpf_sk_release(listener);
+	return action;
+}
+
+/* Returns the tc action. Packets of upstream legs have no slot. */
 static __always_inline int listener_receive(struct __sk_buff *skb)
 {
-	const __u32 slot = frame_slot(skb);
-	struct context *context;
-	int reason;
+	struct context *context = context_begin(skb, DIRECTION_INGRESS);
+	int slot = frame_slot(skb);
+	const struct packet *packet;
 
-	if (!slot)
-		return TC_ACT_OK;
-	context = context_begin(skb, DIRECTION_INGRESS);
-	if (!context || parse(skb) || context->packet.fragment)
+	if (!context || parse(skb))
 		return TC_ACT_SHOT;
-	if (context->packet.is_error || socket_takes(skb, &context->packet, slot))
+	packet = &context->packet;
+	if (slot && packet->fragment)
+		return TC_ACT_SHOT;
+	if (slot && (packet->is_error || socket_takes(skb, packet, slot)))
 		return TC_ACT_OK;
-	reason = listener_assign(skb, &context->packet, slot);
-	if (!reason)
-		return TC_ACT_OK;
-	side_resolve(&context->packet.source, &context->source);
-	side_resolve(&context->packet.destination, &context->destination);
-	context->ifindex = context->proxy;
-	return drop(skb, DIRECTION_INGRESS, reason);
+	if (!slot && (packet->is_error || (packet->tcp_flags & (TCP_FLAG_SYN_BIT | TCP_FLAG_RST_BIT))))
+		slot = probe_end(skb);
+	if (slot == PROBE_FAILED)
+		return frame_return(skb);
+	return slot ? listener_assign(skb, context, slot) : TC_ACT_OK;
 }
