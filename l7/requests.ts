@@ -151,7 +151,10 @@ export class Requests {
     if (!this.#isNeeded(name) && !proxy.isOpen && proxy.pid === undefined) return [];
     this.#usedAt[name] = monotonicClock.now();
     const slots = own.map(({ slot }) => slot);
-    if (!(await proxy.apply(await redirect.open(), slots))) return [];
+    if (!(await proxy.apply(await redirect.open(), slots))) {
+      if (!this.#isNeeded(name)) this.#stop(name);
+      return [];
+    }
     const missing = own.filter(({ key }) => object.maps.slot.get(key) === undefined);
     object.maps.slot.setAll(missing.map(({ key, slot }) => [key, slot.number]));
     return own;
@@ -165,6 +168,12 @@ export class Requests {
     if (others.length > 0) map.deleteAll(others.map(([key]) => key));
   }
 
+  #stop(name: EngineName): void {
+    this.#proxies[name].stop((error) =>
+      this.#options.log.warn('cannot stop a proxy', { reason: describeError(error) }),
+    );
+  }
+
   #isNeeded(name: EngineName): boolean {
     const { sets } = this.#options.datapath.enforcement.requests;
     return [...sets.values()].some(({ kind }) => ENGINE_OF[kind] === name);
@@ -172,13 +181,10 @@ export class Requests {
 
   /** Stops the proxies that no rule needs, and removes the namespace after the last one. */
   async #retire(): Promise<void> {
-    const { datapath, log } = this.#options;
+    const { datapath } = this.#options;
     for (const name of NAMES) {
       const isIdle = !this.#isNeeded(name) && monotonicClock.now() - this.#usedAt[name] > LINGER_MS;
-      if (isIdle && this.#proxies[name].isOpen)
-        this.#proxies[name].stop((error) =>
-          log.warn('cannot stop a proxy', { reason: describeError(error) }),
-        );
+      if (isIdle && this.#proxies[name].isOpen) this.#stop(name);
     }
     const isGone = ({ isOpen, pid }: Proxy): boolean => !isOpen && pid === undefined;
     if (datapath.redirect.path === undefined || !Object.values(this.#proxies).every(isGone)) return;

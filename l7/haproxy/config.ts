@@ -54,6 +54,8 @@ defaults
   timeout client 24d
   timeout server 24d
   retries 0
+  mode http
+  option abortonclose
   option tcpka
 ${['cli', 'srv'].map((end) => `  ${end}tcpka-idle 60s\n  ${end}tcpka-intvl 10s\n  ${end}tcpka-cnt 6`).join('\n')}
 backend clients
@@ -61,6 +63,8 @@ backend clients
 backend slots
   stick-table type integer size 2k expire 1s store conn_cur
 backend tcp
+  mode tcp
+  no option abortonclose
   source 0.0.0.0 usesrc clientip
   server original 0.0.0.0
 ${httpBackend('h1')}
@@ -70,7 +74,6 @@ ${httpBackend('h2')}`;
 function httpBackend(protocol: string): string {
   return `backend ${protocol}
   mode http
-  option abortonclose
   option http-no-delay
   option h1-case-adjust-bogus-server
   http-reuse never
@@ -153,6 +156,7 @@ function tlsRules(map: string): string[] {
   // HAProxy would read the header of a second record as part of the hello, and could find another name than the server.
   const isOneRecord = `{ ${bytes(6, 3)},hex2i,add(4),sub(txn.length) eq 0 }`;
   return [
+    'mode tcp',
     `tcp-request inspect-delay ${HELLO_MS}`,
     `${rule} reject unless { req.len gt 0 }`,
     // Neither a type of TLS record (0x14 to 0x18), nor a hello of SSLv2 (first bit set, third byte 1).

@@ -125,10 +125,9 @@ test('passes server-sent events one by one, and records the request when the ans
 test('closes the connection to the server when the client cancels its request', async () => {
   await rig.engine.apply([httpSlot(WEB, PUBLIC)]);
   const talk = rig.connect(WEB).send(requestText('GET /public/held'));
-  const closed = once(await until('the request', () => held[0]), 'close');
+  const response = await until('the request', () => held[0]);
   talk.socket.destroy();
-  await closed;
-  assert.equal(held[0]?.writableEnded, false);
+  await until('the end of the request', () => response.destroyed);
 });
 
 test('accepts 48 KB of headers, and checks the last one', async () => {

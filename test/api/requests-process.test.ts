@@ -123,6 +123,7 @@ test('limits the connections of one address and of one slot, and serves the othe
   const counts: number[] = [];
   for (const address of [CLIENT, ...more]) counts.push(await fill(SLOT, address));
   assert.deepEqual([counts, await fill(OTHER, OTHER_CLIENT)], [[6, 6, 6, 6, 3], 6]);
+  await until('the report', () => /refuses connections of 10\./.test(rig.engine.problem ?? ''));
   for (const talk of talks) talk.socket.destroy();
   await until('a free connection', async () => (await rig.connect(SLOT).status('GET /')) === 200);
 });
