@@ -6,6 +6,7 @@ import type { api, Checks, Subsystem } from '../base/index.ts';
 import type { EarlyLoad } from '../bpf/index.ts';
 import { requireHost } from '../kernel/index.ts';
 import { HaproxyCheck } from '../l7/index.ts';
+import { Questions } from '../span/index.ts';
 import { enlargeMap } from './map-size.ts';
 import type { Parts } from './parts.ts';
 import { ShutdownHooks } from './shutdown-hooks.ts';
@@ -16,6 +17,11 @@ import { openClusterSync } from './cluster/sync.ts';
 import { openDatapath } from './subsystems/datapath.ts';
 import { openDockerSocket } from './subsystems/docker-socket.ts';
 import { openDockerSync, openEndpoints } from './subsystems/endpoints.ts';
+import { openFlowQueries } from './subsystems/flow-queries.ts';
+import { openHubble } from './subsystems/hubble.ts';
+import { openMetrics } from './subsystems/metrics.ts';
+import { openRecords } from './subsystems/records.ts';
+import { openRemoteTrace } from './subsystems/remote-trace.ts';
 import { openIdentities } from './subsystems/identities.ts';
 import { openMonitor } from './subsystems/monitor.ts';
 import { openDns, openNames } from './subsystems/names.ts';
@@ -119,7 +125,10 @@ export class Agent {
       'containers of the cluster',
       openClusterContainers(environment, state),
     );
-    const { monitor, connections } = await this.#add('monitor', openMonitor(environment, state));
+    const { monitor, connections, flowLog } = await this.#add(
+      'monitor',
+      openMonitor(environment, { ...state, containers, cluster }),
+    );
     const { docker, files, runtime, endpoints, claimants } = await this.#add(
       'endpoints',
       openEndpoints(environment, { ...state, containers }),
@@ -131,7 +140,16 @@ export class Agent {
     const parts: Parts = {
       ...environment,
       ...state,
-      ...{ managed, containers, hosts, monitor, connections, requests },
+      ...{
+        managed,
+        containers,
+        hosts,
+        monitor,
+        connections,
+        requests,
+        flowLog,
+        questions: new Questions(hosts),
+      },
       ...{ docker, files, runtime, endpoints, claimants },
     };
     await this.#openServers(parts);
@@ -142,7 +160,15 @@ export class Agent {
     const { proxy, dockerDns } = openDns(parts);
     await this.#add('DNS', proxy);
     await this.#add('DNS in place of Docker', dockerDns);
-    await this.#add('API', openApi(parts, parts, this.#options.settings, this.#checks));
+    const { flowSource } = await this.#add('queries of flows', openFlowQueries(parts));
+    await this.#add("Hubble's API", openHubble(parts, flowSource));
+    await this.#add('traces for other hosts', openRemoteTrace(parts));
+    const { metrics } = await this.#add('metrics', openMetrics(parts, this.#checks));
+    const { audit } = await this.#add('records', openRecords(parts));
+    await this.#add(
+      'API',
+      openApi(parts, this.#options.settings, this.#checks, { flowSource, metrics, audit }),
+    );
     await this.#add("Docker's API", openDockerSocket(parts, parts));
     await this.#add('plugin', openPlugin(parts, parts, dockerDns.prepare));
     const { states } = await this.#add('states of services', openServiceTasks(parts, parts));

@@ -469,6 +469,44 @@ paths:
             application/x-ndjson:
               schema: { $ref: '#/components/schemas/MonitorRecord' }
         default: { $ref: '#/components/responses/Error' }
+  /v1/flows:
+    post:
+      operationId: flows
+      summary: Stream recorded flows of the cluster, one JSON object per line
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: { $ref: '#/components/schemas/FlowQuery' }
+      responses:
+        '200':
+          description: Flows, the oldest first
+          content:
+            application/x-ndjson:
+              schema: { $ref: '#/components/schemas/FlowRecord' }
+        default: { $ref: '#/components/responses/Error' }
+  /v1/flows/hosts:
+    get:
+      operationId: flowHosts
+      summary: List the hosts with the number of their flows
+      responses:
+        '200':
+          description: Hosts
+          content:
+            application/json:
+              schema: { type: array, items: { $ref: '#/components/schemas/FlowHost' } }
+        default: { $ref: '#/components/responses/Error' }
+  /v1/metrics:
+    get:
+      operationId: metrics
+      summary: List the metrics of this host
+      responses:
+        '200':
+          description: Samples
+          content:
+            application/json:
+              schema: { type: array, items: { $ref: '#/components/schemas/MetricSample' } }
+        default: { $ref: '#/components/responses/Error' }
 
 components:
   parameters:
@@ -1442,7 +1480,7 @@ components:
         bytes: { type: integer }
     FlowType:
       type: string
-      enum: [drop, trace, policy-verdict, l7]
+      enum: [drop, trace, policy-verdict, l7, dns]
     FlowPeer:
       type: object
       additionalProperties: false
@@ -1461,6 +1499,39 @@ components:
           items: { type: string }
           description: 'Up to ten names that have resolved to an external address for containers with DNS rules; absent if none'
         lastContainer: { $ref: '#/components/schemas/LastContainer' }
+        node: { type: string, description: Host of the container; absent if it is no container }
+        composeProject: { type: string, description: Compose project or Swarm stack of the container }
+        composeService: { type: string, description: Compose or Swarm service of the container }
+        process: { $ref: '#/components/schemas/FlowProcess' }
+    FlowProcess:
+      type: object
+      description: The process that has opened the connection, if it is on the host of the flow
+      additionalProperties: false
+      required: [pid, command]
+      properties:
+        pid: { type: integer, description: As the host sees it }
+        command: { type: string }
+    FlowDns:
+      type: object
+      description: A DNS query, from the source to the destination, with its answer
+      additionalProperties: false
+      required: [query, type, addresses]
+      properties:
+        query: { type: string, description: 'The name in lower case, without a dot at the end' }
+        type: { type: string, description: 'A, AAAA, TXT, or the number' }
+        rcode: { type: integer, description: Absent without an answer }
+        addresses: { type: array, items: { type: string } }
+        ttl: { type: integer }
+    FlowDecision:
+      type: object
+      description: The verdict of the client's policy, where the flow's own fields have that of the server
+      additionalProperties: false
+      required: [verdict, reason, rule, ruleLabels]
+      properties:
+        verdict: { type: string, enum: [allowed, audited] }
+        reason: { type: string }
+        rule: { type: integer }
+        ruleLabels: { type: array, items: { type: string } }
     LastContainer:
       type: object
       description: The last container that used an address which is free now
@@ -1569,6 +1640,9 @@ components:
         icmp: { $ref: '#/components/schemas/FlowIcmp' }
         dnsName: { type: string, description: 'The name in a DNS query that was refused' }
         request: { $ref: '#/components/schemas/FlowRequest' }
+        dns: { $ref: '#/components/schemas/FlowDns' }
+        egress: { $ref: '#/components/schemas/FlowDecision' }
+        node: { type: string, description: The host that has recorded the flow; absent in the monitor }
         ctState: { type: string, enum: [new, established, reply, related] }
         rule: { type: integer, description: 'Position in the rule list, starting at 1; 0 means no rule' }
         ruleLabels:
@@ -1591,3 +1665,126 @@ components:
       oneOf:
         - { $ref: '#/components/schemas/Flow' }
         - { $ref: '#/components/schemas/Lost' }
+    FlowFilter:
+      type: object
+      description: All fields must match, each with one of its values. They have the meaning that they have in Hubble.
+      additionalProperties: false
+      properties:
+        sourceIp: { type: array, items: { type: string }, description: 'Address or CIDR' }
+        sourcePod:
+          {
+            type: array,
+            items: { type: string },
+            description: 'PROJECT/START-OF-CONTAINER-NAME; either part may be empty. Containers without a project have default',
+          }
+        sourceFqdn: { type: array, items: { type: string }, description: 'Name, with * for any characters' }
+        sourceLabel: { type: array, items: { type: string }, description: 'Selector, such as app=web' }
+        sourceService:
+          {
+            type: array,
+            items: { type: string },
+            description: "PROJECT/START-OF-NAME of one of weir's services",
+          }
+        sourcePort: { type: array, items: { type: string } }
+        sourceWorkload: { type: array, items: { type: string }, description: 'Compose service' }
+        sourceIdentity:
+          { type: array, items: { type: string }, description: 'Number, or a reserved name such as world' }
+        destinationIp: { type: array, items: { type: string } }
+        destinationPod: { type: array, items: { type: string } }
+        destinationFqdn: { type: array, items: { type: string } }
+        destinationLabel: { type: array, items: { type: string } }
+        destinationService: { type: array, items: { type: string } }
+        destinationPort: { type: array, items: { type: string } }
+        destinationWorkload: { type: array, items: { type: string } }
+        destinationIdentity: { type: array, items: { type: string } }
+        verdict: { type: array, items: { type: string }, description: 'FORWARDED, DROPPED or AUDIT' }
+        eventType:
+          {
+            type: array,
+            items: { type: string },
+            description: 'drop, policy-verdict, trace or l7, which includes DNS',
+          }
+        protocol:
+          {
+            type: array,
+            items: { type: string },
+            description: 'tcp, udp, sctp, icmp, icmpv4, icmpv6, http, grpc, kafka, tls or dns',
+          }
+        reply: { type: array, items: { type: string }, description: 'true or false' }
+        dnsQuery: { type: array, items: { type: string }, description: 'Pattern' }
+        httpStatusCode:
+          { type: array, items: { type: string }, description: '404, or 4+ for all that start so' }
+        httpMethod: { type: array, items: { type: string } }
+        httpPath: { type: array, items: { type: string }, description: 'Pattern' }
+        httpUrl: { type: array, items: { type: string }, description: 'Pattern' }
+        tcpFlags:
+          { type: array, items: { type: string }, description: 'Flags that must all be set, such as SYN,ACK' }
+        nodeName: { type: array, items: { type: string }, description: 'Name, with * for any characters' }
+        ipVersion: { type: array, items: { type: string }, description: '4 or 6' }
+        trafficDirection: { type: array, items: { type: string }, description: 'ingress or egress' }
+        dropReasonDesc:
+          { type: array, items: { type: string }, description: 'Number, or a name such as POLICY_DENIED' }
+        interface: { type: array, items: { type: string } }
+        process: { type: array, items: { type: string }, description: 'Command of the source' }
+    FlowQuery:
+      type: object
+      additionalProperties: false
+      properties:
+        allow:
+          {
+            type: array,
+            items: { $ref: '#/components/schemas/FlowFilter' },
+            description: 'One must match, if there are any',
+          }
+        deny: { type: array, items: { $ref: '#/components/schemas/FlowFilter' }, description: None may match }
+        since: { type: string, format: date-time }
+        until: { type: string, format: date-time }
+        last:
+          {
+            type: integer,
+            minimum: 0,
+            description: 'Only so many of the newest recorded flows; default: all',
+          }
+        first: { type: integer, minimum: 0, description: Only so many of the oldest }
+        follow: { type: boolean, description: Continue with new flows }
+        scope: { type: string, enum: [cluster, local], description: 'Default: cluster' }
+    HostEvent:
+      type: object
+      description: A host does not answer, or answers again
+      additionalProperties: false
+      required: [type, node, state]
+      properties:
+        type: { type: string, const: host }
+        node: { type: string }
+        state: { type: string, enum: [connected, unavailable] }
+        reason: { type: string }
+    FlowRecord:
+      oneOf:
+        - { $ref: '#/components/schemas/Flow' }
+        - { $ref: '#/components/schemas/Lost' }
+        - { $ref: '#/components/schemas/HostEvent' }
+    FlowHost:
+      type: object
+      description: The numbers are 0 if the host is unavailable
+      additionalProperties: false
+      required: [node, local, state, version, uptimeSeconds, kept, capacity, seen, lost]
+      properties:
+        node: { type: string }
+        local: { type: boolean }
+        address: { type: string }
+        state: { type: string, enum: [connected, unavailable] }
+        reason: { type: string }
+        version: { type: string }
+        uptimeSeconds: { type: number }
+        kept: { type: integer }
+        capacity: { type: integer }
+        seen: { type: integer }
+        lost: { type: integer }
+    MetricSample:
+      type: object
+      additionalProperties: false
+      required: [name, labels, value]
+      properties:
+        name: { type: string }
+        labels: { type: object, additionalProperties: { type: string } }
+        value: { type: number }

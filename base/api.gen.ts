@@ -9,10 +9,11 @@ export type ChangedVerdict = 'allowed' | 'denied';
 export type DirectionVerdict = 'allowed' | 'denied' | 'audited' | 'none';
 /** ANY, with port 0: all protocols and ports */
 export type ServiceProtocol = 'TCP' | 'UDP' | 'SCTP' | 'ANY';
-export type FlowType = 'drop' | 'trace' | 'policy-verdict' | 'l7';
+export type FlowType = 'drop' | 'trace' | 'policy-verdict' | 'l7' | 'dns';
 /** The request of a flow of type l7 */
 export type FlowRequest = FlowHttp | FlowKafka | FlowTls;
 export type MonitorRecord = Flow | Lost;
+export type FlowRecord = Flow | Lost | HostEvent;
 
 export interface Error {
   /** An error code of docs/errors.md */
@@ -240,11 +241,24 @@ export interface FlowPeer {
   /** Up to ten names that have resolved to an external address for containers with DNS rules; absent if none */
   dnsNames?: string[];
   lastContainer?: LastContainer;
+  /** Host of the container; absent if it is no container */
+  node?: string;
+  /** Compose project or Swarm stack of the container */
+  composeProject?: string;
+  /** Compose or Swarm service of the container */
+  composeService?: string;
+  process?: FlowProcess;
 }
 /** The last container that used an address which is free now */
 export interface LastContainer {
   name: string;
   stoppedAt: string;
+}
+/** The process that has opened the connection, if it is on the host of the flow */
+export interface FlowProcess {
+  /** As the host sees it */
+  pid: number;
+  command: string;
 }
 /** Allowed connections whose rules on requests would change */
 export interface RequestChange {
@@ -638,6 +652,24 @@ export interface BpfMetric {
   packets: number;
   bytes: number;
 }
+/** A DNS query, from the source to the destination, with its answer */
+export interface FlowDns {
+  /** The name in lower case, without a dot at the end */
+  query: string;
+  /** A, AAAA, TXT, or the number */
+  type: string;
+  /** Absent without an answer */
+  rcode?: number;
+  addresses: string[];
+  ttl?: number;
+}
+/** The verdict of the client's policy, where the flow's own fields have that of the server */
+export interface FlowDecision {
+  verdict: 'allowed' | 'audited';
+  reason: string;
+  rule: number;
+  ruleLabels: string[];
+}
 export interface FlowIcmp {
   type: number;
   code: number;
@@ -697,6 +729,10 @@ export interface Flow {
   /** The name in a DNS query that was refused */
   dnsName?: string;
   request?: FlowRequest;
+  dns?: FlowDns;
+  egress?: FlowDecision;
+  /** The host that has recorded the flow; absent in the monitor */
+  node?: string;
   ctState: 'new' | 'established' | 'reply' | 'related';
   /** Position in the rule list, starting at 1; 0 means no rule */
   rule: number;
@@ -716,4 +752,104 @@ export interface Lost {
   type: 'lost';
   /** Number of events that this client missed */
   count: number;
+}
+/** All fields must match, each with one of its values. They have the meaning that they have in Hubble. */
+export interface FlowFilter {
+  /** Address or CIDR */
+  sourceIp?: string[];
+  /** PROJECT/START-OF-CONTAINER-NAME; either part may be empty. Containers without a project have default */
+  sourcePod?: string[];
+  /** Name, with * for any characters */
+  sourceFqdn?: string[];
+  /** Selector, such as app=web */
+  sourceLabel?: string[];
+  /** PROJECT/START-OF-NAME of one of weir's services */
+  sourceService?: string[];
+  sourcePort?: string[];
+  /** Compose service */
+  sourceWorkload?: string[];
+  /** Number, or a reserved name such as world */
+  sourceIdentity?: string[];
+  destinationIp?: string[];
+  destinationPod?: string[];
+  destinationFqdn?: string[];
+  destinationLabel?: string[];
+  destinationService?: string[];
+  destinationPort?: string[];
+  destinationWorkload?: string[];
+  destinationIdentity?: string[];
+  /** FORWARDED, DROPPED or AUDIT */
+  verdict?: string[];
+  /** drop, policy-verdict, trace or l7, which includes DNS */
+  eventType?: string[];
+  /** tcp, udp, sctp, icmp, icmpv4, icmpv6, http, grpc, kafka, tls or dns */
+  protocol?: string[];
+  /** true or false */
+  reply?: string[];
+  /** Pattern */
+  dnsQuery?: string[];
+  /** 404, or 4+ for all that start so */
+  httpStatusCode?: string[];
+  httpMethod?: string[];
+  /** Pattern */
+  httpPath?: string[];
+  /** Pattern */
+  httpUrl?: string[];
+  /** Flags that must all be set, such as SYN,ACK */
+  tcpFlags?: string[];
+  /** Name, with * for any characters */
+  nodeName?: string[];
+  /** 4 or 6 */
+  ipVersion?: string[];
+  /** ingress or egress */
+  trafficDirection?: string[];
+  /** Number, or a name such as POLICY_DENIED */
+  dropReasonDesc?: string[];
+  interface?: string[];
+  /** Command of the source */
+  process?: string[];
+}
+export interface FlowQuery {
+  /** One must match, if there are any */
+  allow?: FlowFilter[];
+  /** None may match */
+  deny?: FlowFilter[];
+  since?: string;
+  until?: string;
+  /** Only so many of the newest recorded flows; default: all */
+  last?: number;
+  /** Only so many of the oldest */
+  first?: number;
+  /** Continue with new flows */
+  follow?: boolean;
+  /** Default: cluster */
+  scope?: 'cluster' | 'local';
+}
+/** A host does not answer, or answers again */
+export interface HostEvent {
+  type: 'host';
+  node: string;
+  state: 'connected' | 'unavailable';
+  reason?: string;
+}
+/** The numbers are 0 if the host is unavailable */
+export interface FlowHost {
+  node: string;
+  local: boolean;
+  address?: string;
+  state: 'connected' | 'unavailable';
+  reason?: string;
+  version: string;
+  uptimeSeconds: number;
+  kept: number;
+  capacity: number;
+  seen: number;
+  lost: number;
+}
+export interface MetricSample {
+  name: string;
+  labels: {
+    [k: string]: string;
+  };
+  value: number;
 }

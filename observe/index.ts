@@ -17,3 +17,8 @@ export { hasPorts, protocolName } from './protocol.ts';
 export type { FlowSink, FlowSubscription } from './monitor/subscription.ts';
 export { WallClock } from './wall-clock.ts';
 export { monitorStatus } from './status.ts';
+export * from './flows/index.ts';
+export * from './query/index.ts';
+export * from './hubble/index.ts';
+export * from './metrics/index.ts';
+export * from './records/index.ts';

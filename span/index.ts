@@ -11,3 +11,4 @@ export type { ClusterHosts } from './hosts.ts';
 export type { SpanOptions } from './options.ts';
 export { openOutageExchange } from './outage.ts';
 export { disconnect, openTraffic } from './traffic.ts';
+export { type Question, Questions } from './questions.ts';

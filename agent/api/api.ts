@@ -1,8 +1,9 @@
 /** The agent's REST API. A test checks that routes and responses match openapi.yaml. */
-import express, { type Express, type Request, type Response } from 'express';
+import express, { type Express, type Request, type RequestHandler, type Response } from 'express';
 import { UserError, type api, type Log } from '../../base/index.ts';
 import { parseIfLarge } from '../policy/large-files.ts';
 import { rejectUnknownPath, respondWithError, badRequest } from './error.ts';
+import { flowRoutes } from './flows.ts';
 import { kvstoreRoutes } from './kvstore.ts';
 import { streamFlows } from './monitor.ts';
 import {
@@ -85,6 +86,10 @@ function inspectRoutes(app: Express, state: AgentState): void {
   app.get(
     '/v1/names',
     plain(() => state.names()),
+  );
+  app.get(
+    '/v1/metrics',
+    plain(() => state.metrics()),
   );
   app.get('/v1/monitor', (request, response) => streamFlows(state, request, response));
 }
@@ -348,12 +353,14 @@ function tracePolicy(state: AgentState, request: Request): Awaitable<api.TraceRe
 }
 
 /** Creates the Express app. It does not listen on a socket. */
-export function createApi(state: AgentState, { log }: { log: Log }): Express {
+export function createApi(state: AgentState, { log, audit }: { log: Log; audit?: RequestHandler }): Express {
   const app = express();
   app.disable('x-powered-by');
   app.disable('etag');
   app.enable('case sensitive routing');
+  if (audit !== undefined) app.use(audit);
   inspectRoutes(app, state);
+  flowRoutes(app, state);
   endpointRoutes(app, state);
   clusterRoutes(app, state);
   kvstoreRoutes(app, state);

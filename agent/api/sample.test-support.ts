@@ -154,7 +154,10 @@ const web: api.Service = {
   ...{ addresses: ['10.210.0.9'], names: ['web.weir', 'web'] },
 };
 
-const inspect: Omit<AgentState, 'bpf' | 'flows' | `${string}Policy` | 'policy' | 'waitRevision'> = {
+const inspect: Omit<
+  AgentState,
+  'bpf' | 'flows' | 'flowSource' | 'metrics' | `${string}Policy` | 'policy' | 'waitRevision'
+> = {
   status: () => ({
     state: 'ok',
     components: { kvstore: { state: 'ok', message: 'embedded', details: { keys: 3 } } },
@@ -318,6 +321,8 @@ export function sampleState(
       record('wait', revision, timeoutMs);
       return { revision: 1, reached: revision <= 1, missing: revision <= 1 ? [] : ['node1'] };
     },
+    flowSource: { observe: async function* () {}, hosts: async () => [] },
+    metrics: () => [{ name: 'weir_endpoint', labels: {}, value: 2 }],
     flows: (_filter, sink) => {
       sinks.add(sink);
       return { resume: () => {}, close: () => void sinks.delete(sink) };

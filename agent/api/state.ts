@@ -1,7 +1,7 @@
 /** The interface between the API and the agent. Return values have the format of openapi.yaml. */
 import type { api } from '../../base/index.ts';
 import type { Store } from '../../kvstore/index.ts';
-import type { FlowFilter, FlowSink, FlowSubscription } from '../../observe/index.ts';
+import type { FlowFilter, FlowSink, FlowSource, FlowSubscription } from '../../observe/index.ts';
 import type { PolicyFile } from '../policy/large-files.ts';
 
 export type ParsedTrace = api.TraceRequest & { dports: api.TracePort[] };
@@ -73,6 +73,8 @@ export interface AgentState {
     lb(): Awaitable<api.BpfService[]>;
     metrics(): Awaitable<api.BpfMetric[]>;
   };
+  flowSource: FlowSource;
+  metrics(): Awaitable<api.MetricSample[]>;
   /** See `Monitor.subscribe`. */
   flows(filter: FlowFilter, sink: FlowSink): FlowSubscription;
 }

@@ -2,7 +2,7 @@
 import type { Subsystem } from '../../base/index.ts';
 import type { Cluster } from '../../cluster/index.ts';
 import { disconnect, openOutageExchange, openTraffic } from '../../span/index.ts';
-import type { SpanOptions } from '../../span/index.ts';
+import type { Question, SpanOptions } from '../../span/index.ts';
 import type { Parts } from '../parts.ts';
 import type { Environment } from '../subsystem.ts';
 import { addressOfNode } from '../views/node.ts';
@@ -35,6 +35,9 @@ export function openClusterContainers(
 export function openOutages(parts: Parts): Subsystem {
   const { cluster, containers, hosts } = parts;
   if (cluster === undefined || containers === undefined || hosts === undefined) return {};
-  const observe = (query: unknown): Promise<unknown> => observationsOf(parts, query as ObservationQuery);
+  const observe = (query: unknown): Promise<unknown> =>
+    'question' in (query as object)
+      ? parts.questions.reply(query as Question)
+      : observationsOf(parts, query as ObservationQuery);
   return openOutageExchange({ ...parts, cluster, containers, hosts, observe });
 }

@@ -14,6 +14,7 @@ import {
   hostAndPort,
   integerIn,
   interfaceName,
+  listenAddress,
   listOf,
   mapSizes,
   nodeName,
@@ -222,6 +223,44 @@ export const SETTINGS = {
     'count',
     oneOf('count', 'ignore'),
   ),
+  metricsListen: setting(
+    '<address:port>',
+    'where to serve /metrics for Prometheus, and /healthz (default: nowhere)',
+    '',
+    optional(listenAddress),
+  ),
+  hubbleListen: setting(
+    '<address:port>',
+    "where to serve Hubble's API besides hubble.sock; needs TLS unless it is a loopback address",
+    '',
+    optional(listenAddress),
+  ),
+  hubbleTlsCert: setting('<path>', 'certificate for --hubble-listen', '', optional(directory)),
+  hubbleTlsKey: setting('<path>', 'its private key', '', optional(directory)),
+  hubbleTlsClientCa: setting(
+    '<path>',
+    'authority of the certificates that clients of --hubble-listen must have',
+    '',
+    optional(directory),
+  ),
+  flowFile: setting(
+    '<path>',
+    'file to which flows are written as JSON lines (default: none)',
+    '',
+    optional(directory),
+  ),
+  flowFileSize: setting(
+    '<MB>',
+    'size limit of --flow-file, together with its rotated files',
+    '100',
+    integerIn(1, 1_000_000),
+  ),
+  flowFileFilter: setting(
+    '<flags>',
+    'filters of weir observe for --flow-file, such as "--verdict DROPPED"',
+    '',
+    (text) => text,
+  ),
   logLevel: setting('<level>', 'debug, info, warn or error', 'info', oneOf('debug', 'info', 'warn', 'error')),
   logFormat: setting('<format>', 'text or json', 'text', oneOf('text', 'json')),
 } as const;
@@ -229,7 +268,7 @@ export const SETTINGS = {
 export type SettingName = keyof typeof SETTINGS;
 
 /** Settings that are not supported yet. */
-export const UNSUPPORTED = ['metrics-listen', 'hubble-listen', 'ui-listen'];
+export const UNSUPPORTED = ['ui-listen'];
 
 /**
  * Returns the flag of a setting without dashes: "cluster-cidr" for "clusterCidr". The configuration file uses the same

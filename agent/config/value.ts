@@ -84,6 +84,24 @@ export const hostAndPort: Reader<string> = (text) => {
   );
 };
 
+export interface ListenAddress {
+  /** Undefined for all addresses. */
+  host: string | undefined;
+  port: number;
+}
+
+/** Reads "127.0.0.1:9962", "localhost:9962", "[::1]:9962" or ":9962". */
+export const listenAddress: Reader<ListenAddress> = (text) => {
+  const [, host, port] = /^(\[[^\]]+\]|[^:]*):(\d+)$/.exec(text) ?? [];
+  if (host === undefined || port === undefined)
+    throw invalid(
+      `"${text}" is not an address with a port`,
+      'write 127.0.0.1:9962, [::1]:9962, or :9962 for all addresses',
+    );
+  const literal = host === 'localhost' ? '127.0.0.1' : host.replace(/^\[|\]$/g, '');
+  return { host: literal === '' ? undefined : parseAddress(literal), port: integerIn(1, 65_535)(port) };
+};
+
 /** sockaddr_un has 108 bytes for the path, including the terminating zero. */
 const SOCKET_PATH_BYTES = 107;
 

@@ -5,7 +5,7 @@ import type { Datapath } from '../../datapath/index.ts';
 import { EventStream } from '../../bpf/index.ts';
 import type { RawEvent } from '../../bpf/index.ts';
 import { Netlink } from '../../kernel/index.ts';
-import { ConnectionLog, Monitor, monitorStatus } from '../../observe/index.ts';
+import { ConnectionLog, FlowLog, Monitor, monitorStatus } from '../../observe/index.ts';
 import { defaultDenyOf } from '../../policy/index.ts';
 import type { Parts } from '../parts.ts';
 import type { Environment } from '../subsystem.ts';
@@ -26,8 +26,11 @@ export function openMonitor(
     labelsOf,
     learnedNames,
     services,
-  }: Pick<Parts, 'datapath' | 'learnedNames' | 'ipam' | 'revisions' | 'labelsOf' | 'services'>,
-): Subsystem & Pick<Parts, 'monitor' | 'connections'> {
+  }: Pick<
+    Parts,
+    'datapath' | 'learnedNames' | 'ipam' | 'revisions' | 'labelsOf' | 'services' | 'containers' | 'cluster'
+  >,
+): Subsystem & Pick<Parts, 'monitor' | 'connections' | 'flowLog'> {
   const netlink = Netlink.open();
   const names = flowNames(
     {
@@ -46,6 +49,11 @@ export function openMonitor(
     revisions,
   );
   const monitor = new Monitor(names);
+  const flowLog = new FlowLog();
+  monitor.subscribe(
+    { types: ['drop', 'policy-verdict', 'l7'] },
+    { write: (record) => (record.type === 'lost' || flowLog.add(record), true) },
+  );
   const ends = endNamesOf({ datapath, learnedNames });
   const connections = new ConnectionLog({
     describe: (event, direction) => endsOf(ends, event, direction),
@@ -68,7 +76,7 @@ export function openMonitor(
     netlink.close();
   };
   const status: Checks = { monitor: () => monitorStatus(monitor, lostEvents(datapath)) };
-  return { monitor, connections, status, serve: tasks.serve, close };
+  return { monitor, connections, flowLog, status, serve: tasks.serve, close };
 }
 
 function countLostEvents(datapath: Datapath, monitor: Monitor) {

@@ -1,5 +1,6 @@
 /** Serves the two sockets of the agent: the API for `weir` and scripts, and the plugin socket for dockerd. */
 import { join } from 'node:path';
+import type { RequestHandler } from 'express';
 import { listenOnSocket, makeSocketFolder, requireUnusedSocket, UnfinishedCalls } from '../../base/index.ts';
 import type { api, Checks, Listener, Subsystem } from '../../base/index.ts';
 import {
@@ -12,6 +13,7 @@ import {
 } from '../../driver/index.ts';
 import { createIpamDriver } from '../../ipam/index.ts';
 import { createApi } from '../api/api.ts';
+import type { AgentState } from '../api/state.ts';
 import { CALLS_FOLDER } from '../config/config.ts';
 import type { AgentConfig } from '../config/config.ts';
 import type { Parts } from '../parts.ts';
@@ -29,12 +31,16 @@ export async function checkSockets(config: AgentConfig): Promise<void> {
 }
 
 export function openApi(
-  { config, log }: Environment,
   parts: Parts,
   settings: api.Setting[],
   checks: Checks,
+  { audit, ...observers }: Pick<AgentState, 'flowSource' | 'metrics'> & { audit: RequestHandler },
 ): Subsystem {
-  const app = createApi(createState(parts, settings, checks), { log: log.child('api') });
+  const { config, log } = parts;
+  const app = createApi(
+    { ...createState(parts, settings, checks), ...observers },
+    { log: log.child('api'), audit },
+  );
   return listening(() => listenOnSocket(app, apiSocket(config)));
 }
 

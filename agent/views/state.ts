@@ -29,7 +29,11 @@ const AUDIT_SETTING = 'policy-audit-mode';
 const NETWORK_PREFIX = `${NETWORK_LABEL}=`;
 
 /** Returns the API's view of a running agent. Every call reads the current state. */
-export function createState(parts: Parts, settings: api.Setting[], checks: Checks = {}): AgentState {
+export function createState(
+  parts: Parts,
+  settings: api.Setting[],
+  checks: Checks = {},
+): Omit<AgentState, 'flowSource' | 'metrics'> {
   const { policy, monitor, labelsOf } = parts;
   const named = (view: ServiceView): api.Service => namedService(view, parts.config.nodeName);
   const clusterCommands = new ClusterCommands(parts);

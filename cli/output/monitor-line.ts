@@ -75,6 +75,7 @@ function body(flow: api.Flow, { numeric }: LineOptions): string {
       return `${observationPoint(flow)}, ${peers} state ${flow.ctState} interface ${flow.interface}: ${flow.summary}`;
     case 'policy-verdict':
       return `Policy verdict flow ${endpointOf(flow)}, ${peers}, ${flow.direction}, action ${action(flow)}: ${flow.summary}${ruleOf(flow)}`;
+    case 'dns':
     case 'l7':
       return requestLine(flow, peers);
   }

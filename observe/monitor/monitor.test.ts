@@ -37,7 +37,7 @@ for (const { name, filter, want } of [
     const seen = collect(monitor, filter);
     for (const type of [1, 4, 5]) monitor.publish(sampleEvent({ type, reason: 0 }));
     monitor.publish(sampleEvent({ sourceEndpoint: 12, destinationEndpoint: 4 }));
-    const numbers = { drop: 1, trace: 4, 'policy-verdict': 5, l7: 0, lost: 0 };
+    const numbers = { drop: 1, trace: 4, 'policy-verdict': 5, l7: 0, dns: 0, lost: 0 };
     assert.deepEqual(
       seen.map((record) => numbers[record.type]),
       want,

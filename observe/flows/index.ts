@@ -1,0 +1,1 @@
+export { FlowLog } from './flow-log.ts';

@@ -1,0 +1,1 @@
+export type { FlowSource } from './source.ts';
