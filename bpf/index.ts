@@ -7,6 +7,7 @@
  */
 export { Conversion } from './loader/conversion.ts';
 export * from './drop-reason.ts';
+export type { Event } from './event.ts';
 export { EventStream, type RawEvent } from './maps/event-stream.ts';
 export * from './layout.gen.ts';
 export { EMPTY_CONFIG, type Maps, openMaps, SIZABLE, type SizableMap } from './maps/maps.ts';

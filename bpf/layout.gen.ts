@@ -872,9 +872,11 @@ export interface Event {
   icmpType: number;
   icmpCode: number;
   audit: number;
+  pid: number;
+  command: string;
 }
-export const eventSize = 104;
-export const eventOffset = { time: 0, type: 8, reason: 9, direction: 10, match: 11, ifindex: 12, length: 16, sourceIdentity: 20, destinationIdentity: 24, sourceEndpoint: 28, destinationEndpoint: 30, generation: 32, rule: 36, source: 40, destination: 56, service: 72, sourcePort: 88, destinationPort: 90, protocol: 92, tcpFlags: 93, ctState: 94, icmpType: 95, icmpCode: 96, audit: 97 } as const;
+export const eventSize = 120;
+export const eventOffset = { time: 0, type: 8, reason: 9, direction: 10, match: 11, ifindex: 12, length: 16, sourceIdentity: 20, destinationIdentity: 24, sourceEndpoint: 28, destinationEndpoint: 30, generation: 32, rule: 36, source: 40, destination: 56, service: 72, sourcePort: 88, destinationPort: 90, protocol: 92, tcpFlags: 93, ctState: 94, icmpType: 95, icmpCode: 96, audit: 97, pid: 100, command: 104 } as const;
 export function decodeEvent(bytes: Buffer, at = 0): Event {
   return {
     time: bytes.readBigUInt64LE(at),
@@ -901,9 +903,11 @@ export function decodeEvent(bytes: Buffer, at = 0): Event {
     icmpType: bytes.readUInt8(at + 95),
     icmpCode: bytes.readUInt8(at + 96),
     audit: bytes.readUInt8(at + 97),
+    pid: bytes.readUInt32LE(at + 100),
+    command: readText(bytes, at + 104, 16),
   };
 }
-export function encodeEvent(value: Event, bytes: Buffer = Buffer.alloc(104), at = 0): Buffer {
+export function encodeEvent(value: Event, bytes: Buffer = Buffer.alloc(120), at = 0): Buffer {
   bytes.writeBigUInt64LE(value.time, at);
   bytes.writeUInt8(value.type, at + 8);
   bytes.writeUInt8(value.reason, at + 9);
@@ -928,6 +932,8 @@ export function encodeEvent(value: Event, bytes: Buffer = Buffer.alloc(104), at 
   bytes.writeUInt8(value.icmpType, at + 95);
   bytes.writeUInt8(value.icmpCode, at + 96);
   bytes.writeUInt8(value.audit, at + 97);
+  bytes.writeUInt32LE(value.pid, at + 100);
+  bytes.fill(0, at + 104, at + 104 + 16).write(value.command, at + 104, 16, 'latin1');
   return bytes;
 }
 

@@ -79,7 +79,7 @@ const CODECS: Record<string, Codec> = {
     encode: l.encodeSocketProbe,
     unused: 0,
   },
-  event: { size: l.eventSize, decode: l.decodeEvent, encode: l.encodeEvent, unused: 6 },
+  event: { size: l.eventSize, decode: l.decodeEvent, encode: l.encodeEvent, unused: 2 },
   metric: { size: l.metricSize, decode: l.decodeMetric, encode: l.encodeMetric, unused: 0 },
 };
 

@@ -39,12 +39,14 @@ struct event {
 	__u8 icmp_type;
 	__u8 icmp_code;
 	__u8 audit; /* verdict: denied in audit mode, the packet is forwarded */
-	__u8 unused[6];
+	__u8 unused[2];
+	__u32 pid; /* of the process that has opened the connection, as the host sees it; 0 = not known */
+	__u8 command[16];
 };
 
 struct {
 	__uint(type, BPF_MAP_TYPE_RINGBUF);
-	__uint(max_entries, 1 << 20);
+	__uint(max_entries, 1 << 22);
 } weir_events SEC(".maps");
 
 struct metric {
@@ -118,6 +120,8 @@ __noinline int event_send(__u32 word)
 	event->icmp_code = packet->icmp_code;
 	event->audit = (word >> 16) == EVENT_POLICY_VERDICT && context->verdict.audit;
 	__builtin_memset(event->unused, 0, sizeof(event->unused));
+	event->pid = 0;
+	__builtin_memset(event->command, 0, sizeof(event->command));
 	/* the reader polls; a wake-up for every event would cost the sender an interrupt */
 	bpf_ringbuf_submit(event, BPF_RB_NO_WAKEUP);
 	return 0;
