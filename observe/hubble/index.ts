@@ -1,1 +1,1 @@
-export {};
+export { toHubbleFlow } from './flow.ts';

@@ -1,0 +1,48 @@
+/** The text that `hubble observe` prints in parentheses at the end of a line. */
+import type { api } from '../../base/index.ts';
+import { DROP_REASON_NAMES } from './enums.ts';
+
+export function urlOf({ host, path }: api.FlowHttp): string {
+  return host !== '' && path.startsWith('/') ? `http://${host}${path}` : path;
+}
+
+function httpText(request: api.FlowHttp): string {
+  const { protocol = 'HTTP/1.1', method, status, latencyMs = 0 } = request;
+  const asked = `${method} ${urlOf(request)}`;
+  return status === undefined
+    ? `${protocol} ${asked}`
+    : `${protocol} ${status} ${Math.round(latencyMs)}ms (${asked})`;
+}
+
+function requestText(request: api.FlowRequest): string {
+  if (request.kind === 'http') return httpText(request);
+  if (request.kind === 'tls') return `TLS server name ${request.serverName || '(none)'}`;
+  const topics = request.topics.length === 0 ? '' : ` topic '${request.topics.join()}'`;
+  return `Kafka request ${request.apiKey}${topics}${request.errorCode ? ` error ${request.errorCode}` : ''}`;
+}
+
+function dnsText({ query, type, rcode, addresses, ttl = 0 }: api.FlowDns): string {
+  const asked = `DNS Query ${query}. ${type}`;
+  if (rcode === undefined) return asked;
+  return rcode === 0 ? `${asked}, Answer "${addresses.join()}" TTL: ${ttl}` : `${asked}, RCode: ${rcode}`;
+}
+
+function contentText(flow: api.Flow): string {
+  if (flow.request !== undefined) return requestText(flow.request);
+  if (flow.dns !== undefined) return dnsText(flow.dns);
+  if (flow.dnsName !== undefined) return `DNS Query ${flow.dnsName}.`;
+  if (flow.icmp !== undefined) return `${flow.protocol} ${flow.icmp.name}`;
+  return flow.tcpFlags?.length ? `TCP Flags: ${flow.tcpFlags.join(', ')}` : flow.protocol;
+}
+
+/** Also has what Hubble has no field for: the process, and weir's own drop reasons. */
+export function summaryOf(flow: api.Flow): string {
+  const parts = [contentText(flow)];
+  if (flow.reasonCode !== 0 && !(flow.reasonCode in DROP_REASON_NAMES)) parts.push(`Reason: ${flow.reason}`);
+  const { process } = flow.source;
+  if (process !== undefined) parts.push(`Process: ${process.command} (pid ${process.pid})`);
+  // containers choose parts of this text, and terminals show it
+  return parts
+    .join('; ')
+    .replace(/[^ -~]/gu, (character) => `\\u{${character.codePointAt(0)!.toString(16)}}`);
+}
