@@ -67,6 +67,19 @@ static __always_inline void syn_sum(__u8 *frame, __u32 l4, __u32 addresses, __u3
 	*check = checksum_of(frame + l4 - addresses, addresses + TCP_HEADER_MAX, pseudo_sum(length - l4, IPPROTO_TCP));
 }
 
+/* Returns the nearest length that a SYN can have. The verifier of Linux 5.10 needs both comparisons as they are. */
+static __always_inline __u64 syn_length(__u64 length)
+{
+	barrier_var(length);
+	if (length > L4_OFFSET6 + TCP_HEADER_MAX)
+		length = L4_OFFSET6 + TCP_HEADER_MAX;
+	barrier_var(length);
+	if (length < L4_OFFSET4)
+		length = L4_OFFSET4;
+	barrier_var(length);
+	return length;
+}
+
 /* Keeps a client's SYN if its server needs a probe, and returns whether it does. A SYN with data must not get there. */
 static __noinline bool probe_begin(struct __sk_buff *skb, __u32 slot)
 {
@@ -86,8 +99,7 @@ static __noinline bool probe_begin(struct __sk_buff *skb, __u32 slot)
 	if ((reached && *reached >= context_tick(context)) || (skb->len > length && skb->len > FRAME_PADDED) ||
 	    packet->l4 != (packet->is6 ? L4_OFFSET6 : L4_OFFSET4))
 		return false;
-	barrier_var(length);
-	if (length < L4_OFFSET4 || length > sizeof(syn.frame) || bpf_skb_load_bytes(skb, 0, syn.frame, length) < 0)
+	if (bpf_skb_load_bytes(skb, 0, syn.frame, syn_length(length)) < 0)
 		return false;
 	syn.length = length;
 	syn.sequence = packet->sequence;
@@ -102,17 +114,12 @@ static __noinline bool probe_begin(struct __sk_buff *skb, __u32 slot)
 /* Replaces the server's SYN-ACK by the client's SYN. A copy goes to the listener, which resets the probe. */
 static __always_inline bool syn_restore(struct __sk_buff *skb, const struct kept_syn *syn)
 {
-	__u64 length = syn->length;
-
 	if (bpf_skb_store_bytes(skb, 0, syn->frame, 2 * ETH_ALEN, 0) < 0)
 		return false;
 	bpf_clone_redirect(skb, skb->ifindex, BPF_F_INGRESS);
-	if (bpf_skb_change_tail(skb, length, 0) < 0)
-		return false;
-	length -= L3_OFFSET;
-	barrier_var(length);
-	return length >= 1 && length <= sizeof(syn->frame) - L3_OFFSET &&
-	       !bpf_skb_store_bytes(skb, L3_OFFSET, syn->frame + L3_OFFSET, length, BPF_F_RECOMPUTE_CSUM);
+	return !bpf_skb_change_tail(skb, syn->length, 0) &&
+	       !bpf_skb_store_bytes(skb, L3_OFFSET, syn->frame + L3_OFFSET, syn_length(syn->length) - L3_OFFSET,
+				    BPF_F_RECOMPUTE_CSUM);
 }
 
 #define PROBE_NONE 0
