@@ -44,13 +44,17 @@ paths:
   /v1/endpoints:
     get:
       operationId: listEndpoints
-      summary: List endpoints of this host
+      summary: List endpoints of this host, or of all hosts
       parameters:
         - { $ref: '#/components/parameters/Labels' }
         - name: id
           in: query
           description: One endpoint, or all endpoints of one container, in the format of /v1/endpoints/{id}.
           schema: { type: string, minLength: 1, maxLength: 256 }
+        - name: scope
+          in: query
+          description: With cluster, all hosts are asked, and the response is a ClusterEndpoints. Not together with id.
+          schema: { type: string, enum: [host, cluster], default: host }
       responses:
         '200': { $ref: '#/components/responses/Endpoints' }
         default: { $ref: '#/components/responses/Error' }
@@ -557,7 +561,11 @@ components:
     Endpoints:
       description: Endpoints, sorted by number
       content:
-        { application/json: { schema: { type: array, items: { $ref: '#/components/schemas/Endpoint' } } } }
+        application/json:
+          schema:
+            oneOf:
+              - { type: array, items: { $ref: '#/components/schemas/Endpoint' } }
+              - { $ref: '#/components/schemas/ClusterEndpoints' }
     Endpoint:
       description: Endpoint
       content: { application/json: { schema: { $ref: '#/components/schemas/Endpoint' } } }
@@ -804,6 +812,24 @@ components:
         state: { $ref: '#/components/schemas/EndpointState' }
         policy: { $ref: '#/components/schemas/EndpointPolicy' }
         interface: { type: string, description: Host side of the veth pair }
+        node: { type: string, description: 'Name of its host; only with scope=cluster' }
+    ClusterEndpoints:
+      type: object
+      additionalProperties: false
+      required: [endpoints, unavailable]
+      properties:
+        endpoints: { type: array, items: { $ref: '#/components/schemas/Endpoint' } }
+        unavailable:
+          type: array
+          description: Hosts that did not answer. Their endpoints are missing.
+          items: { $ref: '#/components/schemas/UnavailableHost' }
+    UnavailableHost:
+      type: object
+      additionalProperties: false
+      required: [node, reason]
+      properties:
+        node: { type: string }
+        reason: { type: string }
     Identity:
       type: object
       additionalProperties: false
@@ -812,6 +838,8 @@ components:
         id: { type: integer }
         labels: { type: array, items: { type: string } }
         endpoints: { type: integer, description: Number of endpoints on this host with this identity }
+        nodes:
+          { type: array, items: { type: string }, description: 'In a cluster, the hosts of its containers' }
     Rule:
       type: object
       description: A policy rule as docs/policy.md describes it
@@ -1045,6 +1073,15 @@ components:
           }
         labels: { type: array, items: { type: string }, description: Labels of the rule }
         verdict: { type: string, enum: [allow, deny] }
+        node: { type: string, description: 'In a cluster, the host whose rule list this is' }
+    TraceEnd:
+      type: object
+      description: The container for which a side was evaluated
+      additionalProperties: false
+      required: [containerName]
+      properties:
+        containerName: { type: string }
+        node: { type: string, description: 'In a cluster, its host, which gave the verdict of this side' }
     TraceRequestRule:
       type: object
       description: A clause of the rules on requests. A request passes a side if a clause of each layer matches.
@@ -1080,6 +1117,11 @@ components:
             items: { $ref: '#/components/schemas/NetworkVerdict' },
             description: 'The verdict in each network, if the destination is on several',
           }
+        source: { $ref: '#/components/schemas/TraceEnd' }
+        destination: { $ref: '#/components/schemas/TraceEnd' }
+        pairs:
+          type: integer
+          description: Number of different pairs of containers that fit, if several do. The result is the strictest.
         lines: { type: array, items: { type: string }, description: The evaluation steps as text }
     NetworkVerdict:
       type: object
@@ -1171,6 +1213,7 @@ components:
         labels: { type: array, items: { type: string } }
         containerName: { type: string, description: Empty if it is not a container on this host }
         endpoint: { type: integer, description: 0 if it is not an endpoint on this host }
+        node: { type: string, description: 'In a cluster, the host of the container' }
     PolicySuggestion:
       type: object
       additionalProperties: false

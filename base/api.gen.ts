@@ -97,12 +97,25 @@ export interface Endpoint {
   policy: EndpointPolicy;
   /** Host side of the veth pair */
   interface: string;
+  /** Name of its host; only with scope=cluster */
+  node?: string;
+}
+export interface ClusterEndpoints {
+  endpoints: Endpoint[];
+  /** Hosts that did not answer. Their endpoints are missing. */
+  unavailable: UnavailableHost[];
+}
+export interface UnavailableHost {
+  node: string;
+  reason: string;
 }
 export interface Identity {
   id: number;
   labels: string[];
   /** Number of endpoints on this host with this identity */
   endpoints: number;
+  /** In a cluster, the hosts of its containers */
+  nodes?: string[];
 }
 /** A policy rule as docs/policy.md describes it */
 export interface Rule {
@@ -332,6 +345,14 @@ export interface TraceMatch {
   /** Labels of the rule */
   labels: string[];
   verdict: 'allow' | 'deny';
+  /** In a cluster, the host whose rule list this is */
+  node?: string;
+}
+/** The container for which a side was evaluated */
+export interface TraceEnd {
+  containerName: string;
+  /** In a cluster, its host, which gave the verdict of this side */
+  node?: string;
 }
 /** A clause of the rules on requests. A request passes a side if a clause of each layer matches. */
 export interface TraceRequestRule {
@@ -355,6 +376,10 @@ export interface TraceResult {
   reason: string;
   /** The verdict in each network, if the destination is on several */
   networks?: NetworkVerdict[];
+  source?: TraceEnd;
+  destination?: TraceEnd;
+  /** Number of different pairs of containers that fit, if several do. The result is the strictest. */
+  pairs?: number;
   /** The evaluation steps as text */
   lines?: string[];
 }
@@ -425,6 +450,8 @@ export interface Address {
   containerName: string;
   /** 0 if it is not an endpoint on this host */
   endpoint: number;
+  /** In a cluster, the host of the container */
+  node?: string;
 }
 export interface PolicySuggestion {
   name: string;

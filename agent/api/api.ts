@@ -94,16 +94,27 @@ function inspectRoutes(app: Express, state: AgentState): void {
   app.get('/v1/monitor', (request, response) => streamFlows(state, request, response));
 }
 
+async function listEndpoints(
+  state: AgentState,
+  request: Request,
+): Promise<api.Endpoint[] | api.ClusterEndpoints> {
+  const query = queryOf(request, ['labels', 'id', 'scope']);
+  const [id, scope = 'host', labels] = [single(query, 'id'), single(query, 'scope'), labelsOf(query)];
+  const labelled = (all: api.Endpoint[]) => withLabels(all, ({ identity }) => identity.labels, labels);
+  if (scope === 'host') {
+    const all = await state.endpoints();
+    return labelled(id === undefined ? all : selectEndpoints(all, id));
+  }
+  if (scope !== 'cluster') throw badRequest('parameter "scope" must be host or cluster');
+  if (id !== undefined) throw badRequest('parameter "id" is only for the endpoints of this host');
+  const found = (await state.clusterEndpoints?.()) ?? { endpoints: await state.endpoints(), unavailable: [] };
+  return { ...found, endpoints: labelled(found.endpoints) };
+}
+
 function endpointRoutes(app: Express, state: AgentState): void {
   app.get(
     '/v1/endpoints',
-    respond(async (request) => {
-      const query = queryOf(request, ['labels', 'id']);
-      const id = single(query, 'id');
-      const all = await state.endpoints();
-      const found = id === undefined ? all : selectEndpoints(all, id);
-      return withLabels(found, (endpoint) => endpoint.identity.labels, labelsOf(query));
-    }),
+    respond((request) => listEndpoints(state, request)),
   );
   app.get(
     '/v1/endpoints/:id',

@@ -10,6 +10,7 @@ import { selectEndpoints } from '../api/select.ts';
 import type { AgentState, ParsedTrace } from '../api/state.ts';
 import { bpfViews } from './bpf.ts';
 import { clusterOf } from './cluster.ts';
+import { clusterEndpoints, endpointViews } from './endpoints.ts';
 import { optionsOf, setAudit } from './endpoint-options.ts';
 import type { Parts } from '../parts.ts';
 import { previewOf } from './policy-preview.ts';
@@ -46,6 +47,7 @@ export function createState(
       return currentSettings(parts, settings);
     },
     endpoints: () => endpointViews(parts),
+    clusterEndpoints: () => clusterEndpoints(parts),
     endpointOptions: (keys) => optionsOf(parts.endpoints, keys),
     setEndpointOptions: async (keys, { policyAuditMode }) => {
       await setAudit(parts.endpoints, keys, policyAuditMode === 'enable');
@@ -116,31 +118,6 @@ function currentSettings({ datapath }: Parts, settings: api.Setting[]): api.Sett
 
 function modeOf(audit: boolean): api.Options['policyAuditMode'] {
   return audit ? 'enable' : 'disable';
-}
-
-function endpointViews({ endpoints, datapath, policy, labelsOf }: Parts): api.Endpoint[] {
-  return endpoints.list().map((view) => {
-    const enforced = datapath.enforcement.enforced(view.identity);
-    return {
-      id: view.endpointId ?? 0,
-      network: view.network,
-      containerId: view.containerId,
-      containerName: view.containerName,
-      endpointId: view.key,
-      ipv4: view.ipv4,
-      ipv6: view.ipv6,
-      mac: view.mac,
-      identity: { id: view.identity, labels: labelsOf(view.identity) },
-      state: view.state,
-      policy: {
-        ingress: enforced.ingress,
-        egress: enforced.egress,
-        revision: policy.revision,
-        audit: view.audit || datapath.audit,
-      },
-      interface: view.hostInterface ?? '',
-    };
-  });
 }
 
 function networkViews({ networks, endpoints, datapath }: Parts): api.Network[] {

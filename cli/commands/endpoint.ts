@@ -1,8 +1,9 @@
 /** weir endpoint: the endpoints of containers on networks. */
 import type { Command } from 'commander';
 import type { api } from '../../base/index.ts';
-import { usage } from '../command-error.ts';
+import { CommandError, usage } from '../command-error.ts';
 import { collect, type Context } from '../context.ts';
+import { printable } from '../io.ts';
 import { show, withOutput, type OutputOptions } from '../output/output.ts';
 import { parseOptions } from '../options.ts';
 import { facts, table } from '../output/table.ts';
@@ -10,6 +11,7 @@ import { facts, table } from '../output/table.ts';
 interface Options extends OutputOptions {
   label?: string[];
   headers?: boolean;
+  allHosts?: boolean;
 }
 
 const ENDPOINT =
@@ -65,17 +67,32 @@ function block(endpoint: api.Endpoint): string {
   ]);
 }
 
+/** Prints the endpoints of the hosts that answer. Throws CommandError afterwards if one does not. */
+async function listCluster(context: Context, options: Options, command: Command): Promise<void> {
+  const { endpoints, unavailable } = await context
+    .client(command)
+    .get<api.ClusterEndpoints>('/v1/endpoints', { labels: options.label, scope: 'cluster' });
+  const headers = options.headers === false ? undefined : [...HEADERS, 'HOST'];
+  const rows = endpoints.map((endpoint) => [...row(endpoint), endpoint.node ?? '']);
+  await show(context.io, options, endpoints, () => table(headers, rows));
+  if (unavailable.length === 0) return;
+  const hosts = unavailable.map(({ node, reason }) => `host ${node}: ${reason}`);
+  throw new CommandError(printable(`the list is incomplete: cannot ask ${hosts.join('; ')}`));
+}
+
 function addList(group: Command, context: Context): void {
   withOutput(group.command('list'))
-    .description('list the endpoints of this host')
+    .description('list the endpoints of this host, or of all hosts')
     .option('-l, --label <label>', 'only endpoints with this label (may be repeated)', collect)
+    .option('--all-hosts', 'the endpoints of all hosts of the cluster')
     .option('--no-headers', 'omit the column headers')
     .action(async (options: Options, command: Command) => {
+      if (options.allHosts === true) return listCluster(context, options, command);
       const found = await context
         .client(command)
         .get<api.Endpoint[]>('/v1/endpoints', { labels: options.label });
       const headers = options.headers === false ? undefined : HEADERS;
-      await show(context.io, options, found, (endpoints) => table(headers, endpoints.map(row)));
+      return show(context.io, options, found, (endpoints) => table(headers, endpoints.map(row)));
     });
 }
 
