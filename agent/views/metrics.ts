@@ -1,0 +1,171 @@
+/** Reads the metrics that describe the current state of the agent. Where Cilium has the same one, it has that name. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { api, Checks } from '../../base/index.ts';
+import { dropReason, DropReason } from '../../bpf/index.ts';
+import type { Store } from '../../kvstore/index.ts';
+import { counter, gauge, type Metric } from '../../observe/index.ts';
+import type { Parts } from '../parts.ts';
+import { BUILD } from '../version.ts';
+import { bpfViews } from './bpf.ts';
+import { statusOf } from './status.ts';
+
+const PROBE_MS = 1_000;
+const HEALTH = ['ok', 'warning', 'failure'];
+const STATES: api.EndpointState[] = [
+  'restoring',
+  'creating',
+  'waiting-for-identity',
+  'ready',
+  'disconnecting',
+];
+const ENFORCEMENTS = ['none', 'ingress', 'egress', 'both'];
+
+type Rows = [Record<string, string>, number][];
+
+export async function agentMetrics(parts: Parts, checks: Checks): Promise<Metric[]> {
+  const [status, stores] = await Promise.all([statusOf(checks, parts.supervisor), storeMetrics(parts)]);
+  return [
+    ...processMetrics(parts),
+    ...statusMetrics(status),
+    ...packetMetrics(parts),
+    ...endpointMetrics(parts),
+    ...policyMetrics(parts),
+    ...addressMetrics(parts),
+    ...clusterMetrics(parts),
+    ...stores,
+  ];
+}
+
+/** Counts how often each value occurs. The `known` ones have a series even if they do not. */
+function tally(label: string, values: readonly string[], known: readonly string[]): Rows {
+  const counts = new Map(known.map((value) => [value, 0]));
+  for (const value of values) counts.set(value, (counts.get(value) ?? 0) + 1);
+  return [...counts].map(([value, count]) => [{ [label]: value }, count]);
+}
+
+function processMetrics({ supervisor }: Parts): Metric[] {
+  const { user, system } = process.cpuUsage();
+  return [
+    gauge('weir_version', 'Version of the agent', [[{ version: BUILD.version, revision: BUILD.commit }, 1]]),
+    counter('weir_process_cpu_seconds_total', 'CPU time of the agent', (user + system) / 1e6),
+    gauge('weir_process_resident_memory_bytes', 'Memory of the agent', process.memoryUsage.rss()),
+    gauge('weir_process_start_time_seconds', 'Start of the agent', Math.round(performance.timeOrigin / 1000)),
+    gauge('weir_controllers_failing', 'Background tasks that wait for a retry', supervisor.failing.length),
+  ];
+}
+
+/** The usage of maps comes from the status, because counting their entries takes long. */
+function statusMetrics({ components }: api.Status): Metric[] {
+  const states = Object.entries(components).flatMap(([component, actual]): Rows =>
+    HEALTH.map((state) => [{ component, state }, Number(state === actual.state)]),
+  );
+  const maps = Object.entries(components['maps']?.details ?? {}).map(([name, usage]) => {
+    const [used = 0, size = 1] = String(usage).split('/').map(Number);
+    return { labels: { map_name: name }, used, size };
+  });
+  const pressure: Rows = maps.map(({ labels, used, size }) => [labels, used / size]);
+  const capacity: Rows = maps.map(({ labels, size }) => [labels, size]);
+  const slots = Number(components['requests']?.details?.['slots'] ?? 0);
+  return [
+    gauge('weir_status', 'Whether a component of weir status has this state', states),
+    gauge('weir_bpf_map_pressure', 'Used part of the entries of a map', pressure),
+    gauge('weir_bpf_map_capacity', 'Entries that a map can hold', capacity),
+    gauge('weir_proxy_redirects', 'Combinations of rules on requests that the proxies enforce', slots),
+  ];
+}
+
+/** Returns the datapath's counters. The common ones start at 0, so that `rate` sees their first packets. */
+function countersOf({ datapath, labelsOf }: Parts): api.BpfMetric[] {
+  const counted = bpfViews(datapath, labelsOf).metrics();
+  const common = [0, DropReason.DROP_POLICY].flatMap((reasonCode) =>
+    (['ingress', 'egress'] as const)
+      .filter((side) => !counted.some((item) => item.reasonCode === reasonCode && item.direction === side))
+      .map((direction) => ({ reason: dropReason(reasonCode), reasonCode, direction, packets: 0, bytes: 0 })),
+  );
+  return [...counted, ...common];
+}
+
+function packetMetrics(parts: Parts): Metric[] {
+  const counters = countersOf(parts);
+  const rows = (isDrop: boolean, unit: 'packets' | 'bytes'): Rows =>
+    counters
+      .filter(({ reasonCode }) => (reasonCode !== 0) === isDrop)
+      .map((item) => [
+        { direction: item.direction.toUpperCase(), ...(isDrop && { reason: item.reason }) },
+        item[unit],
+      ]);
+  return [
+    counter('weir_forward_count_total', 'Forwarded packets', rows(false, 'packets')),
+    counter('weir_forward_bytes_total', 'Forwarded bytes', rows(false, 'bytes')),
+    counter('weir_drop_count_total', 'Dropped packets', rows(true, 'packets')),
+    counter('weir_drop_bytes_total', 'Dropped bytes', rows(true, 'bytes')),
+  ];
+}
+
+function endpointMetrics({ endpoints, datapath, identities }: Parts): Metric[] {
+  const all = endpoints.list();
+  const states = all.map(({ state }) => state);
+  const enforcements = all.map(({ identity, audit }) => {
+    const { ingress, egress } = datapath.enforcement.enforced(identity);
+    const sides = ENFORCEMENTS[Number(ingress) + 2 * Number(egress)] ?? 'none';
+    return sides !== 'none' && (audit || datapath.audit) ? `audit-${sides}` : sides;
+  });
+  return [
+    gauge('weir_endpoint', 'Endpoints of this host', all.length),
+    gauge('weir_endpoint_state', 'Endpoints by state', tally('endpoint_state', states, STATES)),
+    gauge(
+      'weir_policy_endpoint_enforcement_status',
+      'Endpoints by the directions that deny by default',
+      tally('enforcement', enforcements, ENFORCEMENTS),
+    ),
+    gauge('weir_identity', 'Identities of this host, with the reserved ones', identities.list().length),
+  ];
+}
+
+function policyMetrics({ policy, datapath, learnedNames }: Parts): Metric[] {
+  const declared = datapath.enforcement.declared.filter(({ isDefault }) => isDefault !== true);
+  const learned = learnedNames.list();
+  const [names, addresses] = [learned.map(({ name }) => name), learned.map(({ address }) => address)];
+  return [
+    gauge('weir_policy', 'Rules, imported and from labels', policy.rules.length + declared.length),
+    gauge('weir_policy_max_revision', 'Revision of the policy in force', policy.revision),
+    gauge('weir_fqdn_active_names', 'DNS names that were learned for rules', new Set(names).size),
+    gauge('weir_fqdn_active_ips', 'Addresses of these DNS names', new Set(addresses).size),
+  ];
+}
+
+function addressMetrics({ ipam }: Parts): Metric[] {
+  const pools = ipam.list();
+  const rows = (field: 'allocated' | 'capacity'): Rows =>
+    pools.map((pool) => [
+      { family: pool.cidr.includes(':') ? 'ipv6' : 'ipv4', pool: pool.range },
+      pool[field],
+    ]);
+  return [
+    gauge('weir_ip_addresses', 'Allocated addresses', rows('allocated')),
+    gauge('weir_ipam_capacity', 'Usable addresses', rows('capacity')),
+  ];
+}
+
+function clusterMetrics({ cluster, datapath }: Parts): Metric[] {
+  const present = cluster?.nodes.list().length ?? 1;
+  const absent = [...datapath.hosts.list().keys()].filter((name) => cluster?.nodes.isPresent(name) === false);
+  return [
+    gauge('weir_nodes_all_num', 'Hosts of the cluster', present + absent.length),
+    gauge('weir_unreachable_nodes', 'Hosts with containers whose agent is not connected', absent.length),
+  ];
+}
+
+function isUp(store: Store): Promise<boolean> {
+  const answer = store.probe().then(
+    () => true,
+    () => false,
+  );
+  return Promise.race([answer, sleep(PROBE_MS, false, { ref: false })]);
+}
+
+async function storeMetrics({ store, cluster }: Parts): Promise<Metric[]> {
+  const rows: Rows = [[{ scope: 'local' }, Number(await isUp(store))]];
+  if (cluster !== undefined) rows.push([{ scope: 'cluster' }, Number(await isUp(cluster.store))]);
+  return [gauge('weir_kvstore_up', 'Whether the store works', rows)];
+}

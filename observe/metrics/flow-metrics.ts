@@ -1,0 +1,137 @@
+/** Counts flows by source and destination service, under the names of Hubble's metrics. */
+import type { api } from '../../base/index.ts';
+import { DropReason } from '../../bpf/index.ts';
+import * as label from './label-values.ts';
+import { counter, type Metric } from './metric.ts';
+import { isWorld, Peers } from './peers.ts';
+import { Series } from './series.ts';
+
+const POLICY_DROPS = new Set<number>([
+  DropReason.DROP_POLICY,
+  DropReason.DROP_POLICY_DENY,
+  DropReason.DROP_DNS_NAME,
+]);
+const ACTIONS = { allowed: 'forwarded', audited: 'audit' };
+
+function series(name: string, help: string, labels: string): Series {
+  const type = name.endsWith('_total') ? 'counter' : 'histogram';
+  return new Series(type, `hubble_${name}`, help, ['source', 'destination', ...labels.split(' ')]);
+}
+
+/** The host of the client counts a connection between two hosts. */
+function isCountedElsewhere({ type, verdict, source, node }: api.Flow): boolean {
+  return (
+    type === 'policy-verdict' && verdict === 'allowed' && source.node !== undefined && source.node !== node
+  );
+}
+
+function reporterOf({ direction }: api.Flow): string {
+  return direction === 'egress' ? 'client' : 'server';
+}
+
+export class FlowMetrics {
+  readonly #peers = new Peers();
+  readonly #series = {
+    flows: series(
+      'flows_processed_total',
+      'Connections, dropped packets, requests and DNS queries',
+      'type subtype verdict protocol',
+    ),
+    world: series('flows_to_world_total', 'Connections and dropped packets to the world', 'protocol verdict'),
+    ports: series('port_distribution_total', 'Connections by destination port', 'protocol port'),
+    drops: series('drop_total', 'Dropped packets', 'reason protocol'),
+    verdicts: series('policy_verdicts_total', 'Decisions of the policy', 'direction match action'),
+    queries: series('dns_queries_total', 'DNS queries', 'qtypes'),
+    responses: series('dns_responses_total', 'DNS responses', 'qtypes rcode'),
+    http: series('http_requests_total', 'HTTP requests', 'method protocol status reporter'),
+    httpSeconds: series('http_request_duration_seconds', 'Time until the response began', 'method reporter'),
+    kafka: series('kafka_requests_total', 'Kafka requests, by topic', 'topic api_key error_code reporter'),
+    kafkaSeconds: series(
+      'kafka_request_duration_seconds',
+      'Time until the response began',
+      'topic api_key reporter',
+    ),
+  };
+
+  add(flow: api.Flow): void {
+    const { type, request, dns } = flow;
+    if (type === 'policy-verdict' && flow.verdict === 'denied') return; // the packet also has a drop
+    const [from, to] = [this.#peers.labelOf(flow.source), this.#peers.labelOf(flow.destination)];
+    if (!isCountedElsewhere(flow)) this.#flow(flow, from, to);
+    if (type === 'policy-verdict') this.#verdict(flow, from, to);
+    if (type === 'drop') this.#drop(flow, from, to);
+    if (dns !== undefined) this.#dns(dns, from, to);
+    if (request?.kind === 'http') this.#http(request, from, to, reporterOf(flow));
+    if (request?.kind === 'kafka') this.#kafka(request, from, to, reporterOf(flow));
+  }
+
+  /** Deletes the series of containers that are gone. Call it every few seconds, with the names of all containers. */
+  expire(running: ReadonlySet<string>, now: number): void {
+    const ended = this.#peers.expire(running, now);
+    if (ended.size > 0) for (const item of Object.values(this.#series)) item.forget(ended);
+  }
+
+  read(): Metric[] {
+    const all = Object.values(this.#series);
+    const overflows = all.reduce((sum, item) => sum + item.overflows, 0);
+    return [
+      ...all.map((item) => item.read()),
+      counter(
+        'weir_metrics_overflow_total',
+        'Events counted as other because of a limit of series',
+        overflows,
+      ),
+    ];
+  }
+
+  #flow(flow: api.Flow, from: string, to: string): void {
+    const { flows, world, ports } = this.#series;
+    const { type, destination } = flow;
+    const [verdict, protocol] = [label.VERDICTS[flow.verdict], label.protocolOf(flow.protocol)];
+    flows.count([from, to, label.TYPES[type], label.subtypeOf(flow), verdict, protocol]);
+    if (type !== 'policy-verdict' && type !== 'drop') return;
+    if (isWorld(destination)) world.count([from, to, protocol, verdict]);
+    if (type === 'policy-verdict' && destination.port !== undefined)
+      ports.count([from, to, protocol, String(destination.port)]);
+  }
+
+  #verdict({ direction, verdict, reason, egress }: api.Flow, from: string, to: string): void {
+    const count = (side: string, outcome: keyof typeof ACTIONS, match: string): void => {
+      const matched = outcome === 'allowed' ? match.toLowerCase() : 'none';
+      this.#series.verdicts.count([from, to, side, matched, ACTIONS[outcome]]);
+    };
+    count(direction, verdict === 'audited' ? verdict : 'allowed', reason);
+    if (egress !== undefined) count('egress', egress.verdict, egress.reason);
+  }
+
+  #drop(flow: api.Flow, from: string, to: string): void {
+    const { drops, verdicts } = this.#series;
+    drops.count([from, to, label.dropNameOf(flow), label.protocolOf(flow.protocol)]);
+    if (POLICY_DROPS.has(flow.reasonCode)) verdicts.count([from, to, flow.direction, 'none', 'dropped']);
+  }
+
+  #dns({ type, rcode }: api.FlowDns, from: string, to: string): void {
+    const values = [from, to, label.queryTypeOf(type)];
+    this.#series.queries.count(values);
+    if (rcode !== undefined) this.#series.responses.count([...values, label.rcodeOf(rcode)]);
+  }
+
+  #http(request: api.FlowHttp, from: string, to: string, reporter: string): void {
+    const { http, httpSeconds } = this.#series;
+    const { protocol, status, latencyMs } = request;
+    const method = label.methodOf(request.method);
+    http.count([from, to, method, label.httpVersionOf(protocol), label.codeOf(status, 100, 599), reporter]);
+    if (latencyMs !== undefined) httpSeconds.observe([from, to, method, reporter], latencyMs / 1000);
+  }
+
+  #kafka(request: api.FlowKafka, from: string, to: string, reporter: string): void {
+    const { kafka, kafkaSeconds } = this.#series;
+    const { topics, errorCode, latencyMs } = request;
+    const apiKey = label.apiKeyOf(request.apiKey);
+    for (const topic of topics.length === 0 ? [''] : topics.map(label.topicOf)) {
+      kafka.count([from, to, topic, apiKey, label.codeOf(errorCode, -1, 255), reporter]);
+      if (latencyMs !== undefined)
+        kafkaSeconds.observe([from, to, topic, apiKey, reporter], latencyMs / 1000);
+    }
+  }
+}

@@ -1,0 +1,74 @@
+/** Turns the fields of a flow into Hubble's label values. What a container has sent passes only if it is a known value. */
+import type { api } from '../../base/index.ts';
+import { DropReason } from '../../bpf/index.ts';
+import { OTHER } from './series.ts';
+
+function oneOf(words: string): (value: string | undefined) => string {
+  const known = new Set(words.split(' '));
+  return (value) => (value !== undefined && known.has(value) ? value : OTHER);
+}
+
+export const protocolOf = oneOf('TCP UDP SCTP ICMPv4 ICMPv6');
+export const methodOf = oneOf('GET HEAD POST PUT PATCH DELETE OPTIONS CONNECT TRACE');
+export const httpVersionOf = oneOf('HTTP/1.0 HTTP/1.1 HTTP/2 gRPC');
+export const queryTypeOf = oneOf('A AAAA ANY CNAME HTTPS MX NS PTR SOA SRV SVCB TXT');
+
+export const TYPES: Record<api.FlowType, string> = {
+  drop: 'Drop',
+  trace: 'Trace',
+  'policy-verdict': 'PolicyVerdict',
+  l7: 'L7',
+  dns: 'L7',
+};
+
+export const VERDICTS: Record<api.Flow['verdict'], string> = {
+  forwarded: 'FORWARDED',
+  allowed: 'FORWARDED',
+  dropped: 'DROPPED',
+  denied: 'DROPPED',
+  audited: 'AUDIT',
+};
+
+const SUBTYPES = { http: 'HTTP', kafka: 'Kafka', tls: 'TLS' };
+
+export function subtypeOf({ request, dns }: api.Flow): string {
+  if (request !== undefined) return SUBTYPES[request.kind];
+  return dns === undefined ? '' : 'DNS';
+}
+
+const RCODES = [
+  'No Error',
+  'Format Error',
+  'Server Failure',
+  'Non-Existent Domain',
+  'Not Implemented',
+  'Query Refused',
+];
+
+export function rcodeOf(rcode: number): string {
+  return RCODES[rcode] ?? OTHER;
+}
+
+const dropNames = new Map<number, string>([[DropReason.DROP_POLICY_DENY, 'POLICY_DENY']]);
+
+/** Returns POLICY_DENIED for "Policy denied". */
+export function dropNameOf({ reason, reasonCode }: api.Flow): string {
+  const name = dropNames.get(reasonCode) ?? reason.toUpperCase().replace(/[^A-Z\d]+/g, '_');
+  dropNames.set(reasonCode, name);
+  return name;
+}
+
+/** Returns the empty text if there was no answer. */
+export function codeOf(code: number | undefined, lowest: number, highest: number): string {
+  if (code === undefined) return '';
+  return code >= lowest && code <= highest ? String(code) : OTHER;
+}
+
+/** A key without a name is a number that the client chose. */
+export function apiKeyOf(apiKey: string): string {
+  return /^[a-z]{1,64}$/i.test(apiKey) ? apiKey : OTHER;
+}
+
+export function topicOf(topic: string): string {
+  return /^[\w.-]{1,249}$/.test(topic) ? topic : OTHER;
+}

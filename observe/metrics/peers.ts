@@ -1,0 +1,90 @@
+/** The values of the labels `source` and `destination`, and how long they last. */
+import type { api } from '../../base/index.ts';
+import { isCidrIdentity, RESERVED } from '../../identity/index.ts';
+import { OTHER } from './series.ts';
+
+/** A service lasts this long without containers: Prometheus gets its last values, and Compose can replace a container. */
+const CONTAINER_MS = 60_000;
+/** A DNS name lasts this long without flows. */
+const NAME_MS = 3_600_000;
+export const MAX_NAMES = 200;
+const VALID = /^[\w./-]{1,253}$/;
+const RESERVED_PEERS = new Map<number, string>([
+  [RESERVED.host, 'host'],
+  [RESERVED['remote-node'], 'remote-node'],
+  [RESERVED.world, 'world'],
+  [RESERVED['world-ipv4'], 'world'],
+  [RESERVED['world-ipv6'], 'world'],
+]);
+
+interface Use {
+  /** Names of its containers that had flows. */
+  containers: Set<string>;
+  /** Whether it had a flow since the last `expire`. */
+  isUsed: boolean;
+  usedAt: number;
+}
+
+export function isWorld({ identity, containerName }: api.FlowPeer): boolean {
+  return (
+    containerName === undefined && (RESERVED_PEERS.get(identity) === 'world' || isCidrIdentity(identity))
+  );
+}
+
+export class Peers {
+  readonly #services = new Map<string, Use>();
+  readonly #names = new Map<string, Use>();
+
+  /** Returns PROJECT/SERVICE, the container's name, a DNS name, `world`, `host`, `remote-node` or `unknown`. */
+  labelOf(peer: api.FlowPeer): string {
+    if (peer.containerName) return this.#service(peer, peer.containerName);
+    const name = peer.serviceName ?? peer.dnsNames?.[0];
+    if (name !== undefined && this.#admits(name)) return name;
+    return isWorld(peer) ? 'world' : (RESERVED_PEERS.get(peer.identity) ?? 'unknown');
+  }
+
+  /** Forgets and returns the values that have ended. `running` has the names of all containers of the cluster. */
+  expire(running: ReadonlySet<string>, now: number): Set<string> {
+    for (const use of this.#services.values()) {
+      for (const name of use.containers) if (!running.has(name)) use.containers.delete(name);
+      use.isUsed ||= use.containers.size > 0;
+    }
+    const ended = [...expired(this.#services, now, CONTAINER_MS), ...expired(this.#names, now, NAME_MS)];
+    return new Set(ended.filter((label) => !this.#services.has(label) && !this.#names.has(label)));
+  }
+
+  #service({ composeProject, composeService }: api.FlowPeer, container: string): string {
+    const label = composeProject && composeService ? `${composeProject}/${composeService}` : container;
+    const use = this.#services.get(label) ?? added(this.#services, label);
+    if (use === undefined) return OTHER;
+    use.isUsed = true;
+    use.containers.add(container);
+    return label;
+  }
+
+  #admits(name: string): boolean {
+    const use =
+      this.#names.get(name) ?? (this.#names.size < MAX_NAMES ? added(this.#names, name) : undefined);
+    if (use !== undefined) use.isUsed = true;
+    return use !== undefined;
+  }
+}
+
+function added(uses: Map<string, Use>, label: string): Use | undefined {
+  if (!VALID.test(label)) return undefined;
+  const use = { containers: new Set<string>(), isUsed: true, usedAt: 0 };
+  uses.set(label, use);
+  return use;
+}
+
+function expired(uses: Map<string, Use>, now: number, lifetimeMs: number): string[] {
+  const ended: string[] = [];
+  for (const [label, use] of uses) {
+    if (use.isUsed) use.usedAt = now;
+    use.isUsed = false;
+    if (now - use.usedAt <= lifetimeMs) continue;
+    uses.delete(label);
+    ended.push(label);
+  }
+  return ended;
+}

@@ -1,0 +1,116 @@
+/** Counters and histograms whose number of series is limited, whatever their labels are. */
+import type { Labels, Metric } from './metric.ts';
+
+/** Replaces a label value that is not known or exceeds a limit. */
+export const OTHER = 'other';
+/** Upper bounds of the buckets, in seconds. */
+const BUCKETS = [0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
+/** A series of a histogram has 15 samples. */
+export const MAX_SERIES = { counter: 2_000, histogram: 400 };
+/** One source gets at most this part of the series, so that it cannot displace the others. */
+const SOURCE_SHARE = 1 / 8;
+/** Labels whose values or combinations containers choose. All other labels must have few values. */
+const OPEN_LABELS = new Set(['destination', 'topic', 'port', 'method', 'status', 'api_key', 'error_code']);
+
+interface Entry {
+  values: readonly string[];
+  count: number;
+  sum: number;
+  /** Not cumulative. Empty for a counter. */
+  buckets: number[];
+}
+
+/** Beyond a limit, events are counted in series with the value `other`, so that sums stay correct. */
+export class Series {
+  readonly #head: Omit<Metric, 'values'>;
+  readonly #labels: readonly string[];
+  readonly #limit: number;
+  readonly #entries = new Map<string, Entry>();
+  /** Number of series by the value of the first label. */
+  readonly #bySource = new Map<string, number>();
+  #overflows = 0;
+
+  /** If there are labels for the source and the destination, they are the first two. */
+  constructor(type: keyof typeof MAX_SERIES, name: string, help: string, labels: readonly string[]) {
+    this.#head = { name, help, type };
+    this.#labels = labels;
+    this.#limit = MAX_SERIES[type];
+  }
+
+  /** Number of events that were counted as `other` because of a limit. */
+  get overflows(): number {
+    return this.#overflows;
+  }
+
+  /** `values` has the order of the labels. */
+  count(values: readonly string[]): void {
+    this.#entry(values).count++;
+  }
+
+  observe(values: readonly string[], seconds: number): void {
+    const entry = this.#entry(values);
+    entry.count++;
+    entry.sum += seconds;
+    const bucket = BUCKETS.findIndex((bound) => seconds <= bound);
+    if (bucket >= 0) entry.buckets[bucket]!++;
+  }
+
+  /** Deletes the series that have one of these sources or destinations. */
+  forget(peers: ReadonlySet<string>): void {
+    for (const [key, { values }] of this.#entries) {
+      const [source = '', destination = ''] = values;
+      if (!peers.has(source) && !peers.has(destination)) continue;
+      this.#entries.delete(key);
+      this.#bySource.set(source, (this.#bySource.get(source) ?? 1) - 1);
+    }
+    for (const peer of peers) this.#bySource.delete(peer);
+  }
+
+  read(): Metric {
+    const values = [...this.#entries.values()].flatMap((entry) => {
+      const labels = Object.fromEntries(this.#labels.map((label, i) => [label, entry.values[i] ?? '']));
+      return this.#head.type === 'counter' ? { labels, value: entry.count } : this.#histogram(labels, entry);
+    });
+    return { ...this.#head, values };
+  }
+
+  #histogram(labels: Labels, { count, sum, buckets }: Entry): Metric['values'] {
+    const { name } = this.#head;
+    const metricName = `${name}_bucket`;
+    let total = 0;
+    return [
+      ...BUCKETS.map((bound, i) => {
+        total += buckets[i] ?? 0;
+        return { metricName, labels: { ...labels, le: String(bound) }, value: total };
+      }),
+      { metricName, labels: { ...labels, le: '+Inf' }, value: count },
+      { metricName: `${name}_sum`, labels, value: sum },
+      { metricName: `${name}_count`, labels, value: count },
+    ];
+  }
+
+  #entry(values: readonly string[]): Entry {
+    return this.#entries.get(values.join('\n')) ?? this.#create(this.#withinLimits(values));
+  }
+
+  #withinLimits(values: readonly string[]): readonly string[] {
+    const isFull = this.#entries.size >= this.#limit;
+    if (!isFull && (this.#bySource.get(values[0] ?? '') ?? 0) < this.#limit * SOURCE_SHARE) return values;
+    this.#overflows++;
+    return this.#labels.map((label, i) =>
+      OPEN_LABELS.has(label) || (isFull && label === 'source') ? OTHER : (values[i] ?? ''),
+    );
+  }
+
+  #create(values: readonly string[]): Entry {
+    const key = values.join('\n');
+    const known = this.#entries.get(key);
+    if (known !== undefined) return known;
+    const buckets = this.#head.type === 'histogram' ? BUCKETS.map(() => 0) : [];
+    const entry = { values, count: 0, sum: 0, buckets };
+    this.#entries.set(key, entry);
+    const [source = ''] = values;
+    this.#bySource.set(source, (this.#bySource.get(source) ?? 0) + 1);
+    return entry;
+  }
+}
