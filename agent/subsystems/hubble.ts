@@ -1,7 +1,36 @@
-import type { Subsystem } from '../../base/index.ts';
-import type { FlowSource } from '../../observe/index.ts';
-import type { Parts } from '../parts.ts';
+/** Hubble's API: always on hubble.sock, and on TCP with --hubble-listen. */
+import { join } from 'node:path';
+import { backgroundTasks, type Subsystem } from '../../base/index.ts';
+import { type FlowSource, HubbleServer, tcpAccessOf } from '../../observe/index.ts';
+import type { Environment } from '../subsystem.ts';
 
-export function openHubble(_parts: Parts, _source: FlowSource): Subsystem {
-  return {};
+/** Throws UserError CONFIG_INVALID. A port that is in use is tried again, and `weir status` shows the failing task. */
+export async function openHubble(
+  { config, log, supervisor }: Environment,
+  source: FlowSource,
+): Promise<Subsystem> {
+  const access = await tcpAccessOf(config);
+  const server = new HubbleServer(source, log);
+  const tcp = backgroundTasks(
+    supervisor,
+    access === undefined
+      ? []
+      : [
+          {
+            name: "serve Hubble's API at --hubble-listen",
+            run: async () => void (await server.listenOnTcp(access)),
+            maxRetryMs: 5000,
+          },
+        ],
+  );
+  return {
+    serve: async () => {
+      await server.listenOnSocket(join(config.runDir, 'hubble.sock'));
+      await tcp.serve();
+    },
+    close: async () => {
+      await tcp.close();
+      await server.close();
+    },
+  };
 }

@@ -1,1 +1,3 @@
 export { toHubbleFlow } from './flow.ts';
+export { HubbleServer } from './server.ts';
+export { tcpAccessOf } from './tcp-access.ts';

@@ -1,0 +1,66 @@
+/** A real server in a temporary folder, and gRPC clients for it. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import type { TestContext } from 'node:test';
+import { Client, type ClientReadableStream, credentials } from '@grpc/grpc-js';
+import { type api, silentLog } from '../../base/index.ts';
+import type { FlowSource } from '../query/source.ts';
+import type { Message } from './flow.ts';
+import { loadServices } from './protocol.ts';
+import { HubbleServer } from './server.ts';
+
+const { observer, health } = loadServices();
+const METHODS = { ...observer, ...health };
+
+export interface HubbleClient {
+  call(name: string, request?: Message): Promise<Message>;
+  /** A Buffer is sent as it is. */
+  flows(request: Message | Buffer): ClientReadableStream<Message>;
+}
+
+export function connect(
+  t: TestContext,
+  address: string,
+  access = credentials.createInsecure(),
+): HubbleClient {
+  const client = new Client(address, access, { 'grpc.enable_http_proxy': 0 });
+  t.after(() => client.close());
+  return {
+    call: (name, request = {}) =>
+      new Promise((resolve, reject) => {
+        const { path, requestSerialize, responseDeserialize } = METHODS[name]!;
+        client.makeUnaryRequest(path, requestSerialize, responseDeserialize, request, (error, response) =>
+          error ? reject(error) : resolve(response as Message),
+        );
+      }),
+    flows: (request) => {
+      const { path, requestSerialize, responseDeserialize } = METHODS['GetFlows']!;
+      const bytes = Buffer.isBuffer(request) ? request : requestSerialize(request);
+      return client.makeServerStreamRequest(path, () => bytes, responseDeserialize as () => Message, request);
+    },
+  };
+}
+
+export function temporaryFolder(t: TestContext): string {
+  const folder = mkdtempSync(join(tmpdir(), 'weir-hubble-'));
+  t.after(() => rmSync(folder, { recursive: true }));
+  return folder;
+}
+
+export async function serve(
+  t: TestContext,
+  source: FlowSource,
+  path = join(temporaryFolder(t), 'hubble.sock'),
+): Promise<HubbleClient & { server: HubbleServer }> {
+  const server = new HubbleServer(source, silentLog);
+  t.after(() => server.close());
+  await server.listenOnSocket(path);
+  return { server, ...connect(t, `unix://${path}`) };
+}
+
+/** Returns a source that answers each query with the same records. */
+export function fixedSource(records: api.FlowRecord[] = [], hosts: api.FlowHost[] = []): FlowSource {
+  return { observe: () => Readable.from([records]), hosts: () => Promise.resolve(hosts) };
+}

@@ -1,0 +1,69 @@
+/** Accepts the clients of Hubble's API. gRPC is loaded when the first one has connected. */
+import { once } from 'node:events';
+import { createServer, type Server, type Socket } from 'node:net';
+import { describeError, listenOn, type Log } from '../../base/index.ts';
+import type { FlowSource } from '../query/source.ts';
+import type { GrpcServer } from './grpc-server.ts';
+import type { TcpAccess } from './tcp-access.ts';
+
+/** For each listener, so that clients cannot use up the agent's file descriptors. */
+const MAX_CONNECTIONS = 128;
+
+export class HubbleServer {
+  readonly #source: FlowSource;
+  readonly #log: Log;
+  readonly #listeners: Server[] = [];
+  readonly #connections = new Set<Socket>();
+  #grpc: Promise<GrpcServer> | undefined;
+
+  constructor(source: FlowSource, log: Log) {
+    this.#source = source;
+    this.#log = log;
+  }
+
+  /** Listens on a socket that only root can open. Throws HostError SOCKET_IN_USE or SOCKET_FAILED. */
+  async listenOnSocket(path: string): Promise<void> {
+    const listener = this.#watch(createServer((socket) => this.#accept(socket)));
+    await listenOn(listener, path);
+    this.#listeners.push(listener);
+  }
+
+  /** Returns the port. Throws if it cannot listen; the call can then be repeated. */
+  async listenOnTcp({ host, port, tls }: TcpAccess): Promise<number> {
+    const accept = (socket: Socket): void => this.#accept(socket.setNoDelay().setKeepAlive(true, 60_000));
+    const listener = this.#watch(
+      tls ? (await import('node:tls')).createServer(tls, accept) : createServer(accept),
+    );
+    listener.on('tlsClientError', (_error, socket: Socket) => socket.destroy()); // not automatic after a timeout
+    await once(listener.listen({ host, port }), 'listening');
+    listener.on('error', () => {}); // a connection was not accepted
+    this.#listeners.push(listener);
+    return (listener.address() as { port: number }).port;
+  }
+
+  /** Ends all calls and removes the socket. */
+  async close(): Promise<void> {
+    for (const listener of this.#listeners.splice(0)) listener.close();
+    (await this.#grpc?.catch(() => undefined))?.close();
+    for (const socket of this.#connections) socket.destroy();
+  }
+
+  #watch(listener: Server): Server {
+    listener.maxConnections = MAX_CONNECTIONS;
+    return listener.on('connection', (socket) => {
+      this.#connections.add(socket);
+      socket.once('close', () => this.#connections.delete(socket));
+    });
+  }
+
+  #accept(socket: Socket): void {
+    socket.on('error', () => socket.destroy());
+    this.#grpc ??= import('./grpc-server.ts').then(({ createGrpcServer }) => createGrpcServer(this.#source));
+    this.#grpc
+      .then((grpc) => (socket.destroyed ? undefined : grpc.accept(socket)))
+      .catch((error: unknown) => {
+        this.#log.error("cannot serve Hubble's API", { reason: describeError(error) });
+        socket.destroy();
+      });
+  }
+}
