@@ -1,0 +1,96 @@
+/** The flows of this host and, through questions to their agents, those of the others. */
+import type { api } from '../../base/index.ts';
+import type { FlowLog } from '../flows/flow-log.ts';
+import { type HostReader, reasonOf } from './cursor.ts';
+import { compileFlowQuery } from './filter.ts';
+import { mergeHosts } from './merge.ts';
+import { FlowPages, type Page, type PageRequest } from './pages.ts';
+import type { FlowSource } from './source.ts';
+
+const ANSWER_MS = 2_000;
+const LOCAL_POLL_MS = 50;
+const REMOTE_POLL_MS = 250;
+/** Open questions to one host. A host that hangs holds up only the questions to itself. */
+const MAX_QUESTIONS = 4;
+const NO_FLOWS = { version: '', uptimeSeconds: 0, kept: 0, capacity: 0, seen: 0, lost: 0 };
+
+export interface ClusterFlowsOptions {
+  log: FlowLog;
+  node: string;
+  version: string;
+  addressOf: (node: string) => string | undefined;
+  questions: {
+    readonly others: string[];
+    handle(question: string, handler: (body: never) => unknown): void;
+    ask(node: string, question: string, body: unknown, timeoutMs: number): Promise<unknown>;
+  };
+}
+
+export class ClusterFlows implements FlowSource {
+  readonly #options: ClusterFlowsOptions;
+  readonly #pages: FlowPages;
+  readonly #open = new Map<string, Set<Promise<unknown>>>();
+
+  constructor(options: ClusterFlowsOptions) {
+    this.#options = options;
+    this.#pages = new FlowPages(options.log);
+    options.questions.handle('flow-host', () => this.#state());
+    options.questions.handle('flows', (request: PageRequest) =>
+      this.#pages.read(request, compileFlowQuery(request.query), AbortSignal.timeout(ANSWER_MS)),
+    );
+  }
+
+  observe(query: api.FlowQuery, signal: AbortSignal): AsyncIterable<api.FlowRecord[]> {
+    const matches = compileFlowQuery(query);
+    const local: HostReader = {
+      node: this.#options.node,
+      pollMs: LOCAL_POLL_MS,
+      read: (request) => this.#pages.read(request, matches, signal),
+    };
+    const remote = (node: string): HostReader => ({
+      node,
+      pollMs: REMOTE_POLL_MS,
+      read: (request) => this.#ask<Page>(node, 'flows', request),
+    });
+    return mergeHosts(() => [local, ...this.#others(query.scope).map(remote)], query, signal);
+  }
+
+  async hosts(scope: 'cluster' | 'local'): Promise<api.FlowHost[]> {
+    const others = this.#others(scope).map(async (node): Promise<api.FlowHost> => {
+      try {
+        return { ...(await this.#ask<api.FlowHost>(node, 'flow-host', {})), node, local: false };
+      } catch (error) {
+        return { node, local: false, state: 'unavailable', reason: reasonOf(error), ...NO_FLOWS };
+      }
+    });
+    return [this.#state(), ...(await Promise.all(others))].map((host) => {
+      const address = this.#options.addressOf(host.node);
+      return address === undefined ? host : { ...host, address };
+    });
+  }
+
+  #others(scope: api.FlowQuery['scope']): string[] {
+    const { node, questions } = this.#options;
+    return scope === 'local' ? [] : questions.others.filter((other) => other !== node).toSorted();
+  }
+
+  #state(): api.FlowHost {
+    const { node, version, log } = this.#options;
+    const { capacity, seen, lost, oldest } = log;
+    const counts = { uptimeSeconds: process.uptime(), kept: seen - oldest, capacity, seen, lost };
+    return { node, local: true, state: 'connected', version, ...counts };
+  }
+
+  async #ask<T>(node: string, question: string, body: unknown): Promise<T> {
+    const deadline = performance.now() + ANSWER_MS;
+    const open = this.#open.get(node) ?? new Set();
+    this.#open.set(node, open);
+    while (open.size >= MAX_QUESTIONS) await Promise.race(open);
+    const leftMs = Math.ceil(deadline - performance.now());
+    if (leftMs <= 0) throw new Error('no answer');
+    const answer = this.#options.questions.ask(node, question, body, leftMs);
+    const done: Promise<unknown> = answer.catch(() => {}).then(() => open.delete(done));
+    open.add(done);
+    return (await answer) as T;
+  }
+}

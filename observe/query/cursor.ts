@@ -1,0 +1,87 @@
+/** The place of one query in the flows of one host. */
+import type { api } from '../../base/index.ts';
+import { flowTime } from './filter.ts';
+import type { Page, PageRequest, Position } from './pages.ts';
+
+const RETRY_MS = 1_000;
+
+export interface HostReader {
+  node: string;
+  /** Pause between two reads of a host that has nothing new. */
+  pollMs: number;
+  read: (request: PageRequest) => Promise<Page>;
+}
+
+export function reasonOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}
+
+export class Cursor {
+  /** Read, and not yet passed on. The reader of the cursor removes them. */
+  flows: api.Flow[] = [];
+  readonly notices: (api.Lost | api.HostEvent)[] = [];
+  /** See `Page`. */
+  found = 0;
+  missed = 0;
+  /** The read that is under way. */
+  reading: Promise<void> | undefined;
+  readonly #host: HostReader;
+  #query: api.FlowQuery;
+  readonly #began = flowTime(new Date().toISOString());
+  #position: Position | undefined;
+  /** Where the flows end that the host had when it first answered. */
+  #historyEnd = 0;
+  #seen = 0;
+  #hasFailed = false;
+
+  constructor(host: HostReader, query: api.FlowQuery) {
+    this.#host = host;
+    this.#query = query;
+  }
+
+  get node(): string {
+    return this.#host.node;
+  }
+
+  get hasHistory(): boolean {
+    return !this.#hasFailed && (this.#position?.next ?? 0) < this.#historyEnd;
+  }
+
+  /** Time to wait before the next read. */
+  get pauseMs(): number {
+    if (this.#hasFailed) return RETRY_MS;
+    return this.#position === undefined || this.#position.next < this.#seen ? 0 : this.#host.pollMs;
+  }
+
+  /** Reads the next page. Never rejects: a failure becomes a notice. */
+  advance(): Promise<void> {
+    const request = { query: this.#query, position: this.#position };
+    this.reading ??= this.#host
+      .read(this.hasHistory ? { ...request, end: this.#historyEnd } : request)
+      .then((page) => this.#accept(page))
+      .catch((error: unknown) => this.#fail(error))
+      .finally(() => (this.reading = undefined));
+    return this.reading;
+  }
+
+  #accept({ flows, position, seen, missed, lost, found }: Page): void {
+    if (this.#hasFailed) this.notices.push({ type: 'host', node: this.node, state: 'connected' });
+    if (missed + lost > 0) this.notices.push({ type: 'lost', count: missed + lost });
+    if (this.#position === undefined) [this.#historyEnd, this.found] = [seen, found];
+    else if (this.#position.run !== position.run) this.#historyEnd = 0;
+    this.flows.push(...flows);
+    this.missed += missed;
+    [this.#position, this.#seen, this.#hasFailed] = [position, seen, false];
+  }
+
+  #fail(error: unknown): void {
+    if (!this.#hasFailed)
+      this.notices.push({ type: 'host', node: this.node, state: 'unavailable', reason: reasonOf(error) });
+    this.#hasFailed = true;
+    // if the host answers later, all that it has recorded in the meantime is new
+    const { last, ...query } = this.#query;
+    if (last === undefined) return;
+    const isLater = query.since !== undefined && flowTime(query.since) > this.#began;
+    this.#query = isLater ? query : { ...query, since: this.#began };
+  }
+}

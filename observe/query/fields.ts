@@ -1,0 +1,212 @@
+/** The meaning of each field of a filter: a function that turns one of its values into a test, or throws. */
+import { type api, cidrContains, parseCidr, tryAddress } from '../../base/index.ts';
+import { RESERVED } from '../../identity/index.ts';
+import { DROP_CODES } from './drop-names.ts';
+import { selectorTest } from './label-selector.ts';
+import { globTest, invalidValue, patternTest } from './text-match.ts';
+
+export type FlowTest = (flow: api.Flow) => boolean;
+export type FieldName = keyof api.FlowFilter | 'httpHeader';
+type Field = (value: string) => FlowTest;
+type PeerField = (value: string) => (peer: api.FlowPeer) => boolean;
+
+/** Looks a word up in any letter case. */
+function choose<T>(value: string, what: string, choices: Readonly<Record<string, T>>, hint?: string): T {
+  const names = Object.keys(choices);
+  const found = names.find((name) => name.toLowerCase() === value.toLowerCase());
+  if (found === undefined) throw invalidValue(value, what, hint ?? `write one of ${names.join(', ')}`);
+  return choices[found]!;
+}
+
+function numberUpTo(most: number, value: string): number | undefined {
+  return /^\d{1,10}$/.test(value) && Number(value) <= most ? Number(value) : undefined;
+}
+
+/** PROJECT/START-OF-NAME. Without a slash, the project is `default`. */
+function named(nameOf: (peer: api.FlowPeer) => string | undefined): PeerField {
+  return (value) => {
+    const slash = value.indexOf('/');
+    const project = slash < 0 ? 'default' : value.slice(0, slash).toLowerCase();
+    const start = value.slice(slash + 1).toLowerCase();
+    return (peer) =>
+      nameOf(peer)?.toLowerCase().startsWith(start) === true &&
+      (project === '' || project === (peer.composeProject?.toLowerCase() ?? 'default'));
+  };
+}
+
+const PEER = {
+  Ip: (value) => {
+    const address = tryAddress(value.split('/')[0] ?? '');
+    if (address === undefined) throw invalidValue(value, 'an address', 'write 10.0.0.1 or 10.0.0.0/8');
+    if (!value.includes('/')) return ({ ip }) => ip === address;
+    const cidr = parseCidr(value);
+    return ({ ip }) => tryAddress(ip) !== undefined && cidrContains(cidr, ip);
+  },
+  Pod: named((peer) => peer.containerName),
+  Service: named((peer) => peer.serviceName),
+  Fqdn: (value) => {
+    if (!/^[\w*.-]+$/.test(value)) throw invalidValue(value, 'a DNS name', 'write api.test or "*.test"');
+    const test = globTest(value.replace(/\.$/, ''));
+    return ({ dnsNames }) => dnsNames?.some(test) === true;
+  },
+  Label: (value) => {
+    const test = selectorTest(value);
+    return ({ labels }) => test(labels);
+  },
+  Port: (value) => {
+    const wanted = numberUpTo(65_535, value);
+    if (wanted === undefined) throw invalidValue(value, 'a port', 'write a number from 0 to 65535');
+    return ({ port }) => port === wanted;
+  },
+  Workload: (value) => {
+    const name = value.toLowerCase().replace(/^(service)?\//, '');
+    return ({ composeService }) => composeService?.toLowerCase() === name;
+  },
+  Identity: (value) => {
+    const hint = `write a number or one of ${Object.keys(RESERVED).join(', ')}`;
+    const wanted = numberUpTo(2 ** 32 - 1, value) ?? choose(value, 'an identity', RESERVED, hint);
+    return ({ identity }) => identity === wanted;
+  },
+} satisfies Record<string, PeerField>;
+
+function peerFields<Side extends 'source' | 'destination'>(
+  side: Side,
+): Record<`${Side}${keyof typeof PEER}`, Field> {
+  const fields = Object.entries<PeerField>(PEER).map(([name, compile]): [string, Field] => [
+    side + name,
+    (value) => {
+      const test = compile(value);
+      return (flow) => test(flow[side]);
+    },
+  ]);
+  return Object.fromEntries(fields) as Record<`${Side}${keyof typeof PEER}`, Field>;
+}
+
+/** For values that Hubble knows, and that no flow of weir has. */
+const never: FlowTest = () => false;
+const isForwarded: FlowTest = ({ verdict }) => verdict === 'forwarded' || verdict === 'allowed';
+const isDropped: FlowTest = ({ verdict }) => verdict === 'dropped' || verdict === 'denied';
+const isAudited: FlowTest = ({ verdict, egress }) => verdict === 'audited' || egress?.verdict === 'audited';
+
+const VERDICTS = {
+  FORWARDED: isForwarded,
+  ALLOWED: isForwarded,
+  DROPPED: isDropped,
+  DENIED: isDropped,
+  AUDIT: isAudited,
+  AUDITED: isAudited,
+  REDIRECTED: never,
+  ERROR: never,
+  TRACED: never,
+  TRANSLATED: never,
+};
+
+const TYPES: Record<string, FlowTest> = {
+  drop: ({ type }) => type === 'drop',
+  'policy-verdict': ({ type }) => type === 'policy-verdict',
+  trace: ({ type }) => type === 'trace',
+  l7: ({ type }) => type === 'l7' || type === 'dns',
+  dns: ({ type }) => type === 'dns',
+  capture: never,
+  'trace-sock': never,
+};
+
+const PROTOCOLS: Record<string, FlowTest> = {
+  tcp: ({ protocol }) => protocol === 'TCP',
+  udp: ({ protocol }) => protocol === 'UDP',
+  sctp: ({ protocol }) => protocol === 'SCTP',
+  icmp: ({ protocol }) => protocol.startsWith('ICMP'),
+  icmpv4: ({ protocol }) => protocol === 'ICMPv4',
+  icmpv6: ({ protocol }) => protocol === 'ICMPv6',
+  igmp: ({ protocol }) => protocol === '2',
+  vrrp: ({ protocol }) => protocol === '112',
+  http: ({ request }) => request?.kind === 'http',
+  grpc: ({ request }) => request?.kind === 'http' && request.protocol === 'gRPC',
+  kafka: ({ request }) => request?.kind === 'kafka',
+  tls: ({ request }) => request?.kind === 'tls',
+  dns: ({ dns, dnsName }) => dns !== undefined || dnsName !== undefined,
+};
+
+const TCP_FLAGS = Object.fromEntries(
+  ['FIN', 'SYN', 'RST', 'PSH', 'ACK', 'URG', 'ECE', 'CWR', 'NS'].map((flag) => [flag, flag]),
+);
+
+function http(test: (request: api.FlowHttp) => boolean): FlowTest {
+  return ({ request }) => request?.kind === 'http' && test(request);
+}
+
+export const FIELDS: Record<FieldName, Field> = {
+  ...peerFields('source'),
+  ...peerFields('destination'),
+  verdict: (value) => choose(value, 'a verdict', VERDICTS, 'write FORWARDED, DROPPED or AUDIT'),
+  eventType: (value) => {
+    const [name = '', detail] = value.toLowerCase().split(':');
+    const test = choose(name, 'a type of flow', TYPES, 'write drop, policy-verdict, l7 or dns');
+    if (detail === undefined) return test;
+    return (flow) => test(flow) && (flow.reason === detail || String(flow.reasonCode) === detail);
+  },
+  protocol: (value) => choose(value, 'a protocol', PROTOCOLS),
+  reply: (value) => {
+    const wanted = choose(value, 'a truth value', { true: true, false: false });
+    return ({ ctState }) => (ctState === 'reply') === wanted;
+  },
+  dnsQuery: (value) => {
+    const test = patternTest(value, true);
+    return ({ dns, dnsName }) => {
+      const name = dns?.query ?? dnsName;
+      // Hubble's names end with a dot
+      return name !== undefined && (test(name) || test(`${name}.`));
+    };
+  },
+  httpStatusCode: (value) => {
+    if (!/^[1-5](\d\d|\d?\+)$/.test(value))
+      throw invalidValue(value, 'an HTTP status', 'write 404, or 4+ for all that start with 4');
+    const start = value.replace('+', '');
+    return http(({ status }) => String(status).startsWith(start));
+  },
+  httpMethod: (value) => http(({ method }) => method.toUpperCase() === value.toUpperCase()),
+  httpPath: (value) => {
+    const test = patternTest(value);
+    return http(({ path }) => test(path.split('?', 1)[0] ?? ''));
+  },
+  httpUrl: (value) => {
+    const test = patternTest(value);
+    return http(({ host, path }) => test(path.startsWith('/') ? `http://${host}${path}` : path));
+  },
+  httpHeader: (value) => {
+    const [, name = '', wanted] = /^([^:]*)(?::(.*))?$/s.exec(value) ?? [];
+    const key = name.trim().toLowerCase();
+    const matches = (header: string): boolean =>
+      header.split(':', 1)[0]?.toLowerCase() === key &&
+      (wanted === undefined || header.slice(key.length + 1).trim() === wanted.trim());
+    return http(({ headers }) => headers?.some(matches) === true);
+  },
+  tcpFlags: (value) => {
+    const wanted = value.split(',').map((flag) => choose(flag.trim(), 'a TCP flag', TCP_FLAGS));
+    return ({ tcpFlags }) => wanted.every((flag) => tcpFlags?.includes(flag));
+  },
+  nodeName: (value) => {
+    // Hubble may put the name of a cluster first; weir has only one
+    const test = globTest(value.slice(value.indexOf('/') + 1) || '*');
+    return ({ node }) => node !== undefined && test(node);
+  },
+  ipVersion: (value) => {
+    const isSix = choose(value.replace(/^(ip)?v/i, ''), 'an IP version', { 4: false, 6: true });
+    return ({ source }) => source.ip.includes(':') === isSix;
+  },
+  trafficDirection: (value) => {
+    const wanted = choose(value, 'a direction', { ingress: 'ingress', egress: 'egress' });
+    return ({ direction }) => direction === wanted;
+  },
+  dropReasonDesc: (value) => {
+    const hint = 'write its number, or a name such as POLICY_DENIED';
+    const code =
+      numberUpTo(255, value) ?? choose(value.replace(/[ -]/g, '_'), 'a drop reason', DROP_CODES, hint);
+    return (flow) => isDropped(flow) && flow.reasonCode === code;
+  },
+  interface: (value) => (flow) => flow.interface === value,
+  process: (value) => {
+    const test = globTest(value);
+    return ({ source: { process } }) => process !== undefined && test(process.command);
+  },
+};

@@ -1,0 +1,156 @@
+/** Turns filter flags into filters. Different flags must all match; a repeated flag matches with any of its values. */
+import { type api, UserError } from '../../base/index.ts';
+import { compileFlowFilters } from './filter.ts';
+import { FILTER_FLAGS, type FilterFlag } from './flag-table.ts';
+import { invalidValue } from './text-match.ts';
+
+/** A flag as it was given, or `--not`, which inverts the next one. */
+export type GivenFlag = { flag: FilterFlag; value: string } | 'not';
+type Filters = { allow: api.FlowFilter[]; deny: api.FlowFilter[] };
+type Filter = Record<string, string[]>;
+type End = 'source' | 'destination';
+type Condition = { flag: FilterFlag; values: string[] };
+
+const ENDS: End[] = ['source', 'destination'];
+/** A comma belongs to the values of these fields. In others it separates values. */
+const WITH_COMMAS = new Set(['Label', 'httpPath', 'httpUrl', 'httpHeader', 'dnsQuery', 'tcpFlags']);
+/** Together they name one container, so they apply to the same end. */
+const NAMES = new Set(['Pod', 'Project', 'Service', 'Workload']);
+
+function invalid(message: string, hint: string): UserError {
+  return new UserError('REQUEST_INVALID', message, { hint });
+}
+
+function inAnyProject(name: string): string {
+  return name.includes('/') ? name : `/${name}`;
+}
+
+function serviceFilters(end: End, name: string): Filter[] {
+  const [project = '', service = ''] = inAnyProject(name).split('/');
+  const ofCompose = {
+    ...(service !== '' && { [`${end}Workload`]: [service] }),
+    ...(project !== '' && { [`${end}Pod`]: [`${project}/`] }),
+  };
+  return [{ [`${end}Service`]: [inAnyProject(name)] }, ofCompose];
+}
+
+/** Returns filters of which one must match. */
+function filtersAt(end: End, { flag: { field }, values }: Condition): Filter[] {
+  if (field === 'Service') return values.flatMap((name) => serviceFilters(end, name));
+  if (field === 'Project') return [{ [`${end}Pod`]: values.map((name) => `${name}/`) }];
+  return [{ [end + field]: field === 'Pod' ? values.map(inAnyProject) : values }];
+}
+
+/** Returns the PROJECT/START that matches what both match, if there is one. */
+function commonPod(one: string, other: string): string[] {
+  const [[project = '', start = ''] = [], [otherProject = '', otherStart = ''] = []] = [one, other].map(
+    (pod) => pod.toLowerCase().split('/'),
+  );
+  const [short, long] = start.length < otherStart.length ? [start, otherStart] : [otherStart, start];
+  const differ = project !== '' && otherProject !== '' && project !== otherProject;
+  return differ || !long.startsWith(short) ? [] : [`${project || otherProject}/${long}`];
+}
+
+/** Returns the filter that matches what both match; none if they exclude each other. */
+function both(one: Filter, other: Filter): Filter[] {
+  const joined = { ...one, ...other };
+  for (const [field, values] of Object.entries(one)) {
+    const others = other[field];
+    if (others === undefined) continue;
+    if (field.endsWith('Pod')) joined[field] = values.flatMap((a) => others.flatMap((b) => commonPod(a, b)));
+    else if (field.endsWith('Label')) joined[field] = values.flatMap((a) => others.map((b) => `${a},${b}`));
+    else if (/(Port|Workload)$/.test(field)) joined[field] = values.filter((value) => others.includes(value));
+    else
+      throw invalid(
+        'a filter for both ends is combined with the same for one end',
+        'use --from-… and --to-…',
+      );
+  }
+  return Object.values(joined).some((values) => values.length === 0) ? [] : [joined];
+}
+
+function allOf(groups: Filter[][]): Filter[] {
+  return groups.reduce((sofar, group) => sofar.flatMap((a) => group.flatMap((b) => both(a, b))), [{}]);
+}
+
+function filtersOf(condition: Condition): Filter[] {
+  const { end, field } = condition.flag;
+  if (end === undefined) return [{ [field]: condition.values }];
+  return (end === 'either' ? ENDS : [end]).flatMap((at) => filtersAt(at, condition));
+}
+
+function allowFilters(conditions: Condition[]): Filter[] {
+  if (conditions.length === 0) return [];
+  const names = conditions.filter(({ flag }) => flag.end === 'either' && NAMES.has(flag.field));
+  const groups = conditions.filter((condition) => !names.includes(condition)).map(filtersOf);
+  if (names.length > 0) groups.push(ENDS.flatMap((end) => allOf(names.map((name) => filtersAt(end, name)))));
+  const filters = allOf(groups);
+  if (filters.length === 0) throw invalid('no flow can match all these filters', 'leave one of them out');
+  return filters;
+}
+
+/** Checks the values of a flag, so that an error can name it. */
+function conditionOf(flag: FilterFlag, value: string): Condition {
+  const values = WITH_COMMAS.has(flag.field) ? [value] : value.split(',').map((part) => part.trim());
+  if (values.includes('')) throw invalid(`--${flag.name} has an empty value`, `it selects: ${flag.help}`);
+  try {
+    compileFlowFilters({ allow: filtersOf({ flag, values }) });
+  } catch (error) {
+    if (!(error instanceof UserError)) throw error;
+    throw invalid(`--${flag.name}: ${error.message}`, error.hint ?? flag.help);
+  }
+  return { flag, values };
+}
+
+/** Throws UserError for a bad value. */
+export function filtersOfFlags(given: readonly GivenFlag[]): Filters {
+  const wanted = new Map<string, Condition>();
+  const deny: Filter[] = [];
+  for (const [at, item] of given.entries()) {
+    if (item === 'not') {
+      if (typeof given[at + 1] === 'object') continue;
+      throw invalid('--not needs a filter after it', 'write --not --to-port 53');
+    }
+    const { flag, values } = conditionOf(item.flag, item.value);
+    const key = `${flag.end} ${flag.field}`;
+    if (given[at - 1] === 'not') deny.push(...filtersOf({ flag, values }));
+    else wanted.set(key, { flag, values: [...(wanted.get(key)?.values ?? []), ...values] });
+  }
+  const filters = { allow: allowFilters([...wanted.values()]), deny };
+  compileFlowFilters(filters);
+  return filters;
+}
+
+/** Splits at spaces outside of quotes. */
+function wordsOf(text: string): string[] {
+  const quoted = /"([^"]*)"|'([^']*)'/g;
+  if (/["']/.test(text.replace(quoted, ''))) throw invalid('a quote of the filter is not closed', 'close it');
+  return (text.match(/(?:[^\s"']|"[^"]*"|'[^']*')+/g) ?? []).map((word) => word.replace(quoted, '$1$2'));
+}
+
+function flagOf(word: string): { flag: FilterFlag; attached: string | undefined } {
+  const [, long, short, attached] = /^(?:--([^=]+)|-(\w))(?:=?(.+))?$/s.exec(word) ?? [];
+  const flag = FILTER_FLAGS.find((known) =>
+    short === undefined ? known.name === long : known.short === short,
+  );
+  if (flag === undefined || (flag.fixed !== undefined && attached !== undefined))
+    throw invalidValue(word, 'a filter flag', '"weir observe --help" lists them');
+  return { flag, attached };
+}
+
+/** Parses filter flags in one text, such as `--verdict DROPPED --not --to-port 53`. Throws UserError. */
+export function parseFilterFlags(text: string): Filters {
+  const words = wordsOf(text);
+  const given: GivenFlag[] = [];
+  for (let word = words.shift(); word !== undefined; word = words.shift()) {
+    if (word === '--not') given.push('not');
+    else {
+      const { flag, attached } = flagOf(word);
+      const value = flag.fixed ?? attached ?? words.shift();
+      if (value === undefined || value.startsWith('--'))
+        throw invalid(`${word} needs a value`, `write ${word} ${flag.value?.toUpperCase()}`);
+      given.push({ flag, value });
+    }
+  }
+  return filtersOfFlags(given);
+}

@@ -1,0 +1,121 @@
+/** Reads the flows of this host in pages. A reader holds only its position, so a slow one costs no memory. */
+import { randomUUID } from 'node:crypto';
+import { setImmediate } from 'node:timers/promises';
+import type { api } from '../../base/index.ts';
+import type { FlowLog } from '../flows/flow-log.ts';
+import type { FlowTest } from './fields.ts';
+import { flowTime } from './filter.ts';
+
+const PAGE_FLOWS = 500;
+/** A search lets other work run after this time. */
+const SLICE_MS = 10;
+const MAX_LOSSES = 1024;
+
+export interface Position {
+  /** Differs after a restart, when the numbers begin again. */
+  run: string;
+  /** Number of the next flow. */
+  next: number;
+  /** The host's count of lost events up to here. */
+  lost: number;
+}
+
+export interface PageRequest {
+  query: api.FlowQuery;
+  /** Absent for the first page. */
+  position?: Position | undefined;
+  /** Number of the first flow that is not wanted. */
+  end?: number | undefined;
+}
+
+export interface Page {
+  flows: api.Flow[];
+  position: Position;
+  /** Number of all flows of the host so far. */
+  seen: number;
+  /** Flows that were overwritten before they were read, whether they match or not. */
+  missed: number;
+  /** Events that the host has lost in this part of the log. */
+  lost: number;
+  /** In the first page of a query with `last`: how many flows the host has for it. */
+  found: number;
+}
+
+export class FlowPages {
+  readonly #log: FlowLog;
+  readonly #run = randomUUID();
+  /** The count of lost events before flow number `at`, for each change. */
+  readonly #losses = [{ at: -1, total: 0 }];
+  #lost = 0;
+
+  constructor(log: FlowLog) {
+    this.#log = log;
+    log.onFlow.add(() => this.#noteLoss(log.seen - 1));
+  }
+
+  /** `matches` is the compiled query of the request. */
+  async read({ query, position, end }: PageRequest, matches: FlowTest, signal: AbortSignal): Promise<Page> {
+    const log = this.#log;
+    await setImmediate();
+    const { seen } = log;
+    this.#noteLoss(seen);
+    const { found, ...start } = await this.#resume(position, query, matches, signal);
+    const from = Math.max(start.next, log.oldest);
+    const stop = Math.min(end ?? seen, seen);
+    const deadline = performance.now() + SLICE_MS;
+    const flows: api.Flow[] = [];
+    let next = from;
+    while (next < stop && flows.length < PAGE_FLOWS) {
+      const flow = log.at(next++)!;
+      if (matches(flow)) flows.push(flow);
+      if (performance.now() > deadline) break;
+    }
+    const lost = Math.max(start.lost, this.#lostBefore(next));
+    const counts = { seen, missed: from - start.next, lost: lost - start.lost, found };
+    return { flows, position: { run: this.#run, next, lost }, ...counts };
+  }
+
+  async #resume(
+    position: Position | undefined,
+    query: api.FlowQuery,
+    matches: FlowTest,
+    signal: AbortSignal,
+  ): Promise<{ next: number; lost: number; found: number }> {
+    const log = this.#log;
+    if (position !== undefined)
+      return { ...(position.run === this.#run ? position : { next: 0, lost: 0 }), found: 0 };
+    if (query.last === 0) return { next: log.seen, lost: log.lost, found: 0 };
+    let { next, found } = await this.#findLast(query.last, matches, signal);
+    const since = query.since === undefined ? '' : flowTime(query.since);
+    while (next < log.seen && (log.at(next)?.time ?? since) < since) next++;
+    return { next, lost: this.#lostBefore(next - 1), found };
+  }
+
+  /** Searches backwards for the oldest of the last matching flows. */
+  async #findLast(
+    last: number | undefined,
+    matches: FlowTest,
+    signal: AbortSignal,
+  ): Promise<{ next: number; found: number }> {
+    const log = this.#log;
+    if (last === undefined) return { next: log.oldest, found: 0 };
+    let [next, found, deadline] = [log.seen, 0, performance.now() + SLICE_MS];
+    while (next > log.oldest && found < last) {
+      if (matches(log.at(--next)!)) found++;
+      if (performance.now() < deadline) continue;
+      await setImmediate(undefined, { signal });
+      deadline = performance.now() + SLICE_MS;
+    }
+    return { next, found };
+  }
+
+  #noteLoss(at: number): void {
+    if (this.#log.lost === this.#lost) return;
+    this.#lost = this.#log.lost;
+    if (this.#losses.push({ at, total: this.#lost }) > MAX_LOSSES) this.#losses.shift();
+  }
+
+  #lostBefore(number: number): number {
+    return (this.#losses.findLast(({ at }) => at <= number) ?? this.#losses[0]!).total;
+  }
+}

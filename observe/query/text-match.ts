@@ -1,0 +1,52 @@
+/** Matches names and patterns of filters. Nothing here backtracks, so no pattern can hang the agent. */
+import { UserError } from '../../base/index.ts';
+import { automatonOf } from '../../policy/requests/automaton.ts';
+import { parsePattern, type Pattern } from '../../policy/requests/pattern.ts';
+
+export type TextTest = (text: string) => boolean;
+
+export function invalidValue(value: string, what: string, hint: string): UserError {
+  const shown = JSON.stringify(value.length > 60 ? `${value.slice(0, 57)}...` : value);
+  return new UserError('REQUEST_INVALID', `${shown} is not ${what}`, { hint });
+}
+
+/** Matches a whole text in any letter case; `*` stands for any characters. */
+export function globTest(glob: string): TextTest {
+  const [start = '', ...middle] = glob.toLowerCase().split('*');
+  const end = middle.pop();
+  return (original) => {
+    const text = original.toLowerCase();
+    if (end === undefined) return text === start;
+    let at = start.length;
+    for (const part of middle) {
+      const found = text.indexOf(part, at);
+      if (found < 0) return false;
+      at = found + part.length;
+    }
+    return text.startsWith(start) && text.endsWith(end) && at <= text.length - end.length;
+  };
+}
+
+/** Lets any text come before or after the pattern, except where it has an anchor. */
+function opened(pattern: Pattern, side: 'start' | 'end'): Pattern {
+  if (pattern.kind === side) return pattern;
+  if (pattern.kind === 'choice')
+    return { kind: 'choice', parts: pattern.parts.map((part) => opened(part, side)) };
+  if (pattern.kind === 'sequence' && pattern.parts.length > 0) {
+    const at = side === 'start' ? 0 : -1;
+    return { kind: 'sequence', parts: pattern.parts.with(at, opened(pattern.parts.at(at)!, side)) };
+  }
+  const any = parsePattern('.*');
+  return { kind: 'sequence', parts: side === 'start' ? [any, pattern] : [pattern, any] };
+}
+
+/** Looks for a pattern in the syntax of RE2 anywhere in a text. */
+export function patternTest(pattern: string, ignoresCase = false): TextTest {
+  if (!ignoresCase && /^[\w/=:-]+$/.test(pattern)) return (text) => text.includes(pattern);
+  try {
+    return automatonOf(opened(opened(parsePattern(pattern, ignoresCase), 'start'), 'end'));
+  } catch (error) {
+    if (!(error instanceof UserError)) throw error;
+    throw invalidValue(pattern, `a pattern: it ${error.message}`, error.hint ?? 'use the syntax of RE2');
+  }
+}
