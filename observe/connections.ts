@@ -5,6 +5,7 @@
 import { CtState, EventType, PolicyDirection } from '../bpf/index.ts';
 import { isOutside } from '../policy/index.ts';
 import type { FlowEvent } from './event.ts';
+import { ResolvedNames } from './flows/resolved-names.ts';
 import { RequestLog, type RequestLogOptions } from './requests/request-log.ts';
 import type { ConnectionEnds, SeenConnection } from './seen-connection.ts';
 
@@ -27,6 +28,7 @@ const PORTS = new Set([6, 17, 132]);
 
 export class ConnectionLog {
   readonly requests: RequestLog;
+  readonly resolved: ResolvedNames;
   readonly #options: ConnectionLogOptions;
   /** By endpoint, sorted by the last connection, oldest first. */
   readonly #seen = new Map<number, Map<string, SeenConnection>>();
@@ -37,12 +39,13 @@ export class ConnectionLog {
   #second = 0;
   #events = 0;
 
-  constructor(options: ConnectionLogOptions) {
+  constructor(options: ConnectionLogOptions, resolved = new ResolvedNames()) {
+    this.resolved = resolved;
     this.#options = options;
     this.requests = new RequestLog(options);
   }
 
-  /** Counts an event. Returns whether it is within the limit per second, so that it should be decoded and added. */
+  /** Counts an event. Returns whether it is within the limit per second, so that it should be added. */
   countEvent(): boolean {
     const second = Math.floor(this.#options.now() / SECOND);
     if (second !== this.#second) [this.#second, this.#events] = [second, 0];

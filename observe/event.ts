@@ -32,6 +32,17 @@ export interface RequestEvent extends EventEnds, Pick<FlowEvent, 'rule' | 'revis
   latencyMs?: number | undefined;
 }
 
+/** A DNS query of a container, with its answer. */
+export interface DnsEvent {
+  /** Milliseconds since 1970. */
+  time: number;
+  client: { address: string; port: number };
+  server: { address: string; port: number };
+  /** 6 or 17. */
+  protocol: number;
+  dns: api.FlowDns;
+}
+
 export const OBSERVATION_POINTS: Record<number, string> = {
   [ObservationPoint.TRACE_TO_ENDPOINT]: 'to-endpoint',
   [ObservationPoint.TRACE_TO_HOST]: 'to-host',

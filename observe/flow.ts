@@ -5,14 +5,25 @@ import { CT_STATES, DIRECTIONS, DROP_NAME_LIMIT, OBSERVATION_POINTS, POLICY_MATC
 import type { EventEnds, FlowEvent } from './event.ts';
 import { hasPorts, icmpName, isIcmp, protocolName, tcpFlagNames } from './protocol.ts';
 
-/** Resolves the numbers of an event to names, as they are on this host now. Called once per event that has a subscriber. */
+const NO_LABELS: string[] = [];
+
+/** A container of this host or of another one. */
+export interface FlowContainer extends Pick<api.FlowPeer, 'node' | 'composeProject' | 'composeService'> {
+  name: string;
+  identity: number;
+  labels: string[];
+}
+
+/** Resolves the numbers of an event to names, as they are on this host now. Callers do not change the results. */
 export interface FlowNames {
-  /** Returns the container name of an endpoint or, if `endpoint` is 0, of an address. */
-  containerName(endpoint: number, address: string): string | undefined;
+  /** Returns the container of an endpoint or, if `endpoint` is 0, of an address. It may have just ended. */
+  container(endpoint: number, address: string, identity: number): FlowContainer | undefined;
+  /** Returns the numbers that the datapath has for an address. `endpoint` is 0 if it is not one of this host. */
+  partyAt(address: string): { endpoint: number; identity: number };
   /** Returns the service that has an address. */
   serviceName(address: string): string | undefined;
-  /** Returns the DNS names that have resolved to an external address. */
-  dnsNames(address: string): readonly string[];
+  /** Returns the DNS names that have resolved to an external address, first those that the endpoint `client` asked for. */
+  dnsNames(address: string, client: number): string[];
   /** Returns the container that had an unused address last. */
   lastContainer(address: string): api.LastContainer | undefined;
   identityLabels(identity: number): string[];
@@ -28,31 +39,43 @@ export interface FlowNames {
 }
 
 /** Replaces the labels of the world, which the datapath reports as the identity of an unused address. */
-function unusedAddress(event: FlowEvent, names: FlowNames): Partial<api.FlowPeer> {
-  const lastContainer = names.lastContainer(event.destination);
-  return { labels: [], ...(lastContainer && { lastContainer }) };
+function unusedAddress(peer: api.FlowPeer, names: FlowNames): api.FlowPeer {
+  const lastContainer = names.lastContainer(peer.ip);
+  return { ...peer, labels: [], ...(lastContainer && { lastContainer }) };
 }
 
 type Packet = EventEnds & Pick<FlowEvent, 'protocol' | 'ctState' | 'service'>;
 
+function namedPeer(ip: string, endpoint: number, identity: number, names: FlowNames): api.FlowPeer {
+  const container = names.container(endpoint, ip, identity);
+  // the identity of a container that has ended may be gone
+  const labels = container?.identity === identity ? container.labels : names.identityLabels(identity);
+  const peer: api.FlowPeer = { ip, identity, labels };
+  if (endpoint !== 0) peer.endpointId = endpoint;
+  if (container === undefined) return peer;
+  peer.containerName = container.name;
+  if (container.node !== undefined) peer.node = container.node;
+  if (container.composeProject !== undefined) peer.composeProject = container.composeProject;
+  if (container.composeService !== undefined) peer.composeService = container.composeService;
+  return peer;
+}
+
 export function peerOf(event: Packet, side: 'source' | 'destination', names: FlowNames): api.FlowPeer {
-  const endpoint = side === 'source' ? event.sourceEndpoint : event.destinationEndpoint;
-  const identity = side === 'source' ? event.sourceIdentity : event.destinationIdentity;
-  const ip = event[side];
-  const containerName = names.containerName(endpoint, ip);
-  const dnsNames = names.dnsNames(ip);
-  const isServer = side === (event.ctState === CtState.CT_REPLY ? 'source' : 'destination');
-  const serviceName = isServer ? (names.serviceName(event.service) ?? names.serviceName(ip)) : undefined;
-  return {
-    ip,
-    ...(hasPorts(event.protocol) && { port: side === 'source' ? event.sourcePort : event.destinationPort }),
-    identity,
-    labels: names.identityLabels(identity),
-    ...(endpoint !== 0 && { endpointId: endpoint }),
-    ...(containerName !== undefined && { containerName }),
-    ...(serviceName !== undefined && { serviceName }),
-    ...(dnsNames.length > 0 && { dnsNames: [...dnsNames] }),
-  };
+  const isSource = side === 'source';
+  const peer = isSource
+    ? namedPeer(event.source, event.sourceEndpoint, event.sourceIdentity, names)
+    : namedPeer(event.destination, event.destinationEndpoint, event.destinationIdentity, names);
+  if (hasPorts(event.protocol)) peer.port = isSource ? event.sourcePort : event.destinationPort;
+  if (isSource === (event.ctState === CtState.CT_REPLY)) addService(peer, event.service, names);
+  if (peer.containerName !== undefined) return peer;
+  const dnsNames = names.dnsNames(peer.ip, isSource ? event.destinationEndpoint : event.sourceEndpoint);
+  if (dnsNames.length > 0) peer.dnsNames = dnsNames;
+  return peer;
+}
+
+function addService(server: api.FlowPeer, service: string, names: FlowNames): void {
+  const name = names.serviceName(service) ?? names.serviceName(server.ip);
+  if (name !== undefined) server.serviceName = name;
 }
 
 type Outcome = Pick<api.Flow, 'type' | 'verdict' | 'reason' | 'reasonCode'>;
@@ -78,7 +101,7 @@ function outcomeOf(event: FlowEvent, names: FlowNames): Outcome {
 /** Returns the labels that have caused a denial for which no rule matched. */
 function defaultDenyLabels(event: FlowEvent, names: FlowNames): string[] {
   const isDenied = event.reason === DropReason.DROP_POLICY || event.reason === DropReason.DROP_DNS_NAME;
-  if (!isDenied || event.ctState === CtState.CT_REPLY) return [];
+  if (!isDenied || event.ctState === CtState.CT_REPLY) return NO_LABELS;
   return DIRECTIONS[event.direction] === 'egress'
     ? names.defaultDeny(event.sourceIdentity, 'egress')
     : names.defaultDeny(event.destinationIdentity, 'ingress');
@@ -90,53 +113,65 @@ export function hostPort(address: string, port: number | undefined): string {
 }
 
 /** Returns "10.11.13.37:4242 -> 10.11.101.61:80 tcp SYN", the format of Cilium's monitor. */
-function summarize(
-  flow: Pick<api.Flow, 'source' | 'destination' | 'protocol' | 'tcpFlags' | 'icmp' | 'dnsName'>,
-): string {
-  const { source, destination } = flow;
-  const protocol =
-    flow.icmp === undefined
-      ? flow.protocol.toLowerCase()
-      : `${flow.protocol.toLowerCase()} ${flow.icmp.name}`;
-  const flags =
-    flow.tcpFlags === undefined || flow.tcpFlags.length === 0 ? '' : ` ${flow.tcpFlags.join(', ')}`;
-  const name = flow.dnsName === undefined ? '' : ` ${flow.dnsName}`;
-  const ends = `${hostPort(source.ip, source.port)} -> ${hostPort(destination.ip, destination.port)}`;
+function summarize({ source, destination, protocol, tcpFlags, icmp, dnsName }: api.Flow): string {
+  const words = [hostPort(source.ip, source.port), '->', hostPort(destination.ip, destination.port)];
   // an address in a DNS answer has no protocol
-  return name !== '' && source.port === undefined ? ends + name : `${ends} ${protocol}${flags}${name}`;
+  if (dnsName === undefined || source.port !== undefined) words.push(protocol.toLowerCase());
+  if (icmp !== undefined) words.push(icmp.name);
+  if (tcpFlags !== undefined && tcpFlags.length > 0) words.push(tcpFlags.join(', '));
+  if (dnsName !== undefined) words.push(dnsName);
+  return words.join(' ');
 }
 
-/** Returns the flow of an event. */
-export function enrich(event: FlowEvent, names: FlowNames): api.Flow {
-  const packet = {
-    source: peerOf(event, 'source', names),
-    destination: {
-      ...peerOf(event, 'destination', names),
-      ...(event.type === EventType.EVENT_DROP &&
-        event.reason === DropReason.DROP_STALE_OR_UNROUTABLE &&
-        unusedAddress(event, names)),
-    },
-    protocol: protocolName(event.protocol),
-    ...(event.protocol === 6 && { tcpFlags: tcpFlagNames(event.tcpFlags) }),
-    ...(event.dnsName !== undefined && { dnsName: event.dnsName }),
-    ...(isIcmp(event.protocol) && {
-      icmp: { type: event.icmpType, code: event.icmpCode, name: icmpName(event.protocol, event.icmpType) },
-    }),
-  };
-  const policyLog = event.rule === 0 ? undefined : names.ruleLog(event.rule, event.revision);
+function ruleLabelsOf(event: FlowEvent, names: FlowNames): string[] {
+  return event.rule === 0 ? defaultDenyLabels(event, names) : names.ruleLabels(event.rule, event.revision);
+}
+
+/** Returns the verdict of an event that lets a connection pass. */
+export function decisionOf(event: FlowEvent, names: FlowNames): api.FlowDecision {
   return {
+    verdict: event.reason === 0 ? 'allowed' : 'audited',
+    reason: outcomeOf(event, names).reason,
+    rule: event.rule,
+    ruleLabels: ruleLabelsOf(event, names),
+  };
+}
+
+/** Adds the fields that only some flows have. */
+function addDetails(flow: api.Flow, event: FlowEvent, names: FlowNames): void {
+  const { protocol, icmpType, rule } = event;
+  if (protocol === 6) flow.tcpFlags = tcpFlagNames(event.tcpFlags);
+  if (isIcmp(protocol))
+    flow.icmp = { type: icmpType, code: event.icmpCode, name: icmpName(protocol, icmpType) };
+  if (event.dnsName !== undefined) flow.dnsName = event.dnsName;
+  const policyLog = rule === 0 ? undefined : names.ruleLog(rule, event.revision);
+  if (policyLog !== undefined) flow.policyLog = policyLog;
+  if (flow.reasonCode === DropReason.DROP_STALE_OR_UNROUTABLE)
+    flow.destination = unusedAddress(flow.destination, names);
+}
+
+/** Returns the flow of an event. It runs for each connection, so it copies no objects. */
+export function enrich(event: FlowEvent, names: FlowNames): api.Flow {
+  const { type, verdict, reason, reasonCode } = outcomeOf(event, names);
+  const flow: api.Flow = {
     time: names.time(event.time),
-    ...outcomeOf(event, names),
+    type,
+    verdict,
+    reason,
+    reasonCode,
     direction: DIRECTIONS[event.direction] ?? 'unknown',
-    ...packet,
+    source: peerOf(event, 'source', names),
+    destination: peerOf(event, 'destination', names),
+    protocol: protocolName(event.protocol),
     ctState: CT_STATES[event.ctState] ?? 'new',
     rule: event.rule,
-    ruleLabels:
-      event.rule === 0 ? defaultDenyLabels(event, names) : names.ruleLabels(event.rule, event.revision),
-    ...(policyLog !== undefined && { policyLog }),
+    ruleLabels: ruleLabelsOf(event, names),
     policyRevision: event.revision,
     length: event.length,
     interface: names.interfaceName(event.ifindex),
-    summary: summarize(packet),
+    summary: '',
   };
+  addDetails(flow, event, names);
+  flow.summary = summarize(flow);
+  return flow;
 }

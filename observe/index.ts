@@ -1,17 +1,17 @@
 /**
- * Delivers datapath events and requests to subscribers, with container names, labels, drop reason and rule.
+ * Turns datapath events, DNS queries and requests into flows, with container names, labels, drop reason and rule. It
+ * keeps the newest ones (`FlowLog`) and delivers events to subscribers (`Monitor`).
  *
  * Guarantees: a slow subscriber never slows down the datapath or the agent. It loses events and gets their number.
- * Does not: decide about packets, use Docker, or keep events. It only records which connections and requests there were
- * (`ConnectionLog`). Names come from the caller's `FlowNames`.
- * Note: names are looked up when the event is read, not when the packet passed. If the endpoint was deleted in between,
- * the flow has only its address and identity.
+ * Does not: decide about packets, or use Docker. Names come from the caller's `FlowNames`.
+ * Note: names are looked up when the event is read, not when the packet passed. Flows share their parts, so readers
+ * must not change them.
  */
 export { ConnectionLog } from './connections.ts';
 export type { ConnectionEnds, SeenConnection } from './seen-connection.ts';
-export { DROP_NAME_LIMIT, type FlowEvent, type RequestEvent } from './event.ts';
+export { DROP_NAME_LIMIT, type DnsEvent, type FlowEvent, type RequestEvent } from './event.ts';
 export type { FlowFilter } from './monitor/filter.ts';
-export type { FlowNames } from './flow.ts';
+export type { FlowContainer, FlowNames } from './flow.ts';
 export { Monitor } from './monitor/monitor.ts';
 export { hasPorts, protocolName } from './protocol.ts';
 export type { FlowSink, FlowSubscription } from './monitor/subscription.ts';

@@ -2,6 +2,8 @@
 const PROTOCOLS: Record<number, string> = { 1: 'ICMPv4', 6: 'TCP', 17: 'UDP', 58: 'ICMPv6', 132: 'SCTP' };
 
 const TCP_FLAGS = ['FIN', 'SYN', 'RST', 'PSH', 'ACK', 'URG', 'ECE', 'CWR'] as const;
+/** By the byte of the flags. Flows share these lists. */
+const FLAG_LISTS: string[][] = [];
 
 const ICMP4: Record<number, string> = {
   0: 'EchoReply',
@@ -46,7 +48,7 @@ export function isIcmp(protocol: number): boolean {
 
 /** Returns the names of the flags that are set, SYN before ACK. */
 export function tcpFlagNames(flags: number): string[] {
-  return TCP_FLAGS.filter((_, bit) => (flags & (1 << bit)) !== 0);
+  return (FLAG_LISTS[flags] ??= TCP_FLAGS.filter((_, bit) => (flags & (1 << bit)) !== 0));
 }
 
 /** Returns "EchoRequest", for example; the number as text if the type has no name here. */

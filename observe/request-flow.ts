@@ -30,7 +30,7 @@ function requestOf({ request, protocol, status, latencyMs }: RequestEvent): api.
 }
 
 /** Returns a client's text as one word of visible ASCII, so that it cannot look like another part of the line. */
-function word(text: string): string {
+export function word(text: string): string {
   return text.replace(/[^!-~]/gu, (character) => {
     const hex = character.codePointAt(0)!.toString(16);
     return hex.length > 2 ? `\\u{${hex}}` : `\\x${hex.padStart(2, '0')}`;
@@ -72,6 +72,11 @@ function reasonOf(
   return { reason: reason ?? names.dropReason(DropReason.DROP_POLICY), reasonCode: DropReason.DROP_POLICY };
 }
 
+/** Returns milliseconds since 1970 as the time of a flow. */
+export function timeText(ms: number): string {
+  return new Date(ms).toISOString().replace('Z', '000000Z');
+}
+
 export function requestFlow(event: RequestEvent, names: FlowNames): api.Flow {
   const { verdict, direction, rule, revision } = event;
   const packet = { ...event, ...CONNECTION };
@@ -80,7 +85,7 @@ export function requestFlow(event: RequestEvent, names: FlowNames): api.Flow {
   const request = requestOf(event);
   const policyLog = rule === 0 ? undefined : names.ruleLog(rule, revision);
   return {
-    time: new Date(event.time).toISOString().replace('Z', '000000Z'),
+    time: timeText(event.time),
     type: 'l7',
     verdict,
     ...reasonOf(event, names),

@@ -34,7 +34,12 @@ export function sampleEvent(change: Partial<FlowEvent> = {}): FlowEvent {
 }
 
 export const sampleNames: FlowNames = {
-  containerName: (endpoint) => ({ 4: 'client', 12: 'web' })[endpoint],
+  container: (endpoint, _address, identity) => {
+    const name = { 4: 'client', 12: 'web' }[endpoint];
+    return name === undefined ? undefined : { name, identity, labels: [`container:id=${identity}`] };
+  },
+  partyAt: (address) =>
+    address === '10.210.0.4' ? { endpoint: 4, identity: 261 } : { endpoint: 0, identity: 2 },
   serviceName: (address) => (address === '10.210.0.20' ? 'shop' : undefined),
   dnsNames: (address) => (address === '198.51.100.7' ? ['api.example'] : []),
   lastContainer: (address) =>

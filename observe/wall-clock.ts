@@ -1,7 +1,8 @@
 /** Converts the CLOCK_MONOTONIC time of events to UTC. */
 import type { Clock } from '../base/index.ts';
 
-const MEASURE_INTERVAL_NS = 1_000_000_000n;
+const SECOND_NS = 1_000_000_000n;
+const MEASURE_INTERVAL_NS = SECOND_NS;
 /** Smaller differences come from the millisecond resolution of `Clock`, not from a clock that was set. */
 const ROUNDING_NS = 2_000_000n;
 
@@ -14,6 +15,8 @@ export class WallClock {
   readonly #monotonic: () => bigint;
   #offsetNs: bigint;
   #measuredAt: bigint;
+  #second = -1n;
+  #secondText = '';
 
   constructor(clock: Clock, monotonic: () => bigint = () => process.hrtime.bigint()) {
     this.#clock = clock;
@@ -26,8 +29,12 @@ export class WallClock {
   format(timeNs: bigint): string {
     this.#updateOffset();
     const wall = timeNs + this.#offsetNs;
-    const seconds = new Date(Number(wall / 1_000_000n)).toISOString().slice(0, 19);
-    return `${seconds}.${String(wall % 1_000_000_000n).padStart(9, '0')}Z`;
+    const second = wall / SECOND_NS;
+    if (second !== this.#second) {
+      this.#second = second;
+      this.#secondText = new Date(Number(second) * 1000).toISOString().slice(0, 20);
+    }
+    return [this.#secondText, String(wall % SECOND_NS).padStart(9, '0'), 'Z'].join('');
   }
 
   #updateOffset(): void {

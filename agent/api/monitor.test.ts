@@ -54,7 +54,8 @@ async function startServer(): Promise<TestServer> {
   const folder = await mkdtemp(join(tmpdir(), 'weir-api-'));
   const path = join(folder, 'run', 'weir.sock');
   const monitor = new Monitor({
-    containerName: () => undefined,
+    container: () => undefined,
+    partyAt: () => ({ endpoint: 0, identity: 2 }),
     serviceName: () => undefined,
     dnsNames: () => [],
     lastContainer: () => undefined,

@@ -1,41 +1,112 @@
-/** Publishes flow events from the datapath to `weir monitor` and other subscribers of the API. */
+/** Reads the datapath's events: for the log of flows, for suggested rules, and for `weir monitor`. */
 import { backgroundTasks } from '../../base/index.ts';
 import type { Checks, Subsystem } from '../../base/index.ts';
-import type { Datapath } from '../../datapath/index.ts';
-import { EventStream } from '../../bpf/index.ts';
-import type { RawEvent } from '../../bpf/index.ts';
+import { EventStream, EventType } from '../../bpf/index.ts';
+import type { Event, RawEvent } from '../../bpf/index.ts';
+import { RESERVED } from '../../identity/index.ts';
 import { Netlink } from '../../kernel/index.ts';
-import { ConnectionLog, FlowLog, Monitor, monitorStatus } from '../../observe/index.ts';
+import {
+  ConnectionLog,
+  FlowLog,
+  FlowRecorder,
+  Monitor,
+  monitorStatus,
+  ResolvedNames,
+} from '../../observe/index.ts';
+import type { FlowEvent, FlowNames } from '../../observe/index.ts';
 import { defaultDenyOf } from '../../policy/index.ts';
 import type { Parts } from '../parts.ts';
 import type { Environment } from '../subsystem.ts';
 import { lostEvents } from '../views/bpf.ts';
-import { flowNames } from '../views/flow-names.ts';
+import { FlowContainers } from '../views/flow-containers.ts';
+import { cachedForBatch, flowNames } from '../views/flow-names.ts';
 import { endNamesOf } from '../views/observations.ts';
 import { endsOf, endsOfRequest } from '../views/suggestions.ts';
 
-/** Interval at which subscribers get the number of events lost because the ring buffer was full. */
-const LOST_MS = 1_000;
+/** Interval at which lost events are counted, and containers that have ended are forgotten. */
+const TICK_MS = 1_000;
+
+type Sources = Pick<
+  Parts,
+  'datapath' | 'learnedNames' | 'ipam' | 'revisions' | 'labelsOf' | 'services' | 'containers' | 'cluster'
+>;
 
 export function openMonitor(
-  { supervisor }: Environment,
-  {
-    datapath,
-    ipam,
-    revisions,
-    labelsOf,
-    learnedNames,
-    services,
-  }: Pick<
-    Parts,
-    'datapath' | 'learnedNames' | 'ipam' | 'revisions' | 'labelsOf' | 'services' | 'containers' | 'cluster'
-  >,
+  { supervisor, config }: Environment,
+  sources: Sources,
 ): Subsystem & Pick<Parts, 'monitor' | 'connections' | 'flowLog'> {
+  const { datapath, revisions } = sources;
   const netlink = Netlink.open();
-  const names = flowNames(
+  const containers = containersOf(sources, config.nodeName);
+  const resolved = new ResolvedNames();
+  const names = namesOf(sources, { containers, resolved, netlink });
+  const flowLog = new FlowLog();
+  const recorder = new FlowRecorder({
+    ...{ log: flowLog, names, node: config.nodeName },
+    revision: () => revisions.revisionOf(Infinity),
+    onQuery: ({ client, dns }) => {
+      const owner = containers.endpointAt(client.address)?.owner;
+      if (owner !== undefined) resolved.add(owner.containerId, dns.query, dns.addresses);
+    },
+  });
+  const monitor = new Monitor(names, recorder);
+  const connections = connectionsOf(sources, resolved);
+  const lostBefore = lostEvents(datapath);
+  let lost = lostBefore;
+  const countLost = (): void => {
+    const before = lost;
+    lost = lostEvents(datapath);
+    monitor.lost(lost - before);
+  };
+  const tick = (): void => {
+    countLost();
+    recorder.tick();
+    containers.tick();
+  };
+  const tasks = backgroundTasks(supervisor, [{ name: 'count lost events', everyMs: TICK_MS, run: tick }]);
+  let stream: EventStream | undefined;
+  // from then on, the events that have waited for the agent get names
+  const serve = async (): Promise<void> => {
+    containers.update();
+    stream = new EventStream(
+      datapath.object.maps.events,
+      publisher(sources, monitor, connections),
+      supervisor,
+    );
+    await tasks.serve?.();
+  };
+  const close = async (): Promise<void> => {
+    await tasks.close();
+    await stream?.stop();
+    netlink.close();
+  };
+  const status: Checks = { monitor: () => (countLost(), monitorStatus(monitor, lostBefore + flowLog.lost)) };
+  return { monitor, connections, flowLog, status, serve, close };
+}
+
+function containersOf({ datapath, cluster }: Sources, node: string): FlowContainers {
+  const containers = new FlowContainers({
+    endpoints: datapath.endpoints,
+    remotes: () => datapath.overlay.list(),
+    node,
+    nodeAt: cachedForBatch((host) => cluster?.nodes.list().find(({ address }) => address === host)?.name),
+  });
+  datapath.onActivated.add(async () => containers.update());
+  return containers;
+}
+
+function namesOf(
+  { datapath, labelsOf, ipam, services, revisions }: Sources,
+  { netlink, ...known }: { containers: FlowContainers; resolved: ResolvedNames; netlink: Netlink },
+): FlowNames {
+  return flowNames(
     {
-      endpoints: () => datapath.endpoints.list(),
+      ...known,
       labelsOf,
+      identityAt: (address) =>
+        address.startsWith('127.') // Docker's DNS server
+          ? RESERVED.host
+          : (datapath.object.maps.ipcache.get({ prefixLength: 128, address })?.identity ?? RESERVED.world),
       interfaceName: (ifindex) => netlink.link(ifindex)?.name ?? String(ifindex),
       lastOwner: (address) => ipam.lastOwner(address),
       serviceAt: (address) => services.serviceAt(address),
@@ -44,47 +115,37 @@ export function openMonitor(
         const { compiled, context } = datapath.enforcement;
         return defaultDenyOf(compiled, { id, labels: labelsOf(id) }, direction, context);
       },
-      remoteName: (address) => datapath.overlay.list().get(address)?.name,
     },
     revisions,
   );
-  const monitor = new Monitor(names);
-  const flowLog = new FlowLog();
-  monitor.subscribe(
-    { types: ['drop', 'policy-verdict', 'l7'] },
-    { write: (record) => (record.type === 'lost' || flowLog.add(record), true) },
-  );
-  const ends = endNamesOf({ datapath, learnedNames });
-  const connections = new ConnectionLog({
-    describe: (event, direction) => endsOf(ends, event, direction),
-    describeRequest: (event) => endsOfRequest(ends, event),
-    now: Date.now,
-  });
-  const publish = ({ decode, isAllowed }: RawEvent): void => {
-    const isRecorded = isAllowed && connections.countEvent();
-    if (!isRecorded && monitor.subscribers === 0) return;
-    const { generation, ...event } = decode();
-    const flow = { ...event, revision: revisions.revisionOf(generation) };
-    if (isRecorded) connections.add(flow);
-    monitor.publish(flow);
-  };
-  const stream = new EventStream(datapath.object.maps.events, publish, supervisor);
-  const tasks = backgroundTasks(supervisor, [countLostEvents(datapath, monitor)]);
-  const close = async (): Promise<void> => {
-    await tasks.close();
-    await stream.stop();
-    netlink.close();
-  };
-  const status: Checks = { monitor: () => monitorStatus(monitor, lostEvents(datapath)) };
-  return { monitor, connections, flowLog, status, serve: tasks.serve, close };
 }
 
-function countLostEvents(datapath: Datapath, monitor: Monitor) {
-  let lost = lostEvents(datapath);
-  const run = (): void => {
-    const before = lost;
-    lost = lostEvents(datapath);
-    monitor.lost(lost - before);
+function connectionsOf(sources: Sources, resolved: ResolvedNames): ConnectionLog {
+  const ends = endNamesOf({ ...sources, connections: { resolved } });
+  return new ConnectionLog(
+    {
+      describe: (event, direction) => endsOf(ends, event, direction),
+      describeRequest: (event) => endsOfRequest(ends, event),
+      now: Date.now,
+    },
+    resolved,
+  );
+}
+
+function publisher(
+  { revisions }: Sources,
+  monitor: Monitor,
+  connections: ConnectionLog,
+): (raw: RawEvent) => void {
+  const revisionOf = cachedForBatch((generation: number) => revisions.revisionOf(generation));
+  const beginBatch = cachedForBatch(() => monitor.onBatch.emit());
+  return ({ type, decode }) => {
+    if (type === EventType.EVENT_TRACE && monitor.readers === 0) return;
+    beginBatch(undefined);
+    const event = decode() as Event & FlowEvent;
+    event.revision = revisionOf(event.generation);
+    const isAllowed = type === EventType.EVENT_POLICY_VERDICT && (event.reason === 0 || event.audit !== 0);
+    if (isAllowed && connections.countEvent()) connections.add(event);
+    monitor.publish(event);
   };
-  return { name: 'count lost events', everyMs: LOST_MS, run };
 }

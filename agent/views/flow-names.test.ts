@@ -1,61 +1,32 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import type { Endpoint } from '../../datapath/index.ts';
+import { ResolvedNames } from '../../observe/index.ts';
 import type { Rule } from '../../policy/index.ts';
 import { PolicyRevisions } from '../policy/revisions.ts';
+import { FlowContainers } from './flow-containers.ts';
 import { flowNames } from './flow-names.ts';
-
-function endpoint(endpointId: number, containerName: string): Endpoint {
-  return {
-    key: `key-${endpointId}`,
-    endpointId,
-    hostInterface: `weir${endpointId}`,
-    containerInterface: `weir${endpointId}c`,
-    ifindex: 100 + endpointId,
-    addresses: [`10.210.0.${endpointId}`, `fd00:210::${endpointId}`],
-    mac: '02:00:00:00:00:01',
-    gatewayMac: '02:00:00:00:00:02',
-    mtu: 1500,
-    gateways: ['169.254.1.1', 'fe80::1'],
-    isSpanned: false,
-    owner: {
-      containerId: containerName,
-      containerName,
-      identity: 300,
-      labels: [],
-      network: 0,
-      groups: [],
-      noWorld: false,
-    },
-  };
-}
 
 function rules(...names: string[]): Rule[] {
   return names.map((name) => ({ labels: [`name=${name}`], endpointSelector: {} }));
 }
 
-const endpoints = [endpoint(7, 'web'), endpoint(8, 'db')];
 const sources = {
-  endpoints: () => endpoints,
+  containers: new FlowContainers({
+    endpoints: { list: () => [], get: () => undefined },
+    remotes: () => new Map(),
+    node: 'one',
+    nodeAt: () => undefined,
+  }),
+  identityAt: () => 2,
+  resolved: new ResolvedNames(),
   labelsOf: (identity: number) => [`container:id=${identity}`],
   interfaceName: (ifindex: number) => `eth${ifindex}`,
   dnsNames: () => [],
   defaultDeny: () => [],
   serviceAt: () => undefined,
-  remoteName: () => undefined,
   lastOwner: (address: string) =>
     address === '10.210.0.9' ? { id: 'c9', name: 'old', freedAt: 1_000 } : undefined,
 };
-
-test('finds endpoints by number, or by address if an event has no number', () => {
-  const names = flowNames(sources, new PolicyRevisions());
-  assert.equal(names.containerName(8, '10.210.0.7'), 'db');
-  assert.equal(names.containerName(0, '10.210.0.7'), 'web');
-  assert.equal(names.containerName(0, 'fd00:210::8'), 'db');
-  assert.equal(names.containerName(9, '10.210.0.7'), undefined);
-  assert.equal(names.interfaceName(107), 'weir7');
-  assert.equal(names.interfaceName(2), 'eth2');
-});
 
 test('returns the last container of an address that is not in use', () => {
   const names = flowNames(sources, new PolicyRevisions());

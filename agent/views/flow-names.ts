@@ -1,47 +1,82 @@
 /** Converts the numbers in flow events to names, according to the current state of this host. */
 import { systemClock } from '../../base/index.ts';
 import { dropReason } from '../../bpf/index.ts';
-import type { Endpoint } from '../../datapath/index.ts';
 import type { Ipam } from '../../ipam/index.ts';
 import { WallClock } from '../../observe/index.ts';
-import type { FlowNames } from '../../observe/index.ts';
+import type { FlowNames, ResolvedNames } from '../../observe/index.ts';
 import type { ServiceRegistry } from '../../service/index.ts';
 import type { PolicyRevisions } from '../policy/revisions.ts';
+import type { FlowContainers } from './flow-containers.ts';
+
+const MAX_DNS_NAMES = 10;
 
 export interface FlowNameSources {
-  endpoints: () => Endpoint[];
-  /** Returns the name of a container on another host. */
-  remoteName: (address: string) => string | undefined;
+  containers: FlowContainers;
+  /** Returns the identity of an address that no endpoint has. */
+  identityAt: (address: string) => number;
   labelsOf: (identity: number) => string[];
   interfaceName: (ifindex: number) => string;
   lastOwner: Ipam['lastOwner'];
   serviceAt: ServiceRegistry['serviceAt'];
-  dnsNames: FlowNames['dnsNames'];
+  resolved: ResolvedNames;
+  /** Returns the names that DNS rules have learned for an address. */
+  dnsNames: (address: string) => readonly string[];
   defaultDeny: FlowNames['defaultDeny'];
 }
 
+/** Keeps the results of `lookUp` until the running task ends. Events are read in batches, within which nothing changes. */
+export function cachedForBatch<K, V>(lookUp: (key: K) => V): (key: K) => V {
+  const results = new Map<K, V>();
+  return (key) => {
+    const known = results.get(key);
+    if (known !== undefined || results.has(key)) return known as V;
+    const result = lookUp(key);
+    if (results.size === 0) queueMicrotask(() => results.clear());
+    results.set(key, result);
+    return result;
+  };
+}
+
+function dnsNamesOf({ containers, resolved, dnsNames }: FlowNameSources): FlowNames['dnsNames'] {
+  const learnedFor = cachedForBatch((address: string) => [...dnsNames(address)]);
+  return (address, client) => {
+    const own = resolved.namesOf(containers.endpoint(client)?.owner?.containerId ?? '', address);
+    const learned = learnedFor(address);
+    if (own.length === 0) return learned;
+    const others = learned.filter((name) => !own.includes(name));
+    return others.length === 0 ? own : [...own, ...others].slice(0, MAX_DNS_NAMES);
+  };
+}
+
 export function flowNames(sources: FlowNameSources, revisions: PolicyRevisions): FlowNames {
+  const { containers } = sources;
   const clock = new WallClock(systemClock);
+  const identityAt = cachedForBatch(sources.identityAt);
+  const defaultDeny = {
+    ingress: cachedForBatch((identity: number) => sources.defaultDeny(identity, 'ingress')),
+    egress: cachedForBatch((identity: number) => sources.defaultDeny(identity, 'egress')),
+  };
   return {
-    containerName: (number, address) =>
-      sources
-        .endpoints()
-        .find((item) => (number === 0 ? item.addresses.includes(address) : item.endpointId === number))?.owner
-        ?.containerName ?? sources.remoteName(address),
+    container: (number, address, identity) => containers.find(number, address, identity),
+    partyAt: (address) => {
+      const local = containers.endpointAt(address);
+      if (local === undefined) return { endpoint: 0, identity: identityAt(address) };
+      return { endpoint: local.endpointId, identity: local.owner?.identity ?? 0 };
+    },
     serviceName: sources.serviceAt,
-    dnsNames: sources.dnsNames,
+    dnsNames: dnsNamesOf(sources),
     lastContainer: (address) => {
       const last = sources.lastOwner(address);
       return last && { name: last.name, stoppedAt: new Date(last.freedAt).toISOString() };
     },
-    identityLabels: sources.labelsOf,
+    identityLabels: cachedForBatch(sources.labelsOf),
     ruleLabels: (rule, revision) => revisions.ruleLabels(rule, revision),
-    defaultDeny: sources.defaultDeny,
+    defaultDeny: (identity, direction) => defaultDeny[direction](identity),
     ruleLog: (rule, revision) => revisions.ruleLog(rule, revision),
     // Most packets are seen at an endpoint's device; the names of other devices come from the kernel.
-    interfaceName: (ifindex) =>
-      sources.endpoints().find((item) => item.ifindex === ifindex)?.hostInterface ??
-      sources.interfaceName(ifindex),
+    interfaceName: cachedForBatch(
+      (ifindex) => containers.deviceName(ifindex) ?? sources.interfaceName(ifindex),
+    ),
     dropReason,
     time: (ns) => clock.format(ns),
   };

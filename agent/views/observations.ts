@@ -2,7 +2,7 @@
 import { HostError } from '../../base/index.ts';
 import type { api } from '../../base/index.ts';
 import { PEER_CHANNEL_PORT } from '../../cluster/index.ts';
-import type { SeenConnection } from '../../observe/index.ts';
+import type { ConnectionLog, SeenConnection } from '../../observe/index.ts';
 import { isOutside } from '../../policy/index.ts';
 import { findNetwork } from '../../service/index.ts';
 import type { Parts } from '../parts.ts';
@@ -21,14 +21,17 @@ interface Observations {
   running: Named[];
 }
 
-type NameSources = Pick<Parts, 'datapath' | 'learnedNames'>;
+type NameSources = Pick<Parts, 'datapath' | 'learnedNames'> & {
+  connections: Pick<ConnectionLog, 'resolved'>;
+};
 
-export function endNamesOf({ datapath, learnedNames }: NameSources): EndNames {
+export function endNamesOf({ datapath, learnedNames, connections }: NameSources): EndNames {
   return {
     endpoints: () => datapath.endpoints.list(),
     remote: (address) => datapath.overlay.list().get(address),
     nameOf: (address, container) =>
-      datapath.enforcement.namesOf(address).find((name) => learnedNames.has({ container, name, address })),
+      datapath.enforcement.namesOf(address).find((name) => learnedNames.has({ container, name, address })) ??
+      connections.resolved.namesOf(container, address)[0],
   };
 }
 
@@ -68,18 +71,20 @@ export async function observationsOf(
   const isWanted = ({ networks }: Named): boolean => network === undefined || networks.includes(network);
   const seen = [
     ...connections.since(Date.now() - seconds * 1000),
-    ...(await openConnections({ datapath, learnedNames })),
+    ...(await openConnections({ datapath, learnedNames, connections })),
   ];
   const running = datapath.endpoints
     .list()
     .flatMap(({ owner }) =>
       owner === undefined || owner.containerName === '' ? [] : namedBy(owner.containerName, owner.labels),
     );
-  return { seen: withAllNames(seen.filter(isWanted), learnedNames.all()), running: running.filter(isWanted) };
+  const resolved = [...learnedNames.all(), ...connections.resolved.all()];
+  return { seen: withAllNames(seen.filter(isWanted), resolved), running: running.filter(isWanted) };
 }
 
 /** Returns one of each kind. Those of a pool may have begun long ago. */
-async function openConnections({ datapath, learnedNames }: NameSources): Promise<SeenConnection[]> {
+async function openConnections(sources: NameSources): Promise<SeenConnection[]> {
+  const { datapath } = sources;
   const kinds = (await datapath.conntrack.list())
     .filter(({ replied, closing, protocol }) => replied && !closing && WITH_PORTS.has(protocol))
     .map((each) => {
@@ -91,7 +96,7 @@ async function openConnections({ datapath, learnedNames }: NameSources): Promise
       .list()
       .flatMap(({ addresses, endpointId }) => addresses.map((address) => [address, endpointId])),
   );
-  const names = endNamesOf({ datapath, learnedNames });
+  const names = endNamesOf(sources);
   return [...new Map(kinds).values()].flatMap((connection) => {
     const { source, destination, protocol, destinationPort: port } = connection;
     const flow = {

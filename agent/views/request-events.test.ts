@@ -31,11 +31,16 @@ function open() {
     now: () => clock.now,
   });
   const events: RequestEvent[] = [];
-  const ipcache = { get: ({ address }: { address: string }) => ({ identity: address === REMOTE ? 400 : 2 }) };
+  const partyAt = (address: string) => {
+    const local = ENDPOINTS.find(({ addresses }) => addresses.includes(address));
+    return {
+      endpoint: local?.endpointId ?? 0,
+      identity: local?.owner?.identity ?? (address === REMOTE ? 400 : 2),
+    };
+  };
   const publish = requestPublisher({
     ...partsOf({
-      datapath: { endpoints: { list: names.endpoints }, object: { maps: { ipcache } } },
-      monitor: { publish: (event) => void events.push(event as RequestEvent) },
+      monitor: { names: { partyAt }, publish: (event) => void events.push(event as RequestEvent) },
       policy: { revision: 7 },
     }),
     connections,

@@ -100,7 +100,7 @@ function parts(change: Record<string, unknown> = {}): Parts {
     ipam: { list: () => healthy.pools, conflicts: () => healthy.conflicts },
     endpoints: { list: () => healthy.endpoints },
     policy: { revision: 12, rules: [RULE, RULE] },
-    monitor: { subscribers: 1 },
+    monitor: { readers: 1 },
     learnedNames: { refused: () => healthy.refused },
     store: { probe: healthy.probe },
     supervisor: { failing: healthy.failing, rejections: healthy.rejections },

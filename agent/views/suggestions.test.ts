@@ -162,6 +162,7 @@ test('does not suggest a name that only another container has resolved', () => {
         enforcement: { namesOf: () => ['api.example.com'] },
       },
       learnedNames: { has: ({ container }) => container === resolver },
+      connections: { resolved: { namesOf: () => [] } },
     });
     return endsOf(endNamesOf(parts), event, 'egress')?.resolved?.name;
   });

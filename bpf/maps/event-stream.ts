@@ -5,23 +5,19 @@
 import type { Supervisor, Task } from '../../base/index.ts';
 import { RingBuffer } from '../../kernel/index.ts';
 import type { BpfMap } from '../../kernel/index.ts';
-import { decodeEvent, eventOffset, EventType } from '../layout.gen.ts';
+import { decodeEvent, eventOffset } from '../layout.gen.ts';
 import type { Event } from '../layout.gen.ts';
 
 const BUSY_MS = 10;
 const IDLE_MS = 100;
-const LIMIT = 20_000;
+/** Other tasks get their turn after this many events. */
+const LIMIT = 4_000;
 
-/** An event in the ring buffer. It is only valid during the callback, and most need not be decoded. */
+/** An event in the ring buffer. It is only valid during the callback, and need not be decoded. */
 export interface RawEvent {
-  /** Whether the event reports a connection that policy allows. */
-  isAllowed: boolean;
+  /** An `EventType`. */
+  type: number;
   decode: () => Event;
-}
-
-function isAllowed(record: Buffer): boolean {
-  const { audit, reason, type } = eventOffset;
-  return record[type] === EventType.EVENT_POLICY_VERDICT && (record[reason] === 0 || record[audit] !== 0);
 }
 
 /** Calls `onEvent` for each event until it is stopped. Use one stream per ring buffer. */
@@ -33,7 +29,7 @@ export class EventStream {
     this.#ring = new RingBuffer(events);
     const run = (): number => {
       const count = this.#ring.consume(
-        (record) => onEvent({ isAllowed: isAllowed(record), decode: () => decodeEvent(record) }),
+        (record) => onEvent({ type: record[eventOffset.type]!, decode: () => decodeEvent(record) }),
         LIMIT,
       );
       if (count === LIMIT) return 0;

@@ -1,1 +1,3 @@
 export { FlowLog } from './flow-log.ts';
+export { FlowRecorder } from './recorder.ts';
+export { ResolvedNames } from './resolved-names.ts';

@@ -1,6 +1,7 @@
-/** Delivers events from the ring buffer and the proxies to subscribers. */
-import type { api } from '../../base/index.ts';
-import type { FlowEvent, RequestEvent } from '../event.ts';
+/** Delivers events from the ring buffer and the proxies to the recorder and to subscribers. */
+import { type api, Listeners } from '../../base/index.ts';
+import type { DnsEvent, FlowEvent, RequestEvent } from '../event.ts';
+import type { FlowRecorder } from '../flows/recorder.ts';
 import { compileFilter, type FlowFilter } from './filter.ts';
 import { enrich, type FlowNames } from '../flow.ts';
 import { requestFlow } from '../request-flow.ts';
@@ -15,23 +16,38 @@ interface Client {
 
 /** Filters events per subscriber. An event is enriched at most once, and only if a filter matches. */
 export class Monitor {
-  readonly #names: FlowNames;
+  /** Called before events of the datapath are published: earlier DNS answers give their addresses names. */
+  readonly onBatch = new Listeners();
+  readonly names: FlowNames;
+  readonly #recorder: FlowRecorder | undefined;
   readonly #clients = new Set<Client>();
 
-  constructor(names: FlowNames) {
-    this.#names = names;
+  constructor(names: FlowNames, recorder?: FlowRecorder) {
+    this.names = names;
+    this.#recorder = recorder;
   }
 
-  /** Number of subscribers. With 0, the caller can skip decoding events. */
-  get subscribers(): number {
+  /** Number of readers of the stream. With 0, nobody needs traces. */
+  get readers(): number {
     return this.#clients.size;
   }
 
+  /** Number of readers, and the recorder. */
+  get subscribers(): number {
+    return this.readers + (this.#recorder === undefined ? 0 : 1);
+  }
+
+  /** Records a query. The stream has only those that were refused, which `publish` gets. */
+  publishDns(event: DnsEvent): void {
+    this.#recorder?.addQuery(event);
+  }
+
   publish(event: FlowEvent | RequestEvent): void {
+    this.#recorder?.add(event);
     let flow: api.Flow | undefined;
     for (const client of this.#clients) {
       if (!client.matches(event)) continue;
-      flow ??= 'request' in event ? requestFlow(event, this.#names) : enrich(event, this.#names);
+      flow ??= 'request' in event ? requestFlow(event, this.names) : enrich(event, this.names);
       client.queue.push(flow);
     }
   }
@@ -41,6 +57,7 @@ export class Monitor {
    * because the filters cannot be applied to lost events.
    */
   lost(count: number): void {
+    this.#recorder?.lost(count);
     if (count > 0) for (const client of this.#clients) client.queue.recordLoss(count);
   }
 

@@ -1,0 +1,133 @@
+/** Records one flow for each new connection, dropped packet, DNS query and request. */
+import type { api } from '../../base/index.ts';
+import { CtState, DropReason, EventType, PolicyDirection } from '../../bpf/index.ts';
+import type { DnsEvent, FlowEvent, RequestEvent } from '../event.ts';
+import { decisionOf, enrich, type FlowNames } from '../flow.ts';
+import { requestFlow } from '../request-flow.ts';
+import { dnsFlow } from './dns-flow.ts';
+import type { FlowLog } from './flow-log.ts';
+
+const TCP = 6;
+const SYN = 0x02;
+const ACK = 0x10;
+/** Each CPU can be between the two verdicts of a packet. */
+const MAX_WAITING = 256;
+const MAX_SERVERS = 1_024;
+const MAX_REFUSED = 4_096;
+
+export interface FlowRecorderOptions {
+  log: FlowLog;
+  names: FlowNames;
+  /** Name of this host. */
+  node: string;
+  /** Returns the policy revision in force. */
+  revision: () => number;
+  /** Called for each query, before its flow is recorded. */
+  onQuery: (event: DnsEvent) => void;
+}
+
+/** The datapath also decides on open connections again, after a change of policy. */
+function isNewConnection({ ctState, protocol, tcpFlags }: FlowEvent): boolean {
+  return ctState === CtState.CT_NEW && (protocol !== TCP || (tcpFlags & (SYN | ACK)) === SYN);
+}
+
+function isSamePacket(a: FlowEvent, b: FlowEvent): boolean {
+  return (
+    a.sourcePort === b.sourcePort &&
+    a.destinationPort === b.destinationPort &&
+    a.protocol === b.protocol &&
+    a.source === b.source &&
+    a.destination === b.destination
+  );
+}
+
+function isSamePeer(a: api.FlowPeer, b: api.FlowPeer): boolean {
+  let key: keyof api.FlowPeer;
+  for (key in a) if (a[key] !== b[key]) return false;
+  for (key in b) if (a[key] === undefined) return false;
+  return true;
+}
+
+export class FlowRecorder {
+  readonly #options: FlowRecorderOptions;
+  /** Verdicts of clients whose server is on this host, until its verdict follows. */
+  #waiting: FlowEvent[] = [];
+  /** Those that were waiting at the last `tick`. */
+  #overdue = new Set<FlowEvent>();
+  /** The last destination with each address. Most flows can share it. */
+  readonly #servers = new Map<string, api.FlowPeer>();
+  /** Clients with the names that were refused to them, since the last `tick` and before it. */
+  #refused = [new Set<string>(), new Set<string>()] as const;
+
+  constructor(options: FlowRecorderOptions) {
+    this.#options = options;
+  }
+
+  add(event: FlowEvent | RequestEvent): void {
+    if ('request' in event) this.#record(requestFlow(event, this.#options.names));
+    else if (event.dnsName !== undefined) this.#addDeniedQuery(event);
+    else if (event.type === EventType.EVENT_DROP) this.#addPacket(event);
+    else if (event.type === EventType.EVENT_POLICY_VERDICT) this.#addVerdict(event);
+  }
+
+  addQuery(event: DnsEvent): void {
+    const { names, revision, onQuery } = this.#options;
+    const { query, addresses } = event.dns;
+    const key = `${event.client.address} ${query}`;
+    if (addresses.length === 0 && this.#refused.some((keys) => keys.has(key))) return;
+    onQuery(event);
+    this.#record(dnsFlow(event, revision(), names));
+  }
+
+  lost(count: number): void {
+    this.#options.log.lost += count;
+  }
+
+  /** Call it about once a second. It records the verdicts of clients after which that of the server was lost. */
+  tick(): void {
+    const overdue = this.#waiting.filter((event) => this.#overdue.has(event));
+    this.#waiting = this.#waiting.filter((event) => !this.#overdue.has(event));
+    this.#overdue = new Set(this.#waiting);
+    this.#refused = [new Set(), this.#refused[0]];
+    for (const event of overdue) this.#record(enrich(event, this.#options.names));
+  }
+
+  #addDeniedQuery(event: FlowEvent): void {
+    const isRefused = event.type === EventType.EVENT_DROP && event.reason === DropReason.DROP_DNS_NAME;
+    if (isRefused && this.#refused[0].size < MAX_REFUSED)
+      this.#refused[0].add(`${event.source} ${event.dnsName}`);
+    this.#record(enrich(event, this.#options.names));
+  }
+
+  #addVerdict(event: FlowEvent): void {
+    const isDenied = event.reason !== 0 && event.audit === 0; // its drop follows
+    if (isDenied || !isNewConnection(event)) return;
+    if (event.direction !== PolicyDirection.DIRECTION_EGRESS || event.destinationEndpoint === 0)
+      this.#addPacket(event);
+    else if (this.#waiting.push(event) > MAX_WAITING)
+      this.#record(enrich(this.#waiting.shift()!, this.#options.names));
+  }
+
+  /** Records the last event of a packet. */
+  #addPacket(event: FlowEvent): void {
+    const { names } = this.#options;
+    const flow = enrich(event, names);
+    const at = this.#waiting.findLastIndex((each) => isSamePacket(each, event));
+    if (at >= 0) flow.egress = decisionOf(this.#waiting.splice(at, 1)[0]!, names);
+    this.#record(flow);
+  }
+
+  #record(flow: api.Flow): void {
+    flow.node = this.#options.node;
+    flow.destination = this.#shared(flow.destination);
+    this.#options.log.add(flow);
+  }
+
+  #shared(peer: api.FlowPeer): api.FlowPeer {
+    const last = this.#servers.get(peer.ip);
+    if (last !== undefined && isSamePeer(last, peer)) return last;
+    if (this.#servers.size >= MAX_SERVERS) this.#servers.clear();
+    this.#servers.set(peer.ip, peer);
+    return peer;
+  }
+}
