@@ -1299,6 +1299,7 @@ components:
         port: { type: integer }
         container: { type: string, description: Name of the container; empty for fixed backends }
         node: { type: string, description: Name of its host; empty for fixed backends }
+        remote: { type: boolean, description: Present if it is a container of another host }
         state:
           type: string
           description: Only healthy backends take new connections

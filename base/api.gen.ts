@@ -517,6 +517,8 @@ export interface ServiceBackend {
   container: string;
   /** Name of its host; empty for fixed backends */
   node: string;
+  /** Present if it is a container of another host */
+  remote?: boolean;
   /** Only healthy backends take new connections */
   state: 'healthy' | 'starting' | 'unhealthy' | 'paused' | 'stopping' | 'draining';
   /** Share of new connections */

@@ -56,6 +56,10 @@ function backendOf({ address, port, weight, state, member }: BackendView, node: 
   const place =
     member === undefined
       ? { container: '', node: '' }
-      : { container: member.containerName, node: member.node ?? node };
+      : {
+          container: member.containerName,
+          node: member.node ?? node,
+          ...(member.node !== undefined && { remote: true }),
+        };
   return { address, port, ...place, state, weight };
 }

@@ -119,6 +119,7 @@ const parts: Parts = partsOf({
     ],
   },
   monitor: {},
+  questions: { others: [] },
   labelsOf: (id: number): string[] => labelsOfIdentity(parts, id),
 });
 

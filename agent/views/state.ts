@@ -2,32 +2,30 @@
 import { release } from 'node:os';
 import { addressBits, familyOf } from '../../base/index.ts';
 import type { api, Checks } from '../../base/index.ts';
-import { isCidrIdentity, NETWORK_LABEL } from '../../identity/index.ts';
-import { compile, selectRules, trace } from '../../policy/index.ts';
+import { isCidrIdentity } from '../../identity/index.ts';
+import { compile, selectRules } from '../../policy/index.ts';
 import type { Rule } from '../../policy/index.ts';
 import type { ServiceView } from '../../service/index.ts';
-import { selectEndpoints } from '../api/select.ts';
-import type { AgentState, ParsedTrace } from '../api/state.ts';
+import type { AgentState } from '../api/state.ts';
 import { bpfViews } from './bpf.ts';
+import { withNode, withNodes } from './container-hosts.ts';
 import { clusterOf } from './cluster.ts';
 import { clusterEndpoints, endpointViews } from './endpoints.ts';
 import { optionsOf, setAudit } from './endpoint-options.ts';
 import type { Parts } from '../parts.ts';
+import type { PolicyFile } from '../policy/large-files.ts';
 import { previewOf } from './policy-preview.ts';
 import { reportInSteps } from './policy-report.ts';
 import { waitForPolicy } from './policy-wait.ts';
-import { namedService, publishedPorts, serviceViews } from './services.ts';
+import { namedService, serviceViews } from './services.ts';
 import { suggestionsOf } from './observations.ts';
 import { statusOf } from './status.ts';
 import { ClusterCommands } from '../cluster/commands.ts';
 import { nodeFacts } from './node.ts';
-import { isAudited, labelsOfParty, networkOfParty, refusedAddress, resolvedParties } from './trace-party.ts';
-import { requestOf } from './trace-request.ts';
-import { withBackend } from './trace-service.ts';
+import { tracePolicy } from './trace.ts';
 import { BUILD } from '../version.ts';
 
 const AUDIT_SETTING = 'policy-audit-mode';
-const NETWORK_PREFIX = `${NETWORK_LABEL}=`;
 
 /** Returns the API's view of a running agent. Every call reads the current state. */
 export function createState(
@@ -53,7 +51,7 @@ export function createState(
       await setAudit(parts.endpoints, keys, policyAuditMode === 'enable');
       return optionsOf(parts.endpoints, keys);
     },
-    identities: () => identityViews(parts),
+    identities: () => withNodes(parts, identityViews(parts)),
     policy: (labels) => ({
       revision: policy.revision,
       rules: [...policy.select(labels), ...selectRules(shownRules(parts), labels)].map(
@@ -62,22 +60,15 @@ export function createState(
     }),
     importPolicy: (files, options) => importPolicy(parts, files, options),
     deletePolicy: (which) => policy.delete(which),
-    validatePolicy: async (files) => {
-      const { after, imported } = policy.plan(files, { replaceAll: false });
-      return {
-        valid: true,
-        count: imported.length,
-        rules: await reportInSteps(parts, compile(after), imported),
-      };
-    },
+    validatePolicy: (files) => validatePolicy(parts, files),
     previewPolicy: (files, options) => previewOf(parts, policy.plan(files, options)),
     suggestions: (query) => suggestionsOf(parts, query),
-    tracePolicy: (query) => traceAddresses(parts, withBackend(parts, query)),
+    tracePolicy: (query) => tracePolicy(parts, query),
     waitRevision: (revision, ...limits) => waitForPolicy(parts, revision, ...limits),
     networks: () => networkViews(parts),
     ipam: () => poolViews(parts),
     nodes: () => nodeViews(parts),
-    ips: () => addressViews(parts),
+    ips: () => withNode(parts, addressViews(parts)),
     names: () => nameViews(parts),
     services: () => serviceViews(parts),
     cluster: () => clusterOf(parts),
@@ -104,6 +95,11 @@ async function importPolicy(parts: Parts, ...request: Parameters<AgentState['imp
     count: imported.length,
     rules: await reportInSteps(parts, parts.datapath.enforcement.compiled, imported),
   };
+}
+
+async function validatePolicy(parts: Parts, files: PolicyFile[]): Promise<api.Validation> {
+  const { after, imported } = parts.policy.plan(files, { replaceAll: false });
+  return { valid: true, count: imported.length, rules: await reportInSteps(parts, compile(after), imported) };
 }
 
 /** Returns the settings as loaded at the start, with later changes at run time. */
@@ -221,74 +217,6 @@ function addressViews({ datapath, labelsOf }: Parts): api.Address[] {
       endpoint: 0,
     }));
   return [...local, ...others];
-}
-
-/** A DNS name that rules allow can have an address that they deny. Returns the trace of that address then. */
-function traceAddresses(parts: Parts, request: ParsedTrace): api.TraceResult {
-  const result = traceOf(parts, request);
-  if (result.verdict === 'denied') return result;
-  const results = resolvedParties(parts, request.destination).map((destination) =>
-    traceOf(parts, { ...request, destination }),
-  );
-  return results.find(({ verdict }) => verdict === 'denied') ?? traceRefused(parts, request) ?? result;
-}
-
-/** Returns the trace of an address that is denied only because of a limit, if the destination has one. */
-function traceRefused(parts: Parts, request: ParsedTrace): api.TraceResult | undefined {
-  const refused = refusedAddress(parts, request, endpointViews(parts));
-  if (refused === undefined) return undefined;
-  const result = traceOf(parts, { ...request, destination: { address: refused.address } });
-  if (result.verdict !== 'denied') return undefined;
-  const reason = `the rules allow the name, but not its new address ${refused.address}: ${refused.reason}`;
-  const lines = (result.lines ?? []).map((line) =>
-    line.startsWith('Reason: ') ? `Reason: ${reason}` : line,
-  );
-  return { ...result, reason, lines };
-}
-
-function traceOf(parts: Parts, request: ParsedTrace): api.TraceResult {
-  const { datapath, networks } = parts;
-  const { compiled, context } = datapath.enforcement;
-  const endpoints = endpointViews(parts);
-  const source = labelsOfParty(parts, request.source, endpoints);
-  const destination = labelsOfParty(parts, request.destination, endpoints);
-  const internal = new Set(
-    networks.list().flatMap(({ name, internal }) => (internal && name !== undefined ? [name] : [])),
-  );
-  const isInternal = (labels: string[]): boolean => {
-    const networkLabels = labels.filter((label) => label.startsWith(NETWORK_PREFIX));
-    return (
-      networkLabels.length > 0 &&
-      networkLabels.every((label) => internal.has(label.slice(NETWORK_PREFIX.length)))
-    );
-  };
-  const destinationNetwork = networkOfParty(request.destination, endpoints);
-  const asked = requestOf(request.request);
-  const query = {
-    ...{ source, destination, dports: request.dports },
-    ...(asked !== undefined && { request: asked }),
-    ...(destinationNetwork !== undefined && { destinationNetwork }),
-    sourceInternal: isInternal(source),
-    destinationInternal: isInternal(destination),
-    publishedPorts: publishedPortsOf(parts, request.destination),
-    sourceAudited: isAudited(parts, request.source, endpoints),
-    destinationAudited: isAudited(parts, request.destination, endpoints),
-  };
-  return trace(compiled, query, context);
-}
-
-/**
- * Returns the published ports of a container that is given by name or address. Labels alone have no published ports.
- */
-function publishedPortsOf(parts: Parts, { endpoint, address }: api.TraceParty): api.TracePort[] {
-  const endpoints = endpointViews(parts);
-  const named =
-    endpoint === undefined
-      ? endpoints.filter(({ ipv4, ipv6 }) => address !== undefined && [ipv4, ipv6].includes(address))
-      : selectEndpoints(endpoints, endpoint);
-  const containers = new Set(named.map(({ containerId }) => containerId));
-  const services = publishedPorts(parts).filter(({ containerId }) => containers.has(containerId));
-  return services.flatMap(({ backends, protocol }) => backends.map(({ port }) => ({ port, protocol })));
 }
 
 /** Returns the labels of an identity; for a CIDR identity, a `cidr:` label. Empty if it is unknown. */

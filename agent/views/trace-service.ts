@@ -8,17 +8,27 @@ import type { Parts } from '../parts.ts';
 /**
  * Replaces a service by a backend, and ports of the service by ports of the backend: policy is decided on these. Other
  * requests are returned unchanged. Throws UserError SERVICE_NOT_FOUND, SERVICE_AMBIGUOUS, or TRACE_INVALID if the service
- * has no such port, no backend, or backends with different identities.
+ * has no such port, no backend, or backends with different identities on this host. If other hosts have backends,
+ * `backends` has all that are containers.
  */
-export function withBackend(parts: Pick<Parts, 'services' | 'endpoints'>, request: ParsedTrace): ParsedTrace {
+export function withBackend(
+  parts: Pick<Parts, 'services' | 'endpoints' | 'containers'>,
+  request: ParsedTrace,
+): ParsedTrace & { backends?: api.TraceParty[] } {
   const text = /^service:(.+)$/.exec(request.destination.endpoint ?? '')?.[1];
   if (text === undefined) return request;
-  const ports = portsOf(parts.services.list(), text);
+  const ports = portsOf([...parts.services.list(), ...(parts.containers?.servicesElsewhere() ?? [])], text);
   const asked = request.dports.map((dport) => targetsOf(ports, dport, text));
   const dports = asked.length > 0 ? asked.flat() : ports.flatMap(targetPorts);
   const [backend] = ports.flatMap(({ backends }) => backends);
   if (backend === undefined) throw invalid(`service ${text} has no backend`, 'connections to it are refused');
-  const keys = new Set(ports.flatMap(({ backends }) => backends.flatMap(({ member }) => member?.key ?? [])));
+  const containers = ports.flatMap(({ backends }) => backends.flatMap(({ member }) => member ?? []));
+  if (containers.some(({ node }) => node !== undefined)) {
+    const addresses = new Set(containers.flatMap((member) => member.addresses.slice(0, 1)));
+    const backends = [...addresses].map((address) => ({ address }));
+    return { ...request, destination: { address: backend.address }, dports, backends };
+  }
+  const keys = new Set(containers.map(({ key }) => key));
   const members = parts.endpoints.list().filter(({ key }) => keys.has(key));
   if (new Set(members.map(({ identity }) => identity)).size > 1) {
     const names = members.map(({ containerName }) => `container-name:${containerName}`);

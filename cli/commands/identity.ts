@@ -11,9 +11,10 @@ interface Options extends OutputOptions {
 }
 
 function list(identities: api.Identity[]): string {
+  const inCluster = identities.some(({ nodes }) => nodes !== undefined);
   return table(
-    ['ID', 'LABELS', 'ENDPOINTS'],
-    identities.map(({ id, labels, endpoints }) => [id, labels, endpoints]),
+    ['ID', 'LABELS', 'ENDPOINTS', ...(inCluster ? ['HOST'] : [])],
+    identities.map(({ id, labels, endpoints, nodes = [] }) => [id, labels, endpoints, nodes]),
   );
 }
 

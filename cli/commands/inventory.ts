@@ -89,13 +89,21 @@ const addresses: List<api.Address> = {
   description: 'list addresses and their identities',
   human: (items) =>
     table(
-      ['IP PREFIX/ADDRESS', 'IDENTITY', 'LABELS', 'ENDPOINT', 'CONTAINER'],
-      items.map(({ cidr, identity, labels, endpoint, containerName }) => [
+      [
+        'IP PREFIX/ADDRESS',
+        'IDENTITY',
+        'LABELS',
+        'ENDPOINT',
+        'CONTAINER',
+        ...(items.some(({ node }) => node !== undefined) ? ['HOST'] : []),
+      ],
+      items.map(({ cidr, identity, labels, endpoint, containerName, node = '' }) => [
         cidr,
         identity,
         labels,
         endpoint === 0 ? '' : endpoint,
         containerName,
+        node,
       ]),
     ),
 };

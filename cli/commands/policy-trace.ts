@@ -128,10 +128,25 @@ function partyText({ labels, endpoint, identity, address }: api.TraceParty): str
   return `[${endpoint === undefined ? (address ?? `identity ${identity}`) : `endpoint ${endpoint}`}]`;
 }
 
-function ruleLine({ direction, rule, labels, verdict }: api.TraceMatch): string {
+function ruleLine({ direction, rule, labels, verdict, node }: api.TraceMatch): string {
   const name =
     rule === 0 ? 'default isolation' : `rule ${rule}${labels.length === 0 ? '' : ` (${labels.join(' ')})`}`;
-  return `  ${direction}: ${verdict} by ${name}`;
+  return `  ${direction}: ${verdict} by ${name}${onHost(node)}`;
+}
+
+function onHost(node: string | undefined): string {
+  return node === undefined ? '' : ` on host ${node}`;
+}
+
+/** Names the containers that were traced. */
+function containerLines({ source, destination, pairs }: api.TraceResult): string[] {
+  const line = (title: string, end: api.TraceEnd | undefined): string[] =>
+    end === undefined ? [] : [`${title}: container ${end.containerName}${onHost(end.node)}`];
+  return [
+    ...line('Source', source),
+    ...line('Destination', destination),
+    ...(pairs === undefined ? [] : [`${pairs} different pairs fit; this one has the strictest verdict`]),
+  ];
 }
 
 function requestRuleLine({ direction, port, kind, layer, rule, match }: api.TraceRequestRule): string {
@@ -141,12 +156,14 @@ function requestRuleLine({ direction, port, kind, layer, rule, match }: api.Trac
 
 function human(request: api.TraceRequest, verbose: boolean): (result: api.TraceResult) => string {
   return (result) => {
-    if (verbose && result.lines !== undefined) return asText(result.lines);
+    if (verbose && result.lines !== undefined)
+      return asText(result.lines.toSpliced(2, 0, ...containerLines(result)));
     const ports = (request.dports ?? []).map(({ port, protocol }) => `${port}/${protocol}`);
     const from = `From: ${partyText(request.source)} => To: ${partyText(request.destination)}`;
     const lines = [
       RULER,
       `Tracing ${from} Ports: [${ports.join(' ') || 'any'}]`,
+      ...containerLines(result),
       ...result.matched.map(ruleLine),
       ...(result.requestRules ?? []).map(requestRuleLine),
       '',
@@ -178,8 +195,8 @@ export function addTrace(group: Command, context: Context): void {
       'label of the destination (may be repeated), endpoint, service or address',
       collect,
     )
-    .option('--src-endpoint <endpoint>', 'the source as an endpoint of this host')
-    .option('--dst-endpoint <endpoint>', 'the destination as an endpoint of this host')
+    .option('--src-endpoint <endpoint>', 'the source as an endpoint or container')
+    .option('--dst-endpoint <endpoint>', 'the destination as an endpoint or container')
     .option('--src-identity <number>', 'the source as an identity', identityOf)
     .option('--dst-identity <number>', 'the destination as an identity', identityOf)
     .option('--dport <port/protocol>', 'destination port, as in 80/tcp or 8/icmp (may be repeated)', portOf)
@@ -198,7 +215,8 @@ export function addTrace(group: Command, context: Context): void {
       '\nSource and destination are labels, or one of: container-name:NAME, container-id:PREFIX, docker-endpoint:PREFIX,' +
         '\nendpoint:NUMBER, reserved:host, reserved:world, an IP address or a CIDR.' +
         '\nThe destination can also be service:NAME; --dport is then a port of the service.' +
-        '\nBoth are assumed to be on the same network unless a label weir:network=NAME is given.',
+        '\nIn a cluster, labels stand for the containers that have them, and the host of each is asked.' +
+        '\nOtherwise both are assumed to be on the same network unless a label weir:network=NAME is given.',
     )
     .action(async (options: Options, command: Command) => {
       const request = requestOf(options);

@@ -31,8 +31,20 @@ function frontends({ name, frontend, addresses, hostPorts }: api.Service): strin
 }
 
 function list(services: api.Service[]): string {
+  const inCluster = services.some(({ backends }) => backends.some(({ remote }) => remote === true));
+  const headers = [
+    'ID',
+    'NAME',
+    'FRONTEND',
+    'PROTOCOL',
+    'BACKEND',
+    'STATE',
+    'CONTAINER',
+    'PROJECT',
+    'SERVICE',
+  ];
   return table(
-    ['ID', 'NAME', 'FRONTEND', 'PROTOCOL', 'BACKEND', 'STATE', 'CONTAINER', 'PROJECT', 'SERVICE'],
+    inCluster ? [...headers, 'HOST'] : headers,
     services.map((each) => [
       each.id,
       each.name,
@@ -43,6 +55,7 @@ function list(services: api.Service[]): string {
       each.backends.map(({ container }) => container),
       each.project,
       each.service,
+      inCluster ? each.backends.map(({ node }) => node) : '',
     ]),
   );
 }

@@ -9,8 +9,8 @@ import type { NetworkVerdict, Probe, SideDecision, SideTrace, TraceQuery, TraceR
 export interface Outcome {
   verdict: TraceResult['verdict'];
   probes: readonly Probe[];
-  /** Egress of the source, ingress of the destination. */
-  sides: readonly [SideTrace, SideTrace];
+  /** Egress of the source, ingress of the destination, or one of them. */
+  sides: readonly SideTrace[];
 }
 
 /** Returns one line with the reasons for the verdict: each deny, or the allow of each side. */

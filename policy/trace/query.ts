@@ -35,6 +35,8 @@ export interface TraceQuery {
   /** Whether PolicyAuditMode is on for the source: denied traffic is logged and allowed. */
   sourceAudited?: boolean;
   destinationAudited?: boolean;
+  /** The only side to evaluate, because another host decides on the other. Default: both. */
+  side?: Direction;
 }
 
 /**

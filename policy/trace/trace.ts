@@ -43,7 +43,8 @@ export function trace(policy: CompiledPolicy, query: TraceQuery, context: Policy
   };
   const networks = networksOf(peers, query);
   const result = at(networks.some(({ isShared }) => isShared));
-  const [egress, ingress] = result.sides;
+  const verdictOn = (side: Direction): SideVerdict =>
+    result.sides.find(({ direction }) => direction === side)?.verdict ?? 'none';
   const networkVerdicts = networks.map(({ network, isShared }) => {
     const outcome = at(isShared);
     return { network, verdict: outcome.verdict, reason: reasonFor(outcome) };
@@ -51,8 +52,8 @@ export function trace(policy: CompiledPolicy, query: TraceQuery, context: Policy
   const requestRules = result.sides.flatMap((side) => requestRulesOf(side, probes));
   return {
     verdict: result.verdict,
-    ingress: ingress.verdict,
-    egress: egress.verdict,
+    ingress: verdictOn('ingress'),
+    egress: verdictOn('egress'),
     matched: result.sides.flatMap((side) => matchesOf(policy, side)),
     ...(requestRules.length > 0 && { requestRules }),
     reason: reasonFor(result),
@@ -92,31 +93,32 @@ interface Evaluation {
   sameNetwork: boolean;
 }
 
-function evaluate(policy: CompiledPolicy, peers: TracePeers, evaluation: Evaluation): [SideTrace, SideTrace] {
+function evaluate(policy: CompiledPolicy, peers: TracePeers, evaluation: Evaluation): SideTrace[] {
   const { source, destination, context } = peers;
   const { probes, query, sameNetwork } = evaluation;
   const published = isOtherMachine(source.id) ? publishedOf(query) : new Set<string>();
   const egress = sideOf('egress', source, destination, published);
   const ingress = sideOf('ingress', destination, source, published);
-  for (const side of [egress, ingress]) {
+  const sides = [egress, ingress].filter(({ direction }) => direction === (query.side ?? direction));
+  for (const side of sides) {
     side.sameNetwork = sameNetwork;
     side.defaultDeny = defaultDenyOf(policy, side.subject, side.direction, context);
     if (hasPolicy(side.subject)) side.resolution = resolve(policy, side.subject, [side.peer], context);
   }
   for (const probe of probes) {
     const each = probe.protocols.map((protocol) =>
-      [egress, ingress].map((side) => decideProbe(side, probe, protocol, query.request)),
+      sides.map((side) => decideProbe(side, probe, protocol, query.request)),
     );
     // Protocol ANY is allowed if one protocol is allowed on both sides.
     const best = each.find((pair) => pair.every((decision) => decision.verdict === 'allow')) ?? each[0] ?? [];
-    for (const [at, side] of [egress, ingress].entries()) side.decisions.push(...best.slice(at, at + 1));
+    for (const [at, side] of sides.entries()) side.decisions.push(...best.slice(at, at + 1));
   }
   egress.deniedAsInternal = query.sourceInternal === true && isOtherMachine(destination.id);
   ingress.deniedAsInternal = query.destinationInternal === true && isOutside(source.id);
   egress.audited = query.sourceAudited === true;
   ingress.audited = query.destinationAudited === true;
-  for (const side of [egress, ingress]) side.verdict = sideVerdictOf(side);
-  return [egress, ingress];
+  for (const side of sides) side.verdict = sideVerdictOf(side);
+  return sides;
 }
 
 function publishedOf({ publishedPorts = [] }: TraceQuery): Set<string> {

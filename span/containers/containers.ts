@@ -72,6 +72,11 @@ export class ClusterContainers {
     this.#records.close();
   }
 
+  /** The containers of other hosts, by "NODE/ADDRESS". */
+  get others(): ReadonlyMap<string, SharedContainer> {
+    return this.#remote.all;
+  }
+
   /** Returns the containers of other hosts on a network. */
   on(network: string): SharedContainer[] {
     return [...this.#remote.all.values()].filter((container) => container.network === network);

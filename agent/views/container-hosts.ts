@@ -1,0 +1,29 @@
+/** Adds the hosts of containers to the lists of a cluster. Asks no other host. */
+import type { api } from '../../base/index.ts';
+import type { Parts } from '../parts.ts';
+
+function remoteContainers({ containers }: Parts): { node: string; address: string; identity: number }[] {
+  return [...(containers?.others ?? [])].map(([key, { identity }]) => {
+    const [node = '', address = ''] = key.split('/');
+    return { node, address, identity };
+  });
+}
+
+export function withNode(parts: Parts, addresses: api.Address[]): api.Address[] {
+  if (parts.containers === undefined) return addresses;
+  const nodes = new Map(remoteContainers(parts).map(({ address, node }) => [address, node]));
+  return addresses.map((item) => {
+    const remote = item.containerName === '' ? undefined : nodes.get(item.cidr.replace(/\/.*/, ''));
+    const node = item.endpoint === 0 ? remote : parts.config.nodeName;
+    return node === undefined ? item : { ...item, node };
+  });
+}
+
+export function withNodes(parts: Parts, identities: api.Identity[]): api.Identity[] {
+  if (parts.containers === undefined) return identities;
+  const own = parts.endpoints.list().map(({ identity }) => ({ identity, node: parts.config.nodeName }));
+  const nodes = new Map<number, Set<string>>();
+  for (const { identity, node } of [...own, ...remoteContainers(parts)])
+    nodes.set(identity, (nodes.get(identity) ?? new Set<string>()).add(node));
+  return identities.map((item) => ({ ...item, nodes: [...(nodes.get(item.id) ?? [])].toSorted() }));
+}

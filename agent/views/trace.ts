@@ -1,0 +1,169 @@
+/** Traces a connection in the cluster. The host of each container decides on its side, as it does for packets. */
+import { type api, describeError, UserError } from '../../base/index.ts';
+import type { ParsedTrace } from '../api/state.ts';
+import type { Parts } from '../parts.ts';
+import { addressOfNode } from './node.ts';
+import { cannotAsk, type End, EndFinder } from './trace-ends.ts';
+import { type HostQuery, traceHere } from './trace-host.ts';
+import { type HostTrace, isRefused, mergeTraces, strictness } from './trace-merge.ts';
+import { type Pair, pairsOf } from './trace-pairs.ts';
+import { labelsOfParty } from './trace-party.ts';
+import { withBackend } from './trace-service.ts';
+
+export const TRACE_QUESTION = 'trace';
+const ANSWER_MS = 10_000;
+/** Labels of an identity that contain rules. */
+const RULE_LABEL = /^(container:weir\.|weir:image-)(in|e)gress=/;
+
+type TraceAnswer = { result: api.TraceResult } | { invalid: api.Error };
+
+/** Returns the answer to TRACE_QUESTION. */
+export function answerTrace(parts: Parts, query: HostQuery): TraceAnswer {
+  try {
+    return { result: traceHere(parts, query) };
+  } catch (error) {
+    if (!(error instanceof UserError)) throw error;
+    const { code, message, hint } = error;
+    return { invalid: { code, message, ...(hint !== undefined && { hint }) } };
+  }
+}
+
+/**
+ * Returns the strictest result of the containers that fit. Throws UserError for invalid input, and HostError
+ * CLUSTER_UNREACHABLE if the host of one of them cannot be asked.
+ */
+export async function tracePolicy(parts: Parts, asked: ParsedTrace): Promise<api.TraceResult> {
+  const { backends, ...request } = withBackend(parts, asked);
+  const finder = new EndFinder(parts);
+  const sources = await finder.find(request.source);
+  const destinations: End[] = [];
+  for (const party of backends ?? [request.destination]) destinations.push(...(await finder.find(party)));
+  const labelled = [
+    ...(request.source.labels === undefined ? [] : sources),
+    ...(request.destination.labels === undefined ? [] : destinations),
+  ];
+  const isAlone = parts.questions.others.length === 0;
+  if (isAlone && !labelled.some(hasRules)) return traceHere(parts, request);
+  const pairs = pairsOf(sources, destinations);
+  const tracer = new PairTracer(parts, request, finder.unavailable);
+  const results: api.TraceResult[] = [];
+  for (const pair of pairs) {
+    const result = { ...(await tracer.trace(pair)), ...namesOf(pair, isAlone) };
+    results.push(result);
+    if (result.verdict === 'denied') break;
+  }
+  const [strictest] = results.toSorted((a, b) => strictness(b) - strictness(a));
+  return { ...strictest!, ...(pairs.length > 1 && { pairs: pairs.length }) };
+}
+
+function hasRules({ endpoints: [{ identity }] }: End): boolean {
+  return identity.labels.some((label) => RULE_LABEL.test(label));
+}
+
+function namesOf({ source, destination }: Pair, isAlone: boolean): Pick<api.TraceResult, keyof Pair> {
+  const named = ({ host: { node }, endpoints: [{ containerName }] }: End): api.TraceEnd =>
+    isAlone ? { containerName } : { containerName, node };
+  return {
+    ...(source && { source: named(source) }),
+    ...(destination && { destination: named(destination) }),
+  };
+}
+
+/** Returns a container as its own host finds it. */
+function partyOf({ endpoints: [first, ...others] }: End): api.TraceParty {
+  return {
+    endpoint:
+      others.length === 0 ? `docker-endpoint:${first.endpointId}` : `container-id:${first.containerId}`,
+  };
+}
+
+/** Returns a container as other hosts see it. */
+function peerOf({ endpoints: [{ identity }] }: End): api.TraceParty {
+  return { labels: identity.labels };
+}
+
+/** Serves one trace. Asks no question twice. */
+class PairTracer {
+  readonly #parts: Parts;
+  readonly #request: ParsedTrace;
+  readonly #unavailable: readonly api.UnavailableHost[];
+  readonly #answers = new Map<string, Promise<api.TraceResult>>();
+
+  constructor(parts: Parts, request: ParsedTrace, unavailable: readonly api.UnavailableHost[]) {
+    this.#parts = parts;
+    this.#request = request;
+    this.#unavailable = unavailable;
+  }
+
+  async trace({ source, destination }: Pair): Promise<api.TraceResult> {
+    if (source && destination && source.host !== destination.host) return this.#across(source, destination);
+    const here = this.#parts.config.nodeName;
+    const node = (source ?? destination)?.host.node ?? here;
+    const other = (party: api.TraceParty) => (node === here ? party : this.#fromAfar(party));
+    const trace = await this.#ask(node, {
+      ...this.#request,
+      source: source ? partyOf(source) : other(this.#request.source),
+      destination: destination ? partyOf(destination) : other(this.#request.destination),
+    });
+    return node === here ? trace.result : mergeTraces([trace]);
+  }
+
+  /** Returns a party that is no container as another host knows it: to that one, this host is an address. */
+  #fromAfar(party: api.TraceParty): api.TraceParty {
+    const labels = party.identity === undefined ? party.labels : labelsOfParty(this.#parts, party, []);
+    if (labels === undefined) return party;
+    if (labels.join() !== 'reserved:host') return { labels };
+    const address = addressOfNode(this.#parts);
+    return address === undefined ? { labels: ['reserved:remote-node'] } : { address };
+  }
+
+  async #across(source: End, destination: End): Promise<api.TraceResult> {
+    const [{ network }, ...others] = destination.endpoints;
+    const common = { ...this.#request, ...(others.length === 0 && { destinationNetwork: network }) };
+    const egress = { source: partyOf(source), destination: peerOf(destination), side: 'egress' } as const;
+    const ingress = { source: peerOf(source), destination: partyOf(destination), side: 'ingress' } as const;
+    const on = async (dports: api.TracePort[]): Promise<api.TraceResult> =>
+      mergeTraces(
+        await Promise.all([
+          this.#ask(source.host.node, { ...common, ...egress, dports }),
+          this.#ask(destination.host.node, { ...common, ...ingress, dports }),
+        ]),
+      );
+    if (common.request !== undefined) return on(common.dports);
+    const dports: api.TracePort[] = [];
+    for (const dport of common.dports) dports.push(await withProtocol(dport, on));
+    return on(dports);
+  }
+
+  async #ask(node: string, query: HostQuery): Promise<HostTrace> {
+    const key = JSON.stringify([node, query]);
+    const answer = this.#answers.get(key) ?? this.#askOnce(node, query);
+    this.#answers.set(key, answer);
+    return { node, result: await answer };
+  }
+
+  async #askOnce(node: string, query: HostQuery): Promise<api.TraceResult> {
+    if (node === this.#parts.config.nodeName) return traceHere(this.#parts, query);
+    const silent = this.#unavailable.filter((host) => host.node === node);
+    if (silent.length > 0) throw cannotAsk(silent);
+    const answer = (await this.#parts.questions
+      .ask(node, TRACE_QUESTION, query, ANSWER_MS)
+      .catch((error: unknown) => {
+        throw cannotAsk([{ node, reason: describeError(error) }]);
+      })) as TraceAnswer;
+    if ('result' in answer) return answer.result;
+    const { code, message, hint } = answer.invalid;
+    throw new UserError(code, `${message}, says host ${node}`, hint === undefined ? {} : { hint });
+  }
+}
+
+/** Replaces the protocol ANY by one that both hosts allow, or else by TCP. Each host alone might choose another. */
+async function withProtocol(
+  dport: api.TracePort,
+  trace: (dports: api.TracePort[]) => Promise<api.TraceResult>,
+): Promise<api.TracePort> {
+  if (dport.protocol !== 'ANY') return dport;
+  for (const protocol of ['TCP', 'UDP', 'SCTP'] as const)
+    if (!isRefused(await trace([{ ...dport, protocol }]))) return { ...dport, protocol };
+  return { ...dport, protocol: 'TCP' };
+}

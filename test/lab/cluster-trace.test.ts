@@ -1,0 +1,109 @@
+/** Holds `weir policy trace` against real packets between two hosts, and tests the lists of a cluster. */
+import assert from 'node:assert/strict';
+import { after } from 'node:test';
+import type { api } from '../../base/index.ts';
+import { ClusterLab } from './cluster-lab.ts';
+import { reachable, reaches, start } from './containers.ts';
+import type { LabHost } from './host.ts';
+import { lab } from './lab-test.ts';
+import { createOnAll } from './network-tests.ts';
+import { until } from './run.ts';
+
+let cluster: ClusterLab;
+let other: LabHost;
+/** Address of the container `db` on the other host. */
+let db: string;
+
+const traces = lab(
+  async () => {
+    cluster = await ClusterLab.start('trace1', 'trace2');
+    return cluster.hosts[0]!;
+  },
+  async (host) => {
+    other = cluster.hosts[1]!;
+    await cluster.prepare();
+    await createOnAll(cluster.hosts, 'shop');
+    await start(host, 'tool', { network: 'shop', labels: ['role=tool'] });
+    await start(host, 'api', { network: 'shop', labels: ['role=api', 'weir.egress=role=db:80'] });
+    const rules = 'weir.ingress=role=api:80, role=api:81, role=tool:81 GET /index.html';
+    db = await start(other, 'db', { network: 'shop', labels: ['role=db', rules, 'weir.service=data:80'] });
+    await until('api reaches db', () => reaches(host, 'api', db));
+  },
+);
+after(() => cluster[Symbol.asyncDispose]());
+
+function trace(host: LabHost, source: string, destination: string, ...flags: string[]) {
+  return host.weirJson<api.TraceResult>('policy', 'trace', '-s', source, '-d', destination, ...flags);
+}
+
+traces.test('both hosts give the verdict that packets get, and name the host that denies', async (host) => {
+  for (const [client, port, reason] of [
+    ['tool', 80, /^on host node2, ingress 80\/TCP: no rule allows it .*weir\.ingress/],
+    ['api', 81, /^on host node1, egress 81\/TCP: no rule allows it .*weir\.egress/],
+    ['api', 80, /^on host node1, egress 80\/TCP: rule \d+ allows.*; on host node2, ingress 80\/TCP: rule/],
+  ] as const) {
+    const verdict = (await reaches(host, client, db, port)) ? 'allowed' : 'denied';
+    for (const asked of cluster.hosts) {
+      const result = await trace(asked, `role=${client}`, 'role=db', '--dport', `${port}/tcp`);
+      assert.equal(result.verdict, verdict, `${client} to port ${port}`);
+      assert.match(result.reason, reason);
+    }
+  }
+});
+
+traces.test('names, addresses and services of another host are found', async (host) => {
+  for (const destination of ['container-name:db', db, 'service:data']) {
+    const result = await trace(host, 'container-name:tool', destination, '--dport', '80');
+    assert.deepEqual(
+      [result.verdict, result.destination],
+      ['denied', { containerName: 'db', node: 'node2' }],
+    );
+  }
+  const fromHost = await trace(host, 'reserved:host', 'role=db', '--dport', '80/tcp');
+  assert.match(fromHost.lines?.[1] ?? '', /From: \[reserved:remote-node/);
+});
+
+traces.test('rules on requests and the audit mode of the other host count', async (host) => {
+  const urls = ['/index.html', '/?other'].map((path) => `http://${db}:81${path}`);
+  await until('the proxy runs', async () => (await reachable(host, 'tool', urls)).has(urls[0]!));
+  assert.deepEqual([...(await reachable(host, 'tool', urls))], [urls[0]]);
+  const verdictOn = async (path: string): Promise<string> =>
+    (await trace(host, 'role=tool', 'role=db', '--dport', '81/tcp', '--path', path)).verdict;
+  assert.deepEqual([await verdictOn('/index.html'), await verdictOn('/?other')], ['allowed', 'denied']);
+  await other.weir('endpoint', 'config', 'db', 'PolicyAuditMode=enable');
+  assert.equal(await reaches(host, 'tool', db), true);
+  assert.equal((await trace(host, 'role=tool', 'role=db', '--dport', '80/tcp')).verdict, 'audited');
+});
+
+traces.test('lists name the host of each container', async (host) => {
+  const placesOf = async (...flags: string[]): Promise<string[]> =>
+    (await host.weirJson<api.Endpoint[]>('endpoint', 'list', ...flags))
+      .map(({ containerName, node }) => `${containerName} ${node}`)
+      .toSorted();
+  assert.deepEqual(await placesOf(), ['api undefined', 'tool undefined']);
+  assert.deepEqual(await placesOf('--all-hosts'), ['api node1', 'db node2', 'tool node1']);
+  for (const list of ['ip', 'identity', 'service'])
+    assert.match(await host.weir(list, 'list'), / HOST\n[^]* node2$/m, list);
+});
+
+traces.test('without the agent of the other host, there is no verdict on its containers', async (host) => {
+  await other.killAgent();
+  for (const destination of ['role=db', 'container-name:db', db, 'service:data']) {
+    const { code, stdout, stderr } = await host.attemptWeir(
+      'policy',
+      'trace',
+      '-s',
+      'role=api',
+      '-d',
+      destination,
+    );
+    assert.deepEqual([code, stdout], [1, ''], destination);
+    assert.match(stderr, /no verdict, cannot ask host node2: /);
+  }
+  assert.equal((await trace(host, 'role=tool', 'role=api', '--dport', '80/tcp')).verdict, 'allowed');
+  const list = await host.attemptWeir('endpoint', 'list', '--all-hosts');
+  assert.equal(list.code, 1);
+  assert.match(list.stdout, /tool +node1/);
+  assert.match(list.stderr, /incomplete: cannot ask host node2/);
+  await cluster.startAgent(1);
+});
