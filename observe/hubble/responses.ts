@@ -74,6 +74,10 @@ export async function namespaceList(source: FlowSource, signal: AbortSignal): Pr
     for (const record of records)
       if ('source' in record) names.add(namespaceOf(record.source)).add(namespaceOf(record.destination));
   }
-  names.delete(undefined);
-  return { namespaces: [...names].toSorted().map((namespace) => ({ namespace })) };
+  return {
+    namespaces: [...names]
+      .filter((name) => name !== undefined)
+      .toSorted()
+      .map((namespace) => ({ namespace })),
+  };
 }

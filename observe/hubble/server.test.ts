@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { status } from '@grpc/grpc-js';
 import type { api } from '../../base/index.ts';
-import { fixedSource, serve, temporaryFolder } from './client.test-support.ts';
+import { fixedSource, serve, temporaryFolder } from '../hubble.test-support.ts';
 import { toHubbleFlow } from './flow.ts';
 import { sampleFlow } from './sample.test-support.ts';
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
 import { status } from '@grpc/grpc-js';
-import { connect } from '../../observe/hubble/client.test-support.ts';
+import { connect } from '../../observe/hubble.test-support.ts';
 import { importLabImage, start } from './containers.ts';
 import { LabHost } from './host.ts';
 import { create } from './network-tests.ts';

@@ -1,15 +1,15 @@
-/** A real server in a temporary folder, and gRPC clients for it. */
+/** A real server of Hubble's API in a temporary folder, and gRPC clients for it. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import type { TestContext } from 'node:test';
 import { Client, type ClientReadableStream, credentials } from '@grpc/grpc-js';
-import { type api, silentLog } from '../../base/index.ts';
-import type { FlowSource } from '../query/source.ts';
-import type { Message } from './flow.ts';
-import { loadServices } from './protocol.ts';
-import { HubbleServer } from './server.ts';
+import { type api, silentLog } from '../base/index.ts';
+import type { FlowSource } from './query/source.ts';
+import type { Message } from './hubble/flow.ts';
+import { loadServices } from './hubble/protocol.ts';
+import { HubbleServer } from './hubble/server.ts';
 
 const { observer, health } = loadServices();
 const METHODS = { ...observer, ...health };
