@@ -98,6 +98,7 @@ static __always_inline int host_frame(struct __sk_buff *skb, struct context *con
 	multihome_track(context);
 	fragment_store(packet, &packet->destination, packet->tuple.destination_port);
 	trace_forward(context, TRACE_TO_ENDPOINT);
+	answer_observe(skb, context);
 	if (context->translated && context->reply)
 		return frontend_rewrite_source(skb, context);
 	return is_loopback ? loopback_masquerade(skb) : 0;

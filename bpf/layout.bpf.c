@@ -45,6 +45,7 @@ EXPORT(struct, proxy);
 EXPORT(struct, client_port);
 EXPORT(struct, socket_probe);
 EXPORT(struct, event);
+EXPORT(struct, answer);
 EXPORT(struct, metric);
 EXPORT(enum, drop_reason);
 EXPORT(enum, config_flag);

@@ -937,6 +937,34 @@ export function encodeEvent(value: Event, bytes: Buffer = Buffer.alloc(120), at 
   return bytes;
 }
 
+/** struct answer */
+export interface Answer {
+  time: bigint;
+  client: string;
+  server: string;
+  clientPort: number;
+  serverPort: number;
+}
+export const answerSize = 48;
+export const answerOffset = { time: 0, client: 8, server: 24, clientPort: 40, serverPort: 42 } as const;
+export function decodeAnswer(bytes: Buffer, at = 0): Answer {
+  return {
+    time: bytes.readBigUInt64LE(at),
+    client: addressFromBytes(bytes, at + 8),
+    server: addressFromBytes(bytes, at + 24),
+    clientPort: bytes.readUInt16BE(at + 40),
+    serverPort: bytes.readUInt16BE(at + 42),
+  };
+}
+export function encodeAnswer(value: Answer, bytes: Buffer = Buffer.alloc(48), at = 0): Buffer {
+  bytes.writeBigUInt64LE(value.time, at);
+  addressBytes(value.client).copy(bytes, at + 8);
+  addressBytes(value.server).copy(bytes, at + 24);
+  bytes.writeUInt16BE(value.clientPort, at + 40);
+  bytes.writeUInt16BE(value.serverPort, at + 42);
+  return bytes;
+}
+
 /** struct metric */
 export interface Metric {
   packets: bigint;

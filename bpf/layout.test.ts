@@ -80,6 +80,7 @@ const CODECS: Record<string, Codec> = {
     unused: 0,
   },
   event: { size: l.eventSize, decode: l.decodeEvent, encode: l.encodeEvent, unused: 2 },
+  answer: { size: l.answerSize, decode: l.decodeAnswer, encode: l.encodeAnswer, unused: 4 },
   metric: { size: l.metricSize, decode: l.decodeMetric, encode: l.encodeMetric, unused: 0 },
 };
 

@@ -11,24 +11,28 @@ SEC("cgroup/connect4")
 int connect4(struct bpf_sock_addr *ctx)
 {
 	socket_report_netns(ctx);
+	socket_note_process(ctx);
 	return socket_translate4(ctx);
 }
 
 SEC("cgroup/connect6")
 int connect6(struct bpf_sock_addr *ctx)
 {
+	socket_note_process(ctx);
 	return socket_translate6(ctx);
 }
 
 SEC("cgroup/sendmsg4")
 int sendmsg4(struct bpf_sock_addr *ctx)
 {
+	socket_note_process(ctx);
 	return socket_translate4(ctx);
 }
 
 SEC("cgroup/sendmsg6")
 int sendmsg6(struct bpf_sock_addr *ctx)
 {
+	socket_note_process(ctx);
 	return socket_translate6(ctx);
 }
 

@@ -12,6 +12,7 @@ import type { NameRules } from './proxy/name-rules.ts';
 import { DnsProxy } from './proxy/proxy.ts';
 import { deniedQueryEvent, refusedAnswerEvent } from './rules/denied-query.ts';
 import { DnsRules, type DnsRulesOptions } from './rules/dns-rules.ts';
+import type { SeenQueries } from './seen/seen-queries.ts';
 
 const DNS_PORT = 53;
 const [TCP, UDP] = [6, 17];
@@ -21,13 +22,14 @@ const UNRESTRICTED: NameRules = { isAllowed: () => true, onAnswer: () => {} };
 interface Options extends NamesOptions, Pick<DnsRulesOptions, 'learnedNames' | 'onUsed' | 'policyLabels'> {
   /** Shows a denial in the monitor. */
   publish: (event: Omit<FlowEvent, 'revision'>) => void;
+  seen: SeenQueries;
 }
 
 /**
  * While it is not running, queries go directly to the DNS server, and those of containers with DNS rules are dropped.
  */
 export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules } {
-  const { datapath, endpoints, publish, runtime, supervisor } = options;
+  const { datapath, endpoints, publish, runtime, seen, supervisor } = options;
   const { names, object } = datapath;
   let redirect: DnsRedirect | undefined;
   const rules = new DnsRules({
@@ -43,6 +45,7 @@ export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules
     },
     serverOf: (client) => redirect?.serverOf(client),
     rulesOf: (client, server) => rules.of(client, server, UDP) ?? UNRESTRICTED,
+    onResponse: (response, ends) => seen.report(response, ends),
   });
   const proxy = new DnsProxy({
     rulesOf: (client, server) => rules.of(client, server, TCP),
@@ -56,6 +59,7 @@ export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules
       return path === undefined ? undefined : redirect?.connect(path, client, server);
     },
     redirect: (client, isOn) => redirect?.set(client, isOn),
+    onResponse: (response, ends) => seen.report(response, ends),
   });
   const stop = (): void => {
     redirect?.close();

@@ -1,6 +1,6 @@
 /**
  * DNS for containers: rules on names, the addresses that they allow, and the servers to which the datapath redirects
- * queries.
+ * queries. It also reports the queries of all containers.
  * Guarantees: an address is allowed before the container gets the answer. A query that no rule allows reaches no server.
  * What the proxy does not answer or deny reaches the server unchanged.
  */
@@ -10,3 +10,4 @@ export type { LearnedName } from './learned/learned-name.ts';
 export { type LearnedNames, openLearnedNames } from './learned/learned-names.ts';
 export { answerQuery } from './proxy/answer.ts';
 export { DnsProxy } from './proxy/proxy.ts';
+export { openSeenQueries } from './seen/reader.ts';

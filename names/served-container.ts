@@ -13,6 +13,7 @@ import type { Owner } from '../datapath/index.ts';
 import { ContainerDns } from './proxy/container.ts';
 import type { NamesOptions } from './options.ts';
 import type { DnsRules } from './rules/dns-rules.ts';
+import type { SeenQueries } from './seen/seen-queries.ts';
 
 const PORT = 53;
 /** Time for the answers to queries that have waited for the labels of their container. */
@@ -20,6 +21,7 @@ const HANDOVER_MS = 5000;
 
 export interface ServingParts extends Pick<NamesOptions, 'datapath' | 'files'> {
   dnsRules: DnsRules;
+  seen: SeenQueries;
 }
 
 export interface Client {
@@ -77,7 +79,7 @@ export class ServedContainer {
   }
 
   #serve(): ContainerDns {
-    const { datapath, dnsRules, files } = this.#parts;
+    const { datapath, dnsRules, files, seen } = this.#parts;
     const { agentSocket, endpoint } = datapath.object.maps;
     const [{ path }, { address }] = [this, this.#client];
     const groups = (): number[] => endpoint.get(address)?.groups ?? [];
@@ -90,6 +92,12 @@ export class ServedContainer {
         (this.#client.hasRules ? (this.servers ?? []) : []).flatMap((server) => {
           const rules = dnsRules.ofForwarded(address, server, protocol);
           return rules === undefined ? [] : { server, rules };
+        }),
+      onResponse: (response, { port, protocol }) =>
+        seen.reportOfDocker(response, {
+          client: { address, port },
+          server: { address: DOCKER_DNS, port: PORT },
+          protocol,
         }),
       ...{ docker: DOCKER_DNS, port: PORT },
       openDatagrams: () => openDockerDatagrams(path, agentSocket),

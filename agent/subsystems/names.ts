@@ -1,7 +1,7 @@
 /** Connects DNS for containers with the monitor and with suggestions for rules. */
 import { join } from 'node:path';
 import type { Subsystem } from '../../base/index.ts';
-import { openDnsProxy, openDockerDns, openLearnedNames } from '../../names/index.ts';
+import { openDnsProxy, openDockerDns, openLearnedNames, openSeenQueries } from '../../names/index.ts';
 import { NAMES_FILE } from '../config/config.ts';
 import type { Parts } from '../parts.ts';
 import type { Environment } from '../subsystem.ts';
@@ -19,8 +19,11 @@ export function openNames(
 export function openDns(parts: Parts): { proxy: Subsystem; dockerDns: Subsystem & { prepare: () => void } } {
   const { connections, datapath, monitor, revisions } = parts;
   const names = endNamesOf(parts);
+  const reader = openSeenQueries(parts, (query) => monitor.publishDns(query));
+  const { seen } = reader;
   const proxy = openDnsProxy({
     ...parts,
+    seen,
     publish: (event) => {
       if (monitor.subscribers === 0) return;
       const revision = revisions.revisionOf(datapath.object.maps.config.get(0)?.generation ?? 0);
@@ -32,5 +35,15 @@ export function openDns(parts: Parts): { proxy: Subsystem; dockerDns: Subsystem 
         connections.store(client.endpointId, { ...ends, protocol, port, lastSeen: Date.now() });
     },
   });
-  return { proxy, dockerDns: openDockerDns({ ...parts, dnsRules: proxy.dnsRules }) };
+  const both: Subsystem = {
+    serve: async () => {
+      await reader.serve?.();
+      await proxy.serve?.();
+    },
+    close: async () => {
+      await proxy.close?.();
+      await reader.close?.();
+    },
+  };
+  return { proxy: both, dockerDns: openDockerDns({ ...parts, seen, dnsRules: proxy.dnsRules }) };
 }

@@ -225,6 +225,7 @@ static __always_inline int container_frame(struct __sk_buff *skb, struct context
 	if (!device)
 		return DROP_NO_CONFIGURATION;
 	side_of_endpoint(&device->endpoint, &context->source);
+	context->socket = bpf_get_socket_cookie(skb);
 	if (skb->protocol == bpf_htons(ETH_P_ARP))
 		return arp_send(skb, context, device);
 	reason = parse(skb);

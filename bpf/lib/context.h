@@ -67,6 +67,7 @@ struct context {
 	struct addr frontend; /* with its port: the published address, if `translated` is set */
 	struct addr nat_address;
 	__u64 time;    /* from context_time(), 0 = not read yet */
+	__u64 socket;  /* cookie of the socket of a container that has sent the packet, 0 = none */
 	__u32 ifindex; /* of the packet */
 	__u32 length;
 	__u32 generation; /* read once, so that a packet never uses two policy revisions */

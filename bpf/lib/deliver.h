@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /* Delivery of admitted packets: to a container of this host, to the host's stack, or to the world. */
 #pragma once
+#include "dns/answers.h"
 #include "gateway/icmp-error.h"
 #include "connection/source.h"
 #include "overlay/tunnel.h"
@@ -23,6 +24,7 @@ static __always_inline int deliver_local(struct __sk_buff *skb, struct context *
 	mac_copy(eth->h_dest, end->mac);
 	mac_copy(eth->h_source, end->gateway_mac);
 	trace_forward(context, TRACE_TO_ENDPOINT);
+	answer_observe(skb, context);
 	context->action = bpf_redirect_peer(end->ifindex, 0);
 	return 0;
 }

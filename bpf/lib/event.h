@@ -3,6 +3,7 @@
 #pragma once
 #include <linux/pkt_cls.h>
 #include "context.h"
+#include "process.h"
 
 /* Message types and observation points of Cilium's monitor. */
 enum event_type { EVENT_DROP = 1, EVENT_TRACE = 4, EVENT_POLICY_VERDICT = 5 };
@@ -40,8 +41,8 @@ struct event {
 	__u8 icmp_code;
 	__u8 audit; /* verdict: denied in audit mode, the packet is forwarded */
 	__u8 unused[2];
-	__u32 pid; /* of the process that has opened the connection, as the host sees it; 0 = not known */
-	__u8 command[16];
+	__u32 pid; /* of the process of a container that has sent the packet; 0 = not known */
+	__u8 command[COMMAND_SIZE] __attribute__((aligned(8)));
 };
 
 struct {
@@ -83,6 +84,7 @@ __noinline int event_send(__u32 word)
 {
 	struct context *context = context_get();
 	const struct packet *packet;
+	const struct process *process;
 	struct event *event;
 
 	if (!context)
@@ -122,6 +124,11 @@ __noinline int event_send(__u32 word)
 	__builtin_memset(event->unused, 0, sizeof(event->unused));
 	event->pid = 0;
 	__builtin_memset(event->command, 0, sizeof(event->command));
+	process = process_find(context->socket);
+	if (process) {
+		event->pid = process->pid;
+		__builtin_memcpy(event->command, process->command, sizeof(event->command));
+	}
 	/* the reader polls; a wake-up for every event would cost the sender an interrupt */
 	bpf_ringbuf_submit(event, BPF_RB_NO_WAKEUP);
 	return 0;

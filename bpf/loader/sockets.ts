@@ -22,8 +22,15 @@ import { decodeSocketProbe, encodeSocketProbe } from '../layout.gen.ts';
 import { SOCKET_ELF } from '../object-files.ts';
 
 const HOOKS = Object.keys(CGROUP_HOOKS) as CgroupHook[];
-/** Maps of the datapath that these programs read. */
-const SHARED = ['weir_config', 'weir_ipcache', 'weir_service', 'weir_backend', 'weir_agent_socket'];
+/** Maps of the datapath that these programs use. */
+const SHARED = [
+  'weir_process',
+  'weir_config',
+  'weir_ipcache',
+  'weir_service',
+  'weir_backend',
+  'weir_agent_socket',
+];
 /** Published addresses that sockets use; pinned beside the links. */
 const PEER = 'weir_peer';
 const FIRST = Buffer.alloc(4);

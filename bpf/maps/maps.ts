@@ -30,7 +30,7 @@ export const MAPS = [
     'weir_query',
     'weir_agent_socket',
   ],
-  ...['weir_request', 'weir_released', 'weir_slot'],
+  ...['weir_request', 'weir_released', 'weir_slot', 'weir_process', 'weir_answers'],
 ] as const;
 
 /** Maps with a configurable size (`--bpf-map-size`), without the prefix "weir_". */
@@ -154,6 +154,7 @@ export function openMaps(object: Pick<BpfObject, 'map'>) {
     uplink: typed('weir_uplink', number32, codec(l.uplinkSize, l.encodeUplink, l.decodeUplink)),
     metrics: typed('weir_metrics', number32, codec<layout.Metric>(l.metricSize, encodeMetric, decodeMetric)),
     events: object.map('weir_events'),
+    answers: object.map('weir_answers'),
   };
 }
 

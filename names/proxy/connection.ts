@@ -26,6 +26,8 @@ export interface ConnectionOptions {
   rulesOf: () => NameRules | undefined;
   /** Opens the connection to the server for a container with or without DNS rules. May throw, or return undefined. */
   connect: (isRestricted: boolean) => Socket | undefined;
+  /** Called with each response, except refusals, before the container gets it. */
+  onResponse?: (response: Buffer) => void;
 }
 
 /** Writes to a socket. If its buffer is full, pauses `from`, which has caused the data, until the buffer is empty. */
@@ -130,7 +132,9 @@ class Connection {
     const rules = this.#rules;
     const port = { port: client.remotePort ?? 0, protocol: TCP };
     const refusal = (): Buffer | undefined => rules && refuse(query.subarray(PREFIX), rules, port);
-    const response = answerQuery(query, resolve) ?? withLength(refusal());
+    const answer = answerQuery(query, resolve);
+    if (answer !== undefined) this.#options.onResponse?.(answer.subarray(PREFIX));
+    const response = answer ?? withLength(refusal());
     if (response === undefined) this.#forward(query);
     else send(client, response, client);
   }
@@ -181,6 +185,8 @@ class Connection {
     if (this.#protocol === 'unknown') this.#setProtocol('other');
     const whole = this.#protocol === 'DNS' ? this.#responses.add(bytes) : [bytes];
     if (rules !== undefined) for (const response of whole) report(response.subarray(PREFIX), rules);
+    if (this.#protocol === 'DNS')
+      for (const response of whole) this.#options.onResponse?.(response.subarray(PREFIX));
     for (const piece of whole) send(client, piece, this.#server ?? client);
   }
 }

@@ -6,6 +6,7 @@ import { connect, createServer } from 'node:net';
 import type { AddressInfo, Server } from 'node:net';
 import { after, before, test } from 'node:test';
 import { ContainerDns } from './container.ts';
+import { questionOf } from './message.ts';
 import type { NameRules } from './name-rules.ts';
 
 const LOCAL = '127.0.0.1';
@@ -27,6 +28,7 @@ const rules: NameRules = {
   isAllowed: (name) => name === 'api.example' || name === 'nas',
   onAnswer: (name, addresses) => learned.push(`${name} ${addresses.join()}`),
 };
+const reported: string[] = [];
 let isRestricted = false;
 let servers = [HOST];
 let datagrams: Socket;
@@ -92,6 +94,7 @@ before(async () => {
     isOfDocker: (name) => name === 'db' || name === 'mock.example',
     resolve: (name) => (name === WEB ? [ADDRESSES['web']!] : undefined),
     isWaiting: () => isWaiting,
+    onResponse: (response, { protocol }) => reported.push(`${protocol} ${questionOf(response)?.name}`),
     ...{ docker: DOCKER, port },
     routesOf: () => {
       if (isBroken) throw new Error('an unexpected state');
@@ -144,6 +147,17 @@ test('with DNS rules, the host’s server gets allowed names, and Docker only th
   assert.ok(learned.includes('api.example 198.51.100.2'));
   assert.equal(await ask('web'), 'web');
   assert.equal(await ask('other.example'), 'denied');
+});
+
+test('reports each answered query once, and no refused one', async () => {
+  isRestricted = true;
+  reported.length = 0;
+  const answered = ['db', 'web', 'api.example'];
+  for (const name of [...answered, 'other.example']) await ask(name);
+  assert.deepEqual(
+    reported,
+    answered.flatMap((name) => [`17 ${name}`, `6 ${name}`]),
+  );
 });
 
 test('without labels, only queries that a rule allows are sent; the others wait for the labels', async () => {

@@ -48,6 +48,12 @@ export interface ContainerDnsOptions {
   /** Open a socket for queries to Docker's server, and a connection to either. They throw if the container has ended. */
   openDatagrams: () => Datagrams;
   connect: (server: string) => Socket;
+  /** Called once for each answered query that is not refused, before the container gets the response. */
+  onResponse?: (response: Buffer, client: Client) => void;
+}
+
+interface Client extends ClientPort {
+  protocol: 6 | 17;
 }
 
 /** Makes a connection to a server fail, so that the next one is asked. */
@@ -102,10 +108,18 @@ export class ContainerDns {
 
   #handleDatagram(query: Buffer, port: number, reply: (response: Buffer) => void): void {
     if (query.length < HEADER) return;
-    const result = this.#route(query, { port, protocol: PROTOCOL.UDP });
+    const client = { port, protocol: PROTOCOL.UDP };
+    const result = this.#route(query, client);
+    let isAnswered = false;
+    // a slow server may answer after the next one
+    const pass = (response: Buffer): void => {
+      if (!isAnswered) this.#options.onResponse?.(response, client);
+      isAnswered = true;
+      reply(response);
+    };
     if (result === undefined) this.#hold(() => this.#handleDatagram(query, port, reply));
     else if (Buffer.isBuffer(result)) reply(result);
-    else this.#ask(query, result, reply);
+    else this.#ask(query, result, pass);
   }
 
   /** Sends a query to the first server, and to the next one if that does not answer or cannot, as Docker does. */
@@ -131,14 +145,14 @@ export class ContainerDns {
   }
 
   /** Returns the response to a query, or the servers that can answer it, in this order; undefined if it has to wait. */
-  #route(query: Buffer, client: ClientPort): Buffer | readonly Route[] | undefined {
-    const { docker, isOfDocker, resolve, routesOf } = this.#options;
+  #route(query: Buffer, client: Client): Buffer | readonly Route[] | undefined {
+    const { docker, isOfDocker, routesOf } = this.#options;
     const toDocker = [{ server: docker, rules: UNRESTRICTED }];
     const name = questionOf(query)?.name ?? '';
     if (this.#mustWait(name, client)) return undefined;
     if (isOfDocker(name)) return toDocker;
-    const response = answerQuery(withLength(query), resolve);
-    if (response !== undefined) return response.subarray(PREFIX);
+    const response = this.#answer(query, client);
+    if (response !== undefined) return response;
     const routes = routesOf(client.protocol);
     const allowed = routes.filter(({ rules }) => rules.isAllowed(name));
     const candidates = allowed.length > 0 ? allowed : routes;
@@ -147,6 +161,12 @@ export class ContainerDns {
     // Docker may know them: links, swarm services. Otherwise, only the host's server and the root servers see them
     if (/^[^.]+$/.test(name) && allowed.length === 0) return toDocker;
     return refuse(query, route.rules, client) ?? candidates;
+  }
+
+  #answer(query: Buffer, client: Client): Buffer | undefined {
+    const response = answerQuery(withLength(query), this.#options.resolve)?.subarray(PREFIX);
+    if (response !== undefined) this.#options.onResponse?.(response, client);
+    return response;
   }
 
   /** Not even Docker gets a query without labels and without a rule, because it forwards what it does not know. */
@@ -176,8 +196,7 @@ export class ContainerDns {
 
   #handleMessage(message: Buffer, client: Socket): void {
     const query = message.subarray(PREFIX);
-    const port = { port: client.remotePort ?? 0, protocol: PROTOCOL.TCP };
-    const result = query.length < HEADER ? query : this.#route(query, port);
+    const result = query.length < HEADER ? query : this.#route(query, clientOf(client));
     if (result === undefined) {
       this.#await(client, 1);
       this.#hold(() => {
@@ -228,6 +247,7 @@ export class ContainerDns {
         upstream.destroy(isUsable ? undefined : NO_ANSWER);
         if (!isUsable) return;
         reportAndDeliver(response.subarray(PREFIX), route.rules, () => {
+          this.#options.onResponse?.(response.subarray(PREFIX), clientOf(client));
           send(client, response, client);
           this.#await(client, -1);
         });
@@ -242,6 +262,10 @@ export class ContainerDns {
       return undefined; // the container has ended
     }
   }
+}
+
+function clientOf(socket: Socket): Client {
+  return { port: socket.remotePort ?? 0, protocol: PROTOCOL.TCP };
 }
 
 function withLength(message: Buffer): Buffer {

@@ -2,7 +2,7 @@
 import type { Socket } from 'node:dgram';
 import { monotonicClock } from '../../base/index.ts';
 import { HEADER } from './message.ts';
-import { type NameRules, orIgnore, refuse } from './name-rules.ts';
+import { type NameRules, orIgnore, type QueryEnds, refuse } from './name-rules.ts';
 import { Upstreams } from './upstreams.ts';
 
 const UDP = 17;
@@ -28,6 +28,8 @@ export interface DatagramOptions {
   /** Returns the server of a query that was received by a socket for all servers. */
   serverOf: (client: Client) => string | undefined;
   rulesOf: (client: string, server: string) => NameRules;
+  /** Called with each response of a server before the container gets it. */
+  onResponse?: (response: Buffer, ends: QueryEnds) => void;
 }
 
 export class DatagramProxy {
@@ -80,7 +82,15 @@ export class DatagramProxy {
     }
     this.#listener(server);
     this.#unused.delete(server);
-    this.#upstreams.send(query, { client: client.address, server, rules, reply });
+    const pass = (response: Buffer): void => {
+      this.#options.onResponse?.(response, {
+        client: { address: client.address, port: client.port },
+        server: { address: server, port: this.#options.port },
+        protocol: UDP,
+      });
+      reply(response);
+    };
+    this.#upstreams.send(query, { client: client.address, server, rules, reply: pass });
   }
 
   #mayRefuse(client: string): boolean {

@@ -60,9 +60,18 @@ export function questionKey(message: Buffer): string | undefined {
   return question && `${question.name} ${message.readUInt32BE(question.end - QUESTION_END)}`;
 }
 
+export function isResponse(message: Buffer): boolean {
+  return (message.readUInt16BE(2) & FLAG.response) !== 0;
+}
+
+/** Returns the response code. */
+export function codeOf(response: Buffer): number {
+  return response.readUInt16BE(2) & 0xf;
+}
+
 /** Whether a response says that the server cannot answer, so that another one may. */
 export function isFailure(response: Buffer): boolean {
-  const code = response.readUInt16BE(2) & 0xf;
+  const code = codeOf(response);
   return code === CODE.serverFailure || code === CODE.refused;
 }
 

@@ -30,6 +30,13 @@ export interface ClientPort {
   protocol: number;
 }
 
+/** Who has asked whom. */
+export interface QueryEnds {
+  client: { address: string; port: number };
+  server: { address: string; port: number };
+  protocol: 6 | 17;
+}
+
 /** Returns the response that refuses a query if it is invalid or its name is denied, else undefined. */
 export function refuse(query: Buffer, rules: NameRules, client: ClientPort): Buffer | undefined {
   if (query.length < HEADER) return Buffer.alloc(0);

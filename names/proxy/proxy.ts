@@ -3,7 +3,7 @@ import { connect as connectHere, createServer } from 'node:net';
 import type { AddressInfo, Server, Socket } from 'node:net';
 import type { Resolve } from './answer.ts';
 import { reset, serveConnection } from './connection.ts';
-import type { NameRules } from './name-rules.ts';
+import type { NameRules, QueryEnds } from './name-rules.ts';
 
 /** Limits for each container. Further connections are not redirected to the proxy. */
 const MAX_OPEN = 64;
@@ -12,6 +12,7 @@ const MAX_NEW = 200;
 const MAX_RESTRICTED = 512;
 /** Time for which new connections are counted. */
 const PERIOD_MS = 1_000;
+const TCP = 6;
 
 export interface Address {
   host: string;
@@ -27,6 +28,8 @@ export interface DnsProxyOptions {
   connect: (client: string, server: Address) => Socket | undefined;
   /** Stops or starts to redirect new connections of a container to this proxy. */
   redirect: (client: string, isOn: boolean) => void;
+  /** Called with each response, except refusals, before the container gets it. */
+  onResponse?: (response: Buffer, ends: QueryEnds) => void;
 }
 
 interface Client {
@@ -83,7 +86,9 @@ export class DnsProxy {
       client.open -= 1;
       this.#sockets.delete(socket);
     });
+    const ends = { client: { address, port: socket.remotePort ?? 0 }, server: { address: host, port } };
     serveConnection({
+      onResponse: (response) => this.#options.onResponse?.(response, { ...ends, protocol: TCP }),
       client: socket,
       resolve: this.#options.resolverOf(address),
       rulesOf: () => this.#options.rulesOf?.(address, host),

@@ -54,10 +54,11 @@ function emptyArray({ maxEntries, valueSize }: BpfMap): [Buffer, Buffer, number]
 /** A test rig. Use one per file, because it moves the process into a new network namespace. */
 export class Rig {
   readonly maps: Maps;
+  /** In the bpffs. */
+  readonly folder = `${BPFFS}/weir-test-${process.pid}`;
   readonly #object: DatapathObject;
   readonly #ring: RingBuffer;
   readonly #clients: BpfMap;
-  readonly #folder = `${BPFFS}/weir-test-${process.pid}`;
   readonly #netlink: Netlink;
   readonly #index = new Map<string, number>();
 
@@ -67,9 +68,9 @@ export class Rig {
     requireBpffs(BPFFS);
     this.#netlink = Netlink.open();
     this.#makeDevices();
-    this.#object = new DatapathObject({ bpffs: this.#folder, tcx: hasFeature('tcx'), maxEntries });
+    this.#object = new DatapathObject({ bpffs: this.folder, tcx: hasFeature('tcx'), maxEntries });
     this.maps = this.#object.maps;
-    this.#clients = BpfMap.openPinned(`${this.#folder}/weir/maps/weir_clients`)!;
+    this.#clients = BpfMap.openPinned(`${this.folder}/weir/maps/weir_clients`)!;
     this.#ring = new RingBuffer(this.maps.events);
     this.reset();
   }
@@ -79,7 +80,7 @@ export class Rig {
     this.#clients.close();
     this.#object.close();
     this.#netlink.close();
-    rmSync(this.#folder, { recursive: true });
+    rmSync(this.folder, { recursive: true });
   }
 
   get generation(): number {

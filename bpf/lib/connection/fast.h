@@ -33,7 +33,7 @@ static __always_inline bool is_plain(__u8 protocol, const struct tcphdr *tcp, __
 	if (tcp->dest == bpf_htons(DNS_PORT))
 		return false;
 	if (protocol != IPPROTO_TCP)
-		return protocol == IPPROTO_UDP;
+		return protocol == IPPROTO_UDP && tcp->source != bpf_htons(DNS_PORT);
 	return tcp->doff >= 5 && l4 + tcp->doff * 4 <= length && (tcp_flags_of(tcp) & TCP_FLAG_ACK_BIT) &&
 	       !(control & (control - 1));
 }

@@ -6,11 +6,11 @@
  * A response is at most 28 bytes longer than its query.
  */
 #pragma once
+#include "answers.h"
 #include "name.h"
 #include "../packet/rewrite.h"
 
 #define DNS_NOT_ANSWERED -1
-#define DNS_PORT 53
 /* Short, because a deleted service's address may belong to a container later. */
 #define DNS_TTL_SECONDS 5
 #define DNS_NAME_POINTER 0xc00c /* the name of the question, at offset 12 of the message */
@@ -349,9 +349,11 @@ static __always_inline int dns_respond(struct __sk_buff *skb, struct context *co
 		reason = dns_checksum_update(skb, l4, buffers, old, new);
 	if (!reason)
 		reason = dns_turn(skb, packet->is6);
-	if (!reason)
-		context->action = bpf_redirect_peer(skb->ifindex, 0);
-	return reason;
+	if (reason)
+		return reason;
+	answer_copy(skb, l4);
+	context->action = bpf_redirect_peer(skb->ifindex, 0);
+	return 0;
 }
 
 /*

@@ -10,6 +10,7 @@
 #include "../dns/docker-dns.h"
 #include "../policy/ipcache.h"
 #include "../packet/packet.h"
+#include "../process.h"
 #include "service.h"
 #include "../connection/tick.h"
 
@@ -76,6 +77,13 @@ static __always_inline bool socket_is_host(struct bpf_sock_addr *ctx)
 	const struct config *config = config_get();
 
 	return config && config->netns && config->netns == bpf_get_netns_cookie(ctx);
+}
+
+/* Stores the process of a socket that may belong to a container. */
+static __always_inline void socket_note_process(struct bpf_sock_addr *ctx)
+{
+	if (!socket_is_host(ctx))
+		process_store(bpf_get_socket_cookie(ctx));
 }
 
 static __always_inline struct addr socket_address6(const struct bpf_sock_addr *ctx)

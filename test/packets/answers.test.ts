@@ -1,0 +1,92 @@
+/** The copies of DNS answers, as the agent reads them. */
+import assert from 'node:assert/strict';
+import { after, beforeEach, test } from 'node:test';
+import { answerSize, decodeAnswer } from '../../bpf/index.ts';
+import { RingBuffer } from '../../kernel/index.ts';
+import { CASTS } from '../support/cast.ts';
+import { Packet } from '../support/packet.ts';
+import { arriving, entering, leaving, packetFrom, packetTo, pass } from './case.ts';
+import { query, response } from './dns-message.ts';
+import { Rig } from './rig.ts';
+import { onePort, OUTSIDE_PORT } from './translation.ts';
+
+const ASKING = { sourcePort: 40000, destinationPort: 53 };
+const ANSWERING = { sourcePort: 53, destinationPort: 40000 };
+const ASKED = query('api.test');
+const ANSWER = response(ASKED, '203.0.113.10');
+
+const rig = new Rig();
+const ring = new RingBuffer(rig.maps.answers);
+after(() => {
+  ring.close();
+  rig.close();
+});
+beforeEach(() => {
+  rig.reset();
+  copies();
+});
+
+function copies(): [string, Buffer][] {
+  const found: [string, Buffer][] = [];
+  ring.consume((record) => {
+    const { client, clientPort, server, serverPort } = decodeAnswer(record);
+    found.push([`${client} ${clientPort} ${server} ${serverPort}`, Buffer.from(record.subarray(answerSize))]);
+  });
+  return found;
+}
+
+for (const { family, web, db, world, host, uplink } of CASTS) {
+  const ends = (server: string): string => `${web.ip} 40000 ${server} 53`;
+  const ask = (server: string): void =>
+    pass(rig, leaving(web), packetFrom(web, server).udp(ASKING).payload(ASKED));
+  const fromDb = (message: Buffer): Packet => packetFrom(db, web.ip).udp(ANSWERING).payload(message);
+
+  test(`${family}: copies the answer of a server outside, with the container's own address and port`, () => {
+    onePort(rig);
+    ask(world.ip);
+    const reply = new Packet()
+      .ethernet({ source: '02:88:00:00:00:02', destination: uplink.mac })
+      .ip({ source: world.ip, destination: uplink.ip })
+      .udp({ sourcePort: 53, destinationPort: OUTSIDE_PORT });
+    pass(rig, arriving, reply.payload(ANSWER));
+    assert.deepEqual(copies(), [[ends(world.ip), ANSWER]]);
+  });
+
+  test(`${family}: copies the answer of a server on the host`, () => {
+    ask(host.ip);
+    pass(rig, entering(web), packetTo(web, host.ip).udp(ANSWERING).payload(ANSWER));
+    assert.deepEqual(copies(), [[ends(host.ip), ANSWER]]);
+  });
+
+  test(`${family}: copies every answer of a container to one socket`, () => {
+    for (let i = 0; i < 3; i++) {
+      ask(db.ip);
+      pass(rig, leaving(db), fromDb(ANSWER));
+      assert.deepEqual(copies(), [[ends(db.ip), ANSWER]]);
+    }
+  });
+
+  test(`${family}: copies an answer of the datapath`, () => {
+    const asked = query('none.weir');
+    const { bytes } = rig.send(
+      'from_container',
+      web.name,
+      packetFrom(web, world.ip).udp(ASKING).payload(asked).bytes(),
+    );
+    assert.deepEqual(copies(), [[ends(world.ip), bytes.subarray(-asked.length)]]);
+  });
+
+  test(`${family}: cuts a long answer, and skips one without a complete header`, () => {
+    const long = Buffer.concat([ANSWER, Buffer.alloc(1300, 7)]);
+    ask(db.ip);
+    for (const message of [long, ANSWER.subarray(0, 11)]) pass(rig, leaving(db), fromDb(message));
+    assert.deepEqual(copies(), [[ends(db.ip), long.subarray(0, 1232)]]);
+  });
+
+  test(`${family}: does not copy a datagram from port 53 that is no reply, or a reply from another port`, () => {
+    pass(rig, leaving(web), packetFrom(web, db.ip).udp(ANSWERING).payload(ANSWER));
+    pass(rig, leaving(web), packetFrom(web, db.ip).udp({ sourcePort: 40001, destinationPort: 54 }));
+    pass(rig, leaving(db), fromDb(ANSWER).udp({ sourcePort: 54, destinationPort: 40001 }).payload(ANSWER));
+    assert.deepEqual(copies(), []);
+  });
+}

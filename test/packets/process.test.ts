@@ -1,0 +1,62 @@
+/** The process in events. This process takes the place of a container: it has the other end of the veth pair. */
+import assert from 'node:assert/strict';
+import { createSocket } from 'node:dgram';
+import { readFileSync } from 'node:fs';
+import { connect } from 'node:net';
+import { after, before, test } from 'node:test';
+import { setTimeout } from 'node:timers/promises';
+import { attachSockets, EventType } from '../../bpf/index.ts';
+import type { Event } from '../../bpf/index.ts';
+import { Netlink } from '../../kernel/index.ts';
+import { CASTS } from '../support/cast.ts';
+import { packetFrom } from './case.ts';
+import { Rig } from './rig.ts';
+
+const rig = new Rig();
+const command = readFileSync('/proc/self/comm', 'latin1').trimEnd();
+
+before(async () => {
+  attachSockets(rig.folder, () => {});
+  await rig.attach('from_container', CASTS[0]!.web.name);
+});
+after(() => rig.close());
+
+/** Waits for an event of a packet to a port. */
+async function eventOf(type: number, port: number): Promise<Event> {
+  for (;;) {
+    const event = rig.events().find((item) => item.type === type && item.destinationPort === port);
+    if (event !== undefined) return event;
+    await setTimeout(5);
+  }
+}
+
+for (const { family, web, db } of CASTS) {
+  const is6 = db.ip.includes(':');
+
+  test(`${family}: verdicts and drops name the process of the socket`, { timeout: 60_000 }, async () => {
+    rig.reset();
+    const netlink = Netlink.open();
+    const ifindex = rig.ifindex(`${web.name}-c`);
+    netlink.addAddress(ifindex, `${web.ip}/${is6 ? 64 : 24}`);
+    netlink.addNeighbour({ ifindex, address: db.ip, mac: web.gatewayMac });
+    netlink.close();
+
+    const stream = connect(7001, db.ip).on('error', () => {});
+    const verdict = await eventOf(EventType.EVENT_POLICY_VERDICT, 7001);
+    stream.destroy();
+    assert.deepEqual([verdict.pid, verdict.command], [process.pid, command]);
+
+    rig.policy([]);
+    const datagrams = createSocket(is6 ? 'udp6' : 'udp4');
+    datagrams.send('x', 7002, db.ip);
+    const drop = await eventOf(EventType.EVENT_DROP, 7002);
+    datagrams.close();
+    assert.deepEqual([drop.pid, drop.command], [process.pid, command]);
+  });
+
+  test(`${family}: a packet of an unknown socket has no process`, () => {
+    rig.reset();
+    const [event] = rig.send('from_container', web.name, packetFrom(web, db.ip).tcp().bytes()).events;
+    assert.deepEqual([event?.pid, event?.command], [0, '']);
+  });
+}
