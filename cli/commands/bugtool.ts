@@ -1,4 +1,41 @@
+/** weir bugtool: one archive with what a maintainer needs. */
 import type { Command } from 'commander';
+import { DEFAULT_HOST, socketOf } from '../client.ts';
+import { usage } from '../command-error.ts';
 import type { Context } from '../context.ts';
 
-export function addBugtool(_program: Command, _context: Context): void {}
+interface Options {
+  timeout: string;
+  stateDir?: string;
+  host?: string;
+}
+
+function secondsOf(text: string): number {
+  const seconds = Number(/^(\d{1,3}(?:\.\d+)?)s?$/.exec(text)?.[1]);
+  if (seconds > 0) return seconds;
+  throw usage(`--timeout: "${text}" is not a time`, 'write seconds from 1 to 999, as in --timeout 30');
+}
+
+export function addBugtool(program: Command, { io }: Context): void {
+  program
+    .command('bugtool')
+    .description('write an archive for a bug report, without secrets; works without the agent too')
+    .argument('[file]', 'the new .tar.gz file (default: weir-bugtool-TIME.tar.gz in this folder)')
+    .option('--timeout <seconds>', 'how long to wait for the agent and for each program', '20')
+    .option('--state-dir <path>', "folder with the audit log (default: the agent's, else /var/lib/weir)")
+    .action(async (file: string | undefined, _: unknown, command: Command) => {
+      const { timeout, stateDir, host = io.env['WEIR_SOCK'] } = command.optsWithGlobals<Options>();
+      const options = {
+        socket: socketOf(host || DEFAULT_HOST),
+        file,
+        stateDir,
+        timeoutSeconds: secondsOf(timeout),
+      };
+      const { writeReport } = await import('../bugtool/report.ts');
+      const { path, contents } = await writeReport(options, io);
+      io.out(`Wrote ${path}\n${contents}`);
+      io.out(
+        'Secrets are hidden. Names, labels and addresses are not: look at the files before you share them.\n',
+      );
+    });
+}

@@ -1,0 +1,101 @@
+/** Hides secrets in what `weir bugtool` has collected. In doubt, it hides too much. */
+
+const HIDDEN = '[hidden]';
+const WORDS =
+  'passw|passphrase|pass\\b|pwd|secret|token|credential|auth|key|cookie|session|private|salt|dsn|signature|webhook';
+const SECRET_NAME = new RegExp(`${WORDS}|(?:\\b|_)(?:pass|pw)(?:\\b|_)`, 'i');
+/** Fields of the API whose names only look like those of secrets. */
+const PLAIN_FIELDS = new Set(['key', 'apiKey']);
+/** Fields with labels, as a list of "KEY=VALUE" or as an object. */
+const LABEL_FIELDS = /labels$|^selector$/i;
+const QUERY = /(\/[^\s?"]{0,2000}\?)[^\s"]+/g;
+
+const PATTERNS: [RegExp, string][] = [
+  [/-----BEGIN [A-Z ]*PRIVATE KEY-----[^]*?(?:-----END [A-Z ]*-----|$)/g, HIDDEN],
+  // tokens of weir, Swarm and well-known services, JSON web tokens, and hashes of passwords
+  [/\b(?:weir1-|SWMTKN-|gh[pousr]_|github_pat_|glpat-|xox[a-z]-|sk[-_]|AKIA|eyJ)[\w.-]{12,}/g, HIDDEN],
+  [/\$(?:apr1|2[aby]|[156y]|argon2\w*)\$[^\s"]+/g, HIDDEN],
+  // credentials in URLs, and in addresses of proxies without a scheme
+  [/(:\/\/)[^\s"]{1,500}@/g, `$1${HIDDEN}@`],
+  [/(^|[\s"=,])[\w.%-]{1,100}:(?!\/\/)[^\s"=]{1,200}@(?!sha256:)/g, `$1${HIDDEN}@`],
+  [QUERY, `$1${HIDDEN}`],
+  [/\b(Bearer|Basic) [\w.~+/=-]{8,}/g, `$1 ${HIDDEN}`],
+  [new RegExp(`((?:${WORDS})[\\w.-]{0,100}": ?")(?:[^"\\\\]|\\\\.)+`, 'gi'), `$1${HIDDEN}`],
+  [new RegExp(`((?:${WORDS})[\\w.-]{0,100}(?:=|: ))(?:"[^"\\n]*"|'[^'\\n]*'|[^\\s"]+)`, 'gi'), `$1${HIDDEN}`],
+];
+
+/** Whether a value has a long run of letters and digits, as generated secrets do. */
+function looksRandom(value: string): boolean {
+  const runs = value.match(/[A-Za-z0-9+]{16,}|[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}/g) ?? [];
+  return runs.some((run) => /\d/.test(run) || /[a-z][A-Z].*[a-z][A-Z].*[a-z][A-Z]/.test(run));
+}
+
+/** Pass all data to `data` first: `text` also hides the secrets of labels and rules wherever else they appear. */
+export class Redactor {
+  readonly #found = new Set<string>();
+  #pattern: RegExp | undefined;
+
+  /** Returns a copy of JSON data without the values that are secret because of their place. */
+  data(value: unknown, field = ''): unknown {
+    if (Array.isArray(value)) return value.map((item) => this.data(item, field));
+    if (typeof value === 'string') return this.#string(value, field);
+    if (typeof value !== 'object' || value === null) return value;
+    return Object.fromEntries(
+      Object.entries(value).map(([name, item]) => [name, this.#member(value, field, name, item)]),
+    );
+  }
+
+  text(text: string): string {
+    this.#pattern ??= anyOf(this.#found);
+    return PATTERNS.reduce(
+      (rest, [pattern, replacement]) => rest.replace(pattern, replacement),
+      text.replace(this.#pattern, HIDDEN),
+    );
+  }
+
+  /** Formats the result of `data`, and applies `text` to its strings. */
+  json(value: unknown, indent?: number): string {
+    const known = new Map<string, string>(); // flows repeat their labels
+    const replace = (_: string, item: unknown): unknown => {
+      if (typeof item !== 'string') return item;
+      if (!known.has(item)) known.set(item, this.text(item));
+      return known.get(item);
+    };
+    return JSON.stringify(value, replace, indent);
+  }
+
+  #member(parent: object, field: string, name: string, item: unknown): unknown {
+    if (name === 'values' && Array.isArray(item) && 'key' in parent)
+      return item.map((value) => this.#labelValue(String(parent.key), String(value)));
+    if (typeof item !== 'string') return this.data(item, name);
+    if (field === 'headerMatches') return name === 'name' ? item : this.#hide(item);
+    if (LABEL_FIELDS.test(field)) return this.#labelValue(name, item);
+    return SECRET_NAME.test(name) && !PLAIN_FIELDS.has(name) ? this.#hide(item) : this.#string(item, name);
+  }
+
+  #string(text: string, field: string): string {
+    if (field === 'headers')
+      return text.replace(/^(:?[^:\s]*)[:\s]+(.+)$/s, (_, name, value) => `${name}: ${this.#hide(value)}`);
+    if (field === 'path') return text.replace(/\?.+/s, `?${HIDDEN}`);
+    if (!LABEL_FIELDS.test(field)) return text;
+    return text.replace(/^([^=]*)=(.+)$/s, (_, key, value) => `${key}=${this.#labelValue(key, value)}`);
+  }
+
+  #labelValue(key: string, value: string): string {
+    return SECRET_NAME.test(key) || looksRandom(value) ? this.#hide(value) : value;
+  }
+
+  #hide(value: string): string {
+    // a plain word, such as "frontend", is hidden only in its place
+    if (value.length >= 6 && !/^[a-z]{1,11}$/.test(value)) this.#found.add(value);
+    this.#pattern = undefined;
+    return value === '' ? '' : HIDDEN;
+  }
+}
+
+function anyOf(texts: ReadonlySet<string>): RegExp {
+  const escaped = [...texts]
+    .toSorted((a, b) => b.length - a.length)
+    .map((text) => text.slice(0, 2000).replace(/[\\^$.*+?()[\]{}|]/g, '\\$&'));
+  return new RegExp(escaped.join('|') || '(?!)', 'g');
+}

@@ -1,0 +1,126 @@
+/** Collects all sources, hides their secrets, and writes the archive. */
+import { type FileHandle, open, rm } from 'node:fs/promises';
+import { resolve } from 'node:path';
+import type { api } from '../../base/index.ts';
+import { clientCommit, clientVersion } from '../client-version.ts';
+import { CommandError } from '../command-error.ts';
+import { type Io, printable } from '../io.ts';
+import { agentSources } from './agent-sources.ts';
+import { archiveOf } from './archive.ts';
+import { auditSource, hostSources } from './host-sources.ts';
+import { Redactor } from './redactor.ts';
+import type { Content, Source } from './source.ts';
+
+const STATE_DIR = '/var/lib/weir';
+
+export interface ReportOptions {
+  socket: string;
+  file?: string | undefined;
+  stateDir?: string | undefined;
+  /** For each source. */
+  timeoutSeconds: number;
+}
+
+type Collected = { file: string } & (Content | { missing: string });
+
+/** Returns the path of the archive, and a text that lists what it has and lacks. */
+export async function writeReport(
+  options: ReportOptions,
+  io: Io,
+): Promise<{ path: string; contents: string }> {
+  const time = new Date();
+  const name = `weir-bugtool-${time.toISOString().replace(/[-:]|\.\d+/g, '')}`;
+  const path = resolve(options.file ?? `${name}.tar.gz`);
+  const archive = await create(path);
+  try {
+    const collected = await collect(options, io);
+    if (io.interrupted.aborted) throw new CommandError('interrupted: no archive is written');
+    const { files, contents } = redacted(collected);
+    const all = [{ name: 'contents.txt', text: contents }, ...files];
+    const inFolder = all.map((file) => ({ ...file, name: `${name}/${file.name}` }));
+    await archive.writeFile(archiveOf(inFolder, time));
+    return { path, contents };
+  } catch (error) {
+    await rm(path, { force: true });
+    throw error;
+  } finally {
+    await archive.close();
+  }
+}
+
+async function create(path: string): Promise<FileHandle> {
+  try {
+    return await open(path, 'wx', 0o600);
+  } catch (error) {
+    const { code = 'error' } = error as NodeJS.ErrnoException;
+    const reasons: Record<string, string> = {
+      EEXIST: 'it exists already',
+      ENOENT: 'its folder does not exist',
+      EACCES: 'no permission',
+    };
+    throw new CommandError(`cannot create ${path}: ${reasons[code] ?? code}`, {
+      hint: 'name another file, as in weir bugtool /tmp/report.tar.gz',
+    });
+  }
+}
+
+async function collect(options: ReportOptions, io: Io): Promise<Collected[]> {
+  const { socket, stateDir, timeoutSeconds } = options;
+  const read = (source: Source): Promise<Collected> => readInTime(source, timeoutSeconds, io.interrupted);
+  const sources = [...agentSources(socket), ...hostSources(io.env)];
+  const collected = await Promise.all(sources.map(read));
+  const config = collected.find(({ file }) => file === 'agent/config.json');
+  const settings = config !== undefined && 'data' in config ? (config.data as api.Setting[]) : [];
+  const configured = settings.find(({ name }) => name === 'state-dir')?.value ?? io.env['WEIR_STATE_DIR'];
+  // the folder of the managed plugin has another path on the host
+  const folders = stateDir === undefined ? [configured || STATE_DIR, STATE_DIR] : [stateDir];
+  const client = { version: clientVersion(), commit: clientCommit(), node: process.versions.node };
+  return [{ file: 'host/weir-version.json', data: client }, ...collected, await read(auditSource(folders))];
+}
+
+async function readInTime(source: Source, seconds: number, interrupted: AbortSignal): Promise<Collected> {
+  const { file } = source;
+  const limit = new AbortController();
+  const abort = (): void => limit.abort();
+  const timer = setTimeout(abort, seconds * 1000);
+  const late = new Promise<{ missing: string }>((done) =>
+    limit.signal.addEventListener('abort', () => done({ missing: `no answer within ${seconds} s` })),
+  );
+  try {
+    return {
+      file,
+      ...(await Promise.race([late, source.read(AbortSignal.any([limit.signal, interrupted]))])),
+    };
+  } catch (error) {
+    return { file, missing: error instanceof Error ? error.message : String(error) };
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+function redacted(collected: Collected[]): { files: { name: string; text: string }[]; contents: string } {
+  const redactor = new Redactor();
+  const cleaned = collected.map((item): Collected => {
+    if ('data' in item) return { ...item, data: redactor.data(item.data) };
+    return 'lines' in item ? { ...item, lines: item.lines.map((line) => redactor.data(line)) } : item;
+  });
+  const textOf = (content: Content): string => {
+    if ('text' in content) return redactor.text(content.text);
+    if ('data' in content) return `${redactor.json(content.data, 1)}\n`;
+    return content.lines.map((line) => `${redactor.json(line)}\n`).join('');
+  };
+  const files = cleaned.flatMap((item) => ('missing' in item ? [] : { name: item.file, text: textOf(item) }));
+  const missing = cleaned.flatMap((item): [string, string][] =>
+    'missing' in item ? [[printable(redactor.text(item.missing)), item.file]] : [],
+  );
+  const present = files.map(({ name }) => name.split('/') as [string, string]);
+  return { files, contents: listOf('Contents', present) + listOf('Missing', missing) };
+}
+
+/** Returns one line for each group. */
+function listOf(title: string, items: [group: string, item: string][]): string {
+  const groups = new Map<string, string[]>();
+  for (const [group, item] of items) groups.set(group, [...(groups.get(group) ?? []), item]);
+  const lines = [...groups].map(([group, members]) => `  ${group}: ${members.join(', ')}\n`);
+  return lines.length === 0 ? '' : `${title}:\n${lines.join('')}`;
+}

@@ -1,0 +1,25 @@
+/** Something that `weir bugtool` collects as one file. */
+
+/** Text, one JSON value, or JSON lines. */
+export type Content = { text: string } | { data: unknown } | { lines: unknown[] };
+
+export interface Source {
+  file: string;
+  /** Rejects with the reason why the file is missing. Ends its work when `signal` aborts. */
+  read(signal: AbortSignal): Promise<Content>;
+}
+
+/** Size limit of one source. */
+export const MAX_BYTES = 64 << 20;
+
+/** A line that is not JSON, as after a crash, is left out: its secrets could not be found. */
+export function parseLines(text: string): Content {
+  const parse = (line: string): unknown => {
+    try {
+      return JSON.parse(line);
+    } catch {
+      return { damagedLine: true };
+    }
+  };
+  return { lines: text.split('\n').filter(Boolean).map(parse) };
+}
