@@ -12,3 +12,8 @@
 
 # Log level (debug, info, warn or error):
 # log-level: info
+
+# Flows as JSON lines, the size of all their files in MB, and filters of `weir observe` (default: no file):
+# flow-file: /var/log/weir/flows.jsonl
+# flow-file-size: 100
+# flow-file-filter: "--verdict DROPPED"

@@ -1,0 +1,86 @@
+import assert from 'node:assert/strict';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { type api, silentLog } from '../../base/index.ts';
+import { FlowFile } from './flow-file.ts';
+
+function setUp(t: TestContext, limitBytes = 100e6, lostBefore = () => 0) {
+  const folder = mkdtempSync(join(tmpdir(), 'weir-flows-'));
+  const path = join(folder, 'flows.jsonl');
+  const file = new FlowFile({ path, limitBytes, lostBefore, log: silentLog });
+  t.after(async () => {
+    await file.close();
+    rmSync(folder, { recursive: true });
+  });
+  let next = 0;
+  const add = (count: number): void => {
+    for (let left = count; left > 0; left--) file.add({ length: next++ } as api.Flow);
+  };
+  const lines = (name = 'flows.jsonl'): string[] =>
+    readFileSync(join(folder, name), 'utf8').trimEnd().split('\n');
+  return { folder, path, file, add, lines };
+}
+
+test('rotated files are private, stay below the limit together, and have the newest flows in order', async (t) => {
+  const { folder, path, file, add, lines } = setUp(t, 10_000);
+  writeFileSync(`${path}.1`, 'x'.repeat(50_000));
+  for (const count of [1, 2_999]) {
+    add(count);
+    await file.flush();
+    assert.ok(
+      readdirSync(folder).reduce((sum, name) => sum + statSync(join(folder, name)).size, 0) <= 10_000,
+    );
+  }
+  const names = readdirSync(folder).toSorted().toReversed();
+  assert.deepEqual(
+    names.map((name) => statSync(join(folder, name)).mode & 0o777),
+    Array(5).fill(0o600),
+  );
+  const numbers = names.flatMap((name) => lines(name)).map((line) => JSON.parse(line).length);
+  assert.deepEqual(
+    numbers,
+    numbers.map((_, index) => 3_000 - numbers.length + index),
+  );
+});
+
+test('a torn last line does not spoil the next one', async (t) => {
+  const { path, file, add, lines } = setUp(t);
+  writeFileSync(path, '{"len', { mode: 0o644 });
+  add(1);
+  await file.close();
+  assert.deepEqual(lines(), ['{"len', '{"length":0}']);
+  assert.equal(statSync(path).mode & 0o777, 0o600);
+});
+
+test('flows that cannot be written are counted, and noted when the file works again', async (t) => {
+  const { path, file, add, lines } = setUp(t);
+  mkdirSync(path);
+  add(3);
+  await file.flush();
+  assert.equal(file.status().state, 'warning');
+  assert.match(file.status().message, /^cannot write flows to .*, 3 skipped: EISDIR/);
+  rmSync(path, { recursive: true });
+  add(1);
+  await file.flush();
+  assert.deepEqual(lines(), ['{"type":"lost","count":3}', '{"length":3}']);
+});
+
+test('flows that arrive faster than they are written are noted with the lost events', async (t) => {
+  const { file, add, lines } = setUp(t, 100e6, () => 5);
+  add(16_384 + 10);
+  await file.flush();
+  assert.equal(lines()[0], '{"type":"lost","count":15}');
+  assert.deepEqual(file.status().details, { flowsWritten: 16_384, flowsSkipped: 10 });
+});
+
+test('a link in place of the file is not followed', async (t) => {
+  const { folder, path, file, add, lines } = setUp(t);
+  writeFileSync(join(folder, 'other'), 'mine');
+  symlinkSync('other', path);
+  add(1);
+  await file.flush();
+  assert.deepEqual([lines('other'), file.status().state], [['mine'], 'warning']);
+});

@@ -1,0 +1,97 @@
+/** A file of lines with rotation: PATH is the newest, PATH.1 to PATH.4 are older. Only its owner can read it. */
+import { constants } from 'node:fs';
+import { type FileHandle, lstat, mkdir, open, rename, rm } from 'node:fs/promises';
+import { dirname } from 'node:path';
+
+const FILES = 5;
+const NEWLINE = 0x0a;
+/** A link is not followed, because others may be able to write to the folder. A pipe does not block. */
+export const APPEND =
+  constants.O_RDWR | constants.O_APPEND | constants.O_CREAT | constants.O_NOFOLLOW | constants.O_NONBLOCK;
+
+/** Returns the renames of a rotation, in order. */
+export function rotationOf(path: string): [from: string, to: string][] {
+  return Array.from({ length: FILES - 1 }, (_, index): [string, string] => [
+    index === 0 ? path : `${path}.${index}`,
+    `${path}.${index + 1}`,
+  ]).toReversed();
+}
+
+export class LineFile {
+  readonly path: string;
+  /** Size limit of one file. */
+  readonly fileBytes: number;
+  #isPrepared = false;
+
+  /** `limitBytes` is for all files together. */
+  constructor(path: string, limitBytes: number) {
+    this.path = path;
+    this.fileBytes = Math.floor(limitBytes / FILES);
+  }
+
+  /**
+   * Appends all lines, or none if it rejects. Call it once at a time. It opens the file each time, so users may move or
+   * delete it.
+   */
+  async append(lines: Buffer): Promise<void> {
+    if (!this.#isPrepared) {
+      await mkdir(dirname(this.path), { recursive: true, mode: 0o700 });
+      await this.#prune();
+    }
+    this.#isPrepared = false;
+    while (!(await this.#appendIfRoom(lines))) await this.#rotate();
+    this.#isPrepared = true;
+  }
+
+  async #appendIfRoom(lines: Buffer): Promise<boolean> {
+    const file = await open(this.path, APPEND, 0o600);
+    try {
+      const size = await makePrivate(file);
+      if (size > 0 && size + lines.length >= this.fileBytes) return false;
+      await appendWhole(file, size, lines);
+      return true;
+    } finally {
+      await file.close();
+    }
+  }
+
+  async #rotate(): Promise<void> {
+    for (const [from, to] of rotationOf(this.path)) await rename(from, to).catch(unlessMissing);
+    await this.#prune();
+  }
+
+  /** Deletes the oldest files if they are too large, as after the limit was lowered. */
+  async #prune(): Promise<void> {
+    let room = this.fileBytes * (FILES - 1);
+    for (const [, path] of rotationOf(this.path).toReversed()) {
+      room -= (await lstat(path).catch(unlessMissing))?.size ?? 0;
+      if (room < 0) await rm(path, { force: true });
+    }
+  }
+}
+
+/** Returns the size of the file. */
+async function makePrivate(file: FileHandle): Promise<number> {
+  const found = await file.stat();
+  if (!found.isFile()) throw new Error('it is not a regular file');
+  if (found.uid !== process.geteuid?.()) throw new Error('it belongs to another user');
+  if ((found.mode & 0o077) !== 0) await file.chmod(0o600);
+  return found.size;
+}
+
+async function appendWhole(file: FileHandle, size: number, lines: Buffer): Promise<void> {
+  const last = Buffer.of(NEWLINE);
+  if (size > 0) await file.read(last, 0, 1, size - 1);
+  try {
+    if (last[0] !== NEWLINE) await file.write('\n'); // a crash has cut the last line
+    for (let done = 0; done < lines.length;) done += (await file.write(lines, done)).bytesWritten;
+  } catch (error) {
+    await file.truncate(size);
+    throw error;
+  }
+}
+
+function unlessMissing(error: NodeJS.ErrnoException): undefined {
+  if (error.code !== 'ENOENT') throw error;
+  return undefined;
+}

@@ -1,0 +1,40 @@
+/** What a change of the policy has added, replaced and removed. It has no content of rules, which may be secret. */
+import { isDeepStrictEqual } from 'node:util';
+import type { Rule } from '../../policy/index.ts';
+
+/** The rules that have the same labels. A rule without labels is described by its selector. */
+interface RuleGroup {
+  labels: string[];
+  rules: number;
+  endpointSelector?: Rule['endpointSelector'];
+}
+
+export function policyDifference(
+  before: readonly Rule[],
+  after: readonly Rule[],
+): Record<'added' | 'replaced' | 'removed', RuleGroup[]> {
+  const [old, current] = [byLabels(before), byLabels(after)];
+  return {
+    added: [...current].filter(([key]) => !old.has(key)).map(describe),
+    replaced: [...current]
+      .filter(([key, rules]) => old.has(key) && !isDeepStrictEqual(old.get(key), rules))
+      .map(describe),
+    removed: [...old].filter(([key]) => !current.has(key)).map(describe),
+  };
+}
+
+function byLabels(rules: readonly Rule[]): Map<string, Rule[]> {
+  const groups = new Map<string, Rule[]>();
+  for (const rule of rules) {
+    const key = JSON.stringify(rule.labels?.length ? rule.labels : rule);
+    const group = groups.get(key) ?? [];
+    group.push(rule);
+    groups.set(key, group);
+  }
+  return groups;
+}
+
+function describe([, rules]: [string, Rule[]]): RuleGroup {
+  const { labels = [], endpointSelector } = rules[0]!;
+  return { labels, rules: rules.length, ...(labels.length === 0 && { endpointSelector }) };
+}
