@@ -139,10 +139,11 @@ export function decisionOf(event: FlowEvent, names: FlowNames): api.FlowDecision
 
 /** Adds the fields that only some flows have. */
 function addDetails(flow: api.Flow, event: FlowEvent, names: FlowNames): void {
-  const { protocol, icmpType, rule } = event;
+  const { protocol, icmpType, rule, pid = 0, command = '' } = event;
   if (protocol === 6) flow.tcpFlags = tcpFlagNames(event.tcpFlags);
   if (isIcmp(protocol))
     flow.icmp = { type: icmpType, code: event.icmpCode, name: icmpName(protocol, icmpType) };
+  if (pid !== 0) flow.source.process = { pid, command };
   if (event.dnsName !== undefined) flow.dnsName = event.dnsName;
   const policyLog = rule === 0 ? undefined : names.ruleLog(rule, event.revision);
   if (policyLog !== undefined) flow.policyLog = policyLog;

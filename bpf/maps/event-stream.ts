@@ -5,8 +5,9 @@
 import type { Supervisor, Task } from '../../base/index.ts';
 import { RingBuffer } from '../../kernel/index.ts';
 import type { BpfMap } from '../../kernel/index.ts';
-import { decodeEvent, eventOffset } from '../layout.gen.ts';
+import { eventOffset } from '../layout.gen.ts';
 import type { Event } from '../layout.gen.ts';
+import { eventDecoder } from './event-decoder.ts';
 
 const BUSY_MS = 10;
 const IDLE_MS = 100;
@@ -27,9 +28,10 @@ export class EventStream {
 
   constructor(events: BpfMap, onEvent: (event: RawEvent) => void, supervisor: Supervisor) {
     this.#ring = new RingBuffer(events);
+    const decode = eventDecoder();
     const run = (): number => {
       const count = this.#ring.consume(
-        (record) => onEvent({ type: record[eventOffset.type]!, decode: () => decodeEvent(record) }),
+        (record) => onEvent({ type: record[eventOffset.type]!, decode: () => decode(record) }),
         LIMIT,
       );
       if (count === LIMIT) return 0;

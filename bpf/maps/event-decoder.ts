@@ -1,0 +1,69 @@
+/** Decodes events like `decodeEvent`, but converts a frequent address or command to text only once. */
+import { addressFromBytes } from '../../base/index.ts';
+import { type Event, eventOffset as at } from '../layout.gen.ts';
+
+const SLOT_BITS = 12;
+const TEXT_SIZE = 16;
+
+type TextReader = (bytes: Buffer, offset: number) => string;
+
+/** Keeps the texts of fields of 16 bytes. A field replaces an earlier one with the same hash. */
+function cached(read: TextReader): TextReader {
+  const keys = new Int32Array(4 << SLOT_BITS);
+  const texts = Array.from<string | undefined>({ length: 1 << SLOT_BITS });
+  return (bytes, offset) => {
+    const a = bytes.readInt32LE(offset);
+    const b = bytes.readInt32LE(offset + 4);
+    const c = bytes.readInt32LE(offset + 8);
+    const d = bytes.readInt32BE(offset + 12); // addresses differ in their last byte
+    const slot = Math.imul(a ^ b ^ c ^ d, 0x9e37_79b1) >>> (32 - SLOT_BITS);
+    const key = slot * 4;
+    const known = texts[slot];
+    if (
+      known !== undefined &&
+      keys[key] === a &&
+      keys[key + 1] === b &&
+      keys[key + 2] === c &&
+      keys[key + 3] === d
+    )
+      return known;
+    keys.set([a, b, c, d], key);
+    return (texts[slot] = read(bytes, offset));
+  };
+}
+
+function readCommand(bytes: Buffer, offset: number): string {
+  return bytes.toString('utf8', offset, offset + TEXT_SIZE).split('\0')[0]!;
+}
+
+export function eventDecoder(): (bytes: Buffer) => Event {
+  const [address, command] = [cached(addressFromBytes), cached(readCommand)];
+  return (bytes) => ({
+    time: bytes.readBigUInt64LE(at.time),
+    type: bytes[at.type]!,
+    reason: bytes[at.reason]!,
+    direction: bytes[at.direction]!,
+    match: bytes[at.match]!,
+    ifindex: bytes.readUInt32LE(at.ifindex),
+    length: bytes.readUInt32LE(at.length),
+    sourceIdentity: bytes.readUInt32LE(at.sourceIdentity),
+    destinationIdentity: bytes.readUInt32LE(at.destinationIdentity),
+    sourceEndpoint: bytes.readUInt16LE(at.sourceEndpoint),
+    destinationEndpoint: bytes.readUInt16LE(at.destinationEndpoint),
+    generation: bytes.readUInt32LE(at.generation),
+    rule: bytes.readUInt32LE(at.rule),
+    source: address(bytes, at.source),
+    destination: address(bytes, at.destination),
+    service: address(bytes, at.service),
+    sourcePort: bytes.readUInt16BE(at.sourcePort),
+    destinationPort: bytes.readUInt16BE(at.destinationPort),
+    protocol: bytes[at.protocol]!,
+    tcpFlags: bytes[at.tcpFlags]!,
+    ctState: bytes[at.ctState]!,
+    icmpType: bytes[at.icmpType]!,
+    icmpCode: bytes[at.icmpCode]!,
+    audit: bytes[at.audit]!,
+    pid: bytes.readUInt32LE(at.pid),
+    command: command(bytes, at.command),
+  });
+}

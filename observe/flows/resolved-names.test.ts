@@ -1,0 +1,24 @@
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import { ResolvedNames } from './resolved-names.ts';
+
+test('each container has its own names for an address, the newest ten first', () => {
+  const names = new ResolvedNames();
+  for (const name of ['a.test', 'b.test', 'a.test']) names.add('one', name, ['192.0.2.1']);
+  for (let at = 0; at < 12; at++) names.add('two', `n${at}.test`, ['192.0.2.1']);
+  assert.deepEqual(names.namesOf('one', '192.0.2.1'), ['a.test', 'b.test']);
+  assert.deepEqual(names.namesOf('three', '192.0.2.1'), []);
+  assert.equal(names.all().length, 12);
+});
+
+test('a container with many names loses its own, and the total is limited', () => {
+  const names = new ResolvedNames();
+  const fill = (container: string, count: number): void => {
+    for (let at = 0; at < count; at++) names.add(container, 'a.test', [`10.0.${at >> 8}.${at & 0xff}`]);
+  };
+  fill('quiet', 1);
+  fill('busy', 30_000);
+  assert.deepEqual([names.all().length, names.namesOf('quiet', '10.0.0.0')], [2_001, ['a.test']]);
+  for (let at = 0; at < 10; at++) fill(`other${at}`, 2_000);
+  assert.deepEqual([names.all().length, names.namesOf('quiet', '10.0.0.0')], [20_000, []]);
+});
