@@ -59,19 +59,29 @@ export class Client {
 
   /** Yields the records of a stream until `signal` is aborted. Throws CommandError if the agent ends the stream. */
   async *lines<T>(path: string, query: Query, signal: AbortSignal): AsyncGenerator<T> {
-    const response = await this.#open(path, { query, timeoutMs: 0 }, signal);
+    for await (const records of this.batches<T>(path, { query }, signal)) yield* records;
+    if (!signal.aborted) throw this.#stopped();
+  }
+
+  /** Yields the records of a stream as they arrive, until its end or `signal`. Throws CommandError if it breaks off. */
+  async *batches<T>(path: string, call: Call, signal: AbortSignal): AsyncGenerator<T[]> {
+    const response = await this.#open(path, { ...call, timeoutMs: 0 }, signal);
     if (response.statusCode !== 200) throw this.#errorOf(response, await textOf(response));
     let rest = '';
     try {
       for await (const chunk of response.setEncoding('utf8')) {
         const lines = (rest + String(chunk)).split('\n');
         rest = lines.pop() ?? '';
-        for (const line of lines) yield this.#parse(line) as T;
+        yield lines.map((line) => this.#parse(line) as T);
       }
     } catch (error) {
-      if (!signal.aborted && (error as NodeJS.ErrnoException).code !== 'ECONNRESET') throw error;
+      if (signal.aborted) return;
+      throw (error as NodeJS.ErrnoException).code === 'ECONNRESET' ? this.#stopped() : error;
     }
-    if (!signal.aborted) throw new CommandError(`weir agent at ${this.#socketPath} has stopped`);
+  }
+
+  #stopped(): CommandError {
+    return new CommandError(`weir agent at ${this.#socketPath} has stopped`);
   }
 
   async #open(path: string, call: Call, signal?: AbortSignal): Promise<IncomingMessage> {

@@ -249,6 +249,13 @@ const CASES: { method: Method; path: string; url?: string; body?: object; status
     { method: 'get', path: '/v1/bpf/endpoint' },
     { method: 'get', path: '/v1/bpf/lb' },
     { method: 'get', path: '/v1/bpf/metrics' },
+    { method: 'get', path: '/v1/metrics' },
+    { method: 'get', path: '/v1/flows/hosts', want: { length: 1 } },
+    ...[{ last: -1 }, { colour: 'red' }, { allow: [{ verdict: ['maybe'] }] }, { deny: {} }, []].map(
+      (body) => {
+        return { method: 'post' as const, path: '/v1/flows', body, status: 400 };
+      },
+    ),
     { method: 'get', path: '/v1/monitor', url: '/v1/monitor?type=dorp', status: 400 },
     { method: 'get', path: '/v1/monitor', url: '/v1/monitor?from=0', status: 400 },
     { method: 'get', path: '/v1/monitor', url: '/v1/monitor?relatedTo=1&relatedTo=x', status: 400 },

@@ -1,5 +1,7 @@
 /** An agent with constant data for tests of the API: three endpoints, two identities, one rule. */
 import { UserError, type api } from '../../base/index.ts';
+import { ClusterFlows, FlowLog } from '../../observe/index.ts';
+import { Questions } from '../../span/index.ts';
 import type { Entry, Store } from '../../kvstore/index.ts';
 import type { FlowSink } from '../../observe/index.ts';
 import type { AgentState } from './state.ts';
@@ -321,7 +323,10 @@ export function sampleState(
       record('wait', revision, timeoutMs);
       return { revision: 1, reached: revision <= 1, missing: revision <= 1 ? [] : ['node1'] };
     },
-    flowSource: { observe: async function* () {}, hosts: async () => [] },
+    flowSource: new ClusterFlows({
+      ...{ log: new FlowLog(), node: 'host1', version: '1.0.0', addressOf: () => undefined },
+      questions: new Questions(undefined),
+    }),
     metrics: () => [{ name: 'weir_endpoint', labels: {}, value: 2 }],
     flows: (_filter, sink) => {
       sinks.add(sink);

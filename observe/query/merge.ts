@@ -32,7 +32,7 @@ function sum(cursors: Cursor[], field: 'found' | 'missed'): number {
 /** Yields the recorded flows. Each host offers its own `last` ones, so the oldest of them are skipped. */
 async function* history(all: Cursor[], { last, follow }: api.FlowQuery, signal: AbortSignal): Batches {
   const answers = Promise.all(all.map((cursor) => cursor.advance()));
-  await (follow === true ? Promise.race([answers, sleep(FOLLOW_WAIT_MS, 0, { ref: false })]) : answers);
+  await (follow === true ? Promise.race([answers, sleep(FOLLOW_WAIT_MS)]) : answers);
   const cursors = all.filter((cursor) => cursor.reading === undefined);
   let skipped = 0;
   while (!signal.aborted) {

@@ -1,0 +1,50 @@
+/** weir observe with two hosts. */
+import assert from 'node:assert/strict';
+import { after } from 'node:test';
+import type { api } from '../../base/index.ts';
+import { ClusterLab } from './cluster-lab.ts';
+import { reaches, start } from './containers.ts';
+import { WEIR } from './host.ts';
+import { lab } from './lab-test.ts';
+import { create } from './network-tests.ts';
+import { until } from './run.ts';
+
+let cluster: ClusterLab;
+
+const flows = lab(
+  async () => {
+    cluster = await ClusterLab.start('watcher', 'watched');
+    return cluster.hosts[0]!;
+  },
+  () => cluster.prepare(),
+);
+after(() => cluster[Symbol.asyncDispose]());
+
+flows.test('a denial on another host is shown, and a host without agent is named', async (host) => {
+  const other = cluster.hosts[1]!;
+  await create(other, 'app');
+  const db = await start(other, 'db', { network: 'app', labels: ['weir.ingress=api:80'] });
+  await start(other, 'tool', { network: 'app', labels: ['role=tool'] });
+  const denials = ['observe', '--verdict', 'dropped', '--from-container', 'tool', '--to-port', '80'];
+  const following = host.run([
+    'sh',
+    '-c',
+    `timeout 30 "$@" --follow --since 1m | head -1`,
+    '-',
+    WEIR,
+    ...denials,
+  ]);
+  assert.equal(await reaches(other, 'tool', db), false);
+  await until('the denial is recorded', async () => (await host.weir(...denials)) !== '');
+  const { weir } = await host.weirJson<{ weir: api.Flow }>(...denials, '--last', '1');
+  assert.deepEqual([weir.node, weir.destination.containerName], ['node2', 'db']);
+  assert.equal(await host.weir(...denials, '--local'), '');
+  await reaches(other, 'tool', db); // the next line ends the command, whose reader has gone
+  assert.match(await following, /\[node2\]: tool:\d+ .* -> db:80 .*Policy denied.*weir\.ingress/);
+
+  await other.killAgent();
+  const { code, stderr } = await host.attemptWeir(...denials);
+  assert.equal(code, 0);
+  assert.match(stderr, /^weir: host node2 does not answer/);
+  await cluster.startAgent(1);
+});
