@@ -101,7 +101,7 @@ const parts: Parts = partsOf({
   },
   policy: { revision: 4, rules, select: () => rules },
   networks: { list: () => networks },
-  connections: { since: () => [] },
+  connections: { since: () => [], resolved: { all: () => [] } },
   endpoints: { list: () => [view] },
   services: { list: () => [service] },
   ipam: {
