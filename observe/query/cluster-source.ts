@@ -89,8 +89,8 @@ export class ClusterFlows implements FlowSource {
     const leftMs = Math.ceil(deadline - performance.now());
     if (leftMs <= 0) throw new Error('no answer');
     const answer = this.#options.questions.ask(node, question, body, leftMs);
-    const done: Promise<unknown> = answer.catch(() => {}).then(() => open.delete(done));
-    open.add(done);
+    const settled: Promise<unknown> = answer.catch(() => {}).then(() => open.delete(settled));
+    open.add(settled);
     return (await answer) as T;
   }
 }

@@ -78,9 +78,9 @@ export class Cursor {
     if (!this.#hasFailed)
       this.notices.push({ type: 'host', node: this.node, state: 'unavailable', reason: reasonOf(error) });
     this.#hasFailed = true;
-    // if the host answers later, all that it has recorded in the meantime is new
+    // if the host first answers later, all that it has recorded in the meantime is new
     const { last, ...query } = this.#query;
-    if (last === undefined) return;
+    if (last === undefined || this.#position !== undefined) return;
     const isLater = query.since !== undefined && flowTime(query.since) > this.#began;
     this.#query = isLater ? query : { ...query, since: this.#began };
   }

@@ -43,9 +43,8 @@ function filtersAt(end: End, { flag: { field }, values }: Condition): Filter[] {
 
 /** Returns the PROJECT/START that matches what both match, if there is one. */
 function commonPod(one: string, other: string): string[] {
-  const [[project = '', start = ''] = [], [otherProject = '', otherStart = ''] = []] = [one, other].map(
-    (pod) => pod.toLowerCase().split('/'),
-  );
+  const [project = '', start = ''] = one.toLowerCase().split('/');
+  const [otherProject = '', otherStart = ''] = other.toLowerCase().split('/');
   const [short, long] = start.length < otherStart.length ? [start, otherStart] : [otherStart, start];
   const differ = project !== '' && otherProject !== '' && project !== otherProject;
   return differ || !long.startsWith(short) ? [] : [`${project || otherProject}/${long}`];

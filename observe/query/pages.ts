@@ -85,7 +85,8 @@ export class FlowPages {
     if (position !== undefined)
       return { ...(position.run === this.#run ? position : { next: 0, lost: 0 }), found: 0 };
     if (query.last === 0) return { next: log.seen, lost: log.lost, found: 0 };
-    let { next, found } = await this.#findLast(query.last, matches, signal);
+    const { found, next: oldest } = await this.#findLast(query.last, matches, signal);
+    let next = oldest;
     const since = query.since === undefined ? '' : flowTime(query.since);
     while (next < log.seen && (log.at(next)?.time ?? since) < since) next++;
     return { next, lost: this.#lostBefore(next - 1), found };

@@ -26,21 +26,19 @@ flows.test('a denial on another host is shown, and a host without agent is named
   const db = await start(other, 'db', { network: 'app', labels: ['weir.ingress=api:80'] });
   await start(other, 'tool', { network: 'app', labels: ['role=tool'] });
   const denials = ['observe', '--verdict', 'dropped', '--from-container', 'tool', '--to-port', '80'];
-  const following = host.run([
-    'sh',
-    '-c',
-    `timeout 30 "$@" --follow --since 1m | head -1`,
-    '-',
-    WEIR,
-    ...denials,
-  ]);
-  assert.equal(await reaches(other, 'tool', db), false);
-  await until('the denial is recorded', async () => (await host.weir(...denials)) !== '');
+  const following = host.machine.background([WEIR, ...denials, '--follow', '--since', '1m']);
+  let printed = '';
+  following.stdout?.on('data', (chunk) => (printed += String(chunk)));
+  try {
+    assert.equal(await reaches(other, 'tool', db), false);
+    await until('the denial is printed', async () => printed.endsWith('\n'));
+  } finally {
+    following.kill();
+  }
+  assert.match(printed, /\[node2\]: tool:\d+ .* -> db:80 .*Policy denied.*weir\.ingress/);
   const { weir } = await host.weirJson<{ weir: api.Flow }>(...denials, '--last', '1');
   assert.deepEqual([weir.node, weir.destination.containerName], ['node2', 'db']);
   assert.equal(await host.weir(...denials, '--local'), '');
-  await reaches(other, 'tool', db); // the next line ends the command, whose reader has gone
-  assert.match(await following, /\[node2\]: tool:\d+ .* -> db:80 .*Policy denied.*weir\.ingress/);
 
   await other.killAgent();
   const { code, stderr } = await host.attemptWeir(...denials);
