@@ -34,3 +34,4 @@ export { SharedRecords } from './shared-records.ts';
 export { Slices } from './slots/slices.ts';
 export type { Access, Certificates, Cluster } from './cluster.ts';
 export { ClusterMembers } from './managed/members.ts';
+export { watchHosts } from './slots/watch-hosts.ts';

@@ -54,3 +54,4 @@ export type { NewRule, Rule } from './netlink/rule.ts';
 export { ensureSysctl, hasIpv6, listSysctls, readSysctl, writeSysctl } from './host/sysctl.ts';
 export * from './ebpf/test-run.ts';
 export { VerifierError } from './ebpf/verifier-error.ts';
+export { peerCredentials } from './host/peer-credentials.ts';

@@ -1,8 +1,7 @@
 /** Logs which hosts join and leave the cluster, and the commands for that. Tokens and backups are never logged. */
 import type { Request } from 'express';
 import type { api } from '../../base/index.ts';
-import { watchEviction } from '../../cluster/index.ts';
-import { watchHosts } from '../../cluster/slots/watch-hosts.ts';
+import { watchEviction, watchHosts } from '../../cluster/index.ts';
 import type { Watch } from '../../kvstore/index.ts';
 import type { AuditChange, AuditLog } from '../../observe/index.ts';
 import type { Parts } from '../parts.ts';
