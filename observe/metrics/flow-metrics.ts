@@ -11,7 +11,8 @@ const POLICY_DROPS = new Set<number>([
   DropReason.DROP_POLICY_DENY,
   DropReason.DROP_DNS_NAME,
 ]);
-const ACTIONS = { allowed: 'forwarded', audited: 'audit' };
+
+type Decision = Pick<api.Flow, 'verdict' | 'reason'>;
 
 function series(name: string, help: string, labels: string): Series {
   const type = name.endsWith('_total') ? 'counter' : 'histogram';
@@ -55,10 +56,10 @@ export class FlowMetrics {
 
   add(flow: api.Flow): void {
     const { type, request, dns } = flow;
-    if (type === 'policy-verdict' && flow.verdict === 'denied') return; // the packet also has a drop
     const [from, to] = [this.#peers.labelOf(flow.source), this.#peers.labelOf(flow.destination)];
     if (!isCountedElsewhere(flow)) this.#flow(flow, from, to);
-    if (type === 'policy-verdict') this.#verdict(flow, from, to);
+    if (type === 'policy-verdict') this.#verdict(flow, flow.direction, from, to);
+    if (flow.egress !== undefined) this.#verdict(flow.egress, 'egress', from, to);
     if (type === 'drop') this.#drop(flow, from, to);
     if (dns !== undefined) this.#dns(dns, from, to);
     if (request?.kind === 'http') this.#http(request, from, to, reporterOf(flow));
@@ -95,13 +96,9 @@ export class FlowMetrics {
       ports.count([from, to, protocol, String(destination.port)]);
   }
 
-  #verdict({ direction, verdict, reason, egress }: api.Flow, from: string, to: string): void {
-    const count = (side: string, outcome: keyof typeof ACTIONS, match: string): void => {
-      const matched = outcome === 'allowed' ? match.toLowerCase() : 'none';
-      this.#series.verdicts.count([from, to, side, matched, ACTIONS[outcome]]);
-    };
-    count(direction, verdict === 'audited' ? verdict : 'allowed', reason);
-    if (egress !== undefined) count('egress', egress.verdict, egress.reason);
+  #verdict({ verdict, reason }: Decision, side: string, from: string, to: string): void {
+    const [match, action] = verdict === 'audited' ? ['none', 'audit'] : [reason.toLowerCase(), 'forwarded'];
+    this.#series.verdicts.count([from, to, side, match, action]);
   }
 
   #drop(flow: api.Flow, from: string, to: string): void {

@@ -1,6 +1,6 @@
 /** Turns the fields of a flow into Hubble's label values. What a container has sent passes only if it is a known value. */
 import type { api } from '../../base/index.ts';
-import { DropReason } from '../../bpf/index.ts';
+import { DROP_CODES } from '../query/drop-names.ts';
 import { OTHER } from './series.ts';
 
 function oneOf(words: string): (value: string | undefined) => string {
@@ -49,13 +49,11 @@ export function rcodeOf(rcode: number): string {
   return RCODES[rcode] ?? OTHER;
 }
 
-const dropNames = new Map<number, string>([[DropReason.DROP_POLICY_DENY, 'POLICY_DENY']]);
+const DROP_NAMES = new Map(Object.entries(DROP_CODES).map(([name, code]) => [code, name]));
 
-/** Returns POLICY_DENIED for "Policy denied". */
-export function dropNameOf({ reason, reasonCode }: api.Flow): string {
-  const name = dropNames.get(reasonCode) ?? reason.toUpperCase().replace(/[^A-Z\d]+/g, '_');
-  dropNames.set(reasonCode, name);
-  return name;
+/** Returns the name that filters of flows use, such as POLICY_DENIED. */
+export function dropNameOf({ reasonCode }: api.Flow): string {
+  return DROP_NAMES.get(reasonCode) ?? String(reasonCode);
 }
 
 /** Returns the empty text if there was no answer. */

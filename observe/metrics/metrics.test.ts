@@ -58,16 +58,17 @@ test('a peer is its Compose service, its container, its DNS name or a reserved n
   ]);
 });
 
-test('each side has a verdict, and a denied packet is counted once', () => {
+test('each side has a verdict, also if the server denies', () => {
+  const egress: api.FlowDecision = { verdict: 'allowed', reason: 'all', rule: 0, ruleLabels: [] };
   const denial = { reason: 'Policy denied', reasonCode: 133 };
   const metrics = counted([
     flow({ egress: { verdict: 'audited', reason: 'Policy denied', rule: 0, ruleLabels: [] } }),
-    flow({ verdict: 'denied', ...denial }),
-    flow({ type: 'drop', verdict: 'dropped', ...denial }),
+    flow({ type: 'drop', verdict: 'dropped', ...denial, egress }),
   ]);
   assert.deepEqual(lines(metrics, 'policy_verdicts_total'), [
     'web db ingress l3-l4 forwarded 1',
     'web db egress none audit 1',
+    'web db egress all forwarded 1',
     'web db ingress none dropped 1',
   ]);
   assert.deepEqual(lines(metrics, 'drop_total'), ['web db POLICY_DENIED TCP 1']);

@@ -9,7 +9,7 @@ import { after } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import type { api } from '../../base/index.ts';
 import { callApi } from './api.ts';
-import { importLabImage, start } from './containers.ts';
+import { importLabImage, remove, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
 import { CHECKOUT, LabHost } from './host.ts';
 import { Lan } from './lan.ts';
@@ -184,4 +184,22 @@ metrics.test('every series that an alert rule selects has a metric with these la
       for (const label of labels) assert.ok(label in metric, `${name} has no label ${label}`);
     }
   }
+});
+
+metrics.test.long('the series of a removed container end, and the others stay', async (host) => {
+  await remove(host, 'sink');
+  const isGone = async (): Promise<boolean> => !(await fetchFrom(host, AGENT, '/metrics')).includes('"sink"');
+  assert.equal(await isGone(), false);
+  await until('the series have ended', isGone, 180_000);
+  assert.match(await fetchFrom(host, AGENT, '/metrics'), /source="shop\/client",destination="web"/);
+});
+
+metrics.test('with a port in use, the agent starts, warns, and still lists metrics', async (host) => {
+  await host.killAgent();
+  await host.agent(['--metrics-listen', `127.0.0.1:${PROMETHEUS}`]);
+  const { components } = await callApi<api.Status>(host, '/v1/status');
+  assert.equal(components['metrics']?.state, 'warning');
+  assert.match(components['metrics'].message, /127.0.0.1:9090.*the port is in use/);
+  const samples = await callApi<api.MetricSample[]>(host, '/v1/metrics');
+  assert.ok(samples.some(({ name, value }) => name === 'weir_endpoint' && value > 0));
 });
