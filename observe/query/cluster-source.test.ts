@@ -96,7 +96,7 @@ test('following continues when a host stops and starts again', async (t) => {
   assert.deepEqual(await next(2), ['b connected', 4]);
 });
 
-test('a host that hangs does not hold up the others', async (t) => {
+test('a host that hangs is named, and the others are still followed', async (t) => {
   const hosts = new Hosts('a', 'b');
   const a = hosts.start('a');
   hosts.handlers.set('b', new Map([['flows', () => new Promise(() => {})]]));
@@ -104,7 +104,7 @@ test('a host that hangs does not hold up the others', async (t) => {
   const next = follow(t, a.source, 5);
   assert.deepEqual(await next(1), [1]);
   a.add(2);
-  assert.deepEqual(await next(1), [2]);
+  assert.deepEqual(new Set(await next(2)), new Set([2, 'b unavailable']));
 });
 
 test('a slow reader learns how many flows it has missed', async (t) => {

@@ -1,4 +1,5 @@
 /** The flows of this host and, through questions to their agents, those of the others. */
+import { once } from 'node:events';
 import type { api } from '../../base/index.ts';
 import type { FlowLog } from '../flows/flow-log.ts';
 import { type HostReader, reasonOf } from './cursor.ts';
@@ -81,16 +82,24 @@ export class ClusterFlows implements FlowSource {
     return { node, local: true, state: 'connected', version, ...counts };
   }
 
-  async #ask<T>(node: string, question: string, body: unknown): Promise<T> {
-    const deadline = performance.now() + ANSWER_MS;
+  /** Has a timer of its own: that of the connection measures only silence, and not the wait for a turn. */
+  #ask<T>(node: string, question: string, body: unknown): Promise<T> {
+    const late = new AbortController();
+    const timer = setTimeout(() => late.abort(), ANSWER_MS);
+    const silence = once(late.signal, 'abort').then(() => Promise.reject(new Error('no answer')));
+    const ask = (): Promise<unknown> => this.#options.questions.ask(node, question, body, ANSWER_MS);
+    const answer = this.#inTurn(node, ask, late.signal) as Promise<T>;
+    return Promise.race([answer, silence]).finally(() => clearTimeout(timer));
+  }
+
+  async #inTurn(node: string, ask: () => Promise<unknown>, late: AbortSignal): Promise<unknown> {
     const open = this.#open.get(node) ?? new Set();
     this.#open.set(node, open);
-    while (open.size >= MAX_QUESTIONS) await Promise.race(open);
-    const leftMs = Math.ceil(deadline - performance.now());
-    if (leftMs <= 0) throw new Error('no answer');
-    const answer = this.#options.questions.ask(node, question, body, leftMs);
+    while (open.size >= MAX_QUESTIONS && !late.aborted) await Promise.race(open);
+    if (late.aborted) throw new Error('no answer');
+    const answer = ask();
     const settled: Promise<unknown> = answer.catch(() => {}).then(() => open.delete(settled));
     open.add(settled);
-    return (await answer) as T;
+    return answer;
   }
 }
