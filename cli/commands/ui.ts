@@ -1,4 +1,30 @@
-import type { Command } from 'commander';
+/** weir ui: serves the page with the live map until it is interrupted. */
+import { once } from 'node:events';
+import { InvalidArgumentError, type Command } from 'commander';
 import type { Context } from '../context.ts';
 
-export function addUi(_program: Command, _context: Context): void {}
+function portOf(text: string): number {
+  if (/^\d{1,5}$/.test(text) && Number(text) <= 65_535) return Number(text);
+  throw new InvalidArgumentError('Write a number from 1 to 65535.');
+}
+
+export function addUi(program: Command, context: Context): void {
+  program
+    .command('ui')
+    .description('serve a live map of connections and denials for the browser, until interrupted')
+    .option('--port <number>', 'port on 127.0.0.1 (default: a free one)', portOf)
+    .action(async (options: { port?: number }, command: Command) => {
+      const { io } = context;
+      const client = context.client(command);
+      await client.get('/v1/version');
+      const { servePage } = await import('../page-server.ts');
+      const { url, port, close } = await servePage(client, options.port ?? 0);
+      io.out(`${url}\n`);
+      io.err(
+        `Open this address in a browser. Whoever has it can see all flows. Ctrl-C ends it.\n` +
+          `From another machine, first run: ssh -L ${port}:127.0.0.1:${port} HOST\n`,
+      );
+      if (!io.interrupted.aborted) await once(io.interrupted, 'abort');
+      close();
+    });
+}

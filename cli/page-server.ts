@@ -1,0 +1,108 @@
+/**
+ * The server of `weir ui`: the files of the page and a fixed list of the agent's read-only calls, on loopback.
+ *
+ * Other users of the host and other sites in the browser can reach the port. So each path starts with a random token,
+ * and the Host header must name loopback. The token is no cookie, because browsers send those to every port.
+ */
+import { randomBytes, timingSafeEqual } from 'node:crypto';
+import { once } from 'node:events';
+import { readFile } from 'node:fs/promises';
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import type { api } from '../base/index.ts';
+import type { Client, Query } from './client.ts';
+import { CommandError } from './command-error.ts';
+
+/** scripts/runtime-files finds the files by these paths. */
+const FILES = new Map([
+  ['', { path: '../page/index.html', type: 'text/html' }],
+  ['app.js', { path: '../page/app.js', type: 'text/javascript' }],
+  ['style.css', { path: '../page/style.css', type: 'text/css' }],
+  ['licenses.txt', { path: '../page/licenses.txt', type: 'text/plain' }],
+]);
+
+/** The calls, each with the query that it gets. */
+const CALLS = new Map<string, (given: URLSearchParams) => Query>([
+  ['v1/endpoints', () => ({ scope: 'cluster' })],
+  ['v1/flows/hosts', () => ({})],
+  ['v1/nodes', () => ({})],
+  ['v1/policy', () => ({})],
+  ['v1/policy/suggestions', (given) => ({ seconds: given.get('seconds') ?? undefined })],
+  ['v1/services', () => ({})],
+  ['v1/status', () => ({})],
+]);
+const FLOWS: api.FlowQuery = { follow: true, last: 5000 };
+
+/** With any port, because a tunnel may have another one. */
+const LOOPBACK = /^(127\.0\.0\.1|localhost|\[::1\])(:\d+)?$/i;
+const HEADERS = {
+  'content-security-policy':
+    "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; " +
+    "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'",
+  'cross-origin-opener-policy': 'same-origin',
+  'cross-origin-resource-policy': 'same-origin',
+  'referrer-policy': 'no-referrer',
+  'x-content-type-options': 'nosniff',
+  'cache-control': 'no-store',
+};
+
+export interface PageServer {
+  url: string;
+  port: number;
+  close(): void;
+}
+
+function send(response: ServerResponse, status: number, body: string | Buffer, type = 'text/plain'): void {
+  response.writeHead(status, { ...HEADERS, 'content-type': `${type}; charset=utf-8` }).end(body);
+}
+
+/** Ends when the agent or the browser does. A slow browser slows the reading, so the agent counts what it loses. */
+async function streamFlows(client: Client, response: ServerResponse): Promise<void> {
+  const closed = new AbortController();
+  response.once('close', () => closed.abort());
+  await client.get('/v1/version'); // without an agent, the page gets the reason instead of an empty stream
+  response.writeHead(200, { ...HEADERS, 'content-type': 'application/x-ndjson', 'weir-time': Date.now() });
+  response.flushHeaders();
+  for await (const record of client.LINES)
+    if (!response.write(`${JSON.stringify(record)}\n`)) await once(response, 'drain', { signal: closed.signal });
+}
+
+async function serve(client: Client, path: string, query: string, response: ServerResponse): Promise<void> {
+  const [file, call] = [FILES.get(path), CALLS.get(path)];
+  if (path === 'v1/flows') return streamFlows(client, response);
+  if (file !== undefined) return send(response, 200, await readFile(new URL(file.path, import.meta.url)), file.type);
+  if (call === undefined) return send(response, 404, 'weir ui does not serve this path\n');
+  const answer = await client.get(`/${path}`, call(new URLSearchParams(query)));
+  send(response, 200, JSON.stringify(answer), 'application/json');
+}
+
+function isSame(given: string, token: string): boolean {
+  const [a, b] = [Buffer.from(given), Buffer.from(token)];
+  return a.length === b.length && timingSafeEqual(a, b);
+}
+
+function handle(client: Client, token: string, request: IncomingMessage, response: ServerResponse): void {
+  const [, given = '', path, query = ''] = /^\/([^/?]*)(?:\/([^?]*))?(?:\?(.*))?$/.exec(request.url ?? '') ?? [];
+  if (!LOOPBACK.test(request.headers.host ?? '') || !isSame(given, token))
+    return send(response, 403, 'Open the whole address that weir ui has printed; it is new at each start\n');
+  if (request.method !== 'GET') return send(response, 405, 'weir ui only reads\n');
+  if (path === undefined) return void response.writeHead(307, { ...HEADERS, location: `/${token}/` }).end();
+  serve(client, path, query, response).catch((error: Error) => {
+    if (response.headersSent) response.end();
+    else send(response, 502, `${error.message}\n`);
+  });
+}
+
+/** Port 0 is a free one. Throws CommandError if the port cannot be opened. */
+export async function servePage(client: Client, wanted: number): Promise<PageServer> {
+  const { createServer } = process.getBuiltinModule('node:http'); // see base/http.ts
+  const token = randomBytes(16).toString('hex');
+  const server = createServer((request, response) => handle(client, token, request, response));
+  await once(server.listen(wanted, '127.0.0.1'), 'listening').catch(({ code }: NodeJS.ErrnoException) => {
+    const why = code === 'EADDRINUSE' ? 'it is in use' : code;
+    throw new CommandError(`cannot listen on port ${wanted}: ${why}`, { hint: 'choose another one, or omit --port' });
+  });
+  const { port } = server.address() as AddressInfo;
+  const close = (): void => server.close().closeAllConnections();
+  return { url: `http://127.0.0.1:${port}/${token}/`, port, close };
+}

@@ -1,0 +1,31 @@
+/** The view, its filters and the selection are parameters of the address, so that a reload or a link shows the same. */
+import { useEffect, useState } from 'preact/hooks';
+
+export type Parameters = Readonly<Record<string, string | undefined>>;
+
+export interface Address {
+  values: Parameters;
+  /** Changes some parameters; an empty one is removed. */
+  set(changes: Parameters): void;
+}
+
+const read = (): Parameters => Object.fromEntries(new URLSearchParams(location.hash.slice(1)));
+
+export function linkTo(values: Parameters): string {
+  const entries = Object.entries(values).filter((entry): entry is [string, string] => Boolean(entry[1]));
+  return `#${new URLSearchParams(entries).toString()}`;
+}
+
+export function useAddress(): Address {
+  const [values, setValues] = useState(read);
+  useEffect(() => {
+    const update = (): void => setValues(read());
+    addEventListener('hashchange', update);
+    return () => removeEventListener('hashchange', update);
+  }, []);
+  const set = (changes: Parameters): void => {
+    history.replaceState(null, '', linkTo({ ...read(), ...changes }));
+    setValues(read());
+  };
+  return { values, set };
+}

@@ -1,0 +1,141 @@
+/** Keeps the page's copy of the agent's state current, and tells the page a few times a second that it has changed. */
+import type { api } from '../base/index.ts';
+import { Traffic } from './model/traffic.ts';
+
+const DRAW_MS = 200;
+const RATE_MS = 1000;
+const POLL_MS = 3000;
+const RETRY_MS = 1000;
+
+export interface Inventory {
+  endpoints: api.Endpoint[];
+  services: api.Service[];
+  rules: api.Rule[];
+  nodes: api.Node[];
+  hosts: api.FlowHost[];
+  status: api.Status;
+}
+
+const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
+export const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
+
+async function open(path: string): Promise<Response> {
+  const response = await fetch(path).catch(() => {
+    throw new Error('weir ui has ended. Start it again, and open the address that it prints');
+  });
+  if (!response.ok) throw new Error((await response.text()).trim());
+  return response;
+}
+
+export async function get<T>(path: string): Promise<T> {
+  return (await (await open(path)).json()) as T;
+}
+
+export class Live {
+  readonly traffic = new Traffic();
+  inventory: Inventory | undefined;
+  /** Why the inventory is not current. */
+  inventoryProblem: string | undefined;
+  connection: 'connecting' | 'live' | 'lost' = 'connecting';
+  /** Why the connection is lost. */
+  problem = '';
+  /** When the connection came back, until the user has read that. */
+  resumedAt: number | undefined;
+  /** Number of flows that did not reach the page. */
+  lost = 0;
+  /** Hosts that do not answer, with the reason. */
+  readonly silentHosts = new Map<string, string>();
+  onChange = (): void => {};
+
+  #timer: ReturnType<typeof setTimeout> | undefined;
+  /** The browser may be on another machine. */
+  #clockOffset = 0;
+  /** Time of the newest flow of each host. */
+  readonly #newest = new Map<string | undefined, string>();
+
+  /** The time of the host. */
+  get now(): number {
+    return Date.now() + this.#clockOffset;
+  }
+
+  start(): void {
+    void this.#follow();
+    void this.#poll();
+    setInterval(() => this.#changed(), RATE_MS);
+  }
+
+  #changed(): void {
+    this.#timer ??= setTimeout(() => {
+      this.#timer = undefined;
+      if (!document.hidden) this.onChange();
+    }, DRAW_MS);
+  }
+
+  async #poll(): Promise<void> {
+    for (;;) {
+      if (!document.hidden || this.inventory === undefined) await this.#readInventory();
+      await sleep(POLL_MS);
+    }
+  }
+
+  async #readInventory(): Promise<void> {
+    try {
+      const [endpoints, services, { rules }, nodes, hosts, status] = await Promise.all([
+        get<api.Endpoint[]>('v1/endpoints'),
+        get<api.Service[]>('v1/services'),
+        get<api.Policy>('v1/policy'),
+        get<api.Node[]>('v1/nodes'),
+        get<api.FlowHost[]>('v1/flows/hosts'),
+        get<api.Status>('v1/status'),
+      ]);
+      this.inventory = { endpoints, services, rules, nodes, hosts, status };
+      this.inventoryProblem = undefined;
+    } catch (error) {
+      this.inventoryProblem = messageOf(error);
+    }
+    this.#changed();
+  }
+
+  async #follow(): Promise<void> {
+    for (;;) {
+      try {
+        await this.#read(await open('v1/flows'));
+        this.problem = 'The agent has stopped';
+      } catch (error) {
+        this.problem = messageOf(error);
+      }
+      this.connection = 'lost';
+      this.#changed();
+      await sleep(RETRY_MS);
+    }
+  }
+
+  async #read(response: Response): Promise<void> {
+    this.#clockOffset = Number(response.headers.get('weir-time')) - Date.now();
+    if (this.connection === 'lost') this.resumedAt = this.now;
+    this.connection = 'live';
+    this.silentHosts.clear();
+    this.#changed();
+    // each stream begins with the recorded flows, which the page may have already
+    const known = new Map(this.#newest);
+    const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
+    let rest = '';
+    for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
+      const lines = (rest + chunk.value).split('\n');
+      rest = lines.pop() ?? '';
+      for (const line of lines) this.#take(JSON.parse(line) as api.FlowRecord, known);
+      this.#changed();
+    }
+  }
+
+  #take(record: api.FlowRecord, known: ReadonlyMap<string | undefined, string>): void {
+    if (record.type === 'lost') this.lost += record.count;
+    else if (record.type === 'host') {
+      if (record.state === 'connected') this.silentHosts.delete(record.node);
+      else this.silentHosts.set(record.node, record.reason ?? '');
+    } else if (record.time > (known.get(record.node) ?? '')) {
+      if (record.time > (this.#newest.get(record.node) ?? '')) this.#newest.set(record.node, record.time);
+      this.traffic.add(record);
+    }
+  }
+}

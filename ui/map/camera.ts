@@ -1,0 +1,93 @@
+/** Pan and zoom by pointer, wheel and keys. The map fits its frame until the user moves it. */
+import type { RefObject } from 'preact';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import type { Drawing, Point } from './layout.ts';
+
+const MARGIN = 36;
+const STEP = 60;
+const PAN: Record<string, [number, number]> = {
+  ArrowLeft: [STEP, 0],
+  ArrowRight: [-STEP, 0],
+  ArrowUp: [0, STEP],
+  ArrowDown: [0, -STEP],
+};
+const ZOOM: Record<string, number> = { '+': 1.3, '=': 1.3, '-': 1 / 1.3 };
+
+interface View extends Point {
+  scale: number;
+}
+
+export interface Camera {
+  frame: RefObject<SVGSVGElement | null>;
+  view: View;
+  zoom(factor: number): void;
+  fit(): void;
+  /** Moves a point of the drawing into the frame. */
+  reveal(point: Point): void;
+  handlers: {
+    onWheel(event: WheelEvent): void;
+    onPointerDown(event: PointerEvent): void;
+    onKeyDown(event: KeyboardEvent): void;
+  };
+}
+
+function useSize(frame: Camera['frame']): Point {
+  const [size, setSize] = useState({ x: 1000, y: 600 });
+  useLayoutEffect(() => {
+    const element = frame.current!;
+    const measure = (): void => setSize({ x: element.clientWidth, y: element.clientHeight });
+    const observer = new ResizeObserver(measure);
+    observer.observe(element);
+    measure();
+    return () => observer.disconnect();
+  }, []);
+  return size;
+}
+
+function drag(start: PointerEvent, move: (dx: number, dy: number) => void): void {
+  const done = new AbortController();
+  const follow = ({ clientX, clientY }: PointerEvent): void => {
+    const [dx, dy] = [clientX - start.clientX, clientY - start.clientY];
+    if (Math.hypot(dx, dy) > 3) move(dx, dy);
+  };
+  addEventListener('pointermove', follow, { signal: done.signal });
+  for (const end of ['pointerup', 'pointercancel']) addEventListener(end, () => done.abort(), { signal: done.signal });
+}
+
+export function useCamera({ width, height }: Drawing): Camera {
+  const frame = useRef<SVGSVGElement>(null);
+  const size = useSize(frame);
+  const [moved, setMoved] = useState<View | undefined>(undefined);
+  const scale = Math.max(0.02, Math.min(1.2, (size.x - 2 * MARGIN) / width, (size.y - 3 * MARGIN) / height));
+  const view = moved ?? { scale, x: (size.x - width * scale) / 2, y: (size.y - height * scale) / 2 };
+  const pan = (dx: number, dy: number): void => setMoved({ ...view, x: view.x + dx, y: view.y + dy });
+  const zoom = (factor: number, { x, y } = { x: size.x / 2, y: size.y / 2 }): void => {
+    const by = Math.min(3, Math.max(scale / 2, view.scale * factor)) / view.scale;
+    setMoved({ scale: view.scale * by, x: x - (x - view.x) * by, y: y - (y - view.y) * by });
+  };
+  const fit = (): void => setMoved(undefined);
+  const reveal = (point: Point): void => {
+    const [x, y] = [view.x + point.x * view.scale, view.y + point.y * view.scale];
+    if (x < 0 || y < 0 || x > size.x || y > size.y) pan(size.x / 2 - x, size.y / 2 - y);
+  };
+  const handlers: Camera['handlers'] = {
+    onWheel: (event) => {
+      event.preventDefault();
+      const { left, top } = frame.current!.getBoundingClientRect();
+      zoom(Math.exp(-event.deltaY / 500), { x: event.clientX - left, y: event.clientY - top });
+    },
+    onPointerDown: (event) => {
+      if (event.button === 0) drag(event, pan);
+    },
+    onKeyDown: (event) => {
+      const [step, factor] = [PAN[event.key], ZOOM[event.key]];
+      if (event.ctrlKey || event.metaKey || event.altKey) return;
+      if (step !== undefined) pan(...step);
+      else if (factor !== undefined) zoom(factor);
+      else if (event.key === '0') fit();
+      else return;
+      event.preventDefault();
+    },
+  };
+  return { frame, view, zoom, fit, reveal, handlers };
+}

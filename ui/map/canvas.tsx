@@ -1,0 +1,155 @@
+/** Draws the map. */
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import { counted, rateText } from '../model/flow-text.ts';
+import type { Graph } from '../model/graph.ts';
+import { type Party, titleOf } from '../model/party.ts';
+import type { Edge } from '../model/traffic.ts';
+import { MARKS } from '../views/parts.tsx';
+import { useCamera } from './camera.ts';
+import { type Drawing, LABEL, Layout, NODE, pathOf, type Point, type Route } from './layout.ts';
+
+/** Below this scale, small texts cannot be read. */
+const FAR = 0.5;
+
+interface Props {
+  graph: Graph;
+  now: number;
+  edge: string | undefined;
+  party: string | undefined;
+  select(selection: { edge?: string; party?: string }): void;
+  showProject(name: string): void;
+}
+
+interface Pressable {
+  state: string;
+  press(): void;
+  reveal(point: Point): void;
+}
+
+function button({ state, press, reveal }: Pressable, name: string, at: Point): object {
+  return {
+    role: 'button',
+    tabindex: 0,
+    'aria-label': name,
+    'aria-pressed': state === 'selected',
+    onClick: press,
+    onFocus: () => reveal(at),
+    onKeyDown: (event: KeyboardEvent) => {
+      if (event.key !== 'Enter' && event.key !== ' ') return;
+      event.preventDefault();
+      press();
+    },
+  };
+}
+
+function shortened(text: string, length: number): string {
+  return text.length <= length ? text : `${text.slice(0, length / 2 - 1)}…${text.slice(-length / 2)}`;
+}
+
+function EdgeShape(props: Pressable & { edge: Edge; route: Route; now: number }): JSX.Element {
+  const { edge, route, now, state } = props;
+  const { from, to, outcome, ports } = edge;
+  const [rate, path] = [edge.rate(now), pathOf(route.points)];
+  const name = `${titleOf(from)} to ${titleOf(to)}, port ${ports.join(', ')}, ${outcome}`;
+  const mark = outcome === 'allowed' ? '' : `${MARKS[outcome]} `;
+  const text = `${mark}${ports[0]}${ports.length > 1 ? ` +${ports.length - 1}` : ''} · ${rateText(rate)}`;
+  const width = Math.max(LABEL.width - 30, text.length * 6.4 + 14);
+  const kind = `${outcome} ${state} ${rate === 0 ? 'idle' : ''} ${route.isDirect ? 'direct' : ''}`;
+  return (
+    <g class={`edge ${kind}`} {...button(props, name, route.label)}>
+      <path class="reach" d={path} />
+      <path class="line" d={path} stroke-width={1.5 + Math.log10(1 + rate)} marker-end={`url(#${outcome})`} />
+      <g class="label" transform={`translate(${route.label.x} ${route.label.y})`}>
+        <rect x={-width / 2} y={-LABEL.height / 2} width={width} height={LABEL.height} rx={LABEL.height / 2} />
+        <text y={4}>{text}</text>
+      </g>
+    </g>
+  );
+}
+
+function captionOf({ kind }: Party, running: number): string {
+  if (kind === 'host' || kind === 'outside') return kind;
+  return running === 0 ? 'not running' : counted(running, 'container');
+}
+
+function PartyShape(props: Pressable & { party: Party; at: Point; running: number }): JSX.Element {
+  const { party, at, running, state } = props;
+  const { width, height } = NODE;
+  return (
+    <g
+      class={`party ${party.kind} ${state}`}
+      transform={`translate(${at.x} ${at.y})`}
+      {...button(props, titleOf(party), at)}
+    >
+      <title>{titleOf(party)}</title>
+      <rect x={-width / 2} y={-height / 2} width={width} height={height} rx={party.kind === 'outside' ? 24 : 8} />
+      <text class={party.name.length > 14 ? 'name long' : 'name'} y={-2}>
+        {shortened(party.name, 20)}
+      </text>
+      <text class="caption" y={14}>
+        {captionOf(party, running)}
+      </text>
+    </g>
+  );
+}
+
+function Groups({ drawing, scale, props }: { drawing: Drawing; scale: number; props: Props }): JSX.Element {
+  const shapes = drawing.groups.map(({ title, ...box }) => (
+    <g class="group">
+      <rect {...box} rx={12} />
+      <text
+        x={box.x + 12}
+        y={scale < FAR ? box.y - 10 : box.y + 20}
+        font-size={scale < FAR ? Math.min(64, 13 / scale) : 13}
+        onClick={() => props.graph.projects.includes(title) && props.showProject(title)}
+      >
+        {shortened(title, 30)}
+      </text>
+    </g>
+  ));
+  return <g>{shapes}</g>;
+}
+
+const ARROWS = Object.keys(MARKS).map((outcome) => (
+  <marker id={outcome} class={outcome} viewBox="0 0 10 10" refX={9} refY={5} orient="auto" markerUnits="userSpaceOnUse" markerWidth={10} markerHeight={10}>
+    <path d="M0 0L10 5L0 10z" />
+  </marker>
+));
+
+export function Canvas(props: Props): JSX.Element {
+  const { graph, now, select } = props;
+  const [layout] = useState(() => new Layout());
+  const drawing = layout.of(graph.parties, graph.edges);
+  const { frame, view, zoom, fit, reveal, handlers } = useCamera(drawing);
+  const edgeState = ({ id, from, to }: Edge): string => {
+    if (id === props.edge) return 'selected';
+    if (props.party === undefined) return '';
+    return from.id === props.party || to.id === props.party ? 'near' : 'faint';
+  };
+  return (
+    <div class="canvas">
+      <svg ref={frame} class={view.scale < FAR ? 'far' : ''} role="group" tabindex={0} aria-label="Map. Arrow keys move it, plus and minus zoom, 0 shows all." {...handlers}>
+        <defs>{ARROWS}</defs>
+        <g transform={`translate(${view.x} ${view.y}) scale(${view.scale})`}>
+          <Groups drawing={drawing} scale={view.scale} props={props} />
+          {graph.edges.map((edge) => (
+            <EdgeShape key={edge.id} {...{ edge, now, reveal }} route={drawing.routes.get(edge.id)!} state={edgeState(edge)} press={() => select({ edge: edge.id })} />
+          ))}
+          {graph.parties.map((party) => (
+            <PartyShape key={party.id} {...{ party, reveal }} at={drawing.nodes.get(party.id)!} running={graph.running.get(party.id) ?? 0} state={party.id === props.party ? 'selected' : ''} press={() => select({ party: party.id })} />
+          ))}
+        </g>
+      </svg>
+      <div class="zoom">
+        <button aria-label="Zoom in" onClick={() => zoom(1.4)}>+</button>
+        <button aria-label="Zoom out" onClick={() => zoom(1 / 1.4)}>−</button>
+        <button onClick={fit}>Fit</button>
+      </div>
+      <p class="legend">
+        <span class="key allowed" /> allowed <span class="key denied" /> {MARKS.denied} denied <span class="key audited" /> {MARKS.audited} audited
+        <span class="muted">port · flows in the last minute, as a rate</span>
+      </p>
+    </div>
+  );
+}

@@ -1,0 +1,105 @@
+/** Explains the decision on a flow, and what would allow a denied one. */
+import type { api } from '../../base/index.ts';
+import { allowanceOf, type Direction } from './allowance.ts';
+import { outcomeOf, portOf, requestOf, ruleName } from './flow-text.ts';
+import { partiesOf, refusedName, selectorOf, titleOf, valuesOf } from './party.ts';
+
+/** Drop reasons. */
+const NO_RULE_ALLOWS = new Set([133, 222]);
+const DENY_RULE = 181;
+
+export interface Decision {
+  text: string;
+  /** Names of the rules. */
+  rules: string[];
+}
+
+export interface Advice {
+  /** The container's label, extended by the flow. Absent if it has none: a first one would deny all else. */
+  label?: { key: string; value: string };
+  /** A rule to import, which denies nothing. */
+  rule?: api.Rule;
+  notes: string[];
+}
+
+function denialText(flow: api.Flow, side: string): string {
+  const mode = outcomeOf(flow) === 'audited' ? ' Audit mode let it pass.' : '';
+  if (flow.reasonCode === DENY_RULE) return `A deny rule for the ${side} matches.${mode}`;
+  if (NO_RULE_ALLOWS.has(flow.reasonCode)) return `No rule for the ${side} allows it.${mode}`;
+  return `Dropped: ${flow.reason}.`;
+}
+
+/** Returns the decision of the client's policy, if the flow has it, and the last one. */
+export function decisionsOf(flow: api.Flow): Decision[] {
+  const [from, to] = partiesOf(flow).map(titleOf);
+  const [egress, ingress] = [`egress of ${from}`, `ingress of ${to}`];
+  const side = flow.direction === 'egress' ? egress : ingress;
+  const passed = ({ rule, ruleLabels, verdict }: api.FlowDecision | api.Flow, where: string): Decision => {
+    const by = rule === 0 ? 'The default isolation' : `Rule ${rule}`;
+    const text = `${verdict === 'audited' ? 'Only audit mode' : by} allows the ${where}.`;
+    return { text, rules: ruleLabels.map(ruleName) };
+  };
+  const last =
+    outcomeOf(flow) === 'allowed'
+      ? passed(flow, side)
+      : { text: denialText(flow, side), rules: flow.ruleLabels.map(ruleName) };
+  return flow.egress === undefined ? [last] : [passed(flow.egress, egress), last];
+}
+
+function presentLabel({ labels }: api.FlowPeer, direction: Direction): string | undefined {
+  return [`container:weir.${direction}`, `weir:image-${direction}`].flatMap((key) => valuesOf(labels, key))[0];
+}
+
+function extended(list: string, item: string): string {
+  const lines = list.split(/[\r\n]+/).map((line) => line.trim().replace(/(?<!\\),$/, ''));
+  return [...lines.filter((line) => line !== '' && line !== 'none'), item].join(', ');
+}
+
+function notesOn(flow: api.Flow, direction: Direction, item: string | undefined): string[] {
+  const networks = flow.ruleLabels.flatMap((label) => /^weir:from=network (\S+) /.exec(label)?.[1] ?? []);
+  const notes = networks.map(
+    (name) =>
+      `The option weir.${direction} of network ${name} must allow it too${item ? `, with ${item}` : ''}. No label or rule opens a network.`,
+  );
+  if (refusedName(flow) !== undefined)
+    notes.push('The DNS query was refused, so the port is not known. Change 443 if it is another one.');
+  else if (direction === 'egress' && presentLabel(flow.destination, 'ingress') !== undefined)
+    notes.push(`The label weir.ingress of ${titleOf(partiesOf(flow)[1])} must allow it too.`);
+  return notes;
+}
+
+/** An import replaces the rule with the same labels, so each case has its own. */
+function ruleLabel(flow: api.Flow, direction: Direction): string {
+  const words = [...partiesOf(flow).map(titleOf), portOf(flow), requestOf(flow), direction];
+  return `allow=${words.join(' ').replace(/[^\w./]+/g, '-').slice(0, 200)}`;
+}
+
+function obstacleOf({ reasonCode }: api.Flow): string | undefined {
+  if (reasonCode === DENY_RULE)
+    return 'A deny rule wins over every label and allow rule. Change or delete it: weir policy get shows it.';
+  return NO_RULE_ALLOWS.has(reasonCode) ? undefined : 'Policy did not cause this drop, so no rule changes it.';
+}
+
+/** For a flow that was denied or audited. */
+export function adviceFor(flow: api.Flow): Advice {
+  const obstacle = obstacleOf(flow);
+  if (obstacle !== undefined) return { notes: [obstacle] };
+  const [direction, subject] =
+    flow.direction === 'egress' ? (['egress', flow.source] as const) : (['ingress', flow.destination] as const);
+  const [matchLabels, allowance] = [selectorOf(subject), allowanceOf(flow, direction)];
+  if (matchLabels === undefined || allowance === undefined)
+    return { notes: ['No rule can be suggested: a container is not known, or a name or request is unusual.'] };
+  const { item, items } = allowance;
+  const present = presentLabel(subject, direction);
+  const rule = {
+    labels: [ruleLabel(flow, direction)],
+    endpointSelector: { matchLabels },
+    enableDefaultDeny: { [direction]: false },
+    [direction]: items,
+  };
+  const notes = notesOn(flow, direction, item);
+  if (valuesOf(subject.labels, `weir:image-${direction}`).length > 0)
+    notes.push(`The image's label weir.${direction} restricts the container until you replace it with your own.`);
+  if (present === undefined || item === undefined) return { rule, notes };
+  return { label: { key: `weir.${direction}`, value: extended(present, item) }, rule, notes };
+}

@@ -1,0 +1,48 @@
+/** Short texts for the parts of a flow. */
+import type { api } from '../../base/index.ts';
+import { refusedName } from './party.ts';
+
+export type Outcome = 'allowed' | 'denied' | 'audited';
+
+export function outcomeOf({ verdict }: api.Flow): Outcome {
+  if (verdict === 'audited') return verdict;
+  return verdict === 'dropped' || verdict === 'denied' ? 'denied' : 'allowed';
+}
+
+export function portOf(flow: api.Flow): string {
+  const { protocol, destination } = flow;
+  if (refusedName(flow) !== undefined) return 'DNS';
+  if (destination.port === undefined) return protocol;
+  return protocol === 'TCP' ? String(destination.port) : `${destination.port}/${protocol.toLowerCase()}`;
+}
+
+/** Returns the request or query of a flow; empty if it has none. */
+export function requestOf({ request, dns, dnsName, icmp }: api.Flow): string {
+  if (request?.kind === 'http') return `${request.method} ${request.path}`;
+  if (request?.kind === 'kafka') return `${request.apiKey} ${request.topics.join(', ')}`;
+  if (request?.kind === 'tls') return `TLS ${request.serverName}`;
+  return dns === undefined ? (dnsName ?? icmp?.name ?? '') : `${dns.type} ${dns.query}`;
+}
+
+export function detailOf(flow: api.Flow): string {
+  const answer = flow.request?.kind === 'http' ? flow.request.status : flow.dns?.addresses.join(', ');
+  const request = requestOf(flow) + (answer ? ` → ${answer}` : '');
+  return [request, outcomeOf(flow) === 'allowed' ? '' : flow.reason].filter(Boolean).join(' · ');
+}
+
+/** Returns a label of a rule without the key that marks rules from labels and options. */
+export const ruleName = (label: string): string => label.replace(/^weir:from=/, '');
+
+export function clockOf(ms: number): string {
+  return new Date(ms).toTimeString().slice(0, 8);
+}
+
+export function rateText(perSecond: number): string {
+  if (perSecond === 0) return 'idle';
+  if (perSecond < 1) return `${Math.max(1, Math.round(perSecond * 60))}/min`;
+  return perSecond < 1000 ? `${Math.round(perSecond)}/s` : `${(perSecond / 1000).toFixed(1)}k/s`;
+}
+
+export function counted(count: number, noun: string): string {
+  return `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;
+}

@@ -1,0 +1,59 @@
+/** Selects the parties and edges that the map shows. */
+import type { api } from '../../base/index.ts';
+import { containerParty, type Party, titleOf } from './party.ts';
+import type { Edge } from './traffic.ts';
+
+export interface Graph {
+  /** Both are sorted, so that the layout does not depend on the order of flows. */
+  parties: Party[];
+  edges: Edge[];
+  /** Number of running containers by party. */
+  running: Map<string, number>;
+  /** All projects, also those that the filter hides. */
+  projects: string[];
+}
+
+export interface GraphFilter {
+  sinceMs: number;
+  search: string;
+  project: string;
+  onlyDenied: boolean;
+}
+
+export function endpointParty({ identity, containerName }: api.Endpoint): Party | undefined {
+  return containerParty({ labels: identity.labels, containerName });
+}
+
+/** Returns the endpoints of each container; it has one on each of its networks. */
+export function byContainer(endpoints: readonly api.Endpoint[]): [api.Endpoint, ...api.Endpoint[]][] {
+  const found = new Map<string, [api.Endpoint, ...api.Endpoint[]]>();
+  for (const each of endpoints) {
+    const key = each.containerId || each.containerName || each.endpointId;
+    found.set(key, [each, ...(found.get(key) ?? [])]);
+  }
+  return [...found.values()];
+}
+
+const byId = (a: { id: string }, b: { id: string }): number => (a.id < b.id ? -1 : 1);
+
+/** A filter keeps the parties that match, and those that they talk to. */
+export function graphOf(endpoints: readonly api.Endpoint[], all: Iterable<Edge>, filter: GraphFilter): Graph {
+  const search = filter.search.trim().toLowerCase();
+  const matches = (party: Party): boolean =>
+    (filter.project === '' || party.project === filter.project) && titleOf(party).toLowerCase().includes(search);
+  const containers = byContainer(endpoints).flatMap(([first]) => endpointParty(first) ?? []);
+  const running = new Map<string, number>();
+  for (const { id } of containers) running.set(id, (running.get(id) ?? 0) + 1);
+  const recent = [...all].filter(({ lastMs }) => lastMs >= filter.sinceMs);
+  const edges = recent.filter(
+    ({ from, to, outcome }) => (matches(from) || matches(to)) && !(filter.onlyDenied && outcome === 'allowed'),
+  );
+  const endsOf = (list: Edge[]): Party[] => list.flatMap(({ from, to }) => [from, to]);
+  const shown = [...endsOf(edges), ...(filter.onlyDenied ? [] : containers.filter(matches))];
+  return {
+    parties: [...new Map(shown.map((party) => [party.id, party])).values()].toSorted(byId),
+    edges: edges.toSorted(byId),
+    running,
+    projects: [...new Set([...containers, ...endsOf(recent)].flatMap(({ project }) => project ?? []))].toSorted(),
+  };
+}

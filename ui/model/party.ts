@@ -1,0 +1,83 @@
+/** The ends of flows as the page shows them: services, containers, hosts and outside sites. */
+import type { api } from '../../base/index.ts';
+
+export interface Party {
+  id: string;
+  kind: 'service' | 'container' | 'host' | 'outside';
+  name: string;
+  /** Its Compose project or Swarm stack. */
+  project?: string;
+}
+
+export type Container = Pick<api.FlowPeer, 'labels' | 'containerName'>;
+
+const SERVICES = [
+  ['container:com.docker.compose.service', 'container:com.docker.compose.project'],
+  ['container:com.docker.swarm.service.name', 'container:com.docker.stack.namespace'],
+] as const;
+
+export function valuesOf(labels: readonly string[], key: string): string[] {
+  return labels.filter((label) => label.startsWith(`${key}=`)).map((label) => label.slice(key.length + 1));
+}
+
+/** Returns the labels by which a rule selects a container: those of its service, or its name. */
+export function selectorOf({ labels, containerName }: Container): Record<string, string> | undefined {
+  for (const [serviceKey, projectKey] of SERVICES) {
+    const [[service], [project]] = [valuesOf(labels, serviceKey), valuesOf(labels, projectKey)];
+    if (service !== undefined)
+      return { [serviceKey]: service, ...(project !== undefined && { [projectKey]: project }) };
+  }
+  return containerName ? { 'weir:name': containerName } : undefined;
+}
+
+export function containerParty(container: Container): Party | undefined {
+  const selector = selectorOf(container);
+  if (selector === undefined) return undefined;
+  const [full = '', project] = Object.values(selector);
+  if (project === undefined) return { id: full, kind: 'weir:name' in selector ? 'container' : 'service', name: full };
+  const name = SERVICES[1][0] in selector ? full.replace(`${project}_`, '') : full;
+  return { id: `${project}/${name}`, kind: 'service', name, project };
+}
+
+/** Returns `host` or `remote-node` for a host. */
+export function hostEntity({ labels }: Container): string | undefined {
+  return ['host', 'remote-node'].find((name) => labels.includes(`reserved:${name}`));
+}
+
+export const outside = (name: string): Party => ({ id: `outside:${name}`, kind: 'outside', name });
+
+/** Whether it is a container, though its name may not be known. */
+export function isContainer({ labels }: Container): boolean {
+  return labels.some((label) => label.startsWith('weir:network=') || label === 'reserved:init');
+}
+
+function knownParty(peer: api.FlowPeer, node = 'host'): Party | undefined {
+  const entity = hostEntity(peer);
+  if (entity !== undefined) {
+    const name = entity === 'host' ? node : peer.ip;
+    return { id: `host:${name}`, kind: 'host', name };
+  }
+  const name = peer.containerName || peer.serviceName || peer.lastContainer?.name;
+  return containerParty({ labels: peer.labels, containerName: name ?? (isContainer(peer) ? peer.ip : '') });
+}
+
+/** Returns the name in a DNS query that was not allowed. */
+export function refusedName(flow: api.Flow): string | undefined {
+  return flow.dnsName ?? (flow.reasonCode === 0 ? undefined : flow.dns?.query);
+}
+
+/** Returns the name by which the client knows an outside destination. */
+export function siteOf(flow: api.Flow): string | undefined {
+  const serverName = flow.request?.kind === 'tls' ? flow.request.serverName : '';
+  return refusedName(flow) ?? (serverName || flow.destination.dnsNames?.[0]);
+}
+
+export function partiesOf(flow: api.Flow): [from: Party, to: Party] {
+  const { source, destination, node } = flow;
+  const known = refusedName(flow) === undefined ? knownParty(destination, node) : undefined;
+  return [knownParty(source, node) ?? outside('world'), known ?? outside(siteOf(flow) ?? destination.ip)];
+}
+
+export function titleOf({ name, project }: Party): string {
+  return project === undefined ? name : `${project}/${name}`;
+}

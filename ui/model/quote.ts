@@ -1,0 +1,23 @@
+/** Quotes text from containers for what the user copies into a shell or a Compose file. */
+const plain = (text: string): string => text.replace(/[\p{Cc}\u2028\u2029]+/gu, ' ');
+
+export const forShell = (text: string): string => `'${plain(text).replaceAll("'", "'\\''")}'`;
+
+/** Compose would replace a variable after a single `$`. */
+export const forCompose = (text: string): string =>
+  `'${plain(text).replaceAll("'", "''").split('$').join('$$')}'`;
+
+export const nameFor = (quote: (text: string) => string, name: string): string =>
+  /^\w[-\w.]*$/.test(name) ? name : quote(name);
+
+/** Returns the lines of a service with these labels, for the section `services` of a Compose file. */
+export function serviceLines(name: string, labels: Record<string, string>): string[] {
+  const lines = Object.entries(labels).map(([key, value]) => `      ${key}: ${forCompose(value)}`);
+  return [`  ${nameFor(forCompose, name)}:`, '    labels:', ...lines];
+}
+
+export function labelFlags(labels: Record<string, string>): string {
+  return Object.entries(labels)
+    .map(([key, value]) => `-l ${key}=${forShell(value)}`)
+    .join(' ');
+}

@@ -1,0 +1,38 @@
+/** The filters of the flow table. */
+import { detailOf, ruleName } from './flow-text.ts';
+import { titleOf } from './party.ts';
+import type { Row } from './traffic.ts';
+
+type Texts = Record<'from' | 'to' | 'search', string>;
+
+const cache = new WeakMap<Row, Texts>();
+
+function textsOf(row: Row): Texts {
+  let texts = cache.get(row);
+  if (texts !== undefined) return texts;
+  const { source, destination, node, protocol, ruleLabels } = row.flow;
+  const joined = (...parts: unknown[]): string => parts.join(' ').toLowerCase();
+  const from = joined(titleOf(row.from), source.containerName, source.ip, source.process?.command);
+  const to = joined(titleOf(row.to), destination.containerName, destination.ip, destination.serviceName);
+  const search = joined(from, to, destination.port, protocol, node, detailOf(row.flow), ...ruleLabels.map(ruleName));
+  cache.set(row, (texts = { from, to, search }));
+  return texts;
+}
+
+/** Each word must occur; one that starts with `-` must not. */
+function wordTest(field: keyof Texts, word: string): (row: Row) => boolean {
+  const isNegated = word.length > 1 && word.startsWith('-');
+  const part = word.slice(isNegated ? 1 : 0).toLowerCase();
+  return (row) => textsOf(row)[field].includes(part) !== isNegated;
+}
+
+export function rowFilter(values: Readonly<Record<string, string | undefined>>): (row: Row) => boolean {
+  const { verdict, type, port } = values;
+  const tests = (['from', 'to', 'search'] as const).flatMap((field) =>
+    (values[field]?.match(/\S+/g) ?? []).map((word) => wordTest(field, word)),
+  );
+  if (verdict) tests.push(({ outcome }) => outcome === verdict);
+  if (type) tests.push(({ flow }) => flow.type === type);
+  if (port) tests.push(({ flow }) => flow.destination.port === Number.parseInt(port, 10));
+  return (row) => tests.every((passes) => passes(row));
+}

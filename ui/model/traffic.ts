@@ -1,0 +1,125 @@
+/** The newest flows, and their sum for each pair of parties. */
+import type { api } from '../../base/index.ts';
+import { type Outcome, outcomeOf, portOf, requestOf } from './flow-text.ts';
+import { outside, partiesOf, type Party } from './party.ts';
+
+export const MAX_ROWS = 10_000;
+const MAX_EDGES = 3000;
+/** Further outside destinations of one client share a box. */
+const MAX_SITES = 24;
+const ROWS_OF_EDGE = 20;
+const MAX_CASES = 12;
+const RATE_SECONDS = 60;
+
+export interface Row {
+  id: number;
+  ms: number;
+  flow: api.Flow;
+  from: Party;
+  to: Party;
+  outcome: Outcome;
+}
+
+/** Sets a key as the newest one, and removes the oldest if there are too many. */
+function keep<T>(map: Map<string, T>, key: string, value: T, limit: number): void {
+  map.delete(key);
+  map.set(key, value);
+  if (map.size > limit) map.delete(map.keys().next().value!);
+}
+
+/** The flows from one party to another with one outcome. */
+export class Edge {
+  readonly id: string;
+  readonly from: Party;
+  readonly to: Party;
+  readonly outcome: Outcome;
+  count = 0;
+  lastMs = 0;
+  /** The newest flows, the oldest first. */
+  readonly rows: Row[] = [];
+  /** The newest flow for each decision: port, rule and, if it was not allowed, request. */
+  readonly cases = new Map<string, Row>();
+  #firstMs = Infinity;
+  readonly #bySecond = new Map<number, number>();
+
+  constructor(id: string, { from, to, outcome }: Pick<Row, 'from' | 'to' | 'outcome'>) {
+    this.id = id;
+    this.from = from;
+    this.to = to;
+    this.outcome = outcome;
+  }
+
+  get ports(): string[] {
+    const ports = new Set([...this.cases.values()].map(({ flow }) => portOf(flow)));
+    return [...ports].toSorted((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10));
+  }
+
+  add(row: Row): void {
+    const { flow, ms } = row;
+    if (this.rows.push(row) > ROWS_OF_EDGE) this.rows.shift();
+    const request = this.outcome === 'allowed' ? '' : `${flow.reasonCode} ${requestOf(flow)}`;
+    const key = `${portOf(flow)} ${flow.direction} ${request}`;
+    if (!this.cases.has(key) && this.cases.size >= MAX_CASES) this.cases.delete(this.cases.keys().next().value!);
+    this.cases.set(key, row);
+    // the host of the client has recorded this connection too
+    if (this.outcome === 'allowed' && flow.type !== 'l7' && (flow.source.node ?? flow.node) !== flow.node) {
+      this.lastMs = Math.max(this.lastMs, ms);
+      return;
+    }
+    this.#count(ms);
+  }
+
+  #count(ms: number): void {
+    this.count++;
+    this.lastMs = Math.max(this.lastMs, ms);
+    this.#firstMs = Math.min(this.#firstMs, ms);
+    const second = Math.floor(ms / 1000);
+    this.#bySecond.set(second, (this.#bySecond.get(second) ?? 0) + 1);
+    if (this.#bySecond.size > RATE_SECONDS + 1) this.#bySecond.delete(this.#bySecond.keys().next().value!);
+  }
+
+  /** Returns the flows per second in the last minute, or since the first one if there are enough to tell. */
+  rate(now: number): number {
+    let sum = 0;
+    for (const [second, count] of this.#bySecond) if (second > now / 1000 - RATE_SECONDS) sum += count;
+    const age = sum < 5 ? RATE_SECONDS : (now - this.#firstMs) / 1000;
+    return sum / Math.min(RATE_SECONDS, Math.max(5, age));
+  }
+}
+
+/** Answered DNS queries, late replies and the neighbor traffic of starting containers would only clutter the map. */
+function isOnMap({ flow, outcome }: Row): boolean {
+  if (flow.type === 'dns') return outcome !== 'allowed';
+  const isGroup = /^(ff|2(2[4-9]|3\d)\.|::$|$)/.test(flow.destination.ip);
+  return flow.ctState !== 'reply' && flow.ctState !== 'related' && !isGroup;
+}
+
+export class Traffic {
+  /** The oldest first. */
+  rows: Row[] = [];
+  readonly edges = new Map<string, Edge>();
+  /** Number of all flows so far. */
+  count = 0;
+  readonly #sites = new Map<string, Set<string>>();
+
+  add(flow: api.Flow): void {
+    const [from, to] = partiesOf(flow);
+    const row = { id: ++this.count, ms: Date.parse(flow.time), flow, from, to, outcome: outcomeOf(flow) };
+    if (this.rows.push(row) > MAX_ROWS * 1.1) this.rows = this.rows.slice(-MAX_ROWS);
+    if (!isOnMap(row)) return;
+    const shown = this.#destinationOf(row);
+    const id = `${from.id} ${shown.id} ${row.outcome}`;
+    const edge = this.edges.get(id) ?? new Edge(id, { ...row, to: shown });
+    edge.add(row);
+    keep(this.edges, id, edge, MAX_EDGES);
+  }
+
+  #destinationOf({ from, to, outcome }: Row): Party {
+    if (to.kind !== 'outside') return to;
+    const key = `${from.id} ${outcome}`;
+    const sites = this.#sites.get(key) ?? new Set<string>();
+    keep(this.#sites, key, sites, MAX_EDGES);
+    if (sites.size < MAX_SITES) sites.add(to.id);
+    return sites.has(to.id) ? to : outside('other sites');
+  }
+}

@@ -1,0 +1,53 @@
+/** Why a flow was allowed or denied, and what would allow it. */
+import type { JSX } from 'preact';
+import { adviceFor, decisionsOf } from '../model/advice.ts';
+import { portOf, requestOf } from '../model/flow-text.ts';
+import { titleOf } from '../model/party.ts';
+import { labelFlags, serviceLines } from '../model/quote.ts';
+import type { Row } from '../model/traffic.ts';
+import { Badge, Snippet } from './parts.tsx';
+
+function Remedy({ row: { flow, from, to } }: { row: Row }): JSX.Element {
+  const { label, rule, notes } = adviceFor(flow);
+  const subject = flow.direction === 'egress' ? from : to;
+  const labels = label && { [label.key]: label.value };
+  const isService = subject.kind === 'service';
+  const command = `sudo weir policy import - <<'EOF'\n${JSON.stringify([rule], null, 1)}\nEOF`;
+  return (
+    <>
+      {rule && <h4>To allow it</h4>}
+      {labels && (
+        <Snippet
+          title={isService ? 'Change the label in the Compose file' : `Start ${titleOf(subject)} with this label`}
+          text={isService ? ['services:', ...serviceLines(subject.name, labels)].join('\n') : labelFlags(labels)}
+        />
+      )}
+      {rule && (
+        <details open={labels === undefined}>
+          <summary>{labels ? 'Or import' : 'Import'} a rule, without a restart</summary>
+          <Snippet title="Run on the host" text={command} />
+        </details>
+      )}
+      {notes.map((note) => <p class="note">{note}</p>)}
+    </>
+  );
+}
+
+export function Explanation({ row }: { row: Row }): JSX.Element {
+  const { flow, outcome } = row;
+  const port = portOf(flow);
+  return (
+    <div class="case">
+      <h3>
+        <Badge outcome={outcome} /> {/^\d/.test(port) ? `Port ${port}` : port} {outcome !== 'allowed' && requestOf(flow)}
+      </h3>
+      {decisionsOf(flow).map(({ text, rules }) => (
+        <p>
+          {text}
+          {rules.map((rule) => <code class="rule">{rule}</code>)}
+        </p>
+      ))}
+      {outcome !== 'allowed' && <Remedy row={row} />}
+    </div>
+  );
+}

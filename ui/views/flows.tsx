@@ -1,0 +1,99 @@
+/** The flow table. Only the visible rows are in the document. */
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import { clockOf, counted, detailOf, portOf, ruleName } from '../model/flow-text.ts';
+import { titleOf } from '../model/party.ts';
+import { rowFilter } from '../model/row-filter.ts';
+import type { Row } from '../model/traffic.ts';
+import { Explanation } from './explanation.tsx';
+import { Badge, Choice, Empty, Head, Panel, Snippet, TextField, type ViewProps } from './parts.tsx';
+
+/** As in style.css. */
+const ROW_HEIGHT = 34;
+const SPARE_ROWS = 8;
+const COLUMNS = ['Time', 'Verdict', 'From', 'To', 'Port', 'Detail', 'Rule', 'Host'];
+const VERDICTS = [['', 'all'], ['allowed'], ['denied'], ['audited']];
+const TYPES = [['', 'all'], ['policy-verdict', 'connections'], ['drop', 'drops'], ['l7', 'requests'], ['dns', 'DNS']];
+
+function Line({ row, isOpen, open }: { row: Row; isOpen: boolean; open(row: Row): void }): JSX.Element {
+  const { flow, from, to, ms, outcome } = row;
+  return (
+    <tr class={isOpen ? 'open' : ''} onClick={() => open(row)}>
+      <td><button class="link">{clockOf(ms)}</button></td>
+      <td><Badge outcome={outcome} /></td>
+      <td>
+        {from.kind === 'outside' ? flow.source.ip : titleOf(from)} <span class="muted">{flow.source.process?.command}</span>
+      </td>
+      <td>{titleOf(to)}</td>
+      <td>{portOf(flow)}</td>
+      <td>{detailOf(flow)}</td>
+      <td class="muted">{flow.ruleLabels.map(ruleName).join(', ')}</td>
+      <td class="muted">{flow.node}</td>
+    </tr>
+  );
+}
+
+function Filters({ address }: Pick<ViewProps, 'address'>): JSX.Element {
+  return (
+    <>
+      <TextField address={address} name="search" label="Search" />
+      <TextField address={address} name="from" label="From" />
+      <TextField address={address} name="to" label="To" />
+      <TextField address={address} name="port" label="Port" />
+      <Choice address={address} name="verdict" label="Verdict" options={VERDICTS} />
+      <Choice address={address} name="type" label="Type" options={TYPES} />
+    </>
+  );
+}
+
+export function FlowsView({ live: { traffic }, address }: ViewProps): JSX.Element {
+  const [paused, setPaused] = useState<Row[] | undefined>(undefined);
+  const [top, setTop] = useState(0);
+  const [opened, setOpened] = useState<Row | undefined>(undefined);
+  const all = paused ?? traffic.rows;
+  const rows = all.filter(rowFilter(address.values)).reverse();
+  const first = Math.max(0, Math.min(Math.floor(top / ROW_HEIGHT), rows.length) - SPARE_ROWS);
+  const visible = rows.slice(first, first + Math.ceil(innerHeight / ROW_HEIGHT) + 2 * SPARE_ROWS);
+  // rows must not move while the user reads or selects them
+  const pause = (): void => setPaused((before) => before ?? [...traffic.rows]);
+  const onScroll = ({ currentTarget }: Event): void => {
+    const { scrollTop } = currentTarget as Element;
+    setTop(scrollTop);
+    if (scrollTop > 0) pause();
+  };
+  const margin = `${first * ROW_HEIGHT}px 0 ${(rows.length - first - visible.length) * ROW_HEIGHT}px`;
+  return (
+    <>
+      <div class="toolbar">
+        <Filters address={address} />
+        <span class="summary">{counted(rows.length, 'flow')}</span>
+        <button onClick={() => (paused ? setPaused(undefined) : pause())}>{paused ? 'Resume' : 'Pause'}</button>
+      </div>
+      <div class="split">
+        <div class="scroll" onScroll={onScroll}>
+          <table class="flows" style={{ margin }} aria-label="Flows, the newest first">
+            <Head names={COLUMNS} />
+            <tbody onFocusIn={pause}>
+              {visible.map((row) => <Line key={row.id} row={row} isOpen={row === opened} open={setOpened} />)}
+            </tbody>
+          </table>
+          {rows.length === 0 && (
+            <Empty title={all.length === 0 ? 'No flows yet' : 'No flow matches'}>
+              <p>Each new connection, drop, DNS query and request of a container appears here.</p>
+            </Empty>
+          )}
+        </div>
+        {opened && (
+          <Panel key={opened.id} title={`${titleOf(opened.from)} → ${titleOf(opened.to)}`} close={() => setOpened(undefined)}>
+            <p class="muted">{opened.flow.summary}</p>
+            <Explanation row={opened} />
+            <details>
+              <summary>All fields</summary>
+              <Snippet title="JSON" text={JSON.stringify(opened.flow, null, 2)} />
+            </details>
+          </Panel>
+        )}
+      </div>
+    </>
+  );
+}

@@ -1,0 +1,129 @@
+/** Small parts that several views use. */
+import type { ComponentChildren, JSX } from 'preact';
+import { useEffect, useRef, useState } from 'preact/hooks';
+import type { Address } from '../address.ts';
+import type { Live } from '../live.ts';
+import type { Outcome } from '../model/flow-text.ts';
+
+export interface ViewProps {
+  live: Live;
+  address: Address;
+}
+
+/** Outcomes differ by more than their colour. */
+export const MARKS: Record<Outcome, string> = { allowed: '✓', denied: '✕', audited: '!' };
+
+export function Badge({ outcome, text = outcome }: { outcome: Outcome; text?: string }): JSX.Element {
+  return (
+    <span class={`badge ${outcome}`}>
+      <span aria-hidden="true">{MARKS[outcome]}</span> {text}
+    </span>
+  );
+}
+
+export function Snippet({ title, text }: { title: string; text: string }): JSX.Element {
+  const [copied, setCopied] = useState('');
+  const code = useRef<HTMLPreElement>(null);
+  const copy = (): void => {
+    navigator.clipboard.writeText(text).then(
+      () => setCopied(text),
+      () => getSelection()?.selectAllChildren(code.current!),
+    );
+  };
+  return (
+    <figure class="snippet">
+      <figcaption>
+        {title}
+        <button onClick={copy} aria-live="polite">{copied === text ? 'Copied' : 'Copy'}</button>
+      </figcaption>
+      <pre ref={code}>{text}</pre>
+    </figure>
+  );
+}
+
+export function Empty({ title, children }: { title: string; children?: ComponentChildren }): JSX.Element {
+  return (
+    <div class="empty">
+      <h2>{title}</h2>
+      {children}
+    </div>
+  );
+}
+
+const FIRST_STEPS = `docker network create -d weir --ipam-driver weir demo
+docker run -d --name web --network demo -l weir.ingress=client:80 nginx
+docker run --rm --name client --network demo busybox wget -qO- web
+docker run --rm --name other --network demo busybox wget -T 3 -qO- web`;
+
+export function NoContainers({ live }: { live: Live }): JSX.Element {
+  if (live.inventory === undefined) return <Empty title="Waiting for the agent" />;
+  return (
+    <Empty title="No containers yet">
+      <p>Containers appear here as soon as they run on a network of weir.</p>
+      <Snippet title="Try one allowed and one denied connection" text={FIRST_STEPS} />
+    </Empty>
+  );
+}
+
+interface FieldProps {
+  address: Address;
+  name: string;
+  label: string;
+}
+
+export function TextField({ address, name, label }: FieldProps): JSX.Element {
+  return (
+    <label>
+      {label}
+      <input type="search" name={name} value={address.values[name] ?? ''} onInput={({ currentTarget }) => address.set({ [name]: currentTarget.value })} />
+    </label>
+  );
+}
+
+/** `options` are values with their texts; the empty value is the default. */
+export function Choice({ address, name, label, options }: FieldProps & { options: string[][] }): JSX.Element {
+  return (
+    <label>
+      {label}
+      <select name={name} value={address.values[name] ?? ''} onChange={({ currentTarget }) => address.set({ [name]: currentTarget.value })}>
+        {options.map(([value, text = value]) => (
+          <option key={value} value={value}>{text}</option>
+        ))}
+      </select>
+    </label>
+  );
+}
+
+export function Head({ names }: { names: string[] }): JSX.Element {
+  return (
+    <thead>
+      <tr>{names.map((name) => <th scope="col">{name}</th>)}</tr>
+    </thead>
+  );
+}
+
+/** Details beside a view. It takes the focus, and returns it when it closes. */
+export function Panel(props: { title: string; close(): void; children: ComponentChildren }): JSX.Element {
+  const heading = useRef<HTMLHeadingElement>(null);
+  useEffect(() => {
+    const opener = document.activeElement as HTMLElement | null;
+    const onKey = ({ key }: KeyboardEvent): void => {
+      if (key === 'Escape') props.close();
+    };
+    heading.current?.focus();
+    addEventListener('keydown', onKey);
+    return () => {
+      removeEventListener('keydown', onKey);
+      if (document.activeElement === document.body || document.activeElement?.closest('.panel')) opener?.focus();
+    };
+  }, []);
+  return (
+    <section class="panel" aria-label="Details">
+      <div class="top">
+        <h2 ref={heading} tabIndex={-1}>{props.title}</h2>
+        <button onClick={props.close}>Close</button>
+      </div>
+      {props.children}
+    </section>
+  );
+}

@@ -1,0 +1,67 @@
+/** The least-privilege policy for what was seen, as `weir policy suggest` writes it. */
+import type { JSX } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import type { api } from '../../base/index.ts';
+import { get, messageOf } from '../live.ts';
+import { forShell, labelFlags, nameFor, serviceLines } from '../model/quote.ts';
+import { Choice, Empty, Snippet, type ViewProps } from './parts.tsx';
+
+const PERIODS = [['10', '10 minutes'], ['', 'hour'], ['1440', 'day']];
+const FORMS = [['', 'labels'], ['file', 'policy file']];
+
+function labelsOf({ ingress, egress }: api.PolicySuggestion): Record<string, string> {
+  return { 'weir.ingress': ingress.join(', ') || 'none', 'weir.egress': egress.join(', ') || 'none' };
+}
+
+function Suggestions({ all, form }: { all: api.PolicySuggestion[]; form: string | undefined }): JSX.Element {
+  if (all.length === 0)
+    return (
+      <Empty title="No connections were seen">
+        <p>Use your containers for a while, then refresh.</p>
+      </Empty>
+    );
+  if (form === 'file')
+    return <Snippet title="Save it, and check it with: weir policy import --dry-run FILE" text={JSON.stringify(all.map(({ rule }) => rule), null, 2)} />;
+  const services = all.filter(({ isService }) => isService);
+  const commands = all
+    .filter(({ isService }) => !isService)
+    .map((each) => `docker run --name ${nameFor(forShell, each.name)} ${labelFlags(labelsOf(each))} …`);
+  return (
+    <>
+      {[...new Set(services.map(({ project }) => project))].map((project) => {
+        const lines = services.filter((each) => each.project === project).flatMap((each) => serviceLines(each.name, labelsOf(each)));
+        return <Snippet key={project} title={`Compose file of ${project ?? 'other services'}`} text={['services:', ...lines].join('\n')} />;
+      })}
+      {commands.length > 0 && <Snippet title="Containers without a project" text={commands.join('\n')} />}
+    </>
+  );
+}
+
+export function PolicyView({ live, address }: ViewProps): JSX.Element {
+  const [answer, setAnswer] = useState<api.PolicySuggestion[] | string>('Loading…');
+  const [round, setRound] = useState(0);
+  const seconds = (Number(address.values['minutes']) || 60) * 60;
+  useEffect(() => {
+    let isCurrent = true;
+    void get<api.PolicySuggestion[]>(`v1/policy/suggestions?seconds=${seconds}`)
+      .catch(messageOf)
+      .then((found) => isCurrent && setAnswer(found));
+    return () => void (isCurrent = false);
+  }, [seconds, round, live.connection === 'lost']);
+  return (
+    <>
+      <div class="toolbar">
+        <Choice address={address} name="minutes" label="Last" options={PERIODS} />
+        <Choice address={address} name="form" label="As" options={FORMS} />
+        <button onClick={() => setRound(round + 1)}>Refresh</button>
+      </div>
+      <div class="scroll page narrow">
+        <h2>Least-privilege policy</h2>
+        <p class="muted">
+          It allows the connections that the containers of this host have had, and denies all others. Read it before you use it: rare jobs may not have run yet.
+        </p>
+        {typeof answer === 'string' ? <p>{answer}</p> : <Suggestions all={answer} form={address.values['form']} />}
+      </div>
+    </>
+  );
+}
