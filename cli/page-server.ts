@@ -63,14 +63,18 @@ async function streamFlows(client: Client, response: ServerResponse): Promise<vo
   await client.get('/v1/version'); // without an agent, the page gets the reason instead of an empty stream
   response.writeHead(200, { ...HEADERS, 'content-type': 'application/x-ndjson', 'weir-time': Date.now() });
   response.flushHeaders();
-  for await (const record of client.LINES)
-    if (!response.write(`${JSON.stringify(record)}\n`)) await once(response, 'drain', { signal: closed.signal });
+  for await (const records of client.batches('/v1/flows', { method: 'POST', body: FLOWS }, closed.signal)) {
+    const lines = records.map((record) => `${JSON.stringify(record)}\n`).join('');
+    if (!response.write(lines)) await once(response, 'drain', { signal: closed.signal });
+  }
+  response.end();
 }
 
 async function serve(client: Client, path: string, query: string, response: ServerResponse): Promise<void> {
   const [file, call] = [FILES.get(path), CALLS.get(path)];
   if (path === 'v1/flows') return streamFlows(client, response);
-  if (file !== undefined) return send(response, 200, await readFile(new URL(file.path, import.meta.url)), file.type);
+  if (file !== undefined)
+    return send(response, 200, await readFile(new URL(file.path, import.meta.url)), file.type);
   if (call === undefined) return send(response, 404, 'weir ui does not serve this path\n');
   const answer = await client.get(`/${path}`, call(new URLSearchParams(query)));
   send(response, 200, JSON.stringify(answer), 'application/json');
@@ -82,7 +86,8 @@ function isSame(given: string, token: string): boolean {
 }
 
 function handle(client: Client, token: string, request: IncomingMessage, response: ServerResponse): void {
-  const [, given = '', path, query = ''] = /^\/([^/?]*)(?:\/([^?]*))?(?:\?(.*))?$/.exec(request.url ?? '') ?? [];
+  const [, given = '', path, query = ''] =
+    /^\/([^/?]*)(?:\/([^?]*))?(?:\?(.*))?$/.exec(request.url ?? '') ?? [];
   if (!LOOPBACK.test(request.headers.host ?? '') || !isSame(given, token))
     return send(response, 403, 'Open the whole address that weir ui has printed; it is new at each start\n');
   if (request.method !== 'GET') return send(response, 405, 'weir ui only reads\n');
@@ -100,7 +105,9 @@ export async function servePage(client: Client, wanted: number): Promise<PageSer
   const server = createServer((request, response) => handle(client, token, request, response));
   await once(server.listen(wanted, '127.0.0.1'), 'listening').catch(({ code }: NodeJS.ErrnoException) => {
     const why = code === 'EADDRINUSE' ? 'it is in use' : code;
-    throw new CommandError(`cannot listen on port ${wanted}: ${why}`, { hint: 'choose another one, or omit --port' });
+    throw new CommandError(`cannot listen on port ${wanted}: ${why}`, {
+      hint: 'choose another one, or omit --port',
+    });
   });
   const { port } = server.address() as AddressInfo;
   const close = (): void => server.close().closeAllConnections();

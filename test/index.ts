@@ -1,5 +1,6 @@
 /** Private Docker hosts for benchmarks. */
 export { callApi, setPolicy } from './lab/api.ts';
+export { visit, type Visit } from './lab/browser.ts';
 export { ClusterLab } from './lab/cluster-lab.ts';
 export { compile } from './lab/compile.ts';
 export { LabHost } from './lab/host.ts';

@@ -22,8 +22,12 @@ const VIEWS = [
 function problemsOf({ connection, problem, inventoryProblem, silentHosts, lost }: Live): string[] {
   if (connection === 'lost') return [`${problem}. The page shows what it had, and keeps trying.`];
   return [
-    ...(inventoryProblem === undefined ? [] : [`Containers and hosts may be out of date: ${inventoryProblem}`]),
-    ...[...silentHosts].map(([name, reason]) => `Host ${name} does not answer, so its flows are missing. ${reason}`),
+    ...(inventoryProblem === undefined
+      ? []
+      : [`Containers and hosts may be out of date: ${inventoryProblem}`]),
+    ...[...silentHosts].map(
+      ([name, reason]) => `Host ${name} does not answer, so its flows are missing. ${reason}`,
+    ),
     ...(lost === 0 ? [] : [`${counted(lost, 'flow')} came too fast and did not reach this page.`]),
   ];
 }
@@ -35,10 +39,13 @@ function Notices({ live }: { live: Live }): JSX.Element {
   };
   return (
     <div role="status">
-      {problemsOf(live).map((text) => <p class="notice">{text}</p>)}
+      {problemsOf(live).map((text) => (
+        <p class="notice">{text}</p>
+      ))}
       {live.connection === 'live' && live.resumedAt !== undefined && (
         <p class="notice">
-          The agent is back since {clockOf(live.resumedAt)}. Flows of the time without it may be missing. <button onClick={dismiss}>Dismiss</button>
+          The agent is back since {clockOf(live.resumedAt)}. Flows of the time without it may be missing.{' '}
+          <button onClick={dismiss}>Dismiss</button>
         </p>
       )}
     </div>
@@ -53,7 +60,9 @@ function ThemeButton(): JSX.Element {
     localStorage.setItem('theme', theme);
   }, [theme]);
   const isDark = theme === '' ? matchMedia('(prefers-color-scheme: dark)').matches : theme === 'dark';
-  return <button onClick={() => setTheme(isDark ? 'light' : 'dark')}>{isDark ? 'Light' : 'Dark'} theme</button>;
+  return (
+    <button onClick={() => setTheme(isDark ? 'light' : 'dark')}>{isDark ? 'Light' : 'Dark'} theme</button>
+  );
 }
 
 export function App({ live }: { live: Live }): JSX.Element {
@@ -68,10 +77,16 @@ export function App({ live }: { live: Live }): JSX.Element {
         <h1>weir</h1>
         <nav aria-label="Views">
           {VIEWS.map(({ name, title }) => (
-            <a href={linkTo({ view: name })} aria-current={name === current.name ? 'page' : undefined}>{title}</a>
+            <a href={linkTo({ view: name })} aria-current={name === current.name ? 'page' : undefined}>
+              {title}
+            </a>
           ))}
         </nav>
-        {live.connection === 'live' ? <Badge outcome="allowed" text="live" /> : <Badge outcome="audited" text="connecting" />}
+        {live.connection === 'live' ? (
+          <Badge outcome="allowed" text="live" />
+        ) : (
+          <Badge outcome="audited" text="connecting" />
+        )}
         <ThemeButton />
       </header>
       <main>

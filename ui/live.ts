@@ -80,8 +80,8 @@ export class Live {
 
   async #readInventory(): Promise<void> {
     try {
-      const [endpoints, services, { rules }, nodes, hosts, status] = await Promise.all([
-        get<api.Endpoint[]>('v1/endpoints'),
+      const [{ endpoints }, services, { rules }, nodes, hosts, status] = await Promise.all([
+        get<api.ClusterEndpoints>('v1/endpoints'),
         get<api.Service[]>('v1/services'),
         get<api.Policy>('v1/policy'),
         get<api.Node[]>('v1/nodes'),

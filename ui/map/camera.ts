@@ -51,7 +51,8 @@ function drag(start: PointerEvent, move: (dx: number, dy: number) => void): void
     if (Math.hypot(dx, dy) > 3) move(dx, dy);
   };
   addEventListener('pointermove', follow, { signal: done.signal });
-  for (const end of ['pointerup', 'pointercancel']) addEventListener(end, () => done.abort(), { signal: done.signal });
+  for (const end of ['pointerup', 'pointercancel'])
+    addEventListener(end, () => done.abort(), { signal: done.signal });
 }
 
 export function useCamera({ width, height }: Drawing): Camera {

@@ -61,7 +61,13 @@ function EdgeShape(props: Pressable & { edge: Edge; route: Route; now: number })
       <path class="reach" d={path} />
       <path class="line" d={path} stroke-width={1.5 + Math.log10(1 + rate)} marker-end={`url(#${outcome})`} />
       <g class="label" transform={`translate(${route.label.x} ${route.label.y})`}>
-        <rect x={-width / 2} y={-LABEL.height / 2} width={width} height={LABEL.height} rx={LABEL.height / 2} />
+        <rect
+          x={-width / 2}
+          y={-LABEL.height / 2}
+          width={width}
+          height={LABEL.height}
+          rx={LABEL.height / 2}
+        />
         <text y={4}>{text}</text>
       </g>
     </g>
@@ -83,7 +89,13 @@ function PartyShape(props: Pressable & { party: Party; at: Point; running: numbe
       {...button(props, titleOf(party), at)}
     >
       <title>{titleOf(party)}</title>
-      <rect x={-width / 2} y={-height / 2} width={width} height={height} rx={party.kind === 'outside' ? 24 : 8} />
+      <rect
+        x={-width / 2}
+        y={-height / 2}
+        width={width}
+        height={height}
+        rx={party.kind === 'outside' ? 24 : 8}
+      />
       <text class={party.name.length > 14 ? 'name long' : 'name'} y={-2}>
         {shortened(party.name, 20)}
       </text>
@@ -112,7 +124,17 @@ function Groups({ drawing, scale, props }: { drawing: Drawing; scale: number; pr
 }
 
 const ARROWS = Object.keys(MARKS).map((outcome) => (
-  <marker id={outcome} class={outcome} viewBox="0 0 10 10" refX={9} refY={5} orient="auto" markerUnits="userSpaceOnUse" markerWidth={10} markerHeight={10}>
+  <marker
+    id={outcome}
+    class={outcome}
+    viewBox="0 0 10 10"
+    refX={9}
+    refY={5}
+    orient="auto"
+    markerUnits="userSpaceOnUse"
+    markerWidth={10}
+    markerHeight={10}
+  >
     <path d="M0 0L10 5L0 10z" />
   </marker>
 ));
@@ -129,25 +151,50 @@ export function Canvas(props: Props): JSX.Element {
   };
   return (
     <div class="canvas">
-      <svg ref={frame} class={view.scale < FAR ? 'far' : ''} role="group" tabindex={0} aria-label="Map. Arrow keys move it, plus and minus zoom, 0 shows all." {...handlers}>
+      <svg
+        ref={frame}
+        class={view.scale < FAR ? 'far' : ''}
+        role="group"
+        tabindex={0}
+        aria-label="Map. Arrow keys move it, plus and minus zoom, 0 shows all."
+        {...handlers}
+      >
         <defs>{ARROWS}</defs>
         <g transform={`translate(${view.x} ${view.y}) scale(${view.scale})`}>
           <Groups drawing={drawing} scale={view.scale} props={props} />
           {graph.edges.map((edge) => (
-            <EdgeShape key={edge.id} {...{ edge, now, reveal }} route={drawing.routes.get(edge.id)!} state={edgeState(edge)} press={() => select({ edge: edge.id })} />
+            <EdgeShape
+              key={edge.id}
+              {...{ edge, now, reveal }}
+              route={drawing.routes.get(edge.id)!}
+              state={edgeState(edge)}
+              press={() => select({ edge: edge.id })}
+            />
           ))}
           {graph.parties.map((party) => (
-            <PartyShape key={party.id} {...{ party, reveal }} at={drawing.nodes.get(party.id)!} running={graph.running.get(party.id) ?? 0} state={party.id === props.party ? 'selected' : ''} press={() => select({ party: party.id })} />
+            <PartyShape
+              key={party.id}
+              {...{ party, reveal }}
+              at={drawing.nodes.get(party.id)!}
+              running={graph.running.get(party.id) ?? 0}
+              state={party.id === props.party ? 'selected' : ''}
+              press={() => select({ party: party.id })}
+            />
           ))}
         </g>
       </svg>
       <div class="zoom">
-        <button aria-label="Zoom in" onClick={() => zoom(1.4)}>+</button>
-        <button aria-label="Zoom out" onClick={() => zoom(1 / 1.4)}>−</button>
+        <button aria-label="Zoom in" onClick={() => zoom(1.4)}>
+          +
+        </button>
+        <button aria-label="Zoom out" onClick={() => zoom(1 / 1.4)}>
+          −
+        </button>
         <button onClick={fit}>Fit</button>
       </div>
       <p class="legend">
-        <span class="key allowed" /> allowed <span class="key denied" /> {MARKS.denied} denied <span class="key audited" /> {MARKS.audited} audited
+        <span class="key allowed" /> allowed <span class="key denied" /> {MARKS.denied} denied{' '}
+        <span class="key audited" /> {MARKS.audited} audited
         <span class="muted">port · flows in the last minute, as a rate</span>
       </p>
     </div>

@@ -72,7 +72,11 @@ function layered(parties: readonly Party[], links: readonly Link[], hasGroups: b
     graph.setNode(keys.get(id)!, { ...NODE });
     if (hasGroups && project !== undefined) graph.setParent(keys.get(id)!, `g${projects.indexOf(project)}`);
   }
-  const names = links.map(({ from, to }, index) => ({ v: keys.get(from.id)!, w: keys.get(to.id)!, name: `e${index}` }));
+  const names = links.map(({ from, to }, index) => ({
+    v: keys.get(from.id)!,
+    w: keys.get(to.id)!,
+    name: `e${index}`,
+  }));
   for (const name of names) graph.setEdge(name, { ...LABEL, labelpos: 'c' });
   layout(graph);
   const routes = links.map(({ id }, index): [string, Route] => {
@@ -153,7 +157,8 @@ export class Layout {
       parties.length <= ONE_DRAWING.parties &&
       links.length <= ONE_DRAWING.links &&
       parties.length - busy.size <= ONE_DRAWING.idle;
-    const drawing = isSmall && between.length > 0 ? draw(parties, between, true) : this.#byGroup(parties, between);
+    const drawing =
+      isSmall && between.length > 0 ? draw(parties, between, true) : this.#byGroup(parties, between);
     for (const { id, from, to } of links) {
       const bend = id.endsWith('allowed') ? 0 : LABEL.height + 6;
       if (!drawing.routes.has(id))

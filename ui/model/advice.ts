@@ -47,7 +47,9 @@ export function decisionsOf(flow: api.Flow): Decision[] {
 }
 
 function presentLabel({ labels }: api.FlowPeer, direction: Direction): string | undefined {
-  return [`container:weir.${direction}`, `weir:image-${direction}`].flatMap((key) => valuesOf(labels, key))[0];
+  return [`container:weir.${direction}`, `weir:image-${direction}`].flatMap((key) =>
+    valuesOf(labels, key),
+  )[0];
 }
 
 function extended(list: string, item: string): string {
@@ -71,13 +73,18 @@ function notesOn(flow: api.Flow, direction: Direction, item: string | undefined)
 /** An import replaces the rule with the same labels, so each case has its own. */
 function ruleLabel(flow: api.Flow, direction: Direction): string {
   const words = [...partiesOf(flow).map(titleOf), portOf(flow), requestOf(flow), direction];
-  return `allow=${words.join(' ').replace(/[^\w./]+/g, '-').slice(0, 200)}`;
+  return `allow=${words
+    .join(' ')
+    .replace(/[^\w./]+/g, '-')
+    .slice(0, 200)}`;
 }
 
 function obstacleOf({ reasonCode }: api.Flow): string | undefined {
   if (reasonCode === DENY_RULE)
     return 'A deny rule wins over every label and allow rule. Change or delete it: weir policy get shows it.';
-  return NO_RULE_ALLOWS.has(reasonCode) ? undefined : 'Policy did not cause this drop, so no rule changes it.';
+  return NO_RULE_ALLOWS.has(reasonCode)
+    ? undefined
+    : 'Policy did not cause this drop, so no rule changes it.';
 }
 
 /** For a flow that was denied or audited. */
@@ -85,10 +92,14 @@ export function adviceFor(flow: api.Flow): Advice {
   const obstacle = obstacleOf(flow);
   if (obstacle !== undefined) return { notes: [obstacle] };
   const [direction, subject] =
-    flow.direction === 'egress' ? (['egress', flow.source] as const) : (['ingress', flow.destination] as const);
+    flow.direction === 'egress'
+      ? (['egress', flow.source] as const)
+      : (['ingress', flow.destination] as const);
   const [matchLabels, allowance] = [selectorOf(subject), allowanceOf(flow, direction)];
   if (matchLabels === undefined || allowance === undefined)
-    return { notes: ['No rule can be suggested: a container is not known, or a name or request is unusual.'] };
+    return {
+      notes: ['No rule can be suggested: a container is not known, or a name or request is unusual.'],
+    };
   const { item, items } = allowance;
   const present = presentLabel(subject, direction);
   const rule = {
@@ -99,7 +110,9 @@ export function adviceFor(flow: api.Flow): Advice {
   };
   const notes = notesOn(flow, direction, item);
   if (valuesOf(subject.labels, `weir:image-${direction}`).length > 0)
-    notes.push(`The image's label weir.${direction} restricts the container until you replace it with your own.`);
+    notes.push(
+      `The image's label weir.${direction} restricts the container until you replace it with your own.`,
+    );
   if (present === undefined || item === undefined) return { rule, notes };
   return { label: { key: `weir.${direction}`, value: extended(present, item) }, rule, notes };
 }

@@ -105,6 +105,11 @@ export function allowanceOf(flow: api.Flow, direction: Direction): Allowance | u
   if (peer === undefined || port === undefined) return undefined;
   const items: object[] = [{ ...peer.fields, ...port.fields }];
   if ('toFQDNs' in peer.fields)
-    items.push({ toPorts: [{ ports: [{ port: '53', protocol: 'ANY' }], rules: { dns: peer.fields.toFQDNs } }] });
-  return { item: peer.text === undefined || port.text === undefined ? undefined : peer.text + port.text, items };
+    items.push({
+      toPorts: [{ ports: [{ port: '53', protocol: 'ANY' }], rules: { dns: peer.fields.toFQDNs } }],
+    });
+  return {
+    item: peer.text === undefined || port.text === undefined ? undefined : peer.text + port.text,
+    items,
+  };
 }

@@ -40,13 +40,15 @@ const byId = (a: { id: string }, b: { id: string }): number => (a.id < b.id ? -1
 export function graphOf(endpoints: readonly api.Endpoint[], all: Iterable<Edge>, filter: GraphFilter): Graph {
   const search = filter.search.trim().toLowerCase();
   const matches = (party: Party): boolean =>
-    (filter.project === '' || party.project === filter.project) && titleOf(party).toLowerCase().includes(search);
+    (filter.project === '' || party.project === filter.project) &&
+    titleOf(party).toLowerCase().includes(search);
   const containers = byContainer(endpoints).flatMap(([first]) => endpointParty(first) ?? []);
   const running = new Map<string, number>();
   for (const { id } of containers) running.set(id, (running.get(id) ?? 0) + 1);
   const recent = [...all].filter(({ lastMs }) => lastMs >= filter.sinceMs);
   const edges = recent.filter(
-    ({ from, to, outcome }) => (matches(from) || matches(to)) && !(filter.onlyDenied && outcome === 'allowed'),
+    ({ from, to, outcome }) =>
+      (matches(from) || matches(to)) && !(filter.onlyDenied && outcome === 'allowed'),
   );
   const endsOf = (list: Edge[]): Party[] => list.flatMap(({ from, to }) => [from, to]);
   const shown = [...endsOf(edges), ...(filter.onlyDenied ? [] : containers.filter(matches))];
@@ -54,6 +56,8 @@ export function graphOf(endpoints: readonly api.Endpoint[], all: Iterable<Edge>,
     parties: [...new Map(shown.map((party) => [party.id, party])).values()].toSorted(byId),
     edges: edges.toSorted(byId),
     running,
-    projects: [...new Set([...containers, ...endsOf(recent)].flatMap(({ project }) => project ?? []))].toSorted(),
+    projects: [
+      ...new Set([...containers, ...endsOf(recent)].flatMap(({ project }) => project ?? [])),
+    ].toSorted(),
   };
 }

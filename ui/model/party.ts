@@ -34,7 +34,8 @@ export function containerParty(container: Container): Party | undefined {
   const selector = selectorOf(container);
   if (selector === undefined) return undefined;
   const [full = '', project] = Object.values(selector);
-  if (project === undefined) return { id: full, kind: 'weir:name' in selector ? 'container' : 'service', name: full };
+  if (project === undefined)
+    return { id: full, kind: 'weir:name' in selector ? 'container' : 'service', name: full };
   const name = SERVICES[1][0] in selector ? full.replace(`${project}_`, '') : full;
   return { id: `${project}/${name}`, kind: 'service', name, project };
 }

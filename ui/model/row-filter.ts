@@ -14,7 +14,15 @@ function textsOf(row: Row): Texts {
   const joined = (...parts: unknown[]): string => parts.join(' ').toLowerCase();
   const from = joined(titleOf(row.from), source.containerName, source.ip, source.process?.command);
   const to = joined(titleOf(row.to), destination.containerName, destination.ip, destination.serviceName);
-  const search = joined(from, to, destination.port, protocol, node, detailOf(row.flow), ...ruleLabels.map(ruleName));
+  const search = joined(
+    from,
+    to,
+    destination.port,
+    protocol,
+    node,
+    detailOf(row.flow),
+    ...ruleLabels.map(ruleName),
+  );
   cache.set(row, (texts = { from, to, search }));
   return texts;
 }

@@ -59,7 +59,8 @@ export class Edge {
     if (this.rows.push(row) > ROWS_OF_EDGE) this.rows.shift();
     const request = this.outcome === 'allowed' ? '' : `${flow.reasonCode} ${requestOf(flow)}`;
     const key = `${portOf(flow)} ${flow.direction} ${request}`;
-    if (!this.cases.has(key) && this.cases.size >= MAX_CASES) this.cases.delete(this.cases.keys().next().value!);
+    if (!this.cases.has(key) && this.cases.size >= MAX_CASES)
+      this.cases.delete(this.cases.keys().next().value!);
     this.cases.set(key, row);
     // the host of the client has recorded this connection too
     if (this.outcome === 'allowed' && flow.type !== 'l7' && (flow.source.node ?? flow.node) !== flow.node) {

@@ -9,7 +9,7 @@ import { titleOf } from '../model/party.ts';
 import { selects } from '../model/selects.ts';
 import { Head, NoContainers, TextField, type ViewProps } from './parts.tsx';
 
-type Endpoint = api.Endpoint & { node?: string };
+type Endpoint = api.Endpoint;
 
 const COLUMNS = ['Container', 'Host', 'Addresses', 'Ports', 'Ingress', 'Egress'];
 const MAX_SHOWN = 300;
@@ -27,25 +27,38 @@ function portsOf(endpoints: Endpoint[], { inventory, traffic }: Live): string[] 
       .map(({ port }) => `${name || 'published'} ${frontend.port} → ${port}/${protocol.toLowerCase()}`),
   );
   const id = endpointParty(endpoints[0]!)?.id;
-  const incoming = [...traffic.edges.values()].filter(({ to, outcome }) => to.id === id && outcome !== 'denied');
+  const incoming = [...traffic.edges.values()].filter(
+    ({ to, outcome }) => to.id === id && outcome !== 'denied',
+  );
   const used = [...new Set(incoming.flatMap(({ ports }) => ports))];
   return [...new Set(offered), ...(used.length > 0 ? [`in use: ${used.join(', ')}`] : [])];
 }
 
-function Rules(props: { endpoint: Endpoint; rules: api.Rule[]; direction: 'ingress' | 'egress' }): JSX.Element {
+function Rules(props: {
+  endpoint: Endpoint;
+  rules: api.Rule[];
+  direction: 'ingress' | 'egress';
+}): JSX.Element {
   const { endpoint, rules, direction } = props;
   const isOwn = (rule: api.Rule): boolean =>
     (direction in rule || `${direction}Deny` in rule) && selects(rule, endpoint);
   const nameOf = (rule: api.Rule): string =>
     ((rule['labels'] ?? []) as string[]).map(ruleName).join(', ') || `rule ${rules.indexOf(rule) + 1}`;
   // the policy has the rules from labels only for containers of this host
-  const declared = endpoint.identity.labels.filter((label) => label.startsWith(`container:weir.${direction}=`));
-  const imported = rules.filter(isOwn).map(nameOf).filter((name) => !name.startsWith(`weir.${direction}=`) || declared.length === 0);
+  const declared = endpoint.identity.labels.filter((label) =>
+    label.startsWith(`container:weir.${direction}=`),
+  );
+  const imported = rules
+    .filter(isOwn)
+    .map(nameOf)
+    .filter((name) => !name.startsWith(`weir.${direction}=`) || declared.length === 0);
   const enforced = endpoint.policy.audit ? 'audit mode' : 'only what rules allow';
   return (
     <td class="wrap">
       <span class="muted">{endpoint.policy[direction] ? enforced : 'default isolation'}</span>
-      {[...declared.map((label) => label.slice('container:'.length)), ...imported].map((name) => <code class="rule">{name}</code>)}
+      {[...declared.map((label) => label.slice('container:'.length)), ...imported].map((name) => (
+        <code class="rule">{name}</code>
+      ))}
     </td>
   );
 }
@@ -56,16 +69,26 @@ function Line({ endpoints, live }: { endpoints: [Endpoint, ...Endpoint[]]; live:
   return (
     <tr>
       <th scope="row">
-        <a href={linkTo({ view: 'flows', search: endpoint.containerName })}>{endpoint.containerName || `endpoint ${endpoint.id}`}</a>
-        <div class="muted">{serviceOf(endpoint)} {endpoint.state !== 'ready' && endpoint.state}</div>
+        <a href={linkTo({ view: 'flows', search: endpoint.containerName })}>
+          {endpoint.containerName || `endpoint ${endpoint.id}`}
+        </a>
+        <div class="muted">
+          {serviceOf(endpoint)} {endpoint.state !== 'ready' && endpoint.state}
+        </div>
       </th>
       <td>{endpoint.node ?? nodes.find(({ local }) => local)?.name}</td>
       <td>
         {endpoints.map(({ network, ipv4, ipv6 }) => (
-          <div>{ipv4} {ipv6} <span class="muted">{network}</span></div>
+          <div>
+            {ipv4} {ipv6} <span class="muted">{network}</span>
+          </div>
         ))}
       </td>
-      <td>{portsOf(endpoints, live).map((text) => <div>{text}</div>)}</td>
+      <td>
+        {portsOf(endpoints, live).map((text) => (
+          <div>{text}</div>
+        ))}
+      </td>
       <Rules endpoint={endpoint} rules={rules} direction="ingress" />
       <Rules endpoint={endpoint} rules={rules} direction="egress" />
     </tr>
@@ -77,8 +100,13 @@ export function ContainersView({ live, address }: ViewProps): JSX.Element {
   if (all.length === 0) return <NoContainers live={live} />;
   const search = (address.values['search'] ?? '').trim().toLowerCase();
   const matches = (each: Endpoint): boolean =>
-    [each.containerName, serviceOf(each), each.network, each.ipv4, each.ipv6, each.node].join(' ').toLowerCase().includes(search);
-  const found = all.filter((endpoints) => endpoints.some(matches)).toSorted(([a], [b]) => a.containerName.localeCompare(b.containerName));
+    [each.containerName, serviceOf(each), each.network, each.ipv4, each.ipv6, each.node]
+      .join(' ')
+      .toLowerCase()
+      .includes(search);
+  const found = all
+    .filter((endpoints) => endpoints.some(matches))
+    .toSorted(([a], [b]) => a.containerName.localeCompare(b.containerName));
   return (
     <>
       <div class="toolbar">
@@ -92,7 +120,9 @@ export function ContainersView({ live, address }: ViewProps): JSX.Element {
         <table aria-label="Containers">
           <Head names={COLUMNS} />
           <tbody>
-            {found.slice(0, MAX_SHOWN).map((endpoints) => <Line key={endpoints[0].endpointId} endpoints={endpoints} live={live} />)}
+            {found.slice(0, MAX_SHOWN).map((endpoints) => (
+              <Line key={endpoints[0].endpointId} endpoints={endpoints} live={live} />
+            ))}
           </tbody>
         </table>
       </div>

@@ -18,8 +18,12 @@ function Remedy({ row: { flow, from, to } }: { row: Row }): JSX.Element {
       {rule && <h4>To allow it</h4>}
       {labels && (
         <Snippet
-          title={isService ? 'Change the label in the Compose file' : `Start ${titleOf(subject)} with this label`}
-          text={isService ? ['services:', ...serviceLines(subject.name, labels)].join('\n') : labelFlags(labels)}
+          title={
+            isService ? 'Change the label in the Compose file' : `Start ${titleOf(subject)} with this label`
+          }
+          text={
+            isService ? ['services:', ...serviceLines(subject.name, labels)].join('\n') : labelFlags(labels)
+          }
         />
       )}
       {rule && (
@@ -28,7 +32,9 @@ function Remedy({ row: { flow, from, to } }: { row: Row }): JSX.Element {
           <Snippet title="Run on the host" text={command} />
         </details>
       )}
-      {notes.map((note) => <p class="note">{note}</p>)}
+      {notes.map((note) => (
+        <p class="note">{note}</p>
+      ))}
     </>
   );
 }
@@ -39,12 +45,15 @@ export function Explanation({ row }: { row: Row }): JSX.Element {
   return (
     <div class="case">
       <h3>
-        <Badge outcome={outcome} /> {/^\d/.test(port) ? `Port ${port}` : port} {outcome !== 'allowed' && requestOf(flow)}
+        <Badge outcome={outcome} /> {/^\d/.test(port) ? `Port ${port}` : port}{' '}
+        {outcome !== 'allowed' && requestOf(flow)}
       </h3>
       {decisionsOf(flow).map(({ text, rules }) => (
         <p>
           {text}
-          {rules.map((rule) => <code class="rule">{rule}</code>)}
+          {rules.map((rule) => (
+            <code class="rule">{rule}</code>
+          ))}
         </p>
       ))}
       {outcome !== 'allowed' && <Remedy row={row} />}

@@ -13,16 +13,27 @@ const ROW_HEIGHT = 34;
 const SPARE_ROWS = 8;
 const COLUMNS = ['Time', 'Verdict', 'From', 'To', 'Port', 'Detail', 'Rule', 'Host'];
 const VERDICTS = [['', 'all'], ['allowed'], ['denied'], ['audited']];
-const TYPES = [['', 'all'], ['policy-verdict', 'connections'], ['drop', 'drops'], ['l7', 'requests'], ['dns', 'DNS']];
+const TYPES = [
+  ['', 'all'],
+  ['policy-verdict', 'connections'],
+  ['drop', 'drops'],
+  ['l7', 'requests'],
+  ['dns', 'DNS'],
+];
 
 function Line({ row, isOpen, open }: { row: Row; isOpen: boolean; open(row: Row): void }): JSX.Element {
   const { flow, from, to, ms, outcome } = row;
   return (
     <tr class={isOpen ? 'open' : ''} onClick={() => open(row)}>
-      <td><button class="link">{clockOf(ms)}</button></td>
-      <td><Badge outcome={outcome} /></td>
       <td>
-        {from.kind === 'outside' ? flow.source.ip : titleOf(from)} <span class="muted">{flow.source.process?.command}</span>
+        <button class="link">{clockOf(ms)}</button>
+      </td>
+      <td>
+        <Badge outcome={outcome} />
+      </td>
+      <td>
+        {from.kind === 'outside' ? flow.source.ip : titleOf(from)}{' '}
+        <span class="muted">{flow.source.process?.command}</span>
       </td>
       <td>{titleOf(to)}</td>
       <td>{portOf(flow)}</td>
@@ -67,14 +78,18 @@ export function FlowsView({ live: { traffic }, address }: ViewProps): JSX.Elemen
       <div class="toolbar">
         <Filters address={address} />
         <span class="summary">{counted(rows.length, 'flow')}</span>
-        <button onClick={() => (paused ? setPaused(undefined) : pause())}>{paused ? 'Resume' : 'Pause'}</button>
+        <button onClick={() => (paused ? setPaused(undefined) : pause())}>
+          {paused ? 'Resume' : 'Pause'}
+        </button>
       </div>
       <div class="split">
         <div class="scroll" onScroll={onScroll}>
           <table class="flows" style={{ margin }} aria-label="Flows, the newest first">
             <Head names={COLUMNS} />
             <tbody onFocusIn={pause}>
-              {visible.map((row) => <Line key={row.id} row={row} isOpen={row === opened} open={setOpened} />)}
+              {visible.map((row) => (
+                <Line key={row.id} row={row} isOpen={row === opened} open={setOpened} />
+              ))}
             </tbody>
           </table>
           {rows.length === 0 && (
@@ -84,7 +99,11 @@ export function FlowsView({ live: { traffic }, address }: ViewProps): JSX.Elemen
           )}
         </div>
         {opened && (
-          <Panel key={opened.id} title={`${titleOf(opened.from)} → ${titleOf(opened.to)}`} close={() => setOpened(undefined)}>
+          <Panel
+            key={opened.id}
+            title={`${titleOf(opened.from)} → ${titleOf(opened.to)}`}
+            close={() => setOpened(undefined)}
+          >
             <p class="muted">{opened.flow.summary}</p>
             <Explanation row={opened} />
             <details>

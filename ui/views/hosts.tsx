@@ -3,7 +3,16 @@ import type { JSX } from 'preact';
 import type { api } from '../../base/index.ts';
 import { Badge, Empty, Head, type ViewProps } from './parts.tsx';
 
-const COLUMNS = ['Host', 'State', 'Address', 'Subnets', 'Version', 'Policy revision', 'Flows seen', 'Flows lost'];
+const COLUMNS = [
+  'Host',
+  'State',
+  'Address',
+  'Subnets',
+  'Version',
+  'Policy revision',
+  'Flows seen',
+  'Flows lost',
+];
 const LOOKS = { ok: 'allowed', warning: 'audited', failure: 'denied' } as const;
 
 function State({ node, host }: { node: api.Node; host: api.FlowHost | undefined }): JSX.Element {
@@ -23,8 +32,12 @@ export function HostsView({ live: { inventory } }: ViewProps): JSX.Element {
     const host = hosts.find((each) => each.node === node.name);
     return (
       <tr key={node.name}>
-        <th scope="row">{node.name} {node.local && <span class="muted">this host</span>}</th>
-        <td class="wrap"><State node={node} host={host} /></td>
+        <th scope="row">
+          {node.name} {node.local && <span class="muted">this host</span>}
+        </th>
+        <td class="wrap">
+          <State node={node} host={host} />
+        </td>
         <td>{node.address}</td>
         <td class="wrap">{node.prefixes.join(', ')}</td>
         <td>{node.version}</td>
@@ -48,7 +61,9 @@ export function HostsView({ live: { inventory } }: ViewProps): JSX.Element {
           {Object.entries(status.components).map(([name, { state, message }]) => (
             <tr key={name}>
               <th scope="row">{name}</th>
-              <td><Badge outcome={LOOKS[state]} text={state} /></td>
+              <td>
+                <Badge outcome={LOOKS[state]} text={state} />
+              </td>
               <td class="wrap">{message}</td>
             </tr>
           ))}

@@ -9,8 +9,16 @@ import type { Edge } from '../model/traffic.ts';
 import { Explanation } from './explanation.tsx';
 import { Badge, Choice, Empty, Head, NoContainers, Panel, TextField, type ViewProps } from './parts.tsx';
 
-const PERIODS = [['1', 'minute'], ['10', '10 minutes'], ['', 'hour'], ['1440', 'day']];
-const VERDICTS = [['', 'all'], ['denied', 'not allowed']];
+const PERIODS = [
+  ['1', 'minute'],
+  ['10', '10 minutes'],
+  ['', 'hour'],
+  ['1440', 'day'],
+];
+const VERDICTS = [
+  ['', 'all'],
+  ['denied', 'not allowed'],
+];
 
 const nameOf = ({ from, to }: Edge): string => `${titleOf(from)} → ${titleOf(to)}`;
 
@@ -21,7 +29,9 @@ function EdgeDetails({ edge, now }: { edge: Edge; now: number }): JSX.Element {
       <p class="muted">
         {counted(edge.count, 'flow')} · {rateText(edge.rate(now))} · last at {clockOf(edge.lastMs)}
       </p>
-      {[...edge.cases].map(([key, row]) => <Explanation key={key} row={row} />)}
+      {[...edge.cases].map(([key, row]) => (
+        <Explanation key={key} row={row} />
+      ))}
       <h3>Newest flows</h3>
       <table class="small">
         <Head names={['Time', 'Client', 'Port', 'Detail']} />
@@ -37,13 +47,19 @@ function EdgeDetails({ edge, now }: { edge: Edge; now: number }): JSX.Element {
         </tbody>
       </table>
       <p>
-        <a href={linkTo({ view: 'flows', from: titleOf(from), to: titleOf(to), verdict: edge.outcome })}>Show in the flow table</a>
+        <a href={linkTo({ view: 'flows', from: titleOf(from), to: titleOf(to), verdict: edge.outcome })}>
+          Show in the flow table
+        </a>
       </p>
     </>
   );
 }
 
-function PartyDetails({ party, edges, address }: { party: Party; edges: Edge[] } & Pick<ViewProps, 'address'>): JSX.Element {
+function PartyDetails({
+  party,
+  edges,
+  address,
+}: { party: Party; edges: Edge[] } & Pick<ViewProps, 'address'>): JSX.Element {
   const own = edges.filter(({ from, to }) => from.id === party.id || to.id === party.id);
   return (
     <>
@@ -51,14 +67,18 @@ function PartyDetails({ party, edges, address }: { party: Party; edges: Edge[] }
       <ul class="plain">
         {own.map((edge) => (
           <li key={edge.id}>
-            <Badge outcome={edge.outcome} /> <a href={linkTo({ ...address.values, party: '', edge: edge.id })}>{nameOf(edge)}</a> {edge.ports.join(', ')}
+            <Badge outcome={edge.outcome} />{' '}
+            <a href={linkTo({ ...address.values, party: '', edge: edge.id })}>{nameOf(edge)}</a>{' '}
+            {edge.ports.join(', ')}
           </li>
         ))}
       </ul>
       <p class="links">
         <a href={linkTo({ search: titleOf(party) })}>Only its neighbors</a>
         <a href={linkTo({ view: 'flows', search: titleOf(party) })}>Its flows</a>
-        {(party.kind === 'service' || party.kind === 'container') && <a href={linkTo({ view: 'containers', search: titleOf(party) })}>Its containers</a>}
+        {(party.kind === 'service' || party.kind === 'container') && (
+          <a href={linkTo({ view: 'containers', search: titleOf(party) })}>Its containers</a>
+        )}
       </p>
     </>
   );
@@ -76,29 +96,47 @@ function Nothing({ live, isFiltered }: Pick<ViewProps, 'live'> & { isFiltered: b
 export function MapView({ live, address }: ViewProps): JSX.Element {
   const { search = '', project = '', verdict = '', minutes } = address.values;
   const { now, traffic } = live;
-  const filter = { search, project, onlyDenied: verdict !== '', sinceMs: now - (Number(minutes) || 60) * 60_000 };
+  const filter = {
+    search,
+    project,
+    onlyDenied: verdict !== '',
+    sinceMs: now - (Number(minutes) || 60) * 60_000,
+  };
   const graph = graphOf(live.inventory?.endpoints ?? [], traffic.edges.values(), filter);
   const edge = traffic.edges.get(address.values['edge'] ?? '');
   const party = graph.parties.find(({ id }) => id === address.values['party']);
-  const select = (selection: { edge?: string; party?: string }): void => address.set({ edge: '', party: '', ...selection });
+  const select = (selection: { edge?: string; party?: string }): void =>
+    address.set({ edge: '', party: '', ...selection });
   const denied = graph.edges.filter(({ outcome }) => outcome === 'denied').length;
   const filters = [search, project, verdict].join('');
   return (
     <>
       <div class="toolbar">
         <TextField address={address} name="search" label="Search" />
-        <Choice address={address} name="project" label="Project" options={[['', 'all'], ...graph.projects.map((name) => [name])]} />
+        <Choice
+          address={address}
+          name="project"
+          label="Project"
+          options={[['', 'all'], ...graph.projects.map((name) => [name])]}
+        />
         <Choice address={address} name="verdict" label="Verdict" options={VERDICTS} />
         <Choice address={address} name="minutes" label="Last" options={PERIODS} />
         <span class="summary">
-          {counted(graph.edges.length, 'edge')} {denied > 0 && <Badge outcome="denied" text={`${denied} denied`} />}
+          {counted(graph.edges.length, 'edge')}{' '}
+          {denied > 0 && <Badge outcome="denied" text={`${denied} denied`} />}
         </span>
       </div>
       <div class="split">
         {graph.parties.length === 0 ? (
           <Nothing live={live} isFiltered={filters !== ''} />
         ) : (
-          <Canvas key={filters} {...{ graph, now, select }} edge={edge?.id} party={party?.id} showProject={(name) => address.set({ project: name })} />
+          <Canvas
+            key={filters}
+            {...{ graph, now, select }}
+            edge={edge?.id}
+            party={party?.id}
+            showProject={(name) => address.set({ project: name })}
+          />
         )}
         {edge && (
           <Panel key={edge.id} title={nameOf(edge)} close={() => select({})}>

@@ -34,7 +34,9 @@ export function Snippet({ title, text }: { title: string; text: string }): JSX.E
     <figure class="snippet">
       <figcaption>
         {title}
-        <button onClick={copy} aria-live="polite">{copied === text ? 'Copied' : 'Copy'}</button>
+        <button onClick={copy} aria-live="polite">
+          {copied === text ? 'Copied' : 'Copy'}
+        </button>
       </figcaption>
       <pre ref={code}>{text}</pre>
     </figure>
@@ -75,7 +77,12 @@ export function TextField({ address, name, label }: FieldProps): JSX.Element {
   return (
     <label>
       {label}
-      <input type="search" name={name} value={address.values[name] ?? ''} onInput={({ currentTarget }) => address.set({ [name]: currentTarget.value })} />
+      <input
+        type="search"
+        name={name}
+        value={address.values[name] ?? ''}
+        onInput={({ currentTarget }) => address.set({ [name]: currentTarget.value })}
+      />
     </label>
   );
 }
@@ -85,9 +92,15 @@ export function Choice({ address, name, label, options }: FieldProps & { options
   return (
     <label>
       {label}
-      <select name={name} value={address.values[name] ?? ''} onChange={({ currentTarget }) => address.set({ [name]: currentTarget.value })}>
+      <select
+        name={name}
+        value={address.values[name] ?? ''}
+        onChange={({ currentTarget }) => address.set({ [name]: currentTarget.value })}
+      >
         {options.map(([value, text = value]) => (
-          <option key={value} value={value}>{text}</option>
+          <option key={value} value={value}>
+            {text}
+          </option>
         ))}
       </select>
     </label>
@@ -97,7 +110,11 @@ export function Choice({ address, name, label, options }: FieldProps & { options
 export function Head({ names }: { names: string[] }): JSX.Element {
   return (
     <thead>
-      <tr>{names.map((name) => <th scope="col">{name}</th>)}</tr>
+      <tr>
+        {names.map((name) => (
+          <th scope="col">{name}</th>
+        ))}
+      </tr>
     </thead>
   );
 }
@@ -114,13 +131,16 @@ export function Panel(props: { title: string; close(): void; children: Component
     addEventListener('keydown', onKey);
     return () => {
       removeEventListener('keydown', onKey);
-      if (document.activeElement === document.body || document.activeElement?.closest('.panel')) opener?.focus();
+      if (document.activeElement === document.body || document.activeElement?.closest('.panel'))
+        opener?.focus();
     };
   }, []);
   return (
     <section class="panel" aria-label="Details">
       <div class="top">
-        <h2 ref={heading} tabIndex={-1}>{props.title}</h2>
+        <h2 ref={heading} tabIndex={-1}>
+          {props.title}
+        </h2>
         <button onClick={props.close}>Close</button>
       </div>
       {props.children}

@@ -6,8 +6,15 @@ import { get, messageOf } from '../live.ts';
 import { forShell, labelFlags, nameFor, serviceLines } from '../model/quote.ts';
 import { Choice, Empty, Snippet, type ViewProps } from './parts.tsx';
 
-const PERIODS = [['10', '10 minutes'], ['', 'hour'], ['1440', 'day']];
-const FORMS = [['', 'labels'], ['file', 'policy file']];
+const PERIODS = [
+  ['10', '10 minutes'],
+  ['', 'hour'],
+  ['1440', 'day'],
+];
+const FORMS = [
+  ['', 'labels'],
+  ['file', 'policy file'],
+];
 
 function labelsOf({ ingress, egress }: api.PolicySuggestion): Record<string, string> {
   return { 'weir.ingress': ingress.join(', ') || 'none', 'weir.egress': egress.join(', ') || 'none' };
@@ -21,7 +28,16 @@ function Suggestions({ all, form }: { all: api.PolicySuggestion[]; form: string 
       </Empty>
     );
   if (form === 'file')
-    return <Snippet title="Save it, and check it with: weir policy import --dry-run FILE" text={JSON.stringify(all.map(({ rule }) => rule), null, 2)} />;
+    return (
+      <Snippet
+        title="Save it, and check it with: weir policy import --dry-run FILE"
+        text={JSON.stringify(
+          all.map(({ rule }) => rule),
+          null,
+          2,
+        )}
+      />
+    );
   const services = all.filter(({ isService }) => isService);
   const commands = all
     .filter(({ isService }) => !isService)
@@ -29,8 +45,16 @@ function Suggestions({ all, form }: { all: api.PolicySuggestion[]; form: string 
   return (
     <>
       {[...new Set(services.map(({ project }) => project))].map((project) => {
-        const lines = services.filter((each) => each.project === project).flatMap((each) => serviceLines(each.name, labelsOf(each)));
-        return <Snippet key={project} title={`Compose file of ${project ?? 'other services'}`} text={['services:', ...lines].join('\n')} />;
+        const lines = services
+          .filter((each) => each.project === project)
+          .flatMap((each) => serviceLines(each.name, labelsOf(each)));
+        return (
+          <Snippet
+            key={project}
+            title={`Compose file of ${project ?? 'other services'}`}
+            text={['services:', ...lines].join('\n')}
+          />
+        );
       })}
       {commands.length > 0 && <Snippet title="Containers without a project" text={commands.join('\n')} />}
     </>
@@ -58,9 +82,14 @@ export function PolicyView({ live, address }: ViewProps): JSX.Element {
       <div class="scroll page narrow">
         <h2>Least-privilege policy</h2>
         <p class="muted">
-          It allows the connections that the containers of this host have had, and denies all others. Read it before you use it: rare jobs may not have run yet.
+          It allows the connections that the containers of this host have had, and denies all others. Read it
+          before you use it: rare jobs may not have run yet.
         </p>
-        {typeof answer === 'string' ? <p>{answer}</p> : <Suggestions all={answer} form={address.values['form']} />}
+        {typeof answer === 'string' ? (
+          <p>{answer}</p>
+        ) : (
+          <Suggestions all={answer} form={address.values['form']} />
+        )}
       </div>
     </>
   );

@@ -1,0 +1,104 @@
+/** Tests the page of `weir ui` in Chromium, with a real agent and real traffic. */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { after } from 'node:test';
+import { agentSocketOf, visit, type Visit } from './browser.ts';
+import { IMAGE, start } from './containers.ts';
+import { DRIVERS } from './driver.ts';
+import { LabHost, WEIR } from './host.ts';
+import { lab } from './lab-test.ts';
+
+const AXE = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
+const MARKUP = '/<img/src=x>';
+
+let browser: Visit;
+let web = '';
+
+after(() => browser?.[Symbol.asyncDispose]());
+const ui = lab(
+  () => LabHost.start({ name: 'ui' }),
+  async (host) => {
+    await Promise.all([host.image(IMAGE), host.agent()]);
+    browser = await visit(agentSocketOf(host));
+    await browser.page.goto(browser.url);
+    await browser.page.evaluate(AXE);
+  },
+);
+
+async function assertAccessible(): Promise<void> {
+  const found = await browser.page.evaluate(
+    'axe.run({ preload: false }).then(({ violations }) => violations.map(({ id, nodes }) => `${id}: ${nodes[0].html}`))',
+  );
+  assert.deepEqual(found, []);
+}
+
+async function status(host: LabHost, client: string, path = '/'): Promise<string> {
+  const curl = ['curl', '-sm', '1', '-o', '/dev/null', '-w', '%{http_code}', `http://${web}${path}`];
+  return (await host.attemptDocker('exec', client, ...curl)).stdout;
+}
+
+const edge = (name: string) => browser.page.getByRole('button', { name });
+const show = (name: string) => browser.page.getByRole('link', { name, exact: true }).click();
+
+ui.test('the map shows a denial live, and the rule that it offers allows the connection', async (host) => {
+  const { page } = browser;
+  await page.getByText('No containers yet').waitFor();
+  await host.docker('network', 'create', ...DRIVERS, 'shop');
+  [web] = await Promise.all([
+    start(host, 'web', { network: 'shop', labels: ['weir.ingress=api:80 GET /'] }),
+    start(host, 'api', { network: 'shop' }),
+    start(host, 'tool', { network: 'shop' }),
+  ]);
+  await Promise.all([status(host, 'api'), status(host, 'tool')]);
+  await edge('api to web, port 80, allowed').waitFor();
+  await edge('tool to web, port 80, denied').press('Enter');
+  await page.getByText(`-l weir.ingress='api:80 GET /, tool:80'`).waitFor();
+  await page.getByText('Or import a rule').press('Enter');
+  await assertAccessible();
+
+  const command = await page.locator('details pre').innerText();
+  await host.run(['sh', '-c', command.replace('sudo weir', WEIR)]);
+  assert.equal(await status(host, 'tool'), '200');
+  await page.keyboard.press('Escape');
+  await edge('tool to web, port 80, allowed').waitFor();
+});
+
+ui.test('the flow table keeps its filters in the address, and a path stays text', async (host) => {
+  const { page } = browser;
+  assert.equal(await status(host, 'api', MARKUP), '403');
+  await show('Flows');
+  await page.getByLabel('Verdict').selectOption('denied');
+  await page.getByLabel('From').fill('api');
+  await page.reload();
+  await page.getByRole('cell', { name: MARKUP }).click();
+  assert.equal(await page.locator('.flows tbody tr').count(), 1);
+  assert.equal(await page.locator('img').count(), 0);
+  await page.getByRole('button', { name: 'Dark theme' }).click();
+  await page.evaluate(AXE);
+  await assertAccessible();
+});
+
+ui.test('containers, hosts and the suggested policy', async () => {
+  for (const [view, text] of [
+    ['Containers', 'weir.ingress=api:80 GET /'],
+    ['Hosts', 'ready'],
+    ['Policy', 'docker run --name web'],
+  ] as const) {
+    await show(view);
+    await browser.page.getByText(text).first().waitFor();
+    await assertAccessible();
+  }
+});
+
+ui.test('the page says when the agent is gone, and continues when it is back', async (host) => {
+  const { page, errors } = browser;
+  await show('Map');
+  await host.killAgent();
+  await page.getByText('keeps trying').waitFor();
+  await host.agent();
+  await page.getByText('The agent is back').waitFor();
+  await host.docker('exec', 'api', 'curl', '-s', 'http://tool:81');
+  await edge('api to tool, port 81, allowed').waitFor();
+  assert.deepEqual(errors, []);
+});

@@ -1,0 +1,111 @@
+/** Checks what the page offers with the parser and the evaluation that the agent uses. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { api } from '../../base/index.ts';
+import { checkPolicyLabels, compile, DeclaredRules, parsePolicy, trace } from '../../policy/index.ts';
+import type { Request, Rule, TracePort } from '../../policy/index.ts';
+import { adviceFor } from './advice.ts';
+import { forCompose, forShell } from './quote.ts';
+import { container, denied, service, site } from './sample.test-support.ts';
+
+const IN = 'container:weir.ingress=';
+const OUT = 'container:weir.egress=';
+const EGRESS = { direction: 'egress' } as const;
+const tool = container('tool');
+const db = container('db', `${IN}api:80`);
+const web = container('web', `${IN}tool:80 GET /a{1,2}`);
+const broker = container('broker', `${IN}tool:80 produce a`);
+const job = container('job', `${OUT}none`);
+const http = (path: string): Partial<api.Flow> => ({
+  request: { kind: 'http', method: 'POST', path, host: '' },
+});
+const kafka = (apiKey: string): Partial<api.Flow> => ({
+  request: { kind: 'kafka', apiKey, apiVersion: 1, clientID: '', topics: ['b', 'c'] },
+});
+
+function requestOf({ request }: api.Flow): { request?: Request } {
+  if (request?.kind === 'http') return { request: { ...request, headers: [] } };
+  return request?.kind === 'kafka'
+    ? { request: { ...request, apiKey: request.apiKey === 'fetch' ? 1 : 19 } }
+    : {};
+}
+
+function verdictOf(flow: api.Flow, rules: Rule[], label?: { key: string; value: string }): string {
+  const [source, destination] = [flow.source, flow.destination].map(({ labels, ip }) =>
+    labels.includes('reserved:world')
+      ? [`cidr:${ip}`]
+      : labels.map((each) =>
+          each.startsWith(`container:${label?.key}=`) ? `container:${label?.key}=${label?.value}` : each,
+        ),
+  ) as [string[], string[]];
+  const declared = new DeclaredRules({ mode: 'on', optionsOf: () => ({}) }).of([...source, ...destination]);
+  const port = flow.icmp ? { port: flow.icmp.type, protocol: 'ICMP' } : { port: 80, protocol: flow.protocol };
+  const query = { source, destination, dports: [port as TracePort], ...requestOf(flow) };
+  return trace(compile([...rules, ...declared]), query, { mode: 'default', groupOf: () => 0 }).verdict;
+}
+
+const CASES: [title: string, flow: api.Flow, label: string | undefined][] = [
+  ['a container', denied(tool, db), 'api:80, tool:80'],
+  ['a service', denied(service('shop', 'worker'), db, { protocol: 'UDP' }), 'api:80, worker:80/udp'],
+  ['a label of several lines', denied(tool, container('db', `${IN}a:1,\nb:2\n`)), 'a:1, b:2, tool:80'],
+  ['a name that is an entity', denied(container('world'), db), 'api:80, weir:name=world:80'],
+  ['a name with a dot', denied(container('a.b'), db), 'api:80, weir:name=a.b:80'],
+  ['a client outside', denied(site('192.0.2.1'), db), 'api:80, 192.0.2.1:80'],
+  ['the host', denied({ ...site(''), labels: ['reserved:host'] }, db), 'api:80, host:80'],
+  ['an IPv6 site', denied(job, site('2001:db8::1'), EGRESS), '[2001:db8::1]:80'],
+  [
+    'a path',
+    denied(tool, web, http('/a,b(c)*$?x')),
+    String.raw`tool:80 GET /a{1,2}, tool:80 POST /a\,b\(c\)\*\$(\?.*)?`,
+  ],
+  ['a consumer', denied(tool, broker, kafka('fetch')), 'tool:80 produce a, tool:80 consume b|c'],
+  ['another Kafka request', denied(tool, broker, kafka('createtopics')), undefined],
+  ['a ping', denied(tool, db, { protocol: 'ICMPv4', icmp: { type: 8, code: 0, name: '' } }), undefined],
+  ['another network', denied(container('tool', 'weir:network=other'), db), undefined],
+];
+
+for (const [title, flow, value] of CASES)
+  test(`the advice for ${title} is valid and allows the flow`, () => {
+    const { label, rule } = adviceFor(flow);
+    assert.equal(verdictOf(flow, []), 'denied');
+    assert.equal(verdictOf(flow, parsePolicy(JSON.stringify([rule]), 'rule')), 'allowed');
+    assert.equal(label?.value, value);
+    if (label === undefined) return;
+    checkPolicyLabels({ [label.key]: label.value });
+    assert.equal(verdictOf(flow, [], label), 'allowed');
+  });
+
+test('a refused name is offered with HTTPS and its DNS query', () => {
+  const { label, rule } = adviceFor(
+    denied(job, site('192.0.2.53'), { ...EGRESS, reasonCode: 222, dnsName: 'api.test' }),
+  );
+  assert.deepEqual(label, { key: 'weir.egress', value: 'api.test:443' });
+  const [parsed] = parsePolicy(JSON.stringify([rule]), 'rule');
+  assert.deepEqual(parsed?.egress?.[1]?.toPorts?.[0]?.rules, { dns: [{ matchName: 'api.test' }] });
+});
+
+test('nothing is offered that would allow more than the flow, or not the flow', () => {
+  const names = ['*.test', 'a.test, all', 'all'].map((dnsName) =>
+    denied(job, site('192.0.2.53'), { ...EGRESS, dnsName }),
+  );
+  const paths = ['/a, all', '/a/../b', '/%zz'].map((path) => denied(tool, web, http(path)));
+  for (const flow of [...names, ...paths]) assert.deepEqual(Object.keys(adviceFor(flow)), ['notes']);
+});
+
+test('a container without a label gets only a rule, which denies nothing', () => {
+  const { label, rule } = adviceFor(denied(tool, container('db')));
+  assert.deepEqual([label, rule?.['enableDefaultDeny']], [undefined, { ingress: false }]);
+});
+
+test('the advice says where a deny rule or the option of a network wins', () => {
+  const { rule, notes } = adviceFor(denied(tool, db, { reasonCode: 181 }));
+  assert.equal(rule, undefined);
+  assert.match(notes.join(), /deny rule wins/);
+  const ruleLabels = ['weir:from=network shop weir.ingress=none'];
+  assert.match(adviceFor(denied(tool, db, { ruleLabels })).notes.join(), /network shop must allow it too/);
+});
+
+test('copied text is quoted for the shell and for Compose', () => {
+  assert.equal(forShell("a'$b"), String.raw`'a'\''$b'`);
+  assert.equal(forCompose("a'$b"), "'a''$$b'");
+});
