@@ -2,7 +2,7 @@
 import type { api } from '../base/index.ts';
 import { Traffic } from './model/traffic.ts';
 
-const DRAW_MS = 200;
+const DRAW_MS = 150;
 const RATE_MS = 1000;
 const POLL_MS = 3000;
 const RETRY_MS = 1000;
@@ -47,7 +47,7 @@ export class Live {
   readonly silentHosts = new Map<string, string>();
   onChange = (): void => {};
 
-  #timer: ReturnType<typeof setTimeout> | undefined;
+  #isDrawPending = false;
   /** The browser may be on another machine. */
   #clockOffset = 0;
   /** Time of the newest flow of each host. */
@@ -65,8 +65,10 @@ export class Live {
   }
 
   #changed(): void {
-    this.#timer ??= setTimeout(() => {
-      this.#timer = undefined;
+    if (this.#isDrawPending) return;
+    this.#isDrawPending = true;
+    setTimeout(() => {
+      this.#isDrawPending = false;
       if (!document.hidden) this.onChange();
     }, DRAW_MS);
   }
@@ -99,8 +101,9 @@ export class Live {
   async #follow(): Promise<void> {
     for (;;) {
       try {
-        await this.#read(await open('v1/flows'));
-        this.problem = 'The agent has stopped';
+        const response = await open('v1/flows');
+        await this.#read(response).catch(() => {}); // the next try finds the reason
+        this.problem = 'The flows have stopped';
       } catch (error) {
         this.problem = messageOf(error);
       }

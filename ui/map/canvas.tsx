@@ -47,29 +47,38 @@ function shortened(text: string, length: number): string {
   return text.length <= length ? text : `${text.slice(0, length / 2 - 1)}…${text.slice(-length / 2)}`;
 }
 
-function EdgeShape(props: Pressable & { edge: Edge; route: Route; now: number }): JSX.Element {
-  const { edge, route, now, state } = props;
-  const { from, to, outcome, ports } = edge;
-  const [rate, path] = [edge.rate(now), pathOf(route.points)];
+type EdgeProps = Pressable & { edge: Edge; route: Route; rate: number };
+
+function edgeClass({ edge, route, rate, state }: EdgeProps): string {
+  return `${edge.outcome} ${state} ${rate === 0 ? 'idle' : ''} ${route.isDirect ? 'direct' : ''}`;
+}
+
+function EdgeLine(props: EdgeProps): JSX.Element {
+  const path = pathOf(props.route.points);
+  const width = (1.5 + Math.log10(1 + props.rate)).toFixed(1);
+  return (
+    <g class={`wire ${edgeClass(props)}`} onClick={props.press}>
+      <path class="reach" d={path} />
+      <path class="line" d={path} stroke-width={width} marker-end={`url(#${props.edge.outcome})`} />
+    </g>
+  );
+}
+
+function EdgeLabel(props: EdgeProps): JSX.Element {
+  const { from, to, outcome, ports } = props.edge;
+  const at = props.route.label;
   const name = `${titleOf(from)} to ${titleOf(to)}, port ${ports.join(', ')}, ${outcome}`;
   const mark = outcome === 'allowed' ? '' : `${MARKS[outcome]} `;
-  const text = `${mark}${ports[0]}${ports.length > 1 ? ` +${ports.length - 1}` : ''} · ${rateText(rate)}`;
-  const width = Math.max(LABEL.width - 30, text.length * 6.4 + 14);
-  const kind = `${outcome} ${state} ${rate === 0 ? 'idle' : ''} ${route.isDirect ? 'direct' : ''}`;
+  const text = `${mark}${ports[0]}${ports.length > 1 ? ` +${ports.length - 1}` : ''} · ${rateText(props.rate)}`;
+  const [width, height] = [Math.max(LABEL.width - 30, text.length * 6.6 + 16), LABEL.height];
   return (
-    <g class={`edge ${kind}`} {...button(props, name, route.label)}>
-      <path class="reach" d={path} />
-      <path class="line" d={path} stroke-width={1.5 + Math.log10(1 + rate)} marker-end={`url(#${outcome})`} />
-      <g class="label" transform={`translate(${route.label.x} ${route.label.y})`}>
-        <rect
-          x={-width / 2}
-          y={-LABEL.height / 2}
-          width={width}
-          height={LABEL.height}
-          rx={LABEL.height / 2}
-        />
-        <text y={4}>{text}</text>
-      </g>
+    <g
+      class={`edge ${edgeClass(props)}`}
+      transform={`translate(${at.x} ${at.y})`}
+      {...button(props, name, at)}
+    >
+      <rect x={-width / 2} y={-height / 2} width={width} height={height} rx={height / 2} />
+      <text y={4}>{text}</text>
     </g>
   );
 }
@@ -139,16 +148,39 @@ const ARROWS = Object.keys(MARKS).map((outcome) => (
   </marker>
 ));
 
+const LEGEND = (
+  <p class="legend">
+    <span class="key allowed" /> allowed <span class="key denied" /> {MARKS.denied} denied{' '}
+    <span class="key audited" /> {MARKS.audited} audited
+    <span class="muted">port · rate of flows</span>
+  </p>
+);
+
+function stateOf({ id, from, to }: Edge, { edge, party }: Props): string {
+  if (id === edge) return 'selected';
+  if (party === undefined) return '';
+  return from.id === party || to.id === party ? 'near' : 'faint';
+}
+
 export function Canvas(props: Props): JSX.Element {
   const { graph, now, select } = props;
   const [layout] = useState(() => new Layout());
   const drawing = layout.of(graph.parties, graph.edges);
   const { frame, view, zoom, fit, reveal, handlers } = useCamera(drawing);
-  const edgeState = ({ id, from, to }: Edge): string => {
-    if (id === props.edge) return 'selected';
-    if (props.party === undefined) return '';
-    return from.id === props.party || to.id === props.party ? 'near' : 'faint';
-  };
+  const edges = graph.edges.map((edge): EdgeProps => {
+    const [route, press] = [drawing.routes.get(edge.id)!, () => select({ edge: edge.id })];
+    return { edge, route, press, reveal, rate: edge.rate(now), state: stateOf(edge, props) };
+  });
+  const parties = graph.parties.map((party) => (
+    <PartyShape
+      key={party.id}
+      {...{ party, reveal }}
+      at={drawing.nodes.get(party.id)!}
+      running={graph.running.get(party.id) ?? 0}
+      state={party.id === props.party ? 'selected' : ''}
+      press={() => select({ party: party.id })}
+    />
+  ));
   return (
     <div class="canvas">
       <svg
@@ -162,25 +194,17 @@ export function Canvas(props: Props): JSX.Element {
         <defs>{ARROWS}</defs>
         <g transform={`translate(${view.x} ${view.y}) scale(${view.scale})`}>
           <Groups drawing={drawing} scale={view.scale} props={props} />
-          {graph.edges.map((edge) => (
-            <EdgeShape
-              key={edge.id}
-              {...{ edge, now, reveal }}
-              route={drawing.routes.get(edge.id)!}
-              state={edgeState(edge)}
-              press={() => select({ edge: edge.id })}
-            />
-          ))}
-          {graph.parties.map((party) => (
-            <PartyShape
-              key={party.id}
-              {...{ party, reveal }}
-              at={drawing.nodes.get(party.id)!}
-              running={graph.running.get(party.id) ?? 0}
-              state={party.id === props.party ? 'selected' : ''}
-              press={() => select({ party: party.id })}
-            />
-          ))}
+          <g>
+            {edges.map((each) => (
+              <EdgeLine key={each.edge.id} {...each} />
+            ))}
+          </g>
+          <g>
+            {edges.map((each) => (
+              <EdgeLabel key={each.edge.id} {...each} />
+            ))}
+          </g>
+          <g>{parties}</g>
         </g>
       </svg>
       <div class="zoom">
@@ -192,11 +216,7 @@ export function Canvas(props: Props): JSX.Element {
         </button>
         <button onClick={fit}>Fit</button>
       </div>
-      <p class="legend">
-        <span class="key allowed" /> allowed <span class="key denied" /> {MARKS.denied} denied{' '}
-        <span class="key audited" /> {MARKS.audited} audited
-        <span class="muted">port · flows in the last minute, as a rate</span>
-      </p>
+      {LEGEND}
     </div>
   );
 }

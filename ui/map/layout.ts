@@ -63,7 +63,7 @@ function grid(parties: readonly Party[]): Drawing {
 
 function layered(parties: readonly Party[], links: readonly Link[], hasGroups: boolean): Drawing {
   const graph = new Graph({ compound: hasGroups, multigraph: true });
-  graph.setGraph({ rankdir: 'LR', nodesep: hasGroups ? 34 : 16, edgesep: hasGroups ? 22 : 8, ranksep: 36 });
+  graph.setGraph({ rankdir: 'LR', nodesep: hasGroups ? 24 : 16, edgesep: hasGroups ? 22 : 8, ranksep: 36 });
   // dagre keeps names as keys of objects, where not every name is safe
   const keys = new Map(parties.map(({ id }, index) => [id, `n${index}`]));
   const projects = hasGroups ? [...new Set(parties.flatMap(({ project }) => project ?? []))] : [];

@@ -66,9 +66,9 @@ const CASES: [title: string, flow: api.Flow, label: string | undefined][] = [
 
 for (const [title, flow, value] of CASES)
   test(`the advice for ${title} is valid and allows the flow`, () => {
-    const { label, rule } = adviceFor(flow);
+    const { label, rules } = adviceFor(flow);
     assert.equal(verdictOf(flow, []), 'denied');
-    assert.equal(verdictOf(flow, parsePolicy(JSON.stringify([rule]), 'rule')), 'allowed');
+    assert.equal(verdictOf(flow, parsePolicy(JSON.stringify(rules), 'rule')), 'allowed');
     assert.equal(label?.value, value);
     if (label === undefined) return;
     checkPolicyLabels({ [label.key]: label.value });
@@ -76,11 +76,11 @@ for (const [title, flow, value] of CASES)
   });
 
 test('a refused name is offered with HTTPS and its DNS query', () => {
-  const { label, rule } = adviceFor(
+  const { label, rules } = adviceFor(
     denied(job, site('192.0.2.53'), { ...EGRESS, reasonCode: 222, dnsName: 'api.test' }),
   );
   assert.deepEqual(label, { key: 'weir.egress', value: 'api.test:443' });
-  const [parsed] = parsePolicy(JSON.stringify([rule]), 'rule');
+  const [parsed] = parsePolicy(JSON.stringify(rules), 'rule');
   assert.deepEqual(parsed?.egress?.[1]?.toPorts?.[0]?.rules, { dns: [{ matchName: 'api.test' }] });
 });
 
@@ -93,13 +93,13 @@ test('nothing is offered that would allow more than the flow, or not the flow', 
 });
 
 test('a container without a label gets only a rule, which denies nothing', () => {
-  const { label, rule } = adviceFor(denied(tool, container('db')));
-  assert.deepEqual([label, rule?.['enableDefaultDeny']], [undefined, { ingress: false }]);
+  const { label, rules } = adviceFor(denied(tool, container('db')));
+  assert.deepEqual([label, rules?.[0]?.['enableDefaultDeny']], [undefined, { ingress: false }]);
 });
 
 test('the advice says where a deny rule or the option of a network wins', () => {
-  const { rule, notes } = adviceFor(denied(tool, db, { reasonCode: 181 }));
-  assert.equal(rule, undefined);
+  const { rules, notes } = adviceFor(denied(tool, db, { reasonCode: 181 }));
+  assert.equal(rules, undefined);
   assert.match(notes.join(), /deny rule wins/);
   const ruleLabels = ['weir:from=network shop weir.ingress=none'];
   assert.match(adviceFor(denied(tool, db, { ruleLabels })).notes.join(), /network shop must allow it too/);

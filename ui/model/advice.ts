@@ -1,6 +1,6 @@
 /** Explains the decision on a flow, and what would allow a denied one. */
 import type { api } from '../../base/index.ts';
-import { allowanceOf, type Direction } from './allowance.ts';
+import { allowanceOf, crossesNetworks, type Direction } from './allowance.ts';
 import { outcomeOf, portOf, requestOf, ruleName } from './flow-text.ts';
 import { partiesOf, refusedName, selectorOf, titleOf, valuesOf } from './party.ts';
 
@@ -17,8 +17,8 @@ export interface Decision {
 export interface Advice {
   /** The container's label, extended by the flow. Absent if it has none: a first one would deny all else. */
   label?: { key: string; value: string };
-  /** A rule to import, which denies nothing. */
-  rule?: api.Rule;
+  /** Rules to import, which deny nothing. */
+  rules?: api.Rule[];
   notes: string[];
 }
 
@@ -65,6 +65,8 @@ function notesOn(flow: api.Flow, direction: Direction, item: string | undefined)
   );
   if (refusedName(flow) !== undefined)
     notes.push('The DNS query was refused, so the port is not known. Change 443 if it is another one.');
+  else if (crossesNetworks(flow))
+    notes.push('The containers share no network, so each of them needs a rule.');
   else if (direction === 'egress' && presentLabel(flow.destination, 'ingress') !== undefined)
     notes.push(`The label weir.ingress of ${titleOf(partiesOf(flow)[1])} must allow it too.`);
   return notes;
@@ -87,32 +89,37 @@ function obstacleOf({ reasonCode }: api.Flow): string | undefined {
     : 'Policy did not cause this drop, so no rule changes it.';
 }
 
+const subjectOf = (flow: api.Flow, direction: Direction): api.FlowPeer =>
+  direction === 'egress' ? flow.source : flow.destination;
+
+function rulesFor(flow: api.Flow, direction: Direction): api.Rule[] {
+  const [matchLabels, allowance] = [selectorOf(subjectOf(flow, direction)), allowanceOf(flow, direction)];
+  if (matchLabels === undefined || allowance === undefined) return [];
+  const rule = { labels: [ruleLabel(flow, direction)], endpointSelector: { matchLabels } };
+  return [{ ...rule, enableDefaultDeny: { [direction]: false }, [direction]: allowance.items }];
+}
+
 /** For a flow that was denied or audited. */
 export function adviceFor(flow: api.Flow): Advice {
   const obstacle = obstacleOf(flow);
   if (obstacle !== undefined) return { notes: [obstacle] };
-  const [direction, subject] =
-    flow.direction === 'egress'
-      ? (['egress', flow.source] as const)
-      : (['ingress', flow.destination] as const);
-  const [matchLabels, allowance] = [selectorOf(subject), allowanceOf(flow, direction)];
-  if (matchLabels === undefined || allowance === undefined)
+  const direction = flow.direction === 'egress' ? 'egress' : 'ingress';
+  // a denied request shows that its connection is allowed
+  const needsBoth = crossesNetworks(flow) && flow.request === undefined;
+  const rules = (needsBoth ? (['egress', 'ingress'] as const) : ([direction] as const)).flatMap((each) =>
+    rulesFor(flow, each),
+  );
+  if (rules.length === 0)
     return {
       notes: ['No rule can be suggested: a container is not known, or a name or request is unusual.'],
     };
-  const { item, items } = allowance;
-  const present = presentLabel(subject, direction);
-  const rule = {
-    labels: [ruleLabel(flow, direction)],
-    endpointSelector: { matchLabels },
-    enableDefaultDeny: { [direction]: false },
-    [direction]: items,
-  };
+  const subject = subjectOf(flow, direction);
+  const [present, item] = [presentLabel(subject, direction), allowanceOf(flow, direction)?.item];
   const notes = notesOn(flow, direction, item);
   if (valuesOf(subject.labels, `weir:image-${direction}`).length > 0)
     notes.push(
       `The image's label weir.${direction} restricts the container until you replace it with your own.`,
     );
-  if (present === undefined || item === undefined) return { rule, notes };
-  return { label: { key: `weir.${direction}`, value: extended(present, item) }, rule, notes };
+  if (present === undefined || item === undefined) return { rules, notes };
+  return { label: { key: `weir.${direction}`, value: extended(present, item) }, rules, notes };
 }

@@ -26,15 +26,20 @@ const ODD_PATH = /\/(\.|%2e){1,2}(\/|;|%2f|$)|%(?![\da-f]{2})/i;
 const TOPIC = /^[-\w.]{1,249}$/;
 const HTTPS = 443;
 
-export const networksOf = ({ labels }: api.FlowPeer): string[] => valuesOf(labels, 'weir:network');
+const networksOf = ({ labels }: api.FlowPeer): string[] => valuesOf(labels, 'weir:network');
 
-function containerPart(peer: api.FlowPeer, subject: api.FlowPeer, prefix: string): Part | undefined {
+/** Whether both ends are containers, and share no network. */
+export function crossesNetworks({ source, destination }: api.Flow): boolean {
+  const [from, to] = [networksOf(source), networksOf(destination)];
+  return from.length > 0 && to.length > 0 && !from.some((each) => to.includes(each));
+}
+
+function containerPart(flow: api.Flow, peer: api.FlowPeer, prefix: string): Part | undefined {
   const selector = selectorOf(peer);
   if (selector === undefined) return undefined;
   const [[key, name]] = Object.entries(selector) as [[string, string]];
-  const [network] = networksOf(peer);
-  if (network !== undefined && !networksOf(peer).some((each) => networksOf(subject).includes(each))) {
-    const matchLabels = { ...selector, 'weir:network': network };
+  if (crossesNetworks(flow)) {
+    const matchLabels = { ...selector, 'weir:network': networksOf(peer)[0] };
     return { text: undefined, fields: { [`${prefix}Endpoints`]: [{ matchLabels }] } };
   }
   const text = SIMPLE_NAME.test(name) ? name : `${key}=${name}`;
@@ -48,14 +53,13 @@ const isSite = (name: string | undefined): name is string =>
   name !== undefined && SITE.test(name) && !name.endsWith('.weir');
 
 function peerPart(flow: api.Flow, direction: Direction): Part | undefined {
-  const [peer, subject, prefix] =
-    direction === 'egress' ? [flow.destination, flow.source, 'to'] : [flow.source, flow.destination, 'from'];
+  const [peer, prefix] = direction === 'egress' ? [flow.destination, 'to'] : [flow.source, 'from'];
   const site = direction === 'egress' ? siteOf(flow) : undefined;
   const named = isSite(site) ? { text: site, fields: { toFQDNs: [{ matchName: site }] } } : undefined;
   if (refusedName(flow) !== undefined) return named;
   const entity = hostEntity(peer);
   if (entity !== undefined) return { text: entity, fields: { [`${prefix}Entities`]: [entity] } };
-  if (isContainer(peer)) return containerPart(peer, subject, prefix);
+  if (isContainer(peer)) return containerPart(flow, peer, prefix);
   const text = peer.ip.includes(':') ? `[${peer.ip}]` : peer.ip;
   return named ?? { text, fields: { [`${prefix}CIDR`]: [peer.ip] } };
 }

@@ -3,13 +3,14 @@ import type { api } from '../../base/index.ts';
 import { type Outcome, outcomeOf, portOf, requestOf } from './flow-text.ts';
 import { outside, partiesOf, type Party } from './party.ts';
 
-export const MAX_ROWS = 10_000;
+const MAX_ROWS = 10_000;
 const MAX_EDGES = 3000;
 /** Further outside destinations of one client share a box. */
 const MAX_SITES = 24;
 const ROWS_OF_EDGE = 20;
 const MAX_CASES = 12;
 const RATE_SECONDS = 60;
+const DNS_PORT = 53;
 
 export interface Row {
   id: number;
@@ -89,8 +90,9 @@ export class Edge {
 }
 
 /** Answered DNS queries, late replies and the neighbor traffic of starting containers would only clutter the map. */
-function isOnMap({ flow, outcome }: Row): boolean {
-  if (flow.type === 'dns') return outcome !== 'allowed';
+function isOnMap({ flow, outcome, to }: Row): boolean {
+  const isQuery = flow.destination.port === DNS_PORT && (to.kind === 'outside' || to.kind === 'host');
+  if (flow.type === 'dns' || isQuery) return outcome !== 'allowed';
   const isGroup = /^(ff|2(2[4-9]|3\d)\.|::$|$)/.test(flow.destination.ip);
   return flow.ctState !== 'reply' && flow.ctState !== 'related' && !isGroup;
 }

@@ -8,14 +8,14 @@ import type { Row } from '../model/traffic.ts';
 import { Badge, Snippet } from './parts.tsx';
 
 function Remedy({ row: { flow, from, to } }: { row: Row }): JSX.Element {
-  const { label, rule, notes } = adviceFor(flow);
+  const { label, rules, notes } = adviceFor(flow);
   const subject = flow.direction === 'egress' ? from : to;
   const labels = label && { [label.key]: label.value };
   const isService = subject.kind === 'service';
-  const command = `sudo weir policy import - <<'EOF'\n${JSON.stringify([rule], null, 1)}\nEOF`;
+  const command = `sudo weir policy import - <<'EOF'\n${JSON.stringify(rules, null, 1)}\nEOF`;
   return (
     <>
-      {rule && <h4>To allow it</h4>}
+      {rules && <h4>To allow it</h4>}
       {labels && (
         <Snippet
           title={
@@ -26,7 +26,7 @@ function Remedy({ row: { flow, from, to } }: { row: Row }): JSX.Element {
           }
         />
       )}
-      {rule && (
+      {rules && (
         <details open={labels === undefined}>
           <summary>{labels ? 'Or import' : 'Import'} a rule, without a restart</summary>
           <Snippet title="Run on the host" text={command} />

@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { linkTo } from '../address.ts';
 import { Canvas } from '../map/canvas.tsx';
 import { clockOf, counted, detailOf, portOf, rateText } from '../model/flow-text.ts';
-import { graphOf } from '../model/graph.ts';
+import { type GraphFilter, graphOf } from '../model/graph.ts';
 import { type Party, titleOf } from '../model/party.ts';
 import type { Edge } from '../model/traffic.ts';
 import { Explanation } from './explanation.tsx';
@@ -93,22 +93,26 @@ function Nothing({ live, isFiltered }: Pick<ViewProps, 'live'> & { isFiltered: b
   );
 }
 
-export function MapView({ live, address }: ViewProps): JSX.Element {
+function filterOf({ address, live }: ViewProps): GraphFilter {
   const { search = '', project = '', verdict = '', minutes } = address.values;
-  const { now, traffic } = live;
-  const filter = {
+  return {
     search,
     project,
     onlyDenied: verdict !== '',
-    sinceMs: now - (Number(minutes) || 60) * 60_000,
+    sinceMs: live.now - (Number(minutes) || 60) * 60_000,
   };
+}
+
+export function MapView({ live, address }: ViewProps): JSX.Element {
+  const { now, traffic } = live;
+  const filter = filterOf({ live, address });
   const graph = graphOf(live.inventory?.endpoints ?? [], traffic.edges.values(), filter);
   const edge = traffic.edges.get(address.values['edge'] ?? '');
   const party = graph.parties.find(({ id }) => id === address.values['party']);
   const select = (selection: { edge?: string; party?: string }): void =>
     address.set({ edge: '', party: '', ...selection });
   const denied = graph.edges.filter(({ outcome }) => outcome === 'denied').length;
-  const filters = [search, project, verdict].join('');
+  const filters = filter.search + filter.project + (filter.onlyDenied ? '!' : '');
   return (
     <>
       <div class="toolbar">

@@ -1,6 +1,6 @@
 /** Small parts that several views use. */
 import type { ComponentChildren, JSX } from 'preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Address } from '../address.ts';
 import type { Live } from '../live.ts';
 import type { Outcome } from '../model/flow-text.ts';
@@ -122,7 +122,7 @@ export function Head({ names }: { names: string[] }): JSX.Element {
 /** Details beside a view. It takes the focus, and returns it when it closes. */
 export function Panel(props: { title: string; close(): void; children: ComponentChildren }): JSX.Element {
   const heading = useRef<HTMLHeadingElement>(null);
-  useEffect(() => {
+  useLayoutEffect(() => {
     const opener = document.activeElement as HTMLElement | null;
     const onKey = ({ key }: KeyboardEvent): void => {
       if (key === 'Escape') props.close();
@@ -131,8 +131,7 @@ export function Panel(props: { title: string; close(): void; children: Component
     addEventListener('keydown', onKey);
     return () => {
       removeEventListener('keydown', onKey);
-      if (document.activeElement === document.body || document.activeElement?.closest('.panel'))
-        opener?.focus();
+      if (document.activeElement?.closest('.panel')) opener?.focus();
     };
   }, []);
   return (
