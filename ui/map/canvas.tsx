@@ -75,7 +75,7 @@ function EdgeLabel(props: EdgeProps): JSX.Element {
     <g
       class={`edge ${edgeClass(props)}`}
       transform={`translate(${at.x} ${at.y})`}
-      {...button(props, name, at)}
+      {...button(props, `${name}: ${text}`, at)}
     >
       <rect x={-width / 2} y={-height / 2} width={width} height={height} rx={height / 2} />
       <text y={4}>{text}</text>
@@ -91,11 +91,13 @@ function captionOf({ kind }: Party, running: number): string {
 function PartyShape(props: Pressable & { party: Party; at: Point; running: number }): JSX.Element {
   const { party, at, running, state } = props;
   const { width, height } = NODE;
+  const [name, caption] = [shortened(party.name, 20), captionOf(party, running)];
+  const where = party.project === undefined ? '' : `${party.project}: `;
   return (
     <g
       class={`party ${party.kind} ${state}`}
       transform={`translate(${at.x} ${at.y})`}
-      {...button(props, titleOf(party), at)}
+      {...button(props, `${where}${name} ${caption}`, at)}
     >
       <title>{titleOf(party)}</title>
       <rect
@@ -106,10 +108,10 @@ function PartyShape(props: Pressable & { party: Party; at: Point; running: numbe
         rx={party.kind === 'outside' ? 24 : 8}
       />
       <text class={party.name.length > 14 ? 'name long' : 'name'} y={-2}>
-        {shortened(party.name, 20)}
+        {name}{' '}
       </text>
       <text class="caption" y={14}>
-        {captionOf(party, running)}
+        {caption}
       </text>
     </g>
   );

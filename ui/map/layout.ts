@@ -77,7 +77,9 @@ function layered(parties: readonly Party[], links: readonly Link[], hasGroups: b
     w: keys.get(to.id)!,
     name: `e${index}`,
   }));
-  for (const name of names) graph.setEdge(name, { ...LABEL, labelpos: 'c' });
+  // outside sites lie to the right of the services that their clients use
+  for (const [index, { to }] of links.entries())
+    graph.setEdge(names[index]!, { ...LABEL, labelpos: 'c', minlen: to.kind === 'outside' ? 2 : 1 });
   layout(graph);
   const routes = links.map(({ id }, index): [string, Route] => {
     const { points, x, y } = graph.edge(names[index]!) as Point & { points: Point[] };
