@@ -1,5 +1,10 @@
 /** The values of a metric at one moment, and their formats. */
+import { setImmediate } from 'node:timers/promises';
+import type { Counter } from 'prom-client';
 import type { api } from '../../base/index.ts';
+
+/** After formatting a metric with more values, the agent reads its events before it goes on. */
+const MANY_VALUES = 200;
 
 export type Labels = Record<string, string>;
 
@@ -35,8 +40,13 @@ export function samplesOf(metrics: readonly Metric[]): api.MetricSample[] {
 /** Returns the text format of Prometheus. The first call loads prom-client. */
 export async function expositionOf(metrics: readonly Metric[]): Promise<{ type: string; text: string }> {
   const { default: client } = await import('prom-client');
-  const registry = client.AggregatorRegistry.aggregate([
-    metrics.map((metric) => ({ ...metric, aggregator: 'sum' })),
-  ]);
-  return { type: registry.contentType, text: await registry.metrics() };
+  const registry = new client.Registry();
+  const texts: string[] = [];
+  for (const metric of metrics) {
+    // a registry uses only these two members; its own counters would keep a second copy of each series
+    registry.registerMetric({ name: metric.name, get: () => metric } as unknown as Counter);
+    texts.push(await registry.getSingleMetricAsString(metric.name));
+    if (metric.values.length > MANY_VALUES) await setImmediate();
+  }
+  return { type: registry.contentType, text: `${texts.join('\n')}\n` };
 }

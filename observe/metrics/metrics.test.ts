@@ -22,7 +22,7 @@ function flow(change: Partial<api.Flow> = {}): api.Flow {
     ...{ direction: 'ingress', source: container('web'), destination: container('db'), protocol: 'TCP' },
     ...{ ctState: 'new', rule: 0, ruleLabels: [], policyRevision: 1, length: 0, interface: '', summary: '' },
     ...change,
-  } as api.Flow;
+  };
 }
 
 function kafka(topic: string, source = 'web'): api.Flow {
