@@ -1761,6 +1761,7 @@ components:
         httpMethod: { type: array, items: { type: string } }
         httpPath: { type: array, items: { type: string }, description: 'Pattern' }
         httpUrl: { type: array, items: { type: string }, description: 'Pattern' }
+        httpHeader: { type: array, items: { type: string }, description: 'NAME or NAME:VALUE' }
         tcpFlags:
           { type: array, items: { type: string }, description: 'Flags that must all be set, such as SYN,ACK' }
         nodeName: { type: array, items: { type: string }, description: 'Name, with * for any characters' }

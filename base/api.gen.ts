@@ -824,6 +824,8 @@ export interface FlowFilter {
   httpPath?: string[];
   /** Pattern */
   httpUrl?: string[];
+  /** NAME or NAME:VALUE */
+  httpHeader?: string[];
   /** Flags that must all be set, such as SYN,ACK */
   tcpFlags?: string[];
   /** Name, with * for any characters */

@@ -6,7 +6,7 @@ import { selectorTest } from './label-selector.ts';
 import { globTest, invalidValue, patternTest } from './text-match.ts';
 
 export type FlowTest = (flow: api.Flow) => boolean;
-export type FieldName = keyof api.FlowFilter | 'httpHeader';
+export type FieldName = keyof api.FlowFilter;
 type Field = (value: string) => FlowTest;
 type PeerField = (value: string) => (peer: api.FlowPeer) => boolean;
 
