@@ -11,6 +11,7 @@ import { dnsRules } from './dns-rules.ts';
 import { dockerApi } from './docker-api.ts';
 import { dockerRun } from './docker-run.ts';
 import { dockerdRestart } from './dockerd-restart.ts';
+import { flows } from './flows.ts';
 import { clusterFootprint, footprint } from './footprint.ts';
 import { outsideStream } from './outside-stream.ts';
 import { pluginCalls } from './plugin-calls.ts';
@@ -34,6 +35,7 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   'outside-stream': { run: outsideStream, rounds: 101 },
   'round-trip': { run: roundTrip, rounds: 101 },
   'connect-rate': { run: connectRate, rounds: 101 },
+  flows: { run: flows, rounds: 5 },
   'published-port': { run: publishedPort, rounds: 9 },
   service: { run: service, rounds: 9 },
   'service-count': { run: serviceCount, rounds: 11 },

@@ -115,7 +115,7 @@ test('streams filtered events as JSON lines and removes the subscription when th
     seen.map((record) => record.type === 'drop' && record.length),
     [0, 1, 2],
   );
-  await until(() => server.monitor.subscribers === 0);
+  await until(() => server.monitor.readers === 0);
 });
 
 test('a client that does not read gets the number of lost events, and memory usage stays bounded', async () => {

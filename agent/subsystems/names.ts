@@ -21,11 +21,12 @@ export function openDns(parts: Parts): { proxy: Subsystem; dockerDns: Subsystem 
   const names = endNamesOf(parts);
   const reader = openSeenQueries(parts, (query) => monitor.publishDns(query));
   const { seen } = reader;
+  // so that a connection's flow has the name that the container has just resolved
+  monitor.onBatch.add(() => void seen.drain());
   const proxy = openDnsProxy({
     ...parts,
     seen,
     publish: (event) => {
-      if (monitor.subscribers === 0) return;
       const revision = revisions.revisionOf(datapath.object.maps.config.get(0)?.generation ?? 0);
       monitor.publish({ ...event, revision });
     },

@@ -118,6 +118,9 @@ __noinline int event_send(__u32 word)
 	event->protocol = packet->protocol;
 	event->tcp_flags = packet->tcp_flags;
 	event->ct_state = context->ct_state;
+	/* a new decision on an open connection */
+	if ((word >> 16) == EVENT_POLICY_VERDICT && context->is_open && context->ct_state == CT_NEW)
+		event->ct_state = CT_ESTABLISHED;
 	event->icmp_type = packet->icmp_type;
 	event->icmp_code = packet->icmp_code;
 	event->audit = (word >> 16) == EVENT_POLICY_VERDICT && context->verdict.audit;

@@ -66,7 +66,7 @@ test('a closed subscription gets no more events and is not counted', () => {
   subscription.close();
   subscription.resume();
   assert.equal(client.seen.length, 1);
-  assert.equal(monitor.subscribers, 0);
+  assert.equal(monitor.readers, 0);
 });
 
 test('events lost in the ring buffer are reported to every subscriber', () => {

@@ -32,11 +32,6 @@ export class Monitor {
     return this.#clients.size;
   }
 
-  /** Number of readers, and the recorder. */
-  get subscribers(): number {
-    return this.readers + (this.#recorder === undefined ? 0 : 1);
-  }
-
   /** Records a query. The stream has only those that were refused, which `publish` gets. */
   publishDns(event: DnsEvent): void {
     this.#recorder?.addQuery(event);

@@ -4,13 +4,13 @@ import { once } from 'node:events';
 import { after } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import type { api } from '../../base/index.ts';
-import { callApi } from './api.ts';
+import { callApi, setPolicy } from './api.ts';
 import { IMAGE, importLabImage, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
 import { LabHost } from './host.ts';
 import { Lan } from './lan.ts';
 import { lab } from './lab-test.ts';
-import { until } from './run.ts';
+import { sleep, until } from './run.ts';
 
 const DNS_SERVER = fileURLToPath(new URL('./dns-server.js', import.meta.url));
 const OUTSIDE = '192.168.86.2';
@@ -82,6 +82,16 @@ test('connections and dropped packets of a short container are one flow each', a
   assert.match(ruleLabels.join(), /weir\.ingress/);
 });
 
+test('a container without rules gets the name that it has resolved, in flows and in suggestions', async (host) => {
+  const flows = await flowsOf(host, 'free', 'curl -4s api.test');
+  assert.deepEqual(counted(flows.filter(({ type, protocol }) => type === 'dns' || protocol === 'TCP')), {
+    'dns allowed UDP api.test': 1,
+    'policy-verdict allowed TCP api.test': 1,
+  });
+  const suggestions = await callApi<api.PolicySuggestion[]>(host, '/v1/policy/suggestions');
+  assert.deepEqual(suggestions.find(({ name }) => name === 'free')?.egress, ['api.test:80', 'web:9']);
+});
+
 test('a refused query is one flow', async (host) => {
   const flows = await flowsOf(
     host,
@@ -93,4 +103,15 @@ test('a refused query is one flow', async (host) => {
   assert.deepEqual(counted(flows.filter(({ dns, dnsName }) => (dns?.query ?? dnsName) !== undefined)), {
     'drop dropped UDP other.test': 1,
   });
+});
+
+test('a change of policy does not record an open connection again', async (host) => {
+  const running = flowsOf(host, 'steady', `ping -c 30 -i 0.05 ${OUTSIDE}`);
+  const state = { isRunning: true };
+  const done = running.finally(() => (state.isRunning = false));
+  for (let at = 0; state.isRunning; at++) {
+    await setPolicy(host, [{ endpointSelector: { matchLabels: { other: `n${at}` } }, ingress: [{}] }]);
+    await sleep(100);
+  }
+  assert.deepEqual(counted(await done), { [`policy-verdict allowed ICMPv4 ${OUTSIDE}`]: 1 });
 });
