@@ -118,16 +118,17 @@ function PartyShape(props: Pressable & { party: Party; at: Point; running: numbe
 }
 
 function Groups({ drawing, scale, props }: { drawing: Drawing; scale: number; props: Props }): JSX.Element {
+  const size = scale < FAR ? Math.min(64, 13 / scale) : 13;
   const shapes = drawing.groups.map(({ title, ...box }) => (
     <g class="group">
       <rect {...box} rx={12} />
       <text
         x={box.x + 12}
         y={scale < FAR ? box.y - 10 : box.y + 20}
-        font-size={scale < FAR ? Math.min(64, 13 / scale) : 13}
+        font-size={size}
         onClick={() => props.graph.projects.includes(title) && props.showProject(title)}
       >
-        {shortened(title, 30)}
+        {shortened(title, Math.max(8, Math.floor(box.width / size / 0.62)))}
       </text>
     </g>
   ));

@@ -61,9 +61,22 @@ function grid(parties: readonly Party[]): Drawing {
   return { ...size, nodes, routes: new Map(), groups: [] };
 }
 
+/** Returns points from the side of one box to the side of another, level in each column, so that no box is crossed. */
+function across(from: Point, stops: Point[], to: Point, widths: ReadonlyMap<number, number>): Point[] {
+  const sign = Math.sign(to.x - from.x);
+  const side = ({ x, y }: Point, toward: Point, direction: number): Point => ({
+    x: x + (direction * NODE.width) / 2,
+    y: y + Math.max(-16, Math.min(16, (toward.y - y) / 5)),
+  });
+  const level = stops.flatMap(({ x, y }) =>
+    [-sign, sign].map((end) => ({ x: x + (end * widths.get(x)!) / 2, y })),
+  );
+  return [side(from, stops[0] ?? to, sign), ...level, side(to, stops.at(-1) ?? from, -sign)];
+}
+
 function layered(parties: readonly Party[], links: readonly Link[], hasGroups: boolean): Drawing {
   const graph = new Graph({ compound: hasGroups, multigraph: true });
-  graph.setGraph({ rankdir: 'LR', nodesep: hasGroups ? 24 : 16, edgesep: hasGroups ? 22 : 8, ranksep: 36 });
+  graph.setGraph({ rankdir: 'LR', nodesep: hasGroups ? 24 : 16, edgesep: hasGroups ? 22 : 8, ranksep: 56 });
   // dagre keeps names as keys of objects, where not every name is safe
   const keys = new Map(parties.map(({ id }, index) => [id, `n${index}`]));
   const projects = hasGroups ? [...new Set(parties.flatMap(({ project }) => project ?? []))] : [];
@@ -81,15 +94,21 @@ function layered(parties: readonly Party[], links: readonly Link[], hasGroups: b
   for (const [index, { to }] of links.entries())
     graph.setEdge(names[index]!, { ...LABEL, labelpos: 'c', minlen: to.kind === 'outside' ? 2 : 1 });
   layout(graph);
-  const routes = links.map(({ id }, index): [string, Route] => {
-    const { points, x, y } = graph.edge(names[index]!) as Point & { points: Point[] };
-    return [id, { points, label: { x, y } }];
+  const nodes = new Map([...keys].map(([id, key]) => [id, graph.node(key) as Point]));
+  const placed = names.map((name) => graph.edge(name) as Point & { points: Point[] });
+  const columns = new Map([
+    ...placed.map(({ x }) => [x, LABEL.width - 30] as const),
+    ...[...nodes.values()].map(({ x }) => [x, NODE.width] as const),
+  ]);
+  const routes = links.map(({ id, from, to }, index): [string, Route] => {
+    const { points, x, y } = placed[index]!;
+    const stops = points.slice(1, -1).filter((point) => columns.has(point.x));
+    return [id, { points: across(nodes.get(from.id)!, stops, nodes.get(to.id)!, columns), label: { x, y } }];
   });
   const groups = projects.map((title, index) => {
     const { x, y, width, height } = graph.node(`g${index}`) as Box;
     return { title, x: x - width / 2, y: y - height / 2 - 6, width, height: height + 2 };
   });
-  const nodes = new Map([...keys].map(([id, key]) => [id, graph.node(key) as Point]));
   const { width, height } = graph.graph() as Box;
   return { width, height, nodes, routes: new Map(routes), groups };
 }
@@ -106,7 +125,7 @@ function draw(parties: readonly Party[], links: readonly Link[], hasGroups: bool
 /** Arranges drawings in rows, each in a box with its title. */
 function pack(parts: readonly [title: string, drawing: Drawing][]): Drawing {
   const area = parts.reduce((sum, [, { width, height }]) => sum + (width + 2 * GAP) * (height + 2 * GAP), 0);
-  const rowWidth = Math.sqrt(area * 2.2);
+  const rowWidth = Math.sqrt(area * 2.6);
   const all: Drawing = { width: 0, height: 0, nodes: new Map(), routes: new Map(), groups: [] };
   let [x, y] = [0, 0];
   for (const [title, part] of parts) {
@@ -137,9 +156,14 @@ function direct(from: Point, to: Point, bend: number): Route {
   return { points: [start, label, end], label, isDirect: true };
 }
 
+const OTHERS = ['No project', 'Outside'];
+
 function groupOf({ project, kind }: Party): string {
-  return project ?? (kind === 'outside' || kind === 'host' ? 'Hosts and outside' : 'Without a project');
+  return project ?? OTHERS[kind === 'outside' || kind === 'host' ? 1 : 0]!;
 }
+
+const byTitle = (a: string, b: string): number =>
+  OTHERS.indexOf(a) - OTHERS.indexOf(b) || a.localeCompare(b, 'en', { numeric: true });
 
 /** Returns the same drawing as long as the parties and links are the same. */
 export class Layout {
@@ -177,7 +201,7 @@ export class Layout {
       return this.#parts.set(key, before.get(key) ?? draw(members, inner, false)).get(key)!;
     };
     return pack(
-      [...new Set(parties.map(groupOf))].flatMap((title): [string, Drawing][] => {
+      [...new Set(parties.map(groupOf))].toSorted(byTitle).flatMap((title): [string, Drawing][] => {
         const members = parties.filter((party) => groupOf(party) === title);
         const inner = links.filter(({ from, to }) => groupOf(from) === title && groupOf(to) === title);
         const linked = new Set(inner.flatMap(({ from, to }) => [from.id, to.id]));
@@ -197,12 +221,13 @@ function keyOf(parties: readonly Party[], links: readonly Link[]): string {
   return [...parties, ...links].map(({ id }) => id).join('\n');
 }
 
-/** Returns a smooth path along the points. */
-export function pathOf([first, ...rest]: readonly Point[]): string {
-  const steps = rest.map(({ x, y }, index) => {
-    const next = rest[index + 1];
-    if (next === undefined) return `L${x} ${y}`;
-    return `Q${x} ${y} ${(x + next.x) / 2} ${(y + next.y) / 2}`;
+/** Returns a smooth path that is level at each point. */
+export function pathOf(points: readonly Point[]): string {
+  const steps = points.map(({ x, y }, index) => {
+    const before = points[index - 1];
+    if (before === undefined) return `M${x} ${y}`;
+    const middle = (before.x + x) / 2;
+    return `C${middle} ${before.y} ${middle} ${y} ${x} ${y}`;
   });
-  return `M${first!.x} ${first!.y}${steps.join('')}`;
+  return steps.join('');
 }

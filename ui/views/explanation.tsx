@@ -12,7 +12,7 @@ function Remedy({ row: { flow, from, to } }: { row: Row }): JSX.Element {
   const subject = flow.direction === 'egress' ? from : to;
   const labels = label && { [label.key]: label.value };
   const isService = subject.kind === 'service';
-  const command = `sudo weir policy import - <<'EOF'\n${JSON.stringify(rules, null, 1)}\nEOF`;
+  const command = `sudo weir policy import - <<'EOF'\n${JSON.stringify(rules)}\nEOF`;
   return (
     <>
       {rules && <h4>To allow it</h4>}
