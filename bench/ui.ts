@@ -33,6 +33,16 @@ const LONGEST_FRAME = `new Promise((resolve) => {
   frame();
 })`;
 
+/** Resolves to the time since the page was requested, when it has so many of these elements. */
+const shown = (selector: string, count: number): string => `new Promise((resolve, reject) => {
+  const frame = () => {
+    if (document.querySelectorAll('${selector}').length < ${count}) requestAnimationFrame(frame);
+    else setTimeout(() => resolve(performance.now()));
+  };
+  frame();
+  setTimeout(() => reject(new Error('the page does not show ${selector}')), 30000);
+})`;
+
 function peer(project: string, name: string): api.FlowPeer {
   const labels = [
     `container:com.docker.compose.project=${project}`,
@@ -65,17 +75,14 @@ const flowLines = (first: number, count: number): string =>
 async function round({ page, url }: Visit, send: (lines: string) => void): Promise<number[]> {
   await page.goto('about:blank');
   await page.goto(url, { waitUntil: 'commit' });
-  const drawn = await page.waitForFunction(
-    `document.querySelectorAll('.edge').length === ${SERVICES} && performance.now()`,
-  );
-  const drawnMs = (await drawn.jsonValue()) as number;
+  const drawnMs = await page.evaluate<number>(shown('.edge', SERVICES));
   let sent = 0;
   const load = setInterval(() => send(flowLines((sent += PER_SECOND / 50), PER_SECOND / 50)), 20);
   try {
     await sleep(500);
     const start = performance.now();
     send(flowLine(7, 'intruder'));
-    await page.waitForFunction(`document.querySelector('.edge.denied[aria-label*=intruder]') !== null`);
+    await page.evaluate(shown('.edge.denied[aria-label*=intruder]', 1));
     const denialMs = performance.now() - start;
     const map = await page.evaluate<number>(LONGEST_FRAME);
     await page.getByRole('link', { name: 'Flows' }).click();
@@ -85,7 +92,7 @@ async function round({ page, url }: Visit, send: (lines: string) => void): Promi
   }
 }
 
-export async function measurePage(folder: string, rounds: number): Promise<Report> {
+async function measurePage(folder: string, rounds: number): Promise<Report> {
   let stream: ServerResponse | undefined;
   const agent = createServer(({ url = '' }, response) => {
     if (url === '/v1/flows') (stream = response).write(flowLines(0, RECORDED));

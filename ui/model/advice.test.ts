@@ -5,7 +5,7 @@ import type { api } from '../../base/index.ts';
 import { checkPolicyLabels, compile, DeclaredRules, parsePolicy, trace } from '../../policy/index.ts';
 import type { Request, Rule, TracePort } from '../../policy/index.ts';
 import { adviceFor } from './advice.ts';
-import { forCompose, forShell } from './quote.ts';
+import { forCompose, forShell, rulesText } from './quote.ts';
 import { container, denied, service, site } from './sample.test-support.ts';
 
 const IN = 'container:weir.ingress=';
@@ -68,7 +68,7 @@ for (const [title, flow, value] of CASES)
   test(`the advice for ${title} is valid and allows the flow`, () => {
     const { label, rules } = adviceFor(flow);
     assert.equal(verdictOf(flow, []), 'denied');
-    assert.equal(verdictOf(flow, parsePolicy(JSON.stringify(rules), 'rule')), 'allowed');
+    assert.equal(verdictOf(flow, parsePolicy(rulesText(rules!), 'rule')), 'allowed');
     assert.equal(label?.value, value);
     if (label === undefined) return;
     checkPolicyLabels({ [label.key]: label.value });
@@ -80,7 +80,7 @@ test('a refused name is offered with HTTPS and its DNS query', () => {
     denied(job, site('192.0.2.53'), { ...EGRESS, reasonCode: 222, dnsName: 'api.test' }),
   );
   assert.deepEqual(label, { key: 'weir.egress', value: 'api.test:443' });
-  const [parsed] = parsePolicy(JSON.stringify(rules), 'rule');
+  const [parsed] = parsePolicy(rulesText(rules!), 'rule');
   assert.deepEqual(parsed?.egress?.[1]?.toPorts?.[0]?.rules, { dns: [{ matchName: 'api.test' }] });
 });
 

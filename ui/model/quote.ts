@@ -21,3 +21,10 @@ export function labelFlags(labels: Record<string, string>): string {
     .map(([key, value]) => `-l ${key}=${forShell(value)}`)
     .join(' ');
 }
+
+/** Returns rules as YAML with a line for each field. The values are JSON, so any text is safe in them. */
+export function rulesText(rules: readonly object[]): string {
+  const line = ([key, value]: [string, unknown]): string =>
+    `${key}: ${JSON.stringify(value, null, 1).replace(/\n */g, ' ')}`;
+  return rules.map((rule) => `- ${Object.entries(rule).map(line).join('\n  ')}`).join('\n');
+}

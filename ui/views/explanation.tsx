@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { adviceFor, decisionsOf } from '../model/advice.ts';
 import { portOf, requestOf } from '../model/flow-text.ts';
 import { titleOf } from '../model/party.ts';
-import { labelFlags, serviceLines } from '../model/quote.ts';
+import { labelFlags, rulesText, serviceLines } from '../model/quote.ts';
 import type { Row } from '../model/traffic.ts';
 import { Badge, Snippet } from './parts.tsx';
 
@@ -12,7 +12,7 @@ function Remedy({ row: { flow, from, to } }: { row: Row }): JSX.Element {
   const subject = flow.direction === 'egress' ? from : to;
   const labels = label && { [label.key]: label.value };
   const isService = subject.kind === 'service';
-  const command = `sudo weir policy import - <<'EOF'\n${JSON.stringify(rules)}\nEOF`;
+  const command = `sudo weir policy import - <<'EOF'\n${rulesText(rules ?? [])}\nEOF`;
   return (
     <>
       {rules && <h4>To allow it</h4>}
