@@ -8,6 +8,7 @@ import { IMAGE, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
 import { LabHost, WEIR } from './host.ts';
 import { lab } from './lab-test.ts';
+import { until } from './run.ts';
 
 const AXE = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 const MARKUP = '/<img/src=x>';
@@ -38,6 +39,11 @@ async function status(host: LabHost, client: string, path = '/'): Promise<string
   return (await host.attemptDocker('exec', client, ...curl)).stdout;
 }
 
+/** Repeats the request, because its time limit is short. */
+function answered(host: LabHost, client: string, code: string, path = '/'): Promise<boolean> {
+  return until(`${client} gets ${code}`, async () => (await status(host, client, path)) === code);
+}
+
 const edge = (name: string) => browser.page.getByRole('button', { name });
 const show = (name: string) => browser.page.getByRole('link', { name, exact: true }).click();
 
@@ -50,7 +56,7 @@ ui.test('the map shows a denial live, and the rule that it offers allows the con
     start(host, 'api', { network: 'shop' }),
     start(host, 'tool', { network: 'shop' }),
   ]);
-  await Promise.all([status(host, 'api'), status(host, 'tool')]);
+  await Promise.all([answered(host, 'api', '200'), status(host, 'tool')]);
   await edge('api to web, port 80, allowed').waitFor();
   await edge('tool to web, port 80, denied').press('Enter');
   await page.getByText(`-l weir.ingress='api:80 GET /, tool:80'`).waitFor();
@@ -59,20 +65,21 @@ ui.test('the map shows a denial live, and the rule that it offers allows the con
 
   const command = await page.locator('details pre').innerText();
   await host.run(['sh', '-c', command.replace('sudo weir', WEIR)]);
-  assert.equal(await status(host, 'tool'), '200');
+  await answered(host, 'tool', '200');
   await page.keyboard.press('Escape');
+  await page.locator('.edge.denied:focus').waitFor();
   await edge('tool to web, port 80, allowed').waitFor();
 });
 
 ui.test('the flow table keeps its filters in the address, and a path stays text', async (host) => {
   const { page } = browser;
-  assert.equal(await status(host, 'api', MARKUP), '403');
+  await answered(host, 'api', '403', MARKUP);
   await show('Flows');
   await page.getByLabel('Verdict').selectOption('denied');
   await page.getByLabel('From').fill('api');
   await page.reload();
-  await page.getByRole('cell', { name: MARKUP }).click();
-  assert.equal(await page.locator('.flows tbody tr').count(), 1);
+  await page.getByRole('cell', { name: MARKUP }).first().click();
+  assert.equal(await page.locator('.flows tbody tr', { hasText: /allowed|tool/ }).count(), 0);
   assert.equal(await page.locator('img').count(), 0);
   await page.getByRole('button', { name: 'Dark theme' }).click();
   await page.evaluate(AXE);
