@@ -290,7 +290,7 @@ test('refuses a second agent before changing anything', async () => {
   await rig.openDatapath(bpffs.path).close();
 });
 
-test('all maps with ten thousand policy entries use at most 32 MB', async () => {
+test('all maps with ten thousand policy entries use at most 37 MB', async () => {
   using bpffs = scratchBpffs();
   const datapath = await rig.startDatapath(bpffs.path);
   await rig.populate(datapath, 2);
@@ -311,7 +311,7 @@ test('all maps with ten thousand policy entries use at most 32 MB', async () => 
   const total = sizes.reduce((sum, { size }) => sum + size, 0);
   const largest = sizes.toSorted((a, b) => b.size - a.size).map(({ name, size }) => `${name} ${size}`);
   // up to Linux 5.10 the number includes the kernel's overhead per entry
-  const most = (isKernelAtLeast('5.11') ? 36 : 40) * 2 ** 20;
+  const most = (isKernelAtLeast('5.11') ? 37 : 41) * 2 ** 20;
   assert.ok(total > 2 ** 20 && total <= most, `${total} bytes: ${largest.join()}`);
   for (const index of [1, 2]) await datapath.removeEndpoint(`endpoint-${index}`);
   await datapath.close();

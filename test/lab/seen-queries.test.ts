@@ -1,0 +1,93 @@
+/** DNS queries become flows on each way to a server: one on another machine, and one on the host's loopback address. */
+import assert from 'node:assert/strict';
+import { after } from 'node:test';
+import type { api } from '../../base/index.ts';
+import { importLabImage, start } from './containers.ts';
+import { debianProgram } from './debian-program.ts';
+import { DRIVERS } from './driver.ts';
+import { LabHost } from './host.ts';
+import { Lan } from './lan.ts';
+import { lab } from './lab-test.ts';
+import { until } from './run.ts';
+
+const HOST = '192.168.85.1';
+const SERVER = '192.168.85.2';
+const LOCAL = '127.0.0.1';
+
+function dnsmasq(address: string): string[] {
+  const flags = ['--no-resolv', '--no-hosts', '--bind-interfaces', `--listen-address=${address}`];
+  const user = ['--user=root', '--conf-file=/dev/null', '--pid-file'];
+  return debianProgram(
+    'dnsmasq',
+    '-k',
+    ...user,
+    ...flags,
+    `--address=/example/${SERVER}`,
+    '--local=/example/',
+  );
+}
+
+let segment: Lan | undefined;
+const shared = lab(
+  async () => {
+    segment = await Lan.start('seen-lan');
+    const outside = await segment.neighbour('seen-out', `${SERVER}/24`);
+    outside.background(['busybox', 'httpd', '-f', '-p', '80', '-h', '/usr/share']);
+    outside.background(dnsmasq(SERVER));
+    const lan = { segment, address: `${HOST}/24`, gateway: SERVER };
+    return LabHost.start({ name: 'seen', lan, resolvConf: `nameserver ${LOCAL}\n` });
+  },
+  async (host) => {
+    host.machine.background(dnsmasq(LOCAL));
+    for (const server of [LOCAL, SERVER]) {
+      const query = debianProgram('dig', `@${server}`, '+tries=1', '+time=1', 'api.example');
+      await until('dnsmasq answers', async () => (await host.attempt(query)).code === 0);
+    }
+    await importLabImage(host);
+    await host.agent();
+    await host.docker('network', 'create', ...DRIVERS, 'shop');
+  },
+);
+after(async () => {
+  await segment?.[Symbol.asyncDispose]();
+});
+
+async function flowsOf(host: LabHost): Promise<api.Flow[]> {
+  const socket = ['--unix-socket', '/run/weir/weir.sock', '--json', '{"last":1000}'];
+  const lines = await host.run(['curl', '-sS', ...socket, 'http://weir/v1/flows']);
+  return lines.split('\n').flatMap((line) => (line === '' ? [] : (JSON.parse(line) as api.Flow)));
+}
+
+shared.test('each query is recorded once, and connections have its name and their process', async (host) => {
+  const labels = ['weir.egress=*.example:80'];
+  const outside = ['--dns', SERVER];
+  const clients = {
+    free: { flags: outside },
+    ruled: { labels, flags: outside },
+    stream: { labels, flags: [...outside, '--dns-opt', 'use-vc'] },
+    loopback: { labels },
+  };
+  for (const [name, options] of Object.entries(clients)) {
+    await start(host, name, { network: 'shop', ...options });
+    await host.docker('exec', name, 'curl', '-4s', '-o', '/dev/null', `http://${name}.example`);
+  }
+  let flows: api.Flow[] = [];
+  const connections = (): api.Flow[] => flows.filter(({ destination }) => destination.port === 80);
+  await until('all connections are recorded', async () => {
+    flows = await flowsOf(host);
+    return connections().length === 4;
+  });
+  assert.deepEqual(connections()[0]?.destination.dnsNames, ['free.example']);
+  for (const { source } of connections()) assert.equal(source.process?.command, 'curl');
+  assert.deepEqual(
+    flows.flatMap(({ dns, protocol, destination }) =>
+      dns?.type === 'A' ? `${dns.query} ${dns.addresses.join()} ${protocol} ${destination.ip}` : [],
+    ),
+    [
+      `free.example ${SERVER} UDP ${SERVER}`,
+      `ruled.example ${SERVER} UDP ${SERVER}`,
+      `stream.example ${SERVER} TCP ${SERVER}`,
+      `loopback.example ${SERVER} UDP 127.0.0.11`,
+    ],
+  );
+});
