@@ -71,6 +71,21 @@ ui.test('the map shows a denial live, and the rule that it offers allows the con
   await edge('tool to web, port 80, allowed').waitFor();
 });
 
+ui.test('a drag moves the map and selects nothing, and a key fits it again', async () => {
+  const { page } = browser;
+  const box = page.getByRole('button', { name: 'web 1 container' });
+  const { x, y } = (await box.boundingBox())!;
+  await page.mouse.move(x + 20, y + 20);
+  await page.mouse.down();
+  await page.mouse.move(x - 80, y + 20, { steps: 3 });
+  await page.mouse.up();
+  const isAt = (left: number) => async () => Math.abs((await box.boundingBox())!.x - left) < 5;
+  await until('the map has moved', isAt(x - 100), 10_000);
+  assert.equal(await page.locator('.panel').count(), 0);
+  await page.keyboard.press('0');
+  await until('the map is back', isAt(x), 10_000);
+});
+
 ui.test('the flow table keeps its filters in the address, and a path stays text', async (host) => {
   const { page } = browser;
   await answered(host, 'api', '403', MARKUP);

@@ -46,13 +46,18 @@ function useSize(frame: Camera['frame']): Point {
 
 function drag(start: PointerEvent, move: (dx: number, dy: number) => void): void {
   const done = new AbortController();
+  const options = { signal: done.signal, capture: true };
+  let hasMoved = false;
   const follow = ({ clientX, clientY }: PointerEvent): void => {
     const [dx, dy] = [clientX - start.clientX, clientY - start.clientY];
-    if (Math.hypot(dx, dy) > 3) move(dx, dy);
+    hasMoved ||= Math.hypot(dx, dy) > 3;
+    if (hasMoved) move(dx, dy);
   };
-  addEventListener('pointermove', follow, { signal: done.signal });
+  addEventListener('pointermove', follow, options);
+  // the click at the end of a drag selects nothing
+  addEventListener('click', (event) => hasMoved && event.stopPropagation(), options);
   for (const end of ['pointerup', 'pointercancel'])
-    addEventListener(end, () => done.abort(), { signal: done.signal });
+    addEventListener(end, () => setTimeout(() => done.abort()), options);
 }
 
 export function useCamera({ width, height }: Drawing): Camera {
