@@ -41,6 +41,13 @@ export interface AgentOptions extends Environment {
   settings: api.Setting[];
 }
 
+/** The parts that hold the state of the host and the cluster. */
+type StoredParts = Pick<
+  Parts,
+  'store' | 'cluster' | 'managed' | 'identities' | 'networks' | 'ipam' | 'datapath' | 'labelsOf'
+> &
+  Pick<Parts, 'policy' | 'revisions' | 'policyLabels' | 'learnedNames' | 'services' | 'serviceCommands'>;
+
 export class Agent {
   readonly #options: AgentOptions;
   readonly #subsystems: Subsystem[] = [];
@@ -121,13 +128,17 @@ export class Agent {
       ...{ store, identities, networks, ipam, datapath, policy, revisions, labelsOf },
       ...{ services, serviceCommands, cluster, policyLabels, learnedNames },
     };
-    const { containers, hosts } = await this.#add(
-      'containers of the cluster',
-      openClusterContainers(environment, state),
-    );
+    const parts = await this.#openContainers(environment, { ...state, managed }, haproxy);
+    await this.#openServers(parts);
+  }
+
+  /** Opens the subsystems that follow containers and their traffic. */
+  async #openContainers(environment: Environment, state: StoredParts, haproxy: HaproxyCheck): Promise<Parts> {
+    const span = await this.#add('containers of the cluster', openClusterContainers(environment, state));
+    const { containers, hosts } = span;
     const { monitor, connections, flowLog } = await this.#add(
       'monitor',
-      openMonitor(environment, { ...state, containers, cluster }),
+      openMonitor(environment, { ...state, containers }),
     );
     const { docker, files, runtime, endpoints, claimants } = await this.#add(
       'endpoints',
@@ -137,22 +148,12 @@ export class Agent {
       'requests',
       openRequests(environment, { ...state, monitor, connections }, haproxy),
     );
-    const parts: Parts = {
+    return {
       ...environment,
       ...state,
-      ...{
-        managed,
-        containers,
-        hosts,
-        monitor,
-        connections,
-        requests,
-        flowLog,
-        questions: new Questions(hosts),
-      },
+      ...{ containers, hosts, questions: new Questions(hosts), monitor, connections, flowLog, requests },
       ...{ docker, files, runtime, endpoints, claimants },
     };
-    await this.#openServers(parts);
   }
 
   /** Opens the subsystems that no other one uses. */

@@ -158,8 +158,9 @@ const web: api.Service = {
 
 const inspect: Omit<
   AgentState,
-  'bpf' | 'flows' | 'flowSource' | 'metrics' | `${string}Policy` | 'policy' | 'waitRevision'
+  'bpf' | 'flows' | 'flowSource' | `${string}Policy` | 'policy' | 'waitRevision'
 > = {
+  metrics: () => [{ name: 'weir_endpoint', labels: {}, value: 2 }],
   status: () => ({
     state: 'ok',
     components: { kvstore: { state: 'ok', message: 'embedded', details: { keys: 3 } } },
@@ -327,7 +328,6 @@ export function sampleState(
       ...{ log: new FlowLog(), node: 'host1', version: '1.0.0', addressOf: () => undefined },
       questions: new Questions(undefined),
     }),
-    metrics: () => [{ name: 'weir_endpoint', labels: {}, value: 2 }],
     flows: (_filter, sink) => {
       sinks.add(sink);
       return { resume: () => {}, close: () => void sinks.delete(sink) };

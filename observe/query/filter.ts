@@ -56,7 +56,7 @@ export function compileFlowFilters({ allow, deny }: FlowFilters): FlowTest {
 export function flowTime(text: string): string {
   const [found, fraction = ''] = (typeof text === 'string' && TIME.exec(text)) || [];
   const date = new Date(found ?? Number.NaN);
-  if (Number.isNaN(date.getTime())) throw invalidValue(String(text), 'a time', 'write 2026-01-31T12:00:00Z');
+  if (Number.isNaN(date.getTime())) throw invalidValue(text, 'a time', 'write 2026-01-31T12:00:00Z');
   return `${date.toISOString().slice(0, -4)}${fraction.padEnd(9, '0')}Z`;
 }
 

@@ -17,7 +17,7 @@ const command = readFileSync('/proc/self/comm', 'latin1').trimEnd();
 
 before(async () => {
   attachSockets(rig.folder, () => {});
-  await rig.attach('from_container', CASTS[0]!.web.name);
+  await rig.attach('from_container', CASTS[0].web.name);
 });
 after(() => rig.close());
 
