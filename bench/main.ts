@@ -25,6 +25,7 @@ import { service } from './service.ts';
 import { serviceCount } from './service-count.ts';
 import { Testbed } from './testbed.ts';
 import { stream } from './stream.ts';
+import { ui } from './ui.ts';
 
 const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   'docker-run': { run: dockerRun, rounds: 15 },
@@ -44,6 +45,7 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   'dns-denial': { run: dnsDenial, rounds: 9 },
   'dns-rules': { run: dnsRules, rounds: 9 },
   requests: { run: requests, rounds: 15 },
+  ui: { run: ui, rounds: 5 },
   'policy-import': { run: policyImport, rounds: 15 },
   'policy-size': { run: policySize, rounds: 11 },
   footprint: { run: footprint, rounds: 1 },
@@ -52,6 +54,7 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
 
 /** Benchmarks that do not depend on the address family, or use IPv4 from outside. */
 const IPV4_ONLY = new Set([
+  'ui',
   ...['dockerd-restart', 'plugin-calls', 'published-port', 'service', 'service-count', 'between-hosts'],
   ...['cluster-footprint', 'convergence', 'dns-denial', 'dns-rules', 'outside-stream', 'docker-api'],
   'requests',
