@@ -1822,6 +1822,7 @@ components:
         version: { type: string }
         uptimeSeconds: { type: number }
         kept: { type: integer }
+        keptSince: { type: string, description: Flows from before this time may be missing }
         capacity: { type: integer }
         seen: { type: integer }
         lost: { type: integer }

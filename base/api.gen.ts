@@ -873,6 +873,8 @@ export interface FlowHost {
   version: string;
   uptimeSeconds: number;
   kept: number;
+  /** Flows from before this time may be missing */
+  keptSince?: string;
   capacity: number;
   seen: number;
   lost: number;

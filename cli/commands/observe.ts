@@ -54,7 +54,9 @@ export function addObserve(program: Command, context: Context): void {
     .option('--until <time>', 'flows up to this time')
     .option('--local', 'only the flows of this host')
     .addOption(
-      new Option('--input-file <file>', 'read flows from a file, or - for standard input').conflicts('local'),
+      new Option('--input-file <files...>', 'read flows from files, or - for standard input').conflicts(
+        'local',
+      ),
     )
     .option('-o, --output <format>', `${FORMATS.join(', ')} (default: compact)`, formatOf)
     .option('--numeric', 'print addresses in place of names')

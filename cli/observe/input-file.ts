@@ -1,5 +1,5 @@
-/** Answers a query from a file of JSON lines, without an agent. */
-import { createReadStream } from 'node:fs';
+/** Answers a query from files of JSON lines, without an agent. */
+import { createReadStream, existsSync, statSync } from 'node:fs';
 import { addAbortSignal } from 'node:stream';
 import type { api } from '../../base/index.ts';
 import { CommandError, FAILED } from '../command-error.ts';
@@ -56,15 +56,21 @@ async function* recordsOf(file: string, context: Context): Batches {
   if (damaged > MAX_DAMAGED) context.io.err(`weir: ${damaged - MAX_DAMAGED} more lines are skipped\n`);
 }
 
+/** The file that was written first comes first, as rotated files need it. */
+async function* recordsOfAll(files: readonly string[], context: Context): Batches {
+  const timeOf = (file: string): number => (existsSync(file) ? statSync(file).mtimeMs : 0);
+  for (const file of files.toSorted((a, b) => timeOf(a) - timeOf(b))) yield* recordsOf(file, context);
+}
+
 export function isFlow(record: api.FlowRecord): record is api.Flow {
   return record.type !== 'lost' && record.type !== 'host';
 }
 
-export async function* readFlows(file: string, query: api.FlowQuery, context: Context): Batches {
+export async function* readFlows(files: readonly string[], query: api.FlowQuery, context: Context): Batches {
   const matches = compileFlowQuery(query);
   let left = query.first ?? Infinity;
   const newest: api.Flow[] = [];
-  for await (const records of recordsOf(file, context)) {
+  for await (const records of recordsOfAll(files, context)) {
     const wanted = records.filter(
       (record) => left > 0 && (!isFlow(record) || (matches(record) && left-- > 0)),
     );

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import type { ServerResponse } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -65,11 +65,40 @@ test('a denial shows rule, reason, process and host; a missing host and losses g
     scope: 'local',
   });
   await agent.weir('observe --since 2026-01-02T03:04+01:00');
-  assert.deepEqual(agent.requests.at(-1)?.body, {
+  assert.deepEqual(agent.requests.findLast(({ body }) => body)?.body, {
     allow: [],
     deny: [],
     since: '2026-01-02T02:04:00.000000000Z',
   });
+});
+
+test('--since names a host whose flows begin later', async () => {
+  const hosts = ['2026-01-01T00:00:00Z', '2026-01-03T04:05:06.789Z'].map((keptSince, at) => ({
+    node: `n${at}`,
+    keptSince,
+  }));
+  await using agent = await fakeAgent({
+    'GET /v1/flows/hosts': hosts,
+    'POST /v1/flows': (response: ServerResponse) => response.end(),
+  });
+  const { err } = await agent.weir('observe --since 2026-01-02T00:00Z');
+  assert.equal(err, 'weir: host n1 has flows only since 2026-01-03T04:05:06Z\n');
+});
+
+test('several files are read, the oldest first', async () => {
+  writeFileSync(`${file}.1`, linesOf([toPort(1)]));
+  utimesSync(`${file}.1`, 1, 1);
+  for (const flags of [[`${file}.1`], ['--input-file', `${file}.1`]])
+    assert.deepEqual((await read(linesOf([toPort(2)]), ...flags)).out.match(/db:\d/g), ['db:1', 'db:2']);
+});
+
+test('--to-fqdn finds a refused name', async () => {
+  const { out } = await read(
+    linesOf([toPort(1), { ...toPort(2), dnsName: 'evil.test' }]),
+    '--to-fqdn',
+    'evil.test',
+  );
+  assert.deepEqual(out.match(/db:\d/g), ['db:2']);
 });
 
 test('a stream that breaks off is an error', async () => {

@@ -49,6 +49,15 @@ function isInCluster(client: Client): Promise<boolean> {
   );
 }
 
+/** Names the hosts whose flows begin later than the query asks. The query itself reports errors. */
+async function printGaps(client: Client, { since, scope }: api.FlowQuery, io: Io): Promise<void> {
+  if (since === undefined) return;
+  const hosts = await client.call<api.FlowHost[]>('/v1/flows/hosts', {}).catch(() => []);
+  for (const { node, local, keptSince = since } of hosts)
+    if ((local || scope !== 'local') && Date.parse(keptSince) > Date.parse(since))
+      io.err(`weir: host ${visible(node)} has flows only since ${visible(keptSince.slice(0, 19))}Z\n`);
+}
+
 export async function observe(
   options: ObserveOptions,
   client: () => Client,
@@ -61,7 +70,10 @@ export async function observe(
     inputFile === undefined
       ? client().batches<api.FlowRecord>('/v1/flows', { method: 'POST', body: query }, io.interrupted)
       : readFlows(inputFile, query, context);
-  if (output === 'json' || output === 'jsonpb') return printJson(batches, io);
-  const printNodeName = options.printNodeName ?? (inputFile === undefined && (await isInCluster(client())));
-  return printText(batches, { ...options, printNodeName }, io);
+  const print = async (): Promise<void> => {
+    if (output === 'json' || output === 'jsonpb') return printJson(batches, io);
+    const printNodeName = options.printNodeName ?? (inputFile === undefined && (await isInCluster(client())));
+    return printText(batches, { ...options, printNodeName }, io);
+  };
+  await Promise.all([print(), inputFile === undefined && printGaps(client(), query, io)]);
 }

@@ -14,7 +14,7 @@ export interface ObserveOptions {
   since?: string;
   until?: string;
   local?: boolean;
-  inputFile?: string;
+  inputFile?: string[];
   output?: 'compact' | 'dict' | 'table' | 'json' | 'jsonpb';
   numeric?: boolean;
   printNodeName?: boolean;

@@ -73,6 +73,14 @@ groups:
         annotations:
           summary: 'The policy keeps denying {{ $labels.source }} -> {{ $labels.destination }}'
           description: weir observe --verdict DROPPED shows the ports and rules.
+      - alert: WeirRequestDenials
+        expr: |
+          sum by (source, destination) (rate(hubble_flows_processed_total{type="L7", verdict="DROPPED", source!="world"}[5m])) > 0.1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Rules keep denying requests {{ $labels.source }} -> {{ $labels.destination }}'
+          description: weir observe --type l7 --verdict DROPPED shows them.
       - alert: WeirDnsErrors
         expr: sum by (source) (rate(hubble_dns_responses_total{rcode="Server Failure"}[5m])) > 0.1
         for: 10m

@@ -12,7 +12,8 @@ import { configOf, connectionLimits, SOCKET } from './config.ts';
 import { busyKeys, followRing, processId, replaceMap } from './control.ts';
 import { findHaproxy } from './find.ts';
 import { linesOf, mapsOf, type SlotLines } from './maps.ts';
-import { parseRecord, RING } from './records.ts';
+import { ReadPosition } from './read-position.ts';
+import { loggedAt, parseRecord, RING } from './records.ts';
 
 const LIMIT_CHECK_MS = 2_000;
 const CONFIG_FILE = 'haproxy.cfg';
@@ -42,8 +43,7 @@ class Haproxy implements Engine {
   #limitCheck: Task | undefined;
   /** Says which limit of connections is reached. */
   #limit: string | undefined;
-  /** Lines that HAProxy has logged before this time belong to an earlier reader. */
-  #since = 0;
+  readonly #position: ReadPosition;
   #slots: readonly Slot[] = [];
   /** By the JSON of a slot. */
   #lines = new Map<string, SlotLines>();
@@ -52,6 +52,7 @@ class Haproxy implements Engine {
 
   constructor(options: HaproxyOptions) {
     this.#options = options;
+    this.#position = new ReadPosition(options.folder);
   }
 
   get problem(): string | undefined {
@@ -84,6 +85,7 @@ class Haproxy implements Engine {
     await this.#process?.close();
     await this.#reader?.stop();
     await this.#limitCheck?.stop();
+    this.#position.save();
     this.#process = this.#reader = this.#limitCheck = this.#limit = undefined;
     this.#loaded.clear();
     this.#lines.clear();
@@ -119,7 +121,6 @@ class Haproxy implements Engine {
       isReady: async (pid) => (await processId(process.path(SOCKET))) === pid,
     });
     process.write(CONFIG_FILE, config);
-    this.#since = Date.now();
     process.onReady.add(() => this.#follow(process.path(SOCKET)));
     this.#limitCheck = this.#options.supervisor.start({
       ...{ name: 'check the limits of the HTTP proxy', afterMs: LIMIT_CHECK_MS, everyMs: LIMIT_CHECK_MS },
@@ -128,6 +129,7 @@ class Haproxy implements Engine {
         const limit = await reachedLimit(process.path(SOCKET), maxFiles).catch(() => undefined);
         if (limit !== undefined && this.#limit === undefined) this.#options.log.warn(limit);
         this.#limit = limit;
+        this.#position.save();
       },
     });
     return process;
@@ -138,20 +140,18 @@ class Haproxy implements Engine {
     this.#reader ??= this.#options.supervisor.start({
       ...{ name: 'read the requests of the HTTP proxy', everyMs: 1_000, maxRetryMs: 1_000 },
       run: async (signal, works) => {
-        let hasRead = false;
+        const since = this.#position.time;
         await followRing(socket, RING, signal, (lines) => {
-          hasRead = true;
           works();
-          for (const line of lines) this.#report(line);
-        }).finally(() => {
-          if (hasRead) this.#since = Date.now();
+          for (const line of lines) this.#report(line, since);
+          this.#position.time = Math.max(this.#position.time, loggedAt(lines.at(-1) ?? '') + 1);
         });
       },
     });
   }
 
-  #report(line: string): void {
-    const record = parseRecord(line, this.#since, this.#directionOf);
+  #report(line: string, since: number): void {
+    const record = parseRecord(line, since, this.#directionOf);
     const lost = record === undefined ? /^(\d+) events? dropped/.exec(line)?.[1] : undefined;
     if (record !== undefined) this.onRequest.emit(record);
     if (lost !== undefined) this.onLost.emit(Number(lost));

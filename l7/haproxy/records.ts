@@ -24,6 +24,11 @@ export function logFormat(kind: HaproxyKind, recordsValues: boolean): string {
   return [kind, ...common, ...(kind === 'tls' ? tls : http)].join(String.raw`\t`);
 }
 
+/** Returns the time at which a line was written, or 0 if it has none. */
+export function loggedAt(line: string): number {
+  return Number(line.split('\t', 2)[1]) || 0;
+}
+
 /** Returns undefined for a line that describes no request, or was written before the time `since`. */
 export function parseRecord(
   line: string,

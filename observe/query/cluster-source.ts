@@ -30,6 +30,7 @@ export interface ClusterFlowsOptions {
 export class ClusterFlows implements FlowSource {
   readonly #options: ClusterFlowsOptions;
   readonly #pages: FlowPages;
+  readonly #began = new Date().toISOString();
   readonly #open = new Map<string, Set<Promise<unknown>>>();
 
   constructor(options: ClusterFlowsOptions) {
@@ -79,7 +80,8 @@ export class ClusterFlows implements FlowSource {
     const { node, version, log } = this.#options;
     const { capacity, seen, lost, oldest } = log;
     const counts = { uptimeSeconds: process.uptime(), kept: seen - oldest, capacity, seen, lost };
-    return { node, local: true, state: 'connected', version, ...counts };
+    const keptSince = oldest > 0 ? log.at(oldest)!.time : this.#began;
+    return { node, local: true, state: 'connected', version, ...counts, keptSince };
   }
 
   /** Has a timer of its own: that of the connection measures only silence, and not the wait for a turn. */

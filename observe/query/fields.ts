@@ -138,6 +138,12 @@ function http(test: (request: api.FlowHttp) => boolean): FlowTest {
 export const FIELDS: Record<FieldName, Field> = {
   ...peerFields('source'),
   ...peerFields('destination'),
+  // a container does not get as far as the address of a refused name
+  destinationFqdn: (value) => {
+    const test = PEER.Fqdn(value);
+    return ({ destination, dnsName }) =>
+      test(dnsName === undefined ? destination : { ...destination, dnsNames: [dnsName] });
+  },
   verdict: (value) => choose(value, 'a verdict', VERDICTS, 'write FORWARDED, DROPPED or AUDIT'),
   eventType: (value) => {
     const [name = '', detail] = value.toLowerCase().split(':');

@@ -82,6 +82,19 @@ test('is restarted with the current rules when it dies, and reports that', async
   assert.deepEqual(await statuses(rig.connect(SLOT)), [403, 200]);
 });
 
+test('reports the requests from the time without an agent, and no others again', async () => {
+  await allow('/a');
+  await rig.connect(SLOT).status('GET /before');
+  await rig.record((record) => pathOf(record) === '/before');
+  await rig.engine.close();
+  await rig.connect(SLOT).status('GET /meanwhile');
+  rig.records.length = 0;
+  await rig.reopen();
+  await allow('/a');
+  await rig.record((record) => pathOf(record) === '/meanwhile');
+  assert.deepEqual(rig.records, []);
+});
+
 test('counts the records that a blocked agent has missed, and serves meanwhile', async () => {
   await allow('/a');
   await rig.connect(SLOT).status('GET /first');
