@@ -18,6 +18,8 @@ export interface ConnectionEnds {
    * `name` is one that was known when the connection began.
    */
   resolved?: { container: string; address: string; isHost: boolean; name?: string };
+  /** Set if rules on requests apply to the connection. It then says nothing about what is allowed; its requests do. */
+  hasRequestRules?: true;
 }
 
 export interface SeenConnection extends ConnectionEnds {

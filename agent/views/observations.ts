@@ -6,10 +6,20 @@ import type { ConnectionLog, SeenConnection } from '../../observe/index.ts';
 import { isOutside } from '../../policy/index.ts';
 import { findNetwork } from '../../service/index.ts';
 import type { Parts } from '../parts.ts';
-import { type EndNames, endsOf, type Named, namedBy, suggestionsFor, withAllNames } from './suggestions.ts';
+import { hasRequestRules } from './request-rules.ts';
+import {
+  type ConnectionSources,
+  endsOf,
+  type Named,
+  namedBy,
+  suggestionsFor,
+  withAllNames,
+} from './suggestions.ts';
 
 /** IANA numbers of TCP, UDP and SCTP. */
 const WITH_PORTS = new Set([6, 17, 132]);
+/** Time that another host has for its answer, including the time to connect. */
+const ANSWER_MS = 5_000;
 
 export interface ObservationQuery {
   network: string | undefined;
@@ -25,13 +35,14 @@ type NameSources = Pick<Parts, 'datapath' | 'learnedNames'> & {
   connections: Pick<ConnectionLog, 'resolved'>;
 };
 
-export function endNamesOf({ datapath, learnedNames, connections }: NameSources): EndNames {
+export function endNamesOf({ datapath, learnedNames, connections }: NameSources): ConnectionSources {
   return {
     endpoints: () => datapath.endpoints.list(),
     remote: (address) => datapath.overlay.list().get(address),
     nameOf: (address, container) =>
       datapath.enforcement.namesOf(address).find((name) => learnedNames.has({ container, name, address })) ??
       connections.resolved.namesOf(container, address)[0],
+    hasRequestRules: (flow, distance) => hasRequestRules(datapath, flow, distance),
   };
 }
 
@@ -51,8 +62,12 @@ export async function suggestionsOf(parts: Parts, query: ObservationQuery): Prom
 }
 
 async function requestFrom({ hosts }: Parts, node: string, observe: ObservationQuery): Promise<Observations> {
+  let timer: NodeJS.Timeout | undefined;
   try {
-    const answer = await hosts?.channel?.request(node, PEER_CHANNEL_PORT, { observe });
+    const answer = await Promise.race([
+      hosts?.channel?.request(node, PEER_CHANNEL_PORT, { observe }, ANSWER_MS),
+      new Promise((resolve) => (timer = setTimeout(resolve, ANSWER_MS))),
+    ]);
     if (answer === undefined) throw new Error('no answer');
     return answer as Observations;
   } catch (cause) {
@@ -60,6 +75,8 @@ async function requestFrom({ hosts }: Parts, node: string, observe: ObservationQ
       cause,
       hint: `it needs this version of weir, and TCP port ${PEER_CHANNEL_PORT}`,
     });
+  } finally {
+    clearTimeout(timer);
   }
 }
 
@@ -72,7 +89,7 @@ export async function observationsOf(
   const seen = [
     ...connections.since(Date.now() - seconds * 1000),
     ...(await openConnections({ datapath, learnedNames, connections })),
-  ];
+  ].filter((each) => each.hasRequestRules !== true);
   const running = datapath.endpoints
     .list()
     .flatMap(({ owner }) =>

@@ -5,8 +5,9 @@ import type { Endpoint } from '../../datapath/index.ts';
 import { isEndpointIdentity, NAME_LABEL, NETWORK_LABEL, RESERVED } from '../../identity/index.ts';
 import type { ConnectionEnds, FlowEvent, SeenConnection } from '../../observe/index.ts';
 import { isPeerName, ruleOfTexts, SERVICE_LABELS, STACK_LABEL } from '../../policy/index.ts';
-import type { Rule } from '../../policy/index.ts';
+import type { Distance, Rule } from '../../policy/index.ts';
 import type { LearnedName } from '../../names/index.ts';
+import type { ConnectionFlow } from './request-rules.ts';
 import { labelItemsOf, type RequestRules, requestRulesOf } from './suggested-requests.ts';
 
 const PROJECT_LABEL = 'container:com.docker.compose.project';
@@ -14,7 +15,7 @@ const DNS_PORT = 53;
 const HOSTS: Record<number, string> = { [RESERVED.host]: 'host', [RESERVED['remote-node']]: 'remote-node' };
 const SUFFIX: Record<number, string> = { 17: '/udp', 132: '/sctp' };
 
-export type Named = Omit<ConnectionEnds, 'peer' | 'resolved'>;
+export type Named = Omit<ConnectionEnds, 'peer' | 'resolved' | 'hasRequestRules'>;
 
 export interface EndNames {
   endpoints: () => readonly Endpoint[];
@@ -23,6 +24,12 @@ export interface EndNames {
   /** Returns a DNS name that the container with this ID has resolved to an address. */
   nameOf: (address: string, container: string) => string | undefined;
 }
+
+export interface ConnectionSources extends EndNames {
+  hasRequestRules: (flow: ConnectionFlow, distance: Distance) => boolean;
+}
+
+type FlowEnds = Pick<FlowEvent, `${'source' | 'destination'}${'' | 'Endpoint' | 'Identity'}`>;
 
 /** Returns how rules name a container: as its service, if it has one. */
 export function namedBy(containerName: string, labels: readonly string[]): Named {
@@ -55,8 +62,25 @@ function containerAt({ endpoints, remote }: EndNames, address: string): Named | 
 
 /** Returns the names of both ends of a connection; undefined if a container is not known yet. */
 export function endsOf(
+  sources: ConnectionSources,
+  flow: ConnectionFlow,
+  direction: SeenConnection['direction'],
+): ConnectionEnds | undefined {
+  const ends = namedEndsOf(sources, flow, direction);
+  if (ends === undefined || !sources.hasRequestRules(flow, distanceOf(sources, flow))) return ends;
+  return { ...ends, hasRequestRules: true };
+}
+
+/** Other hosts of the cluster are near, and so are containers that share a network. */
+function distanceOf(names: EndNames, flow: FlowEnds): Distance {
+  if ([flow.sourceIdentity, flow.destinationIdentity].includes(RESERVED['remote-node'])) return 'near';
+  const [client, server] = [containerAt(names, flow.source), containerAt(names, flow.destination)];
+  return client?.networks.some((network) => server?.networks.includes(network)) ? 'near' : 'far';
+}
+
+function namedEndsOf(
   names: EndNames,
-  event: Pick<FlowEvent, `${'source' | 'destination'}${'' | 'Endpoint' | 'Identity'}`>,
+  event: FlowEnds,
   direction: SeenConnection['direction'],
 ): ConnectionEnds | undefined {
   const [number, address, identity] =
@@ -94,13 +118,13 @@ export function endsOfQuery(
  */
 export function endsOfRequest(
   names: EndNames,
-  event: Parameters<typeof endsOf>[1],
+  event: FlowEnds,
 ): (ConnectionEnds & Pick<SeenConnection, 'direction'>)[] {
   const client = event.sourceIdentity === RESERVED.host ? undefined : containerAt(names, event.source);
   const server = containerAt(names, event.destination);
   if (client !== undefined && server !== undefined) return endsBetween(client, server);
   return (['egress', 'ingress'] as const).flatMap((direction) => {
-    const ends = endsOf(names, event, direction);
+    const ends = namedEndsOf(names, event, direction);
     return ends === undefined ? [] : { ...ends, direction };
   });
 }
