@@ -40,7 +40,7 @@ function open(kind: RequestKind, side: typeof ON_SERVER | typeof ON_CLIENT, live
     describeRequest: (event) => endsOfRequest(endNamesOf(parts), event),
     now: Date.now,
   });
-  const parts = partsOf({ datapath, connections, learnedNames: { all: () => [] } } as object);
+  const parts = partsOf({ datapath, connections, learnedNames: { all: () => [] } });
   const connect = (destinationPort: number): void => {
     for (const direction of [EGRESS, INGRESS]) connections.add({ ...FLOW, direction, destinationPort });
   };
@@ -71,7 +71,7 @@ test('fails after 5 seconds if a host does not answer', async (t) => {
   const others = partsOf({
     cluster: { nodes: { list: () => [{ name: 'b', isLocal: false }] } },
     hosts: { channel: { request: () => new Promise(() => {}) } },
-  } as object);
+  });
   let code: unknown;
   suggestionsOf({ ...open('http', ON_SERVER).parts, ...others }, QUERY).catch(
     (error: { code: string }) => (code = error.code),
