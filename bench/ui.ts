@@ -94,9 +94,13 @@ async function round({ page, url }: Visit, send: (lines: string) => void): Promi
 
 async function measurePage(folder: string, rounds: number): Promise<Report> {
   let stream: ServerResponse | undefined;
-  const agent = createServer(({ url = '' }, response) => {
-    if (url === '/v1/flows') (stream = response).write(flowLines(0, RECORDED));
-    else response.end(JSON.stringify(ANSWERS[url] ?? []));
+  const agent = createServer((request, response) => {
+    const { url = '' } = request;
+    if (url !== '/v1/flows') return void response.end(JSON.stringify(ANSWERS[url] ?? []));
+    request.once('data', (query) => {
+      if (String(query).includes('"follow"')) (stream = response).write(flowLines(0, RECORDED));
+      else response.end();
+    });
   });
   const socket = join(folder, 'ui.sock');
   await once(agent.listen(socket), 'listening');

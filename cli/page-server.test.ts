@@ -70,6 +70,39 @@ test("flows are passed on, and the agent's stream ends with that of the browser"
   await ended;
 });
 
+test('older denials come before the newest flows, and none comes twice', async (context) => {
+  const [old, first, next] = ['1', '2', '3'].map((time) => `{"type":"drop","time":"${time}"}\n`);
+  const answers = [`${first}${next}`, `${old}${first}`];
+  const { url, agent } = await serve(context, {
+    'POST /v1/flows': (response: ServerResponse) => response.end(answers.shift()),
+  });
+  assert.equal(await text(await ask(`${url}v1/flows`)), `${old}{"type":"begin","time":"2"}\n${first}${next}`);
+  assert.deepEqual(agent.requests.at(-1)?.body, {
+    allow: [{ verdict: ['DROPPED', 'AUDIT'] }],
+    last: 20_000,
+    until: '2',
+  });
+});
+
+test('open connections are reduced to client, server and port', async (context) => {
+  const ends = { source: '10.0.0.2', sourceIdentity: 300, destination: '10.0.0.3', destinationIdentity: 301 };
+  const table = [
+    { sourcePort: 1 },
+    { sourcePort: 2 },
+    { destinationPort: 81, state: 'new' },
+    { destinationPort: 82, state: 'closing' },
+    { destinationPort: 0, protocol: 'ICMPv4' },
+    { source: '192.0.2.1', sourceIdentity: 2 },
+    { source: '192.0.2.2', sourceIdentity: 2 ** 24 + 1 },
+  ].map((change) => ({ ...ends, protocol: 'TCP', destinationPort: 80, state: 'established', ...change }));
+  const { url } = await serve(context, { 'GET /v1/bpf/ct': table });
+  const server = { destination: { ip: '10.0.0.3', labels: [] }, protocol: 'TCP', port: 80 };
+  assert.deepEqual(JSON.parse(await text(await ask(`${url}v1/connections`))), [
+    { source: { ip: '10.0.0.2', labels: [] }, ...server },
+    { source: { ip: '192.0.2.2', labels: ['reserved:world'] }, ...server },
+  ]);
+});
+
 test('weir ui refuses a bad or busy port, and ends when it is interrupted', async (context) => {
   const { port, agent } = await serve(context);
   assert.equal((await agent.weir('ui --port 70000')).code, 2);

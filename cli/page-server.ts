@@ -12,6 +12,7 @@ import type { AddressInfo } from 'node:net';
 import type { api } from '../base/index.ts';
 import type { Client, Query } from './client.ts';
 import { CommandError } from './command-error.ts';
+import { openConnections } from './open-connections.ts';
 
 /** scripts/runtime-files finds the files by these paths. */
 const FILES = new Map([
@@ -32,6 +33,7 @@ const CALLS = new Map<string, (given: URLSearchParams) => Query>([
   ['v1/status', () => ({})],
 ]);
 const FLOWS: api.FlowQuery = { follow: true, last: 5000 };
+const DENIALS: api.FlowQuery = { allow: [{ verdict: ['DROPPED', 'AUDIT'] }], last: 20_000 };
 
 /** With any port, because a tunnel may have another one. */
 const LOOPBACK = /^(127\.0\.0\.1|localhost|\[::1\])(:\d+)?$/i;
@@ -56,6 +58,26 @@ function send(response: ServerResponse, status: number, body: string | Buffer, t
   response.writeHead(status, { ...HEADERS, 'content-type': `${type}; charset=utf-8` }).end(body);
 }
 
+const isFlow = (record: api.FlowRecord): record is api.Flow =>
+  record.type !== 'lost' && record.type !== 'host';
+
+/** Yields the older denials, the time from which all flows follow, and these. */
+async function* pageRecords(client: Client, signal: AbortSignal): AsyncGenerator<object[]> {
+  const query = (body: api.FlowQuery): AsyncGenerator<api.FlowRecord[]> =>
+    client.batches('/v1/flows', { method: 'POST', body }, signal);
+  let hasBegun = false;
+  for await (const records of query(FLOWS)) {
+    const time: string | undefined = hasBegun ? undefined : records.find(isFlow)?.time;
+    if (time !== undefined) {
+      hasBegun = true;
+      for await (const older of query({ ...DENIALS, until: time }))
+        yield older.filter((record) => isFlow(record) && record.time < time);
+      yield [{ type: 'begin', time }];
+    }
+    yield records;
+  }
+}
+
 /** Ends when the agent or the browser does. A slow browser slows the reading, so the agent counts what it loses. */
 async function streamFlows(client: Client, response: ServerResponse): Promise<void> {
   const closed = new AbortController();
@@ -63,7 +85,7 @@ async function streamFlows(client: Client, response: ServerResponse): Promise<vo
   await client.get('/v1/version'); // without an agent, the page gets the reason instead of an empty stream
   response.writeHead(200, { ...HEADERS, 'content-type': 'application/x-ndjson', 'weir-time': Date.now() });
   response.flushHeaders();
-  for await (const records of client.batches('/v1/flows', { method: 'POST', body: FLOWS }, closed.signal)) {
+  for await (const records of pageRecords(client, closed.signal)) {
     const lines = records.map((record) => `${JSON.stringify(record)}\n`).join('');
     if (!response.write(lines)) await once(response, 'drain', { signal: closed.signal });
   }
@@ -73,6 +95,10 @@ async function streamFlows(client: Client, response: ServerResponse): Promise<vo
 async function serve(client: Client, path: string, query: string, response: ServerResponse): Promise<void> {
   const [file, call] = [FILES.get(path), CALLS.get(path)];
   if (path === 'v1/flows') return streamFlows(client, response);
+  if (path === 'v1/connections') {
+    const open = openConnections(await client.get<api.BpfConnection[]>('/v1/bpf/ct'));
+    return send(response, 200, JSON.stringify(open), 'application/json');
+  }
   if (file !== undefined)
     return send(response, 200, await readFile(new URL(file.path, import.meta.url)), file.type);
   if (call === undefined) return send(response, 404, 'weir ui does not serve this path\n');

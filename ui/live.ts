@@ -1,11 +1,20 @@
 /** Keeps the page's copy of the agent's state current, and tells the page a few times a second that it has changed. */
 import type { api } from '../base/index.ts';
+import { type OpenConnection, openLinks } from './model/open-links.ts';
 import { Traffic } from './model/traffic.ts';
 
 const DRAW_MS = 150;
 const RATE_MS = 1000;
 const POLL_MS = 3000;
+/** The agent reads its whole connection table for each answer. */
+const CONNECTIONS_MS = 30_000;
 const RETRY_MS = 1000;
+
+/** Before it, the stream has only denials. */
+interface Begin {
+  type: 'begin';
+  time: string;
+}
 
 export interface Inventory {
   endpoints: api.Endpoint[];
@@ -41,6 +50,10 @@ export class Live {
   problem = '';
   /** When the connection came back, until the user has read that. */
   resumedAt: number | undefined;
+  /** From when the page has all flows. */
+  beginMs: number | undefined;
+  /** Why the open connections are not current. */
+  connectionsProblem: string | undefined;
   /** Number of flows that did not reach the page. */
   lost = 0;
   /** Hosts that do not answer, with the reason. */
@@ -48,6 +61,7 @@ export class Live {
   onChange = (): void => {};
 
   #isDrawPending = false;
+  #connectionsDueMs = 0;
   /** The browser may be on another machine. */
   #clockOffset = 0;
   /** Time of the newest flow of each host. */
@@ -76,8 +90,23 @@ export class Live {
   async #poll(): Promise<void> {
     for (;;) {
       if (!document.hidden || this.inventory === undefined) await this.#readInventory();
+      if (!document.hidden && Date.now() >= this.#connectionsDueMs) await this.#readConnections();
       await sleep(POLL_MS);
     }
+  }
+
+  async #readConnections(): Promise<void> {
+    if (this.inventory === undefined || this.inventoryProblem !== undefined) return;
+    const { endpoints, hosts } = this.inventory;
+    this.#connectionsDueMs = Date.now() + CONNECTIONS_MS;
+    try {
+      const connections = await get<OpenConnection[]>('v1/connections');
+      this.traffic.setOpen(openLinks(connections, endpoints, hosts.find(({ local }) => local)?.node));
+      this.connectionsProblem = undefined;
+    } catch (error) {
+      this.connectionsProblem = messageOf(error);
+    }
+    this.#changed();
   }
 
   async #readInventory(): Promise<void> {
@@ -126,13 +155,14 @@ export class Live {
     for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
       const lines = (rest + chunk.value).split('\n');
       rest = lines.pop() ?? '';
-      for (const line of lines) this.#take(JSON.parse(line) as api.FlowRecord, known);
+      for (const line of lines) this.#take(JSON.parse(line) as api.FlowRecord | Begin, known);
       this.#changed();
     }
   }
 
-  #take(record: api.FlowRecord, known: ReadonlyMap<string | undefined, string>): void {
+  #take(record: api.FlowRecord | Begin, known: ReadonlyMap<string | undefined, string>): void {
     if (record.type === 'lost') this.lost += record.count;
+    else if (record.type === 'begin') this.beginMs ??= Date.parse(record.time);
     else if (record.type === 'host') {
       if (record.state === 'connected') this.silentHosts.delete(record.node);
       else this.silentHosts.set(record.node, record.reason ?? '');

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { after } from 'node:test';
 import { agentSocketOf, visit, type Visit } from './browser.ts';
-import { IMAGE, start } from './containers.ts';
+import { addressOf, IMAGE, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
 import { LabHost, WEIR } from './host.ts';
 import { lab } from './lab-test.ts';
@@ -122,5 +122,20 @@ ui.test('the page says when the agent is gone, and continues when it is back', a
   await page.getByText('The agent is back').waitFor();
   await host.docker('exec', 'api', 'curl', '-s', 'http://tool:81');
   await edge('api to tool, port 81, allowed').waitFor();
+  assert.deepEqual(errors, []);
+});
+
+ui.test('a connection from before the start of the agent is on the map as open', async (host) => {
+  const { page, errors } = browser;
+  const tool = await addressOf(host, 'tool', 'shop');
+  await host.docker('exec', '-d', 'web', 'sh', '-c', `sleep 600 | curl -s telnet://${tool}:81`);
+  await edge('web to tool, port 81, allowed').waitFor();
+  await host.killAgent();
+  await host.agent();
+  await page.reload();
+  await edge('web to tool, port 81, allowed: 81 · open').press('Enter');
+  await page.getByText('Open connections to port 81').waitFor();
+  await host.docker('exec', 'api', 'curl', '-s', 'http://tool:81');
+  await page.getByText('Flows begin').waitFor();
   assert.deepEqual(errors, []);
 });

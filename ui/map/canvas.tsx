@@ -50,7 +50,7 @@ function shortened(text: string, length: number): string {
 type EdgeProps = Pressable & { edge: Edge; route: Route; rate: number };
 
 function edgeClass({ edge, route, rate, state }: EdgeProps): string {
-  return `${edge.outcome} ${state} ${rate === 0 ? 'idle' : ''} ${route.isDirect ? 'direct' : ''}`;
+  return `${edge.outcome} ${state} ${rate === 0 && !edge.isOpen ? 'idle' : ''} ${route.isDirect ? 'direct' : ''}`;
 }
 
 function EdgeLine(props: EdgeProps): JSX.Element {
@@ -65,11 +65,12 @@ function EdgeLine(props: EdgeProps): JSX.Element {
 }
 
 function EdgeLabel(props: EdgeProps): JSX.Element {
-  const { from, to, outcome, ports } = props.edge;
+  const { from, to, outcome, ports, isOpen } = props.edge;
   const at = props.route.label;
   const name = `${titleOf(from)} to ${titleOf(to)}, port ${ports.join(', ')}, ${outcome}`;
   const mark = outcome === 'allowed' ? '' : `${MARKS[outcome]} `;
-  const text = `${mark}${ports[0]}${ports.length > 1 ? ` +${ports.length - 1}` : ''} · ${rateText(props.rate)}`;
+  const activity = isOpen && props.rate === 0 ? 'open' : rateText(props.rate);
+  const text = `${mark}${ports[0]}${ports.length > 1 ? ` +${ports.length - 1}` : ''} · ${activity}`;
   const [width, height] = [Math.max(LABEL.width - 30, text.length * 6.6 + 16), LABEL.height];
   return (
     <g

@@ -2,6 +2,8 @@
 import type { api } from '../../base/index.ts';
 import { refusedName } from './party.ts';
 
+export const DNS_PORT = 53;
+
 export type Outcome = 'allowed' | 'denied' | 'audited';
 
 export function outcomeOf({ verdict }: api.Flow): Outcome {
@@ -9,11 +11,15 @@ export function outcomeOf({ verdict }: api.Flow): Outcome {
   return verdict === 'dropped' || verdict === 'denied' ? 'denied' : 'allowed';
 }
 
+export function portText(port: number, protocol: string): string {
+  return protocol === 'TCP' ? String(port) : `${port}/${protocol.toLowerCase()}`;
+}
+
 export function portOf(flow: api.Flow): string {
   const { protocol, destination } = flow;
   if (refusedName(flow) !== undefined) return 'DNS';
   if (destination.port === undefined) return protocol;
-  return protocol === 'TCP' ? String(destination.port) : `${destination.port}/${protocol.toLowerCase()}`;
+  return portText(destination.port, protocol);
 }
 
 /** Returns the request or query of a flow; empty if it has none. */

@@ -45,7 +45,7 @@ export function graphOf(endpoints: readonly api.Endpoint[], all: Iterable<Edge>,
   const containers = byContainer(endpoints).flatMap(([first]) => endpointParty(first) ?? []);
   const running = new Map<string, number>();
   for (const { id } of containers) running.set(id, (running.get(id) ?? 0) + 1);
-  const recent = [...all].filter(({ lastMs }) => lastMs >= filter.sinceMs);
+  const recent = [...all].filter(({ lastMs, isOpen }) => isOpen || lastMs >= filter.sinceMs);
   const edges = recent.filter(
     ({ from, to, outcome }) =>
       (matches(from) || matches(to)) && !(filter.onlyDenied && outcome === 'allowed'),

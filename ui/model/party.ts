@@ -52,7 +52,7 @@ export function isContainer({ labels }: Container): boolean {
   return labels.some((label) => label.startsWith('weir:network=') || label === 'reserved:init');
 }
 
-function knownParty(peer: api.FlowPeer, node = 'host'): Party | undefined {
+export function knownParty(peer: Omit<api.FlowPeer, 'identity'>, node = 'host'): Party | undefined {
   const entity = hostEntity(peer);
   if (entity !== undefined) {
     const name = entity === 'host' ? node : peer.ip;

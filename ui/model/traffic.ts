@@ -1,6 +1,6 @@
 /** The newest flows, and their sum for each pair of parties. */
 import type { api } from '../../base/index.ts';
-import { type Outcome, outcomeOf, portOf, requestOf } from './flow-text.ts';
+import { DNS_PORT, type Outcome, outcomeOf, portOf, requestOf } from './flow-text.ts';
 import { outside, partiesOf, type Party } from './party.ts';
 
 const MAX_ROWS = 10_000;
@@ -10,7 +10,6 @@ const MAX_SITES = 24;
 const ROWS_OF_EDGE = 20;
 const MAX_CASES = 12;
 const RATE_SECONDS = 60;
-const DNS_PORT = 53;
 
 export interface Row {
   id: number;
@@ -21,12 +20,24 @@ export interface Row {
   outcome: Outcome;
 }
 
+export interface OpenLink {
+  from: Party;
+  to: Party;
+  port: string;
+}
+
+type Link = Pick<Row, 'from' | 'to' | 'outcome'>;
+
 /** Sets a key as the newest one, and removes the oldest if there are too many. */
 function keep<T>(map: Map<string, T>, key: string, value: T, limit: number): void {
   map.delete(key);
   map.set(key, value);
   if (map.size > limit) map.delete(map.keys().next().value!);
 }
+
+/** Whether it is a container of another host than the one that has recorded the flow. */
+const isRemote = ({ node }: api.FlowPeer, flow: api.Flow): boolean =>
+  node !== undefined && node !== flow.node;
 
 /** The flows from one party to another with one outcome. */
 export class Edge {
@@ -40,18 +51,24 @@ export class Edge {
   readonly rows: Row[] = [];
   /** The newest flow for each decision: port, rule and, if it was not allowed, request. */
   readonly cases = new Map<string, Row>();
+  /** The ports of its open connections, which may be older than all flows. */
+  readonly openPorts = new Set<string>();
   #firstMs = Infinity;
   readonly #bySecond = new Map<number, number>();
 
-  constructor(id: string, { from, to, outcome }: Pick<Row, 'from' | 'to' | 'outcome'>) {
+  constructor(id: string, { from, to, outcome }: Link) {
     this.id = id;
     this.from = from;
     this.to = to;
     this.outcome = outcome;
   }
 
+  get isOpen(): boolean {
+    return this.openPorts.size > 0;
+  }
+
   get ports(): string[] {
-    const ports = new Set([...this.cases.values()].map(({ flow }) => portOf(flow)));
+    const ports = new Set([...[...this.cases.values()].map(({ flow }) => portOf(flow)), ...this.openPorts]);
     return [...ports].toSorted((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10));
   }
 
@@ -63,8 +80,9 @@ export class Edge {
     if (!this.cases.has(key) && this.cases.size >= MAX_CASES)
       this.cases.delete(this.cases.keys().next().value!);
     this.cases.set(key, row);
-    // the host of the client has recorded this connection too
-    if (this.outcome === 'allowed' && flow.type !== 'l7' && (flow.source.node ?? flow.node) !== flow.node) {
+    // the host of the client has counted this connection
+    const isCounted = isRemote(flow.source, flow) && flow.destination.node === undefined;
+    if (this.outcome === 'allowed' && flow.type !== 'l7' && isCounted) {
       this.lastMs = Math.max(this.lastMs, ms);
       return;
     }
@@ -91,6 +109,8 @@ export class Edge {
 
 /** Answered DNS queries, late replies and the neighbor traffic of starting containers would only clutter the map. */
 function isOnMap({ flow, outcome, to }: Row): boolean {
+  // the host of the server has the last word
+  if (outcome === 'allowed' && isRemote(flow.destination, flow)) return false;
   const isQuery = flow.destination.port === DNS_PORT && (to.kind === 'outside' || to.kind === 'host');
   if (flow.type === 'dns' || isQuery) return outcome !== 'allowed';
   const isGroup = /^(ff|2(2[4-9]|3\d)\.|::$|$)/.test(flow.destination.ip);
@@ -104,20 +124,42 @@ export class Traffic {
   /** Number of all flows so far. */
   count = 0;
   readonly #sites = new Map<string, Set<string>>();
+  /** The outside site that a client has last reached at an address. */
+  readonly #siteAt = new Map<string, Party>();
 
   add(flow: api.Flow): void {
     const [from, to] = partiesOf(flow);
     const row = { id: ++this.count, ms: Date.parse(flow.time), flow, from, to, outcome: outcomeOf(flow) };
     if (this.rows.push(row) > MAX_ROWS * 1.1) this.rows = this.rows.slice(-MAX_ROWS);
     if (!isOnMap(row)) return;
-    const shown = this.#destinationOf(row);
-    const id = `${from.id} ${shown.id} ${row.outcome}`;
-    const edge = this.edges.get(id) ?? new Edge(id, { ...row, to: shown });
-    edge.add(row);
-    keep(this.edges, id, edge, MAX_EDGES);
+    if (to.kind === 'outside' && row.outcome === 'allowed')
+      keep(this.#siteAt, `${from.id} ${flow.destination.ip}`, to, MAX_EDGES);
+    this.#edgeOf(row).add(row);
   }
 
-  #destinationOf({ from, to, outcome }: Row): Party {
+  /** Replaces the open connections. */
+  setOpen(links: readonly OpenLink[]): void {
+    for (const edge of this.edges.values()) edge.openPorts.clear();
+    for (const { from, to, port } of links) {
+      const named = to.kind === 'outside' ? this.#siteAt.get(`${from.id} ${to.name}`) : undefined;
+      const ends = { from, to: named ?? to };
+      // a connection that only audit mode lets through must not look allowed
+      const audited = this.edges.get(`${from.id} ${ends.to.id} audited`);
+      const edge = audited?.ports.includes(port) ? audited : this.#edgeOf({ ...ends, outcome: 'allowed' });
+      edge.openPorts.add(port);
+    }
+    for (const [id, { isOpen, rows }] of this.edges) if (!isOpen && rows.length === 0) this.edges.delete(id);
+  }
+
+  #edgeOf(link: Link): Edge {
+    const to = this.#destinationOf(link);
+    const id = `${link.from.id} ${to.id} ${link.outcome}`;
+    const edge = this.edges.get(id) ?? new Edge(id, { ...link, to });
+    keep(this.edges, id, edge, MAX_EDGES);
+    return edge;
+  }
+
+  #destinationOf({ from, to, outcome }: Link): Party {
     if (to.kind !== 'outside') return to;
     const key = `${from.id} ${outcome}`;
     const sites = this.#sites.get(key) ?? new Set<string>();

@@ -23,9 +23,19 @@ const VERDICTS = [
 const nameOf = ({ from, to }: Edge): string => `${titleOf(from)} → ${titleOf(to)}`;
 
 function EdgeDetails({ edge, now }: { edge: Edge; now: number }): JSX.Element {
-  const { from, to } = edge.rows.at(-1)!;
+  const open = edge.isOpen && <p>Open connections to port {[...edge.openPorts].join(', ')}.</p>;
+  const newest = edge.rows.at(-1);
+  if (newest === undefined)
+    return (
+      <>
+        {open}
+        <p class="muted">The page has no flows of them, so it knows neither rate nor rule.</p>
+      </>
+    );
+  const { from, to } = newest;
   return (
     <>
+      {open}
       <p class="muted">
         {counted(edge.count, 'flow')} · {rateText(edge.rate(now))} · last at {clockOf(edge.lastMs)}
       </p>
@@ -103,6 +113,25 @@ function filterOf({ address, live }: ViewProps): GraphFilter {
   };
 }
 
+/** Says what the map lacks in the chosen time. */
+function Coverage({ live, sinceMs }: Pick<ViewProps, 'live'> & { sinceMs: number }): JSX.Element {
+  const { beginMs = 0, connectionsProblem, now } = live;
+  const day = new Date(beginMs).toDateString() === new Date(now).toDateString() ? '' : 'yesterday ';
+  return (
+    <>
+      {beginMs > sinceMs && (
+        <p class="coverage muted">
+          Flows begin {day}at {clockOf(beginMs)}. Of the time before, the map has only kept denials and this
+          host's open connections.
+        </p>
+      )}
+      {connectionsProblem !== undefined && (
+        <p class="notice">Open connections may be out of date: {connectionsProblem}</p>
+      )}
+    </>
+  );
+}
+
 export function MapView({ live, address }: ViewProps): JSX.Element {
   const { now, traffic } = live;
   const filter = filterOf({ live, address });
@@ -130,6 +159,7 @@ export function MapView({ live, address }: ViewProps): JSX.Element {
           {denied > 0 && <Badge outcome="denied" text={`${denied} denied`} />}
         </span>
       </div>
+      <Coverage live={live} sinceMs={filter.sinceMs} />
       <div class="split">
         {graph.parties.length === 0 ? (
           <Nothing live={live} isFiltered={filters !== ''} />

@@ -82,7 +82,7 @@ export function PolicyView({ live, address }: ViewProps): JSX.Element {
       <div class="scroll page narrow">
         <h2>Least-privilege policy</h2>
         <p class="muted">
-          It allows the connections that the containers of this host have had, and denies all others. Read it
+          It allows the connections that the containers of all hosts have had, and denies all others. Read it
           before you use it: rare jobs may not have run yet.
         </p>
         {typeof answer === 'string' ? (

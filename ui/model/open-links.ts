@@ -1,0 +1,37 @@
+/** Finds the parties of open connections. */
+import type { api } from '../../base/index.ts';
+import { DNS_PORT, portText } from './flow-text.ts';
+import { endpointParty } from './graph.ts';
+import { knownParty, outside, type Party } from './party.ts';
+import type { OpenLink } from './traffic.ts';
+
+/** A container has no labels here. */
+type End = Pick<api.FlowPeer, 'ip' | 'labels'>;
+
+/** As cli/open-connections.ts writes it. */
+export interface OpenConnection {
+  source: End;
+  destination: End;
+  protocol: string;
+  port: number;
+}
+
+/** Omits DNS queries, as the map does, and containers that are not among the endpoints. */
+export function openLinks(
+  connections: readonly OpenConnection[],
+  endpoints: readonly api.Endpoint[],
+  node: string | undefined,
+): OpenLink[] {
+  const containers = new Map(
+    endpoints.flatMap((each) => [each.ipv4, each.ipv6].map((ip) => [ip, endpointParty(each)] as const)),
+  );
+  const partyOf = (end: End, site: string): Party | undefined =>
+    end.labels.length === 0 ? containers.get(end.ip) : (knownParty(end, node) ?? outside(site));
+  return connections.flatMap(({ source, destination, protocol, port }) => {
+    const [from, to] = [partyOf(source, 'world'), partyOf(destination, destination.ip)];
+    const isQuery = port === DNS_PORT && destination.labels.length > 0;
+    return from === undefined || to === undefined || isQuery
+      ? []
+      : { from, to, port: portText(port, protocol) };
+  });
+}
