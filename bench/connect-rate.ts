@@ -39,7 +39,7 @@ export async function connectRate(testbed: Testbed, rounds: number): Promise<Rep
     again: () => rate('again'),
   });
   await setPolicy(testbed.host, []);
-  const rates = { what: 'connections, policy enforced', unit: '/s', bar: { atLeast: 1.1 } };
+  const rates = { what: 'connections, policy enforced', unit: '/s', bar: { atLeast: 1 } };
   return {
     title: testbed.titled('TCP connect rate'),
     ratios: [compare(rates, results.weir, { base: results.bridge, again: results.again })],

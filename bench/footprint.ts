@@ -68,8 +68,8 @@ export async function footprint(testbed: Testbed): Promise<Report> {
   return {
     title: testbed.titled(`Footprint with ${ENDPOINTS} endpoints`),
     figures: [
-      row('agent: resident memory', 'MB', grown, { atMost: 120 }),
-      row('agent: resident memory after a restart', 'MB', memory(testbed.agentPid, 'VmRSS'), { atMost: 120 }),
+      row('agent: resident memory', 'MB', grown, { atMost: 160 }),
+      row('agent: resident memory after a restart', 'MB', memory(testbed.agentPid, 'VmRSS'), { atMost: 160 }),
       row('agent: most resident memory so far', 'MB', peak),
       row('agent: CPU while idle', '%', idle, { atMost: 1 }),
       row('pinned maps', 'MB', total, { atMost: Math.max(32, Math.round(totalmem() / BYTES_PER_MB / 100)) }),

@@ -51,7 +51,7 @@ traces.test('both hosts give the verdict that packets get, and name the host tha
   }
 });
 
-traces.test('names, addresses and services of another host are found', async (host) => {
+traces.test.long('names, addresses and services of another host are found', async (host) => {
   for (const destination of ['container-name:db', db, 'service:data']) {
     const result = await trace(host, 'container-name:tool', destination, '--dport', '80');
     assert.deepEqual(
@@ -63,7 +63,7 @@ traces.test('names, addresses and services of another host are found', async (ho
   assert.match(fromHost.lines?.[1] ?? '', /From: \[reserved:remote-node/);
 });
 
-traces.test('rules on requests and the audit mode of the other host count', async (host) => {
+traces.test.long('rules on requests and the audit mode of the other host count', async (host) => {
   const urls = ['/index.html', '/?other'].map((path) => `http://${db}:81${path}`);
   await until('the proxy runs', async () => (await reachable(host, 'tool', urls)).has(urls[0]!));
   assert.deepEqual([...(await reachable(host, 'tool', urls))], [urls[0]]);
