@@ -44,6 +44,7 @@ function unusedAddress(peer: api.FlowPeer, names: FlowNames): api.FlowPeer {
   return { ...peer, labels: [], ...(lastContainer && { lastContainer }) };
 }
 
+type Socket = { address: string; port: number };
 type Packet = EventEnds & Pick<FlowEvent, 'protocol' | 'ctState' | 'service'>;
 
 function namedPeer(ip: string, endpoint: number, identity: number, names: FlowNames): api.FlowPeer {
@@ -58,6 +59,21 @@ function namedPeer(ip: string, endpoint: number, identity: number, names: FlowNa
   if (container.composeProject !== undefined) peer.composeProject = container.composeProject;
   if (container.composeService !== undefined) peer.composeService = container.composeService;
   return peer;
+}
+
+/** Returns the ends of an event that the datapath has not reported, so that only its addresses are known. */
+export function endsAt(client: Socket, server: Socket, names: Pick<FlowNames, 'partyAt'>): EventEnds {
+  const [from, to] = [names.partyAt(client.address), names.partyAt(server.address)];
+  return {
+    source: client.address,
+    sourcePort: client.port,
+    sourceEndpoint: from.endpoint,
+    sourceIdentity: from.identity,
+    destination: server.address,
+    destinationPort: server.port,
+    destinationEndpoint: to.endpoint,
+    destinationIdentity: to.identity,
+  };
 }
 
 export function peerOf(event: Packet, side: 'source' | 'destination', names: FlowNames): api.FlowPeer {

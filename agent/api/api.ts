@@ -107,7 +107,7 @@ async function listEndpoints(
   }
   if (scope !== 'cluster') throw badRequest('parameter "scope" must be host or cluster');
   if (id !== undefined) throw badRequest('parameter "id" is only for the endpoints of this host');
-  const found = (await state.clusterEndpoints?.()) ?? { endpoints: await state.endpoints(), unavailable: [] };
+  const found = await state.clusterEndpoints();
   return { ...found, endpoints: labelled(found.endpoints) };
 }
 

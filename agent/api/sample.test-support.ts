@@ -173,6 +173,7 @@ const inspect: Omit<
   endpointOptions: () => ({ policyAuditMode: 'disable' }),
   setEndpointOptions: (_keys, options) => options,
   endpoints: () => sampleEndpoints,
+  clusterEndpoints: () => ({ endpoints: sampleEndpoints, unavailable: [] }),
   identities: () => [
     { id: 1, labels: ['reserved:host'], endpoints: 0 },
     { id: 257, labels: ['container:id=app1', 'weir:network=app-net'], endpoints: 1 },

@@ -20,7 +20,7 @@ export interface AgentState {
   setConfig(options: api.Options): Awaitable<api.Setting[]>;
   endpoints(): Awaitable<api.Endpoint[]>;
   /** Returns the endpoints of all hosts that answer. Default: those of this host. */
-  clusterEndpoints?(): Awaitable<api.ClusterEndpoints>;
+  clusterEndpoints(): Awaitable<api.ClusterEndpoints>;
   /** Returns the common options of these endpoints. `keys` are Docker's endpoint IDs. */
   endpointOptions(keys: string[]): Awaitable<api.EndpointOptions>;
   /** Changes all endpoints, or none if it rejects. Resolves when the change is stored and in effect. */

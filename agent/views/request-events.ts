@@ -1,6 +1,6 @@
 /** Publishes the requests that the proxies have decided on, and records them for suggestions. */
 import type { RequestRecord } from '../../l7/index.ts';
-import type { RequestEvent } from '../../observe/index.ts';
+import { endsAt, type RequestEvent } from '../../observe/index.ts';
 import type { Parts } from '../parts.ts';
 
 type Sources = Pick<Parts, 'monitor' | 'connections' | 'policy'>;
@@ -11,17 +11,9 @@ export function requestPublisher(parts: Sources): (record: RequestRecord) => voi
   const eventOf = (record: RequestRecord): RequestEvent => {
     const { client, server, time, request, verdict, direction, rule, reason, protocol, status, latencyMs } =
       record;
-    const [from, to] = [names.partyAt(client.address), names.partyAt(server.address)];
-    return {
-      source: client.address,
-      sourcePort: client.port,
-      sourceEndpoint: from.endpoint,
-      sourceIdentity: from.identity,
-      destination: server.address,
-      destinationPort: server.port,
-      destinationEndpoint: to.endpoint,
-      destinationIdentity: to.identity,
-      revision: parts.policy.revision,
+    const { revision } = parts.policy;
+    const decision = {
+      revision,
       time,
       request,
       verdict,
@@ -32,6 +24,7 @@ export function requestPublisher(parts: Sources): (record: RequestRecord) => voi
       status,
       latencyMs,
     };
+    return Object.assign(endsAt(client, server, names), decision);
   };
   return (record) => {
     const event = eventOf(record);

@@ -21,7 +21,7 @@ export function addUi(program: Command, context: Context): void {
       const { url, port, close } = await servePage(client, options.port ?? 0);
       io.out(`${url}\n`);
       io.err(
-        `Open this address in a browser. Whoever has it can see all flows. Ctrl-C ends it.\n` +
+        `Open this address in a browser. It gives read access to all flows. Ctrl-C ends it.\n` +
           `From another machine, first run: ssh -L ${port}:127.0.0.1:${port} HOST\n`,
       );
       if (!io.interrupted.aborted) await once(io.interrupted, 'abort');

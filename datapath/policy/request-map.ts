@@ -1,5 +1,5 @@
 /**
- * Writes the request map, which says which set of rules on requests applies to a connection. `PolicyMap` calls it in an
+ * Writes the request map, which maps a connection to its set of rules on requests. `PolicyMap` calls it in an
  * order in which no allowed connection misses its entry.
  */
 import { Listeners, UserError } from '../../base/index.ts';

@@ -2,7 +2,7 @@
 import type { api } from '../../base/index.ts';
 import { CtState } from '../../bpf/index.ts';
 import type { DnsEvent } from '../event.ts';
-import { type FlowNames, hostPort, peerOf } from '../flow.ts';
+import { endsAt, type FlowNames, hostPort, peerOf } from '../flow.ts';
 import { protocolName } from '../protocol.ts';
 import { timeText, word } from '../request-flow.ts';
 
@@ -19,16 +19,8 @@ function answerText({ rcode, addresses }: api.FlowDns): string {
 
 export function dnsFlow(event: DnsEvent, revision: number, names: FlowNames): api.Flow {
   const { client, server, protocol, dns } = event;
-  const [from, to] = [names.partyAt(client.address), names.partyAt(server.address)];
   const packet = {
-    source: client.address,
-    sourcePort: client.port,
-    sourceEndpoint: from.endpoint,
-    sourceIdentity: from.identity,
-    destination: server.address,
-    destinationPort: server.port,
-    destinationEndpoint: to.endpoint,
-    destinationIdentity: to.identity,
+    ...endsAt(client, server, names),
     protocol,
     ctState: CtState.CT_ESTABLISHED,
     service: '::',

@@ -58,7 +58,7 @@ static __always_inline int frame_return(struct __sk_buff *skb)
 	return bpf_redirect(skb->ifindex, 0);
 }
 
-/* The sender may have left the checksum to a device, and the frame that takes the SYN's place does not say so. */
+/* Computes the full checksum. The SYN may have an offloaded one, and its copy loses the flag for that. */
 static __always_inline void syn_sum(__u8 *frame, __u32 l4, __u32 addresses, __u32 length)
 {
 	__u16 *check = (__u16 *)(frame + l4 + offsetof(struct tcphdr, check));
