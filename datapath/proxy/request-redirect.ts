@@ -3,6 +3,7 @@
  * no agent runs.
  */
 import { closeSync, openSync } from 'node:fs';
+import { KeyedLock } from '../../base/index.ts';
 import type { DatapathObject } from '../../bpf/index.ts';
 import {
   attachClsact,
@@ -35,6 +36,8 @@ export class RequestRedirect {
   loading: Promise<void> | undefined;
   readonly #object: DatapathObject;
   readonly #netlink: Netlink;
+  /** Held while the namespace is created or removed, which waits for the deletion of a device. */
+  readonly #lock = new KeyedLock();
   #namespace: number | undefined;
 
   constructor(object: DatapathObject, netlink: Netlink) {
@@ -54,13 +57,15 @@ export class RequestRedirect {
   }
 
   /** Creates the namespace unless it is open, and returns its path. Throws KernelError. */
-  async open(): Promise<string> {
-    if (this.#namespace === undefined) {
-      await this.shut();
-      this.#namespace = createNetworkNamespace();
-      this.#connect(this.#namespace);
-    }
-    return `/proc/self/fd/${this.#namespace}`;
+  open(): Promise<string> {
+    return this.#lock.run('', async () => {
+      if (this.#namespace === undefined) {
+        await this.#deleteDevice();
+        this.#namespace = createNetworkNamespace();
+        this.#connect(this.#namespace);
+      }
+      return `/proc/self/fd/${this.#namespace}`;
+    });
   }
 
   /** Restores the device and its settings, which other programs may have changed. */
@@ -75,17 +80,23 @@ export class RequestRedirect {
   }
 
   /** Removes the device. Connections with rules on requests are dropped afterwards. Idempotent. */
-  async shut(): Promise<void> {
-    this.close();
-    this.#configure(0);
-    const link = this.#netlink.link(DEVICE);
-    if (link !== undefined) await this.#netlink.deleteLink(link.index);
+  shut(): Promise<void> {
+    return this.#lock.run('', () => {
+      this.close();
+      return this.#deleteDevice();
+    });
   }
 
   /** Leaves the namespace to the proxies. */
   close(): void {
     if (this.#namespace !== undefined) closeSync(this.#namespace);
     this.#namespace = undefined;
+  }
+
+  async #deleteDevice(): Promise<void> {
+    this.#configure(0);
+    const link = this.#netlink.link(DEVICE);
+    if (link !== undefined) await this.#netlink.deleteLink(link.index);
   }
 
   /** Idempotent. The device is up only after its programs are attached. */

@@ -1,0 +1,28 @@
+/** The namespace of the proxies for requests, and the device that leads there. */
+import assert from 'node:assert/strict';
+import { statSync } from 'node:fs';
+import test from 'node:test';
+import { Netlink } from '../../kernel/index.ts';
+import { enterOwnNamespace } from '../packets/own-namespace.ts';
+import { startDatapath } from './datapath-rig.ts';
+import { scratchBpffs } from './scratch.ts';
+
+enterOwnNamespace();
+
+function linksIn(path: string): string[] {
+  const netlink = Netlink.openIn(path);
+  try {
+    return netlink.links().map(({ name }) => name);
+  } finally {
+    netlink.close();
+  }
+}
+
+test('proxies that start at the same time get one namespace, to which the device leads', async () => {
+  using bpffs = scratchBpffs();
+  const datapath = await startDatapath(bpffs.path);
+  await using _ = { [Symbol.asyncDispose]: () => datapath.close() };
+  const paths = await Promise.all([datapath.redirect.open(), datapath.redirect.open()]);
+  assert.equal(new Set(paths.map((path) => statSync(path).ino)).size, 1);
+  assert.ok(linksIn(paths[0]).includes('weirl7p'));
+});
