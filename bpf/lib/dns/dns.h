@@ -229,25 +229,19 @@ static __always_inline __u32 dns_record_fill(struct dns_record *record, __be16 t
 	return offsetof(struct dns_record, address[1]);
 }
 
-/* Exchanges source and destination in all headers. This does not change any checksum. Returns 0 or a drop reason. */
+/* Exchanges the MAC and IP addresses. This does not change any checksum. Returns 0 or a drop reason. */
 static __always_inline int dns_turn(struct __sk_buff *skb, bool is6)
 {
 	struct ethhdr *eth = HEADER_AT(skb, 0, struct ethhdr);
 	struct ipv6hdr *ip6 = HEADER_AT(skb, L3_OFFSET, struct ipv6hdr);
 	struct iphdr *ip = HEADER_AT(skb, L3_OFFSET, struct iphdr);
-	struct udphdr *udp =
-		is6 ? HEADER_AT(skb, L4_OFFSET6, struct udphdr) : HEADER_AT(skb, L4_OFFSET4, struct udphdr);
 	__u8 mac[6] __attribute__((aligned(2)));
-	__be16 port;
 
-	if (!eth || !ip || !udp)
+	if (!eth || !ip)
 		return DROP_WRITE_ERROR;
 	mac_copy(mac, eth->h_source);
 	mac_copy(eth->h_source, eth->h_dest);
 	mac_copy(eth->h_dest, mac);
-	port = udp->source;
-	udp->source = udp->dest;
-	udp->dest = port;
 	if (is6) {
 		struct addr source;
 
@@ -323,9 +317,11 @@ static __always_inline int dns_respond(struct __sk_buff *skb, struct context *co
 {
 	const struct packet *packet = &context->packet;
 	struct dns_buffers *buffers = dns_buffers_get();
-	__u32 l4 = packet->l4, old, new, size;
+	__u32 l4 = packet->l4, old, new;
 	struct dns_record record;
 	struct dns_header header;
+	__be16 ports[2];
+	__u64 size;
 	int reason;
 
 	if (!buffers)
@@ -340,9 +336,14 @@ static __always_inline int dns_respond(struct __sk_buff *skb, struct context *co
 		header.flags |= bpf_htons(DNS_NAME_ERROR);
 	header.answers = size ? bpf_htons(1) : 0;
 	header.additional = 0;
-	if (bpf_skb_change_tail(skb, end + size, 0) < 0 ||
-	    bpf_skb_store_bytes(skb, l4 + DNS_MESSAGE, &header, sizeof(header), 0) < 0 ||
-	    (size && bpf_skb_store_bytes(skb, end, &record, size, 0) < 0))
+	ports[0] = buffers->query.udp.dest;
+	ports[1] = buffers->query.udp.source;
+	if (bpf_skb_change_tail(skb, end + size, 0) < 0 || bpf_skb_store_bytes(skb, l4, ports, sizeof(ports), 0) < 0 ||
+	    bpf_skb_store_bytes(skb, l4 + DNS_MESSAGE, &header, sizeof(header), 0) < 0)
+		return DROP_WRITE_ERROR;
+	/* clang would test a flag instead of the size, and a verifier that joins paths would have to start again */
+	asm volatile("" : "+r"(size));
+	if (size && bpf_skb_store_bytes(skb, end, &record, size, 0) < 0)
 		return DROP_WRITE_ERROR;
 	reason = dns_length_write(skb, packet, old, new);
 	if (!reason)
