@@ -48,6 +48,16 @@ export type ProgramName =
 export type UplinkProgram = 'from_uplink' | 'from_tunnel' | 'from_loopback';
 const UPLINK_PROGRAMS: readonly ProgramName[] = ['from_uplink', 'from_tunnel', 'from_loopback'];
 
+/** Programs for rules on requests, for clusters and for uplinks that are tunnels. The kernel verifies them at first use. */
+const DEFERRED: readonly ProgramName[] = [
+  'from_l7',
+  'from_overlay',
+  'to_overlay',
+  'from_wireguard',
+  'from_tunnel',
+  'to_tunnel',
+];
+
 /**
  * Replaces dots in pin names, because a bpffs does not allow them: "eth0.100" is pinned as "eth0:100". Device names
  * contain no colons.
@@ -287,7 +297,9 @@ function open(folders: PinFolders, options: DatapathOptions): Opened {
     if (resumed !== undefined) return { object: resumed, isMigration: true, isResumed: true };
   }
   folders.discard();
-  const object = current ?? load(folders.next, options);
+  // a migration replaces all programs at once, and must not wait for the verifier in between
+  const object =
+    current ?? load(folders.next, options, { ...pinsOfPrograms(join(options.bpffs, 'weir')), deferred: [] });
   if (object === undefined)
     throw new BugError(`maps in ${folders.next} have another layout although they are new`);
   return { object, isMigration: current === undefined, isResumed: false };
@@ -300,8 +312,8 @@ function loadOptions(folder: string, { bpffs, maxEntries = {} }: Sizes): LoadOpt
   return { name: 'weir', mapPins, maxEntries: mapSizesOfHost(maxEntries, join(bpffs, 'weir', 'maps')) };
 }
 
-function pinsOfPrograms(root: string): Pick<LoadOptions, 'programPins'> {
-  return { programPins: join(root, 'programs') };
+function pinsOfPrograms(root: string): Pick<LoadOptions, 'programPins' | 'deferred'> {
+  return { programPins: join(root, 'programs'), deferred: DEFERRED };
 }
 
 /** What `loadEarly` has prepared. */

@@ -31,6 +31,7 @@ const LIBBPF = {
   bpf_map__map_flags: 'uint32_t bpf_map__map_flags(void *map)',
   bpf_map__set_max_entries: 'int bpf_map__set_max_entries(void *map, uint32_t count)',
   bpf_map__set_pin_path: 'int bpf_map__set_pin_path(void *map, const char *path)',
+  bpf_map__reuse_fd: 'int bpf_map__reuse_fd(void *map, int fd)',
   bpf_program__name: 'const char *bpf_program__name(void *program)',
   bpf_program__fd: 'int bpf_program__fd(void *program)',
   bpf_program__set_autoload: 'int bpf_program__set_autoload(void *program, bool autoload)',
@@ -85,6 +86,7 @@ export interface Libbpf {
   bpf_map__map_flags(map: Pointer): number;
   bpf_map__set_max_entries(map: Pointer, count: number): number;
   bpf_map__set_pin_path(map: Pointer, path: string): number;
+  bpf_map__reuse_fd(map: Pointer, fd: number): number;
   bpf_program__name(program: Pointer): string;
   bpf_program__fd(program: Pointer): number;
   bpf_program__set_autoload(program: Pointer, autoload: boolean): number;

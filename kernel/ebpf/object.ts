@@ -23,6 +23,8 @@ export interface LoadOptions {
    * not verify them again. All maps that the process uses must be pinned.
    */
   programPins?: string;
+  /** Programs that are loaded at their first use, because few hosts need them. Only with `programPins`. */
+  deferred?: readonly string[];
 }
 
 /** Buffer size for the verifier log of one program. The memory is only used if the program is rejected. */
@@ -33,6 +35,17 @@ function* walk(
   object: Pointer,
 ): Generator<Pointer> {
   for (let at = step(object, null); at; at = step(object, at)) yield at;
+}
+
+function mapsOf(object: Pointer): Map<string, Pointer> {
+  const lib = libbpf();
+  return new Map(Array.from(walk(lib.bpf_object__next_map, object), (map) => [lib.bpf_map__name(map), map]));
+}
+
+function programsOf(object: Pointer): Map<string, Pointer> {
+  const lib = libbpf();
+  const programs = walk(lib.bpf_object__next_program, object);
+  return new Map(Array.from(programs, (program) => [lib.bpf_program__name(program), program]));
 }
 
 function open(bytes: Buffer, name: string): Pointer {
@@ -86,14 +99,24 @@ export class BpfObject {
   readonly #maps = new Map<string, BpfMap>();
   readonly #programs = new Map<string, number>();
   readonly #pins: ProgramPins | undefined;
-  /** Programs of an earlier load, by name. */
-  #pinned: ReadonlyMap<string, number> | undefined;
+  readonly #bytes: Buffer;
+  readonly #deferred: readonly string[];
+  /** Names of the maps that only the programs use. */
+  readonly #privateMaps: readonly string[];
+  /** Descriptors that were opened from `#pins`, by name. */
+  readonly #pinned = new Map<string, number>();
 
-  private constructor(bytes: Buffer, { name, mapPins = {}, programPins: folder }: LoadOptions) {
+  private constructor(
+    bytes: Buffer,
+    { name, mapPins = {}, programPins: folder, deferred = [] }: LoadOptions,
+  ) {
     this.name = name;
+    this.#bytes = bytes;
     this.#object = open(bytes, name);
     const maps = Object.values(mapPins);
     this.#pins = folder === undefined ? undefined : new ProgramPins({ folder, code: bytes, maps });
+    this.#deferred = folder === undefined ? [] : deferred;
+    this.#privateMaps = [...mapsOf(this.#object).keys()].filter((map) => !(map in mapPins));
   }
 
   /**
@@ -130,9 +153,9 @@ export class BpfObject {
     return map;
   }
 
-  /** Returns the descriptor of a program by its function name. */
+  /** Returns the descriptor of a program by its function name. For a deferred program, it can throw like `load`. */
   program(name: string): number {
-    const fd = this.#programs.get(name);
+    const fd = this.#programs.get(name) ?? this.#openDeferred(name);
     if (fd === undefined) throw new BugError(`object ${this.name} has no program ${name}`);
     return fd;
   }
@@ -140,15 +163,14 @@ export class BpfObject {
   close(): void {
     this.#maps.clear();
     this.#programs.clear();
-    for (const fd of this.#pinned?.values() ?? []) closeFd(fd);
-    this.#pinned = undefined;
+    for (const fd of this.#pinned.values()) closeFd(fd);
+    this.#pinned.clear();
     libbpf().bpf_object__close(this.#object);
   }
 
   #prepareMaps({ mapPins = {}, maxEntries = {} }: LoadOptions): void {
     const lib = libbpf();
-    const known = new Map<string, Pointer>();
-    for (const map of walk(lib.bpf_object__next_map, this.#object)) known.set(lib.bpf_map__name(map), map);
+    const known = mapsOf(this.#object);
     const find = (name: string): Pointer => {
       const map = known.get(name);
       if (map === undefined) throw new BugError(`object ${this.name} has no map ${name}`);
@@ -166,23 +188,55 @@ export class BpfObject {
 
   /** Uses the pinned programs, if there are any. */
   #findPrograms(): void {
+    const needed = [...programsOf(this.#object).keys()].filter((name) => !this.#deferred.includes(name));
+    for (const [name, fd] of this.#pins?.openAll(needed, this.#privateMaps) ?? []) this.#pinned.set(name, fd);
+    this.#select(this.#pinned.size > 0 ? [] : needed, (name) => this.#pinned.get(name));
+  }
+
+  /** Chooses the programs to load, and the existing maps to use. */
+  #select(programs: readonly string[], descriptorOf: (map: string) => number | undefined): void {
     const lib = libbpf();
-    const programs = [...walk(lib.bpf_object__next_program, this.#object)];
-    this.#pinned = this.#pins?.open(programs.map((program) => lib.bpf_program__name(program)));
-    if (this.#pinned === undefined) return;
-    for (const program of programs)
-      expect(lib.bpf_program__set_autoload(program, false), 'use a pinned program');
+    for (const [name, program] of programsOf(this.#object))
+      expect(lib.bpf_program__set_autoload(program, programs.includes(name)), `select program ${name}`);
+    for (const [name, map] of mapsOf(this.#object)) {
+      const fd = descriptorOf(name);
+      if (fd !== undefined) expect(lib.bpf_map__reuse_fd(map, fd), `use map ${name}`);
+    }
+  }
+
+  /** Opens a deferred program, and loads it unless an earlier process has. Returns undefined for other names. */
+  #openDeferred(name: string): number | undefined {
+    const pins = this.#pins;
+    if (pins === undefined || !this.#deferred.includes(name)) return undefined;
+    const fd = pins.open(name) ?? this.#loadDeferred(name, pins);
+    if (fd !== undefined) for (const known of [this.#pinned, this.#programs]) known.set(name, fd);
+    return fd;
+  }
+
+  /** libbpf loads an object only once, so the program comes from a second object with the same maps. */
+  #loadDeferred(name: string, pins: ProgramPins): number | undefined {
+    const second = new BpfObject(this.#bytes, { name: this.name });
+    try {
+      second.#select([name], (map) => this.map(map).fd);
+      const logs = second.#prepareLogs();
+      second.#check(libbpf().bpf_object__load(second.#object), logs);
+      second.#collect();
+      pins.add(name, second.program(name));
+      return pins.open(name);
+    } finally {
+      second.close();
+    }
   }
 
   /** Returns a buffer for each program's verifier log. They must exist until the object is loaded. */
   #prepareLogs(): Map<string, Buffer> {
     const lib = libbpf();
     const logs = new Map<string, Buffer>();
-    for (const program of walk(lib.bpf_object__next_program, this.#object)) {
+    for (const [name, program] of programsOf(this.#object)) {
       const log = Buffer.allocUnsafeSlow(LOG_BYTES);
       log[0] = 0;
       lib.bpf_program__set_log_buf(program, log, log.length);
-      logs.set(lib.bpf_program__name(program), log);
+      logs.set(name, log);
     }
     return logs;
   }
@@ -209,14 +263,12 @@ export class BpfObject {
 
   #collect(): void {
     const lib = libbpf();
-    for (const map of walk(lib.bpf_object__next_map, this.#object)) {
-      const fd = lib.bpf_map__fd(map);
-      this.#maps.set(lib.bpf_map__name(map), new BpfMap(fd));
-    }
-    for (const program of walk(lib.bpf_object__next_program, this.#object)) {
-      const name = lib.bpf_program__name(program);
-      this.#programs.set(name, this.#pinned?.get(name) ?? lib.bpf_program__fd(program));
-    }
-    if (this.#pinned === undefined) this.#pins?.save(this.#programs);
+    for (const [name, map] of mapsOf(this.#object)) this.#maps.set(name, new BpfMap(lib.bpf_map__fd(map)));
+    for (const [name, program] of programsOf(this.#object))
+      if (!this.#deferred.includes(name))
+        this.#programs.set(name, this.#pinned.get(name) ?? lib.bpf_program__fd(program));
+    if (this.#pinned.size > 0) return;
+    const maps = this.#privateMaps.map((name) => [name, this.map(name).fd] as const);
+    this.#pins?.save(new Map([...maps, ...this.#programs]));
   }
 }

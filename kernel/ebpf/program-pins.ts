@@ -1,6 +1,6 @@
 /**
- * Keeps the programs of an object loaded for the next process. The kernel takes half a second to verify those of the
- * datapath, which is half of the CPU time of a restart.
+ * Keeps the programs of an object loaded for the next process. Their verification by the kernel would be half of the CPU
+ * time of a restart.
  */
 import { createHash } from 'node:crypto';
 import { rmSync } from 'node:fs';
@@ -33,39 +33,57 @@ function mapId(path: string): number | undefined {
   }
 }
 
-/** The pinned programs of an object. Their folder is named after their code and their maps. */
+/** Descriptors by name. */
+type Descriptors = ReadonlyMap<string, number>;
+
+/**
+ * The pinned programs of an object, and the maps that have no other pin: programs that are added later need the same
+ * ones. Their folder is named after their code and their maps.
+ */
 export class ProgramPins {
   readonly #options: ProgramPinsOptions;
+  /** Set by `openAll` and `save`. It stays the same if the pins of the maps are moved afterwards. */
+  #current = '';
 
   constructor(options: ProgramPinsOptions) {
     this.#options = options;
   }
 
-  /** Opens the programs with this code and these maps. Returns undefined if one is missing. */
-  open(names: readonly string[]): Map<string, number> | undefined {
-    const folder = this.#current();
-    const programs = new Map<string, number>();
-    for (const name of names) {
-      const fd = openPinned(join(folder, name), 'program');
+  /** Opens programs and maps of this code and these pinned maps. Returns undefined if one is missing. */
+  openAll(programs: readonly string[], maps: readonly string[]): Descriptors | undefined {
+    this.#locate();
+    const opened = new Map<string, number>();
+    for (const name of [...programs, ...maps]) {
+      const fd = openPinned(join(this.#current, name), maps.includes(name) ? 'map' : 'program');
       if (fd === undefined) {
-        for (const opened of programs.values()) closeFd(opened);
+        for (const earlier of opened.values()) closeFd(earlier);
         return undefined;
       }
-      programs.set(name, fd);
+      opened.set(name, fd);
     }
-    return programs;
+    return opened;
   }
 
-  /** Replaces all programs in the folder. */
-  save(programs: ReadonlyMap<string, number>): void {
+  /** Replaces all programs and maps in the folder. */
+  save(descriptors: Descriptors): void {
     rmSync(this.#options.folder, { recursive: true, force: true });
-    const folder = this.#current();
-    for (const [name, fd] of programs) pinObject(fd, join(folder, name));
+    this.#locate();
+    for (const [name, fd] of descriptors) this.add(name, fd);
   }
 
-  #current(): string {
+  /** Pins one more program. */
+  add(name: string, fd: number): void {
+    pinObject(fd, join(this.#current, name));
+  }
+
+  /** Opens one more program. Returns undefined if it is not pinned. */
+  open(name: string): number | undefined {
+    return openPinned(join(this.#current, name), 'program');
+  }
+
+  #locate(): void {
     const { folder, code, maps } = this.#options;
     const hash = createHash('sha256').update(code).update(maps.map(mapId).join());
-    return join(folder, hash.digest('hex'));
+    this.#current = join(folder, hash.digest('hex'));
   }
 }

@@ -131,6 +131,36 @@ test('pinned programs are used again if their code and their maps are the same',
   assert.equal(readdirSync(programPins).length, 1, 'former programs are unloaded');
 });
 
+test('a deferred program is loaded at its first use, with the maps of the earlier process', () => {
+  using folder = scratchBpffs();
+  const programPins = `${folder.path}/programs`;
+  const pinned = (): string[] => readdirSync(`${programPins}/${readdirSync(programPins)[0]}`).toSorted();
+  const load = (): BpfObject => BpfObject.load(COUNTER, { name: 'late', programPins, deferred: ['count'] });
+  const first = load();
+  first.map('weir_seen').update(key(5), Buffer.from([7, 0, 0, 0, 0, 0, 0, 0]));
+  first.close();
+  assert.deepEqual(pinned(), ['shrink', 'weir_seen']);
+  for (const expected of [8n, 9n]) {
+    const object = load();
+    testRun(object.program('count'), { data: frame, context: { mark: 5 } });
+    assert.equal(object.map('weir_seen').lookup(key(5))?.readBigUInt64LE(), expected);
+    object.close();
+    assert.deepEqual(pinned(), ['count', 'shrink', 'weir_seen']);
+  }
+});
+
+test("the verifier's error for a deferred program is thrown at its first use", () => {
+  using folder = scratchBpffs();
+  const object = BpfObject.load(REFUSED, {
+    name: 'late',
+    programPins: `${folder.path}/programs`,
+    deferred: ['careless'],
+  });
+  assert.throws(() => object.program('careless'), VerifierError);
+  assert.equal(testRun(object.program('fine'), { data: frame }).retval, 0);
+  object.close();
+});
+
 test('the error for a pinned map of another size contains both sizes, and the map is unchanged', () => {
   using folder = scratchBpffs();
   const path = `${folder.path}/seen`;
