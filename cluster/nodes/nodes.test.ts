@@ -90,7 +90,7 @@ test('a host whose name has changed is no copy of itself while its former entry 
   const store = await openEmbeddedStore({ file: join(folder, 'renamed.json'), log: silentLog });
   const [killed, renamed] = [open(store, 'before', 'a'), open(store, 'after', 'a')];
   await killed.publish(FACTS);
-  await renamed.publish(FACTS);
+  await assert.doesNotReject(renamed.publish(FACTS));
   await Promise.all([killed.close(), renamed.close()]);
   await store.close();
 });

@@ -252,7 +252,8 @@ for (const { name, rules, lacksDns } of EGRESS) {
     const warnings = reportsOn(`[${rules.join()}]`).flatMap((report) => report.warnings);
     const found = warnings.find(({ kind }) => kind === 'no-name-resolution');
     assert.equal(found !== undefined, lacksDns);
-    if (found?.fix === undefined) return;
+    if (found === undefined) return;
+    assert.ok(found.fix, 'the warning suggests a rule');
     const repaired = `[${rules.join()}, ${JSON.stringify(found.fix)}]`;
     assert.ok(
       !warningsOn(repaired).some((message) => message.includes('cannot resolve')),

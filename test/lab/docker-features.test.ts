@@ -333,7 +333,7 @@ test.long(
 test.long(
   'the first network by name has the default route, unless --gw-priority says otherwise',
   ['away', 'home'],
-  async (host) => {
+  async (host, context) => {
     await create(host, 'away');
     await create(host, 'home');
     const hops = await Promise.all(
@@ -351,15 +351,21 @@ test.long(
       [await fetches(host, 'both', 'http://on-home'), await fetches(host, 'both', 'http://on-away')],
       ['on-home', 'on-away'],
     );
-    if ((await host.dockerdMajor()) < 28) return; // available since 28
-    const networks = ['--network', 'name=away,gw-priority=1', '--network', 'name=home,gw-priority=2'];
-    const routes = await host.docker('run', '--rm', ...networks, IMAGE, 'ip', 'route');
-    assert.equal(hopOf(routes), home);
+    const skip = (await host.dockerdMajor()) < 28 && 'needs dockerd 28';
+    await context.test(
+      'the network with the higher --gw-priority has the default route',
+      { skip },
+      async () => {
+        const networks = ['--network', 'name=away,gw-priority=1', '--network', 'name=home,gw-priority=2'];
+        const routes = await host.docker('run', '--rm', ...networks, IMAGE, 'ip', 'route');
+        assert.equal(hopOf(routes), home);
+      },
+    );
   },
 );
 
-test.long('an IPv6-only network (Docker 28)', ['only6'], async (host) => {
-  if ((await host.dockerdMajor()) < 28) return; // older versions ignore --ipv4=false
+test.long('an IPv6-only network (Docker 28)', ['only6'], async (host, context) => {
+  if ((await host.dockerdMajor()) < 28) return context.skip('needs dockerd 28'); // older versions ignore --ipv4=false
   await create(host, 'only6', '--ipv6', '--ipv4=false');
   await start(host, 'server', { network: 'only6' });
   await start(host, 'client', { network: 'only6' });

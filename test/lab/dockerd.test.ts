@@ -108,7 +108,7 @@ async function expectPort(host: LabHost): Promise<void> {
  * Asserts that every container started with its own labels, although Docker's API does not answer while dockerd starts.
  */
 function expectNoWaits(host: LabHost): void {
-  assert.doesNotMatch(host.agentLog(), /starts without identity/);
+  assert.doesNotMatch(host.agentLog(Infinity), /starts without identity/);
 }
 
 for (const [how, end] of variants([

@@ -94,7 +94,11 @@ encrypted.test('a backup has the setting, and no store, log or archive has a pri
   await host.weir('cluster', 'backup', backup);
   assert.match(readFileSync(backup, 'utf8'), /"phase": "on"/);
   const archive = `cd ${host.machine.folder} && "$0" bugtool >/dev/null && tar -xOf weir-*.tar*`;
-  const texts = [readFileSync(backup, 'utf8'), host.agentLog(), await host.run(['sh', '-c', archive, WEIR])];
+  const texts = [
+    readFileSync(backup, 'utf8'),
+    host.agentLog(Infinity),
+    await host.run(['sh', '-c', archive, WEIR]),
+  ];
   assert.ok(texts.every((text) => text !== '' && !text.includes(secret)));
   const files = await host.run(['grep', '-rlF', '--', secret, '/var/lib/weir']);
   assert.match(files, /^\/var\/lib\/weir\/wireguard\/\d+\.key$/);

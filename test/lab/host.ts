@@ -31,7 +31,7 @@ interface LabAgent {
   /** Sends SIGKILL. Resolves when the process has ended. */
   kill(): Promise<void>;
   /** Returns the last lines of its output. */
-  tail(): string;
+  tail(lines?: number): string;
 }
 
 /** The checkout, seen from dist/test/lab. */
@@ -245,9 +245,9 @@ export class LabHost implements AsyncDisposable {
       .join('\n');
   }
 
-  /** Returns the last lines of the agent's output, for the report of a failed test. */
-  agentLog(): string {
-    return this.#agent?.tail() ?? 'no agent was started';
+  /** Returns the last lines of the agent's output. Default: as many as the report of a failed test needs. */
+  agentLog(lines?: number): string {
+    return this.#agent?.tail(lines) ?? 'no agent was started';
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

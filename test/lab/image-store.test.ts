@@ -100,7 +100,7 @@ store.test.long(
     await host.stopDockerd();
     await host.startDockerd();
     await until('it has its labels', async () => (await labelsOf(host, 'always')).join() === before.join());
-    assert.doesNotMatch(host.agentLog(), /starts without identity/);
+    assert.doesNotMatch(host.agentLog(Infinity), /starts without identity/);
     await remove(host);
   },
 );

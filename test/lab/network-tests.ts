@@ -1,5 +1,6 @@
 /** Tests that share a lab host. Each one has its own networks and containers, which are removed at its end. */
 import assert from 'node:assert/strict';
+import type { TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { api } from '../../base/index.ts';
 import { withLong, type WithLong } from '../support/long.ts';
@@ -10,7 +11,11 @@ import { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 import { type Result, until } from './run.ts';
 
-type NetworkTest = (title: string, names: string[], body: (host: LabHost) => Promise<void>) => void;
+type NetworkTest = (
+  title: string,
+  names: string[],
+  body: (host: LabHost, context: TestContext) => Promise<void>,
+) => void;
 
 /** Creates a network with weir's network driver and IPAM driver. */
 export async function create(host: LabHost, name: string, ...flags: string[]): Promise<void> {
@@ -56,10 +61,10 @@ export function networkTests(name: string, agentFlags: string[] = []): WithLong<
     },
   );
   return withLong<NetworkTest>((title, names, body) =>
-    host.test(title, async (running) => {
+    host.test(title, async (running, context) => {
       let refusal: string;
       try {
-        await body(running);
+        await body(running, context);
       } finally {
         await remove(running);
         refusal = await removeNetworks(running, names);

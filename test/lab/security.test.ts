@@ -263,8 +263,12 @@ security.test.long(
 security.test('the agent listens only on local sockets that belong to root', async (host) => {
   for (const socket of ['/run/weir/weir.sock', await host.pluginSocket()])
     assert.equal(await host.run(['stat', '-c', '%a %U', socket]), '600 root', socket);
-  const listening = await host.run(['ss', '-Hlntup']);
-  assert.doesNotMatch(listening, /"node"|weir/);
+  const socketsOfAgent = async (kinds: string): Promise<string[]> =>
+    (await host.run(['ss', '-Hlnp', kinds]))
+      .split('\n')
+      .filter((line) => line.includes(`,pid=${host.agentPid},`));
+  assert.match((await socketsOfAgent('-x')).join(), /weir\.sock/, 'ss shows the sockets of the agent');
+  assert.deepEqual(await socketsOfAgent('-tu'), []);
 });
 
 security.test(
