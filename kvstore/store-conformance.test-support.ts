@@ -1,6 +1,7 @@
 /** Tests of the `Store` contract, for every implementation. */
 import { test } from 'node:test';
 import assert from 'node:assert/strict';
+import { eventually } from '../base/wait.test-support.ts';
 import * as fc from 'fast-check';
 import type { Store, WatchEvent } from './store.ts';
 
@@ -138,11 +139,8 @@ const batches: Record<string, Case> = {
 };
 
 /** Waits until `isDone`, because events arrive asynchronously. */
-async function waitForEvents(events: WatchEvent[], isDone: () => boolean): Promise<void> {
-  for (let tries = 0; !isDone(); tries++) {
-    if (tries > 500) assert.fail(`only received ${JSON.stringify(events)}`);
-    await new Promise((resolve) => setTimeout(resolve, 10));
-  }
+function waitForEvents(events: WatchEvent[], isDone: () => boolean): Promise<void> {
+  return eventually(() => assert.ok(isDone(), `only received ${JSON.stringify(events)}`));
 }
 
 const textOf = (event: WatchEvent): string => {

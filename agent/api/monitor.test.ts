@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { test } from 'node:test';
 import { type api, listenOnSocket, silentLog } from '../../base/index.ts';
+import { eventually } from '../../base/wait.test-support.ts';
 import { Monitor, type FlowEvent } from '../../observe/index.ts';
 import { createApi } from './api.ts';
 import { sampleState } from './sample.test-support.ts';
@@ -97,11 +98,6 @@ async function read(stream: IncomingMessage, records: number): Promise<api.Monit
     .map((line) => JSON.parse(line) as api.MonitorRecord);
 }
 
-async function until(condition: () => boolean): Promise<void> {
-  for (let i = 0; i < 200 && !condition(); i++) await sleep(10);
-  assert.ok(condition());
-}
-
 test('streams filtered events as JSON lines and removes the subscription when the client disconnects', async () => {
   await using server = await startServer();
   const stream = await server.open('?type=drop,trace&from=1');
@@ -116,7 +112,7 @@ test('streams filtered events as JSON lines and removes the subscription when th
     seen.map((record) => record.type === 'drop' && record.length),
     [0, 1, 2],
   );
-  await until(() => server.monitor.readers === 0);
+  await eventually(() => assert.ok(server.monitor.readers === 0));
 });
 
 test('a client that does not read gets the number of lost events, and memory usage stays bounded', async () => {

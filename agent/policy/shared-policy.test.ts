@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, mock, test } from 'node:test';
 import { HostError, silentLog } from '../../base/index.ts';
+import { until } from '../../base/wait.test-support.ts';
 import { openEmbeddedStore } from '../../kvstore/index.ts';
 import type { Store } from '../../kvstore/index.ts';
 import type { Rule } from '../../policy/index.ts';
@@ -60,13 +61,6 @@ class Host {
 
 function namesOf(rules: readonly Rule[]): string[] {
   return rules.map(({ labels }) => labels?.[0]?.replace(/.*=/, '') ?? '');
-}
-
-async function until(what: string, isSo: () => boolean): Promise<void> {
-  for (let tries = 0; !isSo(); tries++) {
-    if (tries > 200) assert.fail(what);
-    await new Promise((resolve) => setTimeout(resolve, 5));
-  }
 }
 
 test('a change on one host applies to all, and concurrent changes are all kept', async () => {

@@ -5,7 +5,7 @@ import type { ServerResponse } from 'node:http';
 import { fileURLToPath } from 'node:url';
 import { test } from 'node:test';
 import type { api } from '../../base/index.ts';
-import { fakeAgent } from '../fake-agent.test-support.ts';
+import { runWeir, fakeAgent } from '../fake-agent.test-support.ts';
 import { monitorLine } from '../output/monitor-line.ts';
 import { drop, web } from '../sample.test-support.ts';
 
@@ -163,7 +163,15 @@ test('monitor sends its filters to the agent, with the numbers of all endpoints 
 
 test('monitor exits with 0 and no message when it is interrupted', async () => {
   await using agent = await fakeAgent({ 'GET /v1/monitor': streamOf([drop], { stop: false }) });
-  const { code, err, out } = await agent.weir('monitor', { interrupted: AbortSignal.timeout(300) });
+  const interrupt = new AbortController();
+  let out = '';
+  const { code, err } = await runWeir(['monitor', '-H', agent.socket], {
+    interrupted: interrupt.signal,
+    out: (text) => {
+      out += text;
+      interrupt.abort();
+    },
+  });
   assert.deepEqual({ code, err }, { code: 0, err: '' });
   assert.match(out, /^xx drop/);
 });

@@ -3,8 +3,8 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, wr
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { silentLog } from '../../base/index.ts';
+import { eventually } from '../../base/wait.test-support.ts';
 import { EtcdProcess } from './etcd-process.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'weir-etcd-'));
@@ -37,25 +37,18 @@ function processes(): string[] {
   });
 }
 
-async function until(isTrue: () => boolean): Promise<void> {
-  for (let round = 0; !isTrue(); round++) {
-    assert.ok(round < 500, 'timeout');
-    await sleep(10);
-  }
-}
-
 test('no member runs whose process ID cannot be stored, because nothing could stop it', async () => {
   install('while :; do sleep 0.1; done');
   mkdirSync(join(folder, 'etcd.pid'));
   await assert.rejects(etcd.start(membership), { code: 'EISDIR' });
-  await until(() => processes().length === 0);
+  await eventually(() => assert.ok(processes().length === 0));
   rmSync(join(folder, 'etcd.pid'), { recursive: true });
 });
 
 test('reports why the member has ended, until it runs', async () => {
   install('echo "2026-12-24 12:00:00 C | listen tcp: address already in use" >&2; exit 1');
   await etcd.start(membership);
-  await until(() => etcd.problem === 'listen tcp: address already in use');
+  await eventually(() => assert.ok(etcd.problem === 'listen tcp: address already in use'));
   install('while :; do sleep 0.1; done');
   await etcd.start(membership);
   assert.equal(etcd.problem, undefined);

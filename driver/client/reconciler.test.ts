@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { test } from 'node:test';
 import { silentLog, Supervisor } from '../../base/index.ts';
+import { until } from '../../base/wait.test-support.ts';
 import type { EndpointFacts } from '../../endpoint/index.ts';
 import type { DockerEvent, DockerNetwork, DockerEndpoint } from './docker-client.ts';
 import { type FakeHost, fakeHost } from '../../endpoint/host.test-support.ts';
@@ -69,13 +70,6 @@ const dockerEndpoint = (endpointId: string, containerName = endpointId): DockerE
   containerName,
   containerId: `id-of-${endpointId}`,
 });
-
-async function until(what: string, isTrue: () => boolean): Promise<void> {
-  for (let tries = 0; !isTrue(); tries++) {
-    assert.ok(tries < 300, `timeout: ${what}`);
-    await sleep(10);
-  }
-}
 
 test('keeps endpoints that Docker has', async () => {
   const { host, view, lost, reconciler } = await setUp();

@@ -5,6 +5,7 @@ import type { AddressInfo, Socket } from 'node:net';
 import { after, test } from 'node:test';
 import { Etcd3 } from 'etcd3';
 import { silentLog } from '../../base/index.ts';
+import { until } from '../../base/wait.test-support.ts';
 import { storeConformance } from '../store-conformance.test-support.ts';
 import type { Store, WatchEvent } from '../store.ts';
 import { EtcdServer } from './etcd-server.test-support.ts';
@@ -33,13 +34,6 @@ storeConformance('etcd', async () => {
   };
   return subject;
 });
-
-async function until(what: string, isSo: () => boolean | Promise<boolean>): Promise<void> {
-  for (let tries = 0; !(await isSo()); tries++) {
-    if (tries > 6000) assert.fail(`not within 60 s: ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 10));
-  }
-}
 
 /** Collects the entries that a watcher receives. */
 function follow(store: Store): { keys: () => string; resyncs: () => number } {

@@ -27,7 +27,7 @@ const A_ROUND = 1_000_000;
 const KEYS = 20;
 /** Large enough that the journal is compacted sometimes. */
 const FILLER = 'x'.repeat(8_000);
-const MAIN = fileURLToPath(new URL('../../agent/main.js', import.meta.url));
+const MAIN = fileURLToPath(new URL('../../bundle/agent.js', import.meta.url));
 
 /** ioctl EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH: discards everything that is not on the disk. */
 const SHUTDOWN =

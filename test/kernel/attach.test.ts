@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import { after, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { eventually } from '../../base/wait.test-support.ts';
 import {
   attachClsact,
   attachTcx,
@@ -68,8 +69,8 @@ function wire({ netlink, index, peerIndex }: Veth): string {
   return target;
 }
 
-/** Sends datagrams and returns how many each program has counted. */
-async function countsOf(target: string, datagrams: number): Promise<[number, number]> {
+/** Sends datagrams and returns how many each program has counted, once they have counted `expected` together. */
+async function countsOf(target: string, datagrams: number, expected = datagrams): Promise<[number, number]> {
   const before = counts();
   const socket = createSocket('udp4');
   for (let i = 0; i < datagrams; i += 1) {
@@ -78,9 +79,13 @@ async function countsOf(target: string, datagrams: number): Promise<[number, num
     });
   }
   socket.close();
-  await sleep(30);
-  const now = counts();
-  return [now[0] - before[0], now[1] - before[1]];
+  await sleep(30); // for counts that are not expected
+  return eventually(() => {
+    const now = counts();
+    const [first, second] = [now[0] - before[0], now[1] - before[1]];
+    assert.ok(first + second >= expected, `counted ${first} and ${second}`);
+    return [first, second];
+  });
 }
 
 test('a program on a tcx link sees every packet until it is replaced or detached', needs('tcx'), async () => {
@@ -95,7 +100,7 @@ test('a program on a tcx link sees every packet until it is replaced or detached
   });
   assert.deepEqual(await countsOf(target, 5), [0, 5]);
   await detachLink(link);
-  assert.deepEqual(await countsOf(target, 5), [0, 0]);
+  assert.deepEqual(await countsOf(target, 5, 0), [0, 0]);
 });
 
 test('each packet passes exactly one program while the program is replaced', needs('tcx'), async () => {
@@ -126,7 +131,7 @@ test('a pinned link stays when its descriptor is closed, an unpinned one ends', 
   assert.equal(linkTarget(again).ifindex, veth.peerIndex);
   unpin(path);
   closeFd(again);
-  assert.deepEqual(await countsOf(target, 3), [0, 0]);
+  assert.deepEqual(await countsOf(target, 3, 0), [0, 0]);
 });
 
 test('a link of a deleted interface reports it, and can be detached', needs('tcx'), async () => {
@@ -167,11 +172,11 @@ test('a clsact filter sees every packet until it is replaced or removed', async 
   assert.deepEqual(await countsOf(target, 5), [5, 0]);
   attachClsact(object.program('second'), veth.peerIndex, 'ingress');
   attachClsact(object.program('second'), veth.index, 'egress');
-  assert.deepEqual(await countsOf(target, 5), [0, 10]);
+  assert.deepEqual(await countsOf(target, 5, 10), [0, 10]);
   detachClsact(veth.peerIndex, 'ingress');
   assert.deepEqual(await countsOf(target, 5), [0, 5]);
   detachClsact(veth.index, 'egress');
-  assert.deepEqual(await countsOf(target, 5), [0, 0]);
+  assert.deepEqual(await countsOf(target, 5, 0), [0, 0]);
 });
 
 test('removing a missing filter does nothing, also on a deleted interface', async () => {

@@ -4,7 +4,8 @@
  */
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { eventually, until } from '../../base/wait.test-support.ts';
+import { hasFeature } from '../../kernel/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import { Crowd } from './crowd.ts';
 import type { Footprint } from './crowd.ts';
@@ -22,8 +23,8 @@ const MAX_RSS_MB = 40;
 const MAX_STORE_MB = 12;
 /** Connections of the test, which the agent keeps open. */
 const CONNECTIONS = 4;
-/** Longer than the delay after which tc filters are replaced by pinned links. */
-const SETTLE_MS = 4_000;
+/** Containers that exist during the whole test. */
+const STAYING = 5;
 
 /** Creates and removes containers, several at a time, numbered from `first`. */
 async function churn(crowd: Crowd, first: number, count: number): Promise<void> {
@@ -32,7 +33,10 @@ async function churn(crowd: Crowd, first: number, count: number): Promise<void> 
       await crowd.leave(await crowd.join(number, { kind: String(number % KINDS) }));
   };
   await Promise.all(Array.from({ length: AT_ONCE }, (_, index) => lane(first + index)));
-  await sleep(SETTLE_MS);
+  await until(
+    'pinned links have replaced the tc filters',
+    () => !hasFeature('tcx') || crowd.linked() === STAYING,
+  );
 }
 
 /** Numbers that must be exactly the same afterwards. */
@@ -44,15 +48,18 @@ test(`nothing leaks when ${CYCLES} endpoints are created and removed`, async (co
   await using crowd = new Crowd();
   await crowd.start();
   await crowd.createNetwork();
-  for (let number = 0; number < 5; number++) await crowd.join(1_000_000 + number, { kind: 'stays' });
+  for (let number = 0; number < STAYING; number++) await crowd.join(1_000_000 + number, { kind: 'stays' });
   // one-time allocations are done by now, and the number of quarantined addresses (30 s) has reached its
   // maximum
   await churn(crowd, 0, CYCLES / 2);
   const before = await crowd.footprint();
   await churn(crowd, CYCLES, CYCLES);
-  const after = await crowd.footprint();
+  const after = await eventually(async () => {
+    const now = await crowd.footprint();
+    assert.deepEqual(counted(now), counted(before));
+    return now;
+  });
   context.diagnostic(JSON.stringify({ before, after }));
-  assert.deepEqual(counted(after), counted(before));
   assert.ok(after.fds <= before.fds + CONNECTIONS, `${before.fds} descriptors, then ${after.fds}`);
   assert.ok(after.rssMb - before.rssMb < MAX_RSS_MB, `${before.rssMb} MB, then ${after.rssMb}`);
   assert.ok(after.storeMb < MAX_STORE_MB, `${after.storeMb} MB in the store`);

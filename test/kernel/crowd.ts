@@ -14,7 +14,7 @@ import type { api } from '../../base/index.ts';
 import { Netlink } from '../../kernel/index.ts';
 import { scratchBpffs } from './scratch.ts';
 
-const MAIN = fileURLToPath(new URL('../../agent/main.js', import.meta.url));
+const MAIN = fileURLToPath(new URL('../../bundle/agent.js', import.meta.url));
 const NAME = 'crowd';
 /** Space for four thousand addresses. */
 const PREFIX_LENGTH = '20';
@@ -125,6 +125,13 @@ export class Crowd implements AsyncDisposable {
   /** Calls the agent's API. */
   callApi<T>(path: string, body?: unknown, method = body === undefined ? 'GET' : 'PUT'): Promise<T> {
     return this.#call(join(this.#folder, 'run', 'weir.sock'), path, { method, body }) as Promise<T>;
+  }
+
+  /** Returns the number of endpoints that have both of their links pinned. */
+  linked(): number {
+    const pins = readdirSync(join(this.#bpffs.path, 'weir', 'links'));
+    return pins.filter((pin) => /^weir\d+-egress$/.test(pin) && pins.includes(pin.replace('-e', '-in')))
+      .length;
   }
 
   async footprint(): Promise<Footprint> {

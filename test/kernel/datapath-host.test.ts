@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import test from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
+import { eventually } from '../../base/wait.test-support.ts';
 import { mapSizesFor } from '../../bpf/index.ts';
 import { containerRoutes, tearDownHost } from '../../datapath/index.ts';
 import type { Datapath } from '../../datapath/index.ts';
@@ -186,9 +187,10 @@ test('an uplink with a dot in its name keeps its program when it is renamed', as
   netlink.setLinkUp(index);
   netlink.addRoute({ destination: '0.0.0.0/0', ifindex: index, gateway: '192.0.2.1' });
   await rig.until('the new name', () => datapath.uplinks.current[0]?.name === 'wan0');
-  await sleep(300);
-  assert.equal(rig.inForce(bpffs.path, 'wan0', 'ingress')?.ifindex, index);
-  assert.deepEqual(datapath.object.attached(), links('wan0'));
+  await eventually(() => {
+    assert.equal(rig.inForce(bpffs.path, 'wan0', 'ingress')?.ifindex, index);
+    assert.deepEqual(datapath.object.attached(), links('wan0'));
+  });
   await datapath.close();
   await netlink.deleteLink(index);
 });

@@ -5,7 +5,6 @@ import { once } from 'node:events';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { ctEntrySize, decodeCtEntry } from '../../bpf/index.ts';
 import { containerRoutes, tearDownHost } from '../../datapath/index.ts';
@@ -137,21 +136,22 @@ test('programs are filters at first and are replaced by links later', needs('tcx
   assert.deepEqual(pins(bpffs.path), []);
 });
 
-/** Runs a process that creates endpoints, and kills it after some time. */
-async function runAndKill(bpffs: string, count: number, afterMs: number): Promise<void> {
+/** Runs a process that creates endpoints, and kills it at once or when their programs are links. */
+async function runAndKill(bpffs: string, count: number, areLinks: boolean): Promise<void> {
   const file = fileURLToPath(new URL('./datapath-process.js', import.meta.url));
-  const other = fork(file, [bpffs, String(count)], { execArgv: ['--enable-source-maps'] });
+  const other = fork(file, [bpffs, String(count)], { execArgv: [] });
   const ended = once(other, 'exit');
   await Promise.race([once(other, 'message'), ended]);
   assert.equal(other.exitCode, null, 'the process is running');
-  await sleep(afterMs);
+  if (areLinks)
+    await rig.until('links', () => pins(bpffs).filter((pin) => /^weir\d+-/.test(pin)).length === 2 * count);
   other.kill('SIGKILL');
   await ended;
 }
 
-for (const [when, afterMs, options] of [
-  ['at once', 0, {}],
-  ['when its programs are links', 3_500, needs('tcx')],
+for (const [when, areLinks, options] of [
+  ['at once', false, {}],
+  ['when its programs are links', true, needs('tcx')],
 ] as const) {
   test(
     `after an agent was killed ${when}, the next one restores its endpoints and deletes leaked ones`,
@@ -160,7 +160,7 @@ for (const [when, afterMs, options] of [
       using bpffs = scratchBpffs();
       await tearDownHost(netlink);
       const before = rig.network(netlink);
-      await runAndKill(bpffs.path, 3, afterMs);
+      await runAndKill(bpffs.path, 3, areLinks);
       const datapath = rig.openDatapath(bpffs.path);
       const { maps } = datapath.object;
       const generation = maps.config.get(0)?.generation ?? 0;

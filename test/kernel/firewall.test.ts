@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { execSync } from 'node:child_process';
 import { after, before, test } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { silentLog } from '../../base/index.ts';
 import { ConfigFlag } from '../../bpf/index.ts';
 import { datapathChecks, tearDownHost } from '../../datapath/index.ts';
@@ -84,7 +83,7 @@ test('takes the direct way on a host without rules, and the stack as soon as it 
   );
   sh('iptables-nft -F');
   assert.ok(check().usesStack, 'the firewall may be reloading');
-  while (usesStack()) await sleep(100);
+  await rig.until('the direct way', () => !usesStack());
 });
 
 for (const command of COMMANDS) {
@@ -261,7 +260,7 @@ for (const command of COMMANDS) {
     for (const rule of [
       '-N ZONE',
       '-A ZONE -p tcp -c 7 700 -j RETURN',
-      '-A OUTPUT -j ZONE',
+      '-A OUTPUT -p tcp -c 5 500 -j ZONE', // only TCP: the kernel sends IPv6 packets of its own
       ...OLD_DOCKER,
       ...last,
     ])

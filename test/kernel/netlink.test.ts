@@ -4,6 +4,7 @@ import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { eventually } from '../../base/wait.test-support.ts';
 import { Netlink, readSysctl, TABLE, writeSysctl } from '../../kernel/index.ts';
 import type { Change } from '../../kernel/index.ts';
 import { scratchVeth, uniqueName } from './scratch.ts';
@@ -74,18 +75,22 @@ test('changes all properties of a link, and errors contain the kernel’s text',
   assert.throws(() => netlink.setLinkUp(999999), { errno: 'ENODEV' });
 });
 
-test('withoutLinkLocal prevents a link-local address on the host side only', async () => {
-  await using veth = scratchVeth();
-  const { netlink, index, peerIndex } = veth;
-  netlink.setLinkUp(index);
-  netlink.setLinkUp(peerIndex);
-  await sleep(50);
-  const six = netlink.addresses().filter(({ family }) => family === 6);
-  assert.equal(six.filter(({ ifindex }) => ifindex === index).length, 0);
-  if (readSysctl('net.ipv6.conf.all.disable_ipv6') === '0') {
-    assert.equal(six.filter(({ ifindex, scope }) => ifindex === peerIndex && scope === 'link').length, 1);
-  }
-});
+test(
+  'withoutLinkLocal prevents a link-local address on the host side only',
+  { skip: readSysctl('net.ipv6.conf.all.disable_ipv6') !== '0' && 'IPv6 is disabled' },
+  async () => {
+    await using veth = scratchVeth();
+    const { netlink, index, peerIndex } = veth;
+    netlink.setLinkUp(index);
+    netlink.setLinkUp(peerIndex);
+    const scopesOf = (device: number): unknown[] =>
+      netlink
+        .addresses()
+        .flatMap(({ family, ifindex, scope }) => (family === 6 && ifindex === device ? [scope] : []));
+    await eventually(() => assert.deepEqual(scopesOf(peerIndex), ['link']));
+    assert.deepEqual(scopesOf(index), []);
+  },
+);
 
 test('adds and removes ports of a bridge', async () => {
   await using veth = scratchVeth();
@@ -299,8 +304,7 @@ test('leaks no descriptors, and throws after close', async () => {
   }
   await Promise.all(Array.from({ length: 50 }, () => veth.netlink.deleteLink(999999)));
   veth.netlink.watch(() => {})[Symbol.dispose]();
-  await sleep(10);
-  assert.equal(descriptors(), before);
+  await eventually(() => assert.equal(descriptors(), before));
   veth.netlink.close();
   assert.throws(() => veth.netlink.links(), { code: 'BUG' });
 });

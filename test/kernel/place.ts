@@ -14,7 +14,7 @@ import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { scratchBpffs } from './scratch.ts';
 
-const MAIN = fileURLToPath(new URL('../../agent/main.js', import.meta.url));
+const MAIN = fileURLToPath(new URL('../../bundle/agent.js', import.meta.url));
 
 interface Surroundings {
   env?: Record<string, string>;

@@ -28,11 +28,7 @@ const ONLY_OTHER = parsePolicy(
 
 async function answers(from: Sandbox, address: string): Promise<void> {
   let response: string | undefined;
-  await rig.until(
-    `a response from ${address}`,
-    () => (response = from.send(address, 80)) !== undefined,
-    15_000,
-  );
+  await rig.until(`a response from ${address}`, () => (response = from.send(address, 80)) !== undefined);
   assert.equal(response, 'hello');
 }
 

@@ -4,6 +4,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { api } from '../../base/index.ts';
+import { eventually } from '../../base/wait.test-support.ts';
 import { importLabImage, reaches, start } from './containers.ts';
 import { DRIVERS, PLUGIN_FOLDER } from './driver.ts';
 import { LabHost } from './host.ts';
@@ -28,7 +29,7 @@ async function expectForwarding(host: LabHost, outside: LabNamespace) {
 }
 
 for (const backend of ['nft', 'legacy'])
-  test(`iptables-${backend}: containers stay connected through the stack when the rules are replaced`, async () => {
+  test(`iptables-${backend}: containers stay connected through the stack when the rules are replaced`, async (context) => {
     await using segment = await Lan.start(`accept-lan-${backend}`);
     const outside = await segment.neighbour('outside', '192.168.77.2/24', 'fd77::2/64');
     mkdirSync(join(outside.folder, 'www'));
@@ -67,9 +68,13 @@ for (const backend of ['nft', 'legacy'])
 
     await sh(host, 'iptables -F; iptables -X; ip6tables -F; nft delete table inet weir');
     await expectForwarding(host, outside);
-    assert.equal((await host.weirJson<api.Status>('status')).components['firewall']?.state, 'ok');
-    if (PLUGIN_FOLDER !== '') return;
-    await host.killAgent();
-    await host.weir('cleanup');
-    assert.doesNotMatch(await sh(host, 'iptables-save; ip6tables-save; nft list tables'), /weir/i);
+    await eventually(async () =>
+      assert.equal((await host.weirJson<api.Status>('status')).components['firewall']?.state, 'ok'),
+    );
+    const skip = PLUGIN_FOLDER !== '' && 'dockerd starts a killed plugin again';
+    await context.test('weir cleanup removes the rules', { skip }, async () => {
+      await host.killAgent();
+      await host.weir('cleanup');
+      assert.doesNotMatch(await sh(host, 'iptables-save; ip6tables-save; nft list tables'), /weir/i);
+    });
   });

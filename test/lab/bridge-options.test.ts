@@ -1,6 +1,7 @@
 /** Compares the effect of options of Docker's bridge on a bridge network and on a weir network. */
 import assert from 'node:assert/strict';
 import type { api } from '../../base/index.ts';
+import { eventually } from '../../base/wait.test-support.ts';
 import { callApi, identified, setPolicy } from './api.ts';
 import { addressOf, reaches, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
@@ -115,7 +116,7 @@ test.long(
       list,
       /^Warning: network on-weir: option com\.docker\.network\.bridge\.name=br-shop has no effect$/m,
     );
-    assert.match(host.agentLog(), /network option has no effect/);
+    await eventually(() => assert.match(host.agentLog(Infinity), /network option has no effect/));
     const wrong = await host.attemptDocker('network', 'create', ...DRIVERS, '-o', 'weir.mode=x', 'wrong');
     assert.match(wrong.stderr, /unknown network option "weir\.mode"/);
   },

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
 import type { api } from '../../base/index.ts';
+import { eventually } from '../../base/wait.test-support.ts';
 import { setPolicy } from './api.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import { reaches, start } from './containers.ts';
@@ -76,7 +77,9 @@ policy.test(
     await second.killAgent();
     await cluster.startAgent(1);
     assert.deepEqual(await verdicts(second), [true, false]);
-    assert.match((await second.attemptWeir('status')).stdout, /policy stays in force/);
+    await eventually(async () =>
+      assert.match((await second.attemptWeir('status')).stdout, /policy stays in force/),
+    );
     cluster.startEtcd();
     await until('the policy can be deleted', async () => {
       return (await host.attemptWeir('policy', 'delete', '--all')).code === 0;

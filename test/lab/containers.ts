@@ -1,7 +1,9 @@
 /** Starts containers for lab tests: servers that return their name, and clients that connect to them. */
+import { readFileSync } from 'node:fs';
 import { identified } from './api.ts';
 import { compile } from './compile.ts';
 import type { LabHost } from './host.ts';
+import { until } from './run.ts';
 
 /** The image of all tests, with busybox, curl and the probe. */
 export const IMAGE = 'lab';
@@ -39,16 +41,34 @@ function runArguments(name: string, options: ContainerOptions): string[] {
   ];
 }
 
-/** Starts a container and waits for its labels. Returns its address on the network. */
+/** Whether the default server of a container listens, or has ended. */
+function hasStarted(pid: string): boolean {
+  const listens = (table: string): boolean =>
+    / \w+:0050 \w+:0000 0A /.test(readFileSync(`/proc/${pid}/net/${table}`, 'utf8'));
+  try {
+    return listens('tcp') || listens('tcp6');
+  } catch {
+    return true;
+  }
+}
+
+/** Starts a container and waits for its labels and its default server. Returns its address on the network. */
 export async function start(host: LabHost, name: string, options: ContainerOptions): Promise<string> {
   await host.docker('run', '-d', '--stop-timeout', '1', ...runArguments(name, options));
   await identified(host);
-  return addressOf(host, name, options.network);
+  const format = `{{.State.Pid}} ${addressFormat(options.network, 4)}`;
+  const [pid = '', address = ''] = (await host.docker('inspect', '-f', format, name)).split(' ');
+  if (options.command === undefined)
+    await until(`the server of ${name} listens`, async () => hasStarted(pid));
+  return address;
+}
+
+function addressFormat(network: string, family: 4 | 6): string {
+  return `{{(index .NetworkSettings.Networks "${network}").${family === 4 ? 'IPAddress' : 'GlobalIPv6Address'}}}`;
 }
 
 export function addressOf(host: LabHost, name: string, network: string, family: 4 | 6 = 4): Promise<string> {
-  const field = family === 4 ? 'IPAddress' : 'GlobalIPv6Address';
-  return host.docker('inspect', '-f', `{{(index .NetworkSettings.Networks "${network}").${field}}}`, name);
+  return host.docker('inspect', '-f', addressFormat(network, family), name);
 }
 
 export interface Dual {

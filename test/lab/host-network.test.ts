@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { after } from 'node:test';
 import type { TestContext } from 'node:test';
 import type { api } from '../../base/index.ts';
+import { eventually } from '../../base/wait.test-support.ts';
 import { CURL_RETRY, importLabImage, reaches, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
 import { LabHost } from './host.ts';
@@ -117,9 +118,11 @@ network.test(
     );
     await sh(host, 'iptables -I DOCKER-USER -s 203.0.113.9 -j DROP');
     context.after(() => sh(host, 'iptables -D DOCKER-USER 1'));
-    const found = await firewall();
-    assert.equal(found?.state, 'ok');
-    assert.match(found.message, /passes the host's stack because of chain DOCKER-USER \(ip filter\)/);
+    await eventually(async () => {
+      const found = await firewall();
+      assert.equal(found?.state, 'ok');
+      assert.match(found.message, /passes the host's stack because of chain DOCKER-USER \(ip filter\)/);
+    });
     assert.equal(await ask(host, 'box', '192.168.78.2'), 'behind 192.168.78.1');
   },
 );

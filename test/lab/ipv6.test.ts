@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { after } from 'node:test';
 import type { api } from '../../base/index.ts';
+import { eventually } from '../../base/wait.test-support.ts';
 import { Packet } from '../support/packet.ts';
 import { callApi, setPolicy } from './api.ts';
 import { addressOf, importLabImage, reaches, remove, start, startDual } from './containers.ts';
@@ -88,7 +89,9 @@ async function drops(host: LabHost, reason: number): Promise<number> {
 six.test(
   'containers cannot send neighbour advertisements or router advertisements to others',
   async (host) => {
-    assert.ok((await drops(host, 201)) > 0, 'drops from the start of an interface are counted');
+    await eventually(async () =>
+      assert.ok((await drops(host, 201)) > 0, 'drops from the start of an interface are counted'),
+    );
     const { mac } = await callApi<api.Endpoint>(host, '/v1/endpoints/container-name:box');
     const before = await drops(host, 176);
     // A lifetime of one hour, and a prefix for address autoconfiguration.
@@ -153,7 +156,7 @@ six.test('traffic to the world is masqueraded, and the host does not become a ro
 six.test('uses a new address of the uplink', async (host) => {
   const uplink = async (): Promise<string> =>
     (await callApi<api.Status>(host, '/v1/status')).components['uplink']?.message ?? '';
-  assert.match(await uplink(), new RegExp(HOST6));
+  await eventually(async () => assert.match(await uplink(), new RegExp(HOST6)));
   await host.run(['ip', 'addr', 'add', '2001:db8:77::7/64', 'dev', 'eth0', 'nodad']);
   await host.run(['ip', 'addr', 'del', `${HOST6}/64`, 'dev', 'eth0']);
   await until('the status has the new address', async () => /2001:db8:77::7/.test(await uplink()));

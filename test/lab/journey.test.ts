@@ -5,6 +5,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { api } from '../../base/index.ts';
+import { eventually } from '../../base/wait.test-support.ts';
 import { IMAGE, importLabImage } from './containers.ts';
 import { DRIVERS } from './driver.ts';
 import { CHECKOUT, LabHost, WEIR } from './host.ts';
@@ -117,11 +118,13 @@ journey.test(
   async (host) => {
     await host.weir('policy', 'delete', '--all');
     assert.equal((await client(host, 'id=app3')).stdout, 'hello from app1\n');
-    const { components } = await host.weirJson<api.Status>('status');
-    const troubled = Object.entries(components).filter(([, component]) => component.state !== 'ok');
-    assert.deepEqual(
-      troubled.map(([name]) => name),
-      ['uplink'],
-    );
+    await eventually(async () => {
+      const { components } = await host.weirJson<api.Status>('status');
+      const troubled = Object.entries(components).filter(([, component]) => component.state !== 'ok');
+      assert.deepEqual(
+        troubled.map(([name]) => name),
+        ['uplink'],
+      );
+    });
   },
 );

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { after } from 'node:test';
 import type { api } from '../../base/index.ts';
+import { eventually } from '../../base/wait.test-support.ts';
 import { setPolicy } from './api.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import { reaches, start } from './containers.ts';
@@ -59,7 +60,9 @@ managed.test(
     await third!.run(['iptables', '-I', ...block]);
     const blocked = await third!.attemptWeir('cluster', 'join', token);
     assert.match(blocked.stderr, /TCP port 2479 is blocked from this host .* to node1 \(192.168.80.1\)/);
-    assert.equal((await third!.attemptWeir('status')).code, 0, 'its agent continues');
+    await eventually(async () =>
+      assert.equal((await third!.attemptWeir('status')).code, 0, 'its agent continues'),
+    );
     await third!.run(['iptables', '-D', ...block]);
     assert.match(
       await third!.weir('cluster', 'join', moved(token)),
@@ -150,24 +153,30 @@ managed.test('an evicted host leaves the cluster, and its certificate is refused
     const others = addresses.filter(({ labels }) => labels.includes('reserved:remote-node'));
     return others.map(({ cidr }) => cidr).filter((cidr) => cidr.startsWith('192.'));
   };
-  assert.deepEqual((await othersOf(host)).toSorted(), ['192.168.80.2/32', '192.168.80.3/32']);
+  await eventually(async () =>
+    assert.deepEqual((await othersOf(host)).toSorted(), ['192.168.80.2/32', '192.168.80.3/32']),
+  );
   await start(third, 'stranded', { network: 'shop' });
   await host.weir('cluster', 'evict', 'node3');
   await until('it belongs to no cluster', async () =>
     /belongs to no cluster/.test((await third.attemptWeir('cluster', 'status')).stderr),
   );
-  assert.match(
-    (await third.attemptWeir('status')).stdout,
-    /Warning +this host was evicted from cluster default.* on shop .*weir cluster join/,
+  await eventually(async () =>
+    assert.match(
+      (await third.attemptWeir('status')).stdout,
+      /Warning +this host was evicted from cluster default.* on shop .*weir cluster join/,
+    ),
   );
   await third.docker('rm', '-f', 'stranded');
-  assert.match((await third.attemptWeir('status')).stdout, /Ok +embedded, this host only/);
-  assert.doesNotMatch(await host.weir('node', 'list'), /node3/);
+  await eventually(async () =>
+    assert.match((await third.attemptWeir('status')).stdout, /Ok +embedded, this host only/),
+  );
+  await eventually(async () => assert.doesNotMatch(await host.weir('node', 'list'), /node3/));
   await until(
     'its address belongs to the world again',
     async () => (await othersOf(host)).join() === '192.168.80.2/32',
   );
-  assert.deepEqual(await othersOf(third), []);
+  await eventually(async () => assert.deepEqual(await othersOf(third), []));
   await until('etcd refuses its certificate', async () => !(await readsData(folder)));
 });
 
@@ -237,7 +246,7 @@ managed.test('one etcd member is enough for a backup, and to recover the cluster
   const { code, stderr } = await second!.attemptWeir('cluster', 'evict', 'node1');
   assert.deepEqual({ code, stderr }, { code: 0, stderr: '' }, 'its certificate is of the former authority');
   await third!.weir('cluster', 'join', token);
-  assert.match(await third!.weir('status'), /1 rules/);
+  await eventually(async () => assert.match(await third!.weir('status'), /1 rules/));
   await until('the third host has the network', () => hasNetwork(third!, 'shop'));
   await setPolicy(second!, []);
   await start(third!, 'client', { network: 'shop' });

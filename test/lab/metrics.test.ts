@@ -8,6 +8,7 @@ import { text } from 'node:stream/consumers';
 import { after } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import type { api } from '../../base/index.ts';
+import { eventually } from '../../base/wait.test-support.ts';
 import { callApi } from './api.ts';
 import { importLabImage, remove, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
@@ -105,10 +106,6 @@ metrics.test('the counters equal the datagrams that were sent', async (host) => 
   await send(7001, 200);
   const ends = 'source="shop/client", destination="sink"';
   const drops = `hubble_drop_total{${ends}, reason="POLICY_DENIED", protocol="UDP"}`;
-  await until('Prometheus has the drops', async () => {
-    const [flows, packets] = [drops, 'weir_drop_count_total{reason="Policy denied"}'];
-    return (await sum(host, flows).catch(() => 0)) >= 200 && (await sum(host, packets)) >= 200;
-  });
   const expected = {
     [drops]: 200,
     'weir_drop_count_total{reason="Policy denied", direction="EGRESS"}': 200,
@@ -118,7 +115,7 @@ metrics.test('the counters equal the datagrams that were sent', async (host) => 
     hubble_lost_events_total: 0,
   };
   for (const [selector, value] of Object.entries(expected))
-    assert.equal(await sum(host, selector), value, selector);
+    await eventually(async () => assert.equal(await sum(host, selector), value, selector));
   const listed = await host.weirJson<api.MetricSample[]>('metrics', 'list', '^hubble_drop');
   assert.deepEqual(new Set(listed.map(({ name }) => name)), new Set(['hubble_drop_total']));
   assert.match(await host.weir('metrics', 'list', 'drop_count'), /"EGRESS" reason="Policy denied" +200$/m);

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
 import type { api } from '../../base/index.ts';
+import { eventually } from '../../base/wait.test-support.ts';
 import { ClusterLab, expectForgedPingsDropped } from './cluster-lab.ts';
 import { addressOf, reaches, start } from './containers.ts';
 import type { LabHost } from './host.ts';
@@ -46,8 +47,10 @@ native.test('containers of hosts on one segment use no tunnel, and the whole MTU
   assert.deepEqual([await reaches(host, 'web', db), await reaches(host, 'web', db6)], [true, true]);
   assert.equal(await host.docker('exec', 'web', 'cat', '/sys/class/net/eth0/mtu'), '1500');
   await host.docker('exec', 'web', 'ping', '-c', '1', '-W', '2', '-s', '1472', db);
-  assert.equal((await nodeOf(host))?.routing, 'native');
-  assert.match(await nodeMessage(host), /native routing$/);
+  await eventually(async () => {
+    assert.equal((await nodeOf(host))?.routing, 'native');
+    assert.match(await nodeMessage(host), /native routing$/);
+  });
 });
 
 native.test(

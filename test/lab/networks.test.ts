@@ -1,6 +1,7 @@
 /** Tests options for networks and addresses with a real dockerd. */
 import assert from 'node:assert/strict';
 import type { api } from '../../base/index.ts';
+import { eventually } from '../../base/wait.test-support.ts';
 import { callApi, identified, setPolicy } from './api.ts';
 import { IMAGE, CURL_RETRY, addressOf, reaches, remove, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
@@ -305,7 +306,9 @@ test(
       host.attemptDocker('network', 'connect', '--driver-opt', option, 'second', 'server');
     refused(await connect('weir.colour=red'), /unknown endpoint option "weir\.colour" \(weir has no options/);
     assert.equal((await connect('com.docker.network.endpoint.ifname=web0')).code, 0);
-    assert.match(host.agentLog(), /endpoint option has no effect.*ifname=web0/);
+    await eventually(() =>
+      assert.match(host.agentLog(Infinity), /endpoint option has no effect.*ifname=web0/),
+    );
     assert.match(await addressOf(host, 'server', 'second'), /^10\.210\./);
   },
 );

@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { join } from 'node:path';
+import { eventually } from '../../base/wait.test-support.ts';
 import { BootedMachine, NEEDS_SYSTEMD } from './booted-machine.ts';
 import { CHECKOUT } from './host.ts';
 import { importImage } from './image.ts';
@@ -91,7 +92,7 @@ test(
   async () => {
     await machine.run(INSTALL, { timeoutMs: 480_000 });
     assert.equal(await machine.run(['systemctl', 'is-enabled', 'weir']), 'enabled');
-    assert.match(await machine.run(['weir', 'status']), /docker: +Ok/);
+    await eventually(async () => assert.match(await machine.run(['weir', 'status']), /docker: +Ok/));
     await machine.run(['test', '-s', '/usr/share/man/man1/weir.1.gz']);
     const zone = await machine.run(['cat', '/usr/lib/firewalld/zones/weir.xml']);
     assert.match(zone, /<interface name="weir\+"\/>/, 'firewalld accepts connections from containers');

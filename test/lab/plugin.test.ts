@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { api } from '../../base/index.ts';
+import { eventually } from '../../base/wait.test-support.ts';
 import { callApi, setPolicy } from './api.ts';
 import { addressOf, importLabImage, reachable, remove, start } from './containers.ts';
 import { driversOf, PLUGIN } from './driver.ts';
@@ -87,8 +88,10 @@ plugin.test(
     assert.deepEqual(await verdicts(host), OPEN);
     await setPolicy(host, [ADMIT_CLIENT]);
     assert.deepEqual(await verdicts(host), ADMITTED);
-    assert.match(await host.weir('status'), /docker: +Ok/);
-    assert.equal((await host.weirJson<api.Network[]>('network', 'list'))[0]?.name, NETWORK);
+    await eventually(async () => {
+      assert.match(await host.weir('status'), /docker: +Ok/);
+      assert.equal((await host.weirJson<api.Network[]>('network', 'list'))[0]?.name, NETWORK);
+    });
     assert.equal(await namespacesSeen(host), ROLES.length);
   },
 );
@@ -106,7 +109,7 @@ plugin.test.long(
     await setPlugin(host, 'WEIR_NODE_NAME=harbour-1');
     await enablePlugin(host);
     assert.deepEqual(await endpoints(host), before);
-    assert.match(await host.weir('status'), /node: +Ok +harbour-1/);
+    await eventually(async () => assert.match(await host.weir('status'), /node: +Ok +harbour-1/));
     assert.equal(await namespacesSeen(host), ROLES.length);
   },
 );

@@ -72,7 +72,10 @@ change.test(
       await start(host, name, { network: NETWORK, labels: [`role=${role}`], command: sendCommand(stream) });
     }
     for (let round = 1; round <= CHANGES; round++) await setPolicy(host, SAME_MEANING[round % 2] ?? []);
-    await sleep(300); // for more than a hundred denied datagrams
+    await until('more than a hundred datagrams are denied', async () => {
+      const metrics = await callApi<api.BpfMetric[]>(host, '/v1/bpf/metrics');
+      return metrics.some(({ reason, packets }) => reason === 'Policy denied' && packets > 100);
+    });
     const [steady, fresh, denied] = await Promise.all(
       Object.keys(senders).map((name) => finish<{ sent: number }>(host, name)),
     );

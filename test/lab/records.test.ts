@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
 import type { api } from '../../base/index.ts';
+import { eventually } from '../../base/wait.test-support.ts';
 import { setPolicy } from './api.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import { reaches, start } from './containers.ts';
@@ -61,7 +62,9 @@ records.test(
       (await flows()).some((flow) => flow.destination.port === 81),
     );
     assert.ok((await flows()).every(({ verdict }) => verdict !== 'allowed'));
-    assert.match(await host.weir('status'), /flow-file: +Ok +\d+ flows written/);
+    await eventually(async () =>
+      assert.match(await host.weir('status'), /flow-file: +Ok +\d+ flows written/),
+    );
 
     const script = `mkdir /run/bin && ln -s $(which node ip docker) /run/bin &&
     PATH=/run/bin DOCKER_HOST=unix://${host.dockerSocket} ${WEIR} bugtool /run/report.tar.gz`;

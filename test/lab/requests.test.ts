@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { after } from 'node:test';
 import type { api } from '../../base/index.ts';
+import { eventually } from '../../base/wait.test-support.ts';
 import { callApi, setPolicy } from './api.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import { type Dual, reaches, remove, startDual } from './containers.ts';
@@ -231,7 +232,9 @@ requests.test(
     process.kill(host.agentPid, 'SIGCONT');
     assert.equal(curl.code, 28);
     await check(app, web.ipv4, PORT, web);
-    assert.match((await statusOf(host)).message, /ended unexpectedly .* restarted/);
+    await eventually(async () =>
+      assert.match((await statusOf(host)).message, /ended unexpectedly .* restarted/),
+    );
 
     await host.run(['ip', 'link', 'delete', 'weirl7']);
     await check(app, web.ipv4, PORT, web);
@@ -254,6 +257,6 @@ requests.test(
         proxyPids(host).length === 0 && (await host.attempt(['ip', 'link', 'show', 'weirl7'])).code !== 0
       );
     });
-    assert.equal((await statusOf(host)).message, 'no rules on requests apply');
+    await eventually(async () => assert.equal((await statusOf(host)).message, 'no rules on requests apply'));
   },
 );

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
 import type { api } from '../../base/index.ts';
+import { eventually } from '../../base/wait.test-support.ts';
 import { setPolicy } from './api.ts';
 import { ClusterLab, expectForgedPingsDropped } from './cluster-lab.ts';
 import { compile } from './compile.ts';
@@ -215,7 +216,7 @@ span.test.long(
     process.kill(other.agentPid, 'SIGSTOP');
     try {
       await start(host, 'early', { network: 'shop', labels: ['app=web', 'new=1'] });
-      assert.match(await status(), problem);
+      await eventually(async () => assert.match(await status(), problem));
     } finally {
       process.kill(other.agentPid, 'SIGCONT');
     }

@@ -80,10 +80,10 @@ ui.test('a drag moves the map and selects nothing, and a key fits it again', asy
   await page.mouse.move(x - 80, y + 20, { steps: 3 });
   await page.mouse.up();
   const isAt = (left: number) => async () => Math.abs((await box.boundingBox())!.x - left) < 5;
-  await until('the map has moved', isAt(x - 100), 10_000);
+  await until('the map has moved', isAt(x - 100));
   assert.equal(await page.locator('.panel').count(), 0);
   await page.keyboard.press('0');
-  await until('the map is back', isAt(x), 10_000);
+  await until('the map is back', isAt(x));
 });
 
 ui.test('the flow table keeps its filters in the address, and a path stays text', async (host) => {

@@ -1,6 +1,7 @@
 /** Broadcast and multicast between containers. The copies leave by real devices, where to_container handles them. */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
+import { writeSysctl } from '../../kernel/index.ts';
 import { DropReason, ObservationPoint, TraceLevel } from '../../bpf/index.ts';
 import type { Event } from '../../bpf/index.ts';
 import { CASTS, client, db, ROLES, stranger, web } from '../support/cast.ts';
@@ -15,7 +16,10 @@ const FRONT = web.network;
 const LINK_LOCAL = 'fe80::42:aff:fed2:a';
 const rig = new Rig();
 before(async () => {
-  for (const role of ROLES) await rig.attach('to_container', role.name);
+  for (const role of ROLES) {
+    writeSysctl(`net.ipv6.conf.${role.name}.disable_ipv6`, 1); // the kernel's own packets would cause events
+    await rig.attach('to_container', role.name);
+  }
 });
 after(() => rig.close());
 

@@ -56,7 +56,8 @@ for (const { family, web, db } of CASTS) {
 
   test(`${family}: a packet of an unknown socket has no process`, () => {
     rig.reset();
-    const [event] = rig.send('from_container', web.name, packetFrom(web, db.ip).tcp().bytes()).events;
+    const { events } = rig.send('from_container', web.name, packetFrom(web, db.ip).tcp().bytes());
+    const event = events.find(({ destination }) => destination === db.ip); // not one of the kernel's own packets
     assert.deepEqual([event?.pid, event?.command], [0, '']);
   });
 }

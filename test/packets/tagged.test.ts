@@ -4,7 +4,7 @@ import { createSocket } from 'node:dgram';
 import type { Socket } from 'node:dgram';
 import { after, test } from 'node:test';
 import { DropReason, PolicyDirection } from '../../bpf/index.ts';
-import { attachClsact, BpfObject } from '../../kernel/index.ts';
+import { attachClsact, BpfObject, writeSysctl } from '../../kernel/index.ts';
 import { db, web } from '../support/cast.ts';
 import { compile } from '../kernel/scratch.ts';
 import { Rig } from './rig.ts';
@@ -39,6 +39,7 @@ function dropped(): bigint {
 
 test('drops a frame with a VLAN tag, also on an established connection', async () => {
   const inside = `${web.name}-c`;
+  writeSysctl(`net.ipv6.conf.${inside}.disable_ipv6`, 1); // the kernel's own packets would be tagged and counted, too
   await rig.attach('from_container', web.name);
   ip('address', 'add', `${web.ip}/32`, 'dev', inside);
   ip('neighbour', 'add', db.ip, 'lladdr', web.gatewayMac, 'dev', inside);

@@ -1,6 +1,5 @@
-import assert from 'node:assert/strict';
 import test from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { until } from '../../base/wait.test-support.ts';
 import { SimulatedCluster } from './cluster.ts';
 
 test('a container on one simulated host becomes known to the others', async () => {
@@ -8,8 +7,5 @@ test('a container on one simulated host becomes known to the others', async () =
   await cluster.start();
   await cluster.createNetwork('10.96.0.0/16');
   await cluster.on(0).call('run', 0, 'web', { app: 'web' });
-  for (let waited = 0; (await cluster.rollout('web')).count < 2; waited += 20) {
-    assert.ok(waited < 30_000, 'the other hosts do not know the container');
-    await sleep(20);
-  }
+  await until('the other hosts know the container', async () => (await cluster.rollout('web')).count >= 2);
 });
