@@ -76,6 +76,8 @@ export interface DatapathOptions {
   tcx: boolean;
   /** An object to load instead of the one of this version. */
   elf?: Buffer;
+  /** Further programs that the kernel verifies only at their first use. */
+  deferred?: readonly ProgramName[];
   /** The object, if it is loaded already. */
   loaded?: BpfObject | undefined;
 }
@@ -312,8 +314,11 @@ function loadOptions(folder: string, { bpffs, maxEntries = {} }: Sizes): LoadOpt
   return { name: 'weir', mapPins, maxEntries: mapSizesOfHost(maxEntries, join(bpffs, 'weir', 'maps')) };
 }
 
-function pinsOfPrograms(root: string): Pick<LoadOptions, 'programPins' | 'deferred'> {
-  return { programPins: join(root, 'programs'), deferred: DEFERRED };
+function pinsOfPrograms(
+  root: string,
+  deferred: readonly ProgramName[] = [],
+): Pick<LoadOptions, 'programPins' | 'deferred'> {
+  return { programPins: join(root, 'programs'), deferred: [...DEFERRED, ...deferred] };
 }
 
 /** What `loadEarly` has prepared. */
@@ -347,7 +352,7 @@ async function loadAgain(root: string, options: Sizes): Promise<BpfObject> {
 function load(
   folder: string,
   options: DatapathOptions,
-  pins = pinsOfPrograms(join(options.bpffs, 'weir')),
+  pins = pinsOfPrograms(join(options.bpffs, 'weir'), options.deferred),
 ): BpfObject | undefined {
   try {
     return BpfObject.load(options.elf ?? readFileSync(DATAPATH_ELF), {

@@ -59,7 +59,7 @@ function randomEntry(entry: Entry, random: Random): Entry[] {
     : [{ ...entry, protocol, port, portBits: random.pick([16, 12]) }];
 }
 
-const rig = new Rig();
+const rig = new Rig({}); // the model never evicts a connection
 after(() => rig.close());
 const model = new Model();
 for (const [key, { name, port }] of SERVICES) {

@@ -41,6 +41,17 @@ export function tableOf(size: number): Record<string, number> {
   return { weir_ct: size, weir_nat: size, weir_balance: size, weir_old: size, weir_young: size / 16 };
 }
 
+/** Reading a hash map takes time for each of its buckets, and `reset` reads them all. */
+const SMALL_MAPS = {
+  ...tableOf(8192),
+  weir_request: 4096,
+  weir_service: 4096,
+  weir_backend: 4096,
+  weir_name: 4096,
+};
+/** Many files do not run these programs. */
+const DEFERRED = ['from_uplink', 'to_uplink', 'from_loopback', 'to_container'] as const;
+
 /** A test rig. Use one per file, because it moves the process into a new network namespace. */
 export class Rig {
   readonly maps: Maps;
@@ -51,13 +62,18 @@ export class Rig {
   readonly #netlink: Netlink;
   readonly #index = new Map<string, number>();
 
-  /** `maxEntries`: smaller maps, by name. */
-  constructor(maxEntries: Record<string, number> = {}) {
+  /** `maxEntries`: sizes of maps, by name. The others have the size that the agent gives them. */
+  constructor(maxEntries: Record<string, number> = SMALL_MAPS) {
     enterOwnNamespace();
     requireBpffs(BPFFS);
     this.#netlink = Netlink.open();
     this.#makeDevices();
-    this.#object = new DatapathObject({ bpffs: this.folder, tcx: hasFeature('tcx'), maxEntries });
+    this.#object = new DatapathObject({
+      bpffs: this.folder,
+      tcx: hasFeature('tcx'),
+      maxEntries,
+      deferred: DEFERRED,
+    });
     this.maps = this.#object.maps;
     this.maps.ctSize.set(0, this.maps.ct.map.maxEntries);
     this.#ring = new RingBuffer(this.maps.events);
