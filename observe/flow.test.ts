@@ -7,7 +7,7 @@ import { sampleEvent, sampleNames } from './sample.test-support.ts';
 
 test('a drop has source, destination, port and reason', () => {
   assert.deepEqual(enrich(sampleEvent(), sampleNames), {
-    time: 't1000',
+    time: '1970-01-01T00:01:00.000001000Z',
     type: 'drop',
     verdict: 'dropped',
     reason: 'Policy denied',

@@ -3,6 +3,7 @@ import type { api } from '../base/index.ts';
 import { CtState, DropReason, EventType } from '../bpf/index.ts';
 import { CT_STATES, DIRECTIONS, DROP_NAME_LIMIT, OBSERVATION_POINTS, POLICY_MATCHES } from './event.ts';
 import type { EventEnds, FlowEvent } from './event.ts';
+import { type FlowKind, flowOf, type Occurrence } from './occurrence.ts';
 import { hasPorts, icmpName, isIcmp, protocolName, tcpFlagNames } from './protocol.ts';
 
 const NO_LABELS: string[] = [];
@@ -36,8 +37,8 @@ export interface FlowNames {
   ruleLog(rule: number, revision: number): string | undefined;
   interfaceName(ifindex: number): string;
   dropReason(code: number): string;
-  /** Returns the wall time of an event, see `WallClock.format`. */
-  time(ns: bigint): string;
+  /** Returns the time of an event in nanoseconds since 1970. */
+  wallTime(ns: bigint): bigint;
 }
 
 /** Replaces the labels of the world, which the datapath reports as the identity of an unused address. */
@@ -132,22 +133,6 @@ function defaultDenyLabels(event: FlowEvent, names: FlowNames): string[] {
     : names.defaultDeny(event.destinationIdentity, 'ingress');
 }
 
-export function hostPort(address: string, port: number | undefined): string {
-  if (port === undefined) return address;
-  return address.includes(':') ? `[${address}]:${port}` : `${address}:${port}`;
-}
-
-/** Returns "10.11.13.37:4242 -> 10.11.101.61:80 tcp SYN", the format of Cilium's monitor. */
-function summarize({ source, destination, protocol, tcpFlags, icmp, dnsName }: api.Flow): string {
-  const words = [hostPort(source.ip, source.port), '->', hostPort(destination.ip, destination.port)];
-  // an address in a DNS answer has no protocol
-  if (dnsName === undefined || source.port !== undefined) words.push(protocol.toLowerCase());
-  if (icmp !== undefined) words.push(icmp.name);
-  if (tcpFlags !== undefined && tcpFlags.length > 0) words.push(tcpFlags.join(', '));
-  if (dnsName !== undefined) words.push(dnsName);
-  return words.join(' ');
-}
-
 function ruleLabelsOf(event: FlowEvent, names: FlowNames): string[] {
   return event.rule === 0 ? defaultDenyLabels(event, names) : names.ruleLabels(event.rule, event.revision);
 }
@@ -163,7 +148,7 @@ export function decisionOf(event: FlowEvent, names: FlowNames): api.FlowDecision
 }
 
 /** Adds the fields that only some flows have. */
-function addDetails(flow: api.Flow, event: FlowEvent, names: FlowNames): void {
+function addDetails(flow: FlowKind, event: FlowEvent, names: FlowNames): void {
   const { protocol, icmpType, rule, pid = 0, command = '' } = event;
   if (protocol === 6) flow.tcpFlags = tcpFlagNames(event.tcpFlags);
   if (isIcmp(protocol))
@@ -177,11 +162,10 @@ function addDetails(flow: api.Flow, event: FlowEvent, names: FlowNames): void {
     flow.destination = unusedAddress(flow.destination, names);
 }
 
-/** Returns the flow of an event. It runs for each connection, so it copies no objects. */
-export function enrich(event: FlowEvent, names: FlowNames): api.Flow {
+/** A field of the event that it reads must be compared in `isSamePacketKind`. */
+export function packetKind(event: FlowEvent, names: FlowNames): FlowKind {
   const { type, verdict, reason, reasonCode } = outcomeOf(event, names);
-  const flow: api.Flow = {
-    time: names.time(event.time),
+  const flow: FlowKind = {
     type,
     verdict,
     reason,
@@ -196,9 +180,16 @@ export function enrich(event: FlowEvent, names: FlowNames): api.Flow {
     policyRevision: event.revision,
     length: event.length,
     interface: names.interfaceName(event.ifindex),
-    summary: '',
   };
   addDetails(flow, event, names);
-  flow.summary = summarize(flow);
   return flow;
+}
+
+export function packetOccurrence({ time, sourcePort }: FlowEvent, names: FlowNames): Occurrence {
+  return { time: names.wallTime(time), sourcePort, path: undefined, latencyMs: undefined };
+}
+
+/** Returns the flow of an event. */
+export function enrich(event: FlowEvent, names: FlowNames): api.Flow {
+  return flowOf(packetKind(event, names), packetOccurrence(event, names));
 }

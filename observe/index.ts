@@ -4,7 +4,7 @@
  *
  * Guarantees: a slow subscriber never slows down the datapath or the agent. It loses events and gets their number.
  * Does not: decide about packets, or use Docker. Names come from the caller's `FlowNames`.
- * Note: names are looked up when the event is read, not when the packet passed. Flows share their parts, so readers
+ * Note: names are looked up when the event arrives, not when the packet passed or the flow is read. Flows share their parts, so readers
  * must not change them.
  */
 export { ConnectionLog } from './connections.ts';
@@ -12,6 +12,7 @@ export type { ConnectionEnds, SeenConnection } from './seen-connection.ts';
 export { DROP_NAME_LIMIT, type DnsEvent, type FlowEvent, type RequestEvent } from './event.ts';
 export type { FlowFilter } from './monitor/filter.ts';
 export { endsAt, type FlowContainer, type FlowNames } from './flow.ts';
+export { flowOf } from './occurrence.ts';
 export { Monitor } from './monitor/monitor.ts';
 export { hasPorts, protocolName } from './protocol.ts';
 export type { FlowSink, FlowSubscription } from './monitor/subscription.ts';

@@ -51,7 +51,7 @@ export const sampleNames: FlowNames = {
   ruleLog: (rule) => (rule === 9 ? 'ticket 9' : undefined),
   interfaceName: (ifindex) => `weir${ifindex}`,
   dropReason: (code) => (code === 133 ? 'Policy denied' : `code ${code}`),
-  time: (ns) => `t${ns}`,
+  wallTime: (ns) => 60_000_000_000n + ns,
 };
 
 /** Returns an allowed GET on the connection of `sampleEvent`, with the fields of `change` replaced. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { WallClock } from './wall-clock.ts';
+import { timeText, WallClock } from './wall-clock.ts';
 
 const BOOT = Date.UTC(2026, 0, 2, 3, 4, 5);
 
@@ -11,27 +11,27 @@ function setUp(): { wall: WallClock; state: { now: number; monotonic: bigint } }
 
 test('converts monotonic nanoseconds to UTC', () => {
   const { wall } = setUp();
-  assert.equal(wall.format(1_000_000_007n), '2026-01-02T03:04:06.000000007Z');
+  assert.equal(timeText(wall.convert(1_000_000_007n)), '2026-01-02T03:04:06.000000007Z');
 });
 
 test('ignores the rounding of a wall clock with millisecond resolution', () => {
   const { wall, state } = setUp();
   state.monotonic = 2_000_900_000n;
   state.now = BOOT + 2_000;
-  assert.equal(wall.format(5n), '2026-01-02T03:04:05.000000005Z');
+  assert.equal(timeText(wall.convert(2_000_000_005n)), '2026-01-02T03:04:07.000000005Z');
 });
 
 test('uses the new time after the wall clock was set', () => {
   const { wall, state } = setUp();
   state.monotonic = 2_000_000_000n;
   state.now = BOOT + 62_000;
-  assert.equal(wall.format(0n), '2026-01-02T03:05:05.000000000Z');
+  assert.equal(timeText(wall.convert(2_000_000_000n)), '2026-01-02T03:05:07.000000000Z');
 });
 
 test('uses CLOCK_MONOTONIC by default', () => {
   const before = process.hrtime.bigint();
   const wall = new WallClock({ now: () => BOOT });
-  const time = Date.parse(wall.format(process.hrtime.bigint()));
+  const time = Date.parse(timeText(wall.convert(process.hrtime.bigint())));
   const passedMs = Number(process.hrtime.bigint() - before) / 1e6;
   assert.ok(Math.abs(time - BOOT) <= passedMs + 1);
 });

@@ -6,6 +6,16 @@ const MEASURE_INTERVAL_NS = SECOND_NS;
 /** Smaller differences come from the millisecond resolution of `Clock`, not from a clock that was set. */
 const ROUNDING_NS = 2_000_000n;
 
+let last = { second: -1n, text: '' };
+
+/** Returns nanoseconds since 1970 as the time of a flow (RFC 3339, UTC). */
+export function timeText(ns: bigint): string {
+  const second = ns / SECOND_NS;
+  if (second !== last.second)
+    last = { second, text: new Date(Number(second) * 1000).toISOString().slice(0, 20) };
+  return `${last.text}${String(ns % SECOND_NS).padStart(9, '0')}Z`;
+}
+
 /**
  * Keeps the offset between the two clocks. It is measured at most once a second and changes only if the wall clock was
  * set, so that events keep their order and their time differences.
@@ -15,8 +25,6 @@ export class WallClock {
   readonly #monotonic: () => bigint;
   #offsetNs: bigint;
   #measuredAt: bigint;
-  #second = -1n;
-  #secondText = '';
 
   constructor(clock: Clock, monotonic: () => bigint = () => process.hrtime.bigint()) {
     this.#clock = clock;
@@ -25,21 +33,14 @@ export class WallClock {
     this.#offsetNs = BigInt(clock.now()) * 1_000_000n - this.#measuredAt;
   }
 
-  /** Returns a time in UTC with nanoseconds (RFC 3339). */
-  format(timeNs: bigint): string {
-    this.#updateOffset();
-    const wall = timeNs + this.#offsetNs;
-    const second = wall / SECOND_NS;
-    if (second !== this.#second) {
-      this.#second = second;
-      this.#secondText = new Date(Number(second) * 1000).toISOString().slice(0, 20);
-    }
-    return [this.#secondText, String(wall % SECOND_NS).padStart(9, '0'), 'Z'].join('');
+  /** Returns nanoseconds since 1970. */
+  convert(timeNs: bigint): bigint {
+    if (timeNs - this.#measuredAt >= MEASURE_INTERVAL_NS) this.#updateOffset();
+    return timeNs + this.#offsetNs;
   }
 
   #updateOffset(): void {
     const now = this.#monotonic();
-    if (now - this.#measuredAt < MEASURE_INTERVAL_NS) return;
     this.#measuredAt = now;
     const offset = BigInt(this.#clock.now()) * 1_000_000n - now;
     const change = offset > this.#offsetNs ? offset - this.#offsetNs : this.#offsetNs - offset;

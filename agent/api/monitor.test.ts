@@ -67,7 +67,7 @@ async function startServer(): Promise<TestServer> {
     ruleLog: () => undefined,
     interfaceName: () => 'weir1',
     dropReason: () => 'Policy denied',
-    time: () => '2026-01-02T03:04:05.000000000Z',
+    wallTime: () => BigInt(Date.UTC(2026, 0, 2, 3, 4, 5)) * 1_000_000n,
   });
   const state = sampleState({ flows: (filter, sink) => monitor.subscribe(filter, sink, 10) });
   const listener = await listenOnSocket(createApi(state, { log: silentLog }), path);

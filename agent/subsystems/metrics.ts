@@ -17,7 +17,7 @@ export function openMetrics(
 ): Subsystem & { metrics: () => Promise<api.MetricSample[]> } {
   const { config, supervisor, log } = parts;
   const flows = new FlowMetrics();
-  parts.flowLog.onFlow.add((flow) => flows.add(flow));
+  parts.flowLog.onFlow.add((kind, { latencyMs }) => flows.add(kind, latencyMs));
   const events = countEvents(parts);
   const read = async (): Promise<Metric[]> => [
     ...(await agentMetrics(parts, checks)),

@@ -2,7 +2,7 @@
 import type { RequestHandler } from 'express';
 import { type api, type Subsystem, UserError, WeirError } from '../../base/index.ts';
 import type { Watch } from '../../kvstore/index.ts';
-import { AuditLog, compileFlowFilters, FlowFile, parseFilterFlags } from '../../observe/index.ts';
+import { AuditLog, compileFlowFilters, FlowFile, flowOf, parseFilterFlags } from '../../observe/index.ts';
 import { auditAuditMode } from '../audit/audit-mode.ts';
 import { auditAuthority } from '../audit/authority.ts';
 import { auditClusterCommands, auditMembers } from '../audit/membership.ts';
@@ -57,7 +57,8 @@ function openFlowFile({ config, flowLog, log }: Parts): FlowFile | undefined {
     lostBefore: () => flowLog.lost,
     log: log.child('records'),
   });
-  flowLog.onFlow.add((flow) => {
+  flowLog.onFlow.add((kind, occurrence) => {
+    const flow = flowOf(kind, occurrence);
     if (isWanted(flow)) file.add(flow);
   });
   return file;

@@ -80,6 +80,6 @@ export function flowNames(sources: FlowNameSources, revisions: PolicyRevisions):
       (ifindex) => containers.deviceName(ifindex) ?? sources.interfaceName(ifindex),
     ),
     dropReason,
-    time: (ns) => clock.format(ns),
+    wallTime: (ns) => clock.convert(ns),
   };
 }

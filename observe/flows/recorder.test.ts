@@ -1,9 +1,13 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import { setImmediate } from 'node:timers/promises';
+import * as fc from 'fast-check';
 import type { api } from '../../base/index.ts';
 import { CtState, DropReason, EventType, PolicyDirection } from '../../bpf/index.ts';
-import type { DnsEvent, FlowEvent } from '../event.ts';
+import type { DnsEvent, FlowEvent, RequestEvent } from '../event.ts';
+import { enrich } from '../flow.ts';
 import { Monitor } from '../monitor/monitor.ts';
+import { requestFlow } from '../request-flow.ts';
 import { sampleEvent, sampleNames, sampleRequest } from '../sample.test-support.ts';
 import { FlowLog } from './flow-log.ts';
 import { FlowRecorder } from './recorder.ts';
@@ -11,7 +15,7 @@ import { FlowRecorder } from './recorder.ts';
 function open(names = sampleNames) {
   const log = new FlowLog();
   const flows: api.Flow[] = [];
-  log.onFlow.add((flow) => void flows.push(flow));
+  log.onFlow.add(() => void flows.push(log.at(log.seen - 1)!));
   const recorder = new FlowRecorder({ log, names, node: 'one', revision: () => 3, onQuery: () => {} });
   const monitor = new Monitor(names, recorder);
   const send = (...events: Parameters<Monitor['publish']>[0][]): void => {
@@ -106,15 +110,141 @@ test('a query is a flow with its answer, and a refused one is only a drop', () =
   );
 });
 
-test('flows share their destination as long as nothing about it changes', () => {
+test('flows share their destination as long as nothing about it changes', async () => {
   const web = { name: 'web', identity: 264, labels: [] };
   const { send, flows } = open({ ...sampleNames, container: () => web });
   send(ingress(), ingress({ sourcePort: 1 }));
+  await setImmediate();
   web.name = 'renamed';
   send(ingress(), ingress({ protocol: 1 }), ingress());
   assert.equal(flows[0]?.destination, flows[1]?.destination);
   assert.deepEqual(
     flows.map(({ destination }) => `${destination.containerName} ${destination.port}`),
     ['web 80', 'web 80', 'renamed 80', 'renamed undefined', 'renamed 80'],
+  );
+});
+
+/** Returns events that are the sample, or differ from it in one field. */
+function variantsOf<E>(sample: E, others: { [K in keyof E]-?: E[K][] }): fc.Arbitrary<E[]> {
+  const changed = Object.entries<unknown[]>(others).flatMap(([key, values]) =>
+    values.map((value) => ({ ...sample, [key]: value })),
+  );
+  const all = [sample, sample, ...changed];
+  return fc.shuffledSubarray(all, { minLength: 2, maxLength: 12 });
+}
+
+function expectOwnFlows<E extends FlowEvent | RequestEvent>(
+  events: fc.Arbitrary<E[]>,
+  flowOf: (event: E) => api.Flow,
+): void {
+  const property = fc.property(events, (batch) => {
+    const { send, log } = open();
+    send(...batch);
+    assert.deepEqual(
+      batch.map((_, at) => log.at(at)),
+      batch.map((event) => ({ ...flowOf(event), node: 'one' })),
+    );
+  });
+  fc.assert(property, { numRuns: 300 });
+}
+
+const OTHER_ENDS = {
+  ...{
+    source: ['10.210.0.5'],
+    sourcePort: [1],
+    sourceEndpoint: [0],
+    sourceIdentity: [2],
+    rule: [1],
+    revision: [4],
+  },
+  ...{
+    destination: ['198.51.100.7'],
+    destinationPort: [81],
+    destinationEndpoint: [0],
+    destinationIdentity: [2],
+  },
+};
+
+test('a packet keeps all its own values among similar ones', () => {
+  for (const protocol of [6, 1]) {
+    const events = variantsOf(sampleEvent({ protocol, pid: 7, command: 'curl' }), {
+      ...{
+        ...OTHER_ENDS,
+        time: [5n],
+        type: [],
+        reason: [181],
+        direction: [2],
+        match: [1],
+        ifindex: [8],
+        audit: [1],
+      },
+      ...{
+        length: [60],
+        service: ['10.210.0.20'],
+        protocol: [17],
+        tcpFlags: [16],
+        ctState: [CtState.CT_REPLY],
+      },
+      ...{ icmpType: [8], icmpCode: [1], encrypted: [1], pid: [8], command: ['wget'], dnsName: ['api.test'] },
+    });
+    expectOwnFlows(events, (event) => enrich(event, sampleNames));
+  }
+});
+
+test('a request keeps all its own values among similar ones', () => {
+  const http = { kind: 'http' as const, method: 'GET', path: '/public/a', host: 'web', headers: [] };
+  const kafka = { kind: 'kafka' as const, apiKey: 0, apiVersion: 9, clientID: 'app', topics: ['in'] };
+  const request: RequestEvent['request'][] = [
+    ...[{ method: 'PUT' }, { path: '/b' }, { host: 'db' }, { headers: [['a', 'b'] as const] }].map((own) => ({
+      ...http,
+      ...own,
+    })),
+    ...[{}, { apiKey: 1 }, { apiVersion: 8 }, { clientID: 'b' }, { topics: ['out'] }].map((own) => ({
+      ...kafka,
+      ...own,
+    })),
+    ...['a.test', 'b.test'].map((serverName) => ({ kind: 'tls' as const, serverName })),
+  ];
+  const events = variantsOf(sampleRequest({ status: 200, latencyMs: 2, secrets: ['key'] }), {
+    ...{
+      ...OTHER_ENDS,
+      request,
+      time: [7],
+      reason: ['failed'],
+      protocol: ['gRPC'],
+      serverName: ['web.test'],
+    },
+    ...{ status: [404], latencyMs: [0.25, undefined], secrets: [['other'], undefined], mismatches: [['x']] },
+    verdict: ['denied'],
+    direction: ['egress'],
+  });
+  expectOwnFlows(events, (event) => requestFlow(event, sampleNames));
+});
+
+test('a flow that is read late has the names of its own time', () => {
+  const names = { ...sampleNames };
+  const { send, log } = open(names);
+  send(ingress({ rule: 1 }), ingress({ rule: 1, sourcePort: 1 }), sampleRequest());
+  Object.assign(names, {
+    container: () => undefined,
+    identityLabels: () => [],
+    ruleLabels: () => [],
+    wallTime: () => 0n,
+  });
+  assert.deepEqual(log.at(0), { ...enrich(ingress({ rule: 1 }), sampleNames), node: 'one' });
+  assert.deepEqual([log.at(1)?.source.containerName, log.at(2)?.source.containerName], ['client', 'client']);
+});
+
+test('a connection has the name that its client has resolved earlier in the same batch', () => {
+  let resolved: string[] = [];
+  const { send, monitor, flows } = open({ ...sampleNames, dnsNames: () => resolved });
+  const outgoing = egress({ destination: '203.0.113.10', destinationEndpoint: 0 });
+  send(outgoing);
+  resolved = ['api.test'];
+  monitor.publishDns(query({ addresses: ['203.0.113.10'] }));
+  send(outgoing);
+  assert.deepEqual(
+    [flows[0]?.destination.dnsNames, flows[2]?.destination.dnsNames],
+    [undefined, ['api.test']],
   );
 });

@@ -2,10 +2,13 @@
 import type { api } from '../../base/index.ts';
 import { CtState, DropReason, EventType, PolicyDirection } from '../../bpf/index.ts';
 import type { DnsEvent, FlowEvent, RequestEvent } from '../event.ts';
-import { decisionOf, enrich, type FlowNames } from '../flow.ts';
-import { requestFlow } from '../request-flow.ts';
-import { dnsFlow } from './dns-flow.ts';
+import { decisionOf, type FlowNames, packetKind, packetOccurrence } from '../flow.ts';
+import { type FlowKind, occurrenceAt } from '../occurrence.ts';
+import { requestKind, requestOccurrence } from '../request-flow.ts';
+import { dnsKind } from './dns-flow.ts';
 import type { FlowLog } from './flow-log.ts';
+import { RecentKinds } from './recent-kinds.ts';
+import { isSamePacketKind, isSameRequestKind } from './same-kind.ts';
 
 const TCP = 6;
 const SYN = 0x02;
@@ -58,25 +61,35 @@ export class FlowRecorder {
   readonly #servers = new Map<string, api.FlowPeer>();
   /** Clients with the names that were refused to them, since the last `tick` and before it. */
   #refused = [new Set<string>(), new Set<string>()] as const;
+  readonly #packets: RecentKinds<FlowEvent>;
+  readonly #requests: RecentKinds<RequestEvent>;
 
   constructor(options: FlowRecorderOptions) {
-    this.#options = options;
+    const { names } = (this.#options = options);
+    this.#requests = new RecentKinds(isSameRequestKind, (event) => this.#complete(requestKind(event, names)));
+    this.#packets = new RecentKinds(isSamePacketKind, (event, egress) => {
+      const kind = packetKind(event, names);
+      if (egress !== undefined) kind.egress = decisionOf(egress, names);
+      return this.#complete(kind);
+    });
   }
 
   add(event: FlowEvent | RequestEvent): void {
-    if ('request' in event) this.#record(requestFlow(event, this.#options.names));
+    if ('request' in event) this.#options.log.add(this.#requests.kindOf(event), requestOccurrence(event));
     else if (event.dnsName !== undefined) this.#addDeniedQuery(event);
     else if (event.type === EventType.EVENT_DROP) this.#addPacket(event);
     else if (event.type === EventType.EVENT_POLICY_VERDICT) this.#addVerdict(event);
   }
 
   addQuery(event: DnsEvent): void {
-    const { names, revision, onQuery } = this.#options;
+    const { log, names, revision, onQuery } = this.#options;
     const { query, addresses } = event.dns;
     const key = `${event.client.address} ${query}`;
     if (addresses.length === 0 && this.#refused.some((keys) => keys.has(key))) return;
     onQuery(event);
-    this.#record(dnsFlow(event, revision(), names));
+    this.#packets.forget(event.client.address);
+    this.#requests.forget(event.client.address);
+    log.add(this.#complete(dnsKind(event, revision(), names)), occurrenceAt(event.time, event.client.port));
   }
 
   lost(count: number): void {
@@ -89,14 +102,14 @@ export class FlowRecorder {
     this.#waiting = this.#waiting.filter((event) => !this.#overdue.has(event));
     this.#overdue = new Set(this.#waiting);
     this.#refused = [new Set(), this.#refused[0]];
-    for (const event of overdue) this.#record(enrich(event, this.#options.names));
+    for (const event of overdue) this.#record(event);
   }
 
   #addDeniedQuery(event: FlowEvent): void {
     const isRefused = event.type === EventType.EVENT_DROP && event.reason === DropReason.DROP_DNS_NAME;
     if (isRefused && this.#refused[0].size < MAX_REFUSED)
       this.#refused[0].add(`${event.source} ${event.dnsName}`);
-    this.#record(enrich(event, this.#options.names));
+    this.#record(event);
   }
 
   #addVerdict(event: FlowEvent): void {
@@ -104,23 +117,24 @@ export class FlowRecorder {
     if (isDenied || !isNewConnection(event)) return;
     if (event.direction !== PolicyDirection.DIRECTION_EGRESS || event.destinationEndpoint === 0)
       this.#addPacket(event);
-    else if (this.#waiting.push(event) > MAX_WAITING)
-      this.#record(enrich(this.#waiting.shift()!, this.#options.names));
+    else if (this.#waiting.push(event) > MAX_WAITING) this.#record(this.#waiting.shift()!);
   }
 
   /** Records the last event of a packet. */
   #addPacket(event: FlowEvent): void {
-    const { names } = this.#options;
-    const flow = enrich(event, names);
     const at = this.#waiting.findLastIndex((each) => isSamePacket(each, event));
-    if (at >= 0) flow.egress = decisionOf(this.#waiting.splice(at, 1)[0]!, names);
-    this.#record(flow);
+    this.#record(event, at < 0 ? undefined : this.#waiting.splice(at, 1)[0]);
   }
 
-  #record(flow: api.Flow): void {
-    flow.node = this.#options.node;
-    flow.destination = this.#shared(flow.destination);
-    this.#options.log.add(flow);
+  #record(event: FlowEvent, egress?: FlowEvent): void {
+    const { log, names } = this.#options;
+    log.add(this.#packets.kindOf(event, egress), packetOccurrence(event, names));
+  }
+
+  #complete(kind: FlowKind): FlowKind {
+    kind.node = this.#options.node;
+    kind.destination = this.#shared(kind.destination);
+    return kind;
   }
 
   #shared(peer: api.FlowPeer): api.FlowPeer {

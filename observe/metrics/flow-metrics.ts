@@ -1,10 +1,12 @@
 /** Counts flows by source and destination service, under the names of Hubble's metrics. */
 import type { api } from '../../base/index.ts';
 import { DropReason } from '../../bpf/index.ts';
+import type { FlowKind } from '../occurrence.ts';
 import * as label from './label-values.ts';
 import { counter, type Metric } from './metric.ts';
 import { isWorld, Peers } from './peers.ts';
 import { Series } from './series.ts';
+import { type Events, Tally } from './tally.ts';
 
 const POLICY_DROPS = new Set<number>([
   DropReason.DROP_POLICY,
@@ -15,24 +17,31 @@ const POLICY_DROPS = new Set<number>([
 
 type Decision = Pick<api.Flow, 'verdict' | 'reason'>;
 
+/** Flows of one kind, with the labels of their source and destination. */
+interface Group extends Events {
+  from: string;
+  to: string;
+}
+
 function series(name: string, help: string, labels: string): Series {
   const type = name.endsWith('_total') ? 'counter' : 'histogram';
   return new Series(type, `hubble_${name}`, help, ['source', 'destination', ...labels.split(' ')]);
 }
 
 /** The host of the client counts a connection between two hosts. */
-function isCountedElsewhere({ type, verdict, source, node }: api.Flow): boolean {
+function isCountedElsewhere({ type, verdict, source, node }: FlowKind): boolean {
   return (
     type === 'policy-verdict' && verdict === 'allowed' && source.node !== undefined && source.node !== node
   );
 }
 
-function reporterOf({ direction }: api.Flow): string {
+function reporterOf({ direction }: FlowKind): string {
   return direction === 'egress' ? 'client' : 'server';
 }
 
 export class FlowMetrics {
   readonly #peers = new Peers();
+  readonly #tally = new Tally<FlowKind>((kind, events) => this.#record(kind, events));
   readonly #series = {
     flows: series(
       'flows_processed_total',
@@ -55,25 +64,19 @@ export class FlowMetrics {
     ),
   };
 
-  add(flow: api.Flow): void {
-    const { type, request, dns } = flow;
-    const [from, to] = [this.#peers.labelOf(flow.source), this.#peers.labelOf(flow.destination)];
-    if (!isCountedElsewhere(flow)) this.#flow(flow, from, to);
-    if (type === 'policy-verdict') this.#verdict(flow, flow.direction, from, to);
-    if (flow.egress !== undefined) this.#verdict(flow.egress, 'egress', from, to);
-    if (type === 'drop') this.#drop(flow, from, to);
-    if (dns !== undefined) this.#dns(dns, from, to);
-    if (request?.kind === 'http') this.#http(request, from, to, reporterOf(flow));
-    if (request?.kind === 'kafka') this.#kafka(request, from, to, reporterOf(flow));
+  add(kind: FlowKind, latencyMs?: number): void {
+    this.#tally.add(kind, latencyMs);
   }
 
   /** Deletes the series of containers that are gone. Call it every few seconds, with the names of all containers. */
   expire(running: ReadonlySet<string>, now: number): void {
+    this.#tally.flush();
     const ended = this.#peers.expire(running, now);
     if (ended.size > 0) for (const item of Object.values(this.#series)) item.forget(ended);
   }
 
   read(): Metric[] {
+    this.#tally.flush();
     const all = Object.values(this.#series);
     const overflows = all.reduce((sum, item) => sum + item.overflows, 0);
     return [
@@ -86,50 +89,66 @@ export class FlowMetrics {
     ];
   }
 
-  #flow(flow: api.Flow, from: string, to: string): void {
+  #record(flow: FlowKind, { count, seconds }: Events): void {
+    const { type, request, dns } = flow;
+    const [from, to] = [this.#peers.labelOf(flow.source), this.#peers.labelOf(flow.destination)];
+    const group = { from, to, count, seconds };
+    if (!isCountedElsewhere(flow)) this.#flow(flow, group);
+    if (type === 'policy-verdict') this.#verdict(flow, flow.direction, group);
+    if (flow.egress !== undefined) this.#verdict(flow.egress, 'egress', group);
+    if (type === 'drop') this.#drop(flow, group);
+    if (dns !== undefined) this.#dns(dns, group);
+    if (request?.kind === 'http') this.#http(request, group, reporterOf(flow));
+    if (request?.kind === 'kafka') this.#kafka(request, group, reporterOf(flow));
+  }
+
+  #flow(flow: FlowKind, { from, to, count }: Group): void {
     const { flows, world, ports } = this.#series;
     const { type, destination } = flow;
     const [verdict, protocol] = [label.VERDICTS[flow.verdict], label.protocolOf(flow.protocol)];
-    flows.count([from, to, label.TYPES[type], label.subtypeOf(flow), verdict, protocol]);
+    flows.count([from, to, label.TYPES[type], label.subtypeOf(flow), verdict, protocol], count);
     if (type !== 'policy-verdict' && type !== 'drop') return;
-    if (isWorld(destination)) world.count([from, to, protocol, verdict]);
+    if (isWorld(destination)) world.count([from, to, protocol, verdict], count);
     if (type === 'policy-verdict' && destination.port !== undefined)
-      ports.count([from, to, protocol, String(destination.port)]);
+      ports.count([from, to, protocol, String(destination.port)], count);
   }
 
-  #verdict({ verdict, reason }: Decision, side: string, from: string, to: string): void {
+  #verdict({ verdict, reason }: Decision, side: string, { from, to, count }: Group): void {
     const [match, action] = verdict === 'audited' ? ['none', 'audit'] : [reason.toLowerCase(), 'forwarded'];
-    this.#series.verdicts.count([from, to, side, match, action]);
+    this.#series.verdicts.count([from, to, side, match, action], count);
   }
 
-  #drop(flow: api.Flow, from: string, to: string): void {
+  #drop(flow: FlowKind, { from, to, count }: Group): void {
     const { drops, verdicts } = this.#series;
-    drops.count([from, to, label.dropNameOf(flow), label.protocolOf(flow.protocol)]);
-    if (POLICY_DROPS.has(flow.reasonCode)) verdicts.count([from, to, flow.direction, 'none', 'dropped']);
+    drops.count([from, to, label.dropNameOf(flow), label.protocolOf(flow.protocol)], count);
+    if (POLICY_DROPS.has(flow.reasonCode))
+      verdicts.count([from, to, flow.direction, 'none', 'dropped'], count);
   }
 
-  #dns({ type, rcode }: api.FlowDns, from: string, to: string): void {
+  #dns({ type, rcode }: api.FlowDns, { from, to, count }: Group): void {
     const values = [from, to, label.queryTypeOf(type)];
-    this.#series.queries.count(values);
-    if (rcode !== undefined) this.#series.responses.count([...values, label.rcodeOf(rcode)]);
+    this.#series.queries.count(values, count);
+    if (rcode !== undefined) this.#series.responses.count([...values, label.rcodeOf(rcode)], count);
   }
 
-  #http(request: api.FlowHttp, from: string, to: string, reporter: string): void {
+  #http(request: api.FlowHttp, { from, to, count, seconds }: Group, reporter: string): void {
     const { http, httpSeconds } = this.#series;
-    const { protocol, status, latencyMs } = request;
+    const { protocol, status } = request;
     const method = label.methodOf(request.method);
-    http.count([from, to, method, label.httpVersionOf(protocol), label.codeOf(status, 100, 599), reporter]);
-    if (latencyMs !== undefined) httpSeconds.observe([from, to, method, reporter], latencyMs / 1000);
+    http.count(
+      [from, to, method, label.httpVersionOf(protocol), label.codeOf(status, 100, 599), reporter],
+      count,
+    );
+    httpSeconds.observe([from, to, method, reporter], seconds);
   }
 
-  #kafka(request: api.FlowKafka, from: string, to: string, reporter: string): void {
+  #kafka(request: api.FlowKafka, { from, to, count, seconds }: Group, reporter: string): void {
     const { kafka, kafkaSeconds } = this.#series;
-    const { topics, errorCode, latencyMs } = request;
+    const { topics, errorCode } = request;
     const apiKey = label.apiKeyOf(request.apiKey);
     for (const topic of topics.length === 0 ? [''] : topics.map(label.topicOf)) {
-      kafka.count([from, to, topic, apiKey, label.codeOf(errorCode, -1, 255), reporter]);
-      if (latencyMs !== undefined)
-        kafkaSeconds.observe([from, to, topic, apiKey, reporter], latencyMs / 1000);
+      kafka.count([from, to, topic, apiKey, label.codeOf(errorCode, -1, 255), reporter], count);
+      kafkaSeconds.observe([from, to, topic, apiKey, reporter], seconds);
     }
   }
 }

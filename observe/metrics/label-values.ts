@@ -1,5 +1,6 @@
 /** Turns the fields of a flow into Hubble's label values. What a container has sent passes only if it is a known value. */
 import type { api } from '../../base/index.ts';
+import type { FlowKind } from '../occurrence.ts';
 import { DROP_CODES } from '../query/drop-names.ts';
 import { OTHER } from './series.ts';
 
@@ -31,7 +32,7 @@ export const VERDICTS: Record<api.Flow['verdict'], string> = {
 
 const SUBTYPES = { http: 'HTTP', kafka: 'Kafka', tls: 'TLS' };
 
-export function subtypeOf({ request, dns }: api.Flow): string {
+export function subtypeOf({ request, dns }: FlowKind): string {
   if (request !== undefined) return SUBTYPES[request.kind];
   return dns === undefined ? '' : 'DNS';
 }
@@ -52,7 +53,7 @@ export function rcodeOf(rcode: number): string {
 const DROP_NAMES = new Map(Object.entries(DROP_CODES).map(([name, code]) => [code, name]));
 
 /** Returns the name that filters of flows use, such as POLICY_DENIED. */
-export function dropNameOf({ reasonCode }: api.Flow): string {
+export function dropNameOf({ reasonCode }: FlowKind): string {
   return DROP_NAMES.get(reasonCode) ?? String(reasonCode);
 }
 

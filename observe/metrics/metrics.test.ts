@@ -32,7 +32,8 @@ function kafka(topic: string, source = 'web'): api.Flow {
 
 function counted(flows: api.Flow[]): FlowMetrics {
   const metrics = new FlowMetrics();
-  for (const item of flows) metrics.add(item);
+  for (const item of flows)
+    metrics.add(item, item.request?.kind === 'tls' ? undefined : item.request?.latencyMs);
   return metrics;
 }
 

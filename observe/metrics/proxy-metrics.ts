@@ -2,6 +2,7 @@
 import type { RequestEvent } from '../event.ts';
 import type { Metric } from './metric.ts';
 import { Series } from './series.ts';
+import { type Events, Tally } from './tally.ts';
 
 export class ProxyMetrics {
   readonly #requests = new Series('counter', 'weir_policy_l7_total', 'Requests that the proxies checked', [
@@ -14,15 +15,23 @@ export class ProxyMetrics {
     'Time until the response of the server began',
     ['protocol_l7'],
   );
+  readonly #denied = new Tally<string>((kind, events) => this.#record(kind, 'denied', events));
+  readonly #forwarded = new Tally<string>((kind, events) => this.#record(kind, 'forwarded', events));
 
   add({ request, verdict, latencyMs }: Pick<RequestEvent, 'request' | 'verdict' | 'latencyMs'>): void {
-    this.#requests.count([request.kind, 'received']);
-    this.#requests.count([request.kind, verdict === 'denied' ? 'denied' : 'forwarded']);
-    if (verdict !== 'denied' && latencyMs !== undefined)
-      this.#replies.observe([request.kind], latencyMs / 1000);
+    if (verdict === 'denied') this.#denied.add(request.kind, undefined);
+    else this.#forwarded.add(request.kind, latencyMs);
   }
 
   read(): Metric[] {
+    this.#forwarded.flush();
+    this.#denied.flush();
     return [this.#requests.read(), this.#replies.read()];
+  }
+
+  #record(kind: string, outcome: string, { count, seconds }: Events): void {
+    this.#requests.count([kind, 'received'], count);
+    this.#requests.count([kind, outcome], count);
+    this.#replies.observe([kind], seconds);
   }
 }

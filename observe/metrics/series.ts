@@ -43,16 +43,19 @@ export class Series {
   }
 
   /** `values` has the order of the labels. */
-  count(values: readonly string[]): void {
-    this.#entry(values).count++;
+  count(values: readonly string[], count: number): void {
+    this.#entry(values, count).count += count;
   }
 
-  observe(values: readonly string[], seconds: number): void {
-    const entry = this.#entry(values);
-    entry.count++;
-    entry.sum += seconds;
-    const bucket = BUCKETS.findIndex((bound) => seconds <= bound);
-    if (bucket >= 0) entry.buckets[bucket]!++;
+  observe(values: readonly string[], durations: readonly number[]): void {
+    if (durations.length === 0) return;
+    const entry = this.#entry(values, durations.length);
+    entry.count += durations.length;
+    for (const seconds of durations) {
+      entry.sum += seconds;
+      const bucket = BUCKETS.findIndex((bound) => seconds <= bound);
+      if (bucket >= 0) entry.buckets[bucket]!++;
+    }
   }
 
   /** Deletes the series that have one of these sources or destinations. */
@@ -89,14 +92,14 @@ export class Series {
     ];
   }
 
-  #entry(values: readonly string[]): Entry {
-    return this.#entries.get(values.join('\n')) ?? this.#create(this.#withinLimits(values));
+  #entry(values: readonly string[], events: number): Entry {
+    return this.#entries.get(values.join('\n')) ?? this.#create(this.#withinLimits(values, events));
   }
 
-  #withinLimits(values: readonly string[]): readonly string[] {
+  #withinLimits(values: readonly string[], events: number): readonly string[] {
     const isFull = this.#entries.size >= this.#limit;
     if (!isFull && (this.#bySource.get(values[0] ?? '') ?? 0) < this.#limit * SOURCE_SHARE) return values;
-    this.#overflows++;
+    this.#overflows += events;
     return this.#labels.map((label, i) =>
       OPEN_LABELS.has(label) || (isFull && label === 'source') ? OTHER : (values[i] ?? ''),
     );

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import type { IncomingMessage, Server } from 'node:http';
 import { describeError, http, monotonicClock } from '../../base/index.ts';
 import type { api } from '../../base/index.ts';
-import { hostPort } from '../flow.ts';
+import { hostPort } from '../summary.ts';
 import { expositionOf, type Metric } from './metric.ts';
 
 /** Clients are not authenticated, so each answer is computed at most once in this time. */

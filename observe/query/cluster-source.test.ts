@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import type { api } from '../../base/index.ts';
 import { FlowLog } from '../flows/flow-log.ts';
+import { occurrenceAt } from '../occurrence.ts';
 import { sampleFlow } from '../hubble/sample.test-support.ts';
 import { ClusterFlows } from './cluster-source.ts';
 
@@ -30,8 +31,9 @@ class Hosts {
     };
     const questions = { others: this.#names.filter((name) => name !== node), handle: own.set.bind(own), ask };
     const source = new ClusterFlows({ log, node, questions, version: '1', addressOf: () => undefined });
+    const { time: _time, summary: _summary, ...kind } = sampleFlow({ node });
     const add = (...times: number[]): void => {
-      for (const ms of times) log.add(sampleFlow({ node, time: timeAt(ms) }));
+      for (const ms of times) log.add(kind, occurrenceAt(START + ms, 4242));
     };
     return { log, source, add };
   }

@@ -88,7 +88,7 @@ export class FlowPages {
     const { found, next: oldest } = await this.#findLast(query.last, matches, signal);
     let next = oldest;
     const since = query.since === undefined ? '' : flowTime(query.since);
-    while (next < log.seen && (log.at(next)?.time ?? since) < since) next++;
+    while (next < log.seen && (log.timeAt(next) ?? since) < since) next++;
     return { next, lost: this.#lostBefore(next - 1), found };
   }
 

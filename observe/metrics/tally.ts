@@ -1,0 +1,35 @@
+/** Collects equal events, so that their series are looked up once for many. */
+
+/** Events that wait at most. */
+const LIMIT = 1_024;
+
+export interface Events {
+  count: number;
+  /** The latencies of those that have one. */
+  seconds: number[];
+}
+
+export class Tally<Key> {
+  readonly #record: (key: Key, events: Events) => void;
+  readonly #waiting = new Map<Key, Events>();
+  #count = 0;
+
+  constructor(record: (key: Key, events: Events) => void) {
+    this.#record = record;
+  }
+
+  add(key: Key, latencyMs: number | undefined): void {
+    let events = this.#waiting.get(key);
+    if (events === undefined) this.#waiting.set(key, (events = { count: 0, seconds: [] }));
+    events.count++;
+    if (latencyMs !== undefined) events.seconds.push(latencyMs / 1000);
+    if (++this.#count === LIMIT) this.flush();
+  }
+
+  /** Records the waiting events. Call it before the series are read. */
+  flush(): void {
+    for (const [key, events] of this.#waiting) this.#record(key, events);
+    this.#waiting.clear();
+    this.#count = 0;
+  }
+}
