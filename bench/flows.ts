@@ -1,6 +1,6 @@
 /**
- * Measures how many flows the agent records while a client opens connections as fast as it can, and what that costs.
- * The agent needs a CPU of its own.
+ * Measures what the agent needs to record the flows of a client that opens connections at a fixed rate. The ports are
+ * allowed but closed: with a server, one CPU would not reach the rate. The agent needs a CPU of its own.
  */
 import { readFileSync } from 'node:fs';
 import type { api } from '../base/index.ts';
@@ -11,11 +11,14 @@ import { NETWORKS } from './testbed.ts';
 import type { Testbed } from './testbed.ts';
 
 const CPU = '1';
-const PORT = '7000';
+const PORT = 7000;
+/** Flows to one port share their names. With many ports, few do. */
+const PORT_COUNTS = [10, 1_000];
 const LOAD_MS = 2_000;
 /** The agent counts lost events once a second. */
 const SETTLE_MS = 1_200;
 const TARGET_RATE = 20_000;
+const OFFERED_RATE = 21_000;
 
 interface Usage {
   flows: number;
@@ -31,39 +34,52 @@ async function usageOf({ host, agentPid }: Testbed): Promise<Usage> {
   return { flows: local!.seen, lost: local!.lost, cpuSeconds: ticks / 100, megabytes: pages / 256 };
 }
 
-export async function flows(testbed: Testbed, rounds: number): Promise<Report> {
-  await testbed.start('client', NETWORKS.weir, ['sleep', '1d'], ['role=client']);
-  const command = ['traffic', 'accept', CPU, PORT];
-  const server = await testbed.start('server', NETWORKS.weir, command, [`weir.ingress=client:${PORT}`]);
-  const results: Usage[] = [];
-  for (let round = 0; round < rounds; round++) {
-    const before = await usageOf(testbed);
-    await testbed.measure('client', 'connect', CPU, server, PORT, String(LOAD_MS));
-    await sleep(SETTLE_MS);
-    const after = await usageOf(testbed);
-    results.push({
-      flows: after.flows - before.flows,
-      lost: after.lost - before.lost,
-      cpuSeconds: after.cpuSeconds - before.cpuSeconds,
-      megabytes: after.megabytes,
-    });
-  }
-  const row = (what: string, unit: string, bar: Bar, valueOf: (usage: Usage) => number): FigureRow => ({
-    ...{ what, unit, bar, rounds },
+interface Round extends Usage {
+  seconds: number;
+}
+
+async function measure(testbed: Testbed, server: string, ports: number): Promise<Round> {
+  const before = await usageOf(testbed);
+  const load = [PORT, ports, OFFERED_RATE, LOAD_MS].map(String);
+  const { seconds } = await testbed.measure<{ seconds: number }>('client', 'knock', CPU, server, ...load);
+  await sleep(SETTLE_MS);
+  const after = await usageOf(testbed);
+  return {
+    seconds,
+    flows: after.flows - before.flows,
+    lost: after.lost - before.lost,
+    cpuSeconds: after.cpuSeconds - before.cpuSeconds,
+    megabytes: after.megabytes,
+  };
+}
+
+function rowsOf(ports: number, results: Round[]): FigureRow[] {
+  const row = (what: string, unit: string, bar: Bar, valueOf: (round: Round) => number): FigureRow => ({
+    ...{ what: `${ports} ports: ${what}`, unit, bar, rounds: results.length },
     value: spread(results.map(valueOf)),
   });
-  return {
-    title: testbed.titled('Recording of flows'),
-    figures: [
-      row('flows', '/s', { atLeast: TARGET_RATE }, (each) => (each.flows * 1000) / LOAD_MS),
-      row('lost events', '', { atMost: 0 }, (each) => each.lost),
-      row(
-        'agent: CPU for 20,000 flows a second',
-        '%',
-        { atMost: 50 },
-        (each) => (100 * each.cpuSeconds * TARGET_RATE) / each.flows,
-      ),
-      row('agent: memory', 'MB', { atMost: 160 }, (each) => each.megabytes),
-    ],
-  };
+  return [
+    row('flows', '/s', { atLeast: TARGET_RATE }, (each) => each.flows / each.seconds),
+    row('lost events', '', { atMost: 0 }, (each) => each.lost),
+    row(
+      'CPU of the agent for 20,000 flows a second',
+      '%',
+      { atMost: 50 },
+      (each) => (100 * each.cpuSeconds * TARGET_RATE) / each.flows,
+    ),
+    row('memory of the agent', 'MB', { atMost: 160 }, (each) => each.megabytes),
+  ];
+}
+
+export async function flows(testbed: Testbed, rounds: number): Promise<Report> {
+  await testbed.start('client', NETWORKS.weir, ['sleep', '1d'], ['role=client']);
+  const rule = `weir.ingress=client:${PORT}-${PORT + Math.max(...PORT_COUNTS) - 1}`;
+  const server = await testbed.start('server', NETWORKS.weir, ['sleep', '1d'], [rule]);
+  const figures: FigureRow[] = [];
+  for (const ports of PORT_COUNTS) {
+    const results: Round[] = [];
+    for (let round = 0; round < rounds; round++) results.push(await measure(testbed, server, ports));
+    figures.push(...rowsOf(ports, results));
+  }
+  return { title: testbed.titled('Recording of flows'), figures };
 }

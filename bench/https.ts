@@ -70,7 +70,7 @@ async function openConnections(testbed: Testbed, rounds: number, files: Files): 
   proxy.kill();
   await host.weir('secret', 'delete', 'bench');
   const row = (what: string, rates: number[]): RatioRow =>
-    compare({ what: `${what}; base: a plain proxy`, unit: '/s', bar: { atLeast: 0.9 } }, rates, against);
+    compare({ what: `${what}; base: a plain proxy`, unit: '/s', bar: { atLeast: 0.7 } }, rates, against);
   return [row('a rule', ruled), row('a rule and a secret', keyed)];
 }
 

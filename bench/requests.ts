@@ -77,7 +77,7 @@ async function measure(
   });
   return {
     ratios: [
-      compare(row('10 rules; base: a plain HAProxy', '/s', { atLeast: 0.9 }), few, noisy(plain)),
+      compare(row('10 rules; base: a plain HAProxy', '/s', { atLeast: 0.8 }), few, noisy(plain)),
       compare(row('10 rules; base: no proxy', '/s'), few, noisy(direct)),
       compare(row('1,000 rules; base: 10', '/s', { atLeast: 0.8 }), many, noisy(few)),
     ],

@@ -6,6 +6,7 @@
  *   traffic rr CPU ADDRESS PORT MS         measures round trips of 1 byte; {"p50","p99"} in ns, {"count"}
  *   traffic accept CPU PORT                accepts and resets connections
  *   traffic connect CPU ADDRESS PORT MS    opens connections until the server resets them; {"perSecond"}
+ *   traffic knock CPU ADDRESS PORT PORTS RATE MS  connects to PORTS closed ports in turn, RATE times a second; {"seconds"}
  *   traffic answer CPU PORT                answers DNS queries with one address
  *   traffic resolve CPU ADDRESS PORT MS OPEN  sends DNS queries for 512 names, OPEN at a time; {"p50","perSecond"}
  *   traffic tick ADDRESS PORT INTERVAL_US  sends numbered datagrams with their time
@@ -209,6 +210,30 @@ static int measure_connects(char **arguments)
 	return 0;
 }
 
+/* Needs no server, and so makes more connections than measure_connects. It is slower than RATE if the CPU is. */
+static int knock(char **arguments)
+{
+	const int first = atoi(arguments[2]), ports = atoi(arguments[3]);
+	const uint64_t rate = atoi(arguments[4]), count = rate * atoi(arguments[5]) / 1000;
+	struct place address = at(arguments[1], arguments[2]);
+	uint64_t start;
+
+	run_on(arguments[0]);
+	start = now();
+	for (uint64_t i = 0; i < count; i++) {
+		int fd = open_socket(address.any.sa_family, SOCK_STREAM);
+
+		address.six.sin6_port = htons(first + i % ports); /* at the same offset in both families */
+		if (!connect(fd, &address.any, address.size) || errno != ECONNREFUSED)
+			fail("knock");
+		close(fd);
+		if (now() - start < i * 1000000000 / rate)
+			usleep(1000);
+	}
+	printf("{\"seconds\":%.4f}\n", (double)(now() - start) / 1e9);
+	return 0;
+}
+
 static _Noreturn int send_ticks(char **arguments)
 {
 	struct place address = at(arguments[0], arguments[1]);
@@ -361,6 +386,7 @@ static const struct mode {
 	{ "rr", 4, measure_round_trips },
 	{ "accept", 2, serve_accept },
 	{ "connect", 4, measure_connects },
+	{ "knock", 6, knock },
 	{ "answer", 2, serve_answers },
 	{ "resolve", 5, measure_answers },
 	{ "tick", 3, send_ticks },
