@@ -11,7 +11,7 @@ export { ConnectionLog } from './connections.ts';
 export type { ConnectionEnds, SeenConnection } from './seen-connection.ts';
 export { DROP_NAME_LIMIT, type DnsEvent, type FlowEvent, type RequestEvent } from './event.ts';
 export type { FlowFilter } from './monitor/filter.ts';
-export { endsAt, type FlowContainer, type FlowNames } from './flow.ts';
+export type { FlowContainer, FlowNames } from './flow.ts';
 export { flowOf } from './occurrence.ts';
 export { Monitor } from './monitor/monitor.ts';
 export { hasPorts, protocolName } from './protocol.ts';

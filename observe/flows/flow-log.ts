@@ -2,6 +2,7 @@
 import { type api, Listeners } from '../../base/index.ts';
 import { type FlowKind, flowOf, type Occurrence } from '../occurrence.ts';
 import { timeText } from '../wall-clock.ts';
+import { TextSlots } from './text-slots.ts';
 
 const CAPACITY = 16_384;
 
@@ -16,7 +17,7 @@ export class FlowLog {
   /** Number of events that were lost before they became flows. */
   lost = 0;
   readonly #kinds: FlowKind[] = [];
-  readonly #paths: (string | undefined)[] = [];
+  readonly #paths: TextSlots;
   readonly #times: BigInt64Array;
   readonly #sourcePorts: Uint16Array;
   /** NaN for none. */
@@ -25,6 +26,7 @@ export class FlowLog {
 
   constructor(capacity = CAPACITY) {
     this.capacity = capacity;
+    this.#paths = new TextSlots(capacity);
     this.#times = new BigInt64Array(capacity);
     this.#sourcePorts = new Uint16Array(capacity);
     this.#latencies = new Float64Array(capacity);
@@ -43,7 +45,7 @@ export class FlowLog {
   add(kind: FlowKind, occurrence: Occurrence): void {
     const at = this.#seen++ % this.capacity;
     this.#kinds[at] = kind;
-    this.#paths[at] = occurrence.path;
+    this.#paths.set(at, occurrence.path);
     this.#times[at] = occurrence.time;
     this.#sourcePorts[at] = occurrence.sourcePort;
     this.#latencies[at] = occurrence.latencyMs ?? NaN;
@@ -58,7 +60,7 @@ export class FlowLog {
     return flowOf(this.#kinds[at]!, {
       time: this.#times[at]!,
       sourcePort: this.#sourcePorts[at]!,
-      path: this.#paths[at],
+      path: this.#paths.get(at),
       latencyMs: Number.isNaN(latency) ? undefined : latency,
     });
   }

@@ -24,6 +24,7 @@ interface Group {
 
 /** What two addresses have sent in the current interval. */
 interface Recent {
+  first: RequestEvent;
   group: Group | undefined;
   kinds: Set<string>;
 }
@@ -39,7 +40,19 @@ const TCP = 6;
 /** Requests that differ only in numbers and in the query are of one kind. */
 function kindOf(request: HttpRequest | KafkaRequest): string {
   if (request.kind === 'kafka') return `${request.apiKey} ${request.topics.join()}`;
-  return `${request.method} ${request.path.replace(/\?.*/s, '?').replace(/\/\d+(?=[/?]|$)/g, '/0')}`;
+  const { method, path } = request;
+  const query = path.indexOf('?');
+  return `${method} ${(query < 0 ? path : path.slice(0, query + 1)).replace(/\/\d+(?=[/?]|$)/g, '/0')}`;
+}
+
+function hasSameEnds(a: RequestEvent, b: RequestEvent): boolean {
+  return (
+    a.source === b.source &&
+    a.sourceIdentity === b.sourceIdentity &&
+    a.destination === b.destination &&
+    a.destinationPort === b.destinationPort &&
+    a.serverName === b.serverName
+  );
 }
 
 /** Whether a rule on methods and paths can allow a request. One that is not valid HTTP has no method. */
@@ -52,6 +65,8 @@ export class RequestLog {
   /** Sorted by the last request, oldest first. */
   readonly #groups = new Map<string, Group>();
   readonly #recent = new Map<string, Recent>();
+  /** That of the last request, if it is still in `#recent`. */
+  #last: Recent | undefined;
   #interval = 0;
   #size = 0;
 
@@ -86,14 +101,20 @@ export class RequestLog {
 
   #recentOf(event: RequestEvent, now: number): Recent {
     const interval = Math.floor(now / INTERVAL_MS);
-    if (interval !== this.#interval) this.#recent.clear();
+    if (interval !== this.#interval) this.#forgetRecent();
     this.#interval = interval;
+    if (this.#last !== undefined && hasSameEnds(this.#last.first, event)) return this.#last;
     const client = isOutside(event.sourceIdentity) ? event.sourceIdentity : event.source;
     const key = `${client} ${event.destination} ${event.destinationPort} ${event.serverName}`;
     let recent = this.#recent.get(key);
     if (recent === undefined)
-      this.#recent.set(key, (recent = { group: this.#groupOf(event, now), kinds: new Set() }));
-    return recent;
+      this.#recent.set(key, (recent = { first: event, group: this.#groupOf(event, now), kinds: new Set() }));
+    return (this.#last = recent);
+  }
+
+  #forgetRecent(): void {
+    this.#recent.clear();
+    this.#last = undefined;
   }
 
   #groupOf(event: RequestEvent, lastSeen: number): Group | undefined {
@@ -121,7 +142,7 @@ export class RequestLog {
     while (this.#size > CAPACITY) {
       const [oldest = ''] = this.#groups.keys();
       this.#remove(oldest);
-      this.#recent.clear();
+      this.#forgetRecent();
     }
   }
 }

@@ -1,0 +1,23 @@
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import * as fc from 'fast-check';
+import { TextSlots } from './text-slots.ts';
+
+test('each slot returns its last text, of any length and with any characters', () => {
+  const text = fc.oneof(
+    fc.constant(undefined),
+    fc.string({ unit: 'binary' }),
+    fc.integer({ min: 126, max: 130 }).map((length) => 'é'.repeat(length)),
+    fc.string({ maxLength: 300, size: 'max' }),
+  );
+  const property = fc.property(fc.array(fc.tuple(fc.nat(2), text)), (writes) => {
+    const slots = new TextSlots(3);
+    const expected = Array.from<string | undefined>({ length: 3 });
+    for (const [slot, value] of writes) slots.set(slot, (expected[slot] = value));
+    assert.deepEqual(
+      [0, 1, 2].map((slot) => slots.get(slot)),
+      expected,
+    );
+  });
+  fc.assert(property);
+});
