@@ -5,7 +5,8 @@ export const NOT_HTTP = 'the request is not valid HTTP, or too large';
 
 /** Only the sign remains: suggested rules must allow a query where there was one. */
 export function pathWithoutValues(path: string): string {
-  return path.replace(/\?.*/s, '?');
+  const query = path.indexOf('?');
+  return query < 0 ? path : path.slice(0, query + 1);
 }
 
 /** Returns why a request that is not allowed may have been refused whatever the rules say. */

@@ -3,25 +3,27 @@ import { test } from 'node:test';
 import type { AuditChange } from '../../observe/index.ts';
 import { SecretUses } from './secret-uses.ts';
 
+const at = (ms: number): string => `1970-01-01T00:00:00.00${ms}Z`;
+
 function setUp() {
   const lines: AuditChange[] = [];
   const uses = new SecretUses((line) => lines.push(line));
-  const use = (name: string, time = 't', container = 'agent'): void =>
+  const use = (name: string, time = 0, container = 'agent'): void =>
     uses.add({ secret: 'key', client: { container }, name, time });
   return { lines, uses, use };
 }
 
 test('the first use by each container is written at once, and further ones as a count', () => {
   const { lines, uses, use } = setUp();
-  for (const time of ['t1', 't2', 't3', 't4']) use('a.example', time);
-  use('a.example', 't5', 'other');
+  for (const time of [1, 2, 3, 4]) use('a.example', time);
+  use('a.example', 5, 'other');
   assert.equal(lines.length, 2);
   uses.flush();
   const line = { event: 'secret.use', secret: 'key', container: 'agent' };
   assert.deepEqual(lines, [
-    { ...line, requests: { 'a.example': 1 }, first: 't1', last: 't1' },
-    { ...line, container: 'other', requests: { 'a.example': 1 }, first: 't5', last: 't5' },
-    { ...line, requests: { 'a.example': 3 }, first: 't2', last: 't4' },
+    { ...line, requests: { 'a.example': 1 }, first: at(1), last: at(1) },
+    { ...line, container: 'other', requests: { 'a.example': 1 }, first: at(5), last: at(5) },
+    { ...line, requests: { 'a.example': 3 }, first: at(2), last: at(4) },
   ]);
 });
 

@@ -11,17 +11,21 @@ export interface SecretUse {
   client: { container: string } | { address: string };
   /** The DNS name to which it was sent. */
   name: string;
-  /** RFC 3339. */
-  time: string;
+  /** Milliseconds since 1970. */
+  time: number;
 }
 
 /** The uses of one secret by one client, until it has made none between two calls of `flush`. */
 interface Series extends Pick<SecretUse, 'secret' | 'client'> {
   /** Uses that are not written yet, by name. */
   counts: Map<string, number>;
-  first: string;
-  last: string;
+  first: number | undefined;
+  last: number;
   isIdle: boolean;
+}
+
+function timeText(ms: number): string {
+  return new Date(ms).toISOString();
 }
 
 export class SecretUses {
@@ -34,13 +38,13 @@ export class SecretUses {
 
   /** Writes the first use for a name at once, and counts the others. */
   add({ secret, client, name, time }: SecretUse): void {
-    const key = [secret, ...Object.values(client)].join(' ');
+    const key = `${secret} ${'container' in client ? client.container : client.address}`;
     const series = this.#series.get(key) ?? {
       secret,
       client,
       counts: new Map(),
-      first: '',
-      last: '',
+      first: undefined,
+      last: 0,
       isIdle: false,
     };
     this.#series.set(key, series);
@@ -53,21 +57,21 @@ export class SecretUses {
         secret,
         ...client,
         requests: { [name]: 1 },
-        first: time,
-        last: time,
+        first: timeText(time),
+        last: timeText(time),
       });
       return;
     }
     const counted = counts.has(name) ? name : OTHER_NAMES;
     counts.set(counted, (counts.get(counted) ?? 0) + 1);
-    series.first ||= time;
+    series.first ??= time;
     series.last = time;
   }
 
   /** Writes one line for each secret and client with counted uses. */
   flush(): void {
     for (const [key, series] of this.#series) {
-      const { secret, client, counts, first, last } = series;
+      const { secret, client, counts, last, first = last } = series;
       const used = [...counts].filter(([, count]) => count > 0);
       if (used.length > 0)
         this.#write({
@@ -75,12 +79,12 @@ export class SecretUses {
           secret,
           ...client,
           requests: Object.fromEntries(used),
-          first,
-          last,
+          first: timeText(first),
+          last: timeText(last),
         });
       for (const [name] of used) counts.set(name, 0);
       if (series.isIdle) this.#series.delete(key);
-      Object.assign(series, { first: '', isIdle: true });
+      Object.assign(series, { first: undefined, isIdle: true });
     }
   }
 }

@@ -2,6 +2,7 @@
 import { type api, backgroundTasks } from '../../base/index.ts';
 import type { AuditLog } from '../../observe/index.ts';
 import type { Parts } from '../parts.ts';
+import { cachedForBatch } from '../views/flow-names.ts';
 import { type SecretUse, SecretUses } from './secret-uses.ts';
 import type { Topic } from './topic.ts';
 
@@ -24,11 +25,11 @@ export function auditSecrets(_parts: unknown, log: AuditLog): Topic {
 
 export function auditSecretUses(parts: Parts, log: AuditLog): ReturnType<typeof backgroundTasks> {
   const uses = new SecretUses((change) => log.write({ origin: 'agent' }, change));
+  const clientOf = cachedForBatch((address: string) => clientAt(parts, address));
   parts.requests.onRequest.add(({ secrets, client, request, time }) => {
     if (secrets === undefined || request.kind !== 'http') return;
     const name = request.host.slice(0, 260).toLowerCase().replace(/:\d+$/, '');
-    const use = { client: clientAt(parts, client.address), name, time: new Date(time).toISOString() };
-    for (const secret of secrets) uses.add({ secret, ...use });
+    for (const secret of secrets) uses.add({ secret, client: clientOf(client.address), name, time });
   });
   const task = {
     name: 'log the uses of secrets',

@@ -52,18 +52,17 @@ function dnsNamesOf({ containers, resolved, dnsNames }: FlowNameSources): FlowNa
 export function flowNames(sources: FlowNameSources, revisions: PolicyRevisions): FlowNames {
   const { containers } = sources;
   const clock = new WallClock(systemClock);
-  const identityAt = cachedForBatch(sources.identityAt);
   const defaultDeny = {
     ingress: cachedForBatch((identity: number) => sources.defaultDeny(identity, 'ingress')),
     egress: cachedForBatch((identity: number) => sources.defaultDeny(identity, 'egress')),
   };
   return {
     container: (number, address, identity) => containers.find(number, address, identity),
-    partyAt: (address) => {
+    partyAt: cachedForBatch((address: string) => {
       const local = containers.endpointAt(address);
-      if (local === undefined) return { endpoint: 0, identity: identityAt(address) };
+      if (local === undefined) return { endpoint: 0, identity: sources.identityAt(address) };
       return { endpoint: local.endpointId, identity: local.owner?.identity ?? 0 };
-    },
+    }),
     isEncrypted: cachedForBatch(sources.isEncrypted),
     serviceName: sources.serviceAt,
     dnsNames: dnsNamesOf(sources),

@@ -1,6 +1,6 @@
 /** Publishes the requests that the proxies have decided on, and records them for suggestions. */
 import type { RequestRecord } from '../../l7/index.ts';
-import { endsAt, type RequestEvent } from '../../observe/index.ts';
+import type { RequestEvent } from '../../observe/index.ts';
 import type { Parts } from '../parts.ts';
 
 type Sources = Pick<Parts, 'monitor' | 'connections' | 'policy'>;
@@ -9,24 +9,32 @@ type Sources = Pick<Parts, 'monitor' | 'connections' | 'policy'>;
 export function requestPublisher(parts: Sources): (record: RequestRecord) => void {
   const { names } = parts.monitor;
   const eventOf = (record: RequestRecord): RequestEvent => {
-    const { client, server, time, request, verdict, direction, rule, reason, protocol, status, latencyMs } =
-      record;
-    const { serverName, secrets, mismatches } = record;
-    return Object.assign(endsAt(client, server, names), {
+    const { client, server } = record;
+    const [from, to] = [names.partyAt(client.address), names.partyAt(server.address)];
+    // One literal is several times as fast as spreads or Object.assign.
+    return {
+      source: client.address,
+      sourcePort: client.port,
+      sourceEndpoint: from.endpoint,
+      sourceIdentity: from.identity,
+      destination: server.address,
+      destinationPort: server.port,
+      destinationEndpoint: to.endpoint,
+      destinationIdentity: to.identity,
       revision: parts.policy.revision,
-      time,
-      request,
-      verdict,
-      direction,
-      rule,
-      protocol,
-      status,
-      latencyMs,
-      serverName,
-      secrets,
-      mismatches,
-      reason,
-    });
+      time: record.time,
+      request: record.request,
+      verdict: record.verdict,
+      direction: record.direction,
+      rule: record.rule,
+      protocol: record.protocol,
+      status: record.status,
+      latencyMs: record.latencyMs,
+      serverName: record.serverName,
+      secrets: record.secrets,
+      mismatches: record.mismatches,
+      reason: record.reason,
+    };
   };
   return (record) => {
     const event = eventOf(record);

@@ -59,6 +59,17 @@ function payloadsOf(lines: readonly string[]): string[] {
   return payloads;
 }
 
+/** The last one is incomplete or empty. Parts of one large string would keep all of it in memory. */
+function linesOf(bytes: Buffer): string[] {
+  const text = bytes.toString('latin1');
+  const lines: string[] = [];
+  let start = 0;
+  for (let end; (end = text.indexOf('\n', start)) >= 0; start = end + 1)
+    lines.push(bytes.toString('latin1', start, end));
+  lines.push(bytes.toString('latin1', start));
+  return lines;
+}
+
 /**
  * Reports the lines that are in a ring, and then new ones. Resolves when HAProxy ends. If the reader is slow, HAProxy
  * drops lines and later writes their number.
@@ -72,8 +83,9 @@ export async function followRing(
   const buffer = Buffer.alloc(READ_SIZE);
   let rest = '';
   const callback = (length: number): boolean => {
-    const lines = (rest + buffer.toString('latin1', 0, length)).split('\n');
-    rest = lines.pop() ?? '';
+    const lines = linesOf(buffer.subarray(0, length));
+    lines[0] = rest + lines[0]!;
+    rest = lines.pop()!;
     try {
       report(lines);
     } catch (error) {

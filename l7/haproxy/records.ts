@@ -43,10 +43,10 @@ export function parseRecord(
   const [kind, now, place = '', results = '', cause = ''] = fields;
   const [elapsed, rest] = [fields[9], fields.slice(10)];
   if (rest.length < 3 || Number(now) < since) return undefined;
-  const [slot, serverName] = place.split('/');
+  const slash = place.indexOf('/');
   const elapsedMs = Math.max(0, Number(elapsed));
-  const { verdict, direction, rule } = decisionOf(results) ?? {
-    ...{ verdict: 'denied' as const, direction: directionOf(Number(slot)), rule: 0 },
+  const { verdict, direction, rule } = cachedDecisionOf(results) ?? {
+    ...{ verdict: 'denied' as const, direction: directionOf(Number.parseInt(place, 10)), rule: 0 },
   };
   const { client, server } = endsOf(fields.slice(5, 9));
   const request =
@@ -60,7 +60,7 @@ export function parseRecord(
     direction,
     rule,
   };
-  if (serverName !== undefined) record.serverName = textOf(serverName);
+  if (slash >= 0) record.serverName = textOf(place.slice(slash + 1));
   const progress = { isDecided: results !== '-', elapsedMs };
   const detailed =
     kind === 'tls'
@@ -75,6 +75,14 @@ export function endsOf([client = '', from, server = '', to]: string[]): Pick<
   'client' | 'server'
 > {
   return { client: { address: client, port: Number(from) }, server: { address: server, port: Number(to) } };
+}
+
+let last = { results: '-', decision: undefined as Decision | undefined };
+
+/** Most requests have the same results as the one before. */
+function cachedDecisionOf(results: string): Decision | undefined {
+  if (results !== last.results) last = { results, decision: decisionOf(results) };
+  return last.decision;
 }
 
 /** `results` has those of the last step first. */

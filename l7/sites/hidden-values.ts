@@ -24,14 +24,31 @@ export class HiddenValues {
   }
 
   hide(record: RequestRecord): RequestRecord {
-    if (this.#values.length === 0) return record;
     const { request, serverName } = record;
+    if (this.#values.length === 0 || !(this.#isIn(request) || this.#has(serverName ?? ''))) return record;
     return {
       ...record,
       request: this.#request(request),
       ...(serverName !== undefined && { serverName: this.#text(serverName) }),
     };
   }
+
+  #isIn(request: Request): boolean {
+    if (request.kind === 'tls') return this.#has(request.serverName);
+    if (request.kind === 'kafka') return this.#has(request.clientID) || request.topics.some(this.#has);
+    const { method, path, host, headers } = request;
+    return (
+      this.#has(method) ||
+      this.#has(path) ||
+      this.#has(host) ||
+      headers.some((header) => header.some(this.#has))
+    );
+  }
+
+  readonly #has = (text: string): boolean => {
+    const lower = text.toLowerCase();
+    return this.#values.some((each) => each.length <= lower.length && lower.includes(each));
+  };
 
   #request(request: Request): Request {
     const hide = (text: string): string => this.#text(text);
