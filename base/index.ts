@@ -2,6 +2,7 @@
  * Code that every other folder uses: addresses, errors, log, durable files, background tasks, Docker's plugin protocol.
  * Note: an address is a string in canonical form. Parse addresses once, where they enter the program.
  */
+export { alignedDelay } from './aligned-delay.ts';
 export * from './address.ts';
 export type * as api from './api.gen.ts';
 export * from './changes.ts';

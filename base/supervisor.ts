@@ -2,6 +2,7 @@
  * Runs the agent's background tasks: timers, watchers, streams. A failed task is logged, reported in the status and
  * retried. It does not end the process.
  */
+import { alignedDelay } from './aligned-delay.ts';
 import { describeError } from './errors.ts';
 import type { Log } from './log.ts';
 
@@ -15,7 +16,7 @@ export interface TaskOptions {
   run(signal: AbortSignal, works: () => void): void | number | Promise<void | number>;
   /** Delay of the first run. Default: 0. */
   afterMs?: number;
-  /** Time between the end of a run and the next one. Default: the task ends after the first successful run. */
+  /** Time between the end of a run and the next one; see `alignedDelay`. Default: the task ends after the first successful run. */
   everyMs?: number;
   /** Longest delay between retries, which start at 100 ms and double each time. Default: one minute. */
   maxRetryMs?: number;
@@ -132,7 +133,7 @@ class SupervisedTask implements Task {
     try {
       const next = (await run(signal, () => this.#recover())) ?? everyMs;
       this.#recover();
-      return next;
+      return next === undefined ? undefined : alignedDelay(next);
     } catch (error) {
       return signal.aborted ? undefined : this.#retry(describeError(error));
     }

@@ -23,7 +23,7 @@ const UNPRIVILEGED = [
 ];
 /** The host's root cgroup, as the managed plugin sees it. It exists only with cgroup v2. */
 const HOST_CGROUP = '/host/cgroup/cgroup.procs';
-const CHECK_MS = 250;
+const CHECK_MS = 300;
 const POLL_MS = 10;
 const START_MS = 30_000;
 /** How long `problem` reports a restart. */

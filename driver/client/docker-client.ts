@@ -8,7 +8,7 @@
 import { existsSync } from 'node:fs';
 import { isIP } from 'node:net';
 import type { Readable } from 'node:stream';
-import { describeError, HostError } from '../../base/index.ts';
+import { alignedDelay, describeError, HostError } from '../../base/index.ts';
 import { type AddressesInUse, addressesInUse, type NetworkAddresses } from './addresses-in-use.ts';
 import type { Container, EndpointFacts } from '../../endpoint/index.ts';
 import { type Docker, Dockerode } from './dockerode.ts';
@@ -251,16 +251,18 @@ export class DockerClient {
   async watch(onOpen: () => void, onEvent: (event: DockerEvent) => void, signal: AbortSignal): Promise<void> {
     const query = { filters: JSON.stringify(EVENT_FILTERS) };
     const stream = (await this.#dial('/events', query, signal, true)) as Readable;
-    const timer = setInterval(() => {
-      if (!existsSync(this.#socketPath)) stream.destroy();
-    }, SOCKET_MS);
+    const check = (): void => {
+      if (existsSync(this.#socketPath)) timer = setTimeout(check, alignedDelay(SOCKET_MS));
+      else stream.destroy();
+    };
+    let timer = setTimeout(check, SOCKET_MS);
     try {
       this.#isWatching = true;
       onOpen();
       for await (const event of eventsOf(stream)) onEvent(event);
     } finally {
       this.#isWatching = false;
-      clearInterval(timer);
+      clearTimeout(timer);
       stream.destroy();
     }
   }
