@@ -1,13 +1,12 @@
 /** Parses where a secret goes: its DNS names and its header. */
 import { isIP } from 'node:net';
+import { getDomain } from 'tldts';
 import { exampleOf, FRAMING, isPeerName } from '../policy/index.ts';
 import { invalidSecret, PLACEHOLDER, type Secret } from './secret.ts';
 
 const MAX_NAMES = 64;
 const MAX_HEADER = 1024;
 const EXAMPLE = "write --header 'Authorization: Bearer {}'";
-/** Registries such as co.uk, below which anyone can get a name. */
-const REGISTRY = /^(ac|co|com|edu|go|gov|ne|net|or|org)\.[a-z]{2}$/;
 
 /** Each text is a list with commas or spaces. Throws UserError SECRET_INVALID. */
 export function parseNames(texts: readonly string[]): string[] {
@@ -26,8 +25,7 @@ function parseName(text: string, where: string): string {
     throw invalidSecret(`${where} is a URL`, 'write only the name, such as api.example.com');
   if (/:\d+$/.test(name))
     throw invalidSecret(`${where} has a port`, 'a secret goes only to port 443: write only the name');
-  const domain = name.split('.').slice(-2).join('.');
-  if (domain.includes('*') || (name.includes('*') && isBelowRegistry(name, domain)))
+  if (matchesOtherOwners(name))
     throw invalidSecret(
       `${where} matches the sites of other owners`,
       'write a name such as api.example.com, or a pattern below one domain, such as *.example.com',
@@ -37,8 +35,11 @@ function parseName(text: string, where: string): string {
   return name;
 }
 
-function isBelowRegistry(pattern: string, domain: string): boolean {
-  return REGISTRY.test(domain) && pattern.split('.').at(-3)?.includes('*') === true;
+/** Whether a wildcard stands where anyone can get a name, as in `*.co.uk` or `*.github.io`. */
+export function matchesOtherOwners(pattern: string): boolean {
+  if (!pattern.includes('*')) return false;
+  const domain = getDomain(exampleOf(pattern), { allowPrivateDomains: true, extractHostname: false });
+  return domain === null || !pattern.endsWith(`.${domain}`);
 }
 
 /** Parses `Name: text {}`. Throws UserError SECRET_INVALID. */

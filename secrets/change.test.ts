@@ -90,6 +90,10 @@ test('names must be DNS names below one domain', () => {
     'api.*.com',
     'a.example.*',
     '*.co.uk',
+    '*.github.io',
+    '**.s3.amazonaws.com',
+    'shop-*.herokuapp.com',
+    '*.compute.amazonaws.com',
   ])
     assert.match(refused(name), /sites of other owners/, name);
   for (const name of ['192.0.2.1', '192.0.2.0/24', '[2001:db8::1]', '2001:db8::1'])

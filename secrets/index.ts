@@ -10,3 +10,4 @@ export { checkSecretsLabel, labelledSecrets, SECRETS_KEY, usableSecrets } from '
 export { expiryOf } from './pem.ts';
 export { headerValueOf, type Secret, type SecretName, type StoredSecret } from './secret.ts';
 export { Secrets } from './secrets.ts';
+export { matchesOtherOwners } from './binding.ts';

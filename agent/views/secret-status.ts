@@ -2,7 +2,13 @@
 import { type api, describeError } from '../../base/index.ts';
 import type { Owner } from '../../endpoint/index.ts';
 import { trace } from '../../policy/index.ts';
-import { expiryOf, labelledSecrets, SECRETS_KEY, usableSecrets } from '../../secrets/index.ts';
+import {
+  expiryOf,
+  labelledSecrets,
+  matchesOtherOwners,
+  SECRETS_KEY,
+  usableSecrets,
+} from '../../secrets/index.ts';
 import type { Secret } from '../../secrets/index.ts';
 import type { Parts } from '../parts.ts';
 
@@ -13,6 +19,7 @@ export function secretsStatus(parts: Parts): api.Component {
   const warnings = [
     ...parts.secrets.problems,
     ...all.flatMap(expiryWarning),
+    ...all.flatMap(ownerWarnings),
     ...labelWarnings(parts),
     ...foreignNetworks(parts),
   ];
@@ -23,6 +30,16 @@ export function secretsStatus(parts: Parts): api.Component {
 export function expiryWarning({ name, certificate }: Secret): string[] {
   const hasExpired = certificate !== undefined && expiryOf(certificate).getTime() < Date.now();
   return hasExpired ? [`the certificate of secret ${name} has expired`] : [];
+}
+
+/** Such a secret can be older than the entry in the list of public suffixes. */
+function ownerWarnings({ name, names = [] }: Secret): string[] {
+  return names
+    .filter(matchesOtherOwners)
+    .map(
+      (each) =>
+        `secret ${name} is for ${each}, which matches the sites of other owners: set it with another --for`,
+    );
 }
 
 /** Returns one line for each problem, with its containers. `secret` selects the containers that have it. */

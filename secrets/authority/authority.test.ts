@@ -8,6 +8,7 @@ import { test } from 'node:test';
 import type { TestContext } from 'node:test';
 import { createSecureContext, rootCertificates } from 'node:tls';
 import { createLog, describeError } from '../../base/index.ts';
+import { loadServerIssuer } from '../../cluster/index.ts';
 import { Authority } from './authority.ts';
 import type { AuthorityOptions } from './authority.ts';
 
@@ -203,4 +204,19 @@ test('refuses a bad upstream-ca at the start, and stops trusting one that become
   rmSync(upstreamCa);
   await authority.refresh();
   assert.deepEqual([authority.roots(), authority.status().state], [FIRST, 'warning']);
+});
+
+test('warns about an upstream-ca without a root, unless a root of the host has issued it', async (t) => {
+  const { path, open } = hostOf(t);
+  const upstreamCa = path('upstream');
+  const issuers = await loadServerIssuer();
+  const period = { notBefore: new Date(), notAfter: new Date(Date.now() + DAY_MS) };
+  const root = await issuers.createRoot('company', period);
+  writeFileSync(upstreamCa, (await (await issuers.of(root)).createServerPair('a.test', period)).certificate);
+  const authority = await open({ upstreamCa });
+  assert.equal(authority.status().state, 'warning');
+  assert.match(authority.status().message, /upstream contains no root certificate.*CN=company/);
+  writeFileSync(path('roots'), root.certificate);
+  await authority.refresh();
+  assert.equal(authority.status().state, 'ok');
 });

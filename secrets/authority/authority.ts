@@ -7,7 +7,7 @@ import { writeMountedFile } from './mounted-file.ts';
 import { createRoot, readRoot, textOf } from './root.ts';
 import type { Root } from './root.ts';
 import { SiteCertificates } from './site-certificates.ts';
-import { HOST_ROOTS, readHostRoots, readUpstreamRoots, versionOf } from './trusted-roots.ts';
+import { HOST_ROOTS, readHostRoots, readUpstreamRoots, requireRoot, versionOf } from './trusted-roots.ts';
 
 /** In the state folder: the key and the certificates of the authority. */
 export const AUTHORITY_FILE = 'authority.pem';
@@ -149,7 +149,9 @@ export class Authority {
       roots.host = readHostRoots(hostRoots);
     });
     await this.#attempt('upstream', () => {
-      if (upstreamCa !== undefined) roots.upstream = readUpstreamRoots(upstreamCa);
+      if (upstreamCa === undefined) return;
+      roots.upstream = readUpstreamRoots(upstreamCa);
+      requireRoot(upstreamCa, roots.upstream, roots.host);
     });
     this.#roots = roots;
   }

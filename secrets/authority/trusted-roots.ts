@@ -46,6 +46,23 @@ export function readUpstreamRoots(file: string): string {
     .join('');
 }
 
+/** Throws UserError CONFIG_INVALID if no chain of these certificates ends at a root, so that they let no server pass. */
+export function requireRoot(file: string, upstream: string, hostRoots: string): void {
+  const parse = (pem: string): X509Certificate[] =>
+    certificatesIn(Buffer.from(pem)).map((each) => new X509Certificate(each));
+  const own = parse(upstream);
+  if (own.some(({ subject, issuer }) => subject === issuer)) return;
+  if (parse(hostRoots).some((root) => own.some((each) => each.checkIssued(root)))) return;
+  const issuer = own.at(-1)?.issuer.replaceAll('\n', ', ');
+  throw new UserError(
+    'CONFIG_INVALID',
+    `--upstream-ca: ${file} contains no root certificate, and so has no effect`,
+    {
+      hint: `add the certificate of ${issuer}, and of each authority above it`,
+    },
+  );
+}
+
 function readUpstreamFile(file: string): Buffer {
   try {
     if (statSync(file).isFile()) return readFileSync(file);
