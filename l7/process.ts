@@ -31,6 +31,8 @@ const REPORT_MS = 300_000;
 /** So many replaced processes get `finishMs`. Older ones get `STOP_MS` from then on. */
 const MAX_REPLACED = 4;
 const OUTPUT_FILE = 'output.log';
+/** HAProxy's errors. Many warnings can follow them. */
+const ALERT = /(?<=^\[ALERT\][^:]*: ).*/gm;
 
 /** Where the proxy finds `ProxyProcessOptions.shared`. */
 export const SHARED = '/proc/self/fd/3';
@@ -241,11 +243,12 @@ export class ProxyProcess {
     }
   }
 
-  /** Returns the end of what the process has printed, as one line. */
+  /** Returns the errors that the process has printed, or else the end of its output, as one line. */
   #output(): string {
     try {
       const text = readFileSync(join(this.#options.folder, OUTPUT_FILE), 'utf8');
-      return text.slice(-500).replaceAll(/\s+/g, ' ').trim();
+      const alerts = text.match(ALERT)?.join('; ').slice(0, 1000);
+      return (alerts ?? text.slice(-500)).replaceAll(/\s+/g, ' ').trim();
     } catch {
       return '';
     }

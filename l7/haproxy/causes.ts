@@ -12,6 +12,7 @@ const CAUSES = {
   name: "the server's certificate is for another name",
   trust: "the server's certificate is not trusted or has expired; see the setting upstream-ca",
   client: "the server does not accept the proxy's client certificate, or demands one",
+  h2: 'the server speaks only HTTP/2, which a client gets only if it offers nothing else',
   handshake: 'the TLS handshake with the server failed',
   server: 'the server cannot be reached, or has sent no valid answer',
 };
@@ -22,6 +23,7 @@ const FAILURES: [pattern: string, Cause][] = [
   ['certificate.different', 'name'],
   ['certificate.verify.failed', 'trust'],
   ['alert.(certificate|bad.cert|unknown.ca)', 'client'],
+  ['no.application.protocol', 'h2'],
   ['SSL.routines', 'handshake'],
   ['^', 'server'],
 ];

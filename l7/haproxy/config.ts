@@ -6,10 +6,11 @@ import { DRAIN, DRAIN_RULES, IS_DRAINED, unansweredRules } from './answers-confi
 import { note } from './causes.ts';
 import { CHANGE_ROOM, changeRules } from './changes-config.ts';
 import { RULER } from './combine.ts';
+import { isAtLeast } from './find.ts';
 import { HEADER_NAMES } from './header-names.ts';
 import { ACTION, type HaproxyKind, MAP_COUNTS, mapName, OTHER_PROTOCOL } from './maps.ts';
 import { logFormat, RING } from './records.ts';
-import { decisionRules, HTTP_BACKEND, HTTP_FRONTEND, IS_ALLOWED, keyRule } from './rules-config.ts';
+import { decisionRules, HTTP_BACKEND, HTTP_FRONTEND, IS_ALLOWED, keyRules } from './rules-config.ts';
 import { resultIs, section, steps } from './rules-config.ts';
 import { addressRules, openingRules, siteSections, USE_ORIGIN, USE_SITE } from './sites-config.ts';
 import type { TlsSetup } from './tls-setup.ts';
@@ -19,7 +20,8 @@ export const SOCKET = 'control.sock';
 export const FINISH_MS = 86_400_000;
 
 export interface ConfigOptions {
-  isVersion2: boolean;
+  /** Such as 2.6.12. */
+  version: string;
   hasIpv6: boolean;
   recordsValues: boolean;
   /** The limit of open files. */
@@ -39,6 +41,7 @@ export function configOf(options: ConfigOptions): string {
 
 /** With one thread, no commit of a map comes between the steps of a request. 24 days is the longest timeout. */
 function common(options: ConfigOptions): string {
+  const lax = isAtLeast(options.version, '3.1') ? 'accept-unsafe-violations-in-http' : 'accept-invalid-http';
   return `global
   nbthread 1
   noreuseport
@@ -48,11 +51,12 @@ function common(options: ConfigOptions): string {
   stats timeout 24d
   tune.bufsize ${63 * 1024 + CHANGE_ROOM}
   tune.maxrewrite ${CHANGE_ROOM}
-  tune.http.maxhdr 256
+  tune.http.maxhdr 2048
   tune.http.logurilen 2048
   tune.h2.max-concurrent-streams 1000
   tune.pattern.cache-size 0
   tune.ssl.cachesize 0
+  h1-accept-payload-with-any-method
 ${HEADER_NAMES.map((name) => `  h1-case-adjust ${name.toLowerCase()} ${name}`).join('\n')}
 ring ${RING}
   format raw
@@ -66,6 +70,8 @@ defaults
   http-reuse never
   mode http
   option abortonclose
+  option ${lax}-request
+  option ${lax}-response
   option tcpka
 ${['cli', 'srv'].map((end) => `  ${end}tcpka-idle 60s\n  ${end}tcpka-intvl 10s\n  ${end}tcpka-cnt 6`).join('\n')}
 backend clients
@@ -82,11 +88,11 @@ ${httpBackend('h1', options)}
 ${httpBackend('h2', options)}`;
 }
 
-function httpBackend(protocol: string, { isVersion2, changedNames }: ConfigOptions): string {
+function httpBackend(protocol: string, { version, changedNames }: ConfigOptions): string {
   const server = `server original 0.0.0.0 proto ${protocol}`;
   return section(`backend ${protocol}`, [
     ...HTTP_BACKEND,
-    ...unansweredRules(isVersion2),
+    ...unansweredRules(version),
     ...changeRules(changedNames),
     server,
   ]);
@@ -117,8 +123,8 @@ function httpRules(map: string): string[] {
   return [
     ...HTTP_FRONTEND,
     'option http-ignore-probes',
-    keyRule('so_name'),
-    ...decisionRules(map, true),
+    ...keyRules('so_name'),
+    ...decisionRules(map),
     `use_backend ${DRAIN} if ${IS_DRAINED}`,
     USE_ORIGIN,
     'use_backend h2 if { fc_http_major eq 2 }',

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { findProgram, type Program, programFolders } from '../find-program.ts';
 
 const INSTALL = 'apt-get install haproxy';
-const OLDEST = { major: 2, minor: 6 };
+const OLDEST = '2.6';
 
 /** Finds HAProxy in these folders: by default, those of PATH and the system's. A problem says how to install it. */
 export function findHaproxy(folders = programFolders()): Program {
@@ -13,14 +13,21 @@ export function findHaproxy(folders = programFolders()): Program {
   );
 }
 
+export function isAtLeast(version: string, oldest: string): boolean {
+  const rankOf = (text: string): number => {
+    const [major = 0, minor = 0] = text.split('.').map((part) => Number.parseInt(part, 10));
+    return major * 1000 + minor;
+  };
+  return rankOf(version) >= rankOf(oldest);
+}
+
 function examine(path: string): Program {
   const output = spawnSync(path, ['-vv'], { encoding: 'utf8', timeout: 10_000 }).stdout ?? '';
-  const [, version, major, minor] = /^HA-?Proxy version ((\d+)\.(\d+)\S*)/.exec(output) ?? [];
+  const [, version] = /^HA-?Proxy version (\d+\.\d+\S*)/.exec(output) ?? [];
   const refuse = (what: string): Program => ({
-    problem: `${path} ${what}; install HAProxy ${OLDEST.major}.${OLDEST.minor} or newer with: ${INSTALL}`,
+    problem: `${path} ${what}; install HAProxy ${OLDEST} or newer with: ${INSTALL}`,
   });
   if (version === undefined) return refuse('does not print its version');
-  if ((Number(major) - OLDEST.major || Number(minor) - OLDEST.minor) < 0)
-    return refuse(`is version ${version}`);
+  if (!isAtLeast(version, OLDEST)) return refuse(`is version ${version}`);
   return /^Built with PCRE2? version/m.test(output) ? { path, version } : refuse('was built without PCRE');
 }

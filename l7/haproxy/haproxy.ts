@@ -148,9 +148,8 @@ class Haproxy implements Engine {
     const program = find();
     if ('problem' in program) throw new HostError('PROXY_FAILED', program.problem);
     const [hasIpv6, changedNames] = [existsSync('/proc/net/if_inet6'), this.#changedNames.all];
-    const isVersion2 = program.version.startsWith('2.');
     const config = configOf({
-      isVersion2,
+      version: program.version,
       hasIpv6,
       recordsValues,
       maxFiles,

@@ -8,6 +8,17 @@ import { ACTION, MAX_LAYERS } from './maps.ts';
 export const IS_ALLOWED = resultIs(ACTION.allow, ACTION.open);
 export const IS_GRPC = '{ req.fhdr(content-type) -m beg application/grpc }';
 
+/** HAProxy cuts a text at the size of its buffer, and a forbidden value could be in the rest. */
+const IS_WHOLE = '{ var(txn.key) -m len lt 70000 }';
+const TARGET = String.raw`(?:[a-z][a-z\d+.-]*+://(?:[^/?\x23\\@\n]*+@)?+)?+`;
+const NAME = String.raw`(?<name>[^/?\x23\\@:\[\n]*+|\[[\w:.]++\])(?<port>:\d*+)?+`;
+const HEADER = String.raw`[!\x23-\x27*+.^\x60|~\w-]++:[^\x00\r\n]*+\r\n`;
+/**
+ * For the key. HAProxy passes a target with bytes outside ASCII only if it parses laxly, and then no longer checks these:
+ * a target with an authority has the same host, and each header is well-formed. A server could read others differently.
+ */
+const IS_VALID = String.raw`(?i)^.*+\n(?:[/*].*+\n.*+\n.*+|${TARGET}${NAME}(?:[/?].*+)?+\n.*+\n(?:\k<name>(?(<port>)\k<port>|:(?:80|443))?)?)\nx++\n(?:${HEADER})*+\r\n\z`;
+
 export const HTTP_FRONTEND = [
   'mode http',
   'timeout http-request 10m',
@@ -47,15 +58,18 @@ export function steps(directive: string, map: string): [first: string, ...later:
 }
 
 /** `id` is an expression for the number of the slot, or for the ID of a site's rules. */
-export function keyRule(id: string): string {
-  return String.raw`http-request set-var-fmt(txn.key) "s%[${id}]\n%[url]\n%[method]\n%[req.fhdr(host)]\n${RULER}\n%[req.hdrs]"`;
+export function keyRules(id: string): string[] {
+  return [
+    String.raw`http-request set-var-fmt(txn.key) "s%[${id}]\n%[url]\n%[method]\n%[req.fhdr(host)]\n${RULER}\n%[req.hdrs]"`,
+    `http-request deny status 400 unless { var(txn.key) -m reg '${IS_VALID}' } { req.ver 1.1 2.0 1.0 } ${IS_WHOLE}`,
+  ];
 }
 
 /**
- * Answers the requests that the map denies, except uploads if `canDrain`: the section must send those to `DRAIN`. A
+ * Answers the requests that the map denies, except uploads: the section must send those to `DRAIN`. A
  * backend passes the names of the headers that it can change.
  */
-export function decisionRules(map: string, canDrain: boolean, changedNames?: readonly string[]): string[] {
+export function decisionRules(map: string, changedNames?: readonly string[]): string[] {
   const [first, ...later] = steps('http-request', map);
   const isWebSocket = '{ req.fhdr(upgrade) -m str -i websocket } { req.fhdr_cnt(upgrade) eq 1 }';
   const isFree = `${resultIs(ACTION.open)} !{ req.fhdr(upgrade) -m sub -i h2 }`;
@@ -69,7 +83,7 @@ export function decisionRules(map: string, canDrain: boolean, changedNames?: rea
     // After an upgrade nothing is checked or recorded. Without the header, the server continues with HTTP/1.1.
     `http-request del-header upgrade unless ${isFree} || ${isWebSocket}`,
     `http-request return status 403 hdr grpc-status 7 hdr grpc-message "Access denied" if !${IS_ALLOWED} ${IS_GRPC}`,
-    ...bodyRules(`!${IS_ALLOWED}`, canDrain),
+    ...bodyRules(`!${IS_ALLOWED}`),
     String.raw`http-request return status 403 content-type text/plain string "Access denied\r\n" if !${IS_ALLOWED} !${IS_DRAINED}`,
   ];
 }

@@ -6,26 +6,18 @@
  * sessions, so each connection has a server name of its own, and a certificate that was checked for it.
  */
 import { SHARED } from '../process.ts';
-import {
-  DRAIN_SERVER,
-  RELAY,
-  RELAY_HAS_H2,
-  RELAY_RULES,
-  relayServer,
-  socketOf,
-  unansweredRules,
-} from './answers-config.ts';
+import { DRAIN_SERVER, socketOf, unansweredRules } from './answers-config.ts';
 import { failureAnswers, note, refuse } from './causes.ts';
 import { changeRules } from './changes-config.ts';
 import { HANDSHAKE_FORMAT } from './handshake-record.ts';
 import { logFormat, RING } from './records.ts';
-import { decisionRules, HTTP_BACKEND, HTTP_FRONTEND, IS_GRPC, keyRule, section } from './rules-config.ts';
+import { decisionRules, HTTP_BACKEND, HTTP_FRONTEND, IS_GRPC, keyRules, section } from './rules-config.ts';
 import { DRAINING, FIELD, NAMES_MAP, ORIGINS_MAP, PATTERNS_MAP } from './site-maps.ts';
 import { PLAIN, REFUSED, RULE_MAPS } from './site-maps.ts';
 import { listName, type TlsSetup } from './tls-setup.ts';
 
 interface Options {
-  isVersion2: boolean;
+  version: string;
   recordsValues: boolean;
   changedNames: readonly string[];
   tls: TlsSetup;
@@ -106,7 +98,7 @@ export function siteSections(options: Options): string[] {
     ...tls.certificates.map((name): [string, string] => [name, `crt ${SHARED}/${name}`]),
   ];
   return [
-    section('backend requests', ['stick-table type ipv6 size 100k expire 1s store conn_cur']),
+    section('backend streams', ['stick-table type ipv6 size 100k expire 1s store conn_cur']),
     section('backend open', [
       'mode tcp',
       'no option abortonclose',
@@ -121,59 +113,37 @@ export function siteSections(options: Options): string[] {
       ...requestRules(options),
     ]),
     ...backends(options),
-    relay(tls),
   ];
 }
 
-function backends({ tls, changedNames, isVersion2 }: Options): string[] {
-  const backend = (name: string, rules: string[], targets: string[], isRetried?: string): string =>
+function backends({ tls, changedNames, version }: Options): string[] {
+  const backend = (name: string, rules: string[], targets: string[] = []): string =>
     section(`backend ${name}`, [
       ...HTTP_BACKEND,
-      ...unansweredRules(isVersion2, isRetried),
+      ...unansweredRules(version),
       ...rules,
       ...changeRules(changedNames),
       ...failureAnswers(),
       ...targets,
+      ...servers(tls),
     ]);
-  // Calls of gRPC send and receive at once, and need HTTP/2 all the way.
-  const useRelay = `use-server ${RELAY} if { fc_http_major eq 2 } !${IS_GRPC} !{ req.fhdr(upgrade) -m found }`;
-  const ofSites = [...DRAIN_SERVER, useRelay, ...relayServer(0), ...servers(tls)];
-  const isRetried = '{ srv_name -m str first } { method GET HEAD }';
   const ofOrigins = [
     `http-request set-var(txn.origin) ${ORIGIN_OF_SLOT}`,
     ...refuse('hostless', 421, `unless ${HAS_ONE_HOST}`),
     SET_HOST,
   ];
   return [
-    ...RULE_MAPS.map((map) => backend(map, decisionRules(map, true, changedNames), ofSites)),
-    ...tls.origins
-      .slice(0, 1)
-      .map(downloadServers)
-      .flatMap((targets) =>
-        RULE_MAPS.map((map) =>
-          backend(`${map}-downloads`, decisionRules(map, false, changedNames), targets, isRetried),
-        ),
-      ),
-    backend('origins', ofOrigins, servers(tls)),
+    ...RULE_MAPS.map((map) => backend(map, decisionRules(map, changedNames), DRAIN_SERVER)),
+    backend('origins', ofOrigins),
   ];
 }
 
-/** Gets requests of clients with HTTP/2 that have passed the rules. The server name counts, because rules can change Host. */
-function relay({ origins }: TlsSetup): string {
-  return section(`listen ${RELAY}`, [
-    ...HTTP_BACKEND,
-    ...RELAY_RULES,
-    `http-request set-var(txn.host) 'fc_pp_authority,lower,${WITHOUT_DOT}'`,
-    `${SET_HOST} unless { var(txn.host) -m found }`,
-    ...failureAnswers(),
-    'use-server %[var(txn.origin)] if TRUE',
-    `server ${PLAIN} 0.0.0.0 weight 0`,
-    ...origins.map((origin) => `server ${origin.name} ${secured(origin)} alpn h2,http/1.1 weight 0`),
-  ]);
-}
-
+/**
+ * Only a client that offers nothing else gets HTTP/2. With it, HAProxy moves 64 KiB for each round trip, fails requests
+ * when a server sends GOAWAY, and in version 2 ends a broken answer as if it were complete.
+ */
 function bind([name, certificates]: [string, string]): string {
-  return `bind ${socketOf(name)} mode 600 accept-proxy ssl ${certificates} alpn h2,http/1.1 ssl-min-ver TLSv1.2 no-tls-tickets`;
+  return `bind ${socketOf(name)} mode 600 accept-proxy ssl ${certificates} alpn http/1.1,h2 ssl-min-ver TLSv1.2 no-tls-tickets`;
 }
 
 /** An opened connection has twice as many sockets as another one, so it counts once more. */
@@ -186,7 +156,6 @@ function connectionRules({ recordsValues, limits }: Options): string[] {
     `error-log-format "${HANDSHAKE_FORMAT}"`,
     'option logasap',
     'max-session-srv-conns 16',
-    'unique-id-format %[var(txn.origin)]',
     `${rule} track-sc0 src table clients`,
     `${rule} track-sc1 fc_pp_unique_id table slots`,
     `${rule} reject if { sc0_conn_cur gt ${limits.client} } || { sc1_conn_cur gt ${limits.slot} }`,
@@ -196,25 +165,20 @@ function connectionRules({ recordsValues, limits }: Options): string[] {
   ];
 }
 
-function requestRules({ limits, tls }: Options): string[] {
-  const useDownloads = ({ name }: Origin): string =>
-    `use_backend %[${site('map')}]-downloads if { fc_http_major eq 2 } { var(txn.origin) -m str ${name} } download !{ req.fhdr(upgrade) -m found }`;
+function requestRules({ limits }: Options): string[] {
   const isServerName = '{ var(txn.host),strcmp(sess.bare) eq 0 }';
   return [
     ...siteLookups('http-request', 'sess'),
     `http-request set-var(txn.site) var(sess.exact),concat(${DRAINING}),map_str(${SHARED}/${NAMES_MAP}) unless ${HAS_SITE}`,
-    keyRule(site('rules')),
+    ...keyRules(site('rules')),
     ...refuse('site', 421, `if !${HAS_SITE} || ${IS_REFUSED}`),
     'http-request set-var(txn.host) req.fhdr(host)',
     `${SET_HOST} unless ${isServerName}`,
     ...refuse('host', 421, `unless ${isServerName} ${HAS_ONE_HOST} || !{ ssl_fc_has_sni } ${HAS_ONE_HOST}`),
     // each stream may need a connection to a server with HTTP/1
-    'http-request track-sc2 src table requests if { fc_http_major eq 2 }',
+    'http-request track-sc2 src table streams if { fc_http_major eq 2 }',
     ...refuse('busy', 429, `if { sc2_conn_cur gt ${limits.client} }`),
     `http-request set-var(txn.origin) ${site('origin')}`,
-    'acl download method GET HEAD',
-    'acl download req.fhdr(content-type) -m str application/x-git-upload-pack-request',
-    ...tls.origins.slice(0, 1).map(useDownloads),
     `use_backend %[${site('map')}]`,
   ];
 }
@@ -237,22 +201,5 @@ function servers({ origins }: TlsSetup): string[] {
     'use-server %[var(txn.origin)]-h1 if { fc_http_major eq 1 } || { req.fhdr(upgrade) -m found }',
     'use-server %[var(txn.origin)] if TRUE',
     ...[...plain, ...withTls].map((server) => `server ${server} weight 0`),
-  ];
-}
-
-/**
- * With HTTP/2, a server can send 64 KiB for each round trip, and a larger window deadlocks streams that send and receive
- * at once. So requests that only read try HTTP/1.1 first, and get a second attempt that offers HTTP/2. That goes to the
- * server with a weight, the relay, so a backend can do it for one origin only: the first, which has the host's roots.
- */
-function downloadServers(origin: Origin): string[] {
-  return [
-    'retries 1',
-    'retry-on conn-failure empty-response junk-response',
-    'option redispatch 1',
-    `http-response set-var(sess.h2) bool(1) if ${RELAY_HAS_H2}`,
-    'use-server first unless { var(sess.h2) -m found }',
-    `server first ${secured(origin)} alpn http/1.1 weight 0`,
-    ...relayServer(1),
   ];
 }

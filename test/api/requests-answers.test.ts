@@ -13,8 +13,8 @@ import { portOf, ProxyRig, SERVER, until } from './requests-rig.ts';
 import { Clients, resolved, siteSlot, statusOf, weir, world } from './requests-sites-rig.ts';
 
 enterOwnNamespace();
-const [PLAIN, PLAIN_H2, H1, H2, UNTRUSTED] = [1, 2, 513, 514, 515];
-const rig = await ProxyRig.start([PLAIN, PLAIN_H2, H1, H2, UNTRUSTED]);
+const [PLAIN, PLAIN_H2, H1, H2, UNTRUSTED, ENDING] = [1, 2, 513, 514, 515, 516];
+const rig = await ProxyRig.start([PLAIN, PLAIN_H2, H1, H2, UNTRUSTED, ENDING]);
 await rig.reopen({ roots: () => world.root });
 after(() => rig[Symbol.asyncDispose]());
 const clients = new Clients();
@@ -45,7 +45,7 @@ await rig.serve(PLAIN_H2, http2.createServer(answer));
 await rig.serve(H1, https.createServer({ cert: pem, key: pem }, answer as never));
 await rig.serve(H2, http2.createSecureServer({ cert: pem, key: pem, allowHTTP1: true }, answer));
 await rig.serve(UNTRUSTED, http2.createSecureServer({ cert: foreign, key: foreign }, answer));
-const RULE = { path: '/(ok|close|reset|cut|early)' };
+const RULE = { path: String.raw`/(ok|close|reset|cut|early)(\?.*)?` };
 const site = {
   names: [await resolved(NAME)],
   headers: [{ secret: 'key', name: 'x-api-key', value: 'sk-1' }],
@@ -53,7 +53,7 @@ const site = {
 };
 await rig.engine.apply([
   ...[PLAIN, PLAIN_H2].map((slot) => httpSlot(slot, RULE)),
-  ...[H1, H2, UNTRUSTED].map((slot) => siteSlot(slot, site)),
+  ...[H1, H2, UNTRUSTED, ENDING].map((slot) => siteSlot(slot, site)),
 ]);
 const [ROOT, LARGE] = [join(rig.folder, 'root.crt'), join(rig.folder, 'large')];
 writeFileSync(ROOT, weir.root);
@@ -95,31 +95,28 @@ async function arrivals(slot: number, paths: string[], ...options: string[]): Pr
   return count;
 }
 
-test('a client with HTTP/2 does not repeat a POST that the server has left without an answer', async () => {
-  for (const slot of [H1, H2])
-    for (const paths of [['/close'], ['/ok', '/close'], ['/ok', '/reset']])
-      assert.equal(await arrivals(slot, paths, '-d', 'pay'), 1, `${slot} ${paths.join()}`);
+test('a request that the server leaves without an answer arrives as often as without a proxy', async () => {
+  for (const slot of [PLAIN, H1, H2])
+    for (const options of [[], ['-d', 'pay']]) {
+      assert.equal(await arrivals(slot, ['/close'], ...options), 1, `${slot}`);
+      // curl repeats a request once if a used connection ends
+      assert.equal(await arrivals(slot, ['/ok', '/close'], ...options), 2, `${slot}`);
+    }
   assert.equal(await arrivals(H2, ['/close'], ...UPLOAD), 1);
 });
 
-test('a download without an answer is sent twice at most, and has a record', async () => {
-  for (const paths of [['/close'], ['/ok', '/close']]) {
-    seen.length = rig.records.length = 0;
-    assert.equal(await curl(H2, paths), '502 0');
-    assert.equal(seen.filter(({ url }) => url === '/close').length, 2);
-    assert.deepEqual((await rig.record((record) => pathOf(record) === '/close')).secrets, ['key']);
+test('records each request with HTTP/2 that gets no answer', async () => {
+  assert.ok((await arrivals(PLAIN_H2, ['/close'], '--http2-prior-knowledge', '-dx')) > 0);
+  for (const path of ['/close', '/reset']) {
+    const session = await clients.session(H2, NAME);
+    assert.equal(await statusOf(session, { ':path': '/ok' }), 200);
+    assert.notEqual(await statusOf(session, { ':method': 'POST', ':path': path }), 200);
+    const record = await rig.record((each) => pathOf(each) === path && each.server.port === portOf(H2));
+    assert.deepEqual([record.verdict, record.secrets], ['allowed', ['key']]);
   }
 });
 
-test('records each request without an answer, also with HTTP/1.1, with gRPC and without TLS', async () => {
-  // curl repeats a request once if a used connection ends, as it does without a proxy
-  for (const slot of [PLAIN, H1])
-    assert.equal(await arrivals(slot, ['/ok', '/close'], '--http1.1', '-dx'), 2);
-  assert.ok((await arrivals(PLAIN_H2, ['/close'], '--http2-prior-knowledge', '-dx')) > 0);
-  assert.ok((await arrivals(H2, ['/ok', '/close'], '-H', 'Content-Type: application/grpc', '-dx')) > 0);
-});
-
-test("a POST with HTTP/2 has its client's address, a used connection, and no header of the proxy", async () => {
+test("a request has its client's address, a used connection, and no header of the proxy", async () => {
   seen.length = 0;
   for (const from of [CLIENT, OTHER_CLIENT])
     assert.equal(await curl(H1, ['/ok', '/ok'], '-dx', '--interface', from), '200 0');
@@ -129,13 +126,27 @@ test("a POST with HTTP/2 has its client's address, a used connection, and no hea
     [CLIENT, OTHER_CLIENT],
   );
   for (const { headers } of seen) assert.doesNotMatch(headers, /weir|close/i);
-  assert.doesNotMatch(JSON.stringify(await headersOf(H1)), /weir/);
 });
 
-async function headersOf(slot: number): Promise<unknown> {
-  const stream = (await clients.session(slot, NAME)).request({ ':method': 'POST', ':path': '/ok' });
-  return new Promise((resolve) => stream.end().on('response', resolve));
-}
+test('no parallel POST fails when the server ends each connection after a few requests', async () => {
+  const server = http2.createSecureServer({ cert: pem, key: pem, allowHTTP1: true });
+  const counts = new Map<number | undefined, number>();
+  server.on('request', (request, response) => {
+    const count = (counts.get(request.socket.remotePort) ?? 0) + 1;
+    counts.set(request.socket.remotePort, count);
+    if (count % 5 === 0 && request.stream !== undefined) request.stream.session?.close();
+    else if (count % 5 === 0) response.setHeader('connection', 'close');
+    request.resume().on('end', () => response.end());
+  });
+  await rig.serve(ENDING, server);
+  const origin = `${NAME}:${portOf(ENDING)}`;
+  const statuses = await run(
+    'curl',
+    ...['-sZ', '--parallel-max', '20', '--cacert', ROOT, '--resolve', `${origin}:${SERVER}`, '-dx'],
+    ...['-w', String.raw`%{http_code}\n`, `https://${origin}/ok?[1-200]`],
+  );
+  assert.deepEqual(statuses.split('\n'), Array(200).fill('200'));
+});
 
 test('a POST with HTTP/2 to a server that is not trusted has the reason in its record', async () => {
   assert.equal(
@@ -150,10 +161,12 @@ test('a POST with HTTP/2 to a server that is not trusted has the reason in its r
 });
 
 test('an answer that the server has cut is an error for the client', async () => {
-  for (const slot of [PLAIN, H1]) assert.equal(await curl(slot, ['/cut'], '--http1.1'), '200 18');
-  // HAProxy 2.6 ends every stream of HTTP/2 as if it were complete
-  if (IS_OLD) return;
-  for (const slot of [H1, H2]) assert.equal(await curl(slot, ['/cut'], '-dx'), '200 92');
+  for (const slot of [PLAIN, H1, H2])
+    for (const options of [[], ['-dx']]) assert.equal(await curl(slot, ['/cut'], ...options), '200 18');
+});
+
+const skip = IS_OLD && 'HAProxy 2 ends every stream of HTTP/2 as if it were complete';
+test('an answer that the server has cut is an error for a client with only HTTP/2', { skip }, async () => {
   assert.equal(await curl(PLAIN_H2, ['/cut'], '--http2-prior-knowledge'), '200 92');
 });
 

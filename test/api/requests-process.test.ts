@@ -1,9 +1,10 @@
 /** What only HAProxy has: its process and its limits. test/conformance has the tests for every engine. */
 import assert from 'node:assert/strict';
 import { spawn, spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type ServerResponse } from 'node:http';
-import { join } from 'node:path';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
 import { after, test } from 'node:test';
 import { findHaproxy, stopProxyProcess } from '../../l7/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
@@ -155,4 +156,19 @@ test('says how to install HAProxy if it is missing, too old or without PCRE', ()
   });
   for (const [at, what] of ['not installed', 'version 2.4.22', 'without PCRE'].entries())
     assert.match(problems[at] ?? '', new RegExp(`${what}.*apt-get install haproxy`));
+});
+
+test('a failed start has the alerts of HAProxy, whatever it prints after them', async () => {
+  const path = join(mkdtempSync(join(tmpdir(), 'weir-haproxy-')), 'haproxy');
+  const lines = [
+    '[NOTICE] (1) : version',
+    '[ALERT]    (1) : config : a fault',
+    `[WARNING] (1) : ${'w'.repeat(600)}`,
+  ];
+  writeFileSync(path, `#!/bin/sh\ncat >&2 <<END\n${lines.join('\n')}\nEND\nexit 1`, { mode: 0o755 });
+  chmodSync(dirname(path), 0o755);
+  await rig.reopen({ find: () => ({ path, version: '9.9' }) });
+  await assert.rejects(allow('/a'), { message: 'start the HTTP proxy: config : a fault' });
+  await rig.reopen();
+  rmSync(dirname(path), { recursive: true });
 });

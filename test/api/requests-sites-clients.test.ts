@@ -3,23 +3,21 @@ import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
-import type { IncomingMessage } from 'node:http';
-import { createServer as createHttp2Server } from 'node:http2';
+import { type IncomingMessage, request as httpRequest } from 'node:http';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
-import { Duplex } from 'node:stream';
+import type { Duplex } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { after, beforeEach, test } from 'node:test';
-import { createServer as createTlsServer } from 'node:tls';
 import * as grpc from '@grpc/grpc-js';
 import { UNTRUSTED } from '../../l7/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
-import { httpSide, pathOf, portOf, ProxyRig, requestText, SERVER } from './requests-rig.ts';
+import { httpSide, pathOf, portOf, ProxyRig, requestText, SERVER, Talk } from './requests-rig.ts';
 import { Clients, resolved, serveTls, siteSlot, statusOf, weir, world } from './requests-sites-rig.ts';
 
 enterOwnNamespace();
-const [BOTH, H1, H2, GRPC, LAX] = [513, 514, 515, 516, 517];
-const rig = await ProxyRig.start([BOTH, H1, H2, GRPC, LAX]);
+const [BOTH, H1, H2, GRPC] = [513, 514, 515, 516];
+const rig = await ProxyRig.start([BOTH, H1, H2, GRPC]);
 await rig.reopen({ roots: () => world.root });
 after(() => rig[Symbol.asyncDispose]());
 const clients = new Clients();
@@ -36,7 +34,7 @@ const site = {
   headers: [{ secret: 'key', name: 'x-api-key', value: 'sk-1' }],
   egress: httpSide([{ path: '/(|stream|socket|shop.Cart/(Get|Watch))' }]),
 };
-await rig.engine.apply([BOTH, H1, H2, GRPC, LAX].map((slot) => siteSlot(slot, site)));
+await rig.engine.apply([BOTH, H1, H2, GRPC].map((slot) => siteSlot(slot, site)));
 const ROOT = join(rig.folder, 'root.crt');
 writeFileSync(ROOT, weir.root);
 
@@ -51,41 +49,28 @@ function run(program: string, ...parameters: string[]): Promise<string> {
   );
 }
 
-test('uses HTTP/2 to a server only if the client has it, and not for downloads if the server has HTTP/1.1', async () => {
-  for (const slot of [BOTH, H1])
-    assert.equal(await (await clients.talk(slot, NAME)).status('POST /', HOST), 200);
-  const git = { ':method': 'POST', 'content-type': 'application/x-git-upload-pack-request' };
+test('uses HTTP/2 only for a client that offers nothing else', async () => {
+  for (const slot of [BOTH, H1]) {
+    const socket = await clients.socket(slot, NAME, { ALPNProtocols: ['h2', 'http/1.1'] });
+    assert.equal(socket.alpnProtocol, 'http/1.1');
+    assert.equal(await new Talk(socket).status('POST /', HOST), 200);
+  }
   for (const slot of [BOTH, H1, H2]) {
     const session = await clients.session(slot, NAME);
-    for (const headers of [{}, git, { ':method': 'POST' }])
-      assert.equal(await statusOf(session, headers), 200);
+    for (const headers of [{}, { ':method': 'POST' }]) assert.equal(await statusOf(session, headers), 200);
     assert.equal(await statusOf(session, { ':path': '/other' }), 403);
   }
   const seen = [BOTH, H1, H2].map((slot) => servers[slot]!.seen.splice(0));
   const versions = seen.map((requests) => requests.map(({ version }) => version).join());
-  assert.deepEqual(versions, ['1.1,1.1,1.1,2.0', '1.1,1.1,1.1,1.1', '2.0,2.0,2.0']);
+  assert.deepEqual(versions, ['1.1,2.0,2.0', '1.1,1.1,1.1', '2.0,2.0']);
   assert.ok(seen.flat().every(({ headers }) => headers.includes('x-api-key: sk-1')));
 });
 
-test('downloads from a server with only HTTP/2 that accepts any handshake, and tries HTTP/1.1 once', async () => {
-  const inner = createHttp2Server((request, response) =>
-    response.end(request.headers['x-api-key'] as string),
-  );
-  let connections = 0;
-  const server = createTlsServer(
-    { cert: pem, key: pem, ALPNCallback: ({ protocols }) => protocols[0] },
-    (socket) => {
-      connections++;
-      inner.emit(
-        'connection',
-        Duplex.from({ readable: socket, writable: socket }).on('error', () => undefined),
-      );
-    },
-  );
-  await rig.serve(LAX, server);
-  const session = await clients.session(LAX, NAME);
-  for (let count = 0; count < 3; count++) assert.equal(await text(session.request()), 'sk-1');
-  assert.equal(connections, 2);
+test('tells a client with HTTP/1.1 that the server speaks only HTTP/2', async () => {
+  const { status, body } = await (await clients.talk(H2, NAME)).send(requestText('GET /', HOST)).response();
+  assert.equal(status, 503);
+  assert.match(body, /speaks only HTTP\/2/);
+  assert.match((await rig.record((record) => record.status === 503)).reason ?? '', /speaks only HTTP\/2/);
 });
 
 test('passes each part of a streamed request and answer before the next one exists', async () => {
@@ -117,6 +102,18 @@ test('passes a large body in both directions, and all of it before the connectio
     const stream = session.request({ ':method': 'POST', ':path': '/stream' });
     assert.equal((await text(stream.end(body))).length, 'first\n'.length + body.length);
   }
+});
+
+test('passes megabytes in both directions at once for the https client of Node.js', async () => {
+  const socket = await clients.socket(BOTH, NAME, { ALPNProtocols: ['h2', 'http/1.1'] });
+  const request = httpRequest({
+    method: 'POST',
+    path: '/stream',
+    host: NAME,
+    createConnection: () => socket,
+  });
+  const [response] = (await once(request.end('x'.repeat(16_000_000)), 'response')) as [IncomingMessage];
+  assert.equal((await text(response)).length, 'first\n'.length + 16_000_000);
 });
 
 test('passes calls of gRPC with streams and trailers, and denies others with status 7', async (context) => {

@@ -101,7 +101,7 @@ try {
     for (const version of ['1.1', '2']) {
       const [passed, opened] = [await rateOf(PASSED, version, method), await rateOf(OPENED, version, method)];
       console.log(
-        `${method === 'PUT' ? 'upload' : 'download'}, ${method} with HTTP/${version}: ${opened} MB/s opened, ${passed} MB/s not opened`,
+        `${method === 'PUT' ? 'upload' : 'download'}, ${method} with curl --http${version}: ${opened} MB/s opened, ${passed} MB/s not opened`,
       );
     }
 } finally {

@@ -1,6 +1,7 @@
 /**
  * The other files of this folder say what every engine must do. By default they run on the installed HAProxy. This one
- * runs them on Envoy and on HAProxy 3.0, the version of Debian 13. All get the same random rules and requests.
+ * runs them on Envoy, on HAProxy 3.0, the version of Debian 13, and on each HAProxy in the folders of
+ * WEIR_TEST_HAPROXIES, with colons between them. All get the same random rules and requests.
  */
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
@@ -29,10 +30,14 @@ const skip = process.env['WEIR_TEST_ENVOY'] === undefined && 'set WEIR_TEST_ENVO
 for (const file of SUITE.filter((each) => !each.endsWith('/headers.test.js')))
   test(`${file} passes with Envoy`, { skip }, () => passes(file, { WEIR_TEST_ENGINE: 'envoy' }));
 
-for (const file of [...SUITE, ...filesIn('api', /^requests-(process|sites[\w-]*)\.test\.js$/)])
+const debian13 = (): string =>
+  execFileSync(join(CHECKOUT, 'scripts/fetch-haproxy'), ['trixie'], { encoding: 'utf8' }).trim();
+
+for (const file of [...SUITE, ...filesIn('api', /^requests-(process|answers|sites[\w-]*)\.test\.js$/)]) {
   test(`${file} passes with HAProxy 3.0`, () => {
-    const fetch = join(CHECKOUT, 'scripts/fetch-haproxy');
-    const folder = execFileSync(fetch, ['trixie'], { encoding: 'utf8' }).trim();
-    assert.match(JSON.stringify(findHaproxy([folder])), /"version":"3\.0\./);
-    passes(file, { WEIR_TEST_HAPROXY: folder });
+    assert.match(JSON.stringify(findHaproxy([debian13()])), /"version":"3\.0\./);
+    passes(file, { WEIR_TEST_HAPROXY: debian13() });
   });
+  for (const folder of process.env['WEIR_TEST_HAPROXIES']?.split(':') ?? [])
+    test(`${file} passes with the HAProxy in ${folder}`, () => passes(file, { WEIR_TEST_HAPROXY: folder }));
+}
