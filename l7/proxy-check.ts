@@ -74,6 +74,6 @@ export class ProxyCheck {
       'problem' in program
         ? `${program.problem}, then restart weir`
         : `restart weir to use ${this.#choice.title}`;
-    return `a name in weir.egress also allows other HTTPS sites on its addresses: ${fix}`;
+    return `a name in weir.egress also allows other sites on its addresses: ${fix}`;
   }
 }

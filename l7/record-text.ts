@@ -1,5 +1,5 @@
 /** Texts in the records of both HTTP engines. */
-import { type HttpRequest, pathProblem } from '../policy/index.ts';
+import { type HttpRequest, targetHint } from '../policy/index.ts';
 
 export const NOT_HTTP = 'the request is not valid HTTP, or too large';
 
@@ -12,5 +12,5 @@ export function pathWithoutValues(path: string): string {
 /** Returns why a request that is not allowed may have been refused whatever the rules say. */
 export function refusalOf({ method, path }: HttpRequest): string | undefined {
   if (method === 'CONNECT') return 'CONNECT needs a rule with this method';
-  return /^(\/|\*?$)/.test(path) ? pathProblem(path) : 'the target is not a path';
+  return /^(\/|\*?$)/.test(path) ? targetHint(path) : 'the target is not a path';
 }

@@ -72,10 +72,11 @@ export {
   type OpenedName,
   openedPatterns,
   opensMore,
+  passesOtherProtocols,
   treatName,
   unopenedFilter,
 } from './requests/server-name.ts';
-export { exampleOf, selectsName } from './resolve/dns-name.ts';
+export { exampleOf, hostPattern, selectsName } from './resolve/dns-name.ts';
 export { bindingProblem, secretProblem, type SecretUse } from './secret-use.ts';
 export { secretLabels } from './declared/secret-label.ts';
 export type { HttpRequest, KafkaRequest, Request, RequestVerdict } from './requests/request.ts';
@@ -83,10 +84,12 @@ export { defaultDenyOf } from './trace/default-deny.ts';
 export type { ProxyLimits, TracePort, TraceQuery, TraceResult } from './trace/query.ts';
 export { trace } from './trace/trace.ts';
 export { PolicyComparison, type RequestChange, type VerdictChange } from './trace/verdict-change.ts';
-export { allowsEveryRequest, changesOf, headerMatchesOf, pathProblem } from './requests/http.ts';
+export { allowsEveryRequest, changesOf, headerMatchesOf } from './requests/http.ts';
+export { ENCODED_SLASH, pathProblem, targetHint, targetOf } from './requests/target.ts';
+export { parsePattern } from './requests/pattern.ts';
 export { decideKafka, KAFKA_API_KEYS, kafkaApiName } from './requests/kafka.ts';
 export { decideRequest } from './requests/match.ts';
-export { literalToPcre, patternToPcre } from './requests/pcre.ts';
+export { lineToPcre, literalToPcre, patternToPcre } from './requests/pcre.ts';
 export { patternToRe2 } from './requests/re2.ts';
 export { complementToRe2 } from './requests/complement.ts';
 export { partsOf } from './requests/port-rule.ts';

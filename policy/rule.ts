@@ -86,6 +86,8 @@ export interface HeaderMatch {
 export interface HttpRule {
   method?: string;
   path?: string;
+  /** Only in rules of labels: a path without `\?` allows any query. */
+  anyQuery?: true;
   host?: string;
   /** `Name`, or `Name: value` with a literal value. */
   headers?: string[];
@@ -106,6 +108,8 @@ export interface PortRule {
   ports: PortSpec[];
   /** Names that TLS handshakes may ask for, as in `NameSelector.matchPattern`. */
   serverNames?: string[];
+  /** Only in rules of labels: `serverNames` lets other protocols than TLS pass. */
+  otherProtocols?: true;
   /** The certificate with which the proxy ends the client's TLS. A rule with either context has `rules.http`. */
   terminatingTLS?: TlsContext;
   /** The authority, and any client certificate, with which the proxy opens TLS to the server. */

@@ -126,8 +126,25 @@ test('suggests methods and paths that allow the requests that were seen, and no 
     'client:80 DELETE /jobs/[-0-9a-fA-F]{36}',
     'client:80 GET|PUT /users/[0-9]+',
   ]);
-  const others = ['POST /', 'GET /?a', 'GET /aXcss', 'GET /users/me', 'GET /users/1/key', 'DELETE /users/1'];
+  const others = ['POST /', 'GET /aXcss', 'GET /users/me', 'GET /users/1/key', 'DELETE /users/1'];
   expectExact(suggestion, [...seen, http('GET /find?q=1'), http('GET /users/99')], others.map(http));
+  assert.deepEqual(
+    imported(suggestion).map((rule) => allows(rule, http('GET /?a'))),
+    [false, true],
+  );
+});
+
+test('a name with an encoded slash stays allowed in a folder with many names', () => {
+  const names = [
+    '@a%2fb',
+    ...Array.from({ length: 20 }, (_, at) => `p${at}`),
+    '@a%2fc',
+    `${'x'.repeat(90)}%2Fd/e`,
+  ];
+  for (const some of [names.slice(0, -1), names]) {
+    const seen = some.map((name) => http(`GET /npm/${name}`));
+    expectExact(suggestedFor(seen), seen, [http('GET /other')]);
+  }
 });
 
 test('many names in one folder become a pattern for this folder and method only', () => {

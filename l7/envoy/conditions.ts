@@ -1,5 +1,6 @@
 /** Translates clauses into conditions of Envoy's RBAC filters, which it calls permissions. */
-import { complementToRe2, headerMatchesOf, literalToPcre, patternToRe2 } from '../../policy/index.ts';
+import { complementToRe2, ENCODED_SLASH, headerMatchesOf, literalToPcre } from '../../policy/index.ts';
+import { patternToRe2, targetOf } from '../../policy/index.ts';
 import type { HeaderMatch, HttpRule } from '../../policy/index.ts';
 import { DOT, SEPARATOR } from '../path-pattern.ts';
 
@@ -22,35 +23,46 @@ const complements = new Map<string, string | undefined>();
 const MAX_COMPLEMENTS = 10_000;
 
 const HEX = String.raw`\da-fA-F`;
-const DOT_SEGMENT = String.raw`${SEPARATOR}${DOT}{1,2}(?:(?:${SEPARATOR}|\?).*)?`;
 const BAD_ESCAPE = `%(?:00.*|[${HEX}]?(?:[^${HEX}].*)?)`;
 const CONNECT = header(':method', '(?i)CONNECT');
 
 /**
- * Holds for requests that only the clause `{}` allows: see `pathProblem`. Envoy joins several hosts with commas, and a
- * server could choose any of them.
+ * Holds for requests that only the clause `{}` allows. Envoy joins several hosts with commas, and a server could choose
+ * any of them.
  */
-export const IS_AMBIGUOUS = some([
-  header(':path', `[^?]*(?:${DOT_SEGMENT}|${BAD_ESCAPE})`),
-  header(':authority', '.*,.*'),
-]);
+export const IS_AMBIGUOUS = header(':authority', '.*,.*');
+const HAS_ENCODED_SLASH = header(':path', `[^?]*${ENCODED_SLASH}.*`);
+
+/** Has the meaning of `pathProblem`. */
+function hasProblem(isFolder: boolean): Condition {
+  const segment = String.raw`${SEPARATOR}${DOT}{${isFolder ? 2 : 1},2}(?:(?:${SEPARATOR}|\?).*)?`;
+  return header(':path', `[^?]*(?:${segment}|${BAD_ESCAPE})|.*#.*`);
+}
 
 /** Has the meaning of `decideHttp` for a request that is not ambiguous, and a rule that is supported. */
 export function httpCondition(rule: HttpRule): Condition {
-  const { path, method, host } = rule;
+  const { method, host } = rule;
   return all([
     method === undefined ? not(CONNECT) : header(':method', patternToRe2(method)),
-    ...(path === undefined ? [] : [targetCondition(patternToRe2(path), method)]),
+    ...targetConditions(rule),
     ...(host === undefined ? [] : [header(':authority', String.raw`${patternToRe2(host, true)}(?::\d+)?`)]),
     ...headerMatchesOf(rule).flatMap(headerConditions),
   ]);
 }
 
 /** The target of CONNECT is its authority. */
-function targetCondition(regex: string, method: string | undefined): Condition {
-  const path = header(':path', regex);
-  const mayConnect = method !== undefined && new RegExp(`^${patternToRe2(method)}$`).test('CONNECT');
-  return mayConnect ? some([path, all([CONNECT, header(':authority', regex)])]) : path;
+function targetConditions(rule: HttpRule): Condition[] {
+  const target = targetOf(rule);
+  if (target === undefined) return [];
+  const plain = patternToRe2(target.plain);
+  const mayConnect =
+    rule.method !== undefined && new RegExp(`^${patternToRe2(rule.method)}$`).test('CONNECT');
+  const fits = some([
+    all([header(':path', plain), not(HAS_ENCODED_SLASH)]),
+    all([HAS_ENCODED_SLASH, header(':path', patternToRe2(target.encoded))]),
+    ...(mayConnect ? [all([CONNECT, header(':authority', plain)])] : []),
+  ]);
+  return [fits, not(hasProblem(target.isFolder))];
 }
 
 /** Every value must match. For Envoy, that is: the header is present, and no value is one of the others. */

@@ -2,68 +2,93 @@
  * Translates clauses into patterns for the key that config.ts builds. After its tag, the key has these lines:
  * target, method, host, the ruler and the headers; or server name and the ruler.
  */
-import { headerMatchesOf, literalToPcre, patternToPcre } from '../../policy/index.ts';
+import { ENCODED_SLASH, headerMatchesOf, lineToPcre, literalToPcre } from '../../policy/index.ts';
+import { parsePattern, patternToPcre, targetOf } from '../../policy/index.ts';
 import type { Clause, HeaderMatch, HttpRule } from '../../policy/index.ts';
 import { DOT, SEPARATOR } from '../path-pattern.ts';
+import { type Branch, isTooLarge } from './combine.ts';
 
-export interface Branch {
-  rule: number;
-  /** Patterns up to the ruler. Each is a single byte, or ends with a line. */
-  tokens: string[];
-  /** Assertions about the lines after the ruler. */
-  conditions: string;
-}
-
-export const BYTE = /^(?:[A-Za-z\d]|\\x[\da-f]{2})$/;
 const LEADING_BYTE = /(?:[A-Za-z\d]|\\x[\da-f]{2})(?!\{)/gy;
 const ANY_LINE = String.raw`[^\n]*+\n`;
-const LATER_LINE = `(?:${ANY_LINE})+?`;
-/** HAProxy cuts a key that is too long, and a forbidden value of a header could be in the rest. */
-export const IS_COMPLETE = String.raw`(?=(?s:.*+)(?<=\r\n\r\n))`;
-
-const DOT_SEGMENT = String.raw`${SEPARATOR}${DOT}{1,2}(?:${SEPARATOR}|[?\n])`;
-const BAD_ESCAPE = String.raw`%(?:00|(?![\da-fA-F]{2}))`;
 
 /** Scheme and authority of a target. HAProxy's own `path` is not safe: it finds /public in http://host?/public. */
 const AUTHORITY = String.raw`(?:[A-Za-z][A-Za-z\d+.-]*+://[^/?\x23\\\n]*+)?+`;
-/** Fails if servers may read a path in different ways: see `pathProblem`. */
-const IS_PLAIN = [
-  String.raw`(?=[/\n]|\*\n|[\w.:\[\]-]++\nCONNECT\n)`,
-  String.raw`(?=[^\x23\n]*+\n)`,
-  String.raw`(?![^?\n]*?(?:${DOT_SEGMENT}|${BAD_ESCAPE}))`,
-].join('');
+const IS_PATH = String.raw`(?=[/\n]|\*\n|[\w.:\[\]-]++\nCONNECT\n)`;
 
-/** Completes a pattern of HTTP branches. The check of the path comes last, because most patterns do not match. */
+const inPath = (pattern: string): string => String.raw`(?=[^?\n]*?${pattern})`;
+const segment = (dots: string): string => inPath(String.raw`${SEPARATOR}${dots}(?:${SEPARATOR}|[?\n])`);
+const BAD_ESCAPE = inPath(String.raw`%(?:00|(?![\da-fA-F]{2}))`);
+const FRAGMENT = String.raw`(?=[^\x23\n]*+\x23)`;
+const IS_USUAL = String.raw`(?=(?:[^?\n%\\.\x23]++|(?<![/;])\.)*+(?:\?[^\x23\n]*+)?+\n)`;
+/** The empty groups that `FLAGS` sets: for a `pathProblem` with `isFolder` and without, and for `hasEncodedSlash`. */
+const FLAG = { ofFolder: 1, ofPath: 2, isEncoded: 3 };
+const FLAGS = `(?>${IS_USUAL}|${[
+  `${segment(`${DOT}{2}`)}|${BAD_ESCAPE}|${FRAGMENT}`,
+  `(?(${FLAG.ofFolder})|${segment(DOT)})`,
+  inPath(ENCODED_SLASH),
+]
+  .map((condition) => `(?:(?:${condition})()|)`)
+  .join('')})`;
+/** The group in which the pattern of `httpPattern` captures the ruler. */
+export const HTTP_RULER = 4;
+
+/** Completes a pattern of HTTP branches. */
 export function httpPattern(branches: string): string {
-  return `${AUTHORITY}(?=${branches})${IS_PLAIN}`;
+  return `${AUTHORITY}${IS_PATH}${FLAGS}${branches}`;
 }
 
-export function httpBranch({ rule, match }: Clause<HttpRule>): Branch {
-  const { path, method, host } = match;
+/** `condition` is a further assertion about the headers. */
+export function httpBranch(clause: Clause<HttpRule>, condition = ''): Branch {
+  const branch = branchOf(clause, condition, false);
+  return isTooLarge(branch) ? branchOf(clause, condition, true) : branch;
+}
+
+/** A compact branch fails on more long values, and on most paths with an encoded slash. */
+function branchOf({ rule, match }: Clause<HttpRule>, condition: string, isCompact: boolean): Branch {
+  const { method, host } = match;
   // After CONNECT, nothing is checked. So only a clause that has a method, or no field at all, allows it.
   const anyMethod = Object.keys(match).length === 0 ? ANY_LINE : String.raw`(?!(?i:CONNECT)\n)${ANY_LINE}`;
   const tokens = [
-    ...(path === undefined ? [ANY_LINE] : lineTokens(patternToPcre(path).slice(3, -1))),
+    ...targetTokens(match, isCompact),
     ...(method === undefined ? [anyMethod] : lineTokens(patternToPcre(method).slice(3, -1))),
     host === undefined ? ANY_LINE : String.raw`${patternToPcre(host, true)}(?::\d+)?\n`,
   ];
   const conditions = headerMatchesOf(match).flatMap((each) => {
     if (each.secret !== undefined && each.value === undefined) return ['(?!)'];
-    return each.mismatch === undefined ? [headerCondition(each)] : [];
+    return each.mismatch === undefined ? [headerCondition(each, isCompact)] : [];
   });
-  if (host !== undefined) conditions.push(`(?!${LATER_LINE}host:${LATER_LINE}host:)`);
-  return { rule, tokens, conditions: conditions.length === 0 ? '' : conditions.join('') + IS_COMPLETE };
+  if (host !== undefined) conditions.push(`(?!${skipTo('host:')}${skipTo('host:')})`);
+  return { rule, tokens, conditions: conditions.join('') + condition };
+}
+
+function targetTokens(rule: HttpRule, isCompact: boolean): string[] {
+  const target = targetOf(rule);
+  if (target === undefined) return [ANY_LINE];
+  const plain = lineTokens(lineToPcre(target.plain, isCompact));
+  const written = lineTokens(lineToPcre(target.encoded, isCompact));
+  const isSame = written.join('') === plain.join('');
+  const isRefused = !isSame && (isCompact || written[0] === String.raw`(?!)\n`);
+  const encoded = isRefused ? [...plain.slice(0, -1), '(?!)'] : written;
+  const shared = plain.findIndex((token, at) => token !== encoded[at] || at === plain.length - 1);
+  const [ofPlain, ofEncoded] = [plain, encoded].map((tokens) => tokens.slice(shared).join(''));
+  const rest = isSame ? ofPlain : `(?(${FLAG.isEncoded})${ofEncoded}|${ofPlain})`;
+  return [...plain.slice(0, shared), `(?(${target.isFolder ? FLAG.ofFolder : FLAG.ofPath})(?!))${rest}`];
 }
 
 /** Asserts that the header is present, and that each of its values fits. The name must be in lower case. */
-export function headerCondition({ name, value, regex }: HeaderMatch): string {
-  const header = String.raw`${LATER_LINE}${literalToPcre(name)}:\x20`;
-  const every = (pattern: string): string => String.raw`(?!${header}(?!${pattern}\r))`;
+export function headerCondition({ name, value, regex }: HeaderMatch, isCompact = false): string {
+  const header = String.raw`${literalToPcre(name)}:\x20`;
+  const every = (pattern: string): string => String.raw`(?=(?:(?!${header}(?!${pattern}\r))${ANY_LINE})*+\z)`;
   return [
-    `(?=${header})`,
+    `(?=${skipTo(header)})`,
     ...(value === undefined ? [] : [every(literalToPcre(value))]),
-    ...(regex === undefined ? [] : [every(patternToPcre(regex))]),
+    ...(regex === undefined ? [] : [every(lineToPcre(parsePattern(regex), isCompact))]),
   ].join('');
+}
+
+/** Matches up to the end of the next line with this start. A lazy repeat would need stack for each line. */
+function skipTo(start: string): string {
+  return `(?:(?!${start})${ANY_LINE})*+${start}${ANY_LINE}`;
 }
 
 /** Has the meaning of `selectsName`. */

@@ -1,5 +1,5 @@
 /** The part of HAProxy's configuration that changes headers, as the lines of changes.ts say. */
-import { CHANGE_STEPS, MARK, refusal, SINGLE, token, TOKEN } from './changes.ts';
+import { MARK, MAX_STEPS, refusal, SINGLE, stepName, token, TOKEN } from './changes.ts';
 
 /** A field for the log. It has the tokens of a request without their values. */
 export const NOTES = '%[var(txn.notes)]';
@@ -24,15 +24,14 @@ export function changeLookups(map: string, names?: readonly string[]): string[] 
   const isMarked = `{ var(txn.result) -m beg ${MARK} }`;
   const isTrace = '{ method -m str -i TRACE }';
   const hasNotes = '{ var(txn.notes) -m found }';
-  const [first, ...later] = CHANGE_STEPS.map(
-    (step) => `${set}(txn.changes) str(${step}),concat(,txn.key),map_regm(${map},${refusal('rules')})`,
-  );
+  const step = `concat(,txn.key)${`,map_regm(${map},${refusal('work')})`.repeat(2)}`;
+  const later = `${set}(txn.changes) var(txn.changes),bytes(1,${stepName(0).length}),${step},concat(,txn.changes)`;
   return [
-    `${first} if ${isMarked}`,
+    `${set}(txn.changes) str(${stepName(0)}),${step} if ${isMarked}`,
     `${set}(txn.notes) var(txn.changes),field(1,=) if ${startsWith(token(SINGLE, ''))} !${isTrace} !{ req.fhdr(upgrade) -m found }`,
     `${set}(txn.result) var(txn.result),bytes(1) if ${hasNotes}`,
     ...(names === undefined ? [`http-request allow if ${hasNotes}`] : singleRules(names, ` ${hasNotes}`)),
-    ...later.map((step) => `${step},concat(,txn.changes) if ${startsWith('+')}`),
+    ...Array.from({ length: MAX_STEPS - 1 }, () => `${later} if ${startsWith('+')}`),
     `${set}(txn.changes) var(txn.changes),concat(${refusal('trace')}) if ${hasToken(`/${TOKEN.secret}`)} ${isTrace}`,
     `${set}(txn.notes) 'var(txn.changes),regsub("=[^.]*",,g)' if ${isMarked}`,
     `${set}(txn.result) var(txn.result),regsub(^..,D) if ${hasToken(`/${TOKEN.refusal}`)}`,

@@ -1,27 +1,31 @@
 /**
  * Writes the changes of headers as lines of the map that has the rules, so that one commit replaces both.
  *
- * A request that passes takes one more step for each header. The result of a step is `+` if another one follows, and
- * tokens such as `/d6869.`: a letter of `TOKEN` and a name in hex. The token that adds a header also has `=VALUE`.
- * If a request only gets one header replaced, as with most secrets, the result starts with `SINGLE` and that name, and
- * the request takes a shorter way through the configuration.
+ * A request that passes takes further steps, usually one for each header. HAProxy cannot tell a pattern that does not
+ * match from one on which PCRE gives up. So a step has one pattern, which matches every request and names the clause that
+ * fits; without a match, the request is refused. A second lookup leads from the clause to the result.
+ *
+ * A result has `+` and the name of the next step if one follows, and tokens such as `/d6869.`: a letter of `TOKEN` and a
+ * name in hex. The token that adds a header also has `=VALUE`. If a request only gets one header replaced, as with most
+ * secrets, the result starts with `SINGLE` and that name, and the request takes a shorter way through the configuration.
  */
 import { headerMatchesOf } from '../../policy/index.ts';
-import type { Clause, HeaderMatch, HttpRule } from '../../policy/index.ts';
+import type { HeaderMatch, HttpRule } from '../../policy/index.ts';
 import type { SecretHeader } from '../engine.ts';
 import { clausesOf, type Sides } from '../secret-headers.ts';
-import { headerCondition, httpBranch, httpPattern, IS_COMPLETE } from './branch.ts';
-import { combine } from './combine.ts';
+import { headerCondition, HTTP_RULER, httpBranch, httpPattern } from './branch.ts';
+import { type Branch, combine, type Combined } from './combine.ts';
 
 export const TOKEN = { remove: 'd', add: 'a', secret: 's', log: 'l', refusal: '!' };
 /** Before the result of the last rules, it leads a request to these steps. */
 export const MARK = 'C';
 export const SINGLE = '*';
-/** What the key starts with in each step. */
-export const CHANGE_STEPS = Array.from('abcdefghijklmnop', (letter) => `c${letter}`);
+/** Headers with many clauses need several. */
+export const MAX_STEPS = 48;
+const MAX_HEADERS = 16;
 export const REFUSALS = {
   trace: 'the answer to TRACE would show a secret',
-  size: 'the headers are too large to be changed',
+  work: 'the request is too large for a pattern of the rules that change headers',
   value: 'the new value of a header has a line break',
   rules: 'the rules that change headers are too many or too large',
 };
@@ -37,55 +41,80 @@ export interface ChangeLines {
   mark: string;
 }
 
-/** A pattern for the key after its first line, and what acts on a request that matches. */
-type Choice = [pattern: string, matches: HeaderMatch[]];
-
 interface Action {
-  clause: Clause<HttpRule>;
+  clause: HttpRule;
   match: HeaderMatch;
+}
+
+/** The rule of a branch is the position of what acts on a request that matches it. */
+interface Choices {
+  patterns: Combined[];
+  outcomes: HeaderMatch[][];
 }
 
 export function token(letter: string, name: string): string {
   return `/${letter}${Buffer.from(name).toString('hex')}`;
 }
 
-/** `id` is a pattern for the first line of the key. The lines contain secrets. */
+/** Returns what the key starts with in a step. All names have the same length. */
+export function stepName(at: number): string {
+  return `c${String(at).padStart(2, '0')}`;
+}
+
+/** `id` is the first line of the key. The lines contain secrets. */
 export function changeLines(id: string, sides: Sides, headers: readonly SecretHeader[] = []): ChangeLines {
   const fixed = new Map(headers.map((header) => [header.name.toLowerCase(), header]));
-  const steps = actionsOf(sides, new Set(fixed.keys())).map(choicesOf);
+  const choices = actionsOf(sides, new Set(fixed.keys())).map(choicesOf);
   const always = Array.from(fixed, ([name, { value, secret }]): HeaderMatch => ({
     ...{ name, value, secret: { name: secret }, mismatch: 'REPLACE' },
   }));
-  if (steps.length === 0 && always.length === 0) return { lines: [], problems: [], mark: '' };
-  const tag = (at: number): string => String.raw`\A${CHANGE_STEPS[at]}${id}\n`;
-  if (steps.length === 0) return checked([`${tag(0)} ${lastResult(always, true)}`], tag(0));
-  const lines = steps.flatMap((choices = [], at) => {
-    const result = (matches: HeaderMatch[]): string =>
-      at === steps.length - 1 ? lastResult([...always, ...matches], at === 0) : `+${tokensOf(matches)}`;
-    return [
-      ...choices.map(([pattern, matches]) => `${MATCH_LIMIT}${tag(at)}${pattern} ${result(matches)}`),
-      `${tag(at)} ${result([])}`,
-    ];
-  });
-  const fits = steps.length <= CHANGE_STEPS.length && !steps.includes(undefined);
-  return checked(fits ? [`${tag(0)}(?!${IS_COMPLETE}) ${refusal('size')}`, ...lines] : undefined, tag(0));
+  if (choices.length === 0 && always.length === 0) return { lines: [], problems: [], mark: '' };
+  const usable = choices.filter((each) => each !== undefined);
+  const steps = usable.flatMap(({ patterns }) => patterns).length;
+  const fits = usable.length === choices.length && usable.length <= MAX_HEADERS && steps <= MAX_STEPS;
+  const lines =
+    usable.length === 0 ? fixedLines(id, lastResult(always, true)) : stepLines(id, usable, always);
+  if (fits && lines.every(({ length }) => length <= MAX_LINE)) return { lines, problems: [], mark: MARK };
+  const problem = `${REFUSALS.rules}, so their requests are denied; they can name ${MAX_HEADERS} headers for one port`;
+  return { lines: fixedLines(id, refusal('rules')), problems: [problem], mark: MARK };
 }
 
 export function refusal(reason: keyof typeof REFUSALS): string {
   return `${token(TOKEN.refusal, reason)}.`;
 }
 
-function checked(lines: string[] | undefined, tag: string): ChangeLines {
-  if (lines?.every(({ length }) => length <= MAX_LINE) === true) return { lines, problems: [], mark: MARK };
-  const problem = `${REFUSALS.rules}, so their requests are denied; they can name ${CHANGE_STEPS.length} headers for one port`;
-  return { lines: [`${tag} ${refusal('rules')}`], problems: [problem], mark: MARK };
+/** Returns a first step that gives each request the same result. */
+function fixedLines(id: string, result: string): string[] {
+  return [String.raw`\A${stepName(0)}${id}\n r${id}`, String.raw`\Ar${id}\z ${result}`];
 }
 
-/** Returns the actions of each step, the last clause first. Those that only log have steps of their own. */
+function stepLines(id: string, headers: readonly Choices[], always: readonly HeaderMatch[]): string[] {
+  const lines: string[] = [];
+  let step = 0;
+  for (const [at, { patterns, outcomes }] of headers.entries()) {
+    const next = step + patterns.length;
+    const resultOf = (matches: readonly HeaderMatch[]): string =>
+      at === headers.length - 1
+        ? lastResult([...always, ...matches], at === 0)
+        : `+${stepName(next)}${tokensOf(matches)}`;
+    for (const { pattern, firstRule, lastRule } of patterns) {
+      const name = stepName(step++) + id;
+      // without a clause, the group has the first letter of the key
+      const either = String.raw`(?|${name}\n${httpPattern(pattern)}|${'()'.repeat(HTTP_RULER - 1)}(c))`;
+      lines.push(String.raw`${MATCH_LIMIT}\A(?=${name}\n)${either} r${name}-${`\\${HTTP_RULER}`}`);
+      lines.push(String.raw`\Ar${name}-c\z ${step < next ? `+${stepName(step)}.` : resultOf([])}`);
+      for (const [count, matches] of outcomes.slice(firstRule, lastRule + 1).entries())
+        lines.push(String.raw`\Ar${name}-x{${count}}\z ${resultOf(matches)}`);
+    }
+  }
+  return lines;
+}
+
+/** Returns the actions on each header, the last clause first. Those that only log are apart from the others. */
 function actionsOf(sides: Sides, fixed: ReadonlySet<string>): Action[][] {
   const steps = new Map<string, Action[]>();
-  for (const clause of clausesOf(sides))
-    for (const match of headerMatchesOf(clause.match)) {
+  for (const { match: clause } of clausesOf(sides))
+    for (const match of headerMatchesOf(clause)) {
       const isLog = match.mismatch === 'LOG';
       if (match.mismatch === undefined || (!isLog && fixed.has(match.name))) continue;
       const key = `${isLog} ${match.name}`;
@@ -95,22 +124,23 @@ function actionsOf(sides: Sides, fixed: ReadonlySet<string>): Action[][] {
 }
 
 /** Returns undefined if a clause is too large. */
-function choicesOf(actions: readonly Action[]): Choice[] | undefined {
-  const choices: Choice[] = [];
-  const runs = runsOf(actions);
-  for (const [at, { match, clauses }] of runs.entries()) {
-    const changed = patternsOf(clauses, `(?!${headerCondition(match)})`);
-    if (changed === undefined) return undefined;
-    choices.push(...changed.map((pattern): Choice => [pattern, [match]]));
+function choicesOf(actions: readonly Action[]): Choices | undefined {
+  const outcomes: HeaderMatch[][] = [];
+  const branchesOf = (clauses: readonly HttpRule[], matches: HeaderMatch[], condition: string): Branch[] => {
+    const rule = outcomes.push(matches) - 1;
+    return clauses.map((match) => httpBranch({ rule, match }, condition));
+  };
+  const branches = runsOf(actions).flatMap(({ match, clauses }, at, { length }) => [
+    ...branchesOf(clauses, [match], `(?!${headerCondition(match)})`),
     // a header that fits this clause is not changed by an earlier one
-    if (match.mismatch !== 'LOG' && at < runs.length - 1)
-      choices.push(...(patternsOf(clauses, '') ?? []).map((pattern): Choice => [pattern, []]));
-  }
-  return choices;
+    ...(match.mismatch !== 'LOG' && at < length - 1 ? branchesOf(clauses, [], '') : []),
+  ]);
+  const { patterns, tooLarge } = combine(branches);
+  return tooLarge.length === 0 ? { patterns, outcomes } : undefined;
 }
 
 /** Joins neighbours that have the same match. */
-function runsOf(actions: readonly Action[]): { match: HeaderMatch; clauses: Clause<HttpRule>[] }[] {
+function runsOf(actions: readonly Action[]): { match: HeaderMatch; clauses: HttpRule[] }[] {
   const runs: ReturnType<typeof runsOf> = [];
   for (const { clause, match } of actions) {
     const last = runs.at(-1);
@@ -118,23 +148,6 @@ function runsOf(actions: readonly Action[]): { match: HeaderMatch; clauses: Clau
     else runs.push({ match, clauses: [clause] });
   }
   return runs;
-}
-
-/** A clause without a path also changes requests with a dot segment, which another clause may allow. */
-function patternsOf(clauses: readonly Clause<HttpRule>[], condition: string): string[] | undefined {
-  const [withPath, without] = [true, false].map((hasPath) =>
-    combine(
-      clauses
-        .filter(({ match }) => (match.path !== undefined) === hasPath)
-        .map(({ match }) => httpBranch({ rule: 0, match }))
-        .map((branch) => ({ ...branch, conditions: branch.conditions + condition })),
-    ),
-  );
-  if (withPath?.tooLarge.length !== 0 || without?.tooLarge.length !== 0) return undefined;
-  return [
-    ...withPath.patterns.map(({ pattern }) => httpPattern(pattern)),
-    ...without.patterns.map(({ pattern }) => pattern),
-  ];
 }
 
 function lastResult(matches: readonly HeaderMatch[], isOnlyStep: boolean): string {

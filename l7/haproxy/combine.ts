@@ -4,11 +4,20 @@
  * A pattern cannot return a number, but it can capture text. So the key contains a ruler, and each branch captures as
  * much of it as its rule is after the first rule of the pattern.
  */
-import { type Branch, BYTE } from './branch.ts';
 
+export interface Branch {
+  rule: number;
+  /** Patterns up to the ruler. Each is a single byte, or ends with a line. */
+  tokens: string[];
+  /** Assertions about the lines after the ruler. */
+  conditions: string;
+}
+
+const BYTE = /^(?:[A-Za-z\d]|\\x[\da-f]{2})$/;
 export const RULER = 'x'.repeat(100);
 /** PCRE nests at most 250 groups. */
 const MAX_BRANCHES = 100;
+const MAX_DEPTH = 130;
 /** Both PCRE's code for a pattern and HAProxy's buffer for a line have 64 KB. */
 const MAX_SIZE = 60_000;
 const PART = /\[(?:\\.|[^\]])+\]|\\x..|\\.|\(|\)(?:\{(\d+),(\d*)\})?|\{[\d,]+\}|./g;
@@ -16,6 +25,7 @@ const PART = /\[(?:\\.|[^\]])+\]|\\x..|\\.|\(|\)(?:\{(\d+),(\d*)\})?|\{[\d,]+\}|
 export interface Combined {
   pattern: string;
   firstRule: number;
+  lastRule: number;
   count: number;
 }
 
@@ -33,9 +43,16 @@ export function combine(branches: readonly Branch[]): { patterns: Combined[]; to
     } else groups.push({ firstRule: branch.rule, size, members: [branch] });
   }
   const patterns = groups.map(({ firstRule, members }) => ({
-    ...{ pattern: tree(members, 0, firstRule), firstRule, count: members.length },
+    pattern: tree(members, 0, firstRule),
+    firstRule,
+    lastRule: Math.max(...members.map(({ rule }) => rule)),
+    count: members.length,
   }));
   return { patterns, tooLarge };
+}
+
+export function isTooLarge(branch: Branch): boolean {
+  return sizeOf(branch) > MAX_SIZE;
 }
 
 function hasRoom(members: readonly Branch[], { rule }: Branch): boolean {
@@ -73,11 +90,12 @@ function groupsOf(branches: readonly Branch[], depth: number): { token?: string;
 /** Returns an upper limit for the bytes that a branch adds to the text of a pattern and to its code. */
 function sizeOf({ tokens, conditions }: Branch): number {
   const text = tokens.join('') + conditions;
+  if (text.length > MAX_SIZE) return Infinity;
   const outer: number[] = [];
   let size = 40;
   for (const [part, min = '1', max = '1'] of text.matchAll(PART)) {
     if (part === '(') {
-      outer.push(size);
+      if (outer.push(size) > MAX_DEPTH) return Infinity;
       size = 14;
     } else if (part.startsWith(')')) {
       // PCRE copies a group for each counted repeat

@@ -4,13 +4,13 @@
  * A request takes one step for each layer, first those of egress. A step looks up the request's key, which starts with
  * the numbers of step and slot. All steps of a slot are in one map, so one commit changes them together.
  */
-import { allowsEveryRequest } from '../../policy/index.ts';
+import { allowsEveryRequest, passesOtherProtocols } from '../../policy/index.ts';
 import type { Direction } from '../../policy/index.ts';
 import type { Site, Slot, SlotSide } from '../engine.ts';
 import type { Sides } from '../secret-headers.ts';
-import { type Branch, httpBranch, httpPattern, serverNameBranch } from './branch.ts';
+import { HTTP_RULER, httpBranch, httpPattern, serverNameBranch } from './branch.ts';
 import { changeLines } from './changes.ts';
-import { combine } from './combine.ts';
+import { type Branch, combine } from './combine.ts';
 
 export const MAX_LAYERS = 4;
 /** Slots share maps, because each map needs a frontend, which needs memory. */
@@ -78,13 +78,19 @@ export function linesOfSides(id: string, sides: Sides & Partial<Site>, isHttp = 
   return lines;
 }
 
-/** A layer without clauses denies other protocols than TLS too. Without a line, they pass and get no record. */
+/** Without a line, other protocols than TLS pass and get no record. */
 function otherProtocolLines(slot: Slot): string[] {
-  const closed = DIRECTIONS.filter((each) => slot[each]?.filter.layers.some(({ length }) => length === 0));
+  const closed = DIRECTIONS.filter((each) => {
+    const filter = slot[each]?.filter;
+    return filter?.kind === 'tls' && !passesOtherProtocols(filter);
+  });
   const enforced = closed.find((each) => slot[each]?.isAudited === false);
   const result = enforced === undefined ? `${ACTION.allow}u` : `${ACTION.deny}d`;
-  const side = (enforced ?? closed[0])?.slice(0, 1);
-  return side === undefined ? [] : [String.raw`\A${OTHER_PROTOCOL}s${slot.number}\n ${result}${side}0`];
+  const side = enforced ?? closed[0];
+  const rule = (side && slot[side]?.filter.layers[0]?.[0]?.rule) ?? 0;
+  return side === undefined
+    ? []
+    : [String.raw`\A${OTHER_PROTOCOL}s${slot.number}\n ${result}${side.slice(0, 1)}${rule}`];
 }
 
 function stepsOf({ filter, isAudited }: SlotSide, direction: Direction, problems: string[]): Step[] {
@@ -100,7 +106,7 @@ function stepsOf({ filter, isAudited }: SlotSide, direction: Direction, problems
   if (filter.kind === 'tls')
     return filter.layers.map((layer) => ({ ...side, branches: layer.map(serverNameBranch) }));
   return filter.layers.map((layer) => ({
-    ...{ ...side, branches: layer.map(httpBranch) },
+    ...{ ...side, branches: layer.map((clause) => httpBranch(clause)) },
     otherwise: layer.find((clause) => allowsEveryRequest([[clause]]))?.rule,
   }));
 }
@@ -114,9 +120,8 @@ function addStep(
   const { patterns, tooLarge } = combine(branches);
   for (const { pattern, firstRule, count } of patterns) {
     const limit = `(*LIMIT_MATCH=${MATCH_LIMIT * Math.min(count, 10)})`;
-    lines.matches.push(
-      String.raw`${limit}${tag}${isHttp ? httpPattern(pattern) : pattern} ${action}a${side}${firstRule}\1`,
-    );
+    const [whole, ruler] = isHttp ? [httpPattern(pattern), HTTP_RULER] : [pattern, 1];
+    lines.matches.push(`${limit}${tag}${whole} ${action}a${side}${firstRule}\\${ruler}`);
   }
   for (const { rule } of tooLarge)
     lines.problems.push(

@@ -1,23 +1,20 @@
 /** Completes a slot whose client sends no TLS: HTTP or Kafka. */
-import { unopenedFilter } from '../../policy/index.ts';
+import { hostPattern, passesOtherProtocols } from '../../policy/index.ts';
 import type { HttpFilter, HttpRule, RequestKind, TlsFilter } from '../../policy/index.ts';
 import type { Slot, SlotSide } from '../engine.ts';
 import type { SecretValues } from './secret-values.ts';
 
-/** Rules for another protocol allow nothing. Server names restrict only TLS, unless their rules demand it. */
+/** Rules for another protocol allow nothing. The server names of a label restrict only TLS. */
 function ofKind(kind: RequestKind, { filter, isAudited }: SlotSide): SlotSide {
   if (filter.kind === kind) return { filter, isAudited };
-  const passes = filter.kind === 'tls' && unopenedFilter(filter).layers.every((layer) => layer.length > 0);
+  const passes = filter.kind === 'tls' && passesOtherProtocols(filter);
   return { filter: { kind, layers: passes ? [] : [[]] }, isAudited };
 }
 
 /** Returns an entry that also demands a host of the pattern; none if it has a host of its own. */
 function forHosts(pattern: string, entry: HttpRule): HttpRule[] {
   if (pattern === '' || pattern === '*') return [entry];
-  const host = pattern
-    .replaceAll('.', String.raw`\.`)
-    .replaceAll(/\*+/g, (_, at) => (at === 0 && pattern.startsWith('**.') ? '[-\\w.]+' : '[-\\w]*'));
-  return entry.host === undefined ? [{ ...entry, host }] : [];
+  return entry.host === undefined ? [{ ...entry, host: hostPattern(pattern) }] : [];
 }
 
 /**

@@ -25,13 +25,20 @@ function escape(text: string): string {
   });
 }
 
+/** Whether a pattern of a segment has an encoded slash, which `ANY` would not match. */
+export function hasSlash(pattern: string): boolean {
+  return /%2f|%5c|\\\\/i.test(pattern);
+}
+
 function segmentPattern(segment: string): string {
   const pattern = IDS.find(([id]) => id.test(segment))?.[1] ?? escape(segment);
-  return pattern.length > MAX_SEGMENT ? `[^/?]{${Math.min(segment.length, MAX_SEGMENT)},}` : pattern;
+  if (pattern.length <= MAX_SEGMENT) return pattern;
+  return hasSlash(pattern) ? REST : `[^/?]{${Math.min(segment.length, MAX_SEGMENT)},}`;
 }
 
 /** Returns the patterns between the slashes of a path without a query. The first one is empty if it starts with one. */
 export function segmentPatterns(path: string): string[] {
   const segments = path.split('/', MAX_SEGMENTS + 1);
-  return segments.map((segment, at) => (at === MAX_SEGMENTS ? REST : segmentPattern(segment)));
+  const patterns = segments.map((segment, at) => (at === MAX_SEGMENTS ? REST : segmentPattern(segment)));
+  return patterns.includes(REST) ? patterns.slice(0, patterns.indexOf(REST) + 1) : patterns;
 }

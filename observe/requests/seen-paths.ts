@@ -1,5 +1,5 @@
 /** A bounded set of patterns that match all paths that were added. It widens them only where there are too many. */
-import { ANY, REST, segmentPatterns } from './path-pattern.ts';
+import { ANY, hasSlash, REST, segmentPatterns } from './path-pattern.ts';
 
 /** More names than this in one folder become a pattern for any name. */
 const MAX_SIBLINGS = 16;
@@ -24,13 +24,17 @@ function childrenOf(entries: readonly Entry[], depth: number): Map<string, Entry
   return children;
 }
 
+function fitsAny(name: string): boolean {
+  return name !== '' && name !== REST && !hasSlash(name);
+}
+
 /** Widens the segments in place where the same folder has been widened before. */
 function fit(segments: string[], entries: readonly Entry[]): void {
   let near = entries;
   for (let depth = 0; depth < segments.length && near.length > 0; depth++) {
     const has = (name: string): boolean => near.some((each) => each.segments[depth] === name);
     if (has(REST)) return void segments.splice(depth, Infinity, REST);
-    if (segments[depth] !== '' && segments[depth] !== REST && has(ANY)) segments[depth] = ANY;
+    if (fitsAny(segments[depth] ?? '') && has(ANY)) segments[depth] = ANY;
     near = near.filter((each) => each.segments[depth] === segments[depth]);
   }
 }
@@ -41,7 +45,7 @@ function widenSiblings(entries: readonly Entry[], depth: number): void {
   const isWide = children.size > MAX_SIBLINGS;
   if (isWide)
     for (const [name, below] of children)
-      if (name !== '' && name !== REST) for (const { segments } of below) segments[depth] = ANY;
+      if (fitsAny(name)) for (const { segments } of below) segments[depth] = ANY;
   for (const below of (isWide ? childrenOf(entries, depth) : children).values())
     if (below.length > MAX_SIBLINGS) widenSiblings(below, depth + 1);
 }

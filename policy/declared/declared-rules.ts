@@ -17,7 +17,7 @@ import { doubtAbout, explain, rejectMistake } from './peer-mistakes.ts';
 import { parseItem, type PeerItem, STACK_LABEL } from './peer-text.ts';
 import { splitItems } from './request-text.ts';
 import { SECRET_LABEL } from './secret-label.ts';
-import { withServerNames } from './server-names.ts';
+import { withSiteNames } from './site-names.ts';
 
 /** Keys of the labels and of the network options. */
 export const POLICY_KEYS = { ingress: 'weir.ingress', egress: 'weir.egress' } as const;
@@ -41,7 +41,7 @@ export interface DeclaredSources {
   mode: PolicyLabelsMode;
   /** Whether containers reach the metadata services of clouds only if a rule contains the address. */
   deniesMetadata?: boolean;
-  /** Whether DNS names also restrict the server names of TLS on port 443. That needs the proxy. */
+  /** Whether DNS names also restrict server names on port 443, and hosts on port 80. That needs the proxy. */
   checksServerNames?: boolean;
   /** Returns the policy options of a network. */
   optionsOf(network: string): PolicyTexts;
@@ -203,7 +203,7 @@ function ruleOf(declaration: Declaration, checksServerNames: boolean): Rule {
   const isOfImage = label === IMAGE_LABELS[direction];
   const items = isOfImage && isTooLarge(listed) ? NONE : listed;
   const egress = (list: readonly PeerItem[]): EgressItem[] => {
-    const checked = checksServerNames ? withServerNames(egressOf(list)) : undefined;
+    const checked = checksServerNames ? withSiteNames(egressOf(list)) : undefined;
     // an image's list only restricts what the image could leave open
     return checked === undefined || (isOfImage && isTooLargeWhenSplit(checked)) ? egressOf(list) : checked;
   };

@@ -5,10 +5,10 @@ import type { EgressItem } from '../rule.ts';
 import type { PeerItem } from './peer-text.ts';
 
 const MAX_ENTRIES = 256;
-/** The check of server names splits a name without a port into about 50 entries. */
-const MAX_SPLIT_ENTRIES = 2048;
+/** The check of server names splits a name without a port into about 60 entries. */
+const MAX_SPLIT_ENTRIES = 2560;
 
-/** Whether the items of a list need too many entries after `withServerNames`. */
+/** Whether the items of a list need too many entries after `withSiteNames`. */
 export function isTooLargeWhenSplit(items: readonly EgressItem[]): boolean {
   return items.reduce((sum, item) => sum + portSetsOf(item).length, 0) > MAX_SPLIT_ENTRIES;
 }

@@ -4,10 +4,13 @@ import { describeError } from '../../base/index.ts';
 import { checkPolicyTexts, doubtsAbout, ruleOfTexts } from './declared-rules.ts';
 
 for (const [request, rules] of [
-  ['GET /public/.*', { http: [{ method: 'GET', path: '/public/.*' }] }],
+  ['GET /public/.*', { http: [{ method: 'GET', path: '/public/.*', anyQuery: true }] }],
   ['get|Head', { http: [{ method: 'GET|HEAD' }] }],
-  [' /a=b;c=d:80/tcp', { http: [{ path: '/a=b;c=d:80/tcp' }] }],
-  ['(PUT|POST)\t^/\\d{1,3}/[a,b]\\,$', { http: [{ method: 'PUT|POST', path: '^/\\d{1,3}/[a,b]\\,$' }] }],
+  [' /a=b;c=d:80/tcp', { http: [{ path: '/a=b;c=d:80/tcp', anyQuery: true }] }],
+  [
+    '(PUT|POST)\t^/\\d{1,3}/[a,b]\\,$',
+    { http: [{ method: 'PUT|POST', path: '^/\\d{1,3}/[a,b]\\,$', anyQuery: true }] },
+  ],
   ['consume', { kafka: [{ role: 'consume' }] }],
   ['produce a|b.1', { kafka: ['a', 'b.1'].map((topic) => ({ role: 'produce', topic })) }],
 ] as const) {

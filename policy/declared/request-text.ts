@@ -55,7 +55,10 @@ function httpRuleOf(words: string[]): HttpRule {
   const [path, next] = words.slice(hasMethod ? 1 : 0);
   if (path !== undefined && !PATH.test(path)) throw unexpected(path);
   if (next !== undefined) throw unexpected(next);
-  return checked({ ...(hasMethod && { method: methods }), ...(path !== undefined && { path }) });
+  return checked({
+    ...(hasMethod && { method: methods }),
+    ...(path !== undefined && { path, anyQuery: true }),
+  });
 }
 
 function checked(rule: HttpRule): HttpRule {

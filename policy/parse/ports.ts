@@ -10,6 +10,7 @@ const PORT_NUMBER = /^(0|[1-9]\d{0,4})$/;
 /** Names of the ports of a Kubernetes cluster's DNS server. */
 const DNS_PORT_NAMES = ['dns', 'dns-tcp'];
 
+export const HTTP: PortSpec = { port: '80', protocol: 'TCP' };
 export const HTTPS: PortSpec = { port: '443', protocol: 'TCP' };
 
 /** Whether both lists include the same port of TCP. */
@@ -24,13 +25,14 @@ export function includesUdpHttps(specs: readonly PortSpec[]): boolean {
   return rangesOf(specs, 'UDP').some(([first, last]) => first <= 443 && 443 <= last);
 }
 
-/** Returns the parts of a range below and above port 443. */
-export function withoutHttps({ port, endPort, protocol }: PortSpec): PortSpec[] {
+/** Returns the parts of a range below and above a port. */
+export function withoutPort({ port, endPort, protocol }: PortSpec, left: PortSpec): PortSpec[] {
   const number = servicePort(port) ?? Number(port);
   const [first, last] = number === 0 ? [1, 65_535] : [number, endPort ?? number];
   const range = (from: number, to: number): PortSpec[] =>
     from > to ? [] : [{ port: String(from), ...(from < to && { endPort: to }), protocol }];
-  return [...range(first, Math.min(last, 442)), ...range(Math.max(first, 444), last)];
+  const gap = Number(left.port);
+  return [...range(first, Math.min(last, gap - 1)), ...range(Math.max(first, gap + 1), last)];
 }
 
 function rangesOf(specs: readonly PortSpec[], wanted: Protocol): [first: number, last: number][] {

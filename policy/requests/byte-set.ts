@@ -52,3 +52,11 @@ const LOWER = rangesOf('az');
 export function withBothCases(set: ByteSet): ByteSet {
   return set | ((set & UPPER) << 32n) | ((set & LOWER) >> 32n);
 }
+
+export function bytesOf(text: string): ByteSet {
+  return Buffer.from(text).reduce((set, byte) => set | byteRange(byte), 0n);
+}
+
+export function hasAtMost(set: ByteSet, count: number): boolean {
+  return set === 0n || (count > 0 && hasAtMost(set & (set - 1n), count - 1));
+}

@@ -33,7 +33,12 @@ export function unionOf(grants: readonly Grant[]): RequestFilter | undefined {
   if (http.layers.flat().length > 0) return http;
   const kafka = clausesOf(grants, ({ requests }) => requests?.rules?.kafka);
   if (kafka.length > 0) return { kind: 'kafka', layers: [kafka] };
-  return { kind: 'tls', layers: [clausesOf(grants, ({ requests }) => requests?.serverNames)] };
+  return { kind: 'tls', layers: [grants.flatMap(serverNamesOf)] };
+}
+
+function serverNamesOf({ rule, requests }: Grant): NameClause[] {
+  const { serverNames = [], otherProtocols } = requests ?? {};
+  return serverNames.map((match) => ({ rule, match, ...(!otherProtocols && { isTlsOnly: true }) }));
 }
 
 /** A plain grant for DNS names counts for these names only: the opened ones may merely share an address with them. */
@@ -45,9 +50,9 @@ function withOpened(grants: readonly Grant[], opened: NameClause[]): TlsFilter |
       ? undefined
       : { kind: 'tls', layers: [[...kept, { rule: open.rule, match: '' }]] };
   }
-  const plain = clausesOf(grants, ({ requests, names }) => {
-    if (requests === undefined) return names;
-    return isHttp(requests) ? [] : requests.serverNames;
+  const plain = grants.flatMap((grant) => {
+    if (grant.requests === undefined) return clausesOf([grant], ({ names }) => names);
+    return isHttp(grant.requests) ? [] : serverNamesOf(grant);
   });
   return { kind: 'tls', layers: [[...opened, ...plain]] };
 }

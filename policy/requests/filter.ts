@@ -28,6 +28,8 @@ export interface Inside {
 /** `match` is a pattern of server names. The empty one stands for any name or none; no engine gets it. */
 export interface NameClause extends Clause<string> {
   inside?: Inside;
+  /** It is a server name of a policy file, and so lets no other protocol than TLS pass. */
+  isTlsOnly?: true;
 }
 
 /**

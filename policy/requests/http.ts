@@ -5,18 +5,9 @@ import type { Clause } from './filter.ts';
 import { decideLayers } from './layers.ts';
 import { parsePattern } from './pattern.ts';
 import type { HttpRequest, RequestVerdict } from './request.ts';
+import { matchesTarget } from './target.ts';
 
 type Layers = readonly (readonly Clause<HttpRule>[])[];
-
-/** Returns why a path is refused whatever the rules say: a server could read it as another path than they do. */
-export function pathProblem(path: string): string | undefined {
-  const [beforeQuery = ''] = path.split('?', 1);
-  if (/%(?![\da-f]{2})|%00/i.test(beforeQuery)) return 'the path has an invalid escape';
-  const decoded = beforeQuery.replace(/%(..)/g, (_, hex: string) =>
-    String.fromCodePoint(Number.parseInt(hex, 16)),
-  );
-  return /(^|[/\\;])\.\.?($|[/\\;])/.test(decoded) ? 'the path has a dot segment' : undefined;
-}
 
 /** Whether each layer has the clause `{}`. Such a filter shows requests, and refuses none, whatever their path. */
 export function allowsEveryRequest(layers: Layers): boolean {
@@ -34,10 +25,7 @@ export function headerMatchesOf({ headers = [], headerMatches = [] }: HttpRule):
 
 /** A match with a `secret` needs its `value`. Without one, its clause allows nothing. */
 export function decideHttp(layers: Layers, request: HttpRequest): RequestVerdict {
-  const isRefused = pathProblem(request.path) !== undefined;
-  const verdict = decideLayers(layers, (layer) =>
-    layer.find(({ match }) => (isRefused ? Object.keys(match).length === 0 : allows(match, request))),
-  );
+  const verdict = decideLayers(layers, (layer) => layer.find(({ match }) => allows(match, request)));
   // the answer to TRACE repeats the request
   const showsSecret = request.method.toUpperCase() === 'TRACE' && changesOf(layers, request).some(putsSecret);
   return showsSecret ? { ...verdict, isAllowed: false } : verdict;
@@ -48,10 +36,9 @@ export function decideHttp(layers: Layers, request: HttpRequest): RequestVerdict
  * counts, not only the first. For each header, the last one decides on its change.
  */
 export function changesOf(layers: Layers, request: HttpRequest): HeaderMatch[] {
-  const isPlain = pathProblem(request.path) === undefined;
   const actions = layers
     .flat()
-    .filter(({ match }) => (isPlain || match.path === undefined) && allows(match, request))
+    .filter(({ match }) => allows(match, request))
     .flatMap(({ match }) => headerMatchesOf(match).filter(({ mismatch }) => mismatch !== undefined));
   const differs = (match: HeaderMatch): boolean => !hasHeader(match, request.headers);
   const lastOfEach = (all: HeaderMatch[]) => [...new Map(all.map((match) => [match.name, match])).values()];
@@ -70,7 +57,7 @@ function allows(rule: HttpRule, { method, path, host, headers }: HttpRequest): b
   if (method.toUpperCase() === 'CONNECT' && rule.method === undefined) return Object.keys(rule).length === 0;
   return (
     matches(rule.method, method) &&
-    matches(rule.path, path) &&
+    matchesTarget(rule, path) &&
     [host, host.replace(/:\d+$/, '')].some((each) => matches(rule.host, each, true)) &&
     headerMatchesOf(rule).every(
       (match) =>

@@ -58,9 +58,13 @@ test('every value of a header must match, and values of headers are literal', ()
   assert.ok(allows({ headers: ['X-Token'] }, ''));
 });
 
-test('dot segments and invalid escapes pass only the empty rule', () => {
-  for (const path of ['/a/../b', '/a/%2e%2E', '/a/..;/b', '/a%5c..%5cb', '/a%2f.%2fb', '/a/%zz', '/a%00'])
-    assert.deepEqual([allowsHttp({ path: '.*' }, { path }), allowsHttp({}, { path })], [false, true], path);
+test('dot segments and invalid escapes pass only a rule without a path', () => {
+  for (const path of ['/a/../b', '/a/%2e%2E', '/a/..;/b', '/a%5c..%5cb', '/a%2f..%2fb', '/a/%zz', '/a%00'])
+    assert.deepEqual(
+      [{ path: '.*' }, {}, { method: 'GET' }].map((rule) => allowsHttp(rule, { path })),
+      [false, true, true],
+      path,
+    );
   for (const path of ['/.well-known/a..b', '/a?to=/../%'])
     assert.ok(allowsHttp({ path: '.*' }, { path }), path);
 });

@@ -17,7 +17,7 @@ const MAX_REPEAT = 1000;
 const MAX_DEPTH = 20;
 /** Of `sizeOf`. PCRE compiles a pattern into at most 64 KB, and needs 33 bytes for a class. */
 export const MAX_PATTERN_SIZE = 1500;
-const IN_LINE = ALL_BYTES ^ byteRange(10) ^ byteRange(13);
+export const IN_LINE = ALL_BYTES ^ byteRange(10) ^ byteRange(13);
 const REPEAT = /^(?:[*+?]|\{(\d+)(,(\d*))?\})/;
 const CONTROLS = new Map(Object.entries({ a: 7, t: 9, n: 10, v: 11, f: 12, r: 13 }));
 

@@ -3,13 +3,36 @@
  * part of it matches CR or LF.
  */
 import { ALL_BYTES, type ByteSet, hasByte } from './byte-set.ts';
+import { type Style, writeDeterministic } from './deterministic.ts';
 import { parsePattern, type Pattern } from './pattern.ts';
 
 const NEVER = '(?!)';
+const POSSESSIVE: Style = {
+  maxStates: 300,
+  maxLength: 4_000,
+  isComplement: false,
+  set: writeSet,
+  loop: (pattern) => (/^\[[^\]]*\]$/.test(pattern) ? `${pattern}*+` : `(?:${pattern})*+`),
+};
 
 /** Returns a group without captures and anchors: the text around it must delimit the value. Throws as `parsePattern`. */
 export function patternToPcre(text: string, ignoresCase = false): string {
   return `(?:${write(parsePattern(text, ignoresCase))})`;
+}
+
+/**
+ * Returns a sequence for a value that a line break follows. PCRE needs stack for each repeat of a group, and has enough
+ * for about a thousand. So such a pattern gets a form that needs none, unless that is too large, or with `isCompact`.
+ */
+export function lineToPcre(pattern: Pattern, isCompact = false): string {
+  const possessive =
+    !isCompact && repeatsGroup(pattern) ? writeDeterministic(pattern, POSSESSIVE) : undefined;
+  return possessive ?? write(pattern);
+}
+
+function repeatsGroup(pattern: Pattern): boolean {
+  if (pattern.kind !== 'repeat') return 'parts' in pattern && pattern.parts.some(repeatsGroup);
+  return (pattern.max === Infinity && pattern.part.kind !== 'byte') || repeatsGroup(pattern.part);
 }
 
 /** Returns a pattern for exactly this text. */

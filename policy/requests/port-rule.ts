@@ -1,5 +1,5 @@
 /** The rules on requests that a port rule contains. */
-import { HTTPS, sharesTcpPort, withoutHttps } from '../parse/ports.ts';
+import { HTTPS, sharesTcpPort, withoutPort } from '../parse/ports.ts';
 import type { PortRule } from '../rule.ts';
 import type { Inside, NameClause } from './filter.ts';
 
@@ -28,7 +28,7 @@ export function partsOf(rule: PortRule, names: readonly string[]): PortPart[] {
   if (!isHttp(rule)) return [rule];
   const other = (part: PortRule): PortPart => (rule.terminatingTLS ? opened(part, names, false) : part);
   if (names.length === 0 || !sharesTcpPort(rule.ports, [HTTPS])) return [other(rule)];
-  const ports = rule.ports.flatMap(withoutHttps);
+  const ports = rule.ports.flatMap((spec) => withoutPort(spec, HTTPS));
   return [
     opened({ ...rule, ports: [HTTPS] }, names, true),
     ...(ports.length > 0 ? [other({ ...rule, ports })] : []),

@@ -4,8 +4,8 @@ import { parsePattern, type Pattern } from './pattern.ts';
 import { writeSet } from './pcre.ts';
 
 /** Returns a group without captures. Throws as `parsePattern`. */
-export function patternToRe2(text: string, ignoresCase = false): string {
-  return `(?:${write(parsePattern(text, ignoresCase))})`;
+export function patternToRe2(pattern: string | Pattern, ignoresCase = false): string {
+  return `(?:${write(typeof pattern === 'string' ? parsePattern(pattern, ignoresCase) : pattern)})`;
 }
 
 export function setToRe2(set: ByteSet): string {

@@ -82,7 +82,6 @@ function opened(rule: number, layers: NameClause[][], secrets: string[]): Opened
 
 /**
  * Returns the filter for connections that the proxy does not open. It refuses the names whose requests are restricted.
- * With an empty layer, it refuses other protocols than TLS too.
  */
 export function unopenedFilter({ layers }: TlsFilter): TlsFilter {
   const plain = layers.map((layer) => layer.filter(isPlain));
@@ -90,7 +89,14 @@ export function unopenedFilter({ layers }: TlsFilter): TlsFilter {
 }
 
 export function passesOtherProtocols({ layers }: TlsFilter): boolean {
-  return layers.every((layer) => layer.some(isPlain));
+  return layers.every((layer) => layer.some(allowsOtherProtocols));
+}
+
+export function allowsOtherProtocols({
+  inside,
+  isTlsOnly,
+}: Pick<NameClause, 'rule' | 'inside' | 'isTlsOnly'>): boolean {
+  return inside === undefined && isTlsOnly === undefined;
 }
 
 /** Whether a filter opens a name that an earlier one has let pass. No rule reaches the connections from that time. */

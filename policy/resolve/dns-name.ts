@@ -43,3 +43,12 @@ function selectsLabel(pattern: string, label: string): boolean {
 export function exampleOf(selector: string): string {
   return selector.replace(/^\*\*\./, '_._.').replaceAll('*', '_');
 }
+
+/** Returns the pattern for the hosts of the HTTP requests to the names that a selector selects. */
+export function hostPattern(selector: string): string {
+  if (selector === '*') return '.+';
+  const name = selector
+    .replaceAll('.', String.raw`\.`)
+    .replaceAll(/\*+/g, (_, at) => (at === 0 && selector.startsWith('**.') ? '[-\\w.]+' : '[-\\w]*'));
+  return String.raw`${name}\.?`;
+}

@@ -76,7 +76,10 @@ function expectedFilter(rules: Rule[], packet: ModelPacket, context: ModelContex
     const found = allowing(rules, packet, context, layer).map(([rule, { rules: lists, serverNames }]) => {
       const kind = lists?.http ? 'http' : lists?.kafka ? 'kafka' : serverNames && 'tls';
       const matches: unknown[] = lists?.http ?? lists?.kafka ?? serverNames ?? [];
-      return { kind, clauses: matches.map((match) => ({ rule, match })) };
+      return {
+        kind,
+        clauses: matches.map((match) => ({ rule, match, ...(kind === 'tls' && { isTlsOnly: true }) })),
+      };
     });
     const kind = [undefined, 'http', 'kafka', 'tls'].filter((each) =>
       found.some((one) => one.kind === each),

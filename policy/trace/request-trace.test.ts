@@ -71,7 +71,8 @@ test('the reason says why a request is allowed or denied', () => {
     [9092, produce('b'), 'denied', /produce b is denied: rule 4 allows only other Kafka requests/],
     [443, { kind: 'tls', serverName: 'a.example.com' }, 'allowed', /rule 5 allows the server name/],
     [443, { kind: 'tls', serverName: '' }, 'denied', /without a server name/],
-    [443, http('GET', '/x'), 'allowed', /rule 5 allows it/],
+    [443, http('GET', '/x'), 'denied', /without a server name/],
+    [443, produce('a'), 'denied', /rule 5 allows only TLS/],
     [22, http('GET', '/x'), 'allowed', /rule 1 allows it/],
     [23, http('GET', '/x'), 'denied', /no rule allows it/],
   ];

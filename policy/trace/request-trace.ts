@@ -1,12 +1,12 @@
 /** The part of a trace about rules on requests. */
 import { UserError } from '../../base/index.ts';
 import type { Clause, Inside, RequestFilter, RequestKind, TlsFilter } from '../requests/filter.ts';
-import { pathProblem } from '../requests/http.ts';
 import { kafkaApiName } from '../requests/kafka.ts';
 import { decideLayers } from '../requests/layers.ts';
 import { decideRequest } from '../requests/match.ts';
 import type { Request } from '../requests/request.ts';
-import { passesOtherProtocols } from '../requests/server-name.ts';
+import { allowsOtherProtocols, passesOtherProtocols } from '../requests/server-name.ts';
+import { targetHint } from '../requests/target.ts';
 import type { Query } from '../resolve/decide.ts';
 import { decideFilter, type RequestEntry } from '../resolve/request-entry.ts';
 import { type SecretLookup, secretProblem } from '../secret-use.ts';
@@ -80,7 +80,7 @@ function decideByRules(
 
 function withoutTls(filter: TlsFilter, request: Request): RequestDecision | undefined {
   if (passesOtherProtocols(filter)) return undefined;
-  const verdict = decideLayers(filter.layers, (layer) => layer.find((clause) => !('inside' in clause)));
+  const verdict = decideLayers(filter.layers, (layer) => layer.find(allowsOtherProtocols));
   return { filter, asked: { request, ...verdict, cause: `rule ${verdict.rule} allows only TLS` } };
 }
 
@@ -138,7 +138,7 @@ function verdictText({ request, isAllowed, rule, cause }: RequestAnswer, kind: R
   if (cause !== undefined) return `${text} is denied: ${cause}`;
   if (rule === 0) return `${text} is denied: labels and rules expect different protocols on this port`;
   if (request.kind !== kind) return `${text} is denied: rule ${rule} allows only ${TRAFFIC[kind]}`;
-  const problem = request.kind === 'http' ? pathProblem(request.path) : undefined;
+  const problem = request.kind === 'http' ? targetHint(request.path) : undefined;
   return `${text} is denied: ${problem ?? `rule ${rule} allows only other ${TRAFFIC[kind]}`}`;
 }
 

@@ -71,7 +71,7 @@ for (const [name, query, expected] of [
 test('the rules inside TLS are listed with their server name', () => {
   assert.deepEqual(
     traceOf(DECLARED, 'git.io', {}).requestRules?.map(({ kind, match }) => `${kind} ${match}`),
-    ['http {"serverName":"git.io","method":"GET","path":"/repos/.*"}'],
+    ['http {"serverName":"git.io","method":"GET","path":"/repos/.*","anyQuery":true}'],
   );
 });
 

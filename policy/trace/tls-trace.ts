@@ -1,7 +1,7 @@
 /** The part of a trace about server names, and about the requests to those whose TLS the proxy opens. */
 import type { TlsFilter } from '../requests/filter.ts';
 import type { HttpRequest, TlsRequest } from '../requests/request.ts';
-import { type OpenedName, openedPatterns, treatName } from '../requests/server-name.ts';
+import { type OpenedName, openedPatterns, passesOtherProtocols, treatName } from '../requests/server-name.ts';
 import { type SecretLookup, secretProblem } from '../secret-use.ts';
 import { answerHttp } from './http-trace.ts';
 import type { RequestAnswer, RequestDecision } from './query.ts';
@@ -34,7 +34,7 @@ export function decideTls(
   }
   if (request === undefined) return { filter };
   const isNameless = request.kind === 'http' && serverName === '' && place.serverName === undefined;
-  if (isNameless && openedPatterns(filter).length === 0) return undefined;
+  if (isNameless && openedPatterns(filter).length === 0 && passesOtherProtocols(filter)) return undefined;
   const isAllowed = treatment.action === 'pass';
   const effects = isAllowed && request.kind === 'http' ? ['does not open TLS, so any request passes'] : [];
   return {

@@ -175,8 +175,45 @@ test('puts a secret into the handshake of a WebSocket, and removes other upgrade
 test('lets neither a dot segment nor large headers keep a header that must be deleted', async () => {
   await allow({}, { headerMatches: [{ name: 'Cookie', value: 'a', mismatch: 'DELETE' }] });
   assert.deepEqual(await arrived('GET /a/../b', 'Cookie: b'), []);
-  assert.equal(await arrived('GET /large', `Host: ${'h'.repeat(40_000)}`, 'Cookie: a', 'Cookie: b'), 403);
+  assert.equal(await arrived('GET /large', `Host: ${'h'.repeat(40_000)}`, 'Cookie: a', 'Cookie: b'), 400);
   assert.match((await recordOf('/large')).reason ?? '', /too large/);
+  talk.socket.destroy();
+});
+
+const TENANT: HeaderMatch = { name: 'X-Tenant', value: 'ours', mismatch: 'REPLACE' };
+const PADDING = Array.from({ length: 100 }, (_, at) => `X-${at}: a`);
+
+/** Returns the tenants that the server has got, or the status of a refusal. */
+async function tenantsOf(path: string): Promise<string | number> {
+  const got = await arrived(`GET ${path}`, ...PADDING, 'X-Tenant: theirs');
+  return typeof got === 'number' ? got : got.filter((line) => line.startsWith('x-tenant')).join();
+}
+
+test('changes a header whatever the number of repeats that the path needs', async () => {
+  await allow({ path: '/api(/[a-z]+)*', headerMatches: [TENANT] });
+  for (const count of [1, 1342, 1400, 20_000])
+    assert.equal(await tenantsOf(`/api${'/a'.repeat(count)}`), 'x-tenant: ours', `${count}`);
+});
+
+test('refuses a request on which the pattern of a change needs too much stack or work', async () => {
+  // it has no small deterministic form
+  await allow({}, { path: '(/a|/b)*/a(/a|/b){12}', headerMatches: [TENANT] });
+  const results = new Set<unknown>();
+  for (let count = 20; count < 8_000; count += 67) results.add(await tenantsOf('/a'.repeat(count)));
+  assert.deepEqual([...results], ['x-tenant: ours', 403]);
+  assert.match((await rig.record(({ status }) => status === 403)).reason ?? '', /too large for a pattern/);
+  await allow({}, { path: '/.*a.*a.*a.*a.*b.+c|/.*', headerMatches: [TENANT] });
+  assert.ok([403, 'x-tenant: ours'].includes(await tenantsOf(`/${'a'.repeat(5_000)}b`)));
+});
+
+test('gives each of 1,000 paths its own value, and changes a second header', async () => {
+  const rules = Array.from({ length: 1000 }, (_, at): HttpRule => {
+    return { path: `/${at}`, headerMatches: [{ ...TENANT, value: `t${at}` }] };
+  });
+  await allow({ headerMatches: [{ name: 'Cookie', value: 'a', mismatch: 'ADD' }] }, ...rules);
+  for (const at of [0, 49, 50, 500, 999])
+    assert.deepEqual(await arrived(`GET /${at}`, 'X-Tenant: x'), ['cookie: a', `x-tenant: t${at}`]);
+  assert.deepEqual(await arrived('GET /other', 'X-Tenant: x'), ['x-tenant: x', 'cookie: a']);
 });
 
 test('denies the requests of a port whose rules name too many headers, and reports it', async () => {

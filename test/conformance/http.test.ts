@@ -143,15 +143,24 @@ test('accepts 48 KB of headers, and checks the last one', async () => {
   const talk = rig.connect(WEB);
   assert.equal(await talk.status('GET /', 'X-Token: 1', ...large, 'x-token: 2'), 200);
   assert.equal(await talk.status('GET /', 'X-Token: 1', ...large, 'x-token: a'), 403);
-  assert.equal(await talk.status('GET /', `Host: ${'h'.repeat(40_000)}`, 'X-Token: 1', 'X-Token: a'), 403);
+  const host = `Host: ${'h'.repeat(40_000)}`;
+  assert.equal(await talk.status('GET /', host, 'X-Token: 1', 'X-Token: a'), isEnvoy ? 403 : 400);
 });
 
 test('lets no spelling of a target reach a denied path', async () => {
   await rig.engine.apply([httpSlot(WEB, PUBLIC, { path: '.*\\.png' })]);
-  const dots = ['..', '%2e%2E', '.%2e', '..;', '..%2f', '..\\', '..%5C', '.', '%00', '%zz'];
+  const dots = ['..', '%2e%2E', '.%2e', '..;', '..%2f', '..\\', '..%5C', '%00', '%zz'];
   for (const [target = '', host = 'api'] of [
     ...dots.map((segment) => [`/public/${segment}/secret`]),
-    ...[['//secret'], ['/secret?/public/a'], ['/secret#.png'], ['http://api/secret'], ['secret/public/a']],
+    ...[
+      ['//secret'],
+      ['/secret?/public/a'],
+      ['/secret?.png'],
+      ['/./a.png'],
+      ['/secret#.png'],
+      ['http://api/secret'],
+      ['secret/public/a'],
+    ],
     ...[['http://api?/public/a', 'api?'], ['http://api/public/..'], ['http://public/a', 'public']],
   ])
     assert.ok(
@@ -162,6 +171,34 @@ test('lets no spelling of a target reach a denied path', async () => {
   const record = await rig.record((each) => pathOf(each) === '/public/../secret');
   assert.equal(record.reason, 'the path has a dot segment');
   assert.equal(await rig.connect(WEB).status('GET http://api/public/a..b?/../'), 200);
+});
+
+test('lets neither a query nor an encoded slash stand for a part of the path', async () => {
+  const paths = ['/acme/[^/]+/git-upload-pack', '/@acme%2F[^/]+', '/projects/[^/]+/files/.*'];
+  await rig.engine.apply([httpSlot(WEB, ...paths.map((path) => ({ path })))]);
+  const talk = rig.connect(WEB);
+  for (const target of [
+    '/acme/shop.git%2Fgit-receive-pack?/git-upload-pack',
+    '/acme/shop.git?/git-upload-pack',
+    '/acme/shop.git%2fgit-receive-pack/git-upload-pack',
+    '/acme/shop.git%5Cx/git-upload-pack',
+    '/@acme%2Fa%2Fb',
+    '/projects/1%2Fsecrets/files/a',
+  ])
+    assert.equal(await talk.status(`POST ${target}`), 403, target);
+  assert.equal(seen.length, 0);
+  assert.match((await rig.record((each) => pathOf(each) === '/@acme%2Fa%2Fb')).reason ?? '', /encoded slash/);
+  for (const target of ['/acme/a%20b/git-upload-pack', '/@acme%2fa%20b?c=%2F', '/projects/a%20b/files/c%2Fd'])
+    assert.equal(await talk.status(`POST ${target}`), 200, target);
+});
+
+test('passes the segment . of apt, unless a pattern names more than a folder', async () => {
+  for (const rule of [{}, { method: 'GET' }, { host: 'api' }, { path: '/.*' }, { path: '/repo/.*' }]) {
+    await rig.engine.apply([httpSlot(WEB, rule)]);
+    assert.equal(await rig.connect(WEB).status('GET /repo/./Packages'), 200, JSON.stringify(rule));
+  }
+  await rig.engine.apply([httpSlot(WEB, { path: '/repo/[^/]+/Packages' })]);
+  assert.equal(await rig.connect(WEB).status('GET /repo/./Packages'), 403);
 });
 
 test('refuses a request with two hosts, and records one that is not HTTP', async () => {

@@ -127,6 +127,19 @@ test(`${isEnvoy ? 'refuses' : 'passes'} other protocols, such as SSH`, async () 
     assert.equal((await send([Buffer.from(first, 'latin1')])).passes, !isEnvoy);
 });
 
+test('refuses other protocols for the server names of a policy file', async () => {
+  const layers = [[{ rule: 3, match: 'a.example', isTlsOnly: true }]] as const;
+  await allow({ filter: { kind: 'tls', layers: layers.map((layer) => [...layer]) }, isAudited: false });
+  for (const first of ['SSH-2.0-OpenSSH_9.2\r\n', 'GET / HTTP/1.1\r\n\r\n', '\xff\0\0']) {
+    const { passes, record } = await send([Buffer.from(first, 'latin1')]);
+    assert.equal(passes, false);
+    const { verdict, rule } = await record();
+    assert.deepEqual([verdict, rule], ['denied', 3]);
+  }
+  assert.equal(connections, 0);
+  assert.ok((await send([await helloOf('a.example')])).passes);
+});
+
 test('passes and records a handshake that an audited side denies', async () => {
   await allow({ ...side(['a.example']), isAudited: true });
   const { passes, record } = await send([await helloOf('c.example')]);

@@ -38,15 +38,24 @@ const PIECES = [
   '(?i:A)',
   '(a/){1,2}',
   '%2e',
+  '%2F',
+  '[^/]+',
+  '(/[^/]+)*',
+  '(a|b|/)+',
+  '(\\?a)?',
+  '[/?]',
 ];
 const VALUES = ['1', '12', 'a', '', '1, 2', 'a "b" \\1 %[src] #', 'ä'];
 
 function randomRule(): HttpRule {
   const name = (): string => random.pick(['X-A', 'x-b']);
-  const regex = (): string => random.pick(['[0-9]+', '.*', '[^a]*', '1|ä', '\\S+\\s.*']);
+  const regex = (): string => random.pick(['[0-9]+', '.*', '[^a]*', '1|ä', '\\S+\\s.*', '(1|12|a)+']);
   return {
     ...(random.once(3) && { method: random.pick(['GET', 'GET|PUT', 'P.*', 'GE']) }),
-    ...(!random.once(4) && { path: `/${some(3, () => random.pick(PIECES)).join('')}` }),
+    ...(!random.once(4) && {
+      path: `/${some(3, () => random.pick(PIECES)).join('')}`,
+      ...(random.once(3) && { anyQuery: true }),
+    }),
     ...(random.once(4) && { host: random.pick(['api', 'API:80', '.*\\.org', '[^x]+']) }),
     ...(random.once(5) && { headers: [`${name()}: ${random.pick(VALUES)}`] }),
     ...(random.once(4) && { headerMatches: [{ name: name(), regex: regex() }] }),
@@ -58,7 +67,7 @@ function randomSide(): SlotSide {
 }
 
 function randomRequest(): HttpRequest {
-  const pieces = ['a', 'a', 'b', 'b', '/', '/', 'A', '.', '?', '%2e', ';', '%2F', '%'];
+  const pieces = ['a', 'a', 'b', 'b', '/', '/', 'A', '.', '?', '%2e', ';', '%2F', '%2f', '%'];
   return {
     kind: 'http',
     method: random.pick(['GET', 'PUT', 'POST']),
@@ -150,4 +159,25 @@ test('records queries and headers if the settings ask for values', async () => {
     ['x-a', 'ä\t|#'],
   ];
   assert.deepEqual(request, { ...get('/a?b="c"'), headers: ENGINE === 'envoy' ? [] : headers });
+});
+
+test('allows long values for which a pattern repeats a group', async () => {
+  const slot = httpSlot(SLOT, {
+    path: String.raw`/a\?q=([a-z]|%[0-9A-F]{2})+(&[a-z]+=(\w|-)*)*`,
+    headerMatches: [{ name: 'Authorization', regex: String.raw`Bearer (\w|-|\.)+` }],
+  });
+  await rig.engine.apply([slot]);
+  const talk = rig.connect(SLOT);
+  for (const length of [1_400, 5_000]) {
+    const [line, header] = [
+      `GET /a?q=${'a%20'.repeat(length / 4)}&b=c`,
+      `Authorization: Bearer ${'a-.b'.repeat(length / 4)}`,
+    ];
+    const statuses = [
+      await talk.status(line, header),
+      await talk.status(`${line}&`, header),
+      await talk.status(line, `${header}!`),
+    ];
+    assert.deepEqual(statuses, [200, 403, 403]);
+  }
 });

@@ -145,6 +145,7 @@ bypass.test('the target of an alias resolves only for a container that has got t
   assert.match(await dig('follower', 'edge.test'), /REFUSED/);
   assert.match(await dig('follower', 'cdn.example', 'CNAME'), /CNAME\s+edge\.test/);
   assert.match(await dig('follower', 'edge.test'), new RegExp(`A\\s+${SERVERS.dnsmasq}`));
-  assert.equal((await reachable(host, 'follower', ['http://edge.test'])).size, 1);
+  const curl = (...flags: string[]) => host.docker('exec', 'follower', 'curl', '-s', ...flags, 'edge.test');
+  assert.deepEqual([await curl('-H', 'Host: cdn.example'), await curl()], ['outside', 'Access denied']);
   assert.match(await dig('bind', 'edge.test'), /REFUSED/);
 });

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
+import { createServer as createHttpServer } from 'node:http';
 import { join } from 'node:path';
 import { after } from 'node:test';
 import { connect, createServer as createTlsServer } from 'node:tls';
@@ -35,7 +36,7 @@ function answerOf(query: Buffer): Buffer {
   return Buffer.from([...header, ...question, ...record]);
 }
 
-/** Serves DNS, TLS and SSH's first line on port 443, and counts datagrams to port 443. */
+/** Serves DNS, TLS and SSH's first line on port 443, the host of a request on port 80, and counts datagrams to port 443. */
 async function serveSite(place: Place, folder: string): Promise<void> {
   const pem = join(folder, 'site.pem');
   await run([
@@ -70,6 +71,8 @@ async function serveSite(place: Place, folder: string): Promise<void> {
   );
   names!.on('message', (query, { address, port }) => names!.send(answerOf(query), port, address));
   quic!.on('message', () => datagrams++);
+  const web = createHttpServer((request, response) => response.end(request.headers.host));
+  servers.push(web.listen({ fd: inside(place, () => openServer(SITE, 80, 'TCP')) }));
   servers.push(names!, quic!, front.listen({ fd: inside(place, () => openServer(SITE, 443, 'TCP')) }));
 }
 
@@ -137,6 +140,35 @@ labels.test('a name in weir.egress allows only that server name on port 443, and
   await remove(host);
 });
 
+labels.test('a name in weir.egress allows only that host on port 80', async (host) => {
+  const rules = ['weir.egress=deb.example:80, api.example:80 POST /v1/messages'];
+  await start(host, 'sandbox', { network: 'shop', labels: rules, flags: ['--dns', SITE] });
+  const curl = (...flags: string[]) =>
+    host.docker('exec', 'sandbox', 'curl', '-s4', '--path-as-is', ...flags);
+  assert.equal(await curl('http://deb.example/./Packages'), 'deb.example');
+  assert.equal(await curl('-dx', 'http://api.example/v1/messages?beta=true'), 'api.example');
+  for (const name of ['other.example', 'api.example'])
+    assert.equal(await curl('-H', `Host: ${name}`, 'http://deb.example/'), 'Access denied');
+  assert.equal(
+    await curl('-dx', '-H', 'Host: other.example', 'http://api.example/v1/messages'),
+    'Access denied',
+  );
+  await remove(host);
+});
+
+labels.test('serverNames in a policy file allows only TLS', async (host) => {
+  await start(host, 'client', { network: 'shop' });
+  const toPorts = [{ ports: [{ port: '443', protocol: 'TCP' }], serverNames: ['api.example'] }];
+  await setPolicy(host, [{ endpointSelector: {}, egress: [{ toEntities: ['world'], toPorts }] }]);
+  const client = await placeOf(host, 'client');
+  assert.equal(await handshake(client, 'api.example'), 'tls');
+  const ssh = dial(client, SITE, 443);
+  ssh.write(BANNER);
+  assert.equal(String(await ssh.toArray().catch(() => [])), '');
+  await setPolicy(host, []);
+  await remove(host);
+});
+
 labels.test(
   'one service produces to a Kafka topic, another consumes from it, and nothing else',
   async (host) => {
@@ -201,5 +233,5 @@ labels.test('without HAProxy, rules on HTTP are refused, and names work with a w
   await host.docker('exec', 'sandbox', 'nslookup', '-type=A', 'api.example');
   assert.equal(await handshake(sandbox, 'other.example'), 'tls');
   const { components } = await callApi<api.Status>(host, '/v1/status');
-  assert.match(components['requests']!.message, /also allows other HTTPS sites.*apt-get install haproxy/);
+  assert.match(components['requests']!.message, /also allows other sites.*apt-get install haproxy/);
 });

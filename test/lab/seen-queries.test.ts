@@ -72,7 +72,8 @@ shared.test('each query is recorded once, and connections have its name and thei
     await host.docker('exec', name, 'curl', '-4s', '-o', '/dev/null', `http://${name}.example`);
   }
   let flows: api.Flow[] = [];
-  const connections = (): api.Flow[] => flows.filter(({ destination }) => destination.port === 80);
+  const connections = (): api.Flow[] =>
+    flows.filter(({ destination, request }) => destination.port === 80 && request === undefined);
   await until('all connections are recorded', async () => {
     flows = await flowsOf(host);
     return connections().length === 4;

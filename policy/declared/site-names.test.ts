@@ -17,7 +17,8 @@ function namesOf(text: string, checksServerNames = true): string[] {
       ({ port, endPort, protocol }) => `${port}${endPort ? `-${endPort}` : ''}/${protocol}`,
     );
     const names = toFQDNs.flatMap((name) => Object.values(name));
-    return [names, icmps ? 'ping' : ports, rule?.serverNames ?? []].join(' ').trim();
+    const hosts = rule?.rules?.http?.map(({ host }) => host) ?? [];
+    return [names, icmps ? 'ping' : ports, rule?.serverNames ?? hosts].join(' ').trim();
   });
 }
 
@@ -32,9 +33,20 @@ test('all names of a label that allow TCP 443 share one list of server names', (
 
 test('a name without a port keeps all other ports and ping, but not QUIC', () => {
   assert.deepEqual(namesOf('a.io'), [
-    'a.io 1-442/TCP,444-65535/TCP,1-442/UDP,444-65535/UDP,0/SCTP',
+    'a.io 1-79/TCP,81-442/TCP,444-65535/TCP,1-442/UDP,444-65535/UDP,0/SCTP',
     'a.io ping',
     'a.io 443/TCP a.io',
+    String.raw`a.io 80/TCP a\.io\.?`,
+  ]);
+});
+
+test('the names of a label are the only hosts on TCP port 80, and on ports with HTTP rules', () => {
+  assert.deepEqual(namesOf('a.io:80, *.b.io:80-81/tcp, c.io:8080 GET /a, d.io:443 GET /a'), [
+    'a.io 80/UDP',
+    '*.b.io 81/TCP',
+    String.raw`c.io 8080/TCP c\.io\.?`,
+    'd.io 443/TCP',
+    String.raw`a.io,*.b.io 80/TCP a\.io\.?,[-\w]*\.b\.io\.?`,
   ]);
 });
 

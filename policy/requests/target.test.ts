@@ -1,0 +1,111 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { automatonOf } from './automaton.ts';
+import { parsePattern } from './pattern.ts';
+import { lineToPcre } from './pcre.ts';
+import { matchesTarget, targetOf } from './target.ts';
+
+/** A pattern, the targets that it allows, and those that it denies. */
+type Row = [path: string, allowed: string, denied: string];
+
+function check(rows: Row[], others = {}): void {
+  for (const [path, allowed, denied] of rows) {
+    const targets = `${allowed} ${denied}`.trim().split(' ');
+    const got = targets.filter((target) => matchesTarget({ path, ...others }, target));
+    assert.equal(got.join(' '), allowed, path);
+  }
+}
+
+test('in a file, a query passes only where a wildcard at the end or \\? matches it', () => {
+  check([
+    ['/a', '/a', '/a? /a?b'],
+    ['/public/.*', '/public/ /public/? /public/a?b=/c?d', '/a?/public/'],
+    ['^/public/.+$', '/public/a /public/a?b', '/public/?a'],
+    ['/users/[^/]+', '/users/a /users/a?b', '/users/a?b=/ /users/?a'],
+    [String.raw`.*\.png`, '/a.png', '/secret?.png /a.png?.png'],
+    [String.raw`/a|.*\.png`, '/a /b.png', '/a?.png'],
+    ['/acme/[^/]+/pack', '/acme/a/pack', '/acme/a?/pack'],
+    ['/a(/[^/]+)*', '/a /a/b?c /a/b/c?d=/e', '/a?b /a/?b'],
+    ['/a(/[^/]+){2,3}', '/a/b/c /a/b/c?d /a/b/c/d?e', '/a/b?/c'],
+    [String.raw`/a(\w|[=&?!@])*`, '/a /ab?c=d', '/a?/'],
+  ]);
+});
+
+test('the part before \\? matches only the path, and the part behind it only the query', () => {
+  check([
+    [String.raw`/a(\?.*)?`, '/a /a? /a?b?c', '/ab'],
+    [String.raw`/.*/refs\?s=up`, '/a/refs?s=up', '/a?/refs?s=up /a/refs'],
+    [String.raw`/a/.*(\?x=1)?`, '/a/b /a/b?x=1', '/a/b?y=2 /a/b?y?x=1'],
+    [String.raw`/(public/.*|search\?q=\w+)`, '/public/a?b /search?q=a', '/search /search?r=a'],
+    [String.raw`.*\.png|/search\?q=a`, '/search?q=a', '/search?q=b.png'],
+    ['/api[/?].*', '/api/a /api?a /api/a?b', '/apis'],
+  ]);
+});
+
+test('in a label, a path without \\? allows any query', () => {
+  const rows: Row[] = [
+    ['/v1/messages', '/v1/messages /v1/messages?beta=true', '/v1/messages/a /a?/v1/messages'],
+    ['^/users/[^/]+$', '/users/a?b=/c', '/users/?a'],
+    [String.raw`/a|/b\?c`, '/a?d /b?c', '/b /b?d'],
+  ];
+  check(rows, { anyQuery: true });
+});
+
+test('an encoded slash matches only its spelling, or a wildcard that also matches a slash', () => {
+  check([
+    ['/users/[^/]+', '/users/a%20b /users/a?b=%2F', String.raw`/users/a%2Fb /users/a%5cb /users/a\b`],
+    ['/@acme%2F[^/]+', '/@acme%2Fa /@acme%2fa%20b', '/@acme/a /@acme%2Fa%2Fb'],
+    ['/projects/([^/]|%2F)+/issues', '/projects/a%2Fb%2fc/issues', '/projects/a%5Cb/issues'],
+    ['/repos/[^/]+/.*', '/repos/a/b%2Fc', '/repos/a%2Fb/c /repos/a/..%2Fb'],
+    [String.raw`/(\w|%[0-9A-F]{2})+`, '/a%20b', '/a%2Fb'],
+    ['/a/b', '/a/b', '/a%2Fb'],
+  ]);
+});
+
+test('the segment . passes only below a folder', () => {
+  check([
+    ['/repo/.*', '/repo/./Packages /repo/a/%2e', '/repo/../a /./repo/a /repo/a#b'],
+    ['/repo/[^/]+/.*', '/repo/a/b', '/repo/./b'],
+    [String.raw`/repo/\..*`, '/repo/.a', '/repo/./a'],
+  ]);
+});
+
+const PIECES = String.raw`a / . .* .+ [^/]* (/[^/]+)* (a|\?)? \? (a/?){1,2} [^a]{0,2} (.|aa)+`.split(' ');
+const TARGETS = [1, 2, 3, 4].reduce(
+  (all) => [...new Set([...all, ...all.flatMap((text) => ['a', '/', '?'].map((sign) => text + sign))])],
+  [''],
+);
+
+test('no target passes that the whole pattern does not match, and a path alone passes as it matches', () => {
+  for (const path of PIECES.flatMap((first) => PIECES.map((second) => first + second))) {
+    const [whole, split] = [automatonOf(parsePattern(path)), automatonOf(targetOf({ path })!.plain)];
+    for (const target of TARGETS)
+      assert.equal(
+        split(target),
+        whole(target) && (!target.includes('?') || split(target)),
+        `${path} ${target}`,
+      );
+  }
+});
+
+test('the form for PCRE matches the same targets as the pattern', () => {
+  for (const path of PIECES.flatMap((first) => PIECES.map((second) => first + second))) {
+    const { plain } = targetOf({ path })!;
+    // JavaScript has no possessive repeats, but a lookahead does not give back either
+    let [written, count] = [lineToPcre(plain), 0];
+    for (let at = written.indexOf('*+'); at >= 0; at = written.indexOf('*+')) {
+      const start = startOfAtom(written, at);
+      const atomic = `(?=(?<g${++count}>${written.slice(start, at)}*))\\k<g${count}>`;
+      written = written.slice(0, start) + atomic + written.slice(at + 2);
+    }
+    const [regex, matches] = [new RegExp(`^${written}$`), automatonOf(plain)];
+    for (const target of TARGETS) assert.equal(regex.test(target), matches(target), `${path} ${target}`);
+  }
+});
+
+function startOfAtom(text: string, end: number): number {
+  if (text[end - 1] === ']') return text.lastIndexOf('[', end);
+  let [at, depth] = [end - 1, 1];
+  while (depth > 0) depth += { ')': 1, '(': -1 }[text[--at] ?? ''] ?? 0;
+  return at;
+}

@@ -1,0 +1,120 @@
+/** What the `path` of a rule means for the target of a request, which a server may read in several ways. */
+import type { HttpRule } from '../rule.ts';
+import { automatonOf } from './automaton.ts';
+import { type ByteSet, bytesOf, hasAtMost, withBothCases } from './byte-set.ts';
+import { byte, choice, contains, NEVER, partsIn, sequence } from './compose.ts';
+import { IN_LINE, parsePattern, type Pattern } from './pattern.ts';
+import { type BytePattern, MARK, namesMark, QuerySplit } from './query-split.ts';
+
+/** The patterns are for the path with its query. */
+export interface Target {
+  /** For a path without an encoded slash. */
+  plain: Pattern;
+  /** For a path with one. That matches only where the pattern spells it out, or where a slash would match too. */
+  encoded: Pattern;
+  /** The pattern allows everything below a folder, and no segment `.` leads out of that. */
+  isFolder: boolean;
+}
+
+/** Many servers read these as a slash. PCRE and RE2 have the same syntax for it. */
+export const ENCODED_SLASH = String.raw`(?:%2[fF]|%5[cC]|\\)`;
+
+const [SLASH, BACKSLASH, PERCENT] = [bytesOf('/'), bytesOf('\\'), bytesOf('%')];
+const ANY_QUERY = parsePattern(String.raw`(\?.*)?`);
+/** The escapes are valid: see `pathProblem`. */
+const OTHER_ESCAPE = parsePattern('%([^25?][^?]|2[^fF?]|5[^cC?])');
+/** The `%` of the escapes that a pattern spells out. */
+const spelled = new WeakSet<Pattern>();
+
+const PLAIN = new QuerySplit(({ set }) => byte(set & ~MARK));
+const ENCODED = new QuerySplit(withoutEncodedSlash);
+
+/** Returns why a path matches no pattern: a server could read it as another path than the rules do. */
+export function pathProblem(target: string, isFolder = false): string | undefined {
+  const [path = ''] = target.split('?', 1);
+  if (target.includes('#')) return 'the target has a fragment';
+  if (/%(?![\da-f]{2})|%00/i.test(path)) return 'the path has an invalid escape';
+  const decoded = path.replace(/%(..)/g, (_, hex: string) => String.fromCodePoint(Number.parseInt(hex, 16)));
+  const dots = isFolder ? /(^|[/\\;])\.\.($|[/\\;])/ : /(^|[/\\;])\.\.?($|[/\\;])/;
+  return dots.test(decoded) ? 'the path has a dot segment' : undefined;
+}
+
+const HAS_ENCODED_SLASH = new RegExp(`^[^?]*${ENCODED_SLASH}`);
+
+export function hasEncodedSlash(target: string): boolean {
+  return HAS_ENCODED_SLASH.test(target);
+}
+
+/** Returns why the patterns of rules may have failed on a target that looks as if it fits. */
+export function targetHint(target: string): string | undefined {
+  const hint = 'the path has an encoded slash, which only .* or its own spelling in a pattern matches';
+  return pathProblem(target) ?? (hasEncodedSlash(target) ? hint : undefined);
+}
+
+export function matchesTarget(rule: HttpRule, text: string): boolean {
+  const target = targetOf(rule);
+  if (target === undefined) return true;
+  if (pathProblem(text, target.isFolder) !== undefined) return false;
+  return automatonOf(hasEncodedSlash(text) ? target.encoded : target.plain)(text);
+}
+
+/** Returns undefined for a rule without a path. Throws as `parsePattern`. */
+export function targetOf({ path, anyQuery }: HttpRule): Target | undefined {
+  if (path === undefined) return undefined;
+  const pattern = withEscapes(parsePattern(path));
+  const [only, second] = partsIn(pattern);
+  const alternatives = only?.kind === 'choice' && second === undefined ? only.parts : [pattern];
+  const written = (split: QuerySplit): Pattern =>
+    choice(
+      alternatives.map((each) =>
+        anyQuery && !contains(each, namesMark) ? sequence([split.path(each), ANY_QUERY]) : split.target(each),
+      ),
+    ) ?? NEVER;
+  const isFolder = isFolderPattern(partsIn(pattern));
+  return {
+    plain: written(PLAIN),
+    encoded: mayMatchEncodedSlash(pattern) ? written(ENCODED) : NEVER,
+    isFolder,
+  };
+}
+
+/** Marks the escapes that are spelled out, and makes them match in both cases. */
+function withEscapes(pattern: Pattern): Pattern {
+  if (pattern.kind === 'repeat') return { ...pattern, part: withEscapes(pattern.part) };
+  if (pattern.kind === 'choice') return { ...pattern, parts: pattern.parts.map(withEscapes) };
+  if (pattern.kind !== 'sequence') return pattern;
+  const parts = partsIn(pattern).map(withEscapes);
+  for (const [at, part] of parts.entries()) {
+    if (part.kind !== 'byte' || part.set !== PERCENT || !isLetter(parts[at + 1])) continue;
+    spelled.add(part);
+    for (const digit of parts.slice(at + 1, at + 3))
+      if (isLetter(digit)) digit.set = withBothCases(digit.set);
+  }
+  return { kind: 'sequence', parts };
+}
+
+function isLetter(part: Pattern | undefined): part is BytePattern {
+  return part?.kind === 'byte' && hasAtMost(part.set, 2);
+}
+
+function withoutEncodedSlash(part: BytePattern): Pattern | undefined {
+  const set = part.set & ~MARK;
+  if (spelled.has(part) || set === BACKSLASH || (set & SLASH) !== 0n) return byte(set);
+  const isWildcard = (set & PERCENT) !== 0n && set !== PERCENT;
+  return choice([byte(set & ~PERCENT & ~BACKSLASH), isWildcard ? OTHER_ESCAPE : undefined]);
+}
+
+function mayMatchEncodedSlash(pattern: Pattern): boolean {
+  const fits = (set: ByteSet): boolean =>
+    set === PERCENT || set === BACKSLASH || ((set & SLASH) !== 0n && (set & (PERCENT | BACKSLASH)) !== 0n);
+  return contains(pattern, fits);
+}
+
+/** Whether the parts are a text that ends with a slash, and `.*`. */
+function isFolderPattern(parts: readonly Pattern[]): boolean {
+  const [last, slash = byte(SLASH), ...others] = parts.toReversed();
+  const isRest = last?.kind === 'repeat' && last.min === 0 && last.max === Infinity;
+  const isByte = (part: Pattern | undefined, set: ByteSet): boolean =>
+    part?.kind === 'byte' && part.set === set;
+  return isRest && isByte(last.part, IN_LINE) && isByte(slash, SLASH) && others.every(isLetter);
+}
