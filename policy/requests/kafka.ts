@@ -40,13 +40,15 @@ function keysOf(names: string): ReadonlySet<number> {
 const EVERY_CLIENT = 'apiversions saslhandshake saslauthenticate metadata';
 const EVERY_ROLE = `${EVERY_CLIENT} findcoordinator gettelemetrysubscriptions pushtelemetry`;
 const BASIC_KEYS = keysOf(EVERY_CLIENT);
+/**
+ * TxnOffsetCommit moves a group's offsets, as OffsetCommit does. AddOffsetsToTxn moves none: it only adds the group's
+ * coordinator to the producer's transaction.
+ */
 const ROLE_KEYS = {
-  produce: keysOf(
-    `${EVERY_ROLE} produce initproducerid addpartitionstotxn addoffsetstotxn endtxn txnoffsetcommit`,
-  ),
+  produce: keysOf(`${EVERY_ROLE} produce initproducerid addpartitionstotxn addoffsetstotxn endtxn`),
   consume: keysOf(
     `${EVERY_ROLE} fetch listoffsets offsetcommit offsetfetch joingroup heartbeat leavegroup syncgroup
-    offsetforleaderepoch consumergroupheartbeat sharegroupheartbeat sharefetch shareacknowledge`,
+    txnoffsetcommit offsetforleaderepoch consumergroupheartbeat sharegroupheartbeat sharefetch shareacknowledge`,
   ),
 };
 

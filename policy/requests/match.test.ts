@@ -118,6 +118,17 @@ test('a clause with a topic allows only those requests without topics that belon
   );
 });
 
+test('a transaction commits offsets only for topics that its client may consume', () => {
+  const rules: KafkaRule[] = [
+    { role: 'consume', topic: 'in' },
+    { role: 'produce', topic: 'out' },
+  ];
+  assert.ok(allowsKafka(rules, 'addoffsetstotxn'));
+  assert.ok(allowsKafka(rules, 'txnoffsetcommit', 'in'));
+  assert.ok(!allowsKafka(rules, 'txnoffsetcommit', 'out'));
+  assert.ok(!allowsKafka([{ role: 'produce' }], 'txnoffsetcommit', 'in'));
+});
+
 test('version and client ID must be equal', () => {
   const rules = [{ apiVersion: '9', clientID: 'c' }, { apiVersion: '8' }, { clientID: 'C' }];
   assert.deepEqual(
