@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { silentLog, UserError } from '../../base/index.ts';
+import { KeyedLock, silentLog, UserError } from '../../base/index.ts';
 import { partsOf } from '../parts.test-support.ts';
 import { ClusterCommands } from './commands.ts';
 
@@ -12,7 +12,11 @@ for (const force of [false, true])
       config: { nodeAddress: '192.0.2.2' },
       log: silentLog,
       datapath: { uplinks: { current: [] } },
-      managed: { membership: { cluster: 'weir' }, leave: async () => void done.push('leave') },
+      managed: {
+        commands: new KeyedLock(),
+        membership: { cluster: 'weir' },
+        leave: async () => void done.push('leave'),
+      },
       containers: { ...records, own: { addresses: () => [] } },
       hosts: records,
       services: { list: () => [] },

@@ -41,24 +41,28 @@ export class ClusterCommands {
   }
 
   /** Creates a cluster with this host, and with the entries of a backup. Returns a token for others. */
-  async init({ address, backup }: { address?: string; backup?: api.ClusterBackup }): Promise<api.JoinToken> {
-    this.#requireNone();
-    const cluster = backup?.cluster ?? this.#parts.config.clusterName;
-    return this.#create({ cluster, entries: backup?.entries ?? [] }, choosePlace(this.#parts, { address }));
+  init({ address, backup }: { address?: string; backup?: api.ClusterBackup }): Promise<api.JoinToken> {
+    return this.#alone(async () => {
+      this.#requireNone();
+      const cluster = backup?.cluster ?? this.#parts.config.clusterName;
+      return this.#create({ cluster, entries: backup?.entries ?? [] }, choosePlace(this.#parts, { address }));
+    });
   }
 
   /**
    * Continues a cluster whose etcd is lost with this host, and with new certificates. Returns a token for the others.
    * Rejects with UserError CLUSTER_WORKS if that is not needed.
    */
-  async recover({ address }: { address?: string }): Promise<api.JoinToken> {
-    const { managed } = this.#parts;
-    const { cluster } = this.#membership();
-    const place = choosePlace(this.#parts, { address });
-    await requireLost(this.#parts);
-    const copy = await this.#copy().catch(() => []);
-    const { entries, formerHosts } = await remainsOf(this.#parts, copy);
-    return { ...(await managed.replace(() => this.#create({ cluster, entries }, place))), formerHosts };
+  recover({ address }: { address?: string }): Promise<api.JoinToken> {
+    return this.#alone(async () => {
+      const { managed } = this.#parts;
+      const { cluster } = this.#membership();
+      const place = choosePlace(this.#parts, { address });
+      await requireLost(this.#parts);
+      const copy = await this.#copy().catch(() => []);
+      const { entries, formerHosts } = await remainsOf(this.#parts, copy);
+      return { ...(await managed.replace(() => this.#create({ cluster, entries }, place))), formerHosts };
+    });
   }
 
   async #create(
@@ -85,31 +89,33 @@ export class ClusterCommands {
     }
   }
 
-  async join(request: api.JoinRequest): Promise<api.JoinedCluster> {
-    const { docker, log, managed, networks, policy, store: local } = this.#parts;
-    this.#requireNone();
-    const admitted = await this.#apply(request);
-    const { urls, cluster, node, address } = admitted.membership;
-    const store = await this.#openStore(admitted);
-    let replacedRules: number;
-    try {
-      const id = await prepare(this.#parts, { local, shared: store }, JOIN_MS);
-      await takeReserved(store, { id, name: node });
-      // the host has its claims now, so only a warning is lost
-      replacedRules = await policy.countReplaced(store).catch(() => 0);
-      await removeStaleCopies({ shared: store, networks, docker: docker.networkSpecs, log });
-    } catch (cause) {
-      if (isUnreadable(cause)) throw cause;
-      throw new HostError('CLUSTER_UNREACHABLE', `the data of cluster ${cluster} does not answer`, {
-        cause,
-        hint: `open the TCP port of ${urls.join(' and ')} for this host`,
-      });
-    } finally {
-      await store.close();
-    }
-    await managed.enter(admitted);
-    this.#restart();
-    return { name: cluster, address, replacedRules };
+  join(request: api.JoinRequest): Promise<api.JoinedCluster> {
+    return this.#alone(async () => {
+      const { docker, log, managed, networks, policy, store: local } = this.#parts;
+      this.#requireNone();
+      const admitted = await this.#apply(request);
+      const { urls, cluster, node, address } = admitted.membership;
+      const store = await this.#openStore(admitted);
+      let replacedRules: number;
+      try {
+        const id = await prepare(this.#parts, { local, shared: store }, JOIN_MS);
+        await takeReserved(store, { id, name: node });
+        // the host has its claims now, so only a warning is lost
+        replacedRules = await policy.countReplaced(store).catch(() => 0);
+        await removeStaleCopies({ shared: store, networks, docker: docker.networkSpecs, log });
+      } catch (cause) {
+        if (isUnreadable(cause)) throw cause;
+        throw new HostError('CLUSTER_UNREACHABLE', `the data of cluster ${cluster} does not answer`, {
+          cause,
+          hint: `open the TCP port of ${urls.join(' and ')} for this host`,
+        });
+      } finally {
+        await store.close();
+      }
+      await managed.enter(admitted);
+      this.#restart();
+      return { name: cluster, address, replacedRules };
+    });
   }
 
   /** Finds the cluster, requests admission, and checks the network. */
@@ -144,23 +150,25 @@ export class ClusterCommands {
   }
 
   /** With `force`, leaves although the cluster does not answer or would lose its data. */
-  async leave({ force }: { force: boolean }): Promise<api.JoinedCluster> {
-    const { managed, containers, hosts } = this.#parts;
-    const { cluster: name } = this.#membership();
-    managed.isLeaving = true;
-    try {
-      if (force) await Promise.race([this.#removeHost(force), sleep(LEAVE_MS, undefined, { ref: false })]);
-      else await this.#removeHost(force);
-    } catch (error) {
-      managed.isLeaving = false;
-      containers!.resume();
-      hosts!.resume();
-      this.#parts.cluster!.claims.resume();
-      throw error;
-    }
-    await managed.leave();
-    this.#restart();
-    return { name };
+  leave({ force }: { force: boolean }): Promise<api.JoinedCluster> {
+    return this.#alone(async () => {
+      const { managed, containers, hosts } = this.#parts;
+      const { cluster: name } = this.#membership();
+      managed.isLeaving = true;
+      try {
+        if (force) await Promise.race([this.#removeHost(force), sleep(LEAVE_MS, undefined, { ref: false })]);
+        else await this.#removeHost(force);
+      } catch (error) {
+        managed.isLeaving = false;
+        containers!.resume();
+        hosts!.resume();
+        this.#parts.cluster!.claims.resume();
+        throw error;
+      }
+      await managed.leave();
+      this.#restart();
+      return { name };
+    });
   }
 
   /**
@@ -286,6 +294,11 @@ export class ClusterCommands {
     };
     const { urls, cluster } = membership;
     return openShared({ urls, cluster, certificates, serverName: SERVER_NAME }, this.#parts.log);
+  }
+
+  /** A second command waits, and then finds the membership that the first one has left. */
+  #alone<T>(command: () => Promise<T>): Promise<T> {
+    return this.#parts.managed.commands.run('', command);
   }
 
   #restart(): void {

@@ -6,7 +6,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { randomBytes, X509Certificate } from 'node:crypto';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { HostError, UserError, writeDurably } from '../../base/index.ts';
+import { HostError, KeyedLock, UserError, writeDurably } from '../../base/index.ts';
 import type { Log } from '../../base/index.ts';
 import type { Store } from '../../kvstore/index.ts';
 import type { KeyPair } from '../certificates/authority.ts';
@@ -60,6 +60,10 @@ export class ManagedCluster {
    * Set while this host leaves the cluster: its member of etcd is not started again, and the agent does not restart.
    */
   isLeaving = false;
+  /** Held while a command changes the cluster to which this host belongs. */
+  readonly commands = new KeyedLock();
+  /** Held while etcd starts, and while its list of revoked certificates is written. */
+  readonly #lock = new KeyedLock();
   readonly #options: ManagedClusterOptions;
   readonly #etcd: EtcdProcess;
 
@@ -79,11 +83,13 @@ export class ManagedCluster {
   }
 
   /** Starts etcd if this host is a member. */
-  async start(): Promise<void> {
-    const { membership } = this;
-    if (membership?.etcd === undefined) return;
-    if (!existsSync(this.#revoked)) await this.setRevoked([]);
-    await this.#etcd.start(membership);
+  start(): Promise<void> {
+    return this.#lock.run('', async () => {
+      const { membership } = this;
+      if (membership?.etcd === undefined) return;
+      if (!existsSync(this.#revoked)) await this.#writeRevoked([]);
+      await this.#etcd.start(membership);
+    });
   }
 
   /** Starts etcd again, with the program that is installed now. */
@@ -109,7 +115,11 @@ export class ManagedCluster {
   }
 
   /** Makes etcd refuse clients with these certificates. */
-  async setRevoked(serials: readonly string[]): Promise<void> {
+  setRevoked(serials: readonly string[]): Promise<void> {
+    return this.#lock.run('', () => this.#writeRevoked(serials));
+  }
+
+  async #writeRevoked(serials: readonly string[]): Promise<void> {
     const text = serials.toSorted().join();
     const source = `${this.#revoked}.txt`; // the serial numbers in the list
     if (existsSync(this.#revoked) && existsSync(source) && readFileSync(source, 'utf8') === text) return;
