@@ -151,3 +151,18 @@ test('counts and logs unhandled rejections', (context) => {
   assert.equal(supervisor.rejections, 2);
   assert.deepEqual(logged, ['error bug: unhandled rejection', 'error bug: unhandled rejection']);
 });
+
+test('a task that has ended is reported when it fails after it was woken', async (context) => {
+  const { supervisor, pass } = setUp(context);
+  let runs = 0;
+  const task = supervisor.start({ name: 'repair', run: () => assert.equal(++runs, 1, 'no') });
+  await pass(0);
+  task.wake();
+  await pass(0);
+  assert.deepEqual(
+    supervisor.failing.map(({ name }) => name),
+    ['repair'],
+  );
+  await supervisor.stop();
+  assert.deepEqual(supervisor.failing, []);
+});

@@ -20,6 +20,8 @@ export interface TaskOptions {
   everyMs?: number;
   /** Longest delay between retries, which start at 100 ms and double each time. Default: one minute. */
   maxRetryMs?: number;
+  /** Whether traffic or policy depends on the task. If it keeps failing, the status is a failure, not a warning. */
+  isVital?: boolean;
 }
 
 export interface Task {
@@ -35,6 +37,7 @@ export interface FailingTask {
   reason: string;
   /** Failed runs since the last successful one. */
   failures: number;
+  isVital?: true;
 }
 
 export class Supervisor {
@@ -48,9 +51,7 @@ export class Supervisor {
 
   /** Starts a task. It runs until it ends, or until `Task.stop` or `stop` is called. */
   start(options: TaskOptions): Task {
-    const task = new SupervisedTask(options, this.#log, () => this.#tasks.delete(task));
-    this.#tasks.add(task);
-    return task;
+    return new SupervisedTask(options, this.#log, this.#tasks);
   }
 
   /** Returns the tasks that wait for a retry. */
@@ -79,17 +80,18 @@ export class Supervisor {
 class SupervisedTask implements Task {
   readonly #options: TaskOptions;
   readonly #log: Log;
-  readonly #onEnd: () => void;
+  /** The tasks that run or wait. One that has ended is among them again when it is woken. */
+  readonly #active: Set<SupervisedTask>;
   readonly #stopping = new AbortController();
   #timer: NodeJS.Timeout | undefined;
   #running: Promise<void> | undefined;
   #isWoken = false;
   #failure: FailingTask | undefined;
 
-  constructor(options: TaskOptions, log: Log, onEnd: () => void) {
+  constructor(options: TaskOptions, log: Log, active: Set<SupervisedTask>) {
     this.#options = options;
     this.#log = log;
-    this.#onEnd = onEnd;
+    this.#active = active;
     this.#schedule(options.afterMs ?? 0);
   }
 
@@ -106,11 +108,12 @@ class SupervisedTask implements Task {
     this.#stopping.abort();
     clearTimeout(this.#timer);
     await this.#running;
-    this.#onEnd();
+    this.#active.delete(this);
   }
 
   #schedule(delayMs: number): void {
     if (this.#stopping.signal.aborted) return;
+    this.#active.add(this);
     clearTimeout(this.#timer);
     this.#timer = setTimeout(() => {
       this.#running = this.#run();
@@ -123,7 +126,7 @@ class SupervisedTask implements Task {
     this.#running = undefined;
     if (this.#isWoken) this.#schedule(0);
     else if (next !== undefined) this.#schedule(next);
-    else this.#onEnd();
+    else this.#active.delete(this);
   }
 
   /** Resolves to the delay of the next run in ms, or undefined if the task has ended. Never rejects. */
@@ -147,9 +150,9 @@ class SupervisedTask implements Task {
 
   /** Returns the delay of the retry. Only the first failure in a row is a warning; `weir status` shows the count. */
   #retry(reason: string): number {
-    const { name, maxRetryMs = MAX_RETRY_MS } = this.#options;
+    const { name, isVital, maxRetryMs = MAX_RETRY_MS } = this.#options;
     const failures = (this.#failure?.failures ?? 0) + 1;
-    this.#failure = { name, reason, failures };
+    this.#failure = { name, reason, failures, ...(isVital && { isVital }) };
     this.#log[failures === 1 ? 'warn' : 'debug'](`cannot ${name}, trying again`, { reason, failures });
     return Math.min(FIRST_RETRY_MS * 2 ** Math.min(failures - 1, 20), maxRetryMs);
   }

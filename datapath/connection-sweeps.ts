@@ -32,7 +32,7 @@ export class ConnectionSweeps {
       name: 'sweep connections',
       afterMs: EVERY_MS,
       everyMs: EVERY_MS,
-      run: () => this.run(),
+      run: () => this.#enqueue(),
     });
   }
 
@@ -47,10 +47,13 @@ export class ConnectionSweeps {
     }, SETTLE_MS).unref();
   }
 
-  /** Runs after a sweep in progress. Never rejects. */
+  /** Runs after a sweep in progress. Never rejects: after a failure, the regular sweep runs, and reports its own. */
   run(removed?: Removed): Promise<void> {
-    this.#inProgress = this.#inProgress.then(() => this.#sweep(removed));
-    return this.#inProgress;
+    return this.#enqueue(removed).catch((error: unknown) => {
+      if (this.#isClosed) return;
+      this.#options.log.error('cannot sweep connections', { reason: describeError(error) });
+      this.#regular?.wake();
+    });
   }
 
   /** Waits for a sweep in progress. */
@@ -61,14 +64,14 @@ export class ConnectionSweeps {
     await this.#inProgress;
   }
 
-  async #sweep(removed?: Removed): Promise<void> {
-    const { conntrack, limits, log } = this.#options;
-    if (this.#isClosed) return;
-    try {
+  #enqueue(removed?: Removed): Promise<void> {
+    const { conntrack, limits } = this.#options;
+    const sweep = this.#inProgress.then(async () => {
+      if (this.#isClosed) return;
       await conntrack.sweep(removed);
       await limits.review();
-    } catch (error) {
-      if (!this.#isClosed) log.error('cannot sweep connections', { reason: describeError(error) });
-    }
+    });
+    this.#inProgress = sweep.catch(() => undefined); // the caller gets the error
+    return sweep;
   }
 }

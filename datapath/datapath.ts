@@ -27,6 +27,7 @@ import { HostProblems } from './uplink/host-problems.ts';
 import { Ipcache } from './policy/ipcache.ts';
 import { PolicyMap } from './policy/map.ts';
 import { RequestRedirect } from './proxy/request-redirect.ts';
+import { type Part, type Repair, Repairs } from './repairs.ts';
 import { Names } from './service/names.ts';
 import { localPorts, reservePorts } from './service/reserved-ports.ts';
 import type { PortRange } from './service/reserved-ports.ts';
@@ -61,6 +62,7 @@ export class Datapath {
   readonly hostRouting: HostRouting;
   readonly problems: HostProblems;
   readonly redirect: RequestRedirect;
+  readonly repairs: Repairs;
   /** Whether containers of this host use larger TCP segments with each other. */
   readonly localSegments: boolean;
   /** The reason why the host's own sockets do not reach published ports, or undefined if they do. */
@@ -82,8 +84,6 @@ export class Datapath {
   #hostTunnels: HostTunnels | undefined;
   #watch: Disposable | undefined;
   #settling: NodeJS.Timeout | undefined;
-  /** At most one update of the host runs at a time. */
-  #updateInProgress: Promise<void> = Promise.resolve();
   /** Whether this process has replaced a version that enables `ip_forward`. */
   #isUpgraded = false;
   #isClosed = false;
@@ -109,13 +109,12 @@ export class Datapath {
     const uplinks = (this.uplinks = new Uplinks({ netlink, object, tcx, log, names: options.uplinks }));
     this.hosts = new Hosts({ ...options, netlink, maps, ipcache, uplinks, routing, tunnel: options.tunnel });
     this.hostRouting = new HostRouting({ ...options, netlink, maps, uplinks });
+    this.repairs = new Repairs(supervisor);
     this.problems = new HostProblems(log);
     this.#host = new HostDevice({ netlink, subnets, nodeAddresses, problems: this.problems, tunnel });
     this.localSegments = options.localSegments === true && hasLocalSegments();
     this.#devices = new EndpointDevices({
-      ...{ netlink, object, tcx, log },
-      localSegments: this.localSegments,
-      host: this.#host,
+      ...{ netlink, object, tcx, log, localSegments: this.localSegments, host: this.#host },
       needsAddresses: () => this.hostRouting.hasRedirects,
       problems: this.problems,
     });
@@ -158,7 +157,7 @@ export class Datapath {
     this.enforcement.addIdentity(RESERVED.init, ['reserved:init']);
     this.#setUpHost();
     this.#hostTunnels = new HostTunnels(this.object.maps.hostTunnel, this.#netlink, this.#options.supervisor);
-    await this.#updateUplinks();
+    await this.#startRepairs();
     this.hostRouting.onRedirects.add(() => this.#updateSoon());
     this.services.onChange.add(() => this.hostRouting.notePorts());
     this.hostRouting.start();
@@ -287,7 +286,7 @@ export class Datapath {
       this.#sweeps.close(),
       this.#hostTunnels?.close(),
       this.hostRouting.close(),
-      this.#updateInProgress,
+      this.repairs.close(),
       this.endpoints.settled(),
       this.#devices.close(),
     ]);
@@ -332,28 +331,36 @@ export class Datapath {
   #updateSoon(): void {
     this.#settling ??= setTimeout(() => {
       this.#settling = undefined;
-      this.#updateInProgress = this.#updateInProgress.then(() => this.#updateHost());
+      this.repairs.noteChange();
     }, SETTLE_MS).unref();
   }
 
-  async #updateHost(): Promise<void> {
-    await this.#attempt('repair devices, routes and addresses', () => {
+  /** Sets up the uplinks. From then on, repairs what other programs change. */
+  async #startRepairs(): Promise<void> {
+    const { repairs, endpoints, uplinks, overlay, redirect } = this;
+    const isSetUp = await this.#updateUplinks().then(
+      () => true,
+      () => false,
+    );
+    const add = (name: string, part: Pick<Part, 'faults'>, repair: Part['repair']): Repair =>
+      repairs.add({ name, faults: () => part.faults(), repair, followsHost: part !== overlay });
+    add('repair devices, routes and addresses', endpoints, () => {
       this.#setUpHost();
-      this.endpoints.repair();
-      this.redirect.repair();
+      return endpoints.repair();
     });
-    await this.#updateUplinks();
+    add('repair the device to the proxies', redirect, () => redirect.repair());
+    add('repair the device to other hosts', overlay, () => overlay.open());
+    const ofUplinks = add('update the uplinks', uplinks, () => this.#updateUplinks());
+    if (!isSetUp) ofUplinks.request(); // it reports the error
   }
 
   /** If there is no uplink, containers have no connection to the world. */
-  #updateUplinks(): Promise<void> {
-    return this.#attempt('update the uplinks', async () => {
-      this.problems.attempt('find tunnels of the host', () => this.#hostTunnels?.update());
-      await this.uplinks.refresh();
-      this.hosts.update();
-      this.updateNetworks();
-      this.hostRouting.noteDevices();
-    });
+  async #updateUplinks(): Promise<void> {
+    this.problems.attempt('find tunnels of the host', () => this.#hostTunnels?.update());
+    await this.uplinks.refresh();
+    this.hosts.update();
+    this.updateNetworks();
+    this.hostRouting.noteDevices();
   }
 
   /** Returns the networks as text, to detect changes. */
@@ -386,15 +393,6 @@ export class Datapath {
       native: this.#options.nativeCidrs,
       host: uniqueAddresses(this.#netlink.addresses()),
     });
-  }
-
-  async #attempt(what: string, task: () => void | Promise<void>): Promise<void> {
-    if (this.#isClosed) return;
-    try {
-      await task();
-    } catch (error) {
-      if (!this.#isClosed) this.#options.log.error(`cannot ${what}`, { reason: describeError(error) });
-    }
   }
 }
 

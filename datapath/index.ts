@@ -18,6 +18,7 @@ export { Ipcache, textOf as prefixText } from './policy/ipcache.ts';
 export { Claims } from './policy/claims.ts';
 export { ContainerInterfaces } from './policy/container-interfaces.ts';
 export type { NodeAddress } from './policy/ipcache.ts';
+export type { Repair } from './repairs.ts';
 export { DnsRedirect } from './proxy/dns-redirect.ts';
 export * from './proxy/docker-dns.ts';
 export { Names, type ServiceName } from './service/names.ts';

@@ -23,13 +23,18 @@ export function datapathChecks(datapath: Datapath, enlargedMaps: readonly Sizabl
 function programs(datapath: Datapath): api.Component {
   const { generation, size, capacity } = datapath.policyMap;
   const warnings = datapath.problems.list();
+  const faults = datapath.repairs.faults();
+  const { problem } = datapath.names;
+  if (problem !== undefined) warnings.push(`cannot update the names of services and containers: ${problem}`);
   if (size > capacity * NEARLY_FULL) warnings.push(`policy uses ${size} of ${capacity} entries`);
+  const details = { generation, policyEntries: size, policyCapacity: capacity };
+  if (faults.length > 0) return { state: 'failure', message: [...faults, ...warnings].join('; '), details };
   const attached = `programs attached to ${datapath.endpoints.list().length} endpoints`;
   const segments = datapath.localSegments ? ['large TCP segments between containers'] : [];
   return {
     state: warnings.length > 0 ? 'warning' : 'ok',
     message: [attached, ...segments, ...warnings].join(', '),
-    details: { generation, policyEntries: size, policyCapacity: capacity },
+    details,
   };
 }
 

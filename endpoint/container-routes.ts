@@ -63,16 +63,24 @@ export class ContainerRoutes {
   update(members: Endpoint[], joining?: Endpoint): void {
     const all = joining === undefined ? members : [...members, joining];
     const sandbox = members[0]?.sandbox;
-    this.#attempt(members, () => this.#setReplyRoutes(members));
+    for (const member of members) delete member.routeProblem;
+    const note = (reason: string): void => {
+      for (const member of members) member.routeProblem = `cannot update its routes: ${reason}`;
+    };
+    this.#attempt(members, () => this.#setReplyRoutes(members), note);
     const wanted = members
       .flatMap((member) => this.#routingOf(member, all, true))
       .map(({ routes }) => routes)
       .filter(({ gateway, destinations }) => gateway !== undefined || destinations.length > 0);
     if (sandbox === undefined || wanted.length === 0) return;
-    this.#attempt(members, () => {
-      this.#options.routing.set(sandbox, wanted);
-      this.#useLocalMtu(members);
-    });
+    this.#attempt(
+      members,
+      () => {
+        this.#options.routing.set(sandbox, wanted);
+        this.#useLocalMtu(members);
+      },
+      note,
+    );
   }
 
   /** Returns whether the container is on a network of another driver, which may provide its default route. */
@@ -129,7 +137,7 @@ export class ContainerRoutes {
     );
   }
 
-  #attempt([member]: Endpoint[], change: () => void): void {
+  #attempt([member]: Endpoint[], change: () => void, onFailure?: (reason: string) => void): void {
     try {
       change();
     } catch (error) {
@@ -138,6 +146,7 @@ export class ContainerRoutes {
         container,
         reason: describeError(error),
       });
+      onFailure?.(describeError(error));
     }
   }
 

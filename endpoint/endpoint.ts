@@ -29,13 +29,23 @@ export interface Endpoint {
   ports: PublishedPort[];
   /** The owner that the datapath has now. */
   owner?: Owner;
+  /** A step that has failed, and that only a restart of the container or the agent repeats. */
+  problem?: string;
+  /** Why the last update of the container's routes has failed. */
+  routeProblem?: string;
 }
 
 /** The stored part of an endpoint. Identity and owner are derived from it. */
-export type EndpointRecord = Omit<Endpoint, 'owner' | 'touchedAt'>;
+export type EndpointRecord = Omit<Endpoint, 'owner' | 'touchedAt' | 'problem' | 'routeProblem'>;
 
 export function recordOf(endpoint: Endpoint): EndpointRecord {
-  const { owner: _owner, touchedAt: _touchedAt, ...record } = endpoint;
+  const {
+    owner: _owner,
+    touchedAt: _touchedAt,
+    problem: _problem,
+    routeProblem: _route,
+    ...record
+  } = endpoint;
   return structuredClone(record);
 }
 
@@ -70,6 +80,8 @@ export interface EndpointView {
   ports: PublishedPort[];
   state: EndpointState;
   audit: boolean;
+  /** Why it does not work, if it is joined. */
+  problem?: string;
 }
 
 function stateOf({ state, owner }: Endpoint): EndpointState {
@@ -77,6 +89,10 @@ function stateOf({ state, owner }: Endpoint): EndpointState {
   if (state === 'created') return 'creating';
   if (owner === undefined) return 'restoring';
   return owner.identity === RESERVED.init ? 'waiting-for-identity' : 'ready';
+}
+
+function problemOf({ state, routeProblem, problem = routeProblem }: Endpoint): Pick<EndpointView, 'problem'> {
+  return state === 'joined' && problem !== undefined ? { problem } : {};
 }
 
 const UNKNOWN: Container = { id: '', name: '', labels: {}, networks: [] };
@@ -105,6 +121,7 @@ export function viewOf(endpoint: Endpoint, networkName: string): EndpointView {
     ports: ports.map((port) => ({ ...port })),
     state: stateOf(endpoint),
     audit: endpoint.audit === true,
+    ...problemOf(endpoint),
   };
 }
 

@@ -151,19 +151,27 @@ export class Endpoints {
     });
   }
 
-  /** Restores all endpoints after a restart, without Docker's API. Failures are logged, and the record is kept. */
+  /** Restores all endpoints after a restart, without Docker's API. After a failure, the record is kept. */
   async restore(): Promise<void> {
     await this.#table.load();
     const endpoints = this.#table.all();
     for (const endpoint of endpoints)
-      await this.#steps.attempt(`restore endpoint ${endpoint.key}`, async () => {
-        this.#reportOwner(endpoint);
-        await this.#attach(endpoint);
-        await this.#options.datapath.restorePorts(endpoint.key, endpoint.ports);
-        if (endpoint.state === 'joined') await this.#services.join(endpoint);
-      });
+      await this.#steps.attempt(
+        `restore endpoint ${endpoint.key}`,
+        async () => {
+          this.#reportOwner(endpoint);
+          await this.#attach(endpoint);
+          await this.#options.datapath.restorePorts(endpoint.key, endpoint.ports);
+          if (endpoint.state === 'joined') await this.#services.join(endpoint);
+        },
+        [endpoint],
+      );
     for (const sandbox of sandboxesOf(endpoints))
-      await this.#steps.attempt(`restore container in ${sandbox}`, () => this.#updateOwners(sandbox));
+      await this.#steps.attempt(
+        `restore container in ${sandbox}`,
+        () => this.#updateOwners(sandbox),
+        this.#table.members(sandbox),
+      );
   }
 
   /** Sets the container of an endpoint that was unknown during Join. */
@@ -370,8 +378,10 @@ export class Endpoints {
   async #setContainer(endpoint: Endpoint, container: Container): Promise<void> {
     endpoint.container = container;
     this.#reportOwner(endpoint);
-    await this.#steps.attempt(`add container ${container.name} to its services`, () =>
-      this.#services.join(endpoint),
+    await this.#steps.attempt(
+      `add container ${container.name} to its services`,
+      () => this.#services.join(endpoint),
+      [endpoint],
     );
     await this.#updateOwners(endpoint.sandbox);
     await this.#updateRoutes(endpoint.sandbox);

@@ -47,6 +47,8 @@ export class PolicyLabels {
   readonly #declared: DeclaredRules;
   readonly #names = new Set<string>();
   /** A container does not start before the names in its rules are included. */
+  /** Why names could not be included in identities. */
+  readonly #missed = new Map<string, string>();
   readonly #changes = new KeyedLock();
   readonly #log: Log;
   readonly #proxy: RequestProxy;
@@ -77,8 +79,10 @@ export class PolicyLabels {
     return this.#declared.of(labels);
   }
 
-  /** The warning about running containers that cannot start again, if there are any. */
+  /** The warning about rules that miss containers, or about running containers that cannot start again. */
   get problem(): string | undefined {
+    const missed = [...this.#missed].find(([name]) => !this.#names.has(name));
+    if (missed !== undefined) return `rules for the container name ${missed[0]} do not apply: ${missed[1]}`;
     if (this.#mistaken.size === 0) return undefined;
     const names = [...new Set(this.#mistaken.values())].join(', ');
     return `${names} cannot start again because of a mistake in weir's labels: the agent's log has the correct form`;
@@ -113,7 +117,9 @@ export class PolicyLabels {
   /** Does the same for rules that are in force already, such as those of containers of other hosts. Never rejects. */
   follow(rules: readonly Rule[]): Promise<void> {
     return this.use(rules).catch((error: unknown) => {
-      this.#log.error('cannot include container names in identities', { reason: describeError(error) });
+      const reason = describeError(error);
+      this.#log.error('cannot include container names in identities', { reason });
+      for (const name of containerNamesIn(rules)) this.#missed.set(name, reason);
     });
   }
 

@@ -1,5 +1,6 @@
 /** Runs steps of a driver call. A failed step is rolled back, or only logged. */
 import { describeError, type Log } from '../base/index.ts';
+import type { Endpoint } from './endpoint.ts';
 
 export class Steps {
   readonly #log: Log;
@@ -18,12 +19,14 @@ export class Steps {
     }
   }
 
-  /** Runs `task` and logs a failure as "cannot <what>". Never rejects. */
-  async attempt(what: string, task: () => Promise<void>): Promise<void> {
+  /** Runs `task` and logs a failure as "cannot <what>". Never rejects. It becomes the `problem` of the `affected` endpoints. */
+  async attempt(what: string, task: () => Promise<void>, affected: readonly Endpoint[] = []): Promise<void> {
     try {
       await task();
     } catch (error) {
-      this.#log.error(`cannot ${what}`, { reason: describeError(error) });
+      const reason = describeError(error);
+      this.#log.error(`cannot ${what}`, { reason });
+      for (const endpoint of affected) endpoint.problem = `cannot ${what}: ${reason}`;
     }
   }
 }

@@ -23,7 +23,7 @@ export { lockFolder } from './host/folder-lock.ts';
 export { holdPort } from './host/held-port.ts';
 export type { HostPort } from './host/port-user.ts';
 export { requireBpffs, requireHost } from './host/host.ts';
-export { endConnections } from './netlink/connection.ts';
+export { endConnections, listeningPorts } from './netlink/connection.ts';
 export type { AddressOptions, InterfaceAddress, Scope } from './netlink/interface-address.ts';
 export { mapLayout } from './ebpf/map-layout.ts';
 export type { MapLayout } from './ebpf/map-layout.ts';

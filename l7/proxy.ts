@@ -6,20 +6,20 @@ import { readRecords } from './process-record.ts';
 
 export class Proxy {
   /** Its engine's own folder. */
-  readonly #folder: string;
+  readonly folder: string;
   readonly #open: (namespace: string) => Engine;
   #engine: Engine | undefined;
   #stopping: Promise<void> | undefined;
   #failure: string | undefined;
 
   constructor(folder: string, open: (namespace: string) => Engine) {
-    this.#folder = folder;
+    this.folder = folder;
     this.#open = open;
   }
 
   /** ID of a process that runs, also if an earlier agent has started it. */
   get pid(): number | undefined {
-    return readRecords(this.#folder)[0]?.pid;
+    return readRecords(this.folder)[0]?.pid;
   }
 
   /** Whether the proxy serves, or has to. */
@@ -52,7 +52,7 @@ export class Proxy {
   stop(onFailure: (error: unknown) => void): void {
     const engine = this.#engine;
     this.#engine = this.#failure = undefined;
-    this.#stopping ??= (engine?.stop() ?? stopProxyProcess(this.#folder))
+    this.#stopping ??= (engine?.stop() ?? stopProxyProcess(this.folder))
       .catch(onFailure)
       .finally(() => (this.#stopping = undefined));
   }
@@ -65,7 +65,7 @@ export class Proxy {
 
   async #endStopping(): Promise<void> {
     if (this.#stopping === undefined) return;
-    await stopProxyProcess(this.#folder);
+    await stopProxyProcess(this.folder);
     await this.#stopping;
   }
 }

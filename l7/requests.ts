@@ -1,16 +1,18 @@
 /** Keeps the proxies and the datapath's slots in line with the rules on requests that are in force. */
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { describeError, KeyedLock, Listeners, monotonicClock } from '../base/index.ts';
 import type { api, Log, Supervisor, Task } from '../base/index.ts';
 import type { Datapath } from '../datapath/index.ts';
 import type { ProxyLimits, RequestKind } from '../policy/index.ts';
 import { type Engine, type EngineOptions, type RequestRecord, type Slot, SLOTS } from './engine.ts';
 import { ENVOY_LIMITS } from './envoy/index.ts';
+import { faultsOf, lacksSlot, type UsedProxy, withoutListeners } from './faults.ts';
 import type { Program } from './find-program.ts';
 import { openHaproxy } from './haproxy/index.ts';
 import { openKafka } from './kafka/engine.ts';
 import { stopProxyProcess } from './process.ts';
-import { readRecords } from './process-record.ts';
+import { readRecords, signal } from './process-record.ts';
 import { Proxy } from './proxy.ts';
 import { Sites } from './sites/sites.ts';
 import type { SiteSources } from './sites/sources.ts';
@@ -19,12 +21,17 @@ import { type Assigned, type Plan, Slots, textOf } from './slots.ts';
 
 const NAMES = ['http', 'kafka'] as const;
 type EngineName = (typeof NAMES)[number];
+const TITLES: Record<EngineName, string> = { http: 'the HTTP proxy', kafka: 'the Kafka proxy' };
 const ENGINE_OF: Record<RequestKind, EngineName> = { http: 'http', tls: 'http', kafka: 'kafka' };
 /** Each engine has a folder of its name. */
 const HTTP_ENGINES = ['haproxy', 'envoy'] as const;
 /** A proxy outlasts its last rule this long, because Compose replaces a container by removing it first. */
 const LINGER_MS = 5_000;
 const CHECK_MS = 1_000;
+/** Time between checks of slots and listeners. A proxy that starts has this long to listen. */
+const REVIEW_MS = 30_000;
+/** The status waits this long for an update in progress. */
+const STATUS_MS = 1_000;
 
 export interface HttpEngine {
   name: (typeof HTTP_ENGINES)[number];
@@ -61,6 +68,11 @@ export class Requests {
   /** The audit modes that the slots were made for. */
   #keys = '';
   #isStale = true;
+  #reviewedAt = 0;
+  /** IDs of the proxies that had no listeners then. */
+  #unreachable: number[] = [];
+  /** Why the last update has failed, if not because of a proxy. */
+  #failure: string | undefined;
   #task: Task | undefined;
 
   /** Takes over the namespace of proxies that run. Create it before the datapath's `commit`. */
@@ -82,7 +94,12 @@ export class Requests {
     await Promise.all(this.#others.map((folder) => stopProxyProcess(folder)));
     this.#task = supervisor.start({
       ...{ name: 'update the proxies for requests', afterMs: CHECK_MS, everyMs: CHECK_MS, maxRetryMs: 5_000 },
-      run: () => this.#lock.run('', () => this.#update().then(() => this.#retire())),
+      run: () =>
+        this.#lock.run('', async () => {
+          if (monotonicClock.now() - this.#reviewedAt > REVIEW_MS) this.#repair();
+          await this.#update();
+          await this.#retire();
+        }),
     });
     datapath.enforcement.requests.onChanged.add(() => {
       const loading: Promise<void> = this.#review().then(() => {
@@ -103,12 +120,21 @@ export class Requests {
     return this.#lock.run('', () => this.#update()).catch(() => undefined);
   }
 
-  status(): api.Component {
+  /** Compares the rules that should be in force with what the kernel has. */
+  async status(): Promise<api.Component> {
+    const checked = this.#lock.run('', async () => {
+      this.#reviewSlots();
+      return this.#status();
+    });
+    return (await Promise.race([checked, sleep(STATUS_MS, undefined, { ref: false })])) ?? this.#status();
+  }
+
+  #status(): api.Component {
     const { assigned, exhausted } = this.#plan;
     const details = { slots: assigned.length };
     const proxies = NAMES.map((name) => this.#proxies[name]);
     const failures = [
-      ...proxies.flatMap(({ failure }) => failure ?? []),
+      ...this.#faults(),
       ...[...exhausted].map(
         (kind) => `more than ${SLOTS[kind].count} different combinations of ${kind} rules are in force`,
       ),
@@ -149,6 +175,45 @@ export class Requests {
     this.#task = undefined;
     await task?.stop();
     await this.#lock.run('', () => Promise.all(NAMES.map((name) => this.#proxies[name].close())));
+  }
+
+  /** The errors of the last update are the cause of whatever else is wrong. */
+  #faults(): string[] {
+    const failures = NAMES.flatMap((name) => this.#proxies[name].failure ?? []);
+    if (this.#failure !== undefined) return [this.#failure, ...failures];
+    return [...failures, ...faultsOf(this.#options.datapath, this.#loaded())];
+  }
+
+  /** Returns the proxies that have accepted their rules. */
+  #loaded(): UsedProxy[] {
+    return NAMES.flatMap((name) => {
+      const { failure, folder, problem } = this.#proxies[name];
+      return failure === undefined
+        ? { name: TITLES[name], folder, problem, assigned: this.#assignedTo(name) }
+        : [];
+    });
+  }
+
+  #assignedTo(name: EngineName): Assigned[] {
+    return this.#plan.assigned.filter(({ slot }) => ENGINE_OF[slot.kind] === name);
+  }
+
+  /** HAProxy closes its listeners at SIGUSR1, and then runs for a day. Its engine replaces it only when it has ended. */
+  #repair(): void {
+    const { datapath, log } = this.#options;
+    this.#reviewedAt = monotonicClock.now();
+    this.#reviewSlots();
+    const found = withoutListeners(datapath, this.#loaded());
+    for (const record of found.filter(({ pid }) => this.#unreachable.includes(pid))) {
+      log.warn('ending a proxy that does not listen', { pid: record.pid });
+      signal(record, 'SIGKILL');
+    }
+    this.#unreachable = found.map(({ pid }) => pid);
+  }
+
+  /** Makes the next update write the slots again if another program has changed them. */
+  #reviewSlots(): void {
+    if (lacksSlot(this.#options.datapath, this.#plan.assigned)) this.#isStale = true;
   }
 
   /** A proxy that no rule needs so far would fail without its program. */
@@ -195,16 +260,18 @@ export class Requests {
       this.#plan = this.#slots.plan([...object.maps.slot.entries()], { keys, sets, released });
       this.#keep(this.#plan.assigned);
       const { slots, onLoaded } = await this.#sites.complete(this.#plan.assigned.map(({ slot }) => slot));
-      const results = await Promise.all(NAMES.map((name) => this.#apply(name, slots)));
+      const results = await allOf(NAMES.map((name) => this.#apply(name, slots)));
       onLoaded();
       this.#keep(results.flat());
       this.#keys = text;
-      if (NAMES.some((name) => this.#proxies[name].failure !== undefined))
-        throw new Error(this.status().message);
+      this.#failure = undefined;
     } catch (error) {
-      this.#isStale = true;
-      throw error;
+      this.#failure = describeError(error);
     }
+    if (this.#failure === undefined && NAMES.every((name) => this.#proxies[name].failure === undefined))
+      return;
+    this.#isStale = true;
+    throw new Error(this.#status().message);
   }
 
   /** Returns the slots of a proxy that are in force afterwards. */
@@ -218,7 +285,7 @@ export class Requests {
       if (!this.#isNeeded(name)) this.#stop(name);
       return [];
     }
-    const own = this.#plan.assigned.filter(({ slot }) => ENGINE_OF[slot.kind] === name);
+    const own = this.#assignedTo(name);
     const missing = own.filter(({ key }) => object.maps.slot.get(key) === undefined);
     object.maps.slot.setAll(missing.map(({ key, slot }) => [key, slot.number]));
     return own;
@@ -256,6 +323,12 @@ export class Requests {
     for (const set of Array.from(requests.released)) requests.forget(set);
     await datapath.redirect.shut();
   }
+}
+
+/** Unlike `Promise.all`, it waits for all before it rejects, so that none overlaps with the next update. */
+async function allOf<T>(tasks: Promise<T>[]): Promise<T[]> {
+  await Promise.allSettled(tasks);
+  return Promise.all(tasks);
 }
 
 function foldersIn(folder: string): string[] {

@@ -2,9 +2,9 @@
  * Handles DNS queries that the datapath does not answer itself: names of services and containers over TCP, and all queries
  * of containers with DNS rules.
  */
-import { DnsRedirect } from '../datapath/index.ts';
+import { DnsRedirect, type Repair } from '../datapath/index.ts';
 import type { FlowEvent } from '../observe/index.ts';
-import { backgroundTasks, BugError } from '../base/index.ts';
+import { BugError } from '../base/index.ts';
 import type { Subsystem } from '../base/index.ts';
 import type { NamesOptions } from './options.ts';
 import { DatagramProxy } from './proxy/datagrams.ts';
@@ -29,7 +29,7 @@ interface Options extends NamesOptions, Pick<DnsRulesOptions, 'learnedNames' | '
  * While it is not running, queries go directly to the DNS server, and those of containers with DNS rules are dropped.
  */
 export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules } {
-  const { datapath, endpoints, publish, runtime, seen, supervisor } = options;
+  const { datapath, endpoints, publish, runtime, seen } = options;
   const { names, object } = datapath;
   let redirect: DnsRedirect | undefined;
   const rules = new DnsRules({
@@ -73,12 +73,16 @@ export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules
     for (const fd of redirect.openListeners()) await proxy.listen({ fd });
     for (const socket of redirect.openDatagrams()) datagrams.serve(socket);
   };
-  const tasks = backgroundTasks(supervisor, [{ name: 'answer and forward DNS queries', run }]);
+  const faults = (): string[] => redirect?.faults() ?? [];
+  let repair: Repair | undefined;
   return {
     dnsRules: rules,
-    serve: tasks.serve,
+    serve: () => {
+      repair = datapath.repairs.add({ name: 'answer and forward DNS queries', faults, repair: run });
+      repair.request();
+    },
     close: async () => {
-      await tasks.close();
+      await repair?.stop();
       stop();
     },
   };

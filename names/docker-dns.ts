@@ -193,7 +193,12 @@ export function openDockerDns(
   return {
     prepare,
     serve: () => {
-      task = supervisor.start({ name: "replace Docker's DNS server", run, maxRetryMs: UPDATE_MS });
+      task = supervisor.start({
+        name: "replace Docker's DNS server",
+        run,
+        maxRetryMs: UPDATE_MS,
+        isVital: true,
+      });
     },
     close: async () => {
       await task?.stop();

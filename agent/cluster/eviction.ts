@@ -1,6 +1,6 @@
 /** Leaves the cluster, or claims its addresses again, after another host has evicted this one. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type api, describeError } from '../../base/index.ts';
+import type { api } from '../../base/index.ts';
 import { isEvicted, readmit, watchEviction } from '../../cluster/index.ts';
 import type { Store, Watch } from '../../kvstore/index.ts';
 import type { Parts } from '../parts.ts';
@@ -20,28 +20,33 @@ export async function wasEvicted({ config }: Environment, shared: Store): Promis
   return Promise.race([answer, sleep(EVICTION_MS, false, { ref: false })]);
 }
 
-/** Calls `onEvicted` when another host evicts this one. */
+/** Calls `onEvicted` when another host evicts this one, and again until it succeeds. */
 export function followEviction(
-  { log, config }: Environment,
+  { supervisor, config }: Environment,
   store: Store,
   onEvicted: () => Promise<void>,
 ): Watch {
   return watchEviction(store, config.nodeName, () => {
-    onEvicted().catch((error: unknown) =>
-      log.error('cannot leave the cluster after an eviction', { reason: describeError(error) }),
-    );
+    supervisor.start({ name: 'leave the cluster after an eviction', run: onEvicted, isVital: true });
   });
+}
+
+/** Returns a function that handles an eviction. Callers that notice it at the same time share one run. */
+export function evictionHandler(
+  environment: Environment,
+  parts: Parts,
+  cluster: Cluster,
+): () => Promise<void> {
+  let handling: Promise<void> | undefined;
+  return () =>
+    (handling ??= handleEviction(environment, parts, cluster).finally(() => (handling = undefined)));
 }
 
 /**
  * Handles an eviction of this host. Other hosts may have claimed its addresses. It leaves a cluster that weir manages.
  * With your own etcd, it stays and claims everything again that is still free.
  */
-export async function handleEviction(
-  environment: Environment,
-  parts: Parts,
-  cluster: Cluster,
-): Promise<void> {
+async function handleEviction(environment: Environment, parts: Parts, cluster: Cluster): Promise<void> {
   const { log, config } = environment;
   log.warn('this host was evicted from the cluster');
   if (parts.managed.membership !== undefined) {

@@ -1,13 +1,13 @@
 /** Watches the other hosts of the cluster, and publishes this one: its addresses, containers and networks. */
 import { backgroundTasks } from '../../base/index.ts';
-import type { Subsystem, Task } from '../../base/index.ts';
+import type { Subsystem, Task, TaskOptions } from '../../base/index.ts';
 import type { Watch } from '../../kvstore/index.ts';
 import type { Parts } from '../parts.ts';
 import type { Environment } from '../subsystem.ts';
 import { addressOfNode, nodeFacts } from '../views/node.ts';
 import type { Cluster } from '../../cluster/index.ts';
 import { openDefinitions } from '../../span/index.ts';
-import { followEviction, forgetEviction, handleEviction, wasEvicted, withEviction } from './eviction.ts';
+import { evictionHandler, followEviction, forgetEviction, wasEvicted, withEviction } from './eviction.ts';
 import { openManagedCluster } from './managed.ts';
 import { spanOptions } from './span.ts';
 import { clusterChecks } from './status.ts';
@@ -33,21 +33,8 @@ export function openClusterSync(environment: Environment, parts: Parts): Subsyst
     ...[managed.members()?.problem ?? []].flat(),
     ...cluster.slices.problems,
   ];
-  const retry = { everyMs: PUBLISH_MS, maxRetryMs: MAX_RETRY_MS };
-  const repair = { everyMs: REPAIR_MS, maxRetryMs: MAX_RETRY_MS };
-  const publishAddresses = async (): Promise<void> => {
-    await nodes.requireUnique(addressOfNode(parts));
-    await hosts.publish();
-  };
-  const tasks = backgroundTasks(environment.supervisor, [
-    { ...retry, name: 'publish the addresses of this host', run: publishAddresses },
-    { ...retry, name: 'publish containers in the cluster', run: () => containers.keepPublished() },
-    { ...retry, name: 'connect containers of other hosts', run: () => containers.retry() },
-    { ...retry, name: 'update the backends on other hosts', run: () => containers.updateBackends() },
-    { ...repair, name: 'apply the policy of the cluster', run: () => policy.repair() },
-    { ...repair, name: 'update the routes to other hosts', run: () => parts.datapath.hosts.update() },
-  ]);
-  const onEvicted = (): Promise<void> => handleEviction(environment, parts, cluster);
+  const tasks = backgroundTasks(environment.supervisor, tasksOf(parts, cluster));
+  const onEvicted = evictionHandler(environment, parts, cluster);
   const managed = openManagedCluster(environment, parts, { cluster, onEvicted });
   let eviction: Watch | undefined;
   let publishing: Task[] = [];
@@ -116,4 +103,30 @@ function startConfirming({ supervisor }: Environment, { confirmations, nodes }: 
   policy.onChange.add(report);
   report();
   return task;
+}
+
+/** Returns the tasks that keep this host and the shared store in step. */
+function tasksOf(parts: Parts, { nodes }: Cluster): TaskOptions[] {
+  const { policy } = parts;
+  const [containers, hosts] = [parts.containers!, parts.hosts!];
+  const retry = { everyMs: PUBLISH_MS, maxRetryMs: MAX_RETRY_MS };
+  const repair = { everyMs: REPAIR_MS, maxRetryMs: MAX_RETRY_MS };
+  const vital = { isVital: true };
+  const publishAddresses = async (): Promise<void> => {
+    await nodes.requireUnique(addressOfNode(parts));
+    await hosts.publish();
+  };
+  return [
+    { ...retry, name: 'publish the addresses of this host', run: publishAddresses },
+    { ...retry, name: 'publish containers in the cluster', run: () => containers.keepPublished() },
+    { ...retry, ...vital, name: 'connect containers of other hosts', run: () => containers.retry() },
+    { ...retry, name: 'update the backends on other hosts', run: () => containers.retryBackends() },
+    { ...repair, name: 'apply the policy of the cluster', run: () => policy.repair() },
+    {
+      ...repair,
+      ...vital,
+      name: 'update the routes to other hosts',
+      run: () => parts.datapath.hosts.update(),
+    },
+  ];
 }

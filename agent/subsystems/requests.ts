@@ -48,8 +48,8 @@ export function openRequests(
   requests.onRequest.add(requestPublisher(parts));
   requests.onLost.add((count) => monitor.lost(count));
   prepareSigning(parts);
-  const status = (): api.Component => {
-    const own = requests.status();
+  const status = async (): Promise<api.Component> => {
+    const own = await requests.status();
     const warning =
       own.state === 'ok'
         ? proxyCheck.warningFor(parts.policy.rules, datapath.enforcement.declared)

@@ -63,6 +63,7 @@ function parts(change: Record<string, unknown> = {}): Parts {
     used: 899,
     failing: [] as FailingTask[],
     rejections: 0,
+    faults: [] as string[],
     problems: [] as string[],
     probe: async () => {},
     labels: '',
@@ -96,6 +97,8 @@ function parts(change: Record<string, unknown> = {}): Parts {
       conntrack: { counts: new Map() },
       connectionLimits: { read: () => ({ table: NO_CONNECTIONS, shares: [] }), warning: () => undefined },
       hosts: { list: () => new Map(Object.entries(healthy.hosts)) },
+      repairs: { faults: () => healthy.faults },
+      names: {},
       problems: { list: () => [...healthy.problems] },
       endpoints: { list: () => healthy.endpoints.map(() => ({})) },
       object: { maps: { ...fakeMaps(healthy.used), metrics: { get: () => ({ packets: 4n, bytes: 0n }) } } },
@@ -209,6 +212,12 @@ for (const [what, change, name, message] of [
     'datapath',
     /, cannot forward packets: EROFS$/,
   ],
+  [
+    'a repair that has failed once',
+    { failing: [{ name: 'repair', reason: 'no', failures: 1, isVital: true }] },
+    'tasks',
+    /^cannot repair/,
+  ],
   ['an unhandled rejection', { rejections: 2 }, 'tasks', /^2 unhandled rejections/],
 ] as const) {
   test(`${what} is a warning, also for the overall state`, async () => {
@@ -218,6 +227,27 @@ for (const [what, change, name, message] of [
     assert.match(components[name]?.message ?? '', message);
   });
 }
+
+for (const [what, change, name, message] of [
+  [
+    'a repair that keeps failing',
+    { failing: [{ name: 'repair', reason: 'no', failures: 3, isVital: true }] },
+    'tasks',
+    /^cannot repair, trying again: no$/,
+  ],
+  ['a fault of the datapath', { faults: ['device weirl7 is down'] }, 'datapath', /^device weirl7 is down$/],
+  [
+    'an endpoint that was not restored',
+    { endpoints: [{ state: 'restoring', containerName: 'web', problem: 'cannot restore: no' }] },
+    'endpoints',
+    /restart web: cannot restore: no$/,
+  ],
+] as const)
+  test(`${what} is a failure with its cause`, async () => {
+    const { state, components } = await statusOf(parts(change));
+    assert.deepEqual([state, components[name]?.state], ['failure', 'failure']);
+    assert.match(components[name]?.message ?? '', message);
+  });
 
 test('a check that throws an error is a failure, and the others are still shown', async () => {
   const broken = parts();

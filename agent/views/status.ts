@@ -8,6 +8,8 @@ const ORDER =
     ' ',
   );
 const RANK = { ok: 0, warning: 1, failure: 2 } as const;
+/** So many failed runs in a row are no accident, such as a device that disappears during a repair. */
+const LASTING = 3;
 
 export async function statusOf(checks: Checks, supervisor: Supervisor): Promise<api.Status> {
   const all: Checks = { ...checks, tasks: () => tasks(supervisor) };
@@ -38,7 +40,8 @@ function tasks(supervisor: Supervisor): api.Component {
   const details = { failing: failing.length, unhandledRejections: rejections };
   if (failing.length > 0) {
     const reasons = failing.map(({ name, reason }) => `cannot ${name}, trying again: ${reason}`);
-    return { state: 'warning', message: reasons.join('; '), details };
+    const isBroken = failing.some(({ isVital, failures }) => isVital === true && failures >= LASTING);
+    return { state: isBroken ? 'failure' : 'warning', message: reasons.join('; '), details };
   }
   if (rejections === 0) return { state: 'ok', message: 'all background tasks work', details };
   const message = `${rejections} unhandled rejections: a bug, please report the log`;

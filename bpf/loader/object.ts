@@ -206,6 +206,11 @@ export class DatapathObject {
     return (['ingress', 'egress'] as const).some((direction) => existsSync(this.#pin(device, direction)));
   }
 
+  /** Whether the kernel runs a program of weir on a device, as a link or as a filter. */
+  hasProgram({ name, ifindex }: { name: string; ifindex: number }, direction: Direction): boolean {
+    return (this.#tcx && targetOf(this.#pin(name, direction)) === ifindex) || hasClsact(ifindex, direction);
+  }
+
   /** Returns the names of all devices with pinned links. */
   attached(): string[] {
     const names = readdirSync(this.#links, { withFileTypes: true }).map((entry) => entry.name);

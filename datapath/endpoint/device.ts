@@ -88,6 +88,13 @@ export class EndpointDevices {
     return mtu > MAX_MTU ? (this.#options.netlink.routeTo(address)?.mtu ?? MAX_MTU) : mtu;
   }
 
+  /** False for a device that was deleted. */
+  lacksPrograms(device: Device): boolean {
+    const { object, netlink } = this.#options;
+    const hasBoth = object.hasProgram(device, 'ingress') && object.hasProgram(device, 'egress');
+    return !hasBoth && netlink.link(device.ifindex) !== undefined;
+  }
+
   isTaken(name: string): boolean {
     return this.#options.netlink.link(name) !== undefined;
   }

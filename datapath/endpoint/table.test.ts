@@ -12,6 +12,7 @@ type Devices = EndpointTableOptions['devices'];
 
 /** Fake devices that record all calls. `failing` is the step that fails. */
 class FakeDevices implements Devices {
+  readonly lacksPrograms = (): boolean => false;
   readonly log: string[] = [];
   readonly links = new Map<string, Link>();
   failing = '';
@@ -350,7 +351,7 @@ test('repairs only active endpoints', async () => {
   for (const key of ['a', 'b']) await table.create(spec(key));
   table.activate('b', owner('y'));
   devices.done();
-  table.repair();
+  await table.repair();
   assert.deepEqual(devices.done(), ['repair 10.210.0.8']);
 });
 

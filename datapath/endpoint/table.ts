@@ -83,6 +83,7 @@ export interface EndpointTableOptions {
     | 'open'
     | 'resize'
     | 'repair'
+    | 'lacksPrograms'
     | 'shut'
     | 'delete'
     | 'sweep'
@@ -198,9 +199,26 @@ export class EndpointTable {
     endpoint.mtu = mtu;
   }
 
-  /** Repairs devices and routes of active endpoints that were changed from outside. */
-  repair(): void {
-    this.#options.devices.repair(this.list().filter((endpoint) => endpoint.owner !== undefined));
+  /** Names the active endpoints whose programs were detached, so that no policy applies to them. */
+  faults(): string[] {
+    const [first, ...others] = this.#unprotected();
+    if (first === undefined) return [];
+    const more = others.length > 0 ? ` and ${others.length} more` : '';
+    return [`device ${first.hostInterface}${more}: the programs are not attached`];
+  }
+
+  /** Repairs programs, devices and routes of active endpoints that were changed from outside. */
+  async repair(): Promise<void> {
+    const { devices } = this.#options;
+    for (const endpoint of this.#unprotected())
+      if (this.#byKey.get(endpoint.key) === endpoint)
+        await devices.attach(deviceOf(endpoint), endpoint.addresses);
+    devices.repair(this.list().filter((endpoint) => endpoint.owner !== undefined));
+  }
+
+  #unprotected(): Endpoint[] {
+    const { devices } = this.#options;
+    return this.list().filter((each) => each.owner !== undefined && devices.lacksPrograms(deviceOf(each)));
   }
 
   /**

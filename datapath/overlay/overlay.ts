@@ -34,6 +34,7 @@ export class Overlay {
   readonly #remotes = new Map<string, Remote>();
   /** Identities with their labels and the number of their containers. */
   readonly #identities = new Map<number, { labels: readonly string[]; count: number }>();
+  #isOpen = false;
 
   constructor(options: OverlayOptions) {
     this.#options = options;
@@ -58,11 +59,25 @@ export class Overlay {
     for (const family of [4, 6] as const) enableForwarding(family, [OVERLAY_DEVICE]);
     netlink.setLinkUp(ifindex);
     this.#configure(ifindex);
+    this.#isOpen = true;
+  }
+
+  /** Says what other programs have done to the device since `open`, which repairs it. */
+  faults(): string[] {
+    if (!this.#isOpen) return [];
+    const { netlink, object } = this.#options;
+    const link = netlink.link(OVERLAY_DEVICE);
+    const device = { name: OVERLAY_DEVICE, ifindex: this.ifindex };
+    if (link?.index !== device.ifindex) return [`device ${OVERLAY_DEVICE} is missing`];
+    if (!link.up) return [`device ${OVERLAY_DEVICE} is down`];
+    const hasBoth = object.hasProgram(device, 'ingress') && object.hasProgram(device, 'egress');
+    return hasBoth ? [] : [`device ${OVERLAY_DEVICE}: the programs are not attached`];
   }
 
   /** Removes the device, and the other hosts with their containers. Idempotent. */
   async shut(): Promise<void> {
     const { netlink, object, ipcache } = this.#options;
+    this.#isOpen = false;
     for (const address of ipcache.remote) this.remove(address);
     if (ipcache.sources.nodes.length > 0) ipcache.update({ nodes: [] });
     const found = netlink.link(OVERLAY_DEVICE);

@@ -20,7 +20,7 @@ import {
   openUdpServers,
   startConnecting,
 } from '../../kernel/index.ts';
-import { families, setUpInside } from './namespace.ts';
+import { families, faultOf, setUpInside } from './namespace.ts';
 
 const DNS_PORT = 53;
 const DEVICE = 'weirdns';
@@ -66,6 +66,17 @@ export class DnsRedirect {
     } catch (error) {
       redirect.close();
       throw error;
+    } finally {
+      netlink.close();
+    }
+  }
+
+  /** Says why queries do not get into the namespace. Opening another one repairs that. */
+  faults(): string[] {
+    const netlink = Netlink.open();
+    try {
+      const fault = faultOf(netlink.link(DEVICE), { path: this.#path, outside: DEVICE, inside: INSIDE });
+      return fault === undefined ? [] : [fault];
     } finally {
       netlink.close();
     }

@@ -14,7 +14,15 @@ import {
   Netlink,
 } from '../../kernel/index.ts';
 import { enableForwarding } from '../endpoint/forwarding.ts';
-import { families, setUpInside } from './namespace.ts';
+import {
+  families,
+  faultOf,
+  hasProgramInside,
+  isSetUpInside,
+  leadsInside,
+  type Pair,
+  setUpInside,
+} from './namespace.ts';
 
 const DEVICE = 'weirl7';
 const INSIDE = 'weirl7p';
@@ -53,7 +61,7 @@ export class RequestRedirect {
   /** Continues with the namespace of a running proxy, and replaces the programs of the earlier agent. */
   adopt(pid: number): void {
     this.#namespace = openSync(`/proc/${pid}/ns/net`, 'r');
-    this.repair();
+    if (!this.#leadsElsewhere()) this.#connect(this.#namespace); // otherwise `open` replaces the device
   }
 
   /** Creates the namespace unless it is open, and returns its path. Throws KernelError. */
@@ -62,15 +70,27 @@ export class RequestRedirect {
       if (this.#namespace === undefined) {
         await this.#deleteDevice();
         this.#namespace = createNetworkNamespace();
-        this.#connect(this.#namespace);
       }
+      if (this.faults().length > 0) await this.#repair();
       return `/proc/self/fd/${this.#namespace}`;
     });
   }
 
   /** Restores the device and its settings, which other programs may have changed. */
-  repair(): void {
-    if (this.#namespace !== undefined) this.#connect(this.#namespace);
+  repair(): Promise<void> {
+    return this.#lock.run('', () => this.#repair());
+  }
+
+  /** Says why connections do not get into the namespace, while it is open. */
+  faults(): string[] {
+    if (this.#namespace === undefined) return [];
+    const [link, pair] = [this.#netlink.link(DEVICE), pairTo(this.#namespace)];
+    const fault = faultOf(link, pair);
+    if (fault !== undefined) return [fault];
+    if (!hasProgramInside(pair, link!)) return [`device ${INSIDE}: the programs are not attached`];
+    return this.#object.maps.config.get(0)?.proxy === link!.index
+      ? []
+      : [`the datapath does not use device ${DEVICE}`];
   }
 
   /** Resets the proxies' connections from and to a container. Call it while its packets are still forwarded. */
@@ -93,6 +113,17 @@ export class RequestRedirect {
     this.#namespace = undefined;
   }
 
+  async #repair(): Promise<void> {
+    if (this.#leadsElsewhere()) await this.#deleteDevice();
+    if (this.#namespace !== undefined) this.#connect(this.#namespace);
+  }
+
+  #leadsElsewhere(): boolean {
+    if (this.#namespace === undefined) return false;
+    const link = this.#netlink.link(DEVICE);
+    return link !== undefined && !leadsInside(link, pairTo(this.#namespace));
+  }
+
   async #deleteDevice(): Promise<void> {
     this.#configure(0);
     const link = this.#netlink.link(DEVICE);
@@ -101,14 +132,14 @@ export class RequestRedirect {
 
   /** Idempotent. The device is up only after its programs are attached. */
   #connect(namespace: number): void {
-    const path = `/proc/self/fd/${namespace}`;
+    const pair = pairTo(namespace);
     const link = this.#netlink.link(DEVICE);
     const ifindex = link?.index ?? this.#createPair(namespace);
     this.#object.attachFilter(this.#object.program('from_l7'), ifindex, 'ingress');
-    inNetworkNamespace(path, () => this.#attachInside());
+    inNetworkNamespace(pair.path, () => this.#attachInside());
     setUpHostSide();
-    if (link?.up !== true) {
-      setUpInside(path, INSIDE, MAC.host);
+    if (link?.up !== true || !isSetUpInside(pair)) {
+      setUpInside(pair.path, INSIDE, MAC.host);
       this.#netlink.addAddress(ifindex, ADDRESS, { scope: 'host' });
       this.#netlink.setLinkUp(ifindex);
     }
@@ -137,6 +168,10 @@ export class RequestRedirect {
     const current = config.get(0);
     if (current !== undefined && current.proxy !== proxy) config.set(0, { ...current, proxy });
   }
+}
+
+function pairTo(namespace: number): Pair {
+  return { path: `/proc/self/fd/${namespace}`, outside: DEVICE, inside: INSIDE };
 }
 
 /** The settings are those of the devices of containers, for the same reasons. */

@@ -2,7 +2,7 @@
  * Names of services. The datapath answers queries of containers for them, also while the agent is not running. Unknown
  * names below "weir" do not exist; other unknown names are resolved by the host's DNS servers.
  */
-import { BugError, familyOf, Listeners } from '../../base/index.ts';
+import { BugError, describeError, familyOf, Listeners } from '../../base/index.ts';
 import { nameKeyOffset, nameKeySize } from '../../bpf/index.ts';
 import type { Maps, NameEntry, NameKey } from '../../bpf/index.ts';
 
@@ -90,8 +90,15 @@ export class Names {
   /** The content of the map, if it is known. */
   #written: Map<string, Entry> | undefined;
 
+  #problem: string | undefined;
+
   constructor(map: Maps['name']) {
     this.#map = map;
+  }
+
+  /** Why the map lacks names. The next change writes all of them again. */
+  get problem(): string | undefined {
+    return this.#problem;
   }
 
   /**
@@ -128,7 +135,7 @@ export class Names {
    */
   set(names: readonly ServiceName[]): void {
     this.#services = names;
-    this.#write();
+    this.#attempt(() => this.#write());
   }
 
   /**
@@ -149,8 +156,21 @@ export class Names {
     else this.#containers.delete(text);
     // the first name of a network group needs an entry for the root, too
     const root = textOf([{ group: name.group, name: '' }]);
-    if (this.#written?.has(root) !== true) this.#write();
-    else if (!this.#ofServices.has(text)) this.#writeOne(this.#written, entry, exists);
+    this.#attempt(() => {
+      if (this.#written?.has(root) !== true) this.#write();
+      else if (!this.#ofServices.has(text)) this.#writeOne(this.#written, entry, exists);
+    });
+  }
+
+  #attempt(write: () => void): void {
+    try {
+      write();
+      this.#problem = undefined;
+    } catch (error) {
+      this.#problem = describeError(error);
+      this.#written = undefined;
+      throw error;
+    }
   }
 
   #writeOne(written: Map<string, Entry>, entry: Entry, isWanted: boolean): void {

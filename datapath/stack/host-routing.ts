@@ -113,6 +113,7 @@ export class HostRouting {
     this.update();
     this.#task = this.#options.supervisor.start({
       name: "follow the host's firewall",
+      isVital: true,
       run: () => this.#poll(),
     });
   }

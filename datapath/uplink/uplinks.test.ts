@@ -54,6 +54,7 @@ class Rig {
           this.pinned = [...this.pinned.filter((pinned) => pinned !== from && pinned !== to), to];
       },
       attached: () => this.pinned,
+      hasProgram: ({ name }: { name: string }) => this.pinned.includes(name),
     };
     const netlink = {
       links: () => this.host.links,

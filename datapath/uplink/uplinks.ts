@@ -13,7 +13,7 @@ import { routerSourcesOf, sourcesOf, writeSources } from './sources.ts';
 
 export interface UplinkOptions {
   netlink: Pick<Netlink, 'link' | 'routeTo' | 'links' | 'addresses' | 'routes'>;
-  object: Pick<DatapathObject, 'attach' | 'detach' | 'rename' | 'attached' | 'maps'>;
+  object: Pick<DatapathObject, 'attach' | 'detach' | 'rename' | 'attached' | 'hasProgram' | 'maps'>;
   /** Whether the kernel supports tcx. Otherwise the programs are tc filters. */
   tcx: boolean;
   log: Log;
@@ -60,6 +60,17 @@ export class Uplinks {
   /** The devices by which the host's stack may send packets of containers, because a program translates them there. */
   get exits(): readonly Uplink[] {
     return [...this.#devices.values()].filter(({ ifindex }) => this.#exits.has(ifindex));
+  }
+
+  /** Names the devices whose programs were detached. `refresh` attaches them again. */
+  faults(): string[] {
+    const { object, netlink } = this.#options;
+    const isComplete = (device: Uplink): boolean =>
+      object.hasProgram(device, 'ingress') &&
+      (!this.#exits.has(device.ifindex) || object.hasProgram(device, 'egress'));
+    return [...this.#devices.values()]
+      .filter((device) => !isComplete(device) && netlink.link(device.ifindex) !== undefined)
+      .map(({ name }) => `device ${name}: the programs are not attached`);
   }
 
   /** Returns all addresses that other machines may use. Other hosts have bridges with the same addresses as this one. */
@@ -120,15 +131,23 @@ export class Uplinks {
     const { object, log } = this.#options;
     const { ifindex, name, ipv4, ipv6 } = device;
     const old = this.#devices.get(ifindex);
-    if (isExit(kind, device) && !this.#exits.has(ifindex)) {
-      await object.attach(device.framed ? 'to_uplink' : 'to_tunnel', device, 'egress');
-      this.#exits.add(ifindex);
-    }
+    await this.#attach(device, kind);
     if (old !== undefined && isSame(old, device)) return;
-    if (old === undefined) await object.attach(programOf(kind, device), device, 'ingress');
     object.maps.uplink.set(ifindex, { ip4: ipv4 ?? NONE.ip4, ip6: ipv6 ?? NONE.ip6 });
     this.#devices.set(ifindex, device);
     log.info(kind, { name, ...(ipv4 !== undefined && { ipv4 }), ...(ipv6 !== undefined && { ipv6 }) });
+  }
+
+  /** Attaches missing programs, and replaces those of an earlier process. */
+  async #attach(device: Uplink, kind: Kind): Promise<void> {
+    const { object } = this.#options;
+    const { ifindex } = device;
+    if (isExit(kind, device) && !(this.#exits.has(ifindex) && object.hasProgram(device, 'egress'))) {
+      await object.attach(device.framed ? 'to_uplink' : 'to_tunnel', device, 'egress');
+      this.#exits.add(ifindex);
+    }
+    if (!this.#devices.has(ifindex) || !object.hasProgram(device, 'ingress'))
+      await object.attach(programOf(kind, device), device, 'ingress');
   }
 
   /**

@@ -190,6 +190,7 @@ export class Reconciler {
         event: event.action,
         reason: describeError(error),
       });
+      this.schedule(); // the comparison repeats the change, and reports a lasting failure
     }
   }
 

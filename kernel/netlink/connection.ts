@@ -1,4 +1,4 @@
-/** Ends connections of other processes, through the kernel's socket diagnostics. */
+/** Finds listeners and ends connections of other processes, through the kernel's socket diagnostics. */
 import { addressBytes, familyOf } from '../../base/index.ts';
 import { KernelError } from '../failure.ts';
 import { NetlinkSocket } from './socket.ts';
@@ -10,6 +10,7 @@ const AF_INET6 = 10;
 const PROTOCOLS = [6, 17] as const;
 /** Bits of the states of sockets: established (also of connected UDP sockets), and connecting. */
 const CONNECTED = 0x6;
+const LISTENING = 0x400;
 /** Offset and size of struct inet_diag_sockid in struct inet_diag_msg, and offsets of the addresses in it. */
 const ID = { at: 4, size: 48, local: 4, remote: 20 } as const;
 
@@ -40,6 +41,24 @@ export function endConnections(address: string, end: 'remote' | 'either' = 'remo
       }
   } finally {
     socket.close();
+  }
+}
+
+/** Returns the TCP ports on which IPv4 sockets of this network namespace listen; undefined if the kernel cannot say. */
+export function listeningPorts(): Set<number> | undefined {
+  const body = encode(AF_INET, PROTOCOLS[0]);
+  body.writeUInt32LE(LISTENING, 4);
+  try {
+    const socket = new NetlinkSocket(NETLINK_SOCK_DIAG);
+    try {
+      const found = socket.dump({ type: REQUEST.list, body, action: 'list listening sockets' });
+      return new Set(found.map((each) => each.readUInt16BE(ID.at)));
+    } finally {
+      socket.close();
+    }
+  } catch (error) {
+    if (error instanceof KernelError) return undefined;
+    throw error;
   }
 }
 

@@ -35,6 +35,11 @@ export class ClusterBackends {
     this.#options = options;
   }
 
+  /** Why containers of other hosts are no backends, although they should be. */
+  get problems(): string[] {
+    return Array.from(this.#refused, ([key, reason]) => `${key}: ${reason}`);
+  }
+
   /** Replaces all backends of other hosts. `containers` are their containers by "NODE/ADDRESS". */
   update(containers: ReadonlyMap<string, SharedContainer>): Promise<void> {
     return this.#updates.run('', async () => {

@@ -160,6 +160,13 @@ export class ClusterContainers {
     this.#remote.retry();
   }
 
+  /** Updates the backends. Rejects if a container of another host cannot be one. */
+  async retryBackends(): Promise<void> {
+    await this.updateBackends();
+    const [problem] = this.#options.backends.problems;
+    if (problem !== undefined) throw new Error(problem);
+  }
+
   /** Publishes containers again, if this host could not leave the cluster. */
   resume(): void {
     this.#records.resume();

@@ -26,19 +26,20 @@ interface Known {
 
 export class Devices {
   readonly #netlink: Netlink;
-  readonly #object: Pick<Datapath['object'], 'attach' | 'forget'>;
+  readonly #object: Pick<Datapath['object'], 'attach' | 'forget' | 'hasProgram'>;
   readonly #known = new Map<string, Known>();
 
-  constructor(netlink: Netlink, object: Pick<Datapath['object'], 'attach' | 'forget'>) {
+  constructor(netlink: Netlink, object: Pick<Datapath['object'], 'attach' | 'forget' | 'hasProgram'>) {
     this.#netlink = netlink;
     this.#object = object;
   }
 
-  /** Returns the device that has this key, if it was set up and is still up. */
+  /** Returns the device that has this key, if it was set up and is still up, with its program. */
   find({ generation, publicKey }: OwnKey): WireguardDevice | undefined {
     const { name } = wireguardOf(generation);
     const [device, link] = [this.#known.get(name)?.device, this.#netlink.link(name)];
-    return device?.publicKey === publicKey && link?.index === device.ifindex && link.up ? device : undefined;
+    if (device?.publicKey !== publicKey || link?.index !== device.ifindex || !link.up) return undefined;
+    return this.#object.hasProgram({ name, ifindex: link.index }, 'ingress') ? device : undefined;
   }
 
   implementation(generation: number): HostEncryption['implementation'] {

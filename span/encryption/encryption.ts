@@ -57,6 +57,7 @@ export class Encryption implements Subsystem {
     const apply = supervisor.start({
       ...every,
       name: 'encrypt packets to other hosts',
+      isVital: true,
       run: () => this.#apply(),
     });
     const advance = supervisor.start({ ...every, name: 'change the encryption', run: () => this.#advance() });

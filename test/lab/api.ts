@@ -53,3 +53,7 @@ export async function identified(host: LabHost): Promise<void> {
     return endpoints?.every(({ state }) => state !== 'waiting-for-identity');
   });
 }
+
+export function statusOf(host: LabHost): Promise<api.Status> {
+  return callApi<api.Status>(host, '/v1/status');
+}

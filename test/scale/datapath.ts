@@ -26,6 +26,7 @@ const DEVICES = {
   find: () => undefined,
   containerMtu: () => MTU,
   isTaken: () => false,
+  lacksPrograms: () => false,
   attach: async () => {},
   open: () => {},
   repair: () => {},

@@ -1,0 +1,26 @@
+/** Finds the processes of a host's proxies for requests. */
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import type { LabHost } from './host.ts';
+import { until } from './run.ts';
+
+function isRunning(pid: number): boolean {
+  try {
+    return !readFileSync(`/proc/${pid}/stat`, 'utf8').includes(') Z ');
+  } catch {
+    return false;
+  }
+}
+
+export function pidsOfProxy(host: LabHost, engine: 'haproxy' | 'kafka'): number[] {
+  const folder = `/proc/${host.machine.pid}/root/run/weir/proxy/${engine}`;
+  const names = existsSync(folder) ? readdirSync(folder).filter((name) => name.endsWith('.pid')) : [];
+  return names.map((name) => Number.parseInt(name, 10)).filter(isRunning);
+}
+
+/** Sends SIGKILL, and resolves when the processes have ended. Rejects if the host has no proxy. */
+export async function killProxies(host: LabHost): Promise<void> {
+  const pids = [...pidsOfProxy(host, 'haproxy'), ...pidsOfProxy(host, 'kafka')];
+  if (pids.length === 0) throw new Error(`no proxy runs on ${host.machine.name}`);
+  for (const pid of pids) process.kill(pid, 'SIGKILL');
+  await until('the proxies have ended', async () => !pids.some(isRunning));
+}
