@@ -1,7 +1,7 @@
 /**
  * A private Docker host on this machine with its own namespaces and dockerd, and with weir's agent if a test starts it.
  */
-import { createWriteStream, existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { createWriteStream, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import type { ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -50,8 +50,10 @@ export class LabHost implements AsyncDisposable {
   #agent: LabAgent | undefined;
 
   readonly #hasContainerdStore: boolean;
+  readonly #lan: HostOptions['lan'];
 
-  private constructor(machine: LabNamespace, hasContainerdStore: boolean) {
+  private constructor(machine: LabNamespace, hasContainerdStore: boolean, lan: HostOptions['lan']) {
+    this.#lan = lan;
     this.machine = machine;
     this.#hasContainerdStore = hasContainerdStore;
   }
@@ -60,7 +62,7 @@ export class LabHost implements AsyncDisposable {
   static async start(options: HostOptions): Promise<LabHost> {
     const { name, hasContainerdStore = CONTAINERD_STORE } = options;
     const dockerd = DOCKERD === '' && hasContainerdStore && existsSync(DOCKERD_28) ? DOCKERD_28 : DOCKERD;
-    const host = new LabHost(await LabNamespace.start(name, dockerd), hasContainerdStore);
+    const host = new LabHost(await LabNamespace.start(name, dockerd), hasContainerdStore, options.lan);
     try {
       if (options.lan !== undefined) await host.#join(options.lan);
       if (options.resolvConf !== undefined) await host.setResolvConf(options.resolvConf);
@@ -77,11 +79,27 @@ export class LabHost implements AsyncDisposable {
     return join(this.machine.folder, 'docker.sock');
   }
 
-  async #join(lan: NonNullable<HostOptions['lan']>): Promise<void> {
+  async #join(lan: NonNullable<HostOptions['lan']>, mac?: string): Promise<void> {
     const { segment, address, address6, gateway, gateway6 } = lan;
     await segment.attach(this.machine, 'eth0', address, ...(address6 === undefined ? [] : [address6]));
+    if (mac !== undefined) await this.run(['ip', 'link', 'set', 'eth0', 'address', mac]);
     for (const router of [gateway, gateway6])
       if (router !== undefined) await this.run(['ip', 'route', 'add', 'default', 'via', router]);
+  }
+
+  /**
+   * Cuts the power and boots again, with the same files and network card. Neither dockerd nor the agent runs afterwards.
+   */
+  async reboot(): Promise<void> {
+    const { machine } = this;
+    const card = this.#lan && (await this.run(['ip', '-brief', 'link', 'show', 'eth0']));
+    await this.#lan?.segment.detach(machine);
+    await machine.reboot();
+    // a real host has them in /run
+    for (const name of ['docker.pid', 'docker.sock']) rmSync(join(machine.folder, name), { force: true });
+    if (this.#lan !== undefined) await this.#join(this.#lan, card?.split(/\s+/)[2]);
+    const resolvConf = join(machine.folder, 'resolv.conf');
+    if (existsSync(resolvConf)) await this.run(['mount', '--bind', resolvConf, '/etc/resolv.conf']);
   }
 
   /** Replaces the host's /etc/resolv.conf. */

@@ -5,8 +5,8 @@ import { run } from './run.ts';
 export class Lan implements AsyncDisposable {
   readonly #bridge: LabNamespace;
   readonly #neighbours: LabNamespace[] = [];
-  /** Ports of the bridge, by process ID of the machine. */
-  readonly #portsOf = new Map<number, string[]>();
+  /** Ports of the bridge, by machine. */
+  readonly #portsOf = new Map<LabNamespace, string[]>();
   #ports = 0;
 
   private constructor(bridge: LabNamespace) {
@@ -23,7 +23,7 @@ export class Lan implements AsyncDisposable {
   /** Connects a machine to this segment through a new device with these addresses. */
   async attach(machine: LabNamespace, device: string, ...addresses: string[]): Promise<void> {
     const port = `port${this.#ports++}`;
-    this.#portsOf.set(machine.pid, [...(this.#portsOf.get(machine.pid) ?? []), port]);
+    this.#portsOf.set(machine, [...(this.#portsOf.get(machine) ?? []), port]);
     const ends = [device, 'netns', String(machine.pid), 'type', 'veth', 'peer', 'name', port];
     await run(['ip', 'link', 'add', ...ends, 'netns', String(this.#bridge.pid)]);
     await this.#bridge.run(['ip', 'link', 'set', port, 'master', 'lan', 'up']);
@@ -34,14 +34,21 @@ export class Lan implements AsyncDisposable {
     await machine.run(['ip', 'link', 'set', device, 'up', 'multicast', 'on']);
   }
 
+  /** Removes the devices that connect a machine to this segment. */
+  async detach(machine: LabNamespace): Promise<void> {
+    for (const port of this.#portsOf.get(machine) ?? [])
+      await this.#bridge.run(['ip', 'link', 'delete', port]);
+    this.#portsOf.delete(machine);
+  }
+
   /** Cuts a machine off, as a failed switch does: its devices stay up, but no packet arrives. */
   async disconnect(machine: LabNamespace): Promise<void> {
-    for (const port of this.#portsOf.get(machine.pid) ?? [])
+    for (const port of this.#portsOf.get(machine) ?? [])
       await this.#bridge.run(['ip', 'link', 'set', port, 'nomaster']);
   }
 
   async reconnect(machine: LabNamespace): Promise<void> {
-    for (const port of this.#portsOf.get(machine.pid) ?? [])
+    for (const port of this.#portsOf.get(machine) ?? [])
       await this.#bridge.run(['ip', 'link', 'set', port, 'master', 'lan']);
   }
 

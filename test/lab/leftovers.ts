@@ -109,8 +109,8 @@ function removeGroup(path: string): void {
   }
 }
 
-/** Stops all processes and containers of a lab object and removes its folder. Idempotent. */
-export async function clear(folder: string): Promise<void> {
+/** Kills all processes and containers of a lab object. Idempotent. */
+export async function killAll(folder: string): Promise<void> {
   for (let round = 0; round < 100; round++) {
     const pids = [...processesIn(folder), ...containersOf(folder)];
     if (pids.length === 0) break;
@@ -118,6 +118,11 @@ export async function clear(folder: string): Promise<void> {
     await sleep(20);
   }
   for (const path of cgroupFolders(folder).flatMap(groupsBelow)) removeGroup(path);
+}
+
+/** Stops all processes and containers of a lab object and removes its folder. Idempotent. */
+export async function clear(folder: string): Promise<void> {
+  await killAll(folder);
   rmSync(folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 100 });
 }
 

@@ -1,6 +1,6 @@
 /** A machine of the lab: its own network and mount namespaces, held by a process until it is disposed. */
 import type { ChildProcess } from 'node:child_process';
-import { clear, claimFolder, clearLeftovers } from './leftovers.ts';
+import { clear, claimFolder, clearLeftovers, killAll } from './leftovers.ts';
 import { attempt, background, exitCode, run } from './run.ts';
 import type { Result, RunOptions } from './run.ts';
 
@@ -16,7 +16,7 @@ export const DOCKERD = process.env['WEIR_TEST_DOCKERD'] ?? '';
  */
 const SETUP = `
   if [ -n "$2" ]; then
-    mkdir "$1/usr" "$1/usr.work"
+    mkdir -p "$1/usr" "$1/usr.work"
     mount -t overlay overlay -o "lowerdir=$2/usr:/usr,upperdir=$1/usr,workdir=$1/usr.work" /usr
   fi
   mount -t tmpfs tmpfs /run
@@ -33,50 +33,72 @@ const SETUP = `
   echo held
   exec cat`;
 
+const NEW_BOOT_ID = `
+  cat /proc/sys/kernel/random/uuid >/run/boot_id
+  mount --bind /run/boot_id /proc/sys/kernel/random/boot_id`;
+
+/** Resolves to the process that holds new namespaces. */
+async function hold(folder: string, dockerd: string): Promise<ChildProcess> {
+  const holder = background([
+    'unshare',
+    '--net',
+    '--mount',
+    '--propagation',
+    'slave',
+    'bash',
+    '-euc',
+    SETUP,
+    'hold',
+    folder,
+    dockerd,
+  ]);
+  await new Promise<void>((resolve, reject) => {
+    let said = '';
+    holder.stderr?.on('data', (chunk: Buffer) => (said += chunk.toString()));
+    holder.stdout?.once('data', () => resolve());
+    holder.once('exit', () => reject(new Error(`start lab machine ${folder}: ${said}`)));
+  });
+  return holder;
+}
+
 let cleared: Promise<void> | undefined;
 
 export class LabNamespace implements AsyncDisposable {
   readonly name: string;
   /** Folder with this machine's files, as seen from outside. */
   readonly folder: string;
-  /** Process ID of the holder, which identifies both namespaces. */
-  readonly pid: number;
   /** See `DOCKERD`. */
   readonly dockerd: string;
-  readonly #holder: ChildProcess;
+  #holder: ChildProcess;
 
   private constructor(name: string, folder: string, holder: ChildProcess, dockerd: string) {
     this.dockerd = dockerd;
     this.name = name;
     this.folder = folder;
     this.#holder = holder;
-    this.pid = holder.pid ?? 0;
   }
 
   static async start(name: string, dockerd = DOCKERD): Promise<LabNamespace> {
     cleared ??= clearLeftovers();
     await cleared;
     const folder = claimFolder(name);
-    const holder = background([
-      'unshare',
-      '--net',
-      '--mount',
-      '--propagation',
-      'slave',
-      'bash',
-      '-euc',
-      SETUP,
-      'hold',
-      folder,
-      dockerd,
-    ]);
-    await new Promise<void>((resolve, reject) => {
-      let said = '';
-      holder.stderr?.on('data', (chunk: Buffer) => (said += chunk.toString()));
-      holder.stdout?.once('data', () => resolve());
-      holder.once('exit', () => reject(new Error(`start lab machine ${name}: ${said}`)));
-    });
-    return new LabNamespace(name, folder, holder, dockerd);
+    return new LabNamespace(name, folder, await hold(folder, dockerd), dockerd);
+  }
+
+  /** Process ID of the holder, which identifies both namespaces. */
+  get pid(): number {
+    return this.#holder.pid ?? 0;
+  }
+
+  /**
+   * Kills all processes at once, and continues with new namespaces and another boot ID. Only the folder stays: /run, BPF
+   * objects, devices, routes and firewall rules are gone.
+   */
+  async reboot(): Promise<void> {
+    await killAll(this.folder);
+    await exitCode(this.#holder);
+    this.#holder = await hold(this.folder, this.dockerd);
+    await this.run(['sh', '-ec', NEW_BOOT_ID]);
   }
 
   /** Returns the command line that runs `command` inside. */
