@@ -71,12 +71,12 @@ export class ClusterLab implements AsyncDisposable {
     await this.hosts[index]!.agent(['--node-name', `node${index + 1}`, ...flags]);
   }
 
-  /** Makes all hosts a cluster that weir manages, and waits until three of them have its data. */
+  /** Makes all hosts a cluster that weir manages, and waits until three of them have its data, or one of two. */
   async unite(): Promise<void> {
     const [first, ...others] = this.hosts as [LabHost, ...LabHost[]];
     const [, token = ''] = /cluster join (\S+)/.exec(await first.weir('cluster', 'init')) ?? [];
     for (const host of others) await host.weir('cluster', 'join', token);
-    const usesAll = new RegExp(`(:2479.*){${Math.min(this.hosts.length, 3)}}`);
+    const usesAll = new RegExp(`(:2479.*){${this.hosts.length < 3 ? 1 : 3}}`);
     for (const host of this.hosts)
       await until(
         'the agent uses all members of etcd',

@@ -8,6 +8,7 @@ import type { LabHost } from './host.ts';
 
 // for the folders below, which cannot import test/support
 export { isLong, withLong, type WithLong } from '../support/long.ts';
+export { Random } from '../support/random.ts';
 
 type LabTest = (title: string, body: (host: LabHost, context: TestContext) => Promise<void>) => void;
 

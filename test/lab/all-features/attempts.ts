@@ -1,0 +1,64 @@
+/** The clients with which features try their allows and denies. */
+import assert from 'node:assert/strict';
+import type { Result } from '../run.ts';
+import type { Attempt } from './feature.ts';
+import type { Site } from './site.ts';
+
+/** Seconds. An allowed client has time for a slow machine. A denied one is silently dropped, and gives up early. */
+export const TIMEOUT = { allowed: 30, denied: 1 } as const;
+
+/** Runs curl in a container, or on the machine `world`. `{NAME}` in the URL is the address of a container. */
+function curl(site: Site, from: string, url: string, flags: string[]): Promise<Result> {
+  const target = url.replace(/\{(\w+)\}/, (_, name: string) => site.workload.addressOf(name));
+  const command = [
+    'curl',
+    '-4sS',
+    '--noproxy',
+    '*',
+    '-o',
+    '/dev/null',
+    '-w',
+    '%{http_code}',
+    ...flags,
+    target,
+  ];
+  return from === 'world' ? site.world.attempt(command) : site.workload.attempt(from, command);
+}
+
+/** The server gets a request for `url` followed by the mark, and the client its answer. */
+export function passes(from: string, url: string, ...flags: string[]): Attempt {
+  return async (site, mark) => {
+    const { stdout, stderr } = await curl(site, from, url + mark, ['-m', `${TIMEOUT.allowed}`, ...flags]);
+    assert.equal(stdout, '200', `status ${stdout} ${stderr}`);
+    assert.ok(
+      site.arrived().some((path) => path.endsWith(mark)),
+      'the server has not seen the request',
+    );
+  };
+}
+
+/** The proxy answers with 403. Unlike `fails`, this promises an answer, so it belongs to the allows. */
+export function getsForbidden(from: string, url: string, ...flags: string[]): Attempt {
+  return async (site, mark) => {
+    const { stdout, stderr } = await curl(site, from, url + mark, ['-m', `${TIMEOUT.allowed}`, ...flags]);
+    assert.equal(stdout, '403', `status ${stdout} ${stderr}`);
+  };
+}
+
+/** The request gets no answer of the server. */
+export function fails(from: string, url: string, ...flags: string[]): Attempt {
+  return async (site, mark) => {
+    const { stdout, stderr } = await curl(site, from, url + mark, ['-m', `${TIMEOUT.denied}`, ...flags]);
+    assert.match(stdout, /^(000|[45]\d\d)$/, `status ${stdout} ${stderr}`);
+  };
+}
+
+/** Returns a function that runs kcat in a container, for topic1 of the container `kafka`. */
+export function kcatIn(
+  site: Site,
+  from: string,
+  seconds: number,
+): (flags: string, input?: string) => Promise<Result> {
+  const always = `timeout -s KILL ${seconds} kcat -b kafka -t topic1 -p 0 -m ${seconds} -X fetch.wait.max.ms=10`;
+  return (flags, input = '') => site.workload.attempt(from, `${always} ${flags}`.split(' '), { input });
+}

@@ -1,0 +1,192 @@
+/** One row for each feature. A new feature adds its row to `FEATURES`. */
+import assert from 'node:assert/strict';
+import { capture } from '../encrypted-lab.ts';
+import type { LabHost } from '../host.ts';
+import { BUNDLE, setSecret } from '../https-lab.ts';
+import { MOCK_BROKER } from '../kafka-mock.ts';
+import { until } from '../run.ts';
+import { fails, getsForbidden, kcatIn, passes, TIMEOUT } from './attempts.ts';
+import type { Feature } from './feature.ts';
+import { HOSTS, METRICS, OTHER, WORLD } from './site.ts';
+
+/** The mark of each deny starts with it. */
+export const DENIED = 'DENIED';
+const KEY = 'sk-never-in-the-container';
+
+/** Returns a rule that lets `client` reach a port of `server`, with these rules on requests. */
+function ingress(server: string, client: string, port: number, rules?: object): object {
+  const toPorts = [{ ports: [{ port: String(port), protocol: 'TCP' }], rules }];
+  const peer =
+    client === 'world' ? { fromEntities: [client] } : { fromEndpoints: [{ matchLabels: { app: client } }] };
+  return { endpointSelector: { matchLabels: { app: server } }, ingress: [{ ...peer, toPorts }] };
+}
+
+async function deniedRequestsOn(host: LabHost): Promise<number> {
+  const text = await host.run(['curl', '-sS', '--noproxy', '*', `http://${METRICS}/metrics`]);
+  const counts = text.matchAll(/^hubble_http_requests_total\{.*status="403".*\} (\d+)$/gm);
+  return [...counts].reduce((sum, [, count]) => sum + Number(count), 0);
+}
+
+/** The first host has no proxy before the import, which then needs both. */
+export const FEATURES: readonly Feature[] = [
+  {
+    name: 'labels',
+    containers: {
+      near: { host: 0 },
+      far: { host: 1 },
+      db: { host: 1, labels: ['weir.ingress=near:80', 'weir.service=store:8000:80'] },
+    },
+    allows: { 'a peer on the other host, by name': passes('near', 'http://db/') },
+    denies: {
+      'another port': fails('near', 'http://{db}:81/'),
+      'another peer on the same host': fails('far', 'http://{db}/'),
+      'another peer on the other host': fails('web', 'http://{db}/'),
+    },
+  },
+  {
+    name: 'encryption',
+    prepare: ({ hosts }) => hosts[0].weir('cluster', 'encryption', 'on'),
+    allows: {
+      'a request between the hosts cannot be read': async (site, mark) => {
+        const stop = await capture(site.hosts[0], `host ${HOSTS[1]}`);
+        const request = passes('near', 'http://{db}/', '-H', 'size: 100000')(site, mark);
+        const packets = await request.then(stop, stop);
+        await request;
+        assert.ok(packets.length > 1000, 'the capture is empty');
+        assert.ok(!packets.includes(mark), 'the request is in the capture');
+      },
+    },
+  },
+  {
+    name: 'HTTP',
+    containers: { web: { host: 0, flags: ['--publish', '8080:80', '--publish', '8081:81'] } },
+    rules: ['near', 'far', 'world'].map((client) =>
+      ingress('web', client, 80, { http: [{ method: 'GET', path: '/public/.*' }] }),
+    ),
+    allows: {
+      'from the same host': passes('near', 'http://web/public/'),
+      'from the other host': passes('far', 'http://web/public/'),
+      'a denied request gets 403': getsForbidden('far', `http://web/${DENIED}-`),
+    },
+    denies: {
+      'another path': fails('near', 'http://{web}/private/'),
+      'another method': fails('far', 'http://{web}/public/', '-d', 'x'),
+      'another peer': fails('db', 'http://{web}/public/'),
+    },
+  },
+  {
+    name: 'Kafka',
+    containers: { kafka: { host: 0, command: ['sh', '-c', MOCK_BROKER], port: 9092 } },
+    rules: [
+      ingress('kafka', 'near', 9092, { kafka: [{ role: 'produce', topic: 'topic1' }] }),
+      ingress('kafka', 'far', 9092, { kafka: [{ role: 'consume', topic: 'topic1' }] }),
+    ],
+    allows: {
+      'the consumer gets the messages of the producer, and no others': async (site, mark) => {
+        const produced = await kcatIn(site, 'near', TIMEOUT.allowed)('-P', mark);
+        assert.equal(produced.code, 0, produced.stderr);
+        const { stdout, stderr } = await kcatIn(site, 'far', TIMEOUT.allowed)('-C -e');
+        assert.ok(stdout.includes(mark) && !stdout.includes(DENIED), stdout + stderr);
+      },
+      'a denied request gets an error': async (site, mark) => {
+        const { stderr } = await kcatIn(site, 'far', TIMEOUT.allowed)('-P', DENIED + mark);
+        assert.match(stderr, /Topic authorization failed/);
+      },
+    },
+    denies: {
+      'the consumer produces': async (site, mark) =>
+        assert.notEqual((await kcatIn(site, 'far', TIMEOUT.denied)('-P', mark)).code, 0),
+      'the producer consumes': async (site) =>
+        assert.equal((await kcatIn(site, 'near', TIMEOUT.denied)('-C -u -e')).stdout, ''),
+    },
+  },
+  {
+    name: 'DNS names',
+    containers: {
+      bot: {
+        host: 1,
+        labels: [
+          'weir.egress=docs.example:80, docs.example:443, api.example:443 GET /v1/.*',
+          'weir.secrets=key',
+        ],
+        flags: ['--volume', BUNDLE],
+      },
+    },
+    allows: {
+      'HTTP to a name': passes('bot', 'http://docs.example/'),
+      'TLS to a name': passes('bot', 'https://docs.example/'),
+    },
+    denies: {
+      'another name': fails('bot', 'http://other.example/'),
+      'another host on an allowed address': fails('bot', 'http://docs.example/', '-H', 'Host: other.example'),
+      'an address without a name': fails('bot', `http://${OTHER}/`),
+      'another server name on an allowed address': fails(
+        'bot',
+        'https://other.example/',
+        '--connect-to',
+        '::docs.example:',
+      ),
+    },
+  },
+  {
+    name: 'HTTPS with a secret',
+    prepare: ({ hosts }) => setSecret(hosts[1], 'key', KEY, '--for', 'api.example', '--header', 'X-Key: {}'),
+    allows: {
+      'only the server of the secret gets it': async (site, mark) => {
+        await passes('bot', 'https://api.example/v1/')(site, mark);
+        for (const { line, headers } of site.https.seen)
+          assert.equal(headers['x-key'], line.startsWith('GET api.example/') ? KEY : undefined, line);
+      },
+    },
+    denies: {
+      'another path': fails('bot', 'https://api.example/admin/'),
+      'another method': fails('bot', 'https://api.example/v1/', '-X', 'DELETE'),
+    },
+  },
+  {
+    name: 'service',
+    allows: { 'a backend on the other host': passes('near', 'http://store:8000/') },
+    denies: { 'a client that the backend does not allow': fails('far', 'http://store:8000/') },
+  },
+  {
+    name: 'published port',
+    allows: { 'an allowed request': passes('world', `http://${HOSTS[0]}:8080/public/`) },
+    denies: {
+      'another path': fails('world', `http://${HOSTS[0]}:8080/private/`),
+      'a port without a rule': fails('world', `http://${HOSTS[0]}:8081/public/`),
+    },
+  },
+  {
+    name: "the host's firewall",
+    onBoot: (host) =>
+      host.run([
+        'sh',
+        '-c',
+        `iptables -N DOCKER-USER; iptables -I DOCKER-USER -d ${WORLD} -p tcp --dport 81 -j DROP`,
+      ]),
+    allows: { 'another port': passes('near', `http://${WORLD}/`) },
+    denies: {
+      'the port of its rule, on the first host': fails('near', `http://${WORLD}:81/`),
+      'the port of its rule, on the second host': fails('far', `http://${WORLD}:81/`),
+    },
+  },
+  {
+    name: 'flows and metrics',
+    allows: {
+      'the other host shows an allowed and a denied request': async (site, mark) => {
+        await passes('near', 'http://web/public/')(site, mark);
+        await getsForbidden('near', `http://web/${DENIED}-`)(site, mark);
+        const lines = [`FORWARDED.*/public/${mark}`, `DROPPED.*/${DENIED}-${mark}`];
+        await until('the flows have both requests', async () => {
+          const { stdout } = await site.hosts[1].attemptWeir('observe', '--type', 'l7', '--last', '500');
+          return lines.every((line) => new RegExp(line).test(stdout));
+        });
+      },
+      'a denied request is counted': async (site, mark) => {
+        const before = await deniedRequestsOn(site.hosts[0]);
+        await getsForbidden('near', `http://web/${DENIED}-`)(site, mark);
+        await until('the counter grows', async () => (await deniedRequestsOn(site.hosts[0])) > before);
+      },
+    },
+  },
+];

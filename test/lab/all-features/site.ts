@@ -1,0 +1,106 @@
+/** Two hosts of a cluster with the containers of all features, and a machine outside with DNS, HTTP and HTTPS. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { ClusterLab } from '../cluster-lab.ts';
+import { IMAGE } from '../containers.ts';
+import type { LabHost } from '../host.ts';
+import { HttpsServer, makeCertificate, serveNames } from '../https-sites.ts';
+import { importKafkaImage } from '../kafka-mock.ts';
+import type { LabNamespace } from '../namespace.ts';
+import { createOnAll } from '../network-tests.ts';
+import type { Feature } from './feature.ts';
+import { NETWORK, Workload } from './workload.ts';
+
+export const HOSTS = ['192.168.80.1', '192.168.80.2'] as const;
+export const WORLD = '192.168.80.50';
+/** The same machine, but only other.example resolves to it. */
+export const OTHER = '192.168.80.51';
+export const METRICS = '127.0.0.1:9962';
+const NAMES = ['api.example', 'docs.example', 'other.example'];
+const UPSTREAM = '/etc/weir/upstream.crt';
+
+export class Site implements AsyncDisposable {
+  readonly features: readonly Feature[];
+  readonly workload: Workload;
+  readonly #cluster: ClusterLab;
+  readonly #servers = new DisposableStack();
+  #outside: { world: LabNamespace; https: HttpsServer } | undefined;
+
+  private constructor(cluster: ClusterLab, features: readonly Feature[]) {
+    this.#cluster = cluster;
+    this.features = features;
+    const containers = features.flatMap((feature) => Object.entries(feature.containers ?? {}));
+    this.workload = this.#servers.use(new Workload(cluster.hosts, new Map(containers)));
+  }
+
+  /** Starts the hosts with dockerd. Call `install` next. */
+  static async start(name: string, features: readonly Feature[]): Promise<Site> {
+    return new Site(await ClusterLab.start(`${name}1`, `${name}2`), features);
+  }
+
+  get hosts(): [LabHost, LabHost] {
+    return this.#cluster.hosts as [LabHost, LabHost];
+  }
+
+  get world(): LabNamespace {
+    return this.#outside!.world;
+  }
+
+  /** The server on port 443 of the machine outside. */
+  get https(): HttpsServer {
+    return this.#outside!.https;
+  }
+
+  /** Does what a new user does: creates the cluster, starts the containers, and imports one policy file. */
+  async install(): Promise<void> {
+    const authority = await this.#startWorld();
+    await Promise.all(this.hosts.map((host) => this.#installOn(host, authority)));
+    await this.#cluster.unite();
+    await createOnAll(this.hosts, NETWORK);
+    for (const { prepare } of this.features) await prepare?.(this);
+    await this.workload.create();
+    const file = join(this.hosts[0].machine.folder, 'policy.json');
+    writeFileSync(file, JSON.stringify(this.features.flatMap(({ rules = [] }) => rules)));
+    const { revision } = await this.hosts[0].weirJson<{ revision: number }>('policy', 'import', file);
+    await this.hosts[0].weir('policy', 'wait', String(revision));
+  }
+
+  /** Does what the host's own services do at a boot, before the agent starts. */
+  async configure(host: LabHost): Promise<void> {
+    for (const { onBoot } of this.features) await onBoot?.(host);
+  }
+
+  startAgent(host: LabHost): Promise<void> {
+    const flags = ['--upstream-ca', UPSTREAM, '--metrics-listen', METRICS];
+    return this.#cluster.startAgent(this.hosts.indexOf(host), flags);
+  }
+
+  /** Returns the paths of all requests that any server has received. */
+  arrived(): string[] {
+    return [...this.workload.arrived(), ...this.https.seen.map(({ line }) => line)];
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#servers.dispose();
+    await this.#cluster[Symbol.asyncDispose]();
+  }
+
+  /** Returns the file with the authority of its certificate. */
+  async #startWorld(): Promise<string> {
+    const name = `${this.hosts[0].machine.name}-world`;
+    const world = await this.#cluster.segment.neighbour(name, `${WORLD}/24`, `${OTHER}/24`);
+    const authority = await makeCertificate(world.folder, ['authority']);
+    const certificate = await makeCertificate(world.folder, NAMES, authority);
+    this.#outside = { world, https: this.#servers.use(new HttpsServer(world, 443, certificate)) };
+    this.#servers.use(serveNames(world, WORLD, (each) => [each === 'other.example' ? OTHER : WORLD]));
+    this.workload.serve(world);
+    return authority.cert;
+  }
+
+  async #installOn(host: LabHost, authority: string): Promise<void> {
+    await host.setResolvConf(`nameserver ${WORLD}\n`);
+    await host.run(['cp', authority, UPSTREAM]);
+    await this.configure(host);
+    await Promise.all([importKafkaImage(host, IMAGE), this.startAgent(host)]);
+  }
+}

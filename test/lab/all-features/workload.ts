@@ -1,0 +1,113 @@
+/** The containers of all features. Their HTTP servers are in the test's process, which so sees each request that arrives. */
+import { readFileSync } from 'node:fs';
+import { identified } from '../api.ts';
+import { IMAGE } from '../containers.ts';
+import type { LabHost } from '../host.ts';
+import { attempt, type Result, type RunOptions, until } from '../run.ts';
+import { Mirror, type Place } from '../sockets.ts';
+import type { Container } from './feature.ts';
+
+export const NETWORK = 'shop';
+const PORTS = [80, 81];
+const FACTS = `{{.Name}} {{.State.Pid}} {{(index .NetworkSettings.Networks "${NETWORK}").IPAddress}}`;
+
+interface Running extends Place {
+  address: string;
+  servers: Mirror[];
+}
+
+export class Workload implements Disposable {
+  readonly #hosts: readonly LabHost[];
+  readonly #containers: ReadonlyMap<string, Container>;
+  readonly #running = new Map<string, Running>();
+  /** Also those of containers that have ended. */
+  readonly #servers: Mirror[] = [];
+
+  constructor(hosts: readonly LabHost[], containers: ReadonlyMap<string, Container>) {
+    this.#hosts = hosts;
+    this.#containers = containers;
+  }
+
+  async create(): Promise<void> {
+    const always = ['--network', NETWORK, '--restart', 'always', '--stop-signal', 'KILL'];
+    const run = async ([name, container]: [string, Container]): Promise<void> => {
+      const { host, labels = [], flags = [], command = ['sleep', '1d'] } = container;
+      const labelFlags = [`app=${name}`, ...labels].flatMap((label) => ['--label', label]);
+      await this.#hosts[host]!.docker(
+        'run',
+        '-d',
+        '--name',
+        name,
+        ...always,
+        ...labelFlags,
+        ...flags,
+        IMAGE,
+        ...command,
+      );
+    };
+    await Promise.all([...this.#containers].map(run));
+    await Promise.all(this.#hosts.map(identified));
+    await this.follow();
+  }
+
+  /** Waits until all containers run and listen. Call it after they have restarted. */
+  async follow(): Promise<void> {
+    for (const [index, host] of this.#hosts.entries()) {
+      const names = [...this.#containers].flatMap(([name, each]) => (each.host === index ? name : []));
+      const lines = await until(`${names.join(', ')} run`, async () => {
+        const facts = await host.docker('inspect', '-f', FACTS, ...names);
+        return !facts.includes(' 0 ') && facts.split('\n');
+      });
+      for (const [name = '', pid, address = ''] of lines.map((line) => line.slice(1).split(' ')))
+        await this.#adopt(name, Number(pid), address);
+    }
+  }
+
+  /** Serves HTTP in a container or machine. */
+  serve(place: Place): Mirror[] {
+    const servers = PORTS.map((port) => new Mirror(place, port, ['0.0.0.0']));
+    this.#servers.push(...servers);
+    return servers;
+  }
+
+  addressOf(name: string): string {
+    return this.#running.get(name)!.address;
+  }
+
+  /** Runs a command with the network and files of a container. Unlike `docker exec`, it needs no dockerd. */
+  attempt(name: string, command: string[], options?: RunOptions): Promise<Result> {
+    const pid = String(this.#running.get(name)!.pid);
+    return attempt(
+      ['nsenter', '-t', pid, '--net', '--mount', '--', '/bin/env', '-i', 'PATH=/bin', ...command],
+      options,
+    );
+  }
+
+  /** Returns the paths of all requests that the servers have received. */
+  arrived(): string[] {
+    return this.#servers.flatMap(({ seen }) => seen);
+  }
+
+  /** Closes the servers in the containers of a host. They would keep the namespaces alive after the containers. */
+  release(host: LabHost): void {
+    for (const [name, { servers }] of this.#running)
+      if (this.#hosts[this.#containers.get(name)!.host] === host)
+        for (const server of servers) server[Symbol.dispose]();
+  }
+
+  [Symbol.dispose](): void {
+    for (const server of this.#servers) server[Symbol.dispose]();
+  }
+
+  async #adopt(name: string, pid: number, address: string): Promise<void> {
+    if (this.#running.get(name)?.pid === pid) return;
+    const { command, port } = this.#containers.get(name)!;
+    this.#running.set(name, { pid, address, servers: command === undefined ? this.serve({ pid }) : [] });
+    if (port !== undefined) await until(`${name} listens`, async () => isListening(pid, port));
+  }
+}
+
+function isListening(pid: number, port: number): boolean {
+  const hex = port.toString(16).toUpperCase().padStart(4, '0');
+  return readFileSync(`/proc/${pid}/net/tcp`, 'utf8').includes(`:${hex} 00000000:0000 0A`);
+}
