@@ -9,7 +9,8 @@ import { eventOffset } from '../layout.gen.ts';
 import type { Event } from '../layout.gen.ts';
 import { eventDecoder } from './event-decoder.ts';
 
-const BUSY_MS = 10;
+/** A larger batch needs less time for each event. The ring buffer holds about 30,000. */
+const BUSY_MS = 30;
 const IDLE_MS = 100;
 /** Other tasks get their turn after this many events. */
 const LIMIT = 4_000;

@@ -1,54 +1,92 @@
-/** Finds the kind of an earlier flow that fits an event, so that names are looked up once for many flows. */
+/** Finds the kind of an earlier flow that fits an event, so that names are looked up and stored once for many flows. */
 import type { EventEnds } from '../event.ts';
 import type { FlowKind } from '../occurrence.ts';
 
-/** Kinds between two addresses that an event is compared with. */
-const MAX_PER_PAIR = 16;
+const SLOT_BITS = 13;
+
+export interface KindOptions<E> {
+  /** Returns a number that is the same for events of one kind, and rarely for others with the same ends. */
+  hash: (event: E) => number;
+  isSame: (a: E, b: E) => boolean;
+  /** `egress` is the verdict of the client's side, if `event` is that of the server. */
+  describe: (event: E, egress: E | undefined) => FlowKind;
+}
 
 interface Known<E> {
   event: E;
-  /** The verdict of the client's side, if `event` is that of the server. */
   egress: E | undefined;
   kind: FlowKind;
+  /** When its names were looked up last. */
+  batch: number;
 }
 
-/** Keeps kinds until the running task ends. Events are read in batches, within which no container or rule changes. */
+/** Events are read in batches, within which no container or rule changes. Each batch looks up the names again. */
 export class RecentKinds<E extends EventEnds> {
-  readonly #isSame: (a: E, b: E) => boolean;
-  readonly #describe: (event: E, egress: E | undefined) => FlowKind;
-  /** By source and destination. */
-  readonly #known = new Map<string, Map<string, Known<E>[]>>();
+  readonly #options: KindOptions<E>;
+  /** A kind replaces an earlier one with the same hash. */
+  readonly #slots = new Map<number, Known<E>>();
+  #batch = 0;
+  #isInBatch = false;
 
-  /** `isSame` gets events with the same addresses. */
-  constructor(isSame: (a: E, b: E) => boolean, describe: (event: E, egress: E | undefined) => FlowKind) {
-    this.#isSame = isSame;
-    this.#describe = describe;
+  constructor(options: KindOptions<E>) {
+    this.#options = options;
   }
 
   kindOf(event: E, egress?: E): FlowKind {
-    const list = this.#listOf(event);
-    for (const known of list)
-      if (this.#isSame(known.event, event) && this.#isSameEgress(known.egress, egress)) return known.kind;
-    const kind = this.#describe(event, egress);
-    if (list.length < MAX_PER_PAIR) list.push({ event, egress, kind });
+    if (!this.#isInBatch) this.#beginBatch();
+    const slot = slotOf(event, this.#options.hash(event));
+    const known = this.#slots.get(slot);
+    const fits =
+      known !== undefined && this.#isSame(known.event, event) && this.#isSame(known.egress, egress);
+    if (fits && known.batch === this.#batch) return known.kind;
+    const kind = this.#options.describe(fits ? known.event : event, egress);
+    if (fits && isEqual(kind, known.kind)) {
+      known.batch = this.#batch;
+      return known.kind;
+    }
+    this.#slots.set(slot, { event: fits ? known.event : event, egress, kind, batch: this.#batch });
     return kind;
   }
 
-  /** Call it when a client has resolved a name, which its further flows then have. */
-  forget(client: string): void {
-    this.#known.get(client)?.clear();
+  /** Call it if names change before the running task ends. */
+  endBatch(): void {
+    this.#batch++;
   }
 
-  #isSameEgress(a: E | undefined, b: E | undefined): boolean {
-    return a === undefined || b === undefined ? a === b : this.#isSame(a, b);
+  #beginBatch(): void {
+    this.#isInBatch = true;
+    queueMicrotask(() => {
+      this.#isInBatch = false;
+      this.endBatch();
+    });
   }
 
-  #listOf({ source, destination }: E): Known<E>[] {
-    if (this.#known.size === 0) queueMicrotask(() => this.#known.clear());
-    let ofSource = this.#known.get(source);
-    if (ofSource === undefined) this.#known.set(source, (ofSource = new Map()));
-    let list = ofSource.get(destination);
-    if (list === undefined) ofSource.set(destination, (list = []));
-    return list;
+  #isSame(a: E | undefined, b: E | undefined): boolean {
+    return a === undefined || b === undefined ? a === b : this.#options.isSame(a, b);
   }
+}
+
+function slotOf({ source, destination, destinationPort }: EventEnds, hash: number): number {
+  const mixed = withText(withText(Math.imul(hash, 65_537) + destinationPort, source), destination);
+  return Math.imul(mixed, 0x9e37_79b1) >>> (32 - SLOT_BITS);
+}
+
+function withText(hash: number, text: string): number {
+  let mixed = hash;
+  for (let at = 0; at < text.length; at++) mixed = Math.imul(mixed, 0x0100_0193) ^ text.charCodeAt(at);
+  return mixed;
+}
+
+/** Compares plain data, several times as fast as `isDeepStrictEqual`. */
+function isEqual(a: unknown, b: unknown): boolean {
+  if (a === b) return true;
+  if (!isObject(a) || !isObject(b)) return false;
+  if (Array.isArray(a)) return a.length === b['length'] && a.every((item, at) => isEqual(item, b[at]));
+  for (const key in a) if (!isEqual(a[key], b[key])) return false;
+  for (const key in b) if (!(key in a)) return false;
+  return true;
+}
+
+function isObject(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null;
 }

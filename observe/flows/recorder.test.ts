@@ -13,7 +13,7 @@ import { FlowLog } from './flow-log.ts';
 import { FlowRecorder } from './recorder.ts';
 
 function open(names = sampleNames) {
-  const log = new FlowLog();
+  const log = new FlowLog(64);
   const flows: api.Flow[] = [];
   log.onFlow.add(() => void flows.push(log.at(log.seen - 1)!));
   const recorder = new FlowRecorder({ log, names, node: 'one', revision: () => 3, onQuery: () => {} });
@@ -110,10 +110,12 @@ test('a query is a flow with its answer, and a refused one is only a drop', () =
   );
 });
 
-test('flows share their destination as long as nothing about it changes', async () => {
+test('flows share their names as long as nothing about them changes', async () => {
   const web = { name: 'web', identity: 264, labels: [] };
   const { send, flows } = open({ ...sampleNames, container: () => web });
-  send(ingress(), ingress({ sourcePort: 1 }));
+  send(ingress());
+  await setImmediate();
+  send(ingress({ sourcePort: 1 }));
   await setImmediate();
   web.name = 'renamed';
   send(ingress(), ingress({ protocol: 1 }), ingress());

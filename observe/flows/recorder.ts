@@ -1,5 +1,4 @@
 /** Records one flow for each new connection, dropped packet, DNS query and request. */
-import type { api } from '../../base/index.ts';
 import { CtState, DropReason, EventType, PolicyDirection } from '../../bpf/index.ts';
 import type { DnsEvent, FlowEvent, RequestEvent } from '../event.ts';
 import { decisionOf, type FlowNames, packetKind, packetOccurrence } from '../flow.ts';
@@ -8,14 +7,13 @@ import { requestKind, requestOccurrence } from '../request-flow.ts';
 import { dnsKind } from './dns-flow.ts';
 import type { FlowLog } from './flow-log.ts';
 import { RecentKinds } from './recent-kinds.ts';
-import { isSamePacketKind, isSameRequestKind } from './same-kind.ts';
+import { isSamePacketKind, isSameRequestKind, packetHash, requestHash } from './same-kind.ts';
 
 const TCP = 6;
 const SYN = 0x02;
 const ACK = 0x10;
 /** Each CPU can be between the two verdicts of a packet. */
 const MAX_WAITING = 256;
-const MAX_SERVERS = 1_024;
 const MAX_REFUSED = 4_096;
 
 export interface FlowRecorderOptions {
@@ -44,21 +42,12 @@ function isSamePacket(a: FlowEvent, b: FlowEvent): boolean {
   );
 }
 
-function isSamePeer(a: api.FlowPeer, b: api.FlowPeer): boolean {
-  let key: keyof api.FlowPeer;
-  for (key in a) if (a[key] !== b[key]) return false;
-  for (key in b) if (a[key] === undefined) return false;
-  return true;
-}
-
 export class FlowRecorder {
   readonly #options: FlowRecorderOptions;
   /** Verdicts of clients whose server is on this host, until its verdict follows. */
   #waiting: FlowEvent[] = [];
   /** Those that were waiting at the last `tick`. */
   #overdue = new Set<FlowEvent>();
-  /** The last destination with each address. Most flows can share it. */
-  readonly #servers = new Map<string, api.FlowPeer>();
   /** Clients with the names that were refused to them, since the last `tick` and before it. */
   #refused = [new Set<string>(), new Set<string>()] as const;
   readonly #packets: RecentKinds<FlowEvent>;
@@ -66,11 +55,17 @@ export class FlowRecorder {
 
   constructor(options: FlowRecorderOptions) {
     const { names } = (this.#options = options);
-    this.#requests = new RecentKinds(isSameRequestKind, (event) => this.#complete(requestKind(event, names)));
-    this.#packets = new RecentKinds(isSamePacketKind, (event, egress) => {
-      const kind = packetKind(event, names);
-      if (egress !== undefined) kind.egress = decisionOf(egress, names);
-      return this.#complete(kind);
+    this.#requests = new RecentKinds({
+      ...{ hash: requestHash, isSame: isSameRequestKind },
+      describe: (event) => this.#withNode(requestKind(event, names)),
+    });
+    this.#packets = new RecentKinds({
+      ...{ hash: packetHash, isSame: isSamePacketKind },
+      describe: (event, egress) => {
+        const kind = this.#withNode(packetKind(event, names));
+        if (egress !== undefined) kind.egress = decisionOf(egress, names);
+        return kind;
+      },
     });
   }
 
@@ -87,9 +82,9 @@ export class FlowRecorder {
     const key = `${event.client.address} ${query}`;
     if (addresses.length === 0 && this.#refused.some((keys) => keys.has(key))) return;
     onQuery(event);
-    this.#packets.forget(event.client.address);
-    this.#requests.forget(event.client.address);
-    log.add(this.#complete(dnsKind(event, revision(), names)), occurrenceAt(event.time, event.client.port));
+    this.#packets.endBatch();
+    this.#requests.endBatch();
+    log.add(this.#withNode(dnsKind(event, revision(), names)), occurrenceAt(event.time, event.client.port));
   }
 
   lost(count: number): void {
@@ -131,17 +126,8 @@ export class FlowRecorder {
     log.add(this.#packets.kindOf(event, egress), packetOccurrence(event, names));
   }
 
-  #complete(kind: FlowKind): FlowKind {
+  #withNode(kind: FlowKind): FlowKind {
     kind.node = this.#options.node;
-    kind.destination = this.#shared(kind.destination);
     return kind;
-  }
-
-  #shared(peer: api.FlowPeer): api.FlowPeer {
-    const last = this.#servers.get(peer.ip);
-    if (last !== undefined && isSamePeer(last, peer)) return last;
-    if (this.#servers.size >= MAX_SERVERS) this.#servers.clear();
-    this.#servers.set(peer.ip, peer);
-    return peer;
   }
 }

@@ -1,4 +1,4 @@
-/** Whether two events with the same addresses differ only in their `Occurrence`. */
+/** Whether two events differ only in their `Occurrence`. */
 import type { Request } from '../../policy/index.ts';
 import type { EventEnds, FlowEvent, RequestEvent } from '../event.ts';
 
@@ -16,9 +16,24 @@ export function isSameRequestKind(a: RequestEvent, b: RequestEvent): boolean {
   );
 }
 
+export function packetHash({ pid, protocol, reason, direction }: FlowEvent): number {
+  return ((pid ?? 0) << 16) ^ (protocol << 10) ^ (reason << 2) ^ direction;
+}
+
+export function requestHash({ request, status = 0, rule }: RequestEvent): number {
+  return (rule << 17) ^ (actionOf(request) << 10) ^ status;
+}
+
+function actionOf(request: Request): number {
+  if (request.kind === 'tls') return request.serverName.length;
+  return request.kind === 'kafka' ? request.apiKey : request.method.length ^ request.method.charCodeAt(0);
+}
+
 function hasSameEnds(a: EventEnds, b: EventEnds): boolean {
   return (
     a.destinationPort === b.destinationPort &&
+    a.source === b.source &&
+    a.destination === b.destination &&
     a.sourceEndpoint === b.sourceEndpoint &&
     a.sourceIdentity === b.sourceIdentity &&
     a.destinationEndpoint === b.destinationEndpoint &&

@@ -7,23 +7,23 @@ const ELSEWHERE = 255;
 export class TextSlots {
   readonly #bytes: Uint8Array;
   readonly #lengths: Uint8Array;
-  readonly #others: (string | undefined)[];
+  readonly #others = new Map<number, string>();
 
   constructor(count: number) {
     this.#bytes = new Uint8Array(count * SLOT_SIZE);
     this.#lengths = new Uint8Array(count).fill(ELSEWHERE);
-    this.#others = Array.from({ length: count });
   }
 
   set(slot: number, text: string | undefined): void {
     const fits = text !== undefined && this.#write(slot * SLOT_SIZE, text);
     this.#lengths[slot] = fits ? text.length : ELSEWHERE;
-    this.#others[slot] = fits ? undefined : text;
+    if (fits || text === undefined) this.#others.delete(slot);
+    else this.#others.set(slot, text);
   }
 
   get(slot: number): string | undefined {
     const length = this.#lengths[slot]!;
-    if (length === ELSEWHERE) return this.#others[slot];
+    if (length === ELSEWHERE) return this.#others.get(slot);
     return Buffer.from(this.#bytes.buffer, slot * SLOT_SIZE, length).toString('latin1');
   }
 
