@@ -18,7 +18,7 @@ export function filtersOf(
   flow: ConnectionFlow,
   distance: Distance,
 ): RequestFilter[] {
-  if (flow.protocol !== TCP) return [];
+  if (flow.protocol !== TCP || enforcement.requests.sets.size === 0) return [];
   const generation = object.maps.config.get(0)?.generation ?? 0;
   const key = { prefixLength: PREFIX_FULL, generation, protocol: TCP, port: flow.destinationPort };
   const sides = [

@@ -37,7 +37,9 @@ type FlowEnds = Pick<FlowEvent, `${'source' | 'destination'}${'' | 'Endpoint' | 
 /** Returns how rules name a container: as its service, if it has one. */
 export function namedBy(containerName: string, labels: readonly string[]): Named {
   const valuesOf = (key: string): string[] =>
-    labels.flatMap((label) => (label.startsWith(`${key}=`) ? label.slice(key.length + 1) : []));
+    labels
+      .filter((label) => label[key.length] === '=' && label.startsWith(key))
+      .map((label) => label.slice(key.length + 1));
   const networks = valuesOf(NETWORK_LABEL);
   for (const [serviceKey, projectKey] of [
     [SERVICE_LABELS[0], PROJECT_LABEL],
