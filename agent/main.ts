@@ -13,6 +13,8 @@ const USAGE = 2;
 
 // On a host with much memory, V8 lets the heap grow to four times its live size before it collects garbage.
 setFlagsFromString('--heap-growing-percent=25');
+// After some flows have stayed in memory, V8 would create all further ones in the old generation, although most end at once.
+setFlagsFromString('--no-allocation-site-pretenuring');
 
 /**
  * Handles errors that no other code caught. After an unhandled rejection the agent continues, because only one
