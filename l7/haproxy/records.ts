@@ -10,6 +10,8 @@ import type { HaproxyKind } from './maps.ts';
 
 export const RING = 'requests';
 export const ENDS = ['%ci', '%cp', '%fi', '%fp'];
+/** For a frontend with requests. Formatting two addresses for each request would take half the time of the log. */
+export const KEEP_ENDS = String.raw`tcp-request session set-var-fmt(sess.ends) "%[src]\t%[src_port]\t%[dst]\t%[dst_port]"`;
 
 type Decision = Pick<RequestRecord, 'verdict' | 'direction' | 'rule'>;
 /** Returns the side to name for a request that was refused before the rules were read. The slot may be NaN. */
@@ -21,10 +23,10 @@ const AUTHORITY = /^[a-z][a-z\d+.-]*:\/\/[^/?]*/i;
 /** Fields are separated by tabs, which HAProxy escapes in the text of requests. */
 export function logFormat(kind: HaproxyKind, recordsValues: boolean, isOpened = false): string {
   const slot = isOpened ? '%[var(sess.slot)]/%[var(sess.bare)]' : '%[so_name]';
-  const common = ['%[date(0,ms)]', slot, '%[var(txn.result)]', CAUSE, ...ENDS];
-  const tls = ['%Tt', '%ts', '%[var(txn.whole)]', '%[var(txn.name)]'];
+  const common = ['%[date(0,ms)]', slot, '%[var(txn.result)]', CAUSE];
+  const tls = [...ENDS, '%Tt', '%ts', '%[var(txn.whole)]', '%[var(txn.name)]'];
   const values = recordsValues ? ['%HU', '%[var(txn.key),bytes(0,8192),base64]'] : ['%HU'];
-  const http = ['%Ta', '%ST', '%HV', '%HM', '%hr', NOTES, ...values];
+  const http = ['%[var(sess.ends)]', '%Ta', '%ST', '%HV', '%HM', '%hr', NOTES, ...values];
   return [kind, ...common, ...(kind === 'tls' ? tls : http)].join(String.raw`\t`);
 }
 

@@ -4,6 +4,7 @@ import { bodyRules, IS_DRAINED } from './answers-config.ts';
 import { changeLookups } from './changes-config.ts';
 import { RULER } from './combine.ts';
 import { ACTION, MAX_LAYERS } from './maps.ts';
+import { KEEP_ENDS } from './records.ts';
 
 export const IS_ALLOWED = resultIs(ACTION.allow, ACTION.open);
 export const IS_GRPC = '{ req.fhdr(content-type) -m beg application/grpc }';
@@ -21,6 +22,7 @@ const IS_VALID = String.raw`(?i)^.*+\n(?:[/*].*+\n.*+\n.*+|${TARGET}${NAME}(?:[/
 
 export const HTTP_FRONTEND = [
   'mode http',
+  KEEP_ENDS,
   'timeout http-request 10m',
   'timeout http-keep-alive 2h',
   'option h1-case-adjust-bogus-client',
