@@ -9,7 +9,9 @@ const ANSWER_MS = 30_000;
 /** A command must fit into HAProxy's buffer. A longer line is sent alone. */
 const PAYLOAD_SIZE = 32_000;
 /** Reading the log in batches takes less time in both processes. */
-const BATCH_MS = 20;
+const BATCH_MS = 50;
+/** After a large batch, more can be waiting than fits into the socket. */
+const BACKLOG_MS = 5;
 const READ_SIZE = 65_536;
 
 export async function ask(socket: string, command: string): Promise<string> {
@@ -82,6 +84,7 @@ export async function followRing(
 ): Promise<void> {
   const buffer = Buffer.alloc(READ_SIZE);
   let rest = '';
+  let pauseMs = BATCH_MS;
   const callback = (length: number): boolean => {
     const lines = linesOf(buffer.subarray(0, length));
     lines[0] = rest + lines[0]!;
@@ -91,8 +94,12 @@ export async function followRing(
     } catch (error) {
       connection.destroy(error as Error);
     }
-    if (length === READ_SIZE) return true;
-    setTimeout(() => connection.resume(), BATCH_MS);
+    if (length === READ_SIZE) {
+      pauseMs = BACKLOG_MS;
+      return true;
+    }
+    setTimeout(() => connection.resume(), pauseMs);
+    pauseMs = BATCH_MS;
     return false;
   };
   const connection = addAbortSignal(signal, connect({ path: socket, onread: { buffer, callback } }));
