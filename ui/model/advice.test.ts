@@ -5,6 +5,7 @@ import type { api } from '../../base/index.ts';
 import { checkPolicyLabels, compile, DeclaredRules, parsePolicy, trace } from '../../policy/index.ts';
 import type { Request, Rule, TracePort } from '../../policy/index.ts';
 import { adviceFor } from './advice.ts';
+import { allowanceOf } from './allowance.ts';
 import { detailOf } from './flow-text.ts';
 import { forCompose, forShell, rulesText } from './quote.ts';
 import { container, denied, service, site } from './sample.test-support.ts';
@@ -123,4 +124,10 @@ test('a request that the proxy refuses whatever the rules say has its reason, an
   const flow = denied(job, db, { ...EGRESS, type: 'l7', request, reason: 'another host' });
   assert.equal(detailOf(flow), 'GET / · HTTPS b.test · secret key · another host');
   assert.deepEqual(adviceFor(flow), { notes: ['Policy did not cause this drop, so no rule changes it.'] });
+});
+
+test('advises the host of a denied request, not another name of its address', () => {
+  const request = { kind: 'http', method: 'GET', path: '/', host: 'B.test:80' } as const;
+  const flow = denied(job, { ...site('192.0.2.1'), dnsNames: ['a.test'] }, { ...EGRESS, request });
+  assert.equal(allowanceOf(flow, 'egress')?.item, 'b.test:80 GET /');
 });

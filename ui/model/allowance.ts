@@ -52,9 +52,16 @@ function containerPart(flow: api.Flow, peer: api.FlowPeer, prefix: string): Part
 const isSite = (name: string | undefined): name is string =>
   name !== undefined && SITE.test(name) && !name.endsWith('.weir');
 
+/** A name in a label allows only the requests for that host, whatever other names its address has. */
+function hostOf({ request, destination }: api.Flow): string | undefined {
+  if (request?.kind !== 'http' || request.serverName !== undefined || !destination.dnsNames?.length)
+    return undefined;
+  return request.host.toLowerCase().replace(/\.?(:\d+)?$/, '') || undefined;
+}
+
 function peerPart(flow: api.Flow, direction: Direction): Part | undefined {
   const [peer, prefix] = direction === 'egress' ? [flow.destination, 'to'] : [flow.source, 'from'];
-  const site = direction === 'egress' ? siteOf(flow) : undefined;
+  const site = direction === 'egress' ? (hostOf(flow) ?? siteOf(flow)) : undefined;
   const named = isSite(site) ? { text: site, fields: { toFQDNs: [{ matchName: site }] } } : undefined;
   if (refusedName(flow) !== undefined) return named;
   const entity = hostEntity(peer);
