@@ -5,6 +5,9 @@ import { SLOTS } from './engine.ts';
 /** How long a client of a TLS slot may take for its first message. */
 export const HELLO_MS = 10_000;
 
+/** Of a request or an answer. */
+export const MAX_HEADERS = 2_048;
+
 /** Returns how many connections the proxy accepts: in all, in one slot, and from one address. */
 export function connectionLimits(maxFiles: number): Record<'all' | 'slot' | 'client', number> {
   const listeners = 2 * (SLOTS.http.count + SLOTS.tls.count);

@@ -1,7 +1,7 @@
 /** Envoy's configuration. It does not depend on rules: Envoy closes the connections of a listener that changes. */
 import { complementToRe2 } from '../../policy/index.ts';
 import { FIRST_PORT, SLOTS } from '../engine.ts';
-import { connectionLimits, HELLO_MS } from '../limits.ts';
+import { connectionLimits, HELLO_MS, MAX_HEADERS } from '../limits.ts';
 import { PASSES } from './decisions.ts';
 import { DECISION, logFormat } from './records.ts';
 import { CLUSTER, DECIDE, type EnvoyKind, fileOf, PORT_STATE } from './resources.ts';
@@ -13,7 +13,7 @@ export const SOCKET = 'admin.sock';
 export const LOG_FILE = 'requests.log';
 
 const BUFFER_SIZE = 262_144;
-const HEADER_LIMIT = { max_headers_count: 256 };
+const HEADER_LIMIT = { max_headers_count: MAX_HEADERS };
 const KEEPALIVE = { keepalive_time: 60, keepalive_interval: 10, keepalive_probes: 6 };
 const HTTP1 = {
   enable_trailers: true,

@@ -1,6 +1,6 @@
 /** HAProxy's configuration. It does not depend on rules: a reload would close connections. */
 import { FIRST_PORT, SLOTS } from '../engine.ts';
-import { connectionLimits, HELLO_MS } from '../limits.ts';
+import { connectionLimits, HELLO_MS, MAX_HEADERS } from '../limits.ts';
 import { SHARED } from '../process.ts';
 import { DRAIN, DRAIN_RULES, IS_DRAINED, unansweredRules } from './answers-config.ts';
 import { note } from './causes.ts';
@@ -51,7 +51,7 @@ function common(options: ConfigOptions): string {
   stats timeout 24d
   tune.bufsize ${63 * 1024 + CHANGE_ROOM}
   tune.maxrewrite ${CHANGE_ROOM}
-  tune.http.maxhdr 2048
+  tune.http.maxhdr ${MAX_HEADERS}
   tune.http.logurilen 2048
   tune.h2.max-concurrent-streams 1000
   tune.pattern.cache-size 0

@@ -54,3 +54,11 @@ test('a glob and a request without effect in a label get warnings', () => {
     'label weir.ingress: its HTTP rules for ingress on port 80 have no effect on peers for which another of its items allows all requests',
   ]);
 });
+
+test('warns about a pattern that is meant for the query, but has no \\?', () => {
+  const doubts = ['/find.*q=a', String.raw`/find\?.*q=a`, '/a=b/.*'].map((path) =>
+    doubtsAbout({ 'weir.ingress': `web:80 GET ${path}` }).join(),
+  );
+  assert.match(doubts[0] ?? '', /matches only before the query; write \\\? where/);
+  assert.deepEqual(doubts.slice(1), ['', '']);
+});

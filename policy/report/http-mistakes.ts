@@ -20,6 +20,8 @@ export function httpMistakesOf(rule: HttpRule): string[] {
     mistakes.push(`the path ${path} has no variables; write [^/]+ for a segment`);
   if (/\w\?\w+=/.test(path))
     mistakes.push(`in the path ${path}, ? makes a letter optional; write \\? before the query`);
+  else if (/[*+][^/]*[=&]/.test(path) && !path.includes('?'))
+    mistakes.push(`the path ${path} matches only before the query; write \\? where the query begins`);
   if (/^[a-z|]+$/i.test(method) && method !== method.toUpperCase())
     mistakes.push(`the method ${method} is case-sensitive; write ${method.toUpperCase()}`);
   if (/^[a-z]+([\s,]+[a-z]+)+$/i.test(method))

@@ -84,17 +84,19 @@ export class QuerySplit {
     return rest;
   }
 
-  /** Has a choice for each number of repeats before the one with the mark. */
+  /**
+   * Has a choice for each number of repeats before the one with the mark. All optional repeats of a wildcard share one, so
+   * its upper count holds for the path and for the query, not for their sum.
+   */
   #markedRepeat({ part, min, max }: Repeat, { before, after }: Place): Pattern | undefined {
     if (!contains(part, (set) => (set & MARK) !== 0n)) return undefined;
     const path = this.path(part);
-    const choices = Array.from({ length: max === Infinity ? min + 1 : max }, (_, count) => {
-      const place = {
-        before: (count === 0 && before) || (count >= min && after),
-        after: count + 1 >= min && after,
-      };
+    const isShared = max === Infinity || !contains(part, namesMark);
+    const choices = Array.from({ length: isShared ? Math.min(min + 1, max) : max }, (_, count) => {
+      const isOptional = count >= min;
+      const place = { before: isOptional ? after : count === 0 && before, after: count + 1 >= min && after };
       return sequence([
-        repeat(path, count, max === Infinity && count === min ? max : count),
+        repeat(path, count, isShared && isOptional ? max - 1 : count),
         this.#marked(part, place),
         repeat(part, Math.max(0, min - count - 1), max - count - 1),
       ]);

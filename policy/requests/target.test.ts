@@ -24,8 +24,10 @@ test('in a file, a query passes only where a wildcard at the end or \\? matches 
     ['/users/[^/]+', '/users/a /users/a?b', '/users/a?b=/ /users/?a'],
     [String.raw`.*\.png`, '/a.png', '/secret?.png /a.png?.png'],
     [String.raw`/a|.*\.png`, '/a /b.png', '/a?.png'],
+    ['/a(.*b)?', '/a /axb', '/ax?b'],
     ['/acme/[^/]+/pack', '/acme/a/pack', '/acme/a?/pack'],
     ['/a(/[^/]+)*', '/a /a/b?c /a/b/c?d=/e', '/a?b /a/?b'],
+    ['(/[^/]{1,4}){1,5}', '/a/abcd /a/b?c', '/a/abcde /a/?b /a/abcd?'],
     ['/a(/[^/]+){2,3}', '/a/b/c /a/b/c?d /a/b/c/d?e', '/a/b?/c'],
     [String.raw`/a(\w|[=&?!@])*`, '/a /ab?c=d', '/a?/'],
   ]);
@@ -70,21 +72,23 @@ test('the segment . passes only below a folder', () => {
   ]);
 });
 
-const PIECES = String.raw`a / . .* .+ [^/]* (/[^/]+)* (a|\?)? \? (a/?){1,2} [^a]{0,2} (.|aa)+`.split(' ');
+const PIECES =
+  String.raw`a / . .* .+ [^/]* (/[^/]+)* (a|\?)? \? (a/?){1,2} [^a]{1,2} (.|aa)+ (.*a)? (.+a)?`.split(' ');
 const TARGETS = [1, 2, 3, 4].reduce(
   (all) => [...new Set([...all, ...all.flatMap((text) => ['a', '/', '?'].map((sign) => text + sign))])],
   [''],
 );
 
-test('no target passes that the whole pattern does not match, and a path alone passes as it matches', () => {
+test('a target passes only if the pattern matches it, and without \\? also its path alone', () => {
   for (const path of PIECES.flatMap((first) => PIECES.map((second) => first + second))) {
     const [whole, split] = [automatonOf(parsePattern(path)), automatonOf(targetOf({ path })!.plain)];
-    for (const target of TARGETS)
-      assert.equal(
-        split(target),
-        whole(target) && (!target.includes('?') || split(target)),
-        `${path} ${target}`,
-      );
+    for (const target of TARGETS) {
+      const [alone = ''] = target.split('?');
+      const where = `${path} ${target}`;
+      if (alone === target) assert.equal(split(target), whole(target), where);
+      else if (split(target) && !path.includes('{')) assert.ok(whole(target), where);
+      if (split(target) && !path.includes('\\?')) assert.ok(whole(alone), where);
+    }
   }
 });
 

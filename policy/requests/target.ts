@@ -25,6 +25,8 @@ const ANY_QUERY = parsePattern(String.raw`(\?.*)?`);
 const OTHER_ESCAPE = parsePattern('%([^25?][^?]|2[^fF?]|5[^cC?])');
 /** The `%` of the escapes that a pattern spells out. */
 const spelled = new WeakSet<Pattern>();
+/** Classes with a count such as `{1,200}`. With a choice for escapes, they would be too large for the proxy. */
+const counted = new WeakSet<Pattern>();
 
 const PLAIN = new QuerySplit(({ set }) => byte(set & ~MARK));
 const ENCODED = new QuerySplit(withoutEncodedSlash);
@@ -80,17 +82,22 @@ export function targetOf({ path, anyQuery }: HttpRule): Target | undefined {
 
 /** Marks the escapes that are spelled out, and makes them match in both cases. */
 function withEscapes(pattern: Pattern): Pattern {
-  if (pattern.kind === 'repeat') return { ...pattern, part: withEscapes(pattern.part) };
   if (pattern.kind === 'choice') return { ...pattern, parts: pattern.parts.map(withEscapes) };
-  if (pattern.kind !== 'sequence') return pattern;
-  const parts = partsIn(pattern).map(withEscapes);
+  if (pattern.kind === 'sequence')
+    return { ...pattern, parts: markEscapes(partsIn(pattern).map(withEscapes)) };
+  if (pattern.kind !== 'repeat') return pattern;
+  if (pattern.max > 1 && pattern.max < Infinity) counted.add(pattern.part);
+  return { ...pattern, part: withEscapes(pattern.part) };
+}
+
+function markEscapes(parts: Pattern[]): Pattern[] {
   for (const [at, part] of parts.entries()) {
     if (part.kind !== 'byte' || part.set !== PERCENT || !isLetter(parts[at + 1])) continue;
     spelled.add(part);
     for (const digit of parts.slice(at + 1, at + 3))
       if (isLetter(digit)) digit.set = withBothCases(digit.set);
   }
-  return { kind: 'sequence', parts };
+  return parts;
 }
 
 function isLetter(part: Pattern | undefined): part is BytePattern {
@@ -100,7 +107,7 @@ function isLetter(part: Pattern | undefined): part is BytePattern {
 function withoutEncodedSlash(part: BytePattern): Pattern | undefined {
   const set = part.set & ~MARK;
   if (spelled.has(part) || set === BACKSLASH || (set & SLASH) !== 0n) return byte(set);
-  const isWildcard = (set & PERCENT) !== 0n && set !== PERCENT;
+  const isWildcard = (set & PERCENT) !== 0n && set !== PERCENT && !counted.has(part);
   return choice([byte(set & ~PERCENT & ~BACKSLASH), isWildcard ? OTHER_ESCAPE : undefined]);
 }
 

@@ -62,7 +62,7 @@ test('passes an answer with a space in the name of a header', onlyHaproxy, async
   assert.equal(await rig.connect(WEB).status('GET /'), 200);
 });
 
-test('refuses a request that a server could read in another way', async () => {
+test('passes no header or version that a server could read in another way', async () => {
   for (const request of [
     requestText('POST /', 'Transfer-Encoding : chunked'),
     requestText('POST /', 'Content-Length\t: 5'),
@@ -70,9 +70,14 @@ test('refuses a request that a server could read in another way', async () => {
     requestText('GET /', 'X-A: 1\0'),
     requestText('GET /', 'Host : admin', 'Host: api'),
     'GET / HTTP/1.01\r\nHost: api\r\n\r\n',
-  ])
-    assert.ok([400, 426].includes((await rig.connect(WEB).send(request).response()).status), request);
-  assert.equal(seen, '');
+  ]) {
+    const { status } = await rig.connect(WEB).send(request).response();
+    // HAProxy 3.4 removes a header with such a name
+    if (status === 200)
+      assert.match(seen, /^\w+ \/ HTTP\/1.1\r\nHost: api\r\n(content-length: 0\r\n)?\r\n$/i, request);
+    else assert.deepEqual([Math.floor(status / 100), seen], [4, ''], request);
+    seen = '';
+  }
 });
 
 test('passes a target with an authority only if that is its host', onlyHaproxy, async () => {

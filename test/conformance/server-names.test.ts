@@ -130,7 +130,7 @@ test(`${isEnvoy ? 'refuses' : 'passes'} other protocols, such as SSH`, async () 
 test('refuses other protocols for the server names of a policy file', async () => {
   const layers = [[{ rule: 3, match: 'a.example', isTlsOnly: true }]] as const;
   await allow({ filter: { kind: 'tls', layers: layers.map((layer) => [...layer]) }, isAudited: false });
-  for (const first of ['SSH-2.0-OpenSSH_9.2\r\n', 'GET / HTTP/1.1\r\n\r\n', '\xff\0\0']) {
+  for (const first of ['SSH-2.0-OpenSSH_9.2\r\n', 'GET / HTTP/1.1\r\n\r\n', '\xff\0\0 and more']) {
     const { passes, record } = await send([Buffer.from(first, 'latin1')]);
     assert.equal(passes, false);
     const { verdict, rule } = await record();

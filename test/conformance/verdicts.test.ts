@@ -143,6 +143,16 @@ test('finds the first of 1,000 rules that allows a request', async () => {
   );
 });
 
+test('takes a pattern with large counts', async () => {
+  const slot = httpSlot(
+    SLOT,
+    { path: '(/[^/]+){1,100}/x|(/[^/]{1,200}){1,3}' },
+    { path: '/[^/]{1,1000}(/.*)?' },
+  );
+  await rig.engine.apply([slot]);
+  await compare(slot, ['/a/b?c', `/${'a'.repeat(900)}/b%2Fc`, `/${'a'.repeat(1001)}`].map(get));
+});
+
 test('denies a request on which a pattern needs too much work', async () => {
   const slot = httpSlot(SLOT, { path: '/(a+)+[bc]x?/.*' });
   await rig.engine.apply([slot]);
