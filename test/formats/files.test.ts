@@ -1,0 +1,51 @@
+/**
+ * Today's agent opens the files that a5d2c4af has written beside its store: two secrets, an authority, the audit log and a
+ * flow file. Their keys were made for this sample, and protect nothing. Never edit them.
+ */
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { cpSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import test from 'node:test';
+import type { api } from '../../base/index.ts';
+import { call, Place } from '../kernel/place.ts';
+import { CHECKOUT, WEIR } from '../lab/host.ts';
+import { until } from '../lab/run.ts';
+import { enterOwnNamespace } from '../packets/own-namespace.ts';
+
+enterOwnNamespace();
+const SAMPLE = join(CHECKOUT, 'test/formats/a5d2c4af');
+const sample = (name: string): string => readFileSync(join(SAMPLE, name), 'utf8');
+
+test('the agent keeps the secrets, the authority and the audit log of a5d2c4af', async () => {
+  await using place = new Place();
+  const state = join(place.folder, 'state');
+  cpSync(SAMPLE, state, { recursive: true });
+  assert.equal((await place.start()).isReady, true);
+  const secrets = await call<api.Secret[]>(place.api, '/v1/secrets');
+  assert.deepEqual(
+    secrets.map(({ name, kind }) => `${name} ${kind}`),
+    ['pages value', 'shop/tls certificate'],
+  );
+  const { components } = await call<api.Status>(place.api, '/v1/status');
+  assert.match(
+    components['secrets']?.message ?? '',
+    /^secret pages is for \*\.github\.io, which matches the sites of other/,
+  );
+  const root = readFileSync(join(place.folder, 'run/ca/ca.crt'), 'utf8');
+  assert.ok(root.includes('CERTIFICATE') && sample('authority.pem').includes(root));
+
+  await call(place.api, '/v1/secrets/pages', undefined, 'DELETE');
+  const log = (): string => readFileSync(join(state, 'audit.log'), 'utf8');
+  await until('the deletion is in the audit log', async () => log().includes('secret.delete'));
+  assert.ok(log().startsWith(sample('audit.log')));
+});
+
+test('weir observe reads the flow file of a5d2c4af', () => {
+  const lines = execFileSync(WEIR, ['observe', '--input-file', join(SAMPLE, 'flows.jsonl')], {
+    encoding: 'utf8',
+  });
+  assert.equal(lines.trimEnd().split('\n').length, 9);
+  assert.match(lines, /client:\d+ .* web:80 .* DROPPED \(HTTP\/1.1 403 0ms \(GET http:\/\/web\/secret\)/);
+  assert.match(lines, /client:\d+ .* web:81 .* Policy denied DROPPED/);
+});
