@@ -29,7 +29,7 @@ const RUN_NETWORKD = `
 
 test(
   'systemd-networkd keeps the routes to containers when it starts while the agent is stopped',
-  existsSync(NETWORKD) ? {} : { skip: 'systemd-networkd' },
+  existsSync(NETWORKD) ? {} : { skip: 'systemd-networkd is not installed' },
   async () => {
     using bpffs = scratchBpffs();
     const netlink = Netlink.open();

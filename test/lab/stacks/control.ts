@@ -1,5 +1,6 @@
 /** Runs each test of a Compose stack with weir. With `--long`, a second host runs it with Docker's bridge, for comparison. */
 import { after, before, test } from 'node:test';
+import type { TestContext } from 'node:test';
 import { isLong, withLong, type WithLong } from '../lab-test.ts';
 import { DRIVER } from '../driver.ts';
 import { LabHost } from '../host.ts';
@@ -15,7 +16,7 @@ export interface StackContext {
   neighbour: LabNamespace;
 }
 
-type Body = (context: StackContext) => Promise<void>;
+type Body = (context: StackContext, test: TestContext) => Promise<void>;
 type StackTest = (title: string, body: Body) => void;
 
 export interface StackTests {
@@ -57,11 +58,11 @@ class Side implements AsyncDisposable {
     if (this.#driver !== undefined) await this.#host.agent();
   }
 
-  async run(file: string, body: Body): Promise<void> {
+  async run(file: string, body: Body, context: TestContext): Promise<void> {
     const [host, neighbour] = [this.#host, this.#neighbour];
     if (host === undefined || neighbour === undefined) throw new Error('the host is not running');
     try {
-      await body({ stack: await this.#stack(host, file), host, neighbour });
+      await body({ stack: await this.#stack(host, file), host, neighbour }, context);
     } catch (error) {
       if (this.#driver !== undefined) console.error(`--- agent\n${host.agentLog()}\n---`);
       throw error;
@@ -81,10 +82,10 @@ class Side implements AsyncDisposable {
   }
 }
 
-function define(title: string, sides: Side[], run: (side: Side) => Promise<void>): void {
+function define(title: string, sides: Side[], file: string, body: Body): void {
   if (sides.length === 0) return;
   test(title, { concurrency: true }, async (context) => {
-    await Promise.all(sides.map((side) => context.test(side.title, () => run(side))));
+    await Promise.all(sides.map((side) => context.test(side.title, (own) => side.run(file, body, own))));
   });
 }
 
@@ -103,8 +104,8 @@ export function controlled(name: string): (file: string) => StackTests {
     await Promise.all(sides.map((side) => side[Symbol.asyncDispose]()));
   });
   return (file) => ({
-    test: withLong<StackTest>((title, body) => define(title, sides, (side) => side.run(file, body))),
-    testBridge: (title, body) => define(title, control, (side) => side.run(file, body)),
-    testWeir: withLong<StackTest>((title, body) => define(title, [weir], (side) => side.run(file, body))),
+    test: withLong<StackTest>((title, body) => define(title, sides, file, body)),
+    testBridge: (title, body) => define(title, control, file, body),
+    testWeir: withLong<StackTest>((title, body) => define(title, [weir], file, body)),
   });
 }

@@ -156,10 +156,12 @@ site.test('a container sees the subnet that docker inspect shows', async ({ stac
   }
 });
 
-site.test('mac_address and sysctls reach the container', async ({ stack, host }) => {
-  // The Compose of Docker 26 does not pass mac_address on, whatever the driver is.
-  if ((await host.dockerdMajor()) !== 26)
-    assert.match(await stack.exec('web', 'ip', 'link', 'show', 'dev', 'eth0'), /02:00:00:00:be:ef/);
+site.test('mac_address reaches the container', async ({ stack, host }, context) => {
+  if ((await host.dockerdMajor()) === 26) return context.skip('the Compose of Docker 26 ignores mac_address');
+  assert.match(await stack.exec('web', 'ip', 'link', 'show', 'dev', 'eth0'), /02:00:00:00:be:ef/);
+});
+
+site.test('sysctls reach the container', async ({ stack }) => {
   assert.equal(await stack.exec('db', 'cat', '/proc/sys/net/ipv6/conf/all/disable_ipv6'), '1');
 });
 
