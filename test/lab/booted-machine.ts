@@ -35,6 +35,7 @@ const BOOT = `
     if [ ! -e "$1/prepared" ]; then # of the services that the root folder has enabled, Docker alone is started
       rm -rf "$root"/etc/systemd/system/*.wants "$root"/etc/rc?.d/* "$root/etc/weir" "$root/var/lib/weir" "$root/usr/sbin/policy-rc.d"
       rm -f "$root/var/lib/man-db/auto-update" # each apt command would index all manual pages, for seconds
+      if [ "$2" = / ]; then rm -f "$root"/var/lib/apt/lists/*_Packages*; fi # it needs no package, and apt would read them all
       mkdir -p "$root/etc/systemd/system/multi-user.target.wants"
       ln -s /lib/systemd/system/docker.service "$root/etc/systemd/system/multi-user.target.wants"
       touch "$1/prepared"
@@ -47,7 +48,7 @@ const BOOT = `
   ' boot "$1" "$2"`;
 
 /** Options of a test that needs systemd. */
-export const NEEDS_SYSTEMD = existsSync(SYSTEMD) ? {} : { skip: 'systemd' };
+export const NEEDS_SYSTEMD = existsSync(SYSTEMD) ? {} : { skip: 'systemd is not installed' };
 
 export class BootedMachine implements AsyncDisposable {
   readonly folder: string;

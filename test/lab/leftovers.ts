@@ -8,6 +8,7 @@ import {
   mkdtempSync,
   readFileSync,
   readdirSync,
+  readlinkSync,
   renameSync,
   rmSync,
   rmdirSync,
@@ -54,15 +55,31 @@ function contentOf(path: string): string {
   }
 }
 
+/** Returns the mount namespace and the root folder of a process, which determine the mounts that it sees. */
+function viewOf(pid: string): string {
+  try {
+    return `${readlinkSync(`/proc/${pid}/ns/mnt`)} ${readlinkSync(`/proc/${pid}/root`)}`;
+  } catch {
+    return pid; // the process has ended
+  }
+}
+
 /**
  * Returns all processes that have the lab object's folder mounted (its holder, dockerd, shims, agent, commands) and
  * their children. The first process of a container does not have the mount itself.
  */
 function processesIn(folder: string): number[] {
   const marks = ['var/lib/weir /var/lib/weir ', 'data/plugins/'].map((path) => `${basename(folder)}/${path}`);
-  const isInside = (mounts: string): boolean => marks.some((mark) => mounts.includes(mark));
+  const mountsByView = new Map<string, string>(); // the kernel is slow to list mounts
+  const isInside = (pid: string): boolean => {
+    const view = viewOf(pid);
+    const mounts = mountsByView.get(view) || contentOf(`/proc/${pid}/mountinfo`);
+    mountsByView.set(view, mounts);
+    return marks.some((mark) => mounts.includes(mark));
+  };
   const pids = readdirSync('/proc').filter((pid) => /^\d+$/.test(pid) && Number(pid) !== process.pid);
-  const inside = new Set(pids.filter((pid) => isInside(contentOf(`/proc/${pid}/mountinfo`))));
+  const inside = new Set(pids.filter(isInside));
+  if (inside.size === 0) return [];
   const parentOf = (pid: string): string =>
     /^PPid:\t(\d+)$/m.exec(contentOf(`/proc/${pid}/status`))?.[1] ?? '';
   return [...inside, ...pids.filter((pid) => !inside.has(pid) && inside.has(parentOf(pid)))].map(Number);

@@ -253,7 +253,7 @@ managed.test('one etcd member is enough for a backup, and to recover the cluster
   await until('the container from before is reachable', () => reaches(third!, 'client', db.trim()));
 });
 
-managed.test('a backup restores the policy in a new cluster', async () => {
+managed.test.long('a backup restores the policy in a new cluster', async () => {
   const second = cluster.hosts[1]!;
   await second.weir('cluster', 'leave', '--force');
   await second.weir('cluster', 'restore', '/tmp/cluster.json');

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
+import { isLong } from '../support/long.ts';
 import { DropReason, EndpointFlag } from '../../bpf/index.ts';
 import { testRun } from '../../kernel/index.ts';
 import { CASTS, host, partner, ROLES, web } from '../support/cast.ts';
@@ -15,7 +16,7 @@ import type { Entry } from './policy-entries.ts';
 import { Rig } from './rig.ts';
 import { isUnreachable } from './unreachable.ts';
 
-const FRAMES = 100_000;
+const FRAMES = isLong ? 100_000 : 30_000;
 const FRAMES_PER_POLICY = 1000;
 const FRAMES_PER_DISGUISE = 300;
 const SEED = Number(process.env['WEIR_FUZZ_SEED'] ?? 20_250_101);
