@@ -6,24 +6,25 @@ import type { api } from '../../base/index.ts';
 import { identified } from './api.ts';
 import { DRIVER } from './driver.ts';
 import { CHECKOUT, LabHost, WEIR } from './host.ts';
+import { importKafkaImage, MOCK_BROKER } from './kafka-mock.ts';
 import { lab } from './lab-test.ts';
-import { type Result, run, until } from './run.ts';
+import { type Result, until } from './run.ts';
 
 const EXAMPLE = join(CHECKOUT, 'examples/requests');
 const DENIED = 'Access denied';
 const WEB = { command: 'httpd -f -p 80 -h /usr/share/nginx/html' };
-const BROKER =
-  'export BROKER_ADDRESS=$$(tail -n 1 /etc/hosts | cut -f 1 | sed s/::ffff://); sleep 1d | LD_PRELOAD=/bin/kafka-mock.so kcat -P -b unused -t unused -X test.mock.num.brokers=1';
+/** Compose would take each $ for a variable. */
+const BROKER = MOCK_BROKER.split('$').join('$$');
 
 let events = '';
 
 /** There is no registry: busybox stands in for nginx, and librdkafka's mock cluster for Kafka. */
 async function startExample(host: LabHost): Promise<void> {
-  const [library, file, servers] = ['kafka-mock.so', 'compose.yaml', 'servers.json'].map((name) =>
-    join(host.machine.folder, name),
-  ) as [string, string, string];
-  await run(['gcc', '-shared', '-fPIC', '-o', library, join(CHECKOUT, 'test/lab/kafka-mock.c')]);
-  await Promise.all([host.image('tools', ['kcat', library]), host.agent()]);
+  const [file, servers] = ['compose.yaml', 'servers.json'].map((name) => join(host.machine.folder, name)) as [
+    string,
+    string,
+  ];
+  await Promise.all([importKafkaImage(host, 'tools'), host.agent()]);
   const text = readFileSync(join(EXAMPLE, 'compose.yaml'), 'utf8');
   writeFileSync(
     file,
