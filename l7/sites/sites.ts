@@ -35,6 +35,8 @@ export class Sites {
   #problems: string[] = [];
   /** When the opened names are chosen again. */
   #reviewAt = 0;
+  /** The server names in the current batch of records. */
+  readonly #used = new Set<string>();
 
   constructor(sources: SiteSources) {
     this.#sources = sources;
@@ -70,8 +72,7 @@ export class Sites {
 
   /** Returns a record with hints, and without values of secrets. A name with requests keeps its certificate. */
   report(record: RequestRecord): RequestRecord {
-    if (record.serverName !== undefined && this.#loaded.has(record.serverName))
-      this.#names.use(record.serverName);
+    if (record.serverName !== undefined) this.#noteUse(record.serverName);
     const { reason, request } = record;
     if (reason !== UNTRUSTED || request.kind !== 'tls') return this.#hidden.hide(record);
     const hint = this.#signed.has(request.serverName)
@@ -119,6 +120,14 @@ export class Sites {
       unopened.onLoaded();
     };
     return { slots, onLoaded };
+  }
+
+  /** Once for each batch of records, because it compares the name with all patterns. */
+  #noteUse(name: string): void {
+    if (this.#used.has(name) || !this.#loaded.has(name)) return;
+    if (this.#used.size === 0) queueMicrotask(() => this.#used.clear());
+    this.#used.add(name);
+    this.#names.use(name);
   }
 
   #choose(slots: readonly Slot[], secrets: SecretValues): void {
