@@ -2,48 +2,96 @@
 import { clusterDnsOf } from '../../policy/index.ts';
 import type { Rule } from '../../policy/index.ts';
 
-/** Stored with the policy. Increase it when a rule gets another meaning, and find such rules in `correctedRules`. */
-export const MEANING = 1;
+/** Stored with the policy. Increase it when a rule gets another meaning, and add an entry to `CORRECTIONS`. */
+export const MEANING = 2;
 
 type Item = NonNullable<Rule['ingress']>[number] & NonNullable<Rule['egress']>[number];
 
 const MAX_LISTED = 10;
-const CORRECTIONS: readonly { concerns: (rule: Rule) => boolean; text: string }[] = [
+
+interface Correction {
+  /** The first `MEANING` that has it. */
+  since: number;
+  concerns(rule: Rule, all: readonly Rule[]): boolean;
+  text: string;
+}
+
+const LESS = 'may deny more than in the version that imported the policy: ';
+const CORRECTIONS: readonly Correction[] = [
   {
-    concerns: ({ ingress = [], egress = [] }) => ([...ingress, ...egress] as Item[]).some(hasRequirement),
-    text:
-      'may deny more than in the version that imported the policy: ' +
-      'fromRequires and toRequires also restrict entities, CIDRs and items without a peer',
+    since: 1,
+    concerns: restrictsOtherPeers,
+    text: `${LESS}fromRequires and toRequires also restrict entities, CIDRs and items without a peer`,
   },
   {
+    since: 1,
     concerns: namesClusterDns,
     text: "may match more than in the version that imported the policy: kube-dns means the container's DNS servers",
   },
+  {
+    since: 2,
+    concerns: (rule) =>
+      portsOf(rule).some(({ rules }) => rules?.http?.some(({ path = '' }) => hasInnerWildcard(path))),
+    text: `${LESS}a wildcard in a path reaches into the query only at the end, and [^/]+ does not match %2F`,
+  },
+  {
+    since: 2,
+    concerns: (rule) =>
+      portsOf(rule).some(({ serverNames = [], rules }) => serverNames.length > 0 && !rules?.http),
+    text: `${LESS}serverNames allows only TLS`,
+  },
+  {
+    since: 2,
+    concerns: (rule) =>
+      portsOf(rule).some(({ rules }) => rules?.kafka?.some(({ role }) => role === 'produce')),
+    text: `${LESS}to commit offsets in a transaction, a Kafka client needs the role consume for their topics`,
+  },
 ];
 
-/** Returns the rules that have another meaning than they had when the policy was stored with `meaning`. */
-export function correctedRules(rules: readonly Rule[], meaning = 0): Rule[] {
-  if (meaning >= MEANING) return [];
-  const corrected = (['ingress', 'egress'] as const).flatMap((direction) => {
-    const having = (test: (item: Item) => boolean): Rule[] =>
-      rules.filter((rule) => ((rule[direction] ?? []) as Item[]).some(test));
-    const allowing = having(allowsWithoutSelector);
-    return having(hasRequirement).filter((rule) => allowing.some((other) => canOverlap(rule, other)));
-  });
-  return [...new Set([...corrected, ...rules.filter(namesClusterDns)])];
+/** Returns the rules that have another meaning than they had when the policy was stored with `meaning`, each with why. */
+export function correctedRules(rules: readonly Rule[], meaning = 0): Map<Rule, string[]> {
+  const newer = CORRECTIONS.filter(({ since }) => since > meaning);
+  const textsOf = (rule: Rule): string[] =>
+    newer.flatMap((each) => (each.concerns(rule, rules) ? each.text : []));
+  return new Map(rules.map((rule) => [rule, textsOf(rule)] as const).filter(([, texts]) => texts.length > 0));
 }
 
 /** Returns the warning about those of `rules` that are in `corrected`, or undefined if there is none. */
-export function correctionWarning(rules: readonly Rule[], corrected: ReadonlySet<Rule>): string | undefined {
+export function correctionWarning(
+  rules: readonly Rule[],
+  corrected: ReadonlyMap<Rule, readonly string[]>,
+): string | undefined {
   if (corrected.size === 0) return undefined;
-  const warnings = CORRECTIONS.flatMap(({ concerns, text }) => {
-    const numbers = rules.flatMap((rule, at) => (corrected.has(rule) && concerns(rule) ? at + 1 : []));
+  const warnings = CORRECTIONS.flatMap(({ text }) => {
+    const numbers = rules.flatMap((rule, at) => (corrected.get(rule)?.includes(text) ? at + 1 : []));
     if (numbers.length === 0) return [];
     const listed = `${numbers.slice(0, MAX_LISTED).join(', ')}${numbers.length > MAX_LISTED ? ' and more' : ''}`;
     return `${numbers.length === 1 ? 'rule' : 'rules'} ${listed} ${text}`;
   });
   if (warnings.length === 0) return undefined;
   return `${warnings.join('; ')} (check with \`weir policy trace\`, then import these rules again to confirm them)`;
+}
+
+function portsOf({ ingress = [], egress = [] }: Rule): NonNullable<Item['toPorts']> {
+  return [...ingress, ...egress].flatMap(({ toPorts = [] }) => toPorts);
+}
+
+/** Whether the part for the path can match `?` or `%` other than by a final `.*`. */
+function hasInnerWildcard(pattern: string): boolean {
+  const [path = '', query] = pattern.split(String.raw`\?`);
+  const inner = query === undefined ? path.replace(/\.\*\$?$/, '') : path;
+  return /[.%]|\[\^|\[[^\]]*[?:]|\\[SWD]/.test(inner.replaceAll(/\\[^SWD]/g, ''));
+}
+
+function restrictsOtherPeers(rule: Rule, all: readonly Rule[]): boolean {
+  return (['ingress', 'egress'] as const).some((direction) => {
+    const has = (each: Rule, test: (item: Item) => boolean): boolean =>
+      ((each[direction] ?? []) as Item[]).some(test);
+    return (
+      has(rule, hasRequirement) &&
+      all.some((other) => has(other, allowsWithoutSelector) && canOverlap(rule, other))
+    );
+  });
 }
 
 function namesClusterDns({ egress = [], egressDeny = [] }: Rule): boolean {

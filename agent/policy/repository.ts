@@ -66,7 +66,9 @@ export class PolicyRepository {
   #followed = 0;
   #problem: string | undefined;
   /** Stored rules that have another meaning in this version. An import replaces the objects, which ends the warning. */
-  #corrected: ReadonlySet<Rule> = new Set();
+  #corrected: ReadonlyMap<Rule, string[]> = new Map();
+  /** The `MEANING` with which these rules were stored. */
+  #meaning: number | undefined;
   /** Whether this process has received the policy of the cluster. */
   isCaughtUp = false;
   /** Called when another revision is in force. */
@@ -96,7 +98,8 @@ export class PolicyRepository {
     const record = await this.#records.get(KEY);
     const { meaning, ...state } = (record?.value ?? this.#state) as PolicyState & { meaning?: number };
     this.#state = state;
-    this.#corrected = new Set(correctedRules(state.rules, meaning));
+    this.#meaning = meaning;
+    this.#corrected = correctedRules(state.rules, meaning);
     this.#target.apply(this.#state.rules, this.#state.revision);
   }
 
@@ -251,10 +254,11 @@ export class PolicyRepository {
     }
   }
 
-  /** Writes the policy to the store of this host. Omits `meaning` as long as the next start has to warn again. */
+  /** Writes the policy to the store of this host. Keeps the former `meaning` as long as the next start has to warn again. */
   #store(state: PolicyState): Promise<unknown> {
     const isConfirmed = !state.rules.some((rule) => this.#corrected.has(rule));
-    return this.#records.put(KEY, isConfirmed ? { ...state, meaning: MEANING } : state);
+    const meaning = isConfirmed ? MEANING : this.#meaning;
+    return this.#records.put(KEY, meaning === undefined ? state : { ...state, meaning });
   }
 
   #install(state: PolicyState): void {
