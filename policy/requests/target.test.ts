@@ -67,6 +67,10 @@ test('an encoded slash matches only its spelling, or a wildcard that also matche
 test('the segment . passes only below a folder', () => {
   check([
     ['/repo/.*', '/repo/./Packages /repo/a/%2e', '/repo/../a /./repo/a /repo/a#b'],
+    ['/(a|b)/.+', '/a/./Packages', '/./a/b'],
+    [String.raw`/v1\.2/\d+(/.*)?`, '/v1.2/3/./a', '/v1.2/./3'],
+    [String.raw`/(\w|\.)+/a/.*`, '/b/a/c', '/./a/c'],
+    ['/.*/a', '/b/a', '/./a'],
     ['/repo/[^/]+/.*', '/repo/a/b', '/repo/./b'],
     [String.raw`/repo/\..*`, '/repo/.a', '/repo/./a'],
   ]);

@@ -1,7 +1,7 @@
 /** What the `path` of a rule means for the target of a request, which a server may read in several ways. */
 import type { HttpRule } from '../rule.ts';
 import { automatonOf } from './automaton.ts';
-import { type ByteSet, bytesOf, hasAtMost, withBothCases } from './byte-set.ts';
+import { ALL_BYTES, type ByteSet, bytesOf, hasAtMost, withBothCases } from './byte-set.ts';
 import { byte, choice, contains, NEVER, partsIn, sequence } from './compose.ts';
 import { IN_LINE, parsePattern, type Pattern } from './pattern.ts';
 import { type BytePattern, MARK, namesMark, QuerySplit } from './query-split.ts';
@@ -12,7 +12,7 @@ export interface Target {
   plain: Pattern;
   /** For a path with one. That matches only where the pattern spells it out, or where a slash would match too. */
   encoded: Pattern;
-  /** The pattern allows everything below a folder, and no segment `.` leads out of that. */
+  /** A segment `.` can only be below a folder in which the pattern allows everything, and does not lead out of it. */
   isFolder: boolean;
 }
 
@@ -20,6 +20,7 @@ export interface Target {
 export const ENCODED_SLASH = String.raw`(?:%2[fF]|%5[cC]|\\)`;
 
 const [SLASH, BACKSLASH, PERCENT] = [bytesOf('/'), bytesOf('\\'), bytesOf('%')];
+const [DOTS, SEPARATORS] = [bytesOf('.%'), bytesOf('/\\;')];
 const ANY_QUERY = parsePattern(String.raw`(\?.*)?`);
 /** The escapes are valid: see `pathProblem`. */
 const OTHER_ESCAPE = parsePattern('%([^25?][^?]|2[^fF?]|5[^cC?])');
@@ -72,7 +73,7 @@ export function targetOf({ path, anyQuery }: HttpRule): Target | undefined {
         anyQuery && !contains(each, namesMark) ? sequence([split.path(each), ANY_QUERY]) : split.target(each),
       ),
     ) ?? NEVER;
-  const isFolder = isFolderPattern(partsIn(pattern));
+  const isFolder = isFolderPattern(pattern, byte(SLASH));
   return {
     plain: written(PLAIN),
     encoded: mayMatchEncodedSlash(pattern) ? written(ENCODED) : NEVER,
@@ -117,11 +118,22 @@ function mayMatchEncodedSlash(pattern: Pattern): boolean {
   return contains(pattern, fits);
 }
 
-/** Whether the parts are a text that ends with a slash, and `.*`. */
-function isFolderPattern(parts: readonly Pattern[]): boolean {
-  const [last, slash = byte(SLASH), ...others] = parts.toReversed();
-  const isRest = last?.kind === 'repeat' && last.min === 0 && last.max === Infinity;
-  const isByte = (part: Pattern | undefined, set: ByteSet): boolean =>
-    part?.kind === 'byte' && part.set === set;
-  return isRest && isByte(last.part, IN_LINE) && isByte(slash, SLASH) && others.every(isLetter);
+/** Whether only a last `/.*` or `/.+` of a pattern can match a dot segment. */
+function isFolderPattern(pattern: Pattern, previous: Pattern | undefined, isLast = true): boolean {
+  if (!contains(pattern, (set) => (set & DOTS) !== 0n)) return true;
+  const before = previous?.kind === 'byte' ? previous.set : ALL_BYTES;
+  // a dot within a name, as in /v1.2/
+  if (pattern.kind === 'byte') return (before & (DOTS | SEPARATORS)) === 0n;
+  if (pattern.kind === 'choice')
+    return pattern.parts.every((part) => isFolderPattern(part, previous, isLast));
+  if (pattern.kind !== 'repeat')
+    return partsIn(pattern).every((part, at, all) =>
+      isFolderPattern(part, all[at - 1] ?? previous, isLast && at === all.length - 1),
+    );
+  if (pattern.max === 1) return isFolderPattern(pattern.part, previous, isLast);
+  return isLast && before === SLASH && isRest(pattern);
+}
+
+function isRest({ part, min, max }: Extract<Pattern, { kind: 'repeat' }>): boolean {
+  return part.kind === 'byte' && part.set === IN_LINE && min <= 1 && max === Infinity;
 }
