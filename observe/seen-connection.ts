@@ -18,6 +18,10 @@ export interface ConnectionEnds {
    * `name` is one that was known when the connection began.
    */
   resolved?: { container: string; address: string; isHost: boolean; name?: string };
+  /** The host of plain HTTP requests to such a peer, without its port. */
+  host?: string;
+  /** Set if the rules allow every request for that host, as a name in a label does on port 80. */
+  allowsHost?: true;
   /** Set if rules on requests apply to the connection. It then says nothing about what is allowed; its requests do. */
   hasRequestRules?: true;
   /** Rules on its server names. For the names that they open, it says as little. */

@@ -9,7 +9,7 @@ import { decideRequest, parsePolicy, pathProblem, ruleOfTexts } from '../../poli
 import type { Request, RequestFilter, Rule } from '../../policy/index.ts';
 import { partsOf } from '../parts.test-support.ts';
 import { requestPublisher } from './request-events.ts';
-import { endsOfRequest, suggestionsFor } from './suggestions.ts';
+import { endsOfRequest, suggestionsFor, withAllNames } from './suggestions.ts';
 
 const [CLIENT, WEB, REMOTE, OUTSIDE] = ['10.0.0.1', '10.0.0.2', '10.0.1.1', '198.51.100.1'];
 
@@ -18,12 +18,13 @@ const ENDPOINTS = Object.entries({ client: CLIENT, web: WEB }).map(([containerNa
   return { endpointId: 1 + at, addresses: [address], owner } as object as Endpoint;
 });
 
-function open() {
+function open(filters: RequestFilter[] = []) {
   const clock = { now: 0 };
   const names = {
     endpoints: () => ENDPOINTS,
     remote: (address: string) => (address === REMOTE ? { name: 'far', labels: [] } : undefined),
     nameOf: () => undefined,
+    filtersOf: () => filters,
   };
   const connections = new ConnectionLog({
     describe: () => undefined,
@@ -52,7 +53,7 @@ function open() {
   };
   const all = (since = 0): api.PolicySuggestion[] => suggestionsFor(connections.since(since));
   const web = (since = 0): api.PolicySuggestion => all(since).find(({ name }) => name === 'web')!;
-  return { clock, events, send, all, web };
+  return { clock, connections, events, send, all, web };
 }
 
 function http(line: string): Request {
@@ -145,6 +146,28 @@ test('a name with an encoded slash stays allowed in a folder with many names', (
     const seen = some.map((name) => http(`GET /npm/${name}`));
     expectExact(suggestedFor(seen), seen, [http('GET /other')]);
   }
+});
+
+test('a request with the segment . of apt allows its folder', () => {
+  const seen = ['GET /debian/./Packages', 'GET /debian/./a_1.0.deb', 'GET /v1.2/7/./Release'].map(http);
+  expectExact(suggestedFor(seen), seen, [http('GET /other')]);
+});
+
+test('requests to an address count only for their host, and a name without rules keeps its whole port', () => {
+  const rules = [{ host: String.raw`deb\.test` }, { host: String.raw`api\.test`, method: 'GET' }];
+  const { send, connections } = open([
+    { kind: 'http', layers: [rules.map((match) => ({ rule: 1, match }))] },
+  ]);
+  const server = { address: OUTSIDE, port: 80 };
+  send({ ...http('GET /a/../b'), host: 'deb.test' } as Request, { server });
+  send({ ...http('GET /public'), host: 'API.test:80' } as Request, { server });
+  const learned = ['deb.test', 'api.test', 'unused.test'].map((name) => ({
+    container: 'client',
+    address: OUTSIDE,
+    name,
+  }));
+  const [client] = suggestionsFor(withAllNames(connections.since(0), learned));
+  assert.deepEqual(client?.egress, ['api.test:80 GET /public', 'deb.test:80']);
 });
 
 test('many names in one folder become a pattern for this folder and method only', () => {

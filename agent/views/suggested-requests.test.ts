@@ -80,5 +80,5 @@ test('a secret in a path becomes a pattern', () => {
 
 test('plain HTTP on port 443 of a name, and TLS on another port, get the whole port', () => {
   const { egress } = suggested(get(undefined, '/x'), get('a.io', '/x', { destinationPort: 8443 }));
-  assert.deepEqual(egress, ['a.io:443', 'a.io:8443', 'ai.io:443', 'b.io:443', 'plain.io:443']);
+  assert.deepEqual(egress, ['a.io:443', 'a.io:8443', 'ai.io:443', 'plain.io:443']);
 });

@@ -1,7 +1,7 @@
 /** Writes the requests that were seen on one port as rules, and as items of a label. */
 import type { SeenConnection } from '../../observe/index.ts';
-import { isPeerName, ruleOfTexts, treatName, unopenedFilter } from '../../policy/index.ts';
-import type { HttpRule, KafkaRule, TlsFilter } from '../../policy/index.ts';
+import { decideRequest, isPeerName, ruleOfTexts, treatName, unopenedFilter } from '../../policy/index.ts';
+import type { HttpRequest, HttpRule, KafkaRule, RequestFilter, TlsFilter } from '../../policy/index.ts';
 
 export type RequestRules = NonNullable<SeenConnection['requests']>;
 
@@ -50,6 +50,18 @@ export function isOpened(filters: readonly TlsFilter[], peer: string): boolean {
       ? treatName(filter, peer).action === 'open'
       : unopenedFilter(filter).layers.some((layer) => layer.length === 0),
   );
+}
+
+/** Whether each filter has an entry with only a host that allows the request. */
+export function allowsHost(filters: readonly RequestFilter[], request: HttpRequest): boolean {
+  const allows = (filter: RequestFilter): boolean => {
+    if (filter.kind !== 'http') return false;
+    const layers = filter.layers.map((layer) =>
+      layer.filter(({ match }) => Object.keys(match).join() === 'host'),
+    );
+    return decideRequest({ kind: 'http', layers }, request).isAllowed;
+  };
+  return filters.length > 0 && filters.every(allows);
 }
 
 function kafkaText({ role, apiKey, topic = '' }: KafkaRule): string {

@@ -3,12 +3,18 @@ import { familyOf } from '../../base/index.ts';
 import type { api } from '../../base/index.ts';
 import type { Endpoint } from '../../datapath/index.ts';
 import { isEndpointIdentity, NAME_LABEL, NETWORK_LABEL, RESERVED } from '../../identity/index.ts';
-import type { ConnectionEnds, FlowEvent, SeenConnection } from '../../observe/index.ts';
-import { isPeerName, ruleOfTexts, SERVICE_LABELS, STACK_LABEL } from '../../policy/index.ts';
+import type { ConnectionEnds, FlowEvent, RequestEvent, SeenConnection } from '../../observe/index.ts';
+import { isPeerName, ruleOfTexts, SERVICE_LABELS, STACK_LABEL, TCP } from '../../policy/index.ts';
 import type { Distance, RequestFilter, Rule } from '../../policy/index.ts';
 import type { LearnedName } from '../../names/index.ts';
 import type { ConnectionFlow } from './request-rules.ts';
-import { isOpened, labelItemsOf, type RequestRules, requestRulesOf } from './suggested-requests.ts';
+import {
+  allowsHost,
+  isOpened,
+  labelItemsOf,
+  type RequestRules,
+  requestRulesOf,
+} from './suggested-requests.ts';
 
 const PROJECT_LABEL = 'container:com.docker.compose.project';
 const DNS_PORT = 53;
@@ -17,7 +23,7 @@ const SUFFIX: Record<number, string> = { 17: '/udp', 132: '/sctp' };
 
 export type Named = Omit<
   ConnectionEnds,
-  'peer' | 'resolved' | 'hasRequestRules' | 'tlsFilters' | 'serverName'
+  'peer' | 'resolved' | 'host' | 'allowsHost' | 'hasRequestRules' | 'tlsFilters' | 'serverName'
 >;
 
 export interface EndNames {
@@ -124,15 +130,21 @@ export function endsOfQuery(
  * host, because only a host with rules on requests sees them.
  */
 export function endsOfRequest(
-  names: EndNames,
-  event: FlowEnds,
+  names: ConnectionSources,
+  event: RequestEvent,
 ): (ConnectionEnds & Pick<SeenConnection, 'direction'>)[] {
   const client = event.sourceIdentity === RESERVED.host ? undefined : containerAt(names, event.source);
   const server = containerAt(names, event.destination);
   if (client !== undefined && server !== undefined) return endsBetween(client, server);
   return (['egress', 'ingress'] as const).flatMap((direction) => {
     const ends = namedEndsOf(names, event, direction);
-    return ends === undefined ? [] : { ...ends, direction };
+    if (ends === undefined) return [];
+    const { request, serverName } = event;
+    if (ends.resolved === undefined || request.kind !== 'http' || serverName !== undefined)
+      return { ...ends, direction };
+    const filters = names.filtersOf({ ...event, protocol: TCP }, 'far');
+    const host = request.host.toLowerCase().replace(/\.?(:\d+)?$/, '');
+    return { ...ends, direction, host, ...(allowsHost(filters, request) && { allowsHost: true }) };
   });
 }
 
@@ -168,8 +180,8 @@ function peerText({ subject: name, selector, networks }: Named, own: Named): str
 
 /**
  * Returns a connection for each name that its container has resolved to the address: sites often share one. Containers
- * choose these names, so only plain DNS names count. Without any, the peer stays the address. Requests inside TLS
- * are only for their server name, and a connection says nothing about a peer whose TLS rules open.
+ * choose these names, so only plain DNS names count. Without any, the peer stays the address. Requests
+ * are only for their server name or host, and a connection says nothing about a peer whose TLS rules open.
  */
 export function withAllNames(
   seen: readonly SeenConnection[],
@@ -180,7 +192,7 @@ export function withAllNames(
     const key = `${container} ${address}`;
     names.set(key, (names.get(key) ?? new Set<string>()).add(name));
   }
-  const peersOf = ({ peer, resolved, serverName = '' }: SeenConnection): string[] => {
+  const peersOf = ({ peer, resolved, host = '', serverName = host }: SeenConnection): string[] => {
     if (resolved === undefined) return [peer];
     const { container, address, isHost, name = '' } = resolved;
     const found = [...(names.get(`${container} ${address}`) ?? [name])].filter(isPeerName);

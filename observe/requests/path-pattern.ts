@@ -31,6 +31,8 @@ export function hasSlash(pattern: string): boolean {
 }
 
 function segmentPattern(segment: string): string {
+  // no other pattern matches it
+  if (/(^|[;\\]|%(2f|5c|3b))(\.|%2e)($|[;\\]|%(2f|5c|3b))/i.test(segment)) return REST;
   const pattern = IDS.find(([id]) => id.test(segment))?.[1] ?? escape(segment);
   if (pattern.length <= MAX_SEGMENT) return pattern;
   return hasSlash(pattern) ? REST : `[^/?]{${Math.min(segment.length, MAX_SEGMENT)},}`;

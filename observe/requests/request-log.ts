@@ -45,19 +45,24 @@ function kindOf(request: HttpRequest | KafkaRequest): string {
   return `${method} ${(query < 0 ? path : path.slice(0, query + 1)).replace(/\/\d+(?=[/?]|$)/g, '/0')}`;
 }
 
+/** Sites outside share addresses. */
+function siteOf({ serverName, request, destinationIdentity }: RequestEvent): string | undefined {
+  return serverName ?? (request.kind === 'http' && isOutside(destinationIdentity) ? request.host : undefined);
+}
+
 function hasSameEnds(a: RequestEvent, b: RequestEvent): boolean {
   return (
     a.source === b.source &&
     a.sourceIdentity === b.sourceIdentity &&
     a.destination === b.destination &&
     a.destinationPort === b.destinationPort &&
-    a.serverName === b.serverName
+    siteOf(a) === siteOf(b)
   );
 }
 
 /** Whether a rule on methods and paths can allow a request. One that is not valid HTTP has no method. */
 function isAllowable({ method, path }: HttpRequest): boolean {
-  return method !== '' && pathProblem(path) === undefined;
+  return method !== '' && pathProblem(path, true) === undefined;
 }
 
 export class RequestLog {
@@ -93,9 +98,12 @@ export class RequestLog {
   since(time: number): SeenConnection[] {
     return [...this.#groups.values()].flatMap(({ sides, port, serverName, lastSeen, seen }) => {
       const requests = seen instanceof SeenHttp ? { http: seen.since(time) } : { kafka: seen.since(time) };
-      if ((requests.http ?? requests.kafka).length === 0) return [];
-      const tls = serverName === undefined ? {} : { serverName };
-      return sides.map((side) => ({ ...side, protocol: TCP, port, lastSeen, requests, ...tls }));
+      const hasRequests = (requests.http ?? requests.kafka).length > 0;
+      const common = { protocol: TCP, port, lastSeen, ...(serverName !== undefined && { serverName }) };
+      return sides.flatMap((side): SeenConnection[] => {
+        if (side.allowsHost) return lastSeen >= time ? [{ ...side, ...common }] : [];
+        return hasRequests ? [{ ...side, ...common, requests }] : [];
+      });
     });
   }
 
@@ -105,7 +113,7 @@ export class RequestLog {
     this.#interval = interval;
     if (this.#last !== undefined && hasSameEnds(this.#last.first, event)) return this.#last;
     const client = isOutside(event.sourceIdentity) ? event.sourceIdentity : event.source;
-    const key = `${client} ${event.destination} ${event.destinationPort} ${event.serverName}`;
+    const key = `${client} ${event.destination} ${event.destinationPort} ${siteOf(event)}`;
     let recent = this.#recent.get(key);
     if (recent === undefined)
       this.#recent.set(key, (recent = { first: event, group: this.#groupOf(event, now), kinds: new Set() }));
