@@ -84,17 +84,17 @@ backend tcp
   source 0.0.0.0 usesrc clientip
   server original 0.0.0.0
 ${section(`listen ${DRAIN}`, DRAIN_RULES)}
-${httpBackend('h1', options)}
-${httpBackend('h2', options)}`;
+${httpBackend('h1', options, ['server original 0.0.0.0 proto h1'])}
+${httpBackend('h2', options, ['server original 0.0.0.0 proto h2'])}
+${httpBackend('patient', options, ['no option abortonclose', 'server original 0.0.0.0 proto h1'])}`;
 }
 
-function httpBackend(protocol: string, { version, changedNames }: ConfigOptions): string {
-  const server = `server original 0.0.0.0 proto ${protocol}`;
-  return section(`backend ${protocol}`, [
+function httpBackend(name: string, { version, changedNames }: ConfigOptions, own: string[]): string {
+  return section(`backend ${name}`, [
     ...HTTP_BACKEND,
     ...unansweredRules(version),
     ...changeRules(changedNames),
-    server,
+    ...own,
   ]);
 }
 
@@ -128,6 +128,9 @@ function httpRules(map: string): string[] {
     `use_backend ${DRAIN} if ${IS_DRAINED}`,
     USE_ORIGIN,
     'use_backend h2 if { fc_http_major eq 2 }',
+    // Scripts with nc close their sending side, and still want the answer. For other clients that cancels the request,
+    // which would otherwise stay open for as long as its server hangs.
+    'use_backend patient if { req.ver 1.0 } !{ req.fhdr(user-agent) -m found }',
     'default_backend h1',
   ];
 }

@@ -14,7 +14,7 @@ import { type Branch, combine } from './combine.ts';
 
 export const MAX_LAYERS = 4;
 /** Slots share maps, because each map needs a frontend, which needs memory. */
-export const MAP_COUNTS = { http: 32, tls: 16 };
+export const MAP_COUNTS = { http: 16, tls: 16 };
 export type HaproxyKind = keyof typeof MAP_COUNTS;
 
 /**

@@ -100,3 +100,11 @@ test('passes a target with an authority only if that is its host', onlyHaproxy, 
   ])
     assert.equal(await rig.connect(WEB).status(line, `Host: ${host}`), 200, line);
 });
+
+test('answers a script that closes its sending side after the request, as nc does', onlyHaproxy, async () => {
+  for (let round = 0; round < 20; round++) {
+    const talk = rig.connect(WEB);
+    talk.socket.end('GET / HTTP/1.0\r\nHost: api\r\n\r\n');
+    assert.equal((await talk.response()).status, 200);
+  }
+});
