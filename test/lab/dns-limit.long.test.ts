@@ -1,6 +1,6 @@
 /** Tests a container whose names have more addresses than it can have at a time. */
 import assert from 'node:assert/strict';
-import { reachable, start } from './containers.ts';
+import { start } from './containers.ts';
 import { debianProgram, MOUNT } from './debian-program.ts';
 import { dnsLab, NETWORK, SERVERS } from './dns-lab.ts';
 import { WEIR } from './host.ts';
@@ -29,10 +29,17 @@ async function traceOf(host: LabHost, name: string): Promise<string> {
   return (await host.attemptWeir('policy', 'trace', ...parties, '--dport', '80/tcp')).stdout;
 }
 
+/** Returns the addresses at which a container gets an answer from a site of its zone. */
+async function reachable(host: LabHost, name: string, addresses: string[]): Promise<string[]> {
+  const curl = ['exec', name, 'curl', '-s', '--connect-timeout', '3', '-H', `Host: n0.${name}`];
+  const results = await Promise.all(addresses.map((address) => host.attemptDocker(...curl, address)));
+  return addresses.filter((_, at) => results[at]?.stdout === 'outside');
+}
+
 limit.test('expired addresses make room for new ones', async (host) => {
   await resolveAll(host, 'short');
-  assert.equal((await reachable(host, 'short', ['http://198.18.42.1', 'http://198.18.45.254'])).size, 2);
-  assert.match(await traceOf(host, 'short'), /ALLOWED/);
+  assert.equal((await reachable(host, 'short', ['198.18.42.1', '198.18.45.254'])).length, 2);
+  assert.match(await traceOf(host, 'short'), /REDIRECTED/);
   assert.doesNotMatch((await host.attemptWeir('status')).stdout, /cannot reach new/);
 });
 
@@ -43,8 +50,8 @@ limit.test('status, monitor and trace show a limit at which no address has expir
   const status = async (): Promise<string> => (await host.attemptWeir('status')).stdout;
   await until('the monitor is connected', async () => /1 subscriber/.test(await status()));
   await resolveAll(host, 'long');
-  const urls = ['http://198.18.100.1', 'http://198.18.132.1'];
-  assert.deepEqual([...(await reachable(host, 'long', urls))], urls.slice(0, 1));
+  const addresses = ['198.18.100.1', '198.18.132.1'];
+  assert.deepEqual(await reachable(host, 'long', addresses), addresses.slice(0, 1));
   assert.match(await status(), /long cannot reach new addresses of n8\.long: a container can have 8192/);
   assert.match(await traceOf(host, 'long'), /not its new address 198\.18\.[^]*DENIED/);
   await until('the monitor shows it', async () => /Too many addresses of DNS names.* n8\.long/.test(output));

@@ -49,7 +49,8 @@ const names = lab(
     for (const address of [OTHER, NEXT])
       await outside.run(['ip', 'address', 'add', `${address}/24`, 'dev', 'eth0']);
     await serveNames(NAMES);
-    outside.background(['busybox', 'httpd', '-f', '-p', '80', '-h', '/usr/share']);
+    for (const port of ['80', '8080'])
+      outside.background(['busybox', 'httpd', '-f', '-p', port, '-h', '/usr/share']);
     return LabHost.start({ name: 'dns-rules', lan: { segment, address: `${HOST}/24`, gateway: SERVER } });
   },
   async (host) => {
@@ -62,9 +63,12 @@ after(async () => {
   await segment?.[Symbol.asyncDispose]();
 });
 
+/** For a request that is to time out. */
+const BRIEF = ['-m', '3'];
+
 /** Returns the HTTP status for a URL, or curl's exit code: 6 = name not resolved, 28 = timeout. */
 async function get(host: LabHost, from: string, url: string, ...flags: string[]): Promise<string> {
-  const command = ['curl', '-s', '-o', '/dev/null', '-m', '3', '-w', '%{http_code}', ...flags, url];
+  const command = ['curl', '-s', '-o', '/dev/null', '-m', '30', '-w', '%{http_code}', ...flags, url];
   const { code, stdout } = await host.attemptDocker('exec', from, ...command);
   return code === 0 ? stdout : `exit ${code}`;
 }
@@ -74,12 +78,12 @@ names.test('a container reaches the names in its label and nothing else', async 
   await start(host, 'bot', { network: 'shop', labels, flags: ['--dns', SERVER] });
   await start(host, 'free', { network: 'shop', flags: ['--dns', SERVER] });
   assert.equal(await get(host, 'free', 'http://other.example'), '404');
-  assert.equal(await get(host, 'bot', `http://${SERVER}`), 'exit 28', 'no name has resolved to it');
+  assert.equal(await get(host, 'bot', `http://${SERVER}`, ...BRIEF), 'exit 28', 'no name has resolved to it');
   assert.equal(await get(host, 'bot', 'http://api.example'), '404');
-  assert.equal(await get(host, 'bot', `http://${SERVER}:81`), 'exit 28', 'another port');
+  assert.equal(await get(host, 'bot', `http://${SERVER}:81`, ...BRIEF), 'exit 28', 'another port');
   assert.equal(await get(host, 'bot', 'http://other.example'), 'exit 6');
-  assert.equal(await get(host, 'bot', `http://${OTHER}`), 'exit 28');
-  assert.equal(await get(host, 'bot', 'http://rebound.example'), 'exit 28', 'the host');
+  assert.equal(await get(host, 'bot', `http://${OTHER}`, ...BRIEF), 'exit 28');
+  assert.equal(await get(host, 'bot', 'http://rebound.example', ...BRIEF), 'exit 28', 'the host');
   const list = await host.weir('fqdn', 'cache', 'list');
   assert.deepEqual(list.match(/\S+ \(ignored/g), [`${HOST} (ignored`]);
 });
@@ -90,7 +94,7 @@ names.test(
     await host.killAgent();
     const resolve = ['--resolve', `api.example:80:${SERVER}`];
     assert.equal(await get(host, 'bot', 'http://api.example', ...resolve), '404');
-    assert.equal(await get(host, 'bot', 'http://api.example'), 'exit 28', 'queries need the agent');
+    assert.equal(await get(host, 'bot', 'http://api.example', ...BRIEF), 'exit 28', 'queries need the agent');
     await host.agent();
     assert.equal(await get(host, 'bot', 'http://api.example', ...resolve), '404');
     assert.equal(await get(host, 'bot', 'http://api.example'), '404');
@@ -108,13 +112,13 @@ async function expireNames(host: LabHost): Promise<void> {
 names.test.long(
   'a running container reaches its addresses after a changed answer and their end',
   async (host) => {
-    const labels = ['weir.egress=api.example:80, idle.example:80, other.example:80'];
+    const labels = ['weir.egress=api.example:80, api.example:8080, idle.example:80, other.example:80'];
     for (const [container, name] of Object.entries({ client: 'other.example', job: 'idle.example' })) {
       await start(host, container, { network: 'shop', labels, flags: ['--dns', SERVER] });
       await host.docker('exec', container, 'nslookup', '-type=a', name, SERVER);
     }
     const docker = ['docker', '-H', `unix://${host.dockerSocket}`, 'exec', '-i', 'client'];
-    const open = host.machine.background([...docker, 'curl', '-s', '-T', '-', 'telnet://api.example:80']);
+    const open = host.machine.background([...docker, 'curl', '-s', '-T', '-', 'telnet://api.example:8080']);
     let output = '';
     open.stdout?.on('data', (text: Buffer) => (output += text.toString()));
     open.stdin?.write('GET / HTTP'); // the server answers after the first line
@@ -124,15 +128,23 @@ names.test.long(
 
     await serveNames({ ...NAMES, 'api.example': NEXT });
     assert.equal(await get(host, 'client', 'http://api.example'), '404');
-    assert.equal(await get(host, 'client', `http://${NEXT}`), '404', 'the new address');
+    assert.equal(
+      await get(host, 'client', `http://${NEXT}`, '-H', 'Host: api.example'),
+      '404',
+      'the new address',
+    );
     await host.docker('rm', '--force', 'job');
     await expireNames(host);
     await until(
       'the address of the removed container is forgotten',
       async () => !(await learned()).includes(IDLE),
     );
-    assert.equal(await get(host, 'client', `http://${IDLE}`), 'exit 28');
-    assert.equal(await get(host, 'client', `http://${OTHER}`), '404', 'resolved only once');
+    assert.equal(await get(host, 'client', `http://${IDLE}`, ...BRIEF), 'exit 28');
+    assert.equal(
+      await get(host, 'client', `http://${OTHER}`, '-H', 'Host: other.example'),
+      '404',
+      'resolved only once',
+    );
     open.stdin?.end('/1.0\r\n\r\n');
     await until('the open connection answers', async () => output.includes('404'));
     await serveNames(NAMES);
@@ -148,7 +160,7 @@ names.test('refuses queries to a DNS server for which the container is not confi
   const lookup = ['nslookup', 'new.example', SERVER];
   const { stdout } = await host.attemptDocker('exec', 'other-server', ...lookup);
   assert.match(stdout, /NXDOMAIN/);
-  assert.equal(await get(host, 'other-server', `http://${SERVER}`), 'exit 28');
+  assert.equal(await get(host, 'other-server', `http://${SERVER}`, ...BRIEF), 'exit 28');
 });
 
 names.test(

@@ -118,7 +118,7 @@ servers.test('the monitor and the trace use the names of addresses', async (host
     return output.includes('bind->www.example');
   });
   const trace = ['policy', 'trace', '--src', 'container-name:bind', '--dport', '80/tcp', '--dst'];
-  assert.match(await host.weir(...trace, 'www.example'), /Final verdict: ALLOWED/);
+  assert.match(await host.weir(...trace, 'www.example'), /Final verdict: REDIRECTED/);
   assert.match((await host.attemptWeir(...trace, 'denied.test')).stdout, /Final verdict: DENIED/);
   const egressDeny = [{ toCIDR: [`${SERVERS.dnsmasq}/32`] }];
   await setPolicy(host, [{ endpointSelector: {}, enableDefaultDeny: { egress: false }, egressDeny }]);
@@ -136,7 +136,8 @@ servers.test('search domains and aliases of containers work beside DNS rules', a
   const labels = ['weir.egress=*.example:80, target:80, my.db:80'];
   await start(host, 'seeker', { network: NETWORK, labels, flags: ['--dns', SERVERS.bind, ...search] });
   const expected = {
-    api: 'outside',
+    // the name resolves, but is not the host of an allowed site
+    api: 'Access denied',
     'api.example': 'outside',
     target: 'target',
     alias: 'target',

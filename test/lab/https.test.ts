@@ -47,5 +47,5 @@ https.test('a service uses an API key that it never holds, and only GET on anoth
   });
   assert.match(flows, /FORWARDED.*GET https:\/\/api\.openai\.com\/v1\/\[secret\].*secret openai/);
   assert.match(flows, /DROPPED.*DELETE https:\/\/api\.github\.com\/repos\/acme\/a/);
-  assert.ok(!flows.includes(KEY) && !host.agentLog().includes(KEY));
+  assert.ok(!flows.includes(KEY) && !host.agentLog(Infinity).includes(KEY));
 });

@@ -51,7 +51,7 @@ after(async () => {
 });
 
 /** Returns the HTTP status for a URL, or curl's exit code: 6 = name not resolved, 28 = timeout. */
-async function get(host: LabHost, from: string, url: string, seconds = 3): Promise<string> {
+async function get(host: LabHost, from: string, url: string, seconds = 30): Promise<string> {
   const command = ['curl', '-s', '-o', '/dev/null', '-m', String(seconds), '-w', '%{http_code}', url];
   const { code, stdout } = await host.attemptDocker('exec', from, ...command);
   return code === 0 ? stdout : `exit ${code}`;
@@ -60,7 +60,7 @@ async function get(host: LabHost, from: string, url: string, seconds = 3): Promi
 names.test('a container reaches the names in its label and nothing else', async (host) => {
   await start(host, 'db', { network: 'shop', flags: ['--network-alias', 'mock.example'] });
   await start(host, 'bot', { network: 'shop', labels: ['weir.egress=api.example:80, db:80'] });
-  assert.equal(await get(host, 'bot', `http://${SERVER}`), 'exit 28', 'no name has resolved to it');
+  assert.equal(await get(host, 'bot', `http://${SERVER}`, 3), 'exit 28', 'no name has resolved to it');
   assert.equal(await get(host, 'bot', 'http://other.example'), 'exit 6');
   assert.equal(await get(host, 'bot', 'http://api.example'), '404');
   for (const name of ['db', 'mock.example', 'db.shop', 'DB'])
@@ -155,8 +155,12 @@ names.test.long(
     await host.killAgent();
     assert.equal(await get(host, 'free', 'http://other.example'), '404');
     assert.equal(await get(host, 'free', 'http://db'), '200');
-    assert.equal(await get(host, 'bot', 'http://other.example'), 'exit 28', 'queries need the agent');
-    assert.equal(await get(host, 'bot', `http://${SERVER}`), '404', 'a name has resolved to it before');
+    assert.equal(await get(host, 'bot', 'http://other.example', 3), 'exit 28', 'queries need the agent');
+    assert.equal(
+      await get(host, 'bot', `http://${SERVER}`),
+      '403',
+      'a name has resolved to it before, but is not the host',
+    );
     await host.agent();
     for (const name of ['bot', 'bot-tcp'])
       assert.equal(await get(host, name, 'http://api.example'), '404', name);
@@ -316,7 +320,7 @@ names.test.long('the DNS server of the host can have a link-local address', asyn
   // Docker 20.10 does not use such a server
   const expected = (await host.dockerdMajor()) < 26 ? 'exit 28' : '404';
   for (const from of ['linked-free', 'linked'])
-    assert.equal(await get(host, from, 'http://api.example'), expected, from);
+    assert.equal(await get(host, from, 'http://api.example', expected === '404' ? 30 : 3), expected, from);
   assert.equal(await get(host, 'linked', 'http://other.example'), 'exit 6');
   server.kill();
 });
