@@ -9,6 +9,7 @@ import { until } from '../../base/wait.test-support.ts';
 import { openEmbeddedStore } from '../../kvstore/index.ts';
 import type { Store } from '../../kvstore/index.ts';
 import type { Rule } from '../../policy/index.ts';
+import { MEANING } from './corrections.ts';
 import { PolicyRepository } from './repository.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'weir-policy-'));
@@ -74,7 +75,7 @@ test('a change on one host applies to all, and concurrent changes are all kept',
   for (const host of hosts) {
     assert.equal(host.names, first!.names);
     assert.equal(host.policy.revision, 13);
-    assert.deepEqual(host.kept, { revision: 13, rules: host.inForce, meaning: 1 });
+    assert.deepEqual(host.kept, { revision: 13, rules: host.inForce, meaning: MEANING });
   }
 });
 
