@@ -88,6 +88,7 @@ export class RequestRedirect {
     const fault = faultOf(link, pair);
     if (fault !== undefined) return [fault];
     if (!hasProgramInside(pair, link!)) return [`device ${INSIDE}: the programs are not attached`];
+    if (!this.#hasAddress(link!.index)) return [`device ${DEVICE} has lost its address`];
     return this.#object.maps.config.get(0)?.proxy === link!.index
       ? []
       : [`the datapath does not use device ${DEVICE}`];
@@ -138,12 +139,16 @@ export class RequestRedirect {
     this.#object.attachFilter(this.#object.program('from_l7'), ifindex, 'ingress');
     inNetworkNamespace(pair.path, () => this.#attachInside());
     setUpHostSide();
-    if (link?.up !== true || !isSetUpInside(pair)) {
+    if (link?.up !== true || !isSetUpInside(pair) || !this.#hasAddress(ifindex)) {
       setUpInside(pair.path, INSIDE, MAC.host);
       this.#netlink.addAddress(ifindex, ADDRESS, { scope: 'host' });
       this.#netlink.setLinkUp(ifindex);
     }
     this.#configure(ifindex);
+  }
+
+  #hasAddress(ifindex: number): boolean {
+    return this.#netlink.addresses().some((each) => each.ifindex === ifindex && each.family === 4);
   }
 
   #createPair(namespace: number): number {

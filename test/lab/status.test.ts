@@ -76,6 +76,7 @@ const DAMAGES = [
     /requests: .*device weirl7p: the programs are not/,
   ],
   ['nsenter --net=$1 ip route flush table 100', /requests: .*behind device weirl7 has lost its routes/],
+  ['ip address flush dev weirl7', /requests: .*device weirl7 has lost its address/],
 ] as const;
 
 for (const [command, cause] of variants(DAMAGES))
@@ -86,6 +87,7 @@ for (const [command, cause] of variants(DAMAGES))
       const failures = await failuresOf(host);
       if (failures !== '') assert.match(failures, cause);
       await expectRecovery(host);
+      assert.match(await host.run(['ip', '-4', 'address', 'show', 'weirl7']), /inet /);
     },
   );
 
