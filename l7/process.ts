@@ -51,6 +51,8 @@ export interface ProxyProcessOptions {
   shared?: string;
   /** A process that was started with another version, command or namespace is stopped softly and replaced. */
   version: string;
+  /** Returns the socket in the working folder by which a process gets its rules. One that has lost it is replaced. */
+  socketOf: (pid: number) => string;
   /** Makes the proxy close its listeners at once, and end after the requests in progress. */
   stopSignal: NodeJS.Signals;
   /** Time that a replaced process has for them. Default: `STOP_MS`. */
@@ -153,8 +155,12 @@ export class ProxyProcess {
     const { folder, namespace, command, version } = this.#options;
     const signature = JSON.stringify([version, command, statSync(namespace).ino]);
     const records = readRecords(folder);
-    const found = records.find((one) => one.signature === signature && one.deadline === undefined);
-    await this.#retire(records.filter((record) => record !== found));
+    const serving = records.find((one) => one.signature === signature && one.deadline === undefined);
+    const found = serving && existsSync(this.path(this.#options.socketOf(serving.pid))) ? serving : undefined;
+    await this.#retire(
+      records.filter((record) => record !== found),
+      found === serving ? this.#options.reason : 'its control socket is gone',
+    );
     if (found !== undefined && found.pid === this.#current?.pid) return;
     if (this.#current !== undefined && !isRunning(this.#current)) this.#noteEnd();
     this.#current = undefined;
@@ -165,15 +171,11 @@ export class ProxyProcess {
     this.onReady.emit();
   }
 
-  async #retire(records: readonly ProcessRecord[]): Promise<void> {
-    const {
-      name,
-      folder,
-      log,
-      beforeReplace,
-      finishMs = STOP_MS,
-      reason = 'its program or settings have changed',
-    } = this.#options;
+  async #retire(
+    records: readonly ProcessRecord[],
+    reason = 'its program or settings have changed',
+  ): Promise<void> {
+    const { name, folder, log, beforeReplace, finishMs = STOP_MS } = this.#options;
     const serving = records.find(({ deadline }) => deadline === undefined);
     if (serving !== undefined) {
       log.info(`replacing ${name}`, { pid: serving.pid, reason });

@@ -121,6 +121,7 @@ class Envoy implements Engine {
       command: [...LIMITED, program.path, ...FLAGS, '--config-path', `${WORK}/${CONFIG_FILE}`],
       shared: workFolder(folder),
       version: `${program.version} ${createHash('sha256').update(config).digest('hex')}`,
+      socketOf: () => SOCKET,
       // Envoy has no signal for a soft stop
       stopSignal: 'SIGTERM',
       isReady: async () => (await ask(process.path(SOCKET), 'GET', '/ready')) !== '',

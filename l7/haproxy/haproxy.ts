@@ -164,6 +164,7 @@ class Haproxy implements Engine {
       shared: workFolder(this.#options.folder),
       version: `${program.version} ${createHash('sha256').update(config).digest('hex')}`,
       ...{ stopSignal: 'SIGUSR1', finishMs: FINISH_MS, reason },
+      socketOf: () => SOCKET,
       beforeReplace: (pid) => this.#followReplaced(process.path(SOCKET), pid),
       isReady: async (pid) => (await processId(process.path(SOCKET))) === pid,
     });
@@ -184,8 +185,9 @@ class Haproxy implements Engine {
   }
 
   #follow(socket: string): void {
-    this.#reader?.wake();
-    this.#reader ??= this.#options.supervisor.start({
+    // it may still be connected to a process that was replaced
+    void this.#reader?.stop();
+    this.#reader = this.#options.supervisor.start({
       ...{ name: 'read the requests of the HTTP proxy', everyMs: 1_000, maxRetryMs: 1_000 },
       run: async (signal, works) => {
         const since = this.#position.time;

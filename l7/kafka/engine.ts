@@ -70,6 +70,7 @@ class KafkaEngine implements Engine {
       shared,
       command: [...NODE, ...NODE_FLAGS, join(SHARED, relative(shared, script))],
       version: createHash('sha256').update(readFileSync(script)).digest('hex'),
+      socketOf: controlSocket,
       stopSignal: 'SIGTERM',
       isReady: (pid) => this.#connect(pid).then(() => this.#reload(pid).then(() => true)),
     }));

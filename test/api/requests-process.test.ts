@@ -117,6 +117,19 @@ test('replaces a process with another configuration, which finishes its requests
   await until('the end of the old process', () => !rig.pids.includes(old!));
 });
 
+test('replaces a process whose control socket was deleted', async () => {
+  await allow('/a');
+  const before = rig.pids;
+  rmSync(join(rig.folder, 'work', 'control.sock'));
+  await allow('/b');
+  assert.deepEqual(await statuses(rig.connect(SLOT)), [403, 200]);
+  assert.ok(rig.pids.some((pid) => !before.includes(pid)));
+  await allow('/c');
+  assert.equal(await rig.connect(SLOT).status('GET /c'), 200);
+  await rig.record((record) => pathOf(record) === '/c');
+  await stopProxyProcess(rig.folder);
+});
+
 test('limits the connections of one address and of one slot, and serves the others', async () => {
   await rig.reopen({ maxFiles: 2100 });
   const talks: Talk[] = [];
