@@ -18,8 +18,8 @@ export const MAP_COUNTS = { http: 16, tls: 16 };
 export type HaproxyKind = keyof typeof MAP_COUNTS;
 
 /**
- * The first letter of a step's result. `open` also allows the request, and says that no enforced rule restricts the
- * slot. The rest is for the record: verdict, direction, rule, and the part of the ruler that is added to the rule.
+ * The first letter of a step's result. `open` also allows the request, and says that no enforced rule restricts more
+ * than its host. The rest is for the record: verdict, direction, rule, and the part of the ruler that is added to the rule.
  */
 export const ACTION = { allow: 'A', open: 'O', next: 'N', deny: 'D' };
 /** What the key starts with if a connection in a TLS slot has another protocol. */
@@ -42,6 +42,8 @@ interface Step {
   branches: Branch[];
   /** The rule that allows the requests that match no branch. */
   otherwise?: number | undefined;
+  /** It restricts only the host. */
+  isOfHosts?: boolean;
 }
 
 export function mapName(kind: HaproxyKind, slot: number): string {
@@ -63,7 +65,7 @@ export function linesOfSides(id: string, sides: Sides & Partial<Site>, isHttp = 
   });
   if (steps.length === 0 && sides.names !== undefined)
     steps.push({ direction: 'egress', isAudited: false, branches: [], otherwise: 0 });
-  const isOpen = steps.every((step) => step.isAudited || step.otherwise !== undefined);
+  const isOpen = steps.every((step) => step.isAudited || step.otherwise !== undefined || step.isOfHosts);
   const changes = changeLines(id, sides, sides.headers);
   for (const [at, step] of steps.entries()) {
     const last = changes.mark + (isOpen ? ACTION.open : ACTION.allow);
@@ -107,6 +109,7 @@ function stepsOf({ filter, isAudited }: SlotSide, direction: Direction, problems
     return filter.layers.map((layer) => ({ ...side, branches: layer.map(serverNameBranch) }));
   return filter.layers.map((layer) => ({
     ...{ ...side, branches: layer.map((clause) => httpBranch(clause)) },
+    isOfHosts: layer.every(({ match }) => Object.keys(match).join() === 'host'),
     otherwise: layer.find((clause) => allowsEveryRequest([[clause]]))?.rule,
   }));
 }

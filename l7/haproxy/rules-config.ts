@@ -74,7 +74,8 @@ export function keyRules(id: string): string[] {
 export function decisionRules(map: string, changedNames?: readonly string[]): string[] {
   const [first, ...later] = steps('http-request', map);
   const isWebSocket = '{ req.fhdr(upgrade) -m str -i websocket } { req.fhdr_cnt(upgrade) eq 1 }';
-  const isFree = `${resultIs(ACTION.open)} !{ req.fhdr(upgrade) -m sub -i h2 }`;
+  // in these protocols, a client could ask for another host
+  const isFree = `${resultIs(ACTION.open)} !{ req.fhdr(upgrade) -m sub -i h2 http tls }`;
   const allowPlain = `http-request allow if ${IS_ALLOWED} !{ req.fhdr(upgrade) -m found }`;
   return [
     first,

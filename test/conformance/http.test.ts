@@ -246,6 +246,14 @@ test('restricts neither paths nor upgrades with the rule {}', async () => {
   assert.equal(await talk.status('POST /attach', ...upgrade('tcp')), isEnvoy ? 200 : 101);
 });
 
+test('passes upgrades under rules on hosts alone, unless they lead to further requests', async () => {
+  await rig.engine.apply([httpSlot(WEB, { host: 'api' })]);
+  for (const name of ['h2c', 'TLS/1.2'])
+    assert.equal(await rig.connect(WEB).status('GET /', ...upgrade(name)), 200);
+  assert.equal(await rig.connect(WEB).status('GET /', 'Host: other', ...upgrade('tcp')), 403);
+  assert.equal(await rig.connect(WEB).status('POST /attach', ...upgrade('tcp')), isEnvoy ? 200 : 101);
+});
+
 test('keeps an idle client connected while its server restarts', async () => {
   await rig.engine.apply([httpSlot(RESTARTED, PUBLIC)]);
   const talk = rig.connect(RESTARTED);
