@@ -11,7 +11,8 @@ import { NETWORKS } from './testbed.ts';
 import type { Testbed } from './testbed.ts';
 
 const ENDPOINTS = 100;
-const IDLE_MS = 20_000;
+/** Includes the tasks that run twice a minute. */
+const IDLE_MS = 60_000;
 const SETTLE_MS = 5000;
 const KIB_PER_MB = 1024;
 const BYTES_PER_MB = 1024 * 1024;

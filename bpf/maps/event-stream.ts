@@ -11,7 +11,7 @@ import { eventDecoder } from './event-decoder.ts';
 
 /** A larger batch needs less time for each event. The ring buffer holds about 30,000. */
 const BUSY_MS = 30;
-const IDLE_MS = 100;
+const IDLE_MS = 200;
 /** Other tasks get their turn after this many events. */
 const LIMIT = 4_000;
 

@@ -6,7 +6,7 @@ import type { NamesOptions } from '../options.ts';
 import { SeenQueries, type SeenQuery } from './seen-queries.ts';
 
 const BUSY_MS = 20;
-const IDLE_MS = 100;
+const IDLE_MS = 200;
 
 export function openSeenQueries(
   { datapath, supervisor }: Pick<NamesOptions, 'datapath' | 'supervisor'>,
