@@ -59,7 +59,7 @@ bypass.test('every way around is denied, and the monitor shows the reason', asyn
   const shown = await (monitor ??= watch(host));
   assert.deepEqual([...(await reachable(host, 'bind', Object.keys(ATTEMPTS)))], []);
   for (const [destination, reason] of Object.values(ATTEMPTS)) await shown(destination, reason);
-  assert.equal((await reachable(host, 'bind', ['http://api.example'])).size, 1);
+  assert.equal(await host.docker('exec', 'bind', 'curl', '-s', 'http://api.example'), 'outside');
 });
 
 bypass.test(

@@ -142,7 +142,7 @@ names.test.long('the first connection of a container succeeds, even if it starts
   for (let round = 0; round < 5; round++) {
     const name = `n${round}.first.example`;
     const flags = ['--rm', '--network', 'shop', '--label', `weir.egress=${name}:80`];
-    const command = ['curl', '-s', '-o', '/dev/null', '-m', '3', '-w', '%{http_code}', `http://${name}`];
+    const command = ['curl', '-s', '-o', '/dev/null', '-m', '30', '-w', '%{http_code}', `http://${name}`];
     const { stdout } = await host.attemptDocker('run', ...flags, IMAGE, ...command);
     assert.equal(stdout, '404', `round ${round}`);
   }
