@@ -45,6 +45,8 @@ export function bodyRules(condition: string): string[] {
     `${wait} { fc_http_major eq 1 }`,
     `${wait} { fc_http_major eq 2 } { req.fhdr(content-length) -m found }`,
     `${mark} { req.body_len ge ${LARGE} }`,
+    // `DRAIN` takes only this method. If it changes the method itself, version 2 sometimes resets the upload.
+    `http-request set-method POST if ${IS_DRAINED}`,
   ];
 }
 
@@ -57,7 +59,6 @@ export const DRAIN_SERVER = [
 export const DRAIN_RULES = [
   `bind ${socketOf(DRAIN)} mode 600`,
   'stats uri /',
-  'http-request set-method POST',
   'http-request set-uri /',
   'http-after-response set-status 403 reason "Access denied"',
   'http-after-response del-header location',

@@ -197,6 +197,7 @@ test('a client that is still sending a denied upload gets status 403, and the se
   for (const { verdict, status, secrets, request } of rig.records)
     assert.deepEqual([verdict, status, secrets, request.kind], ['denied', 403, undefined, 'http']);
   assert.deepEqual([seen, pathOf(rig.records[0]!)], [[], '/denied']);
+  assert.ok(rig.records.some(({ request }) => request.kind === 'http' && request.method === 'PUT'));
 });
 
 test('a client that is still uploading gets the early answer of a server that reads on', async () => {
