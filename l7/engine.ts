@@ -119,6 +119,8 @@ export interface EngineOptions {
   recordsValues: boolean;
   /** Returns the PEM of the authorities that servers' certificates must come from. Asked in each `apply`. */
   roots?: () => string;
+  /** Returns the headers that secrets may set, also for names that have not resolved yet. Asked in each `apply`. */
+  secretHeaders?: () => string[];
   supervisor: Supervisor;
   log: Log;
 }

@@ -234,11 +234,20 @@ export class Requests {
   }
 
   #proxy(name: string, open: HttpEngine['open']): Proxy {
-    const { recordsValues, authority, supervisor, log } = this.#options;
+    const { recordsValues, authority, secrets, supervisor, log } = this.#options;
+    const secretHeaders = (): string[] => secrets.list().flatMap(({ header }) => header?.name ?? []);
     const roots = (): string => authority.roots();
     const folder = join(this.#options.folder, name);
     return new Proxy(folder, (namespace) => {
-      const options: EngineOptions = { namespace, folder, recordsValues, roots, supervisor, log };
+      const options: EngineOptions = {
+        namespace,
+        folder,
+        recordsValues,
+        roots,
+        secretHeaders,
+        supervisor,
+        log,
+      };
       const engine = open(options);
       engine.onRequest.add((record) => this.onRequest.emit(this.#sites.report(record)));
       engine.onLost.add((count) => this.onLost.emit(count));

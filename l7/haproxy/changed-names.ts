@@ -29,11 +29,17 @@ export class ChangedNames {
     return [...new Set([...USUAL, ...saved])];
   }
 
-  /** Returns whether the slots need a new name. */
-  add(slots: readonly Slot[]): boolean {
-    const needed = headerUsesOf(slots)
-      .filter(({ name, mismatch }) => mismatch !== undefined && mismatch !== 'LOG' && !USUAL.includes(name))
-      .map(({ name }) => name);
+  /**
+   * Returns whether the slots need a new name. `expected` are added before a slot has them: otherwise a DNS answer would
+   * replace the process, and reset the handshakes in progress.
+   */
+  add(slots: readonly Slot[], expected: readonly string[] = []): boolean {
+    const changed = headerUsesOf(slots).filter(
+      ({ mismatch }) => mismatch !== undefined && mismatch !== 'LOG',
+    );
+    const needed = [...changed.map(({ name }) => name), ...expected.map((name) => name.toLowerCase())].filter(
+      (name) => !USUAL.includes(name),
+    );
     if (needed.length === 0) return false;
     const { all } = this;
     if (needed.every((name) => all.includes(name))) return false;

@@ -87,7 +87,8 @@ class Haproxy implements Engine {
     this.#secretHeaders.add(slots);
     const sites = this.#sites.plan(slots, this.#options.roots?.() ?? '');
     const reason = [
-      this.#changedNames.add(slots) && 'a secret or rule changes a further header',
+      this.#changedNames.add(slots, this.#options.secretHeaders?.()) &&
+        'a secret or rule changes a further header',
       this.#setup.cover(sites) && 'the roots have changed, or a rule has a new certificate',
     ].find((text) => text !== false);
     if (reason !== undefined) await this.#release();

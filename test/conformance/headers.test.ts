@@ -240,6 +240,15 @@ test('replaces the process for an unusual header, but not for its removal or by 
   assert.deepEqual([await arrived('GET /'), talk === before], [[`${name}: a`], true]);
 });
 
+test('keeps the process when the unusual header of a known secret comes into use', async () => {
+  await rig.reopen({ ...OPTIONS, secretHeaders: () => ['X-Known'] });
+  await allow({});
+  const before = rig.pids;
+  await allow({ headerMatches: [{ name: 'X-Known', value: 'a', mismatch: 'REPLACE' }] });
+  assert.deepEqual(await arrived('GET /'), ['x-known: a']);
+  assert.ok(rig.pids.every((pid) => before.includes(pid)));
+});
+
 const random = new Random(Number(process.env['WEIR_MODEL_SEED'] ?? 1));
 const some = <T>(most: number, make: () => T): T[] => Array.from({ length: random.below(most + 1) }, make);
 const NAMES = ['x-api-key', 'api-key'];
