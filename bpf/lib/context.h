@@ -98,6 +98,7 @@ struct context {
 	__u8 hairpin;
 	__u8 host_masqueraded; /* forwarded and masqueraded by the host */
 	__u8 on_link;	       /* from a container to another one on the same network, not through a published port */
+	__u8 by_router;	       /* routed via a neighbour, or from or to a further address (router.h) */
 	__u8 is_virtual;       /* the frontend is a service's own address, not one of the host */
 	__u8 stamped;	       /* the packet has extended the timeout of its connection */
 	__u8 answered;	       /* struct ct_entry */

@@ -1,6 +1,6 @@
 /** Tests routes via a neighbour and further source addresses. `web` is the router, `client` is on its network. */
 import { parseCidr } from '../../base/index.ts';
-import { IpcacheFlag } from '../../bpf/index.ts';
+import { EndpointFlag, IpcacheFlag } from '../../bpf/index.ts';
 import { Claims } from '../../datapath/index.ts';
 import { CASTS, ROLES } from '../support/cast.ts';
 import type { Role } from '../support/cast.ts';
@@ -13,6 +13,7 @@ import type { Entry } from './policy-entries.ts';
 import type { Rig } from './rig.ts';
 
 const PEER_DNS = 0xffff_fffe;
+const DATA = 'a datagram of some length';
 
 function claim(rig: Rig, prefix: string, isVirtual: boolean, ...roles: Role[]): void {
   const claims = new Claims(rig.maps.claim);
@@ -48,6 +49,16 @@ for (const { family, client, everyone, host, partner, stranger, unused, web, wor
     (rig: Rig) =>
       rig.policy(selecting(client.identity, 'egress', entries));
   const both = [{ peer: PEER_NETWORK }, { peer: PEER_WORLD }];
+  // shorter datagrams never take the fast path
+  const [question, reply] = [routed.payload(DATA), answer.payload(DATA)];
+  const proxied = (rig: Rig): void => {
+    const key = { prefixLength: 128, generation: rig.generation, subject: client.identity };
+    for (const [peer, set] of [
+      [PEER_ANY, 0],
+      [partner.identity, 1],
+    ] as const)
+      rig.maps.request.set({ ...key, peer, direction: 2, protocol: 6, port: 80 }, { far: set, near: set });
+  };
 
   runCases(
     [
@@ -158,38 +169,67 @@ for (const { family, client, everyone, host, partner, stranger, unused, web, wor
         'rules on requests are not bypassed through a neighbour',
         routed.tcp({ destinationPort: 80 }),
         'DROP_NOT_ROUTABLE',
+        proxied,
+      ),
+      dropped(
+        'rules on requests are not bypassed by the segments after a dropped SYN',
+        routed.ethernet({ destination: client.gatewayMac }).tcp({ destinationPort: 80, flags: 'A' }),
+        'DROP_NO_REQUEST_PROXY',
         (rig) => {
-          const key = { prefixLength: 128, generation: rig.generation, subject: client.identity };
-          for (const [peer, set] of [
-            [PEER_ANY, 0],
-            [partner.identity, 1],
-          ] as const)
-            rig.maps.request.set(
-              { ...key, peer, direction: 2, protocol: 6, port: 80 },
-              { far: set, near: set },
-            );
+          proxied(rig);
+          rig.send('from_container', client.name, routed.tcp({ destinationPort: 80 }).bytes());
         },
       ),
+      dropped(
+        'drops the SYN-ACK of a router without the label',
+        answer.tcp({ sourcePort: 80, destinationPort: 40_000, flags: 'SA' }),
+        'DROP_SOURCE_NOT_NAMED',
+        (rig) => pass(rig, leaving(client), routed.tcp({ sourcePort: 40_000, destinationPort: 80 })),
+      ),
+      dropped(
+        'drops a reply on an open connection when the router has lost its claim',
+        reply,
+        'DROP_SOURCE_NOT_NAMED',
+        (rig) => {
+          claimAll(rig);
+          pass(rig, leaving(client), question);
+          pass(rig, leaving(web), reply);
+          claim(rig, everyone, false);
+          pass(rig, leaving(client), question);
+        },
+      ),
+      {
+        name: 'an open connection through a neighbour ends with its route',
+        where: leaving(client),
+        given: (rig) => {
+          rig.place(client, { flags: EndpointFlag.ENDPOINT_NO_WORLD });
+          pass(rig, leaving(client), question);
+        },
+        packet: question.ethernet({ destination: client.gatewayMac }),
+        verdict: 'DROP_INTERNAL_NETWORK',
+      },
     ],
     family,
   );
 }
 
 const { client, stranger, unused, web } = CASTS[0];
-const toVirtual = via(client, unused.ip, unused.ip).udp();
+const toVirtual = via(client, unused.ip, unused.ip).udp({ destinationPort: 80 });
 
 /** Puts `stranger` on the network of `web`. Both claim the address, and these announce it one after the other. */
 function announced(rig: Rig, ...roles: Role[]): void {
   rig.place(stranger, { network: web.network, groups: [web.network] });
   claim(rig, unused.ip, true, web, stranger);
-  for (const { name, mac } of roles) {
-    const frame = new Packet().ethernet({ source: mac, destination: 'ff:ff:ff:ff:ff:ff' });
-    rig.send(
-      'from_container',
-      name,
-      frame.arp({ senderMac: mac, senderIp: unused.ip, targetIp: unused.ip }).bytes(),
-    );
-  }
+  for (const role of roles) announce(rig, role);
+}
+
+function announce(rig: Rig, { name, mac }: Role): void {
+  const frame = new Packet().ethernet({ source: mac, destination: 'ff:ff:ff:ff:ff:ff' });
+  rig.send(
+    'from_container',
+    name,
+    frame.arp({ senderMac: mac, senderIp: unused.ip, targetIp: unused.ip }).bytes(),
+  );
 }
 
 runCases([
@@ -198,6 +238,16 @@ runCases([
   ),
   reaches('a virtual address moves with its announcement', [client, stranger], toVirtual, (rig) =>
     announced(rig, web, stranger),
+  ),
+  reaches(
+    'an open connection moves with its virtual address',
+    [client, stranger],
+    toVirtual.payload(DATA),
+    (rig) => {
+      announced(rig, web);
+      pass(rig, leaving(client), toVirtual.payload(DATA));
+      announce(rig, stranger);
+    },
   ),
   reaches(
     'a container without the label cannot take a virtual address',

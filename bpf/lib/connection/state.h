@@ -111,8 +111,10 @@ static __always_inline void ct_stamp_entry(struct ct_entry *entry, struct contex
 	const __u8 path = (was & ~(CT_ON_LINK | CT_AWAY | CT_REVERSING)) | (context->on_link ? CT_ON_LINK : 0);
 	const bool high = context->high;
 
-	/* without ends the fast path skips the entry: it can neither translate addresses nor ask policy */
-	if (!(entry->flags & (CT_SERVICE | CT_AUDITED)) && !ct_is_one_way(entry)) {
+	/* without ends the fast path skips the entry: it translates no address, and asks neither policy nor claims */
+	if (context->by_router) {
+		entry->low.ifindex = entry->high.ifindex = 0;
+	} else if (!(entry->flags & (CT_SERVICE | CT_AUDITED)) && !ct_is_one_way(entry)) {
 		entry->low = high ? context->destination.end : context->source.end;
 		entry->high = high ? context->source.end : context->destination.end;
 		/* another CPU may be setting a flag */

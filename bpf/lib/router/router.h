@@ -3,7 +3,7 @@
  * Packets that a container routes via a neighbour, and those from or to a further address (claims.h). They go to a
  * container of the same network on this host, or nowhere. Policy sees the two containers. For an address behind one of
  * them, `range` of its side has the identity that the address has in the world; the initiator's egress rules have to
- * allow that, too.
+ * allow that, too. These packets never take the fast path, which checks neither claims nor next hops.
  */
 #pragma once
 #include "../dns/dns-proxy.h"
@@ -112,7 +112,7 @@ __noinline int router_admit(__u32 kind, __u32 word)
 	/* the agent, which enforces DNS rules, would ask the server without the neighbour */
 	if ((is_dns(&context->packet) || is_dns_stream(&context->packet)) && proxy_is_required(context))
 		return DROP_NOT_ROUTABLE;
-	context->on_link = true;
+	context->on_link = context->by_router = true;
 	reason = flow_verdict(false);
 	if (reason)
 		return reason;
