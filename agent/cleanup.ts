@@ -21,7 +21,7 @@ import { removeDockerSocket } from './subsystems/docker-socket.ts';
 
 /** Error codes of rmdir for a folder that is not empty or is a mount point. */
 const NOT_REMOVABLE = new Set(['ENOTEMPTY', 'EEXIST', 'EBUSY']);
-const DEVICE = /^weir(?:\d+c?|l7)$/;
+const DEVICE = /^weir(?:\d+c?|l7|sum)$/;
 
 /**
  * Returns one line per removed item. Throws HostError AGENT_RUNNING if an agent listens on the API socket or uses the

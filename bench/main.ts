@@ -11,6 +11,7 @@ import { dnsRules } from './dns-rules.ts';
 import { dockerApi } from './docker-api.ts';
 import { dockerRun } from './docker-run.ts';
 import { dockerdRestart } from './dockerd-restart.ts';
+import { egressStream } from './egress-stream.ts';
 import { encrypted } from './encrypted.ts';
 import { flows } from './flows.ts';
 import { clusterFootprint, footprint } from './footprint.ts';
@@ -37,6 +38,7 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   'plugin-calls': { run: pluginCalls, rounds: 9 },
   stream: { run: stream, rounds: 21 },
   'outside-stream': { run: outsideStream, rounds: 101 },
+  'egress-stream': { run: egressStream, rounds: 41 },
   'host-stack': { run: hostStack, rounds: 41 },
   'round-trip': { run: roundTrip, rounds: 101 },
   'connect-rate': { run: connectRate, rounds: 101 },
@@ -66,6 +68,7 @@ const IPV4_ONLY = new Set([
   'requests',
   'https',
   'encrypted',
+  'egress-stream',
   'host-stack',
 ]);
 

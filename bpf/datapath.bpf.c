@@ -9,6 +9,7 @@
 #include "lib/dns/docker-dns.h"
 #include "lib/connection/fast.h"
 #include "lib/l7/listener.h"
+#include "lib/policy/checksum-guard.h"
 #include "lib/service/loopback.h"
 #include "lib/gateway/tcp-reset.h"
 #include "lib/stack/departure.h"
@@ -19,9 +20,12 @@ char _license[] SEC("license") = "Dual BSD/GPL";
 SEC("tc")
 int from_container(struct __sk_buff *skb)
 {
-	int action = fast_forward(skb), reason;
 	struct context *context;
+	int action, reason;
 
+	if (!is_of_ip_socket(skb) && checksum_detour(skb))
+		return TC_ACT_REDIRECT;
+	action = fast_forward(skb);
 	if (action != FAST_MISS)
 		return action;
 	context = context_begin(skb, DIRECTION_EGRESS);
@@ -247,6 +251,13 @@ int from_overlay(struct __sk_buff *skb)
 	if (!reason && skb->tc_index == STACK_FROM_BACKEND)
 		stack_tag(skb, STACK_FROM_BACKEND); /* also after WireGuard's device */
 	return reason ? drop(skb, DIRECTION_INGRESS, reason) : context->action;
+}
+
+/* Ingress of the veth pair in which the kernel completes checksums. */
+SEC("tc")
+int from_checksum(struct __sk_buff *skb)
+{
+	return checksum_return(skb);
 }
 
 /* Attached nowhere. The agent runs it after it has deleted connections, so that they no longer count. */

@@ -14,6 +14,7 @@ import { lockDatapath } from './lock.ts';
 import { EndpointDevices } from './endpoint/device.ts';
 import { EndpointTable } from './endpoint/table.ts';
 import type { Attachment, EndpointSpec, Owner } from './endpoint/table.ts';
+import { ChecksumGuard } from './policy/checksum-guard.ts';
 import { Enforcement } from './policy/enforcement.ts';
 import { HostTunnels } from './network/host-tunnels.ts';
 import { writeSubnetOptions } from './network/subnet-options.ts';
@@ -47,6 +48,7 @@ export class Datapath {
   readonly endpoints: EndpointTable;
   readonly enforcement: Enforcement;
   readonly policyMap: PolicyMap;
+  readonly checksumGuard: ChecksumGuard;
   readonly ipcache: Ipcache;
   readonly conntrack: Conntrack;
   readonly connectionLimits: ConnectionLimits;
@@ -105,6 +107,7 @@ export class Datapath {
     const ipcache = (this.ipcache = new Ipcache(maps.ipcache));
     const cidrs = new CidrIdentities(ipcache.sources.policy, ipcache.namedIdentities);
     this.enforcement = new Enforcement({ policyMap, ipcache, cidrs, context, declaredRules });
+    this.checksumGuard = new ChecksumGuard(object, netlink);
     this.conntrack = new Conntrack(maps);
     const uplinks = (this.uplinks = new Uplinks({ netlink, object, tcx, log, names: options.uplinks }));
     this.hosts = new Hosts({ ...options, netlink, maps, ipcache, uplinks, routing, tunnel: options.tunnel });

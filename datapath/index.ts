@@ -16,7 +16,7 @@ export type { Subnet } from './uplink/host-device.ts';
 export type { GatewayMode, Outside } from './network/subnet-options.ts';
 export { Ipcache, textOf as prefixText } from './policy/ipcache.ts';
 export { Claims } from './policy/claims.ts';
-export { ContainerInterfaces } from './policy/container-interfaces.ts';
+export { changeEach, ContainerInterfaces } from './policy/container-interfaces.ts';
 export type { NodeAddress } from './policy/ipcache.ts';
 export type { Repair } from './repairs.ts';
 export { DnsRedirect } from './proxy/dns-redirect.ts';

@@ -2,7 +2,7 @@
 import { dirname, join } from 'node:path';
 import { backgroundTasks, monotonicClock } from '../../base/index.ts';
 import type { Checks, Subsystem } from '../../base/index.ts';
-import { SandboxRoutes } from '../../datapath/index.ts';
+import { ContainerInterfaces, SandboxRoutes } from '../../datapath/index.ts';
 import {
   AddressClaimants,
   checkDockerFiles,
@@ -23,6 +23,7 @@ import type { ContainerStates } from '../../driver/index.ts';
 import { LabelFilter } from '../../identity/index.ts';
 import type { Parts } from '../parts.ts';
 import type { Environment } from '../subsystem.ts';
+import { startChecksumGuard } from './checksum-guard.ts';
 import { openRouters } from './routers.ts';
 
 type DockerParts = Pick<Parts, 'docker' | 'files' | 'runtime' | 'endpoints' | 'claimants'>;
@@ -85,10 +86,12 @@ export function openEndpoints({ config, log }: Environment, parts: Used): Subsys
     routers.commit();
     // The policy and all endpoints are restored, so any other entry in the datapath is leaked and is removed here.
     await datapath.commit();
-    routers.start((address) => {
+    const interfaces = new ContainerInterfaces(({ addresses: [address = ''] }) => {
       const sandbox = endpoints.sandboxOf(address);
       return sandbox === undefined ? undefined : runtime.namespaceOf(sandbox);
     });
+    startChecksumGuard(datapath, interfaces);
+    routers.start(interfaces);
     revisions.add(datapath.policyMap.generation, policy.revision, datapath.enforcement.rules);
     policyLabels.onNames.add((names) => endpoints.updateNames(names));
   };

@@ -36,6 +36,7 @@ export type ProgramName =
   | 'to_overlay'
   | 'from_wireguard'
   | 'from_proxy'
+  | 'from_checksum'
   | 'from_l7'
   | 'to_l7'
   | 'from_docker_dns'

@@ -39,7 +39,7 @@ export const MAPS = [
     'weir_host_tunnel',
   ],
   ...['weir_request', 'weir_released', 'weir_slot', 'weir_process', 'weir_answers'],
-  ...['weir_claim', 'weir_holder'],
+  ...['weir_claim', 'weir_holder', 'weir_checksum'],
 ] as const;
 
 /** Maps with a configurable size (`--bpf-map-size`), without the prefix "weir_". */
@@ -96,6 +96,8 @@ const serviceKey = codec(layout.serviceKeySize, layout.encodeServiceKey, layout.
 const service = codec(layout.serviceSize, layout.encodeService, layout.decodeService);
 const backendKey = codec(layout.backendKeySize, layout.encodeBackendKey, layout.decodeBackendKey);
 const backend = codec(layout.backendSize, layout.encodeBackend, layout.decodeBackend);
+const ctKey = codec(layout.ctKeySize, layout.encodeCtKey, layout.decodeCtKey);
+const ctEntry = codec(layout.ctEntrySize, layout.encodeCtEntry, layout.decodeCtEntry);
 const natKey = codec(layout.natKeySize, layout.encodeNatKey, layout.decodeNatKey);
 const natEntry = codec(layout.natEntrySize, layout.encodeNatEntry, layout.decodeNatEntry);
 const share = codec(layout.shareSize, layout.encodeShare, layout.decodeShare);
@@ -129,16 +131,13 @@ export function openMaps(object: Pick<BpfObject, 'map'>) {
     endpoint: typed('weir_endpoint', address, endpoint, startEpoch),
     claim: typed('weir_claim', claimKey, claim, startEpoch),
     holder: typed('weir_holder', address, number32),
+    checksum: typed('weir_checksum', number32, number32),
     ipcache: typed('weir_ipcache', ipcacheKey, ipcacheEntry, startEpoch),
     policy: typed('weir_policy', policyKey, policyEntry),
     request: typed('weir_request', policyKey, requestEntry),
     released: typed('weir_released', number32, number32),
     slot: typed('weir_slot', slotKey, number32, startEpoch),
-    ct: typed(
-      'weir_ct',
-      codec(l.ctKeySize, l.encodeCtKey, l.decodeCtKey),
-      codec(l.ctEntrySize, l.encodeCtEntry, l.decodeCtEntry),
-    ),
+    ct: typed('weir_ct', ctKey, ctEntry),
     nat: typed('weir_nat', natKey, natEntry),
     share: typed('weir_share', number32, share),
     ctSize: typed('weir_ct_size', number32, number32),

@@ -7,30 +7,21 @@ const ATTEMPTS = 3;
 
 export class ContainerInterfaces {
   readonly #namespaceOf: (endpoint: Endpoint) => string | undefined;
-  /** Endpoints whose offload this process has turned off. */
-  readonly #completing = new WeakSet<Endpoint>();
 
   /** `namespaceOf` returns the path of the container's network namespace; undefined if there is none. */
   constructor(namespaceOf: (endpoint: Endpoint) => string | undefined) {
     this.#namespaceOf = namespaceOf;
   }
 
-  /**
-   * Makes the kernel complete the checksums of a container's packets before the programs check them, or ends that. With
-   * offload, a raw socket can have a checksum written over the checked address or port. Throws KernelError.
-   */
-  completeChecksums(endpoint: Endpoint, isWanted: boolean): void {
-    if (this.#completing.has(endpoint) === isWanted) return;
+  /** Turns on checksum offload, which earlier versions turned off in containers with egress rules. Throws KernelError. */
+  restoreOffload(endpoint: Endpoint): void {
     for (let attempt = 1; ; attempt++) {
       try {
-        this.#withName(endpoint, (name) => setChecksumOffload(name, !isWanted));
-        break;
+        return this.#withName(endpoint, (name) => setChecksumOffload(name, true));
       } catch (error) {
         if (attempt === ATTEMPTS) throw error;
       }
     }
-    if (isWanted) this.#completing.add(endpoint);
-    else this.#completing.delete(endpoint);
   }
 
   /**
@@ -75,4 +66,17 @@ function inside<T>(path: string | undefined, task: (netlink: Netlink) => T): T {
   } finally {
     netlink.close();
   }
+}
+
+/** Changes each endpoint, also after a failure. Throws the first error. */
+export function changeEach(endpoints: Iterable<Endpoint>, change: (endpoint: Endpoint) => void): void {
+  const failures: unknown[] = [];
+  for (const endpoint of endpoints) {
+    try {
+      change(endpoint);
+    } catch (error) {
+      failures.push(error);
+    }
+  }
+  if (failures.length > 0) throw failures[0];
 }

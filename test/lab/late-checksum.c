@@ -1,6 +1,7 @@
 /*
- * late-checksum GATEWAY_MAC SOURCE DESTINATION PORT LATE_PORT: sends a UDP datagram to PORT by eth0, and asks the kernel to
- * write a checksum over that port. The payload is chosen so that this checksum is LATE_PORT.
+ * late-checksum DEVICE GATEWAY_MAC SOURCE DESTINATION PORT LATE_PORT: sends a UDP datagram to PORT, and asks the kernel to
+ * write a checksum over that port. The payload is chosen so that this checksum is LATE_PORT. With the device lo, the
+ * sender's kernel has to forward the datagram.
  */
 #include <arpa/inet.h>
 #include <linux/if_packet.h>
@@ -20,6 +21,7 @@ struct message {
 	struct iphdr ip;
 	struct udphdr udp;
 	uint16_t payload;
+	char padding[16]; /* shorter datagrams never take the fast path */
 };
 
 static uint16_t checksum(const void *start, size_t size)
@@ -37,30 +39,30 @@ static uint16_t checksum(const void *start, size_t size)
 
 int main(int argc, char **argv)
 {
-	const struct sockaddr_ll to = { .sll_family = AF_PACKET,
-					.sll_protocol = htons(ETHERTYPE_IP),
-					.sll_ifindex = if_nametoindex("eth0") };
+	struct sockaddr_ll to = { .sll_family = AF_PACKET, .sll_protocol = htons(ETHERTYPE_IP) };
 	const int fd = socket(AF_PACKET, SOCK_RAW, 0), on = 1;
-	const size_t udp_size = sizeof(struct udphdr) + 2, headers = ETH_HLEN + sizeof(struct iphdr);
-	struct ifreq own = { .ifr_name = "eth0" };
+	const size_t udp_size = sizeof(struct udphdr) + 2 + 16, headers = ETH_HLEN + sizeof(struct iphdr);
+	struct ifreq own = {};
 	struct message m = {};
 
-	if (argc != 6)
+	if (argc != 7)
 		return 2;
+	to.sll_ifindex = if_nametoindex(argv[1]);
+	strncpy(own.ifr_name, argv[1], IFNAMSIZ - 1);
 	ioctl(fd, SIOCGIFHWADDR, &own);
 	m.offload = (struct virtio_net_hdr){ .flags = VIRTIO_NET_HDR_F_NEEDS_CSUM, .csum_start = headers + 2 };
-	memcpy(m.ethernet.ether_dhost, ether_aton(argv[1]), ETH_ALEN);
+	memcpy(m.ethernet.ether_dhost, ether_aton(argv[2]), ETH_ALEN);
 	memcpy(m.ethernet.ether_shost, own.ifr_hwaddr.sa_data, ETH_ALEN);
 	m.ethernet.ether_type = htons(ETHERTYPE_IP);
 	m.ip = (struct iphdr){ .version = 4, .ihl = 5, .ttl = 64, .protocol = IPPROTO_UDP };
 	m.ip.tot_len = htons(sizeof(m.ip) + udp_size);
-	m.ip.saddr = inet_addr(argv[2]);
-	m.ip.daddr = inet_addr(argv[3]);
+	m.ip.saddr = inet_addr(argv[3]);
+	m.ip.daddr = inet_addr(argv[4]);
 	m.ip.check = checksum(&m.ip, sizeof(m.ip));
 	m.udp.source = htons(40000);
-	m.udp.dest = htons(atoi(argv[4]));
+	m.udp.dest = htons(atoi(argv[5]));
 	m.udp.len = htons(udp_size);
-	m.payload = htons(atoi(argv[5]));
+	m.payload = htons(atoi(argv[6]));
 	m.payload = checksum((char *)&m.udp + 2, udp_size - 2);
 	if (setsockopt(fd, SOL_PACKET, PACKET_VNET_HDR, &on, sizeof(on)) < 0 ||
 	    sendto(fd, &m, sizeof(m.offload) + headers + udp_size, 0, (const void *)&to, sizeof(to)) < 0) {

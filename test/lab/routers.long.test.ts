@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setPolicy } from './api.ts';
 import { addressOf, IMAGE, remove, start, startDual } from './containers.ts';
 import { DRIVERS } from './driver.ts';
 import type { LabHost } from './host.ts';
@@ -10,6 +11,7 @@ import { run } from './run.ts';
 
 const { tests, world } = routerLab('routing', ['keepalived', 'wireguard-go', 'wg']);
 const network = 'net';
+const STREAM = 8_000_000;
 const SUBNETS = ['--subnet', '10.83.0.0/24', '--ipv6', '--subnet', 'fd83::/64'];
 const IPV6 = ['--sysctl', 'net.ipv6.conf.default.disable_ipv6=0'];
 const FORWARDING = [
@@ -133,7 +135,7 @@ onBoth(
   },
 );
 
-onBoth('pods of two nodes reach each other by routes via the nodes', async (host) => {
+onBoth('pods of two nodes reach each other by routes via the nodes', async (host, isWeir) => {
   const nodes = [];
   for (const at of [1, 2]) {
     const [name, four, six] = [`node${at}`, `10.244.${at}`, `fd44:${at}:`];
@@ -160,6 +162,13 @@ onBoth('pods of two nodes reach each other by routes via the nodes', async (host
   for (const { from, to } of pairs)
     for (const address of [`${to.four}.2`, `${to.six}:2`])
       for (const client of [from.pod, from.name]) await answers(host, client, address, to.pod);
+
+  // with egress rules, what a node forwards takes the detour of the checksum guard
+  if (isWeir) await setPolicy(host, [{ endpointSelector: {}, egress: [{ toEntities: ['all'] }] }]);
+  await shell(host, 'pod2', `head -c ${STREAM} /dev/zero >/www/stream`);
+  for (const address of ['10.244.2.2', '[fd44:2::2]'])
+    assert.equal(await shell(host, 'pod1', `curl -sgm 60 http://${address}/stream | wc -c`), `${STREAM}`);
+  if (isWeir) await setPolicy(host, []);
 });
 
 tests.test(

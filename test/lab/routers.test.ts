@@ -1,8 +1,7 @@
 /** Tests routes via a neighbour, and that egress rules hold against a checksum that is written after the check. */
 import assert from 'node:assert/strict';
 import { createInterface } from 'node:readline';
-import type { api } from '../../base/index.ts';
-import { callApi, setPolicy } from './api.ts';
+import { setPolicy } from './api.ts';
 import { IMAGE, start } from './containers.ts';
 import type { LabHost } from './host.ts';
 import { create, refused } from './network-tests.ts';
@@ -13,9 +12,18 @@ const { tests, world } = routerLab('routers');
 const [ALLOWED, DENIED] = [5000, 6000];
 const RECEIVER = `for (const port of [${ALLOWED}, ${DENIED}])
   require('dgram').createSocket('udp4').on('message', () => console.log(port)).bind(port, () => console.log('bound'))`;
+const TO_ALLOWED = { toEntities: ['world'], toPorts: [{ ports: [{ port: `${ALLOWED}`, protocol: 'UDP' }] }] };
+const BOX_RULES = [{ endpointSelector: { matchLabels: { role: 'box' } }, egress: [TO_ALLOWED] }];
+const GUARDED = '/sys/fs/bpf/weir/maps/weir_checksum';
+
+/** Returns the index of the host's end of a container's veth pair. */
+async function ifindexOf(host: LabHost, container: string): Promise<number> {
+  return Number(await shell(host, container, 'cat /sys/class/net/eth0/iflink'));
+}
 
 async function hasOffload(host: LabHost, container: string): Promise<boolean> {
-  return (await beside(host, container, 'ethtool', '-k', 'eth0')).includes('tx-checksumming: on');
+  const features = await beside(host, container, 'ethtool', '-k', 'eth0');
+  return ['tx-checksumming: on', 'tcp-segmentation-offload: on'].every((line) => features.includes(line));
 }
 
 tests.test(
@@ -59,31 +67,50 @@ tests.test(
     // a network card completes checksums, but a veth pair passes them on as they are
     await host.run(['ethtool', '-K', 'eth0', 'tx', 'off']);
     await create(host, 'boxes');
+    const addresses = new Map<string, string>();
+    const startBox = async (name: string): Promise<void> => {
+      addresses.set(name, await start(host, name, { network: 'boxes', labels: ['role=box'] }));
+    };
     /** Returns the ports that a disguised datagram to the denied port and then a plain one have reached. */
     const send = async (name: string): Promise<number[]> => {
-      const endpoint = await callApi<api.Endpoint>(host, `/v1/endpoints/container-name:${name}`);
-      const [link] = JSON.parse(await host.run(['ip', '-j', 'link', 'show', endpoint.interface])) as [
-        { address: string },
-      ];
-      const command = `late-checksum ${link.address} ${endpoint.ipv4} ${WORLD} ${ALLOWED}`;
+      const ifindex = await ifindexOf(host, name);
+      const links = JSON.parse(await host.run(['ip', '-j', 'link'])) as {
+        ifindex: number;
+        address: string;
+      }[];
+      const mac = links.find((link) => link.ifindex === ifindex)?.address;
+      const command = `late-checksum eth0 ${mac} ${addresses.get(name)} ${WORLD} ${ALLOWED}`;
       arrived.length = 0;
       await shell(host, name, `${command} ${DENIED}`, `${command} ${ALLOWED}`);
       await until('the allowed datagram arrives', async () => arrived.includes(String(ALLOWED)));
       return arrived.map(Number);
     };
 
-    await start(host, 'early', { network: 'boxes', labels: ['role=box'] });
-    assert.equal(await hasOffload(host, 'early'), true, 'an unrestricted container keeps its offload');
-    const egress = [
-      { toEntities: ['world'], toPorts: [{ ports: [{ port: `${ALLOWED}`, protocol: 'UDP' }] }] },
-    ];
-    await setPolicy(host, [{ endpointSelector: { matchLabels: { role: 'box' } }, egress }]);
-    await start(host, 'late', { network: 'boxes', labels: ['role=box'] });
-    for (const name of ['early', 'late']) assert.deepEqual(await send(name), [ALLOWED], name);
+    await startBox('early');
+    await until('without rules, the datagram arrives', async () => (await send('early')).includes(DENIED));
+    await setPolicy(host, BOX_RULES);
+    await startBox('late');
+    for (const name of ['early', 'late']) {
+      assert.deepEqual(await send(name), [ALLOWED], name);
+      assert.equal(await hasOffload(host, name), true, name);
+    }
 
-    await beside(host, 'late', 'ethtool', '-K', 'eth0', 'tx', 'on');
-    await until('without the guard, the datagram arrives', async () => (await send('late')).includes(DENIED));
-    await setPolicy(host, []);
-    assert.equal(await hasOffload(host, 'early'), true, 'offload returns with the end of the rules');
+    await host.run(['ip', 'link', 'delete', 'weirsum']);
+    await until('the agent has repaired the device', async () =>
+      (await host.attempt(['ip', 'link', 'show', 'weirsum'])).stdout.includes('LOWER_UP'),
+    );
+    await host.weir('status'); // answered after the repair has ended
+    await host.killAgent();
+    assert.deepEqual(await send('late'), [ALLOWED], 'without the agent');
+
+    // a container that has chosen this itself, and one as an earlier version has left it
+    for (const name of ['early', 'late']) await beside(host, name, 'ethtool', '-K', 'eth0', 'tx', 'off');
+    const key = Buffer.alloc(4);
+    key.writeUInt32LE(await ifindexOf(host, 'late'));
+    await host.run(['bpftool', 'map', 'delete', 'pinned', GUARDED, 'key', ...Array.from(key, String)]);
+    await host.agent();
+    assert.equal(await hasOffload(host, 'late'), true, 'offload returns with the upgrade');
+    assert.equal(await hasOffload(host, 'early'), false, 'but not with each start');
+    assert.deepEqual(await send('late'), [ALLOWED], 'after the upgrade');
   },
 );

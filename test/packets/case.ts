@@ -68,6 +68,7 @@ const DIRECTION = {
   to_overlay: 2,
   from_wireguard: 1,
   from_proxy: 1,
+  from_checksum: 2,
   from_l7: 2,
   to_l7: 1,
   from_docker_dns: 1,

@@ -1,0 +1,41 @@
+/** Applies the checksum guard to the containers that have egress rules, as containers and policy change. */
+import { changeEach } from '../../datapath/index.ts';
+import type { ContainerInterfaces, Datapath, Endpoint } from '../../datapath/index.ts';
+
+/** Call it after the datapath's commit. */
+export function startChecksumGuard(datapath: Datapath, interfaces: ContainerInterfaces): void {
+  const { checksumGuard, endpoints, enforcement, problems, repairs } = datapath;
+  const restricted = (): Endpoint[] =>
+    endpoints.list().filter(({ owner }) => owner !== undefined && enforcement.isRestricted(owner.identity));
+  const isGuarded = ({ ifindex }: Endpoint): boolean => checksumGuard.has(ifindex);
+  const guard = (): void => checksumGuard.guard(restricted().map(({ ifindex }) => ifindex));
+  // Earlier versions had no guard, and turned off the offload instead. Other containers keep what they have chosen.
+  const withoutOffload = new Set(restricted().filter((endpoint) => !isGuarded(endpoint)));
+  const restoreOffload = (endpoint: Endpoint): void => {
+    interfaces.restoreOffload(endpoint);
+    withoutOffload.delete(endpoint);
+  };
+  const update = (): void =>
+    problems.attempt('protect egress rules against raw sockets', () => {
+      guard();
+      changeEach(withoutOffload, restoreOffload);
+    });
+  update();
+  enforcement.onApplied.add(update);
+  const started = new WeakSet(endpoints.list());
+  datapath.onActivated.add(async () => {
+    update();
+    const added = restricted().filter((endpoint) => !started.has(endpoint));
+    for (const endpoint of added) started.add(endpoint);
+    // a failure keeps a new container from starting; for those that run, it is a warning in the status
+    if (!added.every(isGuarded)) guard();
+  });
+  repairs.add({
+    name: 'repair the device that completes checksums',
+    faults: () => checksumGuard.faults(),
+    repair: () => {
+      checksumGuard.repair();
+      update();
+    },
+  });
+}
