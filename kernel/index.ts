@@ -60,6 +60,7 @@ export type { Change } from './netlink/socket.ts';
 export { closeFd, openPinnedLink, openPinnedProgram, pinObject, unpin } from './ebpf/pin.ts';
 export { rawSocketProtocols } from './host/raw-sockets.ts';
 export { hasChecksumOffload, setChecksumOffload } from './host/offload.ts';
+export { pipeWith } from './host/pipe.ts';
 export { portUser } from './host/port-user.ts';
 export { createNetworkNamespace, inNetworkNamespace } from './host/namespace.ts';
 export * from './host/inet-socket.ts';

@@ -124,6 +124,7 @@ const LIBC = {
   ioctl: 'int ioctl(int fd, unsigned long request, void *argument)',
   mmap: 'void *mmap(void *at, size_t size, int protection, int flags, int fd, long offset)',
   munmap: 'int munmap(void *at, size_t size)',
+  pipe2: 'int pipe2(void *ends, int flags)',
   mount:
     'int mount(const char *source, const char *target, const char *type, unsigned long flags, const void *data)',
   setns: 'int setns(int fd, int kind)',
@@ -149,6 +150,7 @@ export interface Libc {
   ioctl(fd: number, request: number, argument: Buffer): number;
   mmap(at: null, size: number, protection: number, flags: number, fd: number, offset: number): Pointer;
   munmap(at: Pointer, size: number): number;
+  pipe2(ends: Buffer, flags: number): number;
   mount(source: string, target: string, type: string, flags: number, data: null): number;
   setns(fd: number, kind: number): number;
   socket(domain: number, type: number, protocol: number): number;

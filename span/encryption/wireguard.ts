@@ -1,7 +1,8 @@
 /** Creates WireGuard devices, with the kernel or wireguard-go, and configures both kinds with the program `wg`. */
 import { spawn } from 'node:child_process';
+import { closeSync, readFileSync } from 'node:fs';
 import { describeError, HostError } from '../../base/index.ts';
-import { KernelError } from '../../kernel/index.ts';
+import { KernelError, pipeWith } from '../../kernel/index.ts';
 import type { Netlink } from '../../kernel/index.ts';
 
 export interface Peer {
@@ -24,13 +25,19 @@ const KEEPALIVE_SECONDS = '25';
 const TEST_DEVICE = 'weir-wgtest';
 
 /** Resolves to the output of a program. Errors never contain it, because that of `wg` has the private key. */
-function run(program: keyof typeof PACKAGES, ...args: string[]): Promise<string> {
+function run(program: keyof typeof PACKAGES, args: readonly string[], input?: number): Promise<string> {
   const env = { PATH: `${process.env['PATH'] ?? '/usr/bin'}:/usr/sbin` };
   // wireguard-go continues in the background, and must not get the signals of the agent's terminal
-  const child = spawn(program, args, { env, cwd: '/', detached: true, timeout: TIMEOUT_MS });
+  const child = spawn(program, args, {
+    env,
+    cwd: '/',
+    detached: true,
+    timeout: TIMEOUT_MS,
+    stdio: [input ?? 'pipe', 'pipe', 'pipe'],
+  });
   const [output, errors]: [Buffer[], Buffer[]] = [[], []];
-  child.stdout.on('data', (chunk: Buffer) => output.push(chunk));
-  child.stderr.on('data', (chunk: Buffer) => errors.push(chunk));
+  child.stdout?.on('data', (chunk: Buffer) => output.push(chunk));
+  child.stderr?.on('data', (chunk: Buffer) => errors.push(chunk));
   return new Promise((resolve, reject) => {
     child.once('error', (error: NodeJS.ErrnoException) => reject(startError(program, error)));
     child.once('close', (code) => {
@@ -58,7 +65,7 @@ export async function createDevice(netlink: Netlink, name: string): Promise<void
     netlink.createWireguard(name);
   } catch (error) {
     if (!(error instanceof KernelError && error.errno === 'EOPNOTSUPP')) throw error;
-    await run('wireguard-go', name);
+    await run('wireguard-go', [name]);
   }
 }
 
@@ -74,7 +81,7 @@ export async function requireWireguard(netlink: Netlink): Promise<void> {
 }
 
 export async function readDevice(name: string): Promise<Configuration> {
-  const lines = (await run('wg', 'show', name, 'dump')).trim().split('\n');
+  const lines = (await run('wg', ['show', name, 'dump'])).trim().split('\n');
   const [[, publicKey = '', port] = [], ...peers] = lines.map((line) => line.split('\t'));
   const entries = peers.map(
     ([key = '', , endpoint = '', , handshake]) =>
@@ -83,8 +90,14 @@ export async function readDevice(name: string): Promise<Configuration> {
   return { publicKey, port: Number(port), peers: new Map(entries) };
 }
 
+/** Passes the key through a pipe: the AppArmor profile of Ubuntu lets `wg` read only the files in /etc/wireguard. */
 export async function setKey(name: string, { file, port }: { file: string; port: number }): Promise<void> {
-  await run('wg', 'set', name, 'private-key', file, 'listen-port', String(port));
+  const key = pipeWith(readFileSync(file, 'utf8'));
+  try {
+    await run('wg', ['set', name, 'private-key', '/dev/stdin', 'listen-port', String(port)], key);
+  } finally {
+    closeSync(key);
+  }
 }
 
 /** Replaces the peers of a device that has the peers `present`. Those that stay keep their sessions. */
@@ -103,5 +116,5 @@ export async function setPeers(
       // wireguard-go would drop packets while it replaces them
       ...(present.has(key) ? [] : ['allowed-ips', allowedIps.join()]),
     ]);
-  if (removed.length + changed.length > 0) await run('wg', 'set', name, ...removed, ...changed);
+  if (removed.length + changed.length > 0) await run('wg', ['set', name, ...removed, ...changed]);
 }
