@@ -32,6 +32,8 @@ const RESTART_MS = 100;
 const JOIN_MS = 5_000;
 /** Time limit for leaving a cluster that may not answer. */
 const LEAVE_MS = 5_000;
+const LEAVE = 'leave it first with `weir cluster leave`';
+const RESTORE = `restore its policy with \`weir policy import --replace-all BACKUP\`, or ${LEAVE}`;
 
 export class ClusterCommands {
   readonly #parts: Parts;
@@ -43,7 +45,7 @@ export class ClusterCommands {
   /** Creates a cluster with this host, and with the entries of a backup. Returns a token for others. */
   init({ address, backup }: { address?: string; backup?: api.ClusterBackup }): Promise<api.JoinToken> {
     return this.#alone(async () => {
-      this.#requireNone();
+      this.#requireNone(backup === undefined ? LEAVE : RESTORE);
       const cluster = backup?.cluster ?? this.#parts.config.clusterName;
       return this.#create({ cluster, entries: backup?.entries ?? [] }, choosePlace(this.#parts, { address }));
     });
@@ -305,12 +307,10 @@ export class ClusterCommands {
     setTimeout(() => this.#parts.restart?.(), RESTART_MS);
   }
 
-  #requireNone(): void {
+  #requireNone(hint = LEAVE): void {
     const { cluster } = this.#parts;
     if (cluster !== undefined)
-      throw new UserError('CLUSTER_EXISTS', `this host belongs to cluster ${cluster.name} already`, {
-        hint: 'leave it first with `weir cluster leave`',
-      });
+      throw new UserError('CLUSTER_EXISTS', `this host belongs to cluster ${cluster.name} already`, { hint });
   }
 
   #membership(): Membership {

@@ -11,7 +11,7 @@ import { reportText } from './policy-report.ts';
 import { addSuggest } from './policy-suggest.ts';
 import { addTrace } from './policy-trace.ts';
 
-const SOURCES = 'file, folder with .json, .yaml and .yml files, or - for standard input';
+const SOURCES = 'file, backup of a cluster, folder with .json, .yaml and .yml files, or - for standard input';
 const GRACE_MS = 10_000;
 /** A large policy takes minutes on a busy host, and a preview compares all pairs of identities. */
 const POLICY_MS = 30 * 60_000;

@@ -1,4 +1,5 @@
 import { UserError } from '../../base/index.ts';
+import { isBackup, rulesOfBackup } from './backup.ts';
 import { readDocuments, readJson } from './document.ts';
 import type { Field } from './field.ts';
 import { isCompose, parseCompose } from './compose.ts';
@@ -14,8 +15,9 @@ let known = new Map<string, Rule[]>();
 const MAX_KNOWN = 2000;
 
 /**
- * Parses a policy file: JSON or YAML with rules, Kubernetes policy objects, or a Compose file with rules. Keys are
- * case-insensitive. Throws UserError POLICY_INVALID for the first error: `file:line:column: path: problem; hint`.
+ * Parses a policy file: JSON or YAML with rules, Kubernetes policy objects, a Compose file with rules, or a backup of a
+ * cluster. Keys are case-insensitive.
+ * Throws UserError POLICY_INVALID for the first error: `file:line:column: path: problem; hint`.
  */
 export function parsePolicy(text: string, file: string): Rule[] {
   const json = readJson(text, file);
@@ -30,6 +32,7 @@ export function parsePolicy(text: string, file: string): Rule[] {
 }
 
 function parseRoot(root: Field): Rule[] {
+  if (isBackup(root)) return rulesOfBackup(root).map((rule) => parseRule(rule, PLAIN));
   const parsed = new Map<string, Rule[]>();
   const rules = (root.isObject() ? [root] : root.list()).flatMap((field) => {
     const text = field.json();
