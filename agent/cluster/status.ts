@@ -46,10 +46,13 @@ async function kvstore(parts: Parts): Promise<api.Component> {
   if (cluster === undefined) return { state: 'ok', message: 'embedded, this host only' };
   const hosts = `${cluster.nodes.list().length} hosts in cluster ${cluster.name}`;
   try {
-    const isLate = sleep(PING_MS, true, { ref: false });
-    if ((await Promise.race([cluster.store.probe(), isLate])) === true)
-      throw new Error('etcd does not answer');
-    const problems = cluster.problems();
+    const isLate = sleep(PING_MS, true as const, { ref: false });
+    const answers = await Promise.race([
+      Promise.all([cluster.slices.problems(), cluster.store.probe()]),
+      isLate,
+    ]);
+    if (answers === true) throw new Error('etcd does not answer');
+    const problems = [...cluster.problems(), ...answers[0]];
     return {
       state: problems.length > 0 ? 'warning' : 'ok',
       message: [`etcd at ${cluster.urls.join(', ')}`, hosts, ...problems].join(', '),
@@ -59,7 +62,7 @@ async function kvstore(parts: Parts): Promise<api.Component> {
     const reason = describeError(error).replace(/ \(.*/, '');
     const advice =
       missingPlace(parts) === undefined
-        ? 'start most hosts with etcd, see `weir cluster status`'
+        ? (parts.managed.etcdProblem ?? 'start most hosts with etcd, see `weir cluster status`')
         : 'this host lacks its address';
     return {
       state: 'warning',

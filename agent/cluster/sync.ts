@@ -31,7 +31,6 @@ export function openClusterSync(environment: Environment, parts: Parts): Subsyst
     ...parts.managed.problems,
     ...nodes.obstacles(),
     ...[managed.members()?.problem ?? []].flat(),
-    ...cluster.slices.problems,
   ];
   const tasks = backgroundTasks(environment.supervisor, tasksOf(parts, cluster));
   const onEvicted = evictionHandler(environment, parts, cluster);

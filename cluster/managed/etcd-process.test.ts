@@ -54,6 +54,24 @@ test('reports why the member has ended, until it runs', async () => {
   assert.equal(etcd.problem, undefined);
 });
 
+for (const [output, reason, isDamaged] of [
+  ['panic: freepages: bad page\\n\\ngoroutine 1:\\n\\tmain.go:28 +0x17', 'panic: freepages: bad page', true],
+  ['{"level":"fatal","msg":"failed","error":"walpb: crc mismatch"}', 'walpb: crc mismatch', true],
+  ['12:00:00 C | bind: address already in use', 'bind: address already in use', false],
+] as const)
+  test(`a member that ends three times with "${reason}" is ${isDamaged ? '' : 'not '}damaged`, async () => {
+    await etcd.stop();
+    install(`printf '${output}\\n' >&2; exit 2`);
+    for (let round = 0; round < 3; round++) {
+      assert.equal(etcd.isDamaged, false);
+      await etcd.start(membership);
+      await eventually(() => assert.ok(etcd.problem !== undefined));
+    }
+    install('while :; do sleep 0.1; done');
+    await etcd.start(membership);
+    assert.deepEqual([etcd.lastingProblem, etcd.isDamaged], [reason, isDamaged]);
+  });
+
 test('the log of a running member does not grow without limit', async () => {
   const log = join(folder, 'etcd.log');
   writeFileSync(log, 'x'.repeat(10_000_000));

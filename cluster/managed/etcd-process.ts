@@ -7,7 +7,7 @@ import { closeSync, copyFileSync, existsSync, openSync, readFileSync, statSync, 
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { describeError, HostError } from '../../base/index.ts';
+import { describeError, HostError, monotonicClock } from '../../base/index.ts';
 import type { Log } from '../../base/index.ts';
 import { CERTIFICATE_FILES, REVOKED_FILE } from './membership.ts';
 import type { Membership } from './membership.ts';
@@ -19,6 +19,12 @@ const STOP_MS = 5_000;
 const RETRY_MS = 100;
 /** etcd logs 100 MB a day while it cannot reach a majority. */
 const MAX_LOG = 10_000_000;
+const FATAL = / C \| |^panic: |^fatal error: |"level":"(?:fatal|panic)"/;
+/** Reasons for an end that other data would not remove. */
+const OF_HOST =
+  /address already in use|cannot assign requested address|no space left|read-only file system|too many open files/;
+/** A member counts as damaged if it has ended so many times in a row, each within this time after its start. */
+const [DAMAGED_ENDS, STABLE_MS] = [3, 15_000];
 
 export function urlOf(address: string, port: number): string {
   return `https://${address.includes(':') ? `[${address}]` : address}:${port}`;
@@ -66,17 +72,26 @@ function runningIn(folder: string): { pid: number; command: string[] } | undefin
   }
 }
 
-/** Returns the reason from the last line of etcd's log, which is JSON since version 3.5. */
-function lastError(log: string): string {
+/** Returns why etcd has ended, from its log after `offset`. The log is JSON since version 3.5. */
+function reasonIn(log: string, offset: number): string {
   if (!existsSync(log)) return ''; // this host has left the cluster
-  const line = readFileSync(log, 'utf8').trimEnd().split('\n').at(-1) ?? '';
-  return /(?:"error":"| C \| )([^"]*)/.exec(line)?.[1] ?? line;
+  const bytes = readFileSync(log);
+  const lines = bytes
+    .toString('utf8', offset < bytes.length ? offset : 0)
+    .trimEnd()
+    .split('\n');
+  // a panic is followed by its stack
+  const line = lines.find((each) => FATAL.test(each)) ?? lines.at(-1) ?? '';
+  return (/(?:"error":"| C \| )([^"]*)/.exec(line) ?? /"msg":"([^"]*)/.exec(line))?.[1] ?? line;
 }
 
 export class EtcdProcess {
   readonly #folder: string;
   readonly #log: Log;
   #problem: string | undefined;
+  #startedAt = 0;
+  /** The ends in a row, with the reason of the last one. */
+  #ends: { count: number; reason: string } | undefined;
 
   constructor(folder: string, log: Log) {
     this.#folder = folder;
@@ -86,6 +101,22 @@ export class EtcdProcess {
   /** Why the member has ended after its last start; undefined while it runs. */
   get problem(): string | undefined {
     return this.#problem;
+  }
+
+  /** Why the member ends again and again. Stays during each new start, until that has lasted. */
+  get lastingProblem(): string | undefined {
+    const isRepeated = (this.#ends?.count ?? 0) > 1 && !this.#hasLasted();
+    return this.#problem ?? (isRepeated ? this.#ends?.reason : undefined);
+  }
+
+  /** Whether the member ends after each start, for a reason that may be in its data. */
+  get isDamaged(): boolean {
+    const problem = this.lastingProblem;
+    return problem !== undefined && !OF_HOST.test(problem) && (this.#ends?.count ?? 0) >= DAMAGED_ENDS;
+  }
+
+  #hasLasted(): boolean {
+    return monotonicClock.now() - this.#startedAt > STABLE_MS;
   }
 
   /** Starts the member if it does not run. Throws HostError ETCD_MISSING if etcd is not installed. */
@@ -99,9 +130,12 @@ export class EtcdProcess {
   }
 
   async #spawn(membership: Membership): Promise<void> {
+    if (this.#problem === undefined) this.#ends = undefined;
     this.#problem = undefined;
     const log = join(this.#folder, LOG_FILE);
     const output = openSync(log, 'a', 0o600);
+    const offset = statSync(log).size;
+    this.#startedAt = monotonicClock.now();
     const child = spawn('etcd', argumentsOf(this.#folder, membership), {
       ...{ detached: true, stdio: ['ignore', output, output], cwd: this.#folder },
     });
@@ -116,7 +150,10 @@ export class EtcdProcess {
     });
     child.unref();
     child.once('exit', (code) => {
-      if (code !== null && code > 0) this.#problem = lastError(log);
+      if (code === null || code === 0) return;
+      this.#problem = reasonIn(log, offset);
+      const before = this.#hasLasted() ? 0 : (this.#ends?.count ?? 0);
+      this.#ends = { count: before + 1, reason: this.#problem };
     });
     try {
       await writeFile(join(this.#folder, 'etcd.pid'), String(child.pid));
@@ -143,7 +180,7 @@ export class EtcdProcess {
   async stop(): Promise<void> {
     for (let waited = 0; ; waited += RETRY_MS) {
       const running = runningIn(this.#folder);
-      this.#problem = undefined;
+      this.#problem = this.#ends = undefined;
       if (running === undefined) return;
       try {
         process.kill(running.pid, waited < STOP_MS ? 'SIGTERM' : 'SIGKILL');

@@ -82,13 +82,19 @@ export class ManagedCluster {
     return this.membership?.node ?? this.#options.node;
   }
 
-  /** Starts etcd if this host is a member. */
-  start(): Promise<void> {
+  /**
+   * Starts etcd if this host is a member. Only the first start may create a cluster: a member that has lost its data would
+   * begin an empty one with the same ID.
+   */
+  start({ isFirst = false } = {}): Promise<void> {
     return this.#lock.run('', async () => {
       const { membership } = this;
       if (membership?.etcd === undefined) return;
       if (!existsSync(this.#revoked)) await this.#writeRevoked([]);
-      await this.#etcd.start(membership);
+      await this.#etcd.start({
+        ...membership,
+        etcd: { ...membership.etcd, state: isFirst ? 'new' : 'existing' },
+      });
     });
   }
 
@@ -103,15 +109,28 @@ export class ManagedCluster {
     return this.#etcd.problem;
   }
 
+  /** Whether etcd ends after each start, for a reason that may be in its data. */
+  get isDamaged(): boolean {
+    return this.#etcd.isDamaged;
+  }
+
+  /** Why etcd does not run on this host, if it should, and the remedy for damaged data. */
+  get etcdProblem(): string | undefined {
+    const { lastingProblem: problem, isDamaged } = this.#etcd;
+    if (problem === undefined) return undefined;
+    const text = `etcd ends after each start: ${problem}`;
+    if (!isDamaged) return text;
+    return (this.membership?.urls.length ?? 0) > 2
+      ? `${text}; it gets new data as soon as both other members work; if one is lost or damaged too, run \`weir cluster recover\``
+      : `${text}; if its data is damaged, run \`weir cluster recover\``;
+  }
+
   /** Why etcd does not run on this host, if it should, and why the configured name has no effect. */
   get problems(): string[] {
-    const { problem } = this.#etcd;
+    const problem = this.etcdProblem;
     const [node, configured] = [this.node, this.#options.node];
     const renamed = `this host keeps the name ${node} instead of ${configured}: set --node-name ${node}`;
-    return [
-      ...(problem === undefined ? [] : [`etcd ends after each start: ${problem}`]),
-      ...(node === configured ? [] : [renamed]),
-    ];
+    return [...(problem === undefined ? [] : [problem]), ...(node === configured ? [] : [renamed])];
   }
 
   /** Makes etcd refuse clients with these certificates. */
@@ -162,7 +181,7 @@ export class ManagedCluster {
     };
     await this.folder.write(membership, { authority: authority.certificate, ...own });
     try {
-      await this.start();
+      await this.start({ isFirst: true });
       await sleep(FAILURE_MS);
       if (this.#etcd.problem !== undefined)
         throw new HostError('ETCD_FAILED', `etcd has ended: ${this.#etcd.problem}`, {

@@ -115,3 +115,29 @@ test('a new member whose etcd ends after each start gives up, so that another ho
   assert.deepEqual([starts, list.length], [3, 1]);
   assert.equal(members.obstacle, 'its etcd ends after each start: incompatible');
 });
+
+for (const [condition, names, role, expected] of [
+  ['both others work', 'abc', 'follower', ['remove a', 'retire']],
+  ['the others have no leader', 'abc', 'alone', []],
+  ['it is the only one', 'a', 'follower', []],
+] as const)
+  test(`a damaged member of etcd ${expected.length > 0 ? 'leaves' : 'keeps its data'} if ${condition}`, async () => {
+    const calls: string[] = [];
+    const members = new ClusterMembers({
+      managed: {
+        membership: { node: 'a', address: 'a', urls: [], etcd: {} },
+        ...{ isDamaged: true, start: async () => {}, setUrls: async () => {} },
+        retire: async () => void calls.push('retire'),
+        peerUrl: ({ address }: Membership) => `https://${address}:2480`,
+      },
+      nodes: { list: () => [], isLost: () => false },
+      etcd: {
+        list: async () => names.split('').map((name) => memberAt(name, name)),
+        stateOf: async () => ({ role }),
+        remove: async (id: string) => void calls.push(`remove ${id}`),
+      },
+      ...{ turn, urls: [], log: silentLog, address: () => 'a', restart: () => {} },
+    } as unknown as ClusterMembersOptions);
+    await members.update();
+    assert.deepEqual(calls, expected);
+  });

@@ -1,7 +1,7 @@
 /**
  * Runs etcd on three hosts of a cluster that weir manages, as soon as it has three. The next member is the first host
  * in alphabetical order that has etcd installed and publishes no obstacle, so hosts need no further coordination. That
- * host also replaces a member that is lost.
+ * host also replaces a member that is lost, or that has left because its data was damaged.
  */
 import { networkInterfaces } from 'node:os';
 import { describeError, monotonicClock } from '../../base/index.ts';
@@ -48,6 +48,10 @@ const [MAX_STARTS, LEARN_MS] = [3, 60_000];
 /** Time until a host that has given up tries again. */
 const PAUSE_MS = 300_000;
 
+function works(state: { role: string } | undefined): boolean {
+  return state?.role === 'leader' || state?.role === 'follower';
+}
+
 export class ClusterMembers {
   readonly #options: ClusterMembersOptions;
   /** Whether none of the etcd members that this agent uses has answered. */
@@ -83,6 +87,7 @@ export class ClusterMembers {
     if (own?.isLearner !== true) this.#learning = undefined;
     const address = this.#newAddress(membership);
     if (address !== undefined && (await this.#move(address, members, own))) return;
+    if (await this.#resignIfDamaged(members, own)) return;
     await this.#assess(membership, members);
     if (!(await this.#removeLost(membership, members))) await this.#change(membership, members, own);
     if (address === undefined) await this.#upgrade(members, own);
@@ -102,6 +107,20 @@ export class ClusterMembers {
     const isAlone =
       members.length === 1 && membership.etcd !== undefined && members[0]!.name === membership.node;
     return isAlone ? members[0] : members.find(({ peerUrl }) => peerUrl === managed.peerUrl(membership));
+  }
+
+  /** Removes the member of this host with its data if it cannot start, and the others have a majority without it. */
+  async #resignIfDamaged(members: readonly EtcdMember[], own: EtcdMember | undefined): Promise<boolean> {
+    const { etcd, managed, log } = this.#options;
+    if (own === undefined || own.isLearner || !managed.isDamaged) return false;
+    const others = members.filter((member) => member !== own && !member.isLearner);
+    const states = await Promise.all(
+      others.map(({ clientUrl }) => etcd.stateOf(clientUrl).catch(() => undefined)),
+    );
+    if (others.length < WANTED - 1 || !states.every(works)) return false;
+    log.warn('the member of etcd on this host is replaced', { reason: managed.etcdProblem ?? '' });
+    await this.#resign(own);
+    return true;
   }
 
   /** Checks whether this host can become a member, if it is the next one or was skipped. */
@@ -138,8 +157,7 @@ export class ClusterMembers {
       states.flatMap((state) => state?.version ?? []),
     );
     if (problem !== undefined) this.problem = `this host still runs etcd ${running}: ${problem}`;
-    const allWork = states.every((state) => state?.role === 'leader' || state?.role === 'follower');
-    if (problem !== undefined || !allWork || !(await turn.take())) return;
+    if (problem !== undefined || !states.every(works) || !(await turn.take())) return;
     log.info('restarting etcd with the installed version', { running, installed });
     this.#running = undefined;
     await managed.restartEtcd();

@@ -1,6 +1,6 @@
 /** Divides subnets that several hosts use into slices. Containers of a host get addresses from its own slices. */
 import { addressBits, addressFromNumber, addressNumber, cidrContains, cidrSize } from '../../base/index.ts';
-import { monotonicClock, parseCidr, prefixAround, UserError } from '../../base/index.ts';
+import { parseCidr, prefixAround, UserError } from '../../base/index.ts';
 import type { Cidr } from '../../base/index.ts';
 import type { Store } from '../../kvstore/index.ts';
 import { type Claims, SHARED } from './claims.ts';
@@ -10,8 +10,8 @@ const LENGTH = { 4: 27, 6: 80 } as const;
 /** A subnet can have more IPv6 slices than there can be hosts. */
 const MAX_SLICES = 65_536;
 const MAX_FOUND = 4096;
-/** Interval for checking whether a subnet is full, and its minimum for each host of the cluster. */
-const [CHECK_MS, CHECK_PAUSE_MS] = [5_000, 250];
+/** The first and the last address of a subnet, which may be in the slices of this host. */
+const UNUSABLE = 2;
 
 interface Demand {
   /** Number of hosts in the cluster. */
@@ -31,8 +31,8 @@ export class Slices {
   readonly #extending = new Map<string, Promise<string | undefined>>();
 
   readonly #shared: Pick<Store, 'list'> | undefined;
-  /** Subnets of which this host has no slice: whether other hosts have all, and when to check that again. */
-  readonly #missing = new Map<string, { isFull: boolean; next: number }>();
+  /** By subnet: the part from which containers get addresses, and how many this host uses. */
+  readonly #demands = new Map<string, { part: Cidr; used: number }>();
 
   /** Without `shared`, there are no `problems`. */
   constructor(claims: Claims, shared?: Pick<Store, 'list'>) {
@@ -40,14 +40,25 @@ export class Slices {
     this.#shared = shared;
   }
 
-  /** Names the subnets of which this host can get no slice. */
-  get problems(): string[] {
-    return [...this.#missing]
-      .filter(([, { isFull }]) => isFull)
-      .map(
-        ([subnet]) =>
-          `this host gets no addresses of subnet ${subnet}, because other hosts have all parts: evict lost hosts, or create the network with a larger --subnet`,
+  /**
+   * Names the subnets of which this host needs a slice and can get none. It reads the shared store each time, because
+   * another host may just have taken the last one. Rejects if that is not reachable.
+   */
+  async problems(): Promise<string[]> {
+    const found = [...this.#demands].map(async ([subnet, { part, used }]) => {
+      const own = this.#countIn(subnet, part);
+      if (own > 0 && (own * sizeOf(part) - used > UNUSABLE || own === countOf(part))) return [];
+      const prefix = `${SHARED}${subnet} `;
+      const claimed = (await this.#shared?.list(prefix)) ?? [];
+      const inPart = claimed.filter(({ key }) =>
+        cidrContains(part, parseCidr(key.slice(prefix.length)).address),
       );
+      if (inPart.length < countOf(part)) return [];
+      const [further, other] = own > 0 ? ['further ', 'other '] : ['', ''];
+      const flag = part.length > parseCidr(subnet).length ? '--ip-range' : '--subnet';
+      return `this host gets no ${further}addresses of subnet ${subnet}, because other hosts have all ${other}parts: evict lost hosts, or create the network with a larger ${flag}`;
+    });
+    return (await Promise.all(found)).flat();
   }
 
   /** Returns this host's slices of a subnet. */
@@ -106,25 +117,14 @@ export class Slices {
     { hosts, used = 0, isCreator = false, range = subnet }: Demand,
   ): Promise<void> {
     const cidr = partOf(subnet, range);
-    const size = 2 ** (addressBits(cidr.family) - LENGTH[cidr.family]);
+    this.#demands.set(subnet, { part: cidr, used });
+    const size = sizeOf(cidr);
     const share = shareOf(cidr, hosts);
     const isNeeded = (): boolean => {
       const own = this.#countIn(subnet, cidr);
       return share >= 2 && own < share && own * size - used < size / 2;
     };
     await this.#claims.reserve(subnet, slicesOf(cidr, !isCreator), isNeeded);
-    await this.#checkFull(subnet, cidr, hosts);
-  }
-
-  async #checkFull(subnet: string, part: Cidr, hosts: number): Promise<void> {
-    if (this.#shared === undefined || this.#countIn(subnet, part) > 0)
-      return void this.#missing.delete(subnet);
-    const now = monotonicClock.now();
-    if (now < (this.#missing.get(subnet)?.next ?? 0)) return;
-    const prefix = `${SHARED}${subnet} `;
-    const claimed = (await this.#shared.list(prefix)).map(({ key }) => parseCidr(key.slice(prefix.length)));
-    const isFull = claimed.filter(({ address }) => cidrContains(part, address)).length >= countOf(part);
-    this.#missing.set(subnet, { isFull, next: now + Math.max(CHECK_MS, CHECK_PAUSE_MS * hosts) });
   }
 
   /**
@@ -151,7 +151,7 @@ export class Slices {
 
   /** Releases all slices of a subnet. */
   release(subnet: string): Promise<void> {
-    this.#missing.delete(subnet);
+    this.#demands.delete(subnet);
     return this.#claims.release(subnet);
   }
 
@@ -176,6 +176,11 @@ function partOf(subnet: string, range: string): Cidr {
 /** Returns the number of slices that each host can have. */
 function shareOf(cidr: Cidr, hosts: number): number {
   return Math.floor(countOf(cidr) / Math.max(1, hosts));
+}
+
+/** Returns the number of addresses in a slice. */
+function sizeOf({ family }: Cidr): number {
+  return 2 ** (addressBits(family) - LENGTH[family]);
 }
 
 function countOf({ family, length }: Cidr): number {
