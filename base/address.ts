@@ -143,3 +143,6 @@ export function prefixAround(address: string, length: number): Cidr {
   const host = BigInt(addressBits(familyOf(address)) - length);
   return parseCidr(`${addressFromNumber((addressNumber(address) >> host) << host)}/${length}`);
 }
+
+/** Smallest MTU of IPv6 (RFC 8200 section 5). Linux removes IPv6 from a device with less. */
+export const IPV6_MTU = 1280;

@@ -26,6 +26,7 @@ export { releasePorts } from './service/reserved-ports.ts';
 export type { PortRange } from './service/reserved-ports.ts';
 export { SandboxRoutes, type SandboxRoutesBy } from './endpoint/sandbox-routes.ts';
 export { LOCAL_GSO, LOCAL_MTU } from './endpoint/local-segments.ts';
+export { usableMtu } from './endpoint/mtu.ts';
 export { Balancer } from './service/balancer.ts';
 export type { Backend, BalancedPort } from './service/balancer.ts';
 export type { PublishedPort, Service } from './service/port-table.ts';

@@ -1,6 +1,6 @@
 /** Lowers the MTU of running containers on networks of the cluster when encryption needs more of each packet. */
 import type { TaskOptions } from '../../base/index.ts';
-import { SandboxRoutes } from '../../datapath/index.ts';
+import { SandboxRoutes, usableMtu } from '../../datapath/index.ts';
 import type { Parts } from '../parts.ts';
 
 const CHECK_MS = 500;
@@ -12,7 +12,7 @@ export function containerMtuTask({ datapath, networks, endpoints, runtime }: Par
   const limits = new WeakMap<object, number>();
   const run = (): void => {
     if (!datapath.hosts.isEncrypting) return;
-    const mtu = datapath.hosts.tunnelMtu();
+    const tunnelMtu = datapath.hosts.tunnelMtu();
     for (const endpoint of datapath.endpoints.list()) {
       const {
         key,
@@ -21,6 +21,7 @@ export function containerMtuTask({ datapath, networks, endpoints, runtime }: Par
         networkId = '',
         addresses: [address = ''],
       } = endpoint;
+      const mtu = usableMtu(tunnelMtu, endpoint.addresses);
       if (!isSpanned || owner === undefined || limits.get(endpoint) === mtu) continue;
       if (networks.find(networkId)?.mtu !== undefined) continue;
       // the host's side first, because a veth pair drops packets that are too large for the receiving end

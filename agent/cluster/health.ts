@@ -18,12 +18,14 @@ import { missingPlace } from '../views/node.ts';
 const SHOWN = 3;
 
 export function openProbing(parts: Parts): Subsystem {
-  const { hosts, datapath, store: local, supervisor, log } = parts;
+  const { hosts, datapath, networks, store: local, supervisor, log } = parts;
   if (hosts === undefined) return {};
   const probing = new Probing({
     ...{ local, supervisor, health: hosts.health, log: log.child('cluster') },
     transport: new Probes(datapath.object.maps),
     ways: () => datapath.hosts.list(),
+    hasIpv6: () =>
+      networks.list().some(({ isSpanned, gateway6 }) => isSpanned === true && gateway6 !== undefined),
     answers: (node) => hosts.peers.get(node)?.answersProbes === true,
   });
   return Object.assign(probing, { status: { health: () => statusOf(parts) } });

@@ -2,6 +2,7 @@
 import { release } from 'node:os';
 import { addressBits, familyOf } from '../../base/index.ts';
 import type { api, Checks } from '../../base/index.ts';
+import { usableMtu } from '../../datapath/index.ts';
 import { isCidrIdentity } from '../../identity/index.ts';
 import { compile, selectRules } from '../../policy/index.ts';
 import type { Rule } from '../../policy/index.ts';
@@ -129,7 +130,7 @@ function networkViews({ networks, endpoints, datapath }: Parts): api.Network[] {
     gateways: [network.gateway4, network.gateway6].filter((gateway) => gateway !== undefined),
     isolation: network.isClosed === true ? 'container' : network.isolation,
     internal: network.internal,
-    mtu: network.mtu ?? datapath.hosts.mtu(network.isSpanned === true),
+    mtu: network.mtu ?? usableMtu(datapath.hosts.mtu(network.isSpanned === true), network.pools),
     endpoints: endpoints.list().filter((endpoint) => endpoint.networkId === network.id).length,
     ignoredOptions: network.ignored ?? [],
   }));

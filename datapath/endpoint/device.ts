@@ -1,5 +1,5 @@
 /** Manages the veth pairs of endpoints, with their programs, addresses, routes and neighbour entries. */
-import { addressBits, familyOf } from '../../base/index.ts';
+import { addressBits, familyOf, IPV6_MTU } from '../../base/index.ts';
 import type { Family, Log } from '../../base/index.ts';
 import type { DatapathObject } from '../../bpf/index.ts';
 import { ensureSysctl } from '../../kernel/index.ts';
@@ -73,8 +73,8 @@ export class EndpointDevices {
     const { netlink, localSegments: isOn } = this.#options;
     // the same subnet has containers of other hosts, which cannot receive larger segments
     const isLocal = isOn && !isSpanned;
-    return netlink.createVeth({ ...pair, ...(isLocal && localSegments(pair.mtu)), withoutLinkLocal: true })
-      .index;
+    const sizes = { hostMtu: hostMtuOf(pair.mtu), ...(isLocal && localSegments(pair.mtu)) };
+    return netlink.createVeth({ ...pair, ...sizes, withoutLinkLocal: true }).index;
   }
 
   /** Returns the host side of an existing veth pair. */
@@ -85,7 +85,8 @@ export class EndpointDevices {
 
   /** Returns the MTU of the container's side of a pair that an earlier process made. */
   containerMtu({ mtu }: Link, address: string): number {
-    return mtu > MAX_MTU ? (this.#options.netlink.routeTo(address)?.mtu ?? MAX_MTU) : mtu;
+    const mayBeSmaller = mtu > MAX_MTU || mtu === IPV6_MTU;
+    return mayBeSmaller ? (this.#options.netlink.routeTo(address)?.mtu ?? Math.min(mtu, MAX_MTU)) : mtu;
   }
 
   /** False for a device that was deleted. */
@@ -143,7 +144,7 @@ export class EndpointDevices {
   /** Sets the MTU of the host's side, and of the routes to the container. */
   resize(place: Place): void {
     this.open(place);
-    this.#options.netlink.setMtu(place.ifindex, place.mtu);
+    this.#options.netlink.setMtu(place.ifindex, hostMtuOf(place.mtu));
   }
 
   /** Repairs devices that were set down, their MTU, addresses, routes and neighbours, and disabled forwarding. */
@@ -210,6 +211,11 @@ export class EndpointDevices {
   close(): Promise<void> {
     return this.#programs.close();
   }
+}
+
+/** The host's side needs IPv6 also for a container without it: published ports have IPv6 clients. */
+function hostMtuOf(mtu: number): number {
+  return Math.max(mtu, IPV6_MTU);
 }
 
 function routeTo(address: string, ifindex: number): { destination: string; ifindex: number; metric: number } {

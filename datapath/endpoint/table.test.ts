@@ -140,6 +140,17 @@ function owner(containerId: string, identity = 300): Owner {
   };
 }
 
+test('an endpoint with IPv6 has an MTU of at least 1280', async () => {
+  const { table } = new Rig();
+  const network = { gateway4: '169.254.1.1', mtu: 1230 };
+  await table.create(spec('a', { network }));
+  await table.create(spec('b', { network, ipv6: 'fd00::8' }));
+  assert.deepEqual(
+    table.list().map(({ mtu }) => mtu),
+    [1230, 1280],
+  );
+});
+
 test('an endpoint has no owner and its device is down until it is activated', async () => {
   const { table, devices, fake } = new Rig();
   const names = { endpointId: 1, hostInterface: 'weir1', containerInterface: 'weir1c' };

@@ -9,6 +9,7 @@ import { EndpointFlag } from '../../bpf/index.ts';
 import type { Endpoint as MapEndpoint, Maps } from '../../bpf/index.ts';
 import { ContainerNumbers } from './container-numbers.ts';
 import type { EndpointDevices } from './device.ts';
+import { usableMtu } from './mtu.ts';
 import { MulticastRings } from './multicast-rings.ts';
 
 /** Specification of a new endpoint. */
@@ -272,7 +273,8 @@ export class EndpointTable {
     let endpoint: Endpoint | undefined;
     try {
       const { isSpanned = false, mtu: fixed = mtu(isSpanned) } = spec.network;
-      const pair = { name, peer, mac: gatewayMac, peerMac: spec.mac, mtu: fixed, isSpanned };
+      const usable = usableMtu(fixed, defined(spec.ipv4, spec.ipv6));
+      const pair = { name, peer, mac: gatewayMac, peerMac: spec.mac, mtu: usable, isSpanned };
       endpoint = this.#endpointOf(spec, names, {
         ifindex: devices.create(pair),
         gatewayMac,

@@ -4,6 +4,7 @@
  */
 import { parseCidr } from '../../base/index.ts';
 import type { Netlink, NewRoute } from '../../kernel/index.ts';
+import { usableMtu } from '../endpoint/mtu.ts';
 import { containerRoutes, ROUTE_METRIC } from '../uplink/own-routes.ts';
 
 /** The tunnel to containers of other hosts. */
@@ -45,7 +46,7 @@ function routeOf({ cidr, isSpanned }: RoutedSubnet, tunnel: Tunnel | undefined):
   if (isSpanned !== true || tunnel === undefined || source === undefined)
     return { destination: cidr, type: 'unreachable' };
   const { ifindex, mtu } = tunnel;
-  return { destination: cidr, type: 'unicast', ifindex, mtu, source };
+  return { destination: cidr, type: 'unicast', ifindex, mtu: usableMtu(mtu, [cidr]), source };
 }
 
 function keyOf({ type, source, mtu }: NewRoute): string {

@@ -1,5 +1,5 @@
 /** Chooses how packets of containers get to another host. A pure function. */
-import { familyOf } from '../../base/index.ts';
+import { familyOf, IPV6_MTU } from '../../base/index.ts';
 import type { Link, Neighbour, Route } from '../../kernel/index.ts';
 
 /** `vxlan`: in a tunnel. `native`: unchanged, on a common Ethernet segment. */
@@ -125,10 +125,14 @@ export function encryptedWayTo({ address }: HostFacts, view: View): Way {
   };
 }
 
-/** Without a segment, the VXLAN device is used, which looks up the route itself. */
+/**
+ * Without a segment, the VXLAN device is used, which looks up the route itself. A tunnel that is too small for IPv6 needs
+ * the device for large packets, and a small last fragment must not overtake them.
+ */
 function throughTunnel(way: Omit<Way, 'routing'>, { isDirect }: View): Way {
-  const { address, segment } = way;
-  return { ...way, routing: 'vxlan', segment: segment && isDirect(address, segment) ? segment : undefined };
+  const { address, segment, mtu } = way;
+  const isUsed = segment !== undefined && mtu >= IPV6_MTU && isDirect(address, segment);
+  return { ...way, routing: 'vxlan', segment: isUsed ? segment : undefined };
 }
 
 /** Returns undefined if the host is not on the segment, or if another machine answers for it, as with proxy ARP. */

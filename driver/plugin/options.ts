@@ -3,13 +3,11 @@
  * drivers are accepted, as Docker's bridge does: those with an equivalent in weir take effect, the others are reported
  * as ignored.
  */
-import { type Family, familyOf, tryAddress, UserError } from '../../base/index.ts';
+import { type Family, familyOf, IPV6_MTU, tryAddress, UserError } from '../../base/index.ts';
 import type { NetworkOptions } from '../../endpoint/index.ts';
 import { checkPolicyTexts, type PolicyTexts } from '../../policy/index.ts';
 
 const MIN_MTU = 576;
-/** Minimum MTU of IPv6. */
-const MIN_MTU6 = 1280;
 const MAX_MTU = 65535;
 const GATEWAY_MODES = ['nat', 'nat-unprotected', 'routed', 'isolated'] as const;
 /** TRUSTED_MAX of the datapath. */
@@ -154,8 +152,8 @@ export function parseNetworkOptions(given: Record<string, unknown>): NetworkOpti
 
 /** Throws UserError OPTION_INVALID if the MTU is too small for IPv6 (RFC 8200 §5): the kernel would disable IPv6. */
 export function checkIpv6Mtu({ mtu }: NetworkOptions): void {
-  if (mtu !== undefined && mtu < MIN_MTU6)
-    throw invalidOption('weir.mtu', mtu, `write ${MIN_MTU6} or more on a network with IPv6`);
+  if (mtu !== undefined && mtu < IPV6_MTU)
+    throw invalidOption('weir.mtu', mtu, `write ${IPV6_MTU} or more on a network with IPv6`);
 }
 
 /** Throws UserError OPTION_INVALID for a gateway mode that only internal networks can have. */

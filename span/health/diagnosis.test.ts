@@ -22,6 +22,7 @@ for (const [what, change, pattern] of [
   ['dropped native packets', { state, tunnel: 'none', tunnelPort: undefined }, /`routing: vxlan`/],
   ['a missing key', { state, tunnel: 'wireguard', tunnelPort: undefined }, /cannot be encrypted/],
   ['a stopped agent', { isStopped: true, channel: 'refused' }, /agent of .* is stopped/],
+  ['lost fragments', { neededMtu: 1388 }, /loses fragments.*network card to 1388 or more/],
   ['a small MTU', { pathMtu: 1400 }, /above 1400 bytes.*network card to 1400/],
 ] as const)
   test(`names the host and the fix for ${what}`, () => {

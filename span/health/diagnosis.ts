@@ -39,11 +39,24 @@ export function diagnose(findings: Findings, situation: Situation = {}): string[
       `the path to ${host} drops packets above ${pathMtu} bytes, but the MTU is ${expectedMtu}: ` +
         `set the MTU of the network card to ${pathMtu} on both hosts, or fix the network between them`,
     );
+  if (findings.neededMtu !== undefined) problems.push(`the path to ${host} ${lostFragments(findings)}`);
   if (isStopped)
     problems.push(`the agent of ${host} is stopped, so services do not use its containers: start it`);
   else if (channel === 'blocked')
     problems.push(`TCP port ${PEER_CHANNEL_PORT} of ${host} is blocked: allow it between the hosts`);
   return problems;
+}
+
+/** Linux does not fragment VXLAN between IPv6 addresses, but WireGuard. */
+function lostFragments({ address, tunnel, expectedMtu, neededMtu }: Findings): string {
+  const other =
+    tunnel === 'vxlan' && address.includes(':')
+      ? 'run `weir cluster encryption on`'
+      : 'allow fragments between them';
+  return (
+    `loses fragments, which containers with IPv6 need with an MTU of ${expectedMtu}: ` +
+    `set the MTU of the network card to ${neededMtu} or more on both hosts, or ${other}`
+  );
 }
 
 function whyUnreachable(findings: Findings, { missingAddress, isStoreLost }: Situation): string {

@@ -1,5 +1,5 @@
 /** Collects what is known about the path to each other host. */
-import { familyOf } from '../../base/index.ts';
+import { familyOf, IPV6_MTU } from '../../base/index.ts';
 import type { PortState, ProbedHost, Reachability } from '../../cluster/index.ts';
 import type { Way } from '../../datapath/index.ts';
 import type { HostHealth } from './host-health.ts';
@@ -8,6 +8,10 @@ const VXLAN_PORT = 8472;
 const VXLAN_BYTES = { 4: 50, 6: 70 } as const;
 /** With the IPv4 and GRE header inside. */
 const WIREGUARD_BYTES = { 4: 88, 6: 108 } as const;
+/** The IPv6 header inside WireGuard is so much larger than the IPv4 header that probes have. */
+const IPV6_EXTRA = 20;
+/** Size of probes that need fragments wherever the packets of containers with IPv6 do. */
+export const FRAGMENTED = IPV6_MTU + IPV6_EXTRA;
 
 export interface Findings {
   name: string;
@@ -25,6 +29,8 @@ export interface Findings {
   /** Largest packet between the hosts that passes, and that this host sends. Both include the tunnel's headers. */
   pathMtu: number | undefined;
   expectedMtu: number;
+  /** Set if containers with IPv6 need fragments, and these are lost: the MTU with which they need none. */
+  neededMtu?: number;
 }
 
 /** Returns the findings sorted by the name of the host. */
@@ -44,11 +50,18 @@ export function findingsOf(health: HostHealth, ways: ReadonlyMap<string, Way>): 
   return all.toSorted((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-function mtusOf(way: Way, bytes: number, host?: ProbedHost): Pick<Findings, 'pathMtu' | 'expectedMtu'> {
+function mtusOf(
+  way: Way,
+  bytes: number,
+  host?: ProbedHost,
+): Pick<Findings, 'pathMtu' | 'expectedMtu' | 'neededMtu'> {
   const expectedMtu = way.linkMtu ?? way.mtu + bytes;
-  const size = host?.mtu.full === way.mtu ? host.mtu.size : undefined;
-  if (size === undefined) return { pathMtu: undefined, expectedMtu };
-  return { pathMtu: size === way.mtu ? expectedMtu : size + bytes, expectedMtu };
+  const { full, size } = host?.mtu ?? {};
+  const hasFragments = way.mtu < IPV6_MTU && full === FRAGMENTED;
+  if (size === undefined || !(hasFragments || full === way.mtu)) return { pathMtu: undefined, expectedMtu };
+  if (size < way.mtu) return { pathMtu: size + bytes, expectedMtu };
+  const neededMtu = IPV6_MTU + bytes + (way.linkMtu === undefined ? 0 : IPV6_EXTRA);
+  return { pathMtu: expectedMtu, expectedMtu, ...(size !== full && { neededMtu }) };
 }
 
 /** Returns the tunnel to a host, and the bytes that it adds to a probe. */

@@ -1,4 +1,6 @@
 /** Probes the other hosts in the background. */
+import { IPV6_MTU } from '../../base/index.ts';
+import { FRAGMENTED } from './findings.ts';
 import type { Log, Subsystem, Supervisor, Task } from '../../base/index.ts';
 import type { ProbedHost, ProbeTransport } from '../../cluster/index.ts';
 import type { Way } from '../../datapath/index.ts';
@@ -15,6 +17,8 @@ export interface ProbingOptions {
   transport: ProbeTransport & Disposable & { boot: number };
   /** Returns the ways to the other hosts by name. It returns the same object until they change. */
   ways: () => ReadonlyMap<string, Way>;
+  /** Whether a network of the cluster has IPv6. */
+  hasIpv6: () => boolean;
   /** Whether the version of a host answers probes. */
   answers: (node: string) => boolean;
   local: Pick<Store, 'get' | 'put'>;
@@ -25,6 +29,7 @@ export interface ProbingOptions {
 export class Probing implements Subsystem {
   readonly #options: ProbingOptions;
   #ways: ReadonlyMap<string, Way> | undefined;
+  #hasIpv6 = false;
   #stored: string[] = [];
   #tasks: Task[] = [];
 
@@ -67,10 +72,15 @@ export class Probing implements Subsystem {
 
   #follow(unreachable?: readonly string[]): void {
     const { health, answers } = this.#options;
-    const ways = this.#options.ways();
-    if (ways === this.#ways) return;
-    this.#ways = ways;
-    health.prober.set(new Map([...ways].filter(([name]) => answers(name))), unreachable);
+    const [ways, hasIpv6] = [this.#options.ways(), this.#options.hasIpv6()];
+    if (ways === this.#ways && hasIpv6 === this.#hasIpv6) return;
+    [this.#ways, this.#hasIpv6] = [ways, hasIpv6];
+    const targets = [...ways]
+      .filter(([name]) => answers(name))
+      .map(([name, { address, mtu }]) => {
+        return [name, { address, mtu: hasIpv6 && mtu < IPV6_MTU ? FRAGMENTED : mtu }] as const;
+      });
+    health.prober.set(new Map(targets), unreachable);
   }
 
   async #check(): Promise<number> {

@@ -159,6 +159,15 @@ for (const { family, web, uplink } of CASTS) {
           ...{ hasReply: true, isTrimmed: true },
           becomes: icmpError(web, large, tooBig),
         },
+        {
+          name: 'an ICMP error names no MTU that is too small for IPv6',
+          where: leaving(web),
+          given: near({ mtu: 1230 }),
+          packet: large,
+          verdict: 'DROP_FRAGMENTATION_NEEDED',
+          ...{ hasReply: true, isTrimmed: true },
+          becomes: icmpError(web, large, { ...tooBig, mtu: family === 'IPv6' ? 1280 : 1230 }),
+        },
         arrival(
           'a packet from the tunnel is delivered without its headers',
           inTunnel(delivered.tcp({ flags: 'S' }), IDENTITY),

@@ -59,7 +59,7 @@ async function measure(object: DatapathObject, ways: ReadonlyMap<string, Way>): 
   const server = await channel.listen(PEER_CHANNEL_PORT, () => {});
   const probing = new Probing({
     ...{ health, local, log: silentLog, supervisor: new Supervisor(silentLog) },
-    ...{ transport: new Probes(object.maps), ways: () => ways, answers: () => true },
+    ...{ transport: new Probes(object.maps), ways: () => ways, answers: () => true, hasIpv6: () => false },
   });
   await probing.restore();
   probing.serve();

@@ -10,9 +10,12 @@
 #include "../connection/multihome.h"
 #include "health.h"
 #include "node.h"
+#include "../packet/mss.h"
 #include "../packet/parse.h"
 #include "../service/relay.h"
 #include "tunnel.h"
+
+#define MTU_MIN6 1280 /* the smallest MTU of a link with IPv6 */
 
 /*
  * Stores the host of a remote container in the connection entry, for the fast path. Call this for each admitted packet.
@@ -39,6 +42,38 @@ static __always_inline bool is_unfragmentable(struct __sk_buff *skb, const struc
 	const struct iphdr *ip = HEADER_AT(skb, L3_OFFSET, struct iphdr);
 
 	return packet->is6 || (ip && (ip->frag_off & bpf_htons(IP_DONT_FRAGMENT)));
+}
+
+/*
+ * Returns 0 if a packet that is too large for the way to a host may travel in fragments of the tunnel, or a drop reason. A
+ * container with IPv6 cannot have less than its minimum MTU, so its packets of that size pass (RFC 8200 section 5). The
+ * VXLAN device does not fragment between IPv6 addresses.
+ */
+static __noinline int overlay_check_size(struct __sk_buff *skb, const struct node *node)
+{
+	const bool can_fragment = addr_is4(&node->address) || (node->flags & NODE_WIREGUARD);
+	struct context *context = context_get();
+	const struct device *device;
+
+	if (!context)
+		return DROP_NO_CONFIGURATION;
+	context->mtu = context->packet.is6 && node->mtu < MTU_MIN6 ? MTU_MIN6 : node->mtu;
+	if (!is_unfragmentable(skb, &context->packet))
+		return 0;
+	device = bpf_map_lookup_elem(&weir_device, &context->ifindex);
+	if (!can_fragment || !(context->packet.is6 || (device && !addr_is_none(&device->ip6))))
+		return DROP_FRAGMENTATION_NEEDED;
+	return packet_length(skb, &context->packet, 0) > MTU_MIN6 ? DROP_FRAGMENTATION_NEEDED : 0;
+}
+
+/* Makes TCP use segments that need no fragments, although the container has a larger MTU than the tunnel. */
+static __noinline int overlay_clamp(struct __sk_buff *skb, __u32 mtu)
+{
+	const struct context *context = context_get();
+
+	if (context && context->packet.protocol == IPPROTO_TCP)
+		mss_clamp(skb, &context->packet, mtu);
+	return 0;
 }
 
 /*
@@ -69,6 +104,9 @@ static __noinline int tunnel_send_own(struct __sk_buff *skb)
 	node = bpf_map_lookup_elem(&weir_node, &entry->tunnel);
 	if (wireguard_is_missing(node))
 		return DROP_NO_KEY;
+	fragment_store(packet, &packet->destination, packet->tuple.destination_port);
+	if (node && node->mtu < MTU_MIN6)
+		overlay_clamp(skb, node->mtu);
 	trace_forward(context, TRACE_TO_OVERLAY);
 	if (node && (node->flags & NODE_WIREGUARD))
 		action = wireguard_send(skb, &entry->tunnel, IDENTITY_REMOTE_NODE);
@@ -125,11 +163,13 @@ static __noinline int overlay_send(struct __sk_buff *skb)
 	/* replies to a host's own requests must arrive on its VXLAN device, which has sent the requests */
 	uses_device = !node || !(entry->flags & IPCACHE_REMOTE);
 	if (node && packet_length(skb, &context->packet, 0) > node->mtu) {
-		context->mtu = node->mtu;
-		if (is_unfragmentable(skb, &context->packet))
-			return DROP_FRAGMENTATION_NEEDED;
+		reason = overlay_check_size(skb, node);
+		if (reason)
+			return reason;
 		uses_device = true;
 	}
+	if (node && node->mtu < MTU_MIN6)
+		overlay_clamp(skb, node->mtu);
 	if (context->source.network != context->destination.network)
 		reason = ttl_decrement(skb, context->packet.is6);
 	if (!reason && is_balanced_request(context))
@@ -245,6 +285,8 @@ static __always_inline int overlay_deliver(struct __sk_buff *skb, struct context
 	const struct endpoint *endpoint = side_resolve(&packet->destination, &context->destination);
 	int reason;
 
+	if (context->destination.identity == IDENTITY_HOST)
+		fragment_store(packet, &packet->destination, packet->tuple.destination_port);
 	if (!endpoint)
 		return relay_deliver(skb, context);
 	reason = flow_verdict(false);
