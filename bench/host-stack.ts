@@ -31,7 +31,7 @@ const KINDS: (Comparison & { measure: (client: Client) => Promise<number> })[] =
   {
     what: 'round trip',
     unit: 'µs',
-    bar: { atMost: 1.1 },
+    bar: { atMost: 1 },
     measure: async ({ run, traffic, address, offset }) => {
       const printed = await run([traffic, 'rr', CPU, address, `${PORTS.echo + offset}`, SHORT_MS]);
       return (JSON.parse(printed) as { p50: number }).p50 / NS_PER_US;

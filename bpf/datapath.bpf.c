@@ -10,9 +10,9 @@
 #include "lib/connection/fast.h"
 #include "lib/l7/listener.h"
 #include "lib/policy/checksum-guard.h"
-#include "lib/service/loopback.h"
 #include "lib/gateway/tcp-reset.h"
-#include "lib/stack/departure.h"
+#include "lib/stack/forwarded.h"
+#include "lib/stack/input.h"
 
 char _license[] SEC("license") = "Dual BSD/GPL";
 
@@ -32,8 +32,6 @@ int from_container(struct __sk_buff *skb)
 	if (!context)
 		return drop(skb, DIRECTION_EGRESS, DROP_NO_CONFIGURATION);
 	reason = container_frame(skb, context);
-	if (!reason && context->action == TC_ACT_OK)
-		stack_tag(skb, STACK_FROM_CONTAINER);
 	if (!reason)
 		return context->action;
 	drop(skb, context->direction, reason);
@@ -57,37 +55,6 @@ static __noinline int loopback_masquerade(struct __sk_buff *skb)
 
 	device = bpf_map_lookup_elem(&weir_device, &ifindex);
 	return context && device ? masquerade(skb, context, &device->gateway4) : DROP_NO_CONFIGURATION;
-}
-
-/*
- * Decides on a packet from the host's stack, whose ends are resolved. `tag` is its stack_tag, and `is_unwanted` is from
- * its mark. Returns 0 or a drop reason.
- */
-__noinline int host_admit(__u32 tag, __u32 is_forwarded, __u32 is_unwanted)
-{
-	struct context *context = context_get();
-	const bool is_admitted = stack_is_entering(tag);
-	bool is_host;
-
-	if (!context)
-		return DROP_NO_CONFIGURATION;
-	is_host = context->source.identity == IDENTITY_HOST;
-	/* the host's errors about replies to a client belong to the client's connection, too */
-	if (!is_host && (is_admitted || (!is_forwarded && context->packet.is_error)))
-		stack_recall();
-	else if (is_beside_tunnel(context))
-		return DROP_INVALID_SOURCE_IP;
-	if (tag == STACK_TO_FRONTEND && !dnat_is_published())
-		return DROP_NOT_FORWARDED;
-	/*
-	 * forwarded and masqueraded by the host: sent by a container on another Docker network, or by a machine
-	 * behind this host
-	 */
-	context->host_masqueraded = is_forwarded && is_host && !is_admitted;
-	if (is_unwanted && !is_admitted && !stack_knows())
-		return DROP_NOT_FORWARDED;
-	/* beside the tunnel, another host only uses published ports and replies to masqueraded connections */
-	return flow_verdict(is_beside_tunnel(context));
 }
 
 static __always_inline int host_frame(struct __sk_buff *skb, struct context *context)
@@ -116,21 +83,19 @@ static __always_inline int host_frame(struct __sk_buff *skb, struct context *con
 		side_of_endpoint(owner, &context->destination);
 	reason = external_source_check(context);
 	if (reason)
-		return reason;
+		return is_from_container(skb) ? DROP_REDIRECTED : reason;
 	is_loopback = addr_is_loopback4(&packet->tuple.source);
 	if (is_loopback && skb->ingress_ifindex)
 		return DROP_INVALID_SOURCE_IP;
 	if (is_loopback)
 		context->source.identity = IDENTITY_HOST;
-	reason = host_admit(skb->tc_index, skb->ingress_ifindex, skb->mark & STACK_UNWANTED);
+	reason = host_admit(skb->ingress_ifindex, skb->priority, skb->mark);
 	if (reason)
 		return reason;
+	balance_track(context);
 	multihome_track(context);
 	fragment_store(packet, &packet->destination, packet->tuple.destination_port);
-	if (stack_is_entering(skb->tc_index)) /* counted on arrival */
-		trace_send(context, TRACE_TO_ENDPOINT);
-	else
-		trace_forward(context, TRACE_TO_ENDPOINT);
+	trace_forward(context, TRACE_TO_ENDPOINT);
 	answer_observe(skb, context);
 	if (context->translated && context->reply && (context->backend || context->source.identity == IDENTITY_HOST))
 		return frontend_rewrite_source(skb, context);
@@ -141,9 +106,13 @@ static __always_inline int host_frame(struct __sk_buff *skb, struct context *con
 SEC("tc")
 int to_container(struct __sk_buff *skb)
 {
-	struct context *context = context_begin(skb, DIRECTION_INGRESS);
-	int reason = context ? host_frame(skb, context) : DROP_NO_CONFIGURATION;
+	struct context *context;
+	int reason;
 
+	if (fast_enter(skb))
+		return TC_ACT_OK;
+	context = context_begin(skb, DIRECTION_INGRESS);
+	reason = context ? host_frame(skb, context) : DROP_NO_CONFIGURATION;
 	if (reason || !context)
 		return drop(skb, context ? context->direction : DIRECTION_INGRESS, reason);
 	return context->to_proxy ? deliver_proxy(skb, context) : TC_ACT_OK;
@@ -163,8 +132,6 @@ int from_l7(struct __sk_buff *skb)
 	if (!context || parse(skb) || context->packet.tuple.protocol != IPPROTO_TCP)
 		return TC_ACT_SHOT;
 	reason = proxy_send(skb, context);
-	if (!reason && context->action == TC_ACT_OK)
-		stack_tag(skb, STACK_FROM_PROXY);
 	if (!reason)
 		return context->action;
 	drop(skb, context->direction, reason);
@@ -183,8 +150,11 @@ int to_l7(struct __sk_buff *skb)
 SEC("tc")
 int from_uplink(struct __sk_buff *skb)
 {
-	int action = arrival_receive(skb);
+	int action;
 
+	if (uplink_is_idle())
+		return TC_ACT_UNSPEC;
+	action = arrival_receive(skb);
 	if (action == ARRIVAL_SLOW)
 		return arrival_deliver(skb);
 	return action == FAST_MISS ? uplink_receive(skb) : action;
@@ -194,26 +164,7 @@ int from_uplink(struct __sk_buff *skb)
 SEC("tc")
 int from_tunnel(struct __sk_buff *skb)
 {
-	return ethernet_header_add(skb) < 0 ? TC_ACT_UNSPEC : uplink_receive(skb);
-}
-
-/* Egress of a network card, or of a bridge of the host that is not Docker's. */
-SEC("tc")
-int to_uplink(struct __sk_buff *skb)
-{
-	return !departure_is_possible(skb, L3_OFFSET) || departure_send(skb) ? TC_ACT_UNSPEC : TC_ACT_SHOT;
-}
-
-/* Egress of a tunnel. Only a redirect removes the Ethernet header again. */
-SEC("tc")
-int to_tunnel(struct __sk_buff *skb)
-{
-	if (!departure_is_possible(skb, 0))
-		return TC_ACT_UNSPEC;
-	if (ethernet_header_add(skb) < 0 || !departure_send(skb))
-		return TC_ACT_SHOT;
-	stack_tag(skb, STACK_DEPARTED);
-	return bpf_redirect(skb->ifindex, 0);
+	return uplink_is_idle() || ethernet_header_add(skb) < 0 ? TC_ACT_UNSPEC : uplink_receive(skb);
 }
 
 /* Egress of the VXLAN device: packets of the host's own processes, and of relayed clients. Packets of containers are not changed. */
@@ -230,7 +181,7 @@ int to_overlay(struct __sk_buff *skb)
 	context = context_begin(skb, DIRECTION_EGRESS);
 	reason = context ? parse(skb) : DROP_NO_CONFIGURATION;
 	if (!reason)
-		reason = departure_is_relayed(skb, context) ? departure_relay(skb, context) : tunnel_send_own(skb);
+		reason = is_for_relay(skb, context) ? forwarded_relay(skb, context) : tunnel_send_own(skb);
 	return reason ? drop(skb, DIRECTION_EGRESS, reason) : context->action;
 }
 
@@ -248,8 +199,6 @@ int from_overlay(struct __sk_buff *skb)
 	struct context *context = context_begin(skb, DIRECTION_INGRESS);
 	int reason = context ? device_receive(skb, context) : DROP_NO_CONFIGURATION;
 
-	if (!reason && skb->tc_index == STACK_FROM_BACKEND)
-		stack_tag(skb, STACK_FROM_BACKEND); /* also after WireGuard's device */
 	return reason ? drop(skb, DIRECTION_INGRESS, reason) : context->action;
 }
 
@@ -281,11 +230,21 @@ int from_proxy(struct __sk_buff *skb)
 	return reason ? drop(skb, DIRECTION_INGRESS, reason) : context->action;
 }
 
-/* Ingress of the loopback device: packets from the host's own sockets to published ports of containers without IPv6. */
+/* Egress of the loopback device. */
+SEC("tc")
+int to_loopback(struct __sk_buff *skb)
+{
+	input_note(skb);
+	return TC_ACT_UNSPEC;
+}
+
+/* Ingress of the loopback device: packets to published ports that netfilter and the programs for sockets do not translate. */
 SEC("tc")
 int from_loopback(struct __sk_buff *skb)
 {
-	if (skb->protocol != bpf_htons(ETH_P_IPV6) || !loopback_needs_ipv4(skb))
+	if (is_input(skb))
+		return input_receive(skb);
+	if (skb->priority == STACK_COPY || skb->protocol != bpf_htons(ETH_P_IPV6) || !loopback_needs_ipv4(skb))
 		return TC_ACT_UNSPEC;
 	return loopback_receive(skb);
 }

@@ -13,7 +13,6 @@
 #include "lib/packet/parse.h"
 #include "lib/router/claims.h"
 #include "lib/service/socket.h"
-#include "lib/stack/prerouting.h"
 
 #define EXPORT(kind, name) const kind name *weir_export_##name __attribute__((used))
 
@@ -46,7 +45,6 @@ EXPORT(struct, source_key);
 EXPORT(struct, subnet_options);
 EXPORT(struct, service_key);
 EXPORT(struct, service);
-EXPORT(struct, host_rule);
 EXPORT(struct, backend_key);
 EXPORT(struct, backend);
 EXPORT(struct, name_key);
@@ -73,5 +71,7 @@ EXPORT(enum, policy_scope);
 EXPORT(enum, policy_match);
 EXPORT(enum, ct_state);
 EXPORT(enum, ct_flag);
+EXPORT(enum, ct_way);
+EXPORT(enum, stack_tag);
 EXPORT(enum, event_type);
 EXPORT(enum, observation_point);

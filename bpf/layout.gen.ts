@@ -23,9 +23,11 @@ export interface Config {
   overlay: number;
   netns: bigint;
   proxy: number;
+  host: number;
+  hostMac: string;
 }
-export const configSize = 40;
-export const configOffset = { generation: 0, traceLevel: 4, uplink: 8, natLow: 12, natHigh: 14, flags: 16, overlay: 20, netns: 24, proxy: 32 } as const;
+export const configSize = 48;
+export const configOffset = { generation: 0, traceLevel: 4, uplink: 8, natLow: 12, natHigh: 14, flags: 16, overlay: 20, netns: 24, proxy: 32, host: 36, hostMac: 40 } as const;
 export function decodeConfig(bytes: Buffer, at = 0): Config {
   return {
     generation: bytes.readUInt32LE(at),
@@ -37,9 +39,11 @@ export function decodeConfig(bytes: Buffer, at = 0): Config {
     overlay: bytes.readUInt32LE(at + 20),
     netns: bytes.readBigUInt64LE(at + 24),
     proxy: bytes.readUInt32LE(at + 32),
+    host: bytes.readUInt32LE(at + 36),
+    hostMac: readMac(bytes, at + 40),
   };
 }
-export function encodeConfig(value: Config, bytes: Buffer = Buffer.alloc(40), at = 0): Buffer {
+export function encodeConfig(value: Config, bytes: Buffer = Buffer.alloc(48), at = 0): Buffer {
   bytes.writeUInt32LE(value.generation, at);
   bytes.writeUInt32LE(value.traceLevel, at + 4);
   bytes.writeUInt32LE(value.uplink, at + 8);
@@ -49,6 +53,8 @@ export function encodeConfig(value: Config, bytes: Buffer = Buffer.alloc(40), at
   bytes.writeUInt32LE(value.overlay, at + 20);
   bytes.writeBigUInt64LE(value.netns, at + 24);
   bytes.writeUInt32LE(value.proxy, at + 32);
+  bytes.writeUInt32LE(value.host, at + 36);
+  writeMac(bytes, value.hostMac, at + 40);
   return bytes;
 }
 
@@ -419,11 +425,11 @@ export interface CtEntry {
   responderClosed: number;
   isVirtual: number;
   isRelayed: number;
-  dnatRound: number;
+  way: number;
   natDevice: number;
 }
 export const ctEntrySize = 152;
-export const ctEntryOffset = { expires: 0, generation: 4, sourceIdentity: 8, destinationIdentity: 12, sourceEndpoint: 16, destinationEndpoint: 18, natPort: 20, frontendPort: 22, stamp: 24, epoch: 28, low: 32, high: 48, frontend: 64, natAddress: 80, node: 96, expected: 112, handshake: 116, repliedAt: 120, serial: 124, link: 128, backend: 132, egressSet: 134, ingressSet: 136, flags: 138, path: 139, answered: 140, initiatorClosed: 141, responderClosed: 142, isVirtual: 143, isRelayed: 144, dnatRound: 145, natDevice: 148 } as const;
+export const ctEntryOffset = { expires: 0, generation: 4, sourceIdentity: 8, destinationIdentity: 12, sourceEndpoint: 16, destinationEndpoint: 18, natPort: 20, frontendPort: 22, stamp: 24, epoch: 28, low: 32, high: 48, frontend: 64, natAddress: 80, node: 96, expected: 112, handshake: 116, repliedAt: 120, serial: 124, link: 128, backend: 132, egressSet: 134, ingressSet: 136, flags: 138, path: 139, answered: 140, initiatorClosed: 141, responderClosed: 142, isVirtual: 143, isRelayed: 144, way: 145, natDevice: 148 } as const;
 export function decodeCtEntry(bytes: Buffer, at = 0): CtEntry {
   return {
     expires: bytes.readUInt32LE(at),
@@ -456,7 +462,7 @@ export function decodeCtEntry(bytes: Buffer, at = 0): CtEntry {
     responderClosed: bytes.readUInt8(at + 142),
     isVirtual: bytes.readUInt8(at + 143),
     isRelayed: bytes.readUInt8(at + 144),
-    dnatRound: bytes.readUInt8(at + 145),
+    way: bytes.readUInt8(at + 145),
     natDevice: bytes.readUInt32LE(at + 148),
   };
 }
@@ -491,7 +497,7 @@ export function encodeCtEntry(value: CtEntry, bytes: Buffer = Buffer.alloc(152),
   bytes.writeUInt8(value.responderClosed, at + 142);
   bytes.writeUInt8(value.isVirtual, at + 143);
   bytes.writeUInt8(value.isRelayed, at + 144);
-  bytes.writeUInt8(value.dnatRound, at + 145);
+  bytes.writeUInt8(value.way, at + 145);
   bytes.writeUInt32LE(value.natDevice, at + 148);
   return bytes;
 }
@@ -869,31 +875,6 @@ export function encodeService(value: Service, bytes: Buffer = Buffer.alloc(32), 
   return bytes;
 }
 
-/** struct host_rule */
-export interface HostRule {
-  address: string;
-  port: number;
-  isNegated: number;
-  ifindex: number;
-}
-export const hostRuleSize = 24;
-export const hostRuleOffset = { address: 0, port: 16, isNegated: 18, ifindex: 20 } as const;
-export function decodeHostRule(bytes: Buffer, at = 0): HostRule {
-  return {
-    address: addressFromBytes(bytes, at),
-    port: bytes.readUInt16BE(at + 16),
-    isNegated: bytes.readUInt8(at + 18),
-    ifindex: bytes.readUInt32LE(at + 20),
-  };
-}
-export function encodeHostRule(value: HostRule, bytes: Buffer = Buffer.alloc(24), at = 0): Buffer {
-  addressBytes(value.address).copy(bytes, at);
-  bytes.writeUInt16BE(value.port, at + 16);
-  bytes.writeUInt8(value.isNegated, at + 18);
-  bytes.writeUInt32LE(value.ifindex, at + 20);
-  return bytes;
-}
-
 /** struct backend_key */
 export interface BackendKey {
   service: number;
@@ -1243,6 +1224,8 @@ export const ConfigFlag = {
   CONFIG_DENY_ICMP: 2,
   CONFIG_ENCRYPTED: 4,
   CONFIG_HOST_STACK: 8,
+  CONFIG_HANDED_OVER: 16,
+  CONFIG_NAMED_UPLINKS: 32,
 } as const;
 
 /** enum trace_level */
@@ -1354,6 +1337,21 @@ export const CtFlag = {
   CT_SERVICE: 32,
   CT_AUDIT_SOURCE: 64,
   CT_AUDIT_DESTINATION: 128,
+} as const;
+
+/** enum ct_way */
+export const CtWay = {
+  WAY_DIRECT: 0,
+  WAY_NETFILTER: 1,
+  WAY_INPUT: 2,
+} as const;
+
+/** enum stack_tag */
+export const StackTag = {
+  STACK_PUBLISHED: 1996488705,
+  STACK_INPUT: 1996488706,
+  STACK_REDIRECTED: 1996488707,
+  STACK_COPY: 1996488708,
 } as const;
 
 /** enum event_type */

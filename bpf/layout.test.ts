@@ -14,7 +14,7 @@ interface Codec {
 
 const l = layout;
 const CODECS: Record<string, Codec> = {
-  config: { size: l.configSize, decode: l.decodeConfig, encode: l.encodeConfig, unused: 4 },
+  config: { size: l.configSize, decode: l.decodeConfig, encode: l.encodeConfig, unused: 2 },
   endpoint: { size: l.endpointSize, decode: l.decodeEndpoint, encode: l.encodeEndpoint, unused: 2 },
   device: { size: l.deviceSize, decode: l.decodeDevice, encode: l.encodeDevice, unused: 6 },
   claimKey: { size: l.claimKeySize, decode: l.decodeClaimKey, encode: l.encodeClaimKey, unused: 0 },
@@ -80,7 +80,6 @@ const CODECS: Record<string, Codec> = {
   sourceKey: { size: l.sourceKeySize, decode: l.decodeSourceKey, encode: l.encodeSourceKey, unused: 0 },
   serviceKey: { size: l.serviceKeySize, decode: l.decodeServiceKey, encode: l.encodeServiceKey, unused: 5 },
   service: { size: l.serviceSize, decode: l.decodeService, encode: l.encodeService, unused: 1 },
-  hostRule: { size: l.hostRuleSize, decode: l.decodeHostRule, encode: l.encodeHostRule, unused: 1 },
   backendKey: { size: l.backendKeySize, decode: l.decodeBackendKey, encode: l.encodeBackendKey, unused: 0 },
   backend: { size: l.backendSize, decode: l.decodeBackend, encode: l.encodeBackend, unused: 4 },
   nameKey: { size: l.nameKeySize, decode: l.decodeNameKey, encode: l.encodeNameKey, unused: 0 },

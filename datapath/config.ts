@@ -1,7 +1,11 @@
 /** Writes the agent's settings to the datapath. */
 import { ConfigFlag, EMPTY_CONFIG, type Maps, TraceLevel } from '../bpf/index.ts';
+import type { Link } from '../kernel/index.ts';
 import type { DatapathOptions } from './options.ts';
 import type { PortRange } from './service/reserved-ports.ts';
+
+/** Other parts set these when they are ready. */
+const KEPT_FLAGS = ConfigFlag.CONFIG_ENCRYPTED | ConfigFlag.CONFIG_HOST_STACK | ConfigFlag.CONFIG_HANDED_OVER;
 
 /** Returns the masquerade ports that were configured before. */
 export function configure(config: Maps['config'], options: DatapathOptions): PortRange | undefined {
@@ -13,10 +17,21 @@ export function configure(config: Maps['config'], options: DatapathOptions): Por
     natLow: first,
     natHigh: last,
     flags:
-      ((before?.flags ?? 0) & (ConfigFlag.CONFIG_ENCRYPTED | ConfigFlag.CONFIG_HOST_STACK)) |
+      ((before?.flags ?? 0) & KEPT_FLAGS) |
+      (options.uplinks.length > 0 ? ConfigFlag.CONFIG_NAMED_UPLINKS : 0) |
       (options.audit === true ? ConfigFlag.CONFIG_AUDIT : 0) |
       (options.denyIcmp === true ? ConfigFlag.CONFIG_DENY_ICMP : 0),
   });
   if (before === undefined || before.natHigh === 0) return undefined;
   return { first: before.natLow, last: before.natHigh };
+}
+
+/** Tells the programs the device by which they hand packets to the host's stack. */
+export function configureHostDevice(
+  config: Maps['config'],
+  link: Pick<Link, 'index' | 'mac'> | undefined,
+): void {
+  const current = config.get(0);
+  if (current !== undefined && link?.mac !== undefined)
+    config.set(0, { ...current, host: link.index, hostMac: link.mac });
 }

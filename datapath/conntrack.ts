@@ -14,11 +14,13 @@ import {
   natEntryOffset,
 } from '../bpf/index.ts';
 import type { CtEntry, CtKey, Maps } from '../bpf/index.ts';
-import type { BpfMap, MapBatch } from '../kernel/index.ts';
+import type { AddressAndPort, BpfMap, MapBatch } from '../kernel/index.ts';
 
 /** Times in the maps are in ticks of 2^30 ns since boot. */
 const TICK_SHIFT = 30n;
 const ADDRESS_BYTES = 16;
+/** BALANCE_TICKS_SILENT in balance.h. */
+const SILENT_TICKS = 10;
 
 export interface Connection {
   source: string;
@@ -38,6 +40,17 @@ export interface Connection {
   generation: number;
 }
 
+/** An entry of the map, with its ends in the order of the first packet. */
+export interface Flow {
+  protocol: number;
+  source: AddressAndPort;
+  destination: AddressAndPort;
+  /** Type of an ICMP message other than echo, else 0. */
+  message: number;
+  expiresSeconds: number;
+  entry: CtEntry;
+}
+
 /** The addresses whose connections are deleted, or a test for them. A list is faster. */
 export type Removed = readonly string[] | ((address: string) => boolean);
 
@@ -50,24 +63,36 @@ export function tickNow(): number {
   return Number(process.hrtime.bigint() >> TICK_SHIFT);
 }
 
-function connectionOf(key: CtKey, entry: CtEntry, now: number): Connection {
+function flowOf(key: CtKey, entry: CtEntry, now: number): Flow {
   const isInitiatorHigh = (entry.flags & CtFlag.CT_INITIATOR_HIGH) !== 0;
   const low = { address: key.low, port: key.lowPort };
   const high = { address: key.high, port: key.highPort };
-  const [from, to] = isInitiatorHigh ? [high, low] : [low, high];
+  const [source, destination] = isInitiatorHigh ? [high, low] : [low, high];
+  const expiresSeconds = Math.round(((entry.expires - now) * 2 ** 30) / 1e9);
+  return { protocol: key.protocol, source, destination, message: key.message, expiresSeconds, entry };
+}
+
+function connectionOf({
+  source: from,
+  destination: to,
+  protocol,
+  message,
+  expiresSeconds,
+  entry,
+}: Flow): Connection {
   return {
     source: from.address,
     sourcePort: from.port,
     destination: to.address,
     destinationPort: to.port,
-    protocol: key.protocol,
+    protocol,
     sourceIdentity: entry.sourceIdentity,
     destinationIdentity: entry.destinationIdentity,
-    expiresSeconds: Math.round(((entry.expires - now) * 2 ** 30) / 1e9),
+    expiresSeconds,
     replied: (entry.flags & CtFlag.CT_REPLIED) !== 0,
     closing: ((entry.flags & CtFlag.CT_RESET) | entry.initiatorClosed | entry.responderClosed) !== 0,
     published: (entry.flags & CtFlag.CT_SERVICE) !== 0,
-    message: key.message,
+    message,
     generation: entry.generation,
   };
 }
@@ -111,14 +136,28 @@ export class Conntrack {
 
   /** Returns all connections that have not expired. */
   async list(): Promise<Connection[]> {
-    const now = tickNow();
     const live: Connection[] = [];
+    for await (const flow of this.flows()) live.push(connectionOf(flow));
+    return live;
+  }
+
+  /** Yields the entries that have not expired. */
+  async *flows(): AsyncGenerator<Flow> {
+    const now = tickNow();
     for await (const { keys, values, count } of this.#batches(this.#ct.map))
       for (let index = 0; index < count; index++) {
         const entry = decodeCtEntry(values, index * ctEntrySize);
-        if (entry.expires >= now) live.push(connectionOf(decodeCtKey(keys, index * ctKeySize), entry, now));
+        if (entry.expires >= now) yield flowOf(decodeCtKey(keys, index * ctKeySize), entry, now);
       }
-    return live;
+  }
+
+  /** Whether the server behind a published port has replied to the client in the last seconds. Not for TCP. */
+  hasRecentReply(protocol: number, client: AddressAndPort, server: AddressAndPort): boolean {
+    return [[client, server] as const, [server, client] as const].some(([low, high]) => {
+      const ends = { low: low.address, high: high.address, lowPort: low.port, highPort: high.port };
+      const entry = this.#ct.get({ ...ends, protocol, initiatorHigh: 0, message: 0, upstream: 0 });
+      return entry !== undefined && tickNow() - entry.repliedAt <= SILENT_TICKS;
+    });
   }
 
   /** Returns the destinations of all connections that have not expired. Much faster than `list`. */

@@ -5,7 +5,7 @@ import { attachSockets, ConfigFlag, DatapathObject } from '../bpf/index.ts';
 import { CidrIdentities, RESERVED } from '../identity/index.ts';
 import { hasFeature, hasIpv6, holdPort, Netlink, portUser, readChains, readSysctl } from '../kernel/index.ts';
 import { hasLocalSegments } from './endpoint/local-segments.ts';
-import { configure } from './config.ts';
+import { configure, configureHostDevice } from './config.ts';
 import { ConnectionLimits } from './connection-limits.ts';
 import { ConnectionSweeps } from './connection-sweeps.ts';
 import { Conntrack } from './conntrack.ts';
@@ -22,8 +22,8 @@ import { Hosts } from './overlay/hosts.ts';
 import { Overlay } from './overlay/overlay.ts';
 import type { Tunnel } from './overlay/subnet-routes.ts';
 import { HostRouting } from './stack/host-routing.ts';
-import { closesForwarding } from './stack/host-rules.ts';
-import { HostDevice } from './uplink/host-device.ts';
+import { closesForwarding } from './stack/forwarding.ts';
+import { HOST_DEVICE, HostDevice } from './uplink/host-device.ts';
 import { HostProblems } from './uplink/host-problems.ts';
 import { Ipcache } from './policy/ipcache.ts';
 import { PolicyMap } from './policy/map.ts';
@@ -111,7 +111,7 @@ export class Datapath {
     this.conntrack = new Conntrack(maps);
     const uplinks = (this.uplinks = new Uplinks({ netlink, object, tcx, log, names: options.uplinks }));
     this.hosts = new Hosts({ ...options, netlink, maps, ipcache, uplinks, routing, tunnel: options.tunnel });
-    this.hostRouting = new HostRouting({ ...options, netlink, maps, uplinks });
+    this.hostRouting = this.#openHostRouting();
     this.repairs = new Repairs(supervisor);
     this.problems = new HostProblems(log);
     this.#host = new HostDevice({ netlink, subnets, nodeAddresses, problems: this.problems, tunnel });
@@ -163,9 +163,8 @@ export class Datapath {
     await this.#startRepairs();
     this.hostRouting.onRedirects.add(() => this.#updateSoon());
     this.services.onChange.add(() => this.hostRouting.notePorts());
-    this.hostRouting.start();
+    this.balancer.onPublished.add(() => this.hostRouting.notePorts());
     this.#watch = this.#netlink.watch((change) => {
-      if (change === 'rule') this.hostRouting.noteChange();
       this.#updateSoon();
       if (change === 'link') this.onLinkChange.emit();
     });
@@ -177,9 +176,12 @@ export class Datapath {
    * once, after the endpoints are restored and the policy is applied.
    */
   async commit(): Promise<void> {
+    this.hostRouting.start();
     this.enforcement.commit();
     if (this.object.isMigrating) this.#options.log.info('migrating maps of another layout');
     await this.object.migrateMaps();
+    await this.uplinks.releaseEgress();
+    await this.hostRouting.takeOver();
     this.#attachSockets();
     await this.endpoints.sweep();
     this.problems.attempt('remove routing table 210', () => {
@@ -271,6 +273,7 @@ export class Datapath {
     if (endpoint === undefined) return;
     this.#release(endpoint.owner?.identity);
     this.#sweeps.soon(endpoint.addresses);
+    this.hostRouting.noteRemoved(endpoint.addresses);
   }
 
   /** Idempotent. Waits for tasks in progress, such as the deletion of devices. */
@@ -296,6 +299,24 @@ export class Datapath {
     this.#netlink.close();
     this.object.close();
     this.#lock[Symbol.dispose]();
+  }
+
+  #openHostRouting(): HostRouting {
+    const { hostRouting, uplinks: namedUplinks, subnets = () => [] } = this.#options;
+    const { maps } = this.object;
+    return new HostRouting({
+      ...this.#options,
+      isDirect: hostRouting === 'direct',
+      netlink: this.#netlink,
+      maps,
+      uplinks: this.uplinks,
+      namedUplinks,
+      conntrack: this.conntrack,
+      subnets,
+      frontends: () => [...this.services.frontends(), ...this.balancer.frontends()],
+      isOurs: (address) => this.#isOurs(address),
+      isLive: (address) => maps.endpoint.get(address) !== undefined || this.overlay.list().has(address),
+    });
   }
 
   #portOwner(key: string): PortOwner {
@@ -382,6 +403,7 @@ export class Datapath {
   #setUpHost(): void {
     const networks = this.#networks();
     this.#host.setUp();
+    configureHostDevice(this.object.maps.config, this.#netlink.link(HOST_DEVICE));
     writeSubnetOptions(this.object.maps.subnet, this.#options.subnets?.() ?? [], this.#netlink);
     this.#updateAddresses();
     this.#configuredNetworks = networks;

@@ -53,7 +53,7 @@ export interface DatapathOptions {
   routing?: Routing;
   /** Whether BPF programs or the kernel's VXLAN device add and remove the headers of the tunnel. Default: auto. */
   tunnel?: TunnelMode;
-  /** Whether traffic to and from the world passes the host's network stack. Default: auto. */
+  /** Unless it is `direct`, traffic to and from the world passes the host's network stack. */
   hostRouting?: HostRoutingMode;
   /**
    * Whether to attach programs with tcx links. Default: if the kernel supports them. Otherwise they are tc filters.

@@ -28,29 +28,21 @@ export type { AddressOptions, InterfaceAddress, Scope } from './netlink/interfac
 export { mapLayout } from './ebpf/map-layout.ts';
 export type { MapLayout } from './ebpf/map-layout.ts';
 export { isKernelAtLeast } from './host/kernel-version.ts';
-export type { IpsecPolicy } from './netlink/ipsec-policy.ts';
 export type { GsoLimits, Link } from './netlink/link.ts';
 export type { Neighbour } from './netlink/neighbour.ts';
 export * from './netlink/netlink.ts';
-export type {
-  AddressMatch,
-  Chain,
-  DestinationMatch,
-  FirewallRule,
-  NewFirewallRule,
-  NewNftRule,
-  PortMatch,
-} from './firewall/chain.ts';
-export { removeNftTable, setNftChain } from './firewall/nftables-write.ts';
-export { deleteConnections } from './firewall/connections.ts';
-export type { AddressAndPort } from './firewall/connections.ts';
-export { changeTargets, readTargets } from './firewall/target-maps.ts';
-export type { Targets } from './firewall/target-maps.ts';
+export type { Chain, FirewallRule, NewFirewallRule } from './firewall/chain.ts';
+export { removeNftTable } from './firewall/nftables-write.ts';
+export { TrackedConnections } from './firewall/connections.ts';
+export type { AddressAndPort, TrackedConnection } from './firewall/connections.ts';
+export * as nft from './firewall/expressions.ts';
+export type { NftSet } from './firewall/sets.ts';
+export { NftTable } from './firewall/table.ts';
+export type { NftChain, TableContent } from './firewall/table.ts';
 export { legacyFingerprint } from './firewall/legacy.ts';
 export {
   findPacketFilter,
   hasIpsecPolicies,
-  outgoingIpsecPolicies,
   readChains,
   removeBranch,
   setBranch,

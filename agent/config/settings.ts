@@ -125,9 +125,8 @@ export const SETTINGS = {
   ),
   hostRouting: setting(
     '<auto|kernel|direct>',
-    "how packets pass between containers and the world: through the kernel's network stack, or directly by BPF " +
-      'programs, which is faster but bypasses firewall and IPsec; auto: direct, unless the host has its own firewall ' +
-      'rules for forwarded traffic, routing rules on marks or IPsec policies',
+    "how packets pass between containers and the world; auto and kernel: through the host's network stack and " +
+      'firewall; direct: past them, which is a little faster',
     'auto',
     oneOf('auto', 'kernel', 'direct'),
   ),

@@ -88,7 +88,7 @@ function parts(change: Record<string, unknown> = {}): Parts {
     docker: { networks: healthy.docker },
     datapath: {
       uplinks: { current: healthy.uplinks },
-      hostRouting: { update: () => ({ mode: 'auto', usesStack: false, reasons: [], chains: [] }) },
+      hostRouting: { update: () => ({ isDirect: false, chains: [] }), unforwarded: () => [] },
       services: { count: healthy.services.length },
       socketsRefused: healthy.socketsRefused,
       policyMap: healthy.policy,

@@ -6,10 +6,12 @@
 #define TUNNEL_PORT 8472 /* UDP port for packets between containers of different hosts */
 
 enum config_flag {
-	CONFIG_AUDIT = 1,      /* log policy denials without enforcing them */
-	CONFIG_DENY_ICMP = 2,  /* reply to denied packets of containers with an ICMP error */
-	CONFIG_ENCRYPTED = 4,  /* no packet in the clear is sent to other hosts or accepted from them */
-	CONFIG_HOST_STACK = 8, /* traffic to and from the world passes the host's stack */
+	CONFIG_AUDIT = 1,	   /* log policy denials without enforcing them */
+	CONFIG_DENY_ICMP = 2,	   /* reply to denied packets of containers with an ICMP error */
+	CONFIG_ENCRYPTED = 4,	   /* no packet in the clear is sent to other hosts or accepted from them */
+	CONFIG_HOST_STACK = 8,	   /* new connections with the world pass the host's stack */
+	CONFIG_HANDED_OVER = 16,   /* so do those that began on the direct way: netfilter knows them now */
+	CONFIG_NAMED_UPLINKS = 32, /* only the devices in weir_uplink carry traffic of containers */
 };
 
 enum trace_level { TRACE_NONE = 0, TRACE_LOW = 1, TRACE_MEDIUM = 2, TRACE_MAX = 3 };
@@ -24,7 +26,9 @@ struct config {
 	__u32 overlay; /* ifindex of the VXLAN device, 0 = none */
 	__u64 netns;   /* cookie of the host's network namespace, 0 = not known */
 	__u32 proxy;   /* ifindex of the device to the proxy for requests, 0 = none */
-	__u32 unused;
+	__u32 host;    /* ifindex of weir0 */
+	__u8 host_mac[6];
+	__u16 unused;
 };
 
 struct {

@@ -71,6 +71,7 @@ struct context {
 	__u64 time;	   /* from context_time(), 0 = not read yet */
 	__u64 socket;	   /* cookie of the socket of a container that has sent the packet, 0 = none */
 	__u32 ifindex;	   /* of the packet */
+	__u32 input;	   /* device on which the packet has reached the host */
 	__u32 length;
 	__u32 generation; /* read once, so that a packet never uses two policy revisions */
 	__u32 epoch;	  /* read before any endpoint, so that a later change is detected */
@@ -112,12 +113,12 @@ struct context {
 	__u8 to_proxy;
 	__u8 needs_encryption; /* CT_NEEDS_ENCRYPTION or 0 */
 	__u8 upstream;	       /* struct ct_key */
-	__u8 dnat_round;       /* struct ct_entry */
+	__u8 way;	       /* enum ct_way */
+	__u8 is_unwanted;      /* only weir's own rule in the host's firewall has accepted the packet */
 	struct slot_key sets;
 	__u32 proxy;		 /* struct config */
 	__u32 owner;		 /* with from_proxy or to_proxy: device of a container of the connection */
 	__u16 backend;		 /* number of the service's backend, 0 = not balanced */
-	__u16 port_id;		 /* of a published port that is not balanced */
 	__u32 affinity;		 /* time for which the client keeps the backend, in ticks; 0 = none */
 	struct ct_entry entry;	 /* scratch space for a decision on a connection, not initialized */
 	struct ticket ticket;	 /* scratch space for a new connection */
@@ -153,6 +154,7 @@ static __always_inline struct context *context_reset(enum policy_direction direc
 	context->epoch = *epoch;
 	context->trace_level = config->trace_level;
 	context->flags = config->flags;
+	context->way = config->flags & CONFIG_HOST_STACK ? WAY_NETFILTER : WAY_DIRECT;
 	context->proxy = config->proxy;
 	context->direction = direction;
 	return context;
@@ -165,7 +167,7 @@ static __always_inline struct context *context_begin(struct __sk_buff *skb, enum
 
 	if (!context)
 		return 0;
-	context->ifindex = skb->ifindex;
+	context->input = context->ifindex = skb->ifindex;
 	context->length = skb->len;
 	return context;
 }

@@ -142,14 +142,13 @@ static __always_inline int route_find(struct __sk_buff *skb, struct context *con
 }
 
 /*
- * Whether a socket of the host, or another container with a published port, uses the chosen port. Otherwise a container
- * could take over what the remote end sends there.
+ * Whether a socket of the host uses the chosen port. Otherwise a container could take over what the remote end sends
+ * there.
  */
 static __noinline bool nat_is_shared(struct __sk_buff *skb)
 {
 	const struct context *context = context_get();
 	const struct rewrite *rewrite;
-	const struct service *service;
 	struct bpf_sock_tuple tuple = {};
 	const struct tuple *flow;
 	struct bpf_sock *socket;
@@ -159,9 +158,9 @@ static __noinline bool nat_is_shared(struct __sk_buff *skb)
 		return false;
 	rewrite = &context->rewrite;
 	flow = &context->packet.tuple;
-	service = service_find(&rewrite->new_address, rewrite->new_port, flow->protocol, false);
-	if (service)
-		return !addr_equal(&service->address, &flow->source);
+	/* the socket that holds the container's own published port */
+	if (service_find(&rewrite->new_address, rewrite->new_port, flow->protocol, false))
+		return false;
 	if (addr_is4(&rewrite->new_address)) {
 		tuple.ipv4.saddr = flow->destination.word[3];
 		tuple.ipv4.daddr = rewrite->new_address.word[3];
@@ -182,7 +181,7 @@ static __noinline bool nat_is_shared(struct __sk_buff *skb)
 	return socket;
 }
 
-/* Releases the chosen port if the host or another container uses it. Returns whether the container can use it. */
+/* Releases the chosen port if the host uses it. Returns whether the container can use it. */
 static __always_inline bool nat_confirm(struct __sk_buff *skb, const struct context *context)
 {
 	const struct rewrite *rewrite = &context->rewrite;
@@ -354,40 +353,76 @@ static __always_inline int world_translate(struct __sk_buff *skb, struct context
 	return reason;
 }
 
-/*
- * Sends a packet to the world: directly through an uplink, or by the host's stack. The route is looked up before any
- * translation, because an ICMP error for a packet that is too large must quote the packet as the container sent it.
- * Returns 0 or a drop reason.
- */
-static __noinline int deliver_world(struct __sk_buff *skb)
+/* Leaves a reply to the stack. Returns 0 or a drop reason. */
+static __always_inline int stack_reply(struct __sk_buff *skb, struct context *context, bool is_foreign)
 {
-	struct context *context = context_get();
-	const struct uplink *uplink;
-	struct route route = {};
-	int reason;
+	const bool translates = context->way == WAY_INPUT;
+	const int reason = translates ? frontend_rewrite_source(skb, context) : 0;
 
-	if (!context)
-		return DROP_NO_CONFIGURATION;
-	reason = route_find(skb, context, &route, 0);
-	if (stack_is_between(context, route.ifindex, &context->packet.destination, world_is_opened(context)) ||
-	    stack_fragments(skb, route.ifindex, reason == DROP_FRAGMENTATION_NEEDED)) {
-		reason = is_balanced_request(context)
-				 ? rewrite_destination(skb, context, &context->frontend, context->frontend_port)
-				 : 0;
-		return reason ? reason : deliver_host(context);
-	}
-	if (reason)
+	return reason ? reason : deliver_forward(skb, context, is_foreign || translates);
+}
+
+/* Leaves a packet for the world to the stack, and its source to netfilter. Returns 0 or a drop reason. */
+static __always_inline int stack_send(struct __sk_buff *skb, struct context *context)
+{
+	/* a container on several networks may send with the address of another interface */
+	const bool is_foreign = context->source.end.ifindex != context->ifindex;
+	int reason = 0;
+
+	if (context->reply)
+		return stack_reply(skb, context, is_foreign);
+	if (is_portless(context->packet.tuple.protocol) && world_is_opened(context) && !source_is_routed(context))
+		reason = portless_check(context);
+	if (!reason && is_balanced_request(context))
+		reason = rewrite_destination(skb, context, &context->frontend, context->frontend_port);
+	return reason ? reason : deliver_forward(skb, context, is_foreign);
+}
+
+/* Translates a packet, and sends it through an uplink. `reason` is that of `route_find`. Returns 0 or a drop reason. */
+static __always_inline int direct_send(struct __sk_buff *skb, struct context *context, struct route *route, int reason)
+{
+	const struct uplink *uplink = bpf_map_lookup_elem(&weir_uplink, &route->ifindex);
+	bool is_fragmented;
+
+	/* the firewall of virtual machines decides about connections to them */
+	if (uplink && uplink_is_bridge(uplink) && world_is_opened(context) && !context->nat_port)
+		return stack_send(skb, context);
+	is_fragmented = stack_fragments(skb, reason == DROP_FRAGMENTATION_NEEDED);
+	if (reason && !is_fragmented)
 		return reason;
-	uplink = bpf_map_lookup_elem(&weir_uplink, &route.ifindex);
-	if (!uplink || (world_is_opened(context) && uplink_is_bridge(uplink)))
+	if (!uplink)
 		return DROP_NO_UPLINK;
-	reason = ttl_decrement(skb, context->packet.is6);
+	reason = is_fragmented ? 0 : ttl_decrement(skb, context->packet.is6);
 	if (!reason)
-		reason = world_translate(skb, context, &route, uplink);
+		reason = world_translate(skb, context, route, uplink);
 	if (!reason && is_balanced_request(context))
 		reason = rewrite_destination(skb, context, &context->frontend, context->frontend_port);
 	if (reason)
 		return reason;
-	route_send(context, &route);
+	if (is_fragmented)
+		return stack_routes_to(skb, route->ifindex) ? deliver_forward(skb, context, true) : DROP_FIB_FAILED;
+	route_send(context, route);
 	return 0;
+}
+
+/*
+ * Sends a packet to the world. The route is looked up before any translation, because an ICMP error for a packet that is
+ * too large must quote the packet as the container sent it. In the stack it only explains a drop, because weir's table
+ * checks the device of each packet. Returns 0 or a drop reason.
+ */
+static __noinline int deliver_world(struct __sk_buff *skb)
+{
+	struct context *context = context_get();
+	struct route route = {};
+	int reason = 0;
+
+	if (!context)
+		return DROP_NO_CONFIGURATION;
+	if (context->way == WAY_DIRECT || !context->replied) {
+		reason = route_find(skb, context, &route, 0);
+		if (!reason && world_is_opened(context) &&
+		    !is_exit(context, route.ifindex, &context->packet.destination))
+			return DROP_NO_UPLINK;
+	}
+	return context->way == WAY_DIRECT ? direct_send(skb, context, &route, reason) : stack_send(skb, context);
 }

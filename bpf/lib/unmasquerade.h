@@ -3,12 +3,8 @@
 #pragma once
 #include "deliver.h"
 
-/*
- * Delivers a reply whose source is resolved, with the container's address and port restored. `is_outside`: it is not
- * from the tunnel. Returns 0 or a drop reason.
- */
-static __always_inline int unmasquerade(struct __sk_buff *skb, struct context *context, struct nat_entry *nat,
-					bool is_outside)
+/* Delivers a reply whose source is resolved, with the container's address and port restored. Returns 0 or a drop reason. */
+static __always_inline int unmasquerade(struct __sk_buff *skb, struct context *context, struct nat_entry *nat)
 {
 	struct packet *packet = &context->packet;
 	const struct addr outside = packet->destination;
@@ -32,8 +28,6 @@ static __always_inline int unmasquerade(struct __sk_buff *skb, struct context *c
 		nat->expires = context->expires;
 	balance_track(context);
 	reason = rewrite_apply(skb);
-	if (!reason && is_outside && stack_receives(context))
-		return deliver_inward(skb, context);
 	/* the backend of a service */
 	if (!reason && context->translated)
 		reason = frontend_rewrite_source(skb, context);

@@ -8,7 +8,6 @@
 #include "packet/parse.h"
 #include "service/relay.h"
 #include "overlay/tunnel-port.h"
-#include "stack/dnat.h"
 
 /*
  * Rejects spoofed sources in packets from uplinks and from the host's stack. Packets of this host's containers never
@@ -32,19 +31,10 @@ static __always_inline int receive_reply(struct __sk_buff *skb, struct context *
 {
 	const int reason = external_source_check(context);
 
-	return reason ? reason : unmasquerade(skb, context, nat, true);
+	return reason ? reason : unmasquerade(skb, context, nat);
 }
 
 #define VLAN_ID 0xfff
-
-/* Whether the destination is a container whose own address other machines may use. */
-static __always_inline bool is_for_routed(const struct context *context)
-{
-	const struct endpoint *endpoint = bpf_map_lookup_elem(&weir_endpoint, &context->packet.destination);
-
-	return endpoint && ((endpoint->flags & ENDPOINT_ROUTED) ||
-			    subnet_is_reachable(&context->packet.destination, context->ifindex));
-}
 
 /*
  * Delivers a packet from outside to a published port or to a container that is not masqueraded. Returns 0 or a drop
@@ -65,27 +55,17 @@ static __always_inline int receive_request(struct __sk_buff *skb, struct context
 	if (is_beside_tunnel(context))
 		return DROP_INVALID_SOURCE_IP;
 	if (context->translated && addr_is_link_local6(&packet->source))
-		context->link = skb->ifindex;
-	if (context->translated && !context->backend && !context->link && !becomes_ipv4(packet))
-		context->dnat_round = dnat_round();
+		context->link = context->input;
 	reason = flow_verdict(false);
 	if (reason)
 		return reason;
 	if (!context->translated) {
 		fragment_store(packet, &packet->destination, packet->tuple.destination_port);
-		return stack_receives(context) ? deliver_inward(skb, context) : deliver_local(skb, context);
+		return deliver_local(skb, context);
 	}
 	balance_track(context);
 	multihome_track(context);
 	fragment_store(packet, &context->frontend, context->frontend_port);
-	if (dnat_applies(context))
-		return deliver_dnat(skb, context);
-	/* a source that becomes the gateway's address cannot be forwarded; Docker leaves such clients to its proxy */
-	if (!context->link && !becomes_ipv4(packet) && stack_receives(context)) {
-		if (!context->reply || !context->backend)
-			reason = rewrite_destination(skb, context, &context->frontend, context->frontend_port);
-		return reason ? reason : deliver_inward(skb, context);
-	}
 	if (needs_relay(context))
 		return relay_forward(skb, context, false);
 	if (context->reply && context->backend) /* the backend is outside, and the container is not masqueraded */
@@ -99,19 +79,27 @@ static __always_inline int receive_request(struct __sk_buff *skb, struct context
 	return reason ? reason : deliver_local(skb, context);
 }
 
+static __always_inline const struct ct_entry *connection_find(const struct context *context)
+{
+	struct ct_key key;
+
+	ct_key_of(&context->packet.tuple, &key);
+	return bpf_map_lookup_elem(&weir_ct, &key);
+}
+
 /*
- * Whether a packet to a published port opens a connection or belongs to one. Other packets may belong to a connection
- * of the host that has the same port as its source, such as one of a container on another Docker network.
+ * Whether a packet to a published port opens a connection of the direct way, or belongs to one. Other packets may belong
+ * to a connection of the host that has the same port as its source, such as one of a container on another Docker network.
  */
 static __always_inline bool is_for_frontend(struct context *context)
 {
 	const struct packet *packet = &context->packet;
-	struct ct_key key;
+	const bool may_open = !packet->is_error && !ct_is_resumed(packet);
+	const struct ct_entry *entry = may_open && packet->protocol == IPPROTO_TCP ? 0 : connection_find(context);
 
-	if (!packet->is_error && !ct_is_resumed(packet))
-		return true;
-	ct_key_of(&packet->tuple, &key);
-	return bpf_map_lookup_elem(&weir_ct, &key);
+	if (entry && (!may_open || entry->expires >= context_tick(context)))
+		return entry->way == WAY_DIRECT;
+	return may_open && context->way == WAY_DIRECT;
 }
 
 /* Whether a packet from outside is for a published port of the host or for a container that is not masqueraded. */
@@ -122,17 +110,25 @@ static __always_inline bool is_for_container(struct __sk_buff *skb, struct conte
 		bool is_local = addr_is_link_local6(&context->frontend) ? skb->pkt_type == PACKET_HOST
 									: is_host(&context->frontend);
 
-		if (is_local && !host_rule_drops(context, &context->frontend) && is_for_frontend(context))
+		if (is_local && is_for_frontend(context))
 			return true;
 		frontend_undo(context);
 	}
-	return is_for_routed(context);
+	return context->way == WAY_DIRECT && is_for_routed();
+}
+
+/* Whether packets on uplinks are all for the stack. That is so unless the host has the direct way or a cluster. */
+static __always_inline bool uplink_is_idle(void)
+{
+	const struct config *config = config_get();
+
+	return !config || ((config->flags & CONFIG_HANDED_OVER) && !config->overlay);
 }
 
 /*
- * Handles packets that arrive on a device of the host: replies to masqueraded connections, and packets for published
- * ports or containers. All other packets are left to the host and to other tc programs: TC_ACT_OK would skip those
- * programs, so this returns TC_ACT_UNSPEC.
+ * Handles packets that arrive on a device of the host: those of other hosts' containers, and on the direct way replies to
+ * masqueraded connections and packets for published ports or containers. All other packets are left to the host and to
+ * other tc programs: TC_ACT_OK would skip those programs, so this returns TC_ACT_UNSPEC.
  */
 static __always_inline int uplink_receive(struct __sk_buff *skb)
 {
@@ -140,7 +136,6 @@ static __always_inline int uplink_receive(struct __sk_buff *skb)
 	struct nat_entry *nat;
 	int reason;
 
-	stack_untag(skb);
 	if (context && tunnel_is_misused(skb)) {
 		parse(skb); /* for the event */
 		return drop(skb, DIRECTION_INGRESS, DROP_FOREIGN_SENDER);
@@ -148,10 +143,11 @@ static __always_inline int uplink_receive(struct __sk_buff *skb)
 	/* VLAN 0 stands for a priority without a VLAN */
 	if (!context || (skb->vlan_present && skb->vlan_tci & VLAN_ID) || parse(skb))
 		return TC_ACT_UNSPEC;
-	nat = portless_is_reserved(&context->packet.tuple) ? 0 : nat_find(&context->packet.tuple);
 	if (is_native(&context->packet))
 		reason = native_receive(skb);
-	else if (nat)
+	else if (context->flags & CONFIG_HANDED_OVER)
+		return TC_ACT_UNSPEC;
+	else if (!portless_is_reserved(&context->packet.tuple) && (nat = nat_find(&context->packet.tuple)))
 		reason = receive_reply(skb, context, nat);
 	else if (is_for_container(skb, context))
 		reason = receive_request(skb, context);

@@ -30,7 +30,6 @@ const STATE = [
   'weir_checksum',
   'weir_slot',
   'weir_holder',
-  'weir_dnat',
 ] as const;
 
 /** A map whose entries are copied, by default into the new map of the same name. */

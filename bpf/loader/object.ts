@@ -41,8 +41,7 @@ export type ProgramName =
   | 'to_l7'
   | 'from_docker_dns'
   | 'to_docker_dns'
-  | 'to_uplink'
-  | 'to_tunnel'
+  | 'to_loopback'
   | 'reclaim'
   | UplinkProgram;
 /** For devices with Ethernet frames, for tunnels without them, and for the loopback device. */
@@ -56,7 +55,6 @@ const DEFERRED: readonly ProgramName[] = [
   'to_overlay',
   'from_wireguard',
   'from_tunnel',
-  'to_tunnel',
 ];
 
 /**
@@ -192,14 +190,14 @@ export class DatapathObject {
   }
 
   /** Detaches the programs from a device. */
-  async detach(device: string): Promise<void> {
-    for (const direction of ['ingress', 'egress'] as const) {
+  async detach(device: string, directions: readonly Direction[] = ['ingress', 'egress']): Promise<void> {
+    for (const direction of directions) {
       const pin = this.#pin(device, direction);
       this.#migration?.drop(pin);
       const link = openPinnedLink(pin);
       if (link !== undefined) await detachLink(link);
+      unpin(pin);
     }
-    this.forget(device);
   }
 
   /** Whether there is a pinned link for a device of that name. */

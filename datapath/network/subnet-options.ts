@@ -31,22 +31,44 @@ export interface SubnetWithOptions {
   outside?: Outside;
 }
 
+/** All hosts of a cluster get the same option, but only the one with the address gets the replies. */
+function sourceOf(
+  { isSpanned, outside }: SubnetWithOptions,
+  netlink: Pick<Netlink, 'addresses'>,
+): string | undefined {
+  const source = outside?.source;
+  if (source === undefined || isSpanned !== true) return source;
+  return netlink.addresses().some(({ address }) => address === source) ? source : undefined;
+}
+
+/** Returns the subnets that are not masqueraded, and with `source` those that have an address of their own for it. */
+export function specialSubnets(
+  subnets: readonly SubnetWithOptions[],
+  netlink: Pick<Netlink, 'addresses'>,
+): { cidr: string; source?: string }[] {
+  return subnets.flatMap((subnet) => {
+    const { cidr, isRouted, outside } = subnet;
+    if (isRouted === true || outside?.mode === 'routed') return { cidr };
+    const source = sourceOf(subnet, netlink);
+    return source === undefined ? [] : { cidr, source };
+  });
+}
+
 /** Makes the map contain exactly the options of these subnets. Call it again when devices or addresses have changed. */
 export function writeSubnetOptions(
   map: Maps['subnet'],
   subnets: readonly SubnetWithOptions[],
   netlink: Pick<Netlink, 'link' | 'addresses'>,
 ): void {
-  const isOwn = (source: string): boolean => netlink.addresses().some(({ address }) => address === source);
   map.replace(
-    subnets.flatMap(({ cidr, isSpanned, outside }) => {
+    subnets.flatMap((subnet) => {
+      const { cidr, outside } = subnet;
       if (outside === undefined) return [];
       const { address, family, length } = parseCidr(cidr);
-      const { mode = 'nat', source, trusted = [] } = outside;
+      const { mode = 'nat', trusted = [] } = outside;
       const options = {
         mode: MODES[mode],
-        // all hosts of a cluster get the same option, but only one of them gets the replies
-        source: source !== undefined && (isSpanned !== true || isOwn(source)) ? source : '::',
+        source: sourceOf(subnet, netlink) ?? '::',
         trusted: trusted.flatMap((name) => netlink.link(name)?.index ?? []),
       };
       return [[{ prefixLength: 128 - addressBits(family) + length, address }, options] as const];

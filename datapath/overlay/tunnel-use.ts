@@ -5,6 +5,7 @@
 import { describeError } from '../../base/index.ts';
 import type { Log } from '../../base/index.ts';
 import { findPacketFilter, watchPacketFilters } from '../../kernel/index.ts';
+import { TABLE } from '../stack/marks.ts';
 import type { Netlink } from '../../kernel/index.ts';
 import type { Segment } from './way.ts';
 
@@ -39,7 +40,12 @@ export class TunnelUse {
 
   constructor(options: TunnelUseOptions) {
     const { mode = 'auto' } = options;
-    this.#options = { findFilter: findPacketFilter, watchFilters: watchPacketFilters, ...options, mode };
+    this.#options = {
+      findFilter: () => findPacketFilter(TABLE),
+      watchFilters: watchPacketFilters,
+      ...options,
+      mode,
+    };
   }
 
   /**

@@ -2,13 +2,14 @@
  * Load balancing: ports of services, each with several backends. A change takes effect in one step for every address:
  * the backends are written under a new id, and then the frontend refers to that id.
  */
-import { familyOf } from '../../base/index.ts';
+import { familyOf, Listeners } from '../../base/index.ts';
 import type { Family } from '../../base/index.ts';
 import { ServiceFlag } from '../../bpf/index.ts';
 import type { Maps, Service as MapEntry, ServiceKey } from '../../bpf/index.ts';
 import type { HostPort } from '../../kernel/index.ts';
 import type { Ipcache } from '../policy/ipcache.ts';
 import { BackendNumbers, isBalanced } from './backend-numbers.ts';
+import type { Frontend as HostFrontend } from './frontend.ts';
 import { ANY } from './port-table.ts';
 import { RelayedBackends } from './relayed-backends.ts';
 import { slotsOf } from './slots.ts';
@@ -61,6 +62,8 @@ interface BackendSet {
   far: number;
   /** Of the backends. */
   family: Family;
+  /** Those of this host, or all if it has none. */
+  nearest: readonly Backend[];
 }
 
 interface Frontend {
@@ -94,6 +97,10 @@ function setOf({ family, isLimited }: Frontend): string {
   return `${family} ${isLimited}`;
 }
 
+function isPublished(entry: Entry | undefined): boolean {
+  return entry !== undefined && entry.port.hostPorts.length > 0;
+}
+
 function isRelayable({ isRemote, acceptsRelay }: Backend): boolean {
   return isRemote !== true || acceptsRelay === true;
 }
@@ -103,6 +110,8 @@ function relayedOf({ protocol, relayed = [] }: BalancedPort): ServiceKey[] {
 }
 
 export class Balancer {
+  /** Called after a port with ports of the host has changed. */
+  readonly onPublished = new Listeners();
   readonly #options: BalancerOptions;
   readonly #entries = new Map<string, Entry>();
   readonly #numbers: BackendNumbers;
@@ -121,6 +130,24 @@ export class Balancer {
 
   list(): (BalancedPort & { id: number })[] {
     return [...this.#entries.values()].map(({ port, id }) => ({ ...port, id }));
+  }
+
+  /** Returns the ports of the host that lead to services. */
+  frontends(): HostFrontend[] {
+    return [...this.#entries.values()].flatMap(
+      ({ port: { hostPorts, addresses, affinitySeconds }, frontends, sets }) =>
+        hostPorts.length === 0
+          ? []
+          : frontends.slice(addresses.length).map((frontend) => {
+              const { nearest = [] } = sets.get(setOf(frontend)) ?? {};
+              const targets = nearest.map(({ address, port, weight }) => ({
+                address,
+                port: port || frontend.key.port,
+                weight,
+              }));
+              return { ...frontend.key, targets, affinitySeconds };
+            }),
+    );
   }
 
   /**
@@ -150,6 +177,7 @@ export class Balancer {
     this.#entries.set(port.key, entry);
     this.#useAddresses(port.addresses, 1);
     if (before !== undefined) this.#end(before, entry);
+    if ([entry, before].some(isPublished)) this.onPublished.emit();
   }
 
   /** Removes what an incomplete write has left. `before` stays in force. */
@@ -183,6 +211,7 @@ export class Balancer {
     this.#entries.delete(key);
     this.#end(entry);
     this.#numbers.release(key);
+    if (isPublished(entry)) this.onPublished.emit();
   }
 
   /** Deletes what an earlier process left and nothing has set since. */
@@ -241,7 +270,13 @@ export class Balancer {
           { address, port: target, number },
         ] as const;
       });
-      sets.set(setOf(frontend), { id, slots: slots.length, far: far.length, family });
+      sets.set(setOf(frontend), {
+        id,
+        slots: slots.length,
+        far: far.length,
+        family,
+        nearest: [...new Set(near.length > 0 ? near : far)],
+      });
       maps.backend.setAll(backends);
     }
     this.#writeFrontends(entry);

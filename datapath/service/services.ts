@@ -8,6 +8,7 @@ import type { Maps, ServiceKey } from '../../bpf/index.ts';
 import { KernelError } from '../../kernel/index.ts';
 import type { HostPort } from '../../kernel/index.ts';
 import { isBalanced } from './backend-numbers.ts';
+import type { Frontend } from './frontend.ts';
 import { ANY, isDirect, isWildcard, PortTable } from './port-table.ts';
 import type { Entry, PublishedPort, Service } from './port-table.ts';
 
@@ -114,6 +115,15 @@ export class Services {
 
   list(): Service[] {
     return this.#table.all().map(({ held: _held, ...service }) => service);
+  }
+
+  /** Returns the ports of the host, in the order in which they were published. */
+  frontends(): Frontend[] {
+    const entries = this.#table.all().filter((entry) => !isDirect(entry));
+    return entries.map((entry) => ({
+      ...keyOf(entry),
+      targets: [{ address: entry.address, port: entry.port, weight: 1 }],
+    }));
   }
 
   get count(): number {

@@ -5,15 +5,15 @@
 import { removeBranch, setBranch } from '../../kernel/index.ts';
 import type { Chain, FirewallRule, NewFirewallRule } from '../../kernel/index.ts';
 import { endOfDockerRules, isForwardChain } from './docker-rules.ts';
-import { hasRules, OWN_DEVICES, RESTRICTED } from './own-rules.ts';
+import { OWN_DEVICES, RESTRICTED } from './marks.ts';
 
-export const ACCEPT_CHAIN = 'WEIR-FORWARD';
+const ACCEPT_CHAIN = 'WEIR-FORWARD';
 
 /**
- * Adds, moves or repairs the rule in each FORWARD chain of iptables that exists. `exits` are the devices by which
- * containers may leave. Writes nothing if the rule is in place. Throws KernelError.
+ * Adds, moves or repairs the rule in each FORWARD chain of iptables that exists. Writes nothing if the rule is in place.
+ * Throws KernelError.
  */
-export function ensureAcceptRule(chains: readonly Chain[], exits: readonly string[]): void {
+export function ensureAcceptRule(chains: readonly Chain[]): void {
   for (const forward of chains.filter(isForwardChain)) {
     const others = forward.rules.filter(({ jump }) => jump !== ACCEPT_CHAIN);
     const position = positionIn(others);
@@ -21,7 +21,7 @@ export function ensureAcceptRule(chains: readonly Chain[], exits: readonly strin
     const rules: NewFirewallRule[] = [
       ...(mayDrop ? [{ output: OWN_DEVICES, action: RESTRICTED }] : []),
       { output: OWN_DEVICES, action: 'accept' },
-      ...exits.map((output) => ({ input: OWN_DEVICES, output, action: 'accept' as const })),
+      { input: OWN_DEVICES, action: 'accept' },
     ];
     const isReached =
       forward.rules.length === others.length + 1 && forward.rules[position]?.jump === ACCEPT_CHAIN;
@@ -51,4 +51,11 @@ function acceptChainOf(chains: readonly Chain[], { firewall, family, table }: Ch
       chain.family === family &&
       chain.table === table,
   );
+}
+
+/** Whether a chain has these rules, as far as devices and the kind of action tell. */
+function hasRules(chain: Chain | undefined, wanted: readonly NewFirewallRule[]): boolean {
+  const present = chain?.rules.map(({ devices, affects }) => [affects, ...devices]);
+  const expected = wanted.map(({ input, output, action }) => [action !== 'accept', input ?? output]);
+  return JSON.stringify(present ?? []) === JSON.stringify(expected);
 }

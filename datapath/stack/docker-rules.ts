@@ -14,19 +14,9 @@ export function endOfDockerRules(rules: readonly FirewallRule[]): number {
   const last = rules.findLastIndex(({ jump = '' }) => jump.startsWith('DOCKER'));
   if (last < 0) return rules.length;
   // before Docker 28, the rules that accept a bridge's traffic follow its jump to DOCKER
-  const bridge = rules[last]?.devices[0]?.device;
+  const bridge = rules[last]?.devices[0];
   const end = rules.findIndex(
-    ({ devices }, index) => index > last && (bridge === undefined || devices[0]?.device !== bridge),
+    ({ devices }, index) => index > last && (bridge === undefined || devices[0] !== bridge),
   );
   return end < 0 ? rules.length : end;
-}
-
-/** Whether a rule looks like those that masquerade a container's connections to its own published ports. */
-export function isHairpinRule({ masqueradesSome, devices }: FirewallRule): boolean {
-  return masqueradesSome === true && devices.length === 0;
-}
-
-/** Whether a device has a name that Docker gives to its bridges. */
-export function isDockerBridge(name: string): boolean {
-  return /^(?:docker0|docker_gwbridge|br-[0-9a-f]{12})$/.test(name);
 }

@@ -1,57 +1,35 @@
 /** Makes the host's stack forward the traffic of weir's containers, and nothing more than before. */
 import { ensureSysctl, listSysctls, readSysctl, writeSysctl } from '../../kernel/index.ts';
 import type { Chain } from '../../kernel/index.ts';
-import { ensureAcceptRule, removeAcceptRule } from './accept-rule.ts';
-import { ensureGuard, ensureNatExemption, removeGuard } from './guard.ts';
+import { removeAcceptRule } from './accept-rule.ts';
+import { removeTables } from './own-tables.ts';
 
 /** Linux has no switch for the IPv6 forwarding of single devices before version 6.17. */
 const IPV6_FORWARDING = 'net.ipv6.conf.all.forwarding';
 /** Linux takes this value as 1. It shows that weir has set it, until dockerd or the administrator writes 1. */
 const FOR_WEIR = '2';
 
-interface Device {
-  name: string;
-  index: number;
-}
-
-export interface Devices {
-  /** The devices on which weir translates packets that leave. */
-  exits: string[];
-  /** The loopback device and the bridges that are no uplinks. */
-  inside: Device[];
-  /** Names of all bridges. */
-  bridges: string[];
-  /** Whether a network has IPv6. */
-  hasIpv6: boolean;
-}
-
-/** Some packets take the stack also while `usesStack` is false. Idempotent. Throws KernelError. */
-export function ensureStackRules(
-  { chains, usesStack }: { chains: readonly Chain[]; usesStack: boolean },
-  { exits, inside, bridges, hasIpv6 }: Devices,
-): void {
+export function ipv6Forwarding(): 'off' | 'for weir' | 'on' {
   const setting = readSysctl(IPV6_FORWARDING);
-  const enablesIpv6 = usesStack && hasIpv6 && setting === '0';
-  const outputs = [...new Set([...exits, ...inside.map(({ name }) => name)])];
-  try {
-    ensureGuard(chains, { outputs, bridges, closesIpv6: enablesIpv6 || setting === FOR_WEIR });
-    if (enablesIpv6) setIpv6Forwarding(FOR_WEIR);
-    ensureNatExemption(chains, usesStack);
-  } finally {
-    ensureAcceptRule(chains, exits);
-  }
+  if (setting === FOR_WEIR) return 'for weir';
+  return setting === '0' ? 'off' : 'on';
 }
 
-/** Reverts `ensureStackRules`. Idempotent. Throws KernelError. */
+/** Call it only when weir's table drops the other forwarded packets. Idempotent. Throws KernelError. */
+export function enableIpv6Forwarding(): void {
+  if (ipv6Forwarding() === 'off') setIpv6Forwarding(FOR_WEIR);
+}
+
+/** Removes all of weir's firewall rules. Idempotent. Throws KernelError. */
 export function removeStackRules(chains: readonly Chain[]): void {
-  if (readSysctl(IPV6_FORWARDING) === FOR_WEIR) setIpv6Forwarding('0');
+  if (ipv6Forwarding() === 'for weir') setIpv6Forwarding('0');
   removeAcceptRule(chains);
-  removeGuard(chains);
+  removeTables(chains, ['ip', 'ip6', 'inet']);
 }
 
-/** Returns the settings on which the rules depend, to detect changes. */
-export function forwardingSettings(): string {
-  return readSysctl(IPV6_FORWARDING) ?? '';
+/** Whether a chain drops forwarded IPv4 packets by default. */
+export function closesForwarding(chains: readonly Chain[]): boolean {
+  return chains.some(({ family, hook, drops }) => family !== 'ip6' && hook === 'forward' && drops);
 }
 
 /** Returns the devices whose IPv4 packets the host does not forward. dockerd enables forwarding when it starts. */

@@ -1,56 +1,54 @@
 /**
- * Decides whether traffic between containers and the world passes the host's network stack, or takes the direct way
- * past its firewall and IPsec policies. Follows changes of the host's configuration.
+ * Lets the host's stack forward and translate the traffic between containers and the world. Keeps weir's tables and its
+ * accept rule in place when other programs change the firewall.
  */
-import { describeError, Listeners } from '../../base/index.ts';
+import { cidrContains, describeError, Listeners, parseCidr } from '../../base/index.ts';
 import type { Log, Supervisor, Task } from '../../base/index.ts';
 import { ConfigFlag } from '../../bpf/index.ts';
 import type { Maps } from '../../bpf/index.ts';
-import {
-  hasIpsecPolicies,
-  legacyFingerprint,
-  outgoingIpsecPolicies,
-  readChains,
-  watchPacketFilters,
-} from '../../kernel/index.ts';
-import type { Chain, Netlink } from '../../kernel/index.ts';
+import { legacyFingerprint, readChains, TrackedConnections, watchPacketFilters } from '../../kernel/index.ts';
+import type { Chain, Netlink, TrackedConnection } from '../../kernel/index.ts';
+import type { Conntrack } from '../conntrack.ts';
+import { specialSubnets } from '../network/subnet-options.ts';
 import type { SubnetWithOptions } from '../network/subnet-options.ts';
+import type { Frontend } from '../service/frontend.ts';
+import type { PortRange } from '../service/reserved-ports.ts';
 import type { Uplinks } from '../uplink/uplinks.ts';
-import { Dnat, needsDnat } from './dnat.ts';
-import { ensureStackRules, forwardingSettings, removeStackRules, unforwardedDevices } from './forwarding.ts';
-import type { Devices } from './forwarding.ts';
-import { affectingChains } from './host-rules.ts';
-import { hostSelectors, IpsecRules } from './ipsec.ts';
-import { PortWarnings } from './port-warnings.ts';
-import { writeHostRules } from './prerouting.ts';
+import { ensureAcceptRule } from './accept-rule.ts';
+import { enableIpv6Forwarding, ipv6Forwarding, unforwardedDevices } from './forwarding.ts';
+import { PUBLISHED } from './marks.ts';
+import { OwnTables, removeTables } from './own-tables.ts';
+import { StaleConnections } from './stale-connections.ts';
+import type { StaleOptions } from './stale-connections.ts';
+import type { HostFacts } from './tables.ts';
+import { takeOver } from './takeover.ts';
 
-/** `kernel`: through the stack. `direct`: past it. `auto`: direct, unless the host has rules that need the stack. */
+/** `direct`: past the host's stack. The others mean the same: through it. */
 export type HostRoutingMode = 'auto' | 'kernel' | 'direct';
 
-export interface HostRoutingOptions {
-  /** Default: auto. */
-  hostRouting?: HostRoutingMode;
-  maps: Pick<Maps, 'config' | 'hostRule' | 'service' | 'backend' | 'dnat'>;
-  netlink: Pick<Netlink, 'link' | 'links' | 'addresses' | 'rules'>;
+export interface HostRoutingOptions extends Pick<StaleOptions, 'isOurs' | 'isLive'> {
+  isDirect: boolean;
+  maps: Pick<Maps, 'config'>;
+  netlink: Pick<Netlink, 'links' | 'addresses'>;
   uplinks: Pick<Uplinks, 'current' | 'exits'>;
+  namedUplinks: readonly string[];
+  conntrack: Conntrack;
+  /** Returns the published ports. */
+  frontends: () => Frontend[];
   /** Returns the subnets of the networks. */
-  subnets?: () => SubnetWithOptions[];
+  subnets: () => SubnetWithOptions[];
   /** Destinations that are reached without masquerading. */
-  nativeCidrs?: string[];
+  nativeCidrs: readonly string[];
+  masqueradePorts: PortRange;
   supervisor: Supervisor;
   log: Log;
 }
 
 export interface HostRoutingState {
-  mode: HostRoutingMode;
-  usesStack: boolean;
-  /** The host's configuration that applies only in the stack, such as "chain DOCKER-USER (ip filter)". */
-  reasons: string[];
+  isDirect: boolean;
   chains: readonly Chain[];
-  /** The destinations of IPsec policies for the host's own addresses. */
-  ipsecPeers?: string[];
-  /** Set if netfilter translates published ports. It does not for clients on these bridges. */
-  dnat?: { bridges: string[] };
+  /** Whether the kernel has refused the chains for input. */
+  lacksInput: boolean;
   /** What the last check could not do, as "cannot …". */
   problem?: string;
 }
@@ -58,10 +56,8 @@ export interface HostRoutingState {
 /** iptables-legacy reports no changes. Its sizes are compared at this interval, and all its rules at the longer one. */
 const POLL_MS = 1000;
 const LEGACY_READ_MS = 10_000;
-/** A firewall that reloads has no rules for a moment, so the stack is left only after this time without any. */
-const LEAVE_MS = 5000;
 /**
- * weir's rules are repaired after this time without a change, or at the latest after the longer one. Otherwise a script
+ * The accept rule is repaired after this time without a change, or at the latest after the longer one. Otherwise a script
  * would fail that runs `iptables -F` and then `iptables -X`.
  */
 const QUIET_MS = 500;
@@ -69,76 +65,100 @@ const MAX_DEFERRAL_MS = 5000;
 /** The pause after a check is this multiple of its duration, so that a series of changes takes little CPU time. */
 const PAUSE_FACTOR = 10;
 const MIN_PAUSE_MS = 20;
+/** How often the connections to former backends are looked at. */
+const DRAIN_MS = 2000;
+const STACK_FLAGS = ConfigFlag.CONFIG_HOST_STACK | ConfigFlag.CONFIG_HANDED_OVER;
 
 export class HostRouting {
-  readonly portWarnings: PortWarnings;
-  readonly #options: HostRoutingOptions;
-  readonly #ipsec = new IpsecRules();
-  readonly #dnat: Dnat;
   /** Called when `hasRedirects` has become true. */
   readonly onRedirects = new Listeners();
+  readonly #options: HostRoutingOptions;
+  readonly #tables = new OwnTables();
+  readonly #tracked = new TrackedConnections(PUBLISHED);
+  readonly #stale: StaleConnections;
   #state: HostRoutingState;
+  /** Undefined until `start`. */
+  #facts: HostFacts | undefined;
   #watch: Disposable | undefined;
   #task: Task | undefined;
-  #isStale = true;
+  #draining: Task | undefined;
   #fingerprint = '';
-  #devices = '';
   /** Times of `performance.now()`: the earliest check after an event, and the next one without an event. */
   #pauseEnd = 0;
-  #due = Infinity;
-  /** Since when the stack is in use without a reason. */
-  #unneededSince: number | undefined;
-  /** Since when the repair of weir's rules waits for the end of a series of changes. */
+  #due = 0;
+  /** Since when the repair of the accept rule waits for the end of a series of changes. */
   #deferredSince: number | undefined;
 
   constructor(options: HostRoutingOptions) {
     this.#options = options;
-    this.#dnat = new Dnat(options);
-    this.portWarnings = new PortWarnings(options);
-    this.#state = { mode: options.hostRouting ?? 'auto', usesStack: false, reasons: [], chains: [] };
+    const ownAddresses = (): Set<string> =>
+      new Set(options.netlink.addresses().map(({ address }) => address));
+    this.#stale = new StaleConnections(this.#tracked, { ...options, ownAddresses });
+    this.#state = { isDirect: options.isDirect, chains: [], lacksInput: false };
   }
 
-  /** Whether a REDIRECT rule may apply to packets of containers. */
+  /** Whether the host has a REDIRECT rule, which needs an address on the device of a container. */
   get hasRedirects(): boolean {
-    const { usesStack, chains } = this.#state;
-    const redirects = chains.flatMap(({ rules }) =>
-      rules.flatMap(({ destination }) => destination?.redirect ?? []),
-    );
-    return usesStack && redirects.some(({ address }) => address === undefined);
+    return this.#state.chains.some(({ rules }) => rules.some(({ redirects }) => redirects));
   }
 
-  /** Chooses the way, and starts to watch the firewall and the IPsec policies. */
+  /** Writes the tables, and sets the way of new connections. Until then, those of an earlier process stay in force. */
   start(): void {
-    this.#watch = watchPacketFilters(() => this.noteChange());
+    const { isDirect, supervisor } = this.#options;
+    this.#watch = watchPacketFilters(() => this.#task?.wake());
+    this.#facts = this.#readFacts([]);
+    if (isDirect) this.#setFlags(0);
     this.update();
-    this.#task = this.#options.supervisor.start({
+    // also if the tables are missing: the host's rules are never bypassed
+    if (!isDirect) this.#setFlags(this.#flags | ConfigFlag.CONFIG_HOST_STACK);
+    this.#task = supervisor.start({
       name: "follow the host's firewall",
       isVital: true,
       run: () => this.#poll(),
     });
+    this.#draining = supervisor.start({
+      name: 'delete outdated connections of netfilter',
+      everyMs: 60_000,
+      run: () => this.#drain(),
+    });
   }
 
-  /** Schedules a check. Call it after routing rules have changed. */
-  noteChange(): void {
-    if (this.#isStale) return;
-    this.#isStale = true;
-    this.#task?.wake();
+  /** Moves open connections from the direct way to the stack. Call it when all programs are those of this process. */
+  async takeOver(): Promise<void> {
+    const { isDirect, conntrack, isOurs, log } = this.#options;
+    this.#attempt('remove the table inet weir', () => removeTables(this.#state.chains, ['inet']));
+    if (isDirect || this.#flags === STACK_FLAGS) return;
+    const result = await takeOver(conntrack, this.#tracked, isOurs);
+    this.#setFlags(STACK_FLAGS);
+    if (result.refused > 0)
+      log.warn('netfilter has refused some open connections, which will be reset', result);
+    else if (result.taken > 0)
+      log.info('netfilter translates the open connections now', { connections: result.taken });
   }
 
-  /** Checks now if uplinks, bridges, networks or addresses have changed. */
+  /** Call it after uplinks, bridges, networks or addresses may have changed. Does not throw. */
   noteDevices(): void {
-    if (this.#task === undefined || this.#describe(this.#readDevices()) === this.#devices) return;
-    this.#isStale = true;
+    if (this.#facts === undefined) return;
+    if (JSON.stringify(this.#readFacts(this.#state.chains)) === JSON.stringify(this.#facts)) return;
+    this.#due = 0;
     this.update();
   }
 
-  /** Call it after published ports have changed. Does not throw. */
+  /** Call it after published ports have changed. Does not throw: the next check tries again, and status has the error. */
   notePorts(): void {
-    try {
-      this.#dnat.updatePorts();
-    } catch {
-      this.noteChange(); // the check tries again, and reports the error
-    }
+    const facts = this.#facts;
+    if (facts === undefined) return;
+    this.#attempt("write weir's tables", () => {
+      const frontends = this.#options.frontends();
+      this.#tables.update(facts, frontends);
+      if (this.#stale.follow(frontends)) this.#draining?.wake();
+    });
+  }
+
+  /** Call it after an endpoint was removed. */
+  noteRemoved(addresses: readonly string[]): void {
+    this.#stale.noteRemoved(addresses);
+    this.#draining?.wake();
   }
 
   /** Returns the uplinks whose IPv4 packets the host does not forward. */
@@ -146,16 +166,19 @@ export class HostRouting {
     return unforwardedDevices(this.#options.uplinks.current.map(({ name }) => name));
   }
 
-  /** Checks now if the host may have changed. Call it before a container can send. Does not throw. */
+  /** Checks now if the firewall may have changed. Call it before a container can send. Does not throw. */
   update(): HostRoutingState {
-    this.#refresh(0);
+    if (this.#facts !== undefined) this.#refresh(0);
     return this.#state;
   }
 
-  /** The way and the accept rule stay as they are. */
+  /** The tables and the accept rule stay as they are. */
   async close(): Promise<void> {
+    this.#facts = undefined;
     this.#watch?.[Symbol.dispose]();
-    await this.#task?.stop();
+    await Promise.all([this.#task?.stop(), this.#draining?.stop()]);
+    this.#tables.close();
+    this.#tracked.close();
   }
 
   /** Returns the delay of the next run. */
@@ -163,15 +186,18 @@ export class HostRouting {
     const pause = this.#pauseEnd - performance.now();
     if (pause > 0) return pause;
     this.#refresh(MAX_DEFERRAL_MS);
-    if (this.#state.usesStack) this.portWarnings.poll(this.#state);
     return this.#deferredSince === undefined ? POLL_MS : QUIET_MS;
+  }
+
+  #drain(): number | undefined {
+    if (this.#stale.isPending) this.#stale.sweep();
+    return this.#stale.isPending ? DRAIN_MS : undefined;
   }
 
   #refresh(maxDeferralMs: number): void {
     const started = performance.now();
-    const hasChanged = this.#hasSilentChange() || this.#isStale;
+    const hasChanged = this.#hasChanged();
     if (!hasChanged && started < this.#due) return;
-    this.#isStale = false;
     const since = this.#deferredSince ?? started;
     this.#deferredSince = hasChanged && started - since < maxDeferralMs ? since : undefined;
     const hadRedirects = this.hasRedirects;
@@ -185,15 +211,14 @@ export class HostRouting {
   /** Returns how long the last check holds if no change is noticed. */
   #validityMs(): number {
     const { problem, chains } = this.#state;
-    if ((problem ?? this.#unneededSince ?? this.#deferredSince) !== undefined) return 0;
+    if ((problem ?? this.#deferredSince) !== undefined) return 0;
     return chains.some(({ firewall }) => firewall !== 'nf_tables') ? LEGACY_READ_MS : Infinity;
   }
 
-  /** Whether something has changed for which the kernel sends no event. */
-  #hasSilentChange(): boolean {
+  #hasChanged(): boolean {
     const before = this.#fingerprint;
     try {
-      this.#fingerprint = forwardingSettings() + legacyFingerprint();
+      this.#fingerprint = [ipv6Forwarding(), legacyFingerprint(), this.#tables.foreignChanges()].join();
     } catch {
       return true; // the check reports the error
     }
@@ -201,116 +226,79 @@ export class HostRouting {
   }
 
   #check(): void {
-    const before = this.#state;
-    const next: HostRoutingState = { mode: before.mode, usesStack: true, reasons: [], chains: [] };
-    const attempt = (what: string, task: () => void): void => {
-      try {
-        task();
-      } catch (error) {
-        next.problem ??= `cannot ${what}: ${describeError(error)}`;
-      }
-    };
-    let devices: Devices | undefined;
-    attempt("read the host's rules", () => {
-      next.chains = readChains();
-      devices = this.#readDevices();
-      this.#devices = this.#describe(devices);
-      next.reasons = this.#reasons(next.chains, devices);
-    });
-    next.usesStack = this.#needsStack(next);
-    // never deferred: packets would leave in the clear meanwhile
-    if (next.mode !== 'direct' && devices !== undefined)
-      attempt('apply IPsec policies to containers', () => this.#followIpsec(next));
-    // without weir's rules the stack may drop the traffic, but the host's rules are never bypassed
-    const mayWrite = this.#deferredSince === undefined || next.usesStack !== before.usesStack;
-    if (next.mode !== 'direct' && mayWrite)
-      attempt("add weir's firewall rules", () => devices && ensureStackRules(next, devices));
-    if (next.usesStack)
-      attempt('translate published ports in netfilter', () => devices && this.#followPorts(next, devices));
-    const { maps, netlink } = this.#options;
-    attempt('copy redirects and guards', () => writeHostRules(maps.hostRule, next.chains, netlink));
-    attempt('configure the datapath', () => this.#setFlag(next.usesStack));
-    if (!next.usesStack) attempt('end the translation in netfilter', () => this.#dnat.end(next.chains));
-    if (next.mode === 'direct') attempt("remove weir's firewall rules", () => removeStackRules(next.chains));
-    this.#state = next;
-    this.#logChanges(before, next);
+    const { problem: before, ...state } = this.#state;
+    this.#state = state;
+    this.#attempt("read the host's rules", () => (state.chains = readChains()), before);
+    this.#attempt("write weir's tables", () => this.#repairTables(state.chains), before);
+    if (this.#deferredSince === undefined)
+      this.#attempt("add weir's accept rule", () => ensureAcceptRule(state.chains), before);
+    this.#state.lacksInput = this.#tables.withoutInput.size > 0;
   }
 
-  #logChanges(before: HostRoutingState, next: HostRoutingState): void {
-    const { log } = this.#options;
-    if (next.problem !== undefined && next.problem !== before.problem) log.warn(next.problem);
-    if (next.usesStack !== before.usesStack)
-      log.info('host routing', {
-        way: next.usesStack ? 'kernel' : 'direct',
-        reasons: next.reasons.join(', '),
-      });
+  #repairTables(chains: readonly Chain[]): void {
+    const facts = (this.#facts = this.#readFacts(chains));
+    const frontends = this.#options.frontends();
+    const wasDamaged = this.#tables.repair(facts, frontends, chains);
+    if (facts.closesIpv6) enableIpv6Forwarding();
+    const isChanged = this.#stale.follow(frontends);
+    // until the takeover, programs of an earlier release may translate what netfilter has not
+    const isEarly = this.#flags !== STACK_FLAGS;
+    if (wasDamaged) this.#stale.sweepAll((connection) => isEarly || keepsAddress(connection, facts));
+    if (wasDamaged || isChanged) this.#draining?.wake();
   }
 
-  /** A round lasts as long as the stack is in use, because a firewall that reloads has no rules for a moment. */
-  #followPorts(state: HostRoutingState, { bridges }: Devices): void {
-    const { mode, chains } = state;
-    if (mode !== 'kernel' && !this.#dnat.isOn && !needsDnat(chains)) return;
-    const { exits } = this.#options.uplinks;
-    // with br_netfilter, the packets of a bridge pass the hook prerouting before the datapath has seen them
-    const devices = exits.flatMap(({ name, ifindex }) => (bridges.includes(name) ? [] : ifindex));
-    this.#dnat.ensure(chains, devices);
-    state.dnat = { bridges: exits.map(({ name }) => name).filter((name) => bridges.includes(name)) };
+  /** Notes a failure for status. It is logged unless it is the `known` one. */
+  #attempt(what: string, task: () => unknown, known?: string): void {
+    try {
+      task();
+    } catch (error) {
+      const problem = `cannot ${what}: ${describeError(error)}`;
+      if (this.#state.problem === undefined && problem !== known) this.#options.log.warn(problem);
+      this.#state.problem ??= problem;
+      this.#due = 0;
+    }
   }
 
-  #followIpsec(state: HostRoutingState): void {
-    const { netlink, nativeCidrs = [] } = this.#options;
-    const subnets = this.#options.subnets?.() ?? [];
-    const selectors = hostSelectors(outgoingIpsecPolicies(), subnets, netlink);
-    state.ipsecPeers = [...new Set(selectors.map(({ destination }) => destination.text))];
-    this.#ipsec.ensure(state.chains, selectors, { subnets, nativeCidrs });
-  }
-
-  /** Returns what the rules depend on besides the firewall, as text. */
-  #describe(devices: Devices): string {
-    const { netlink, subnets } = this.#options;
-    return JSON.stringify([devices, subnets?.(), netlink.addresses().map(({ address }) => address)]);
-  }
-
-  #reasons(chains: readonly Chain[], { inside }: Devices): string[] {
-    const { netlink } = this.#options;
-    const rules = [...netlink.rules(4), ...netlink.rules(6)];
-    const names = inside.flatMap(({ name, index }) => [[name, name] as const, [index, name] as const]);
-    return [
-      ...affectingChains(chains, new Map<string | number, string>(names)),
-      ...(rules.some(({ mark }) => mark !== undefined) ? ['routing rules on marks'] : []),
-      ...(hasIpsecPolicies() ? ['IPsec policies'] : []),
-    ];
-  }
-
-  #readDevices(): Devices {
-    const { netlink, uplinks, subnets } = this.#options;
-    const links = netlink.links().filter(({ loopback, kind }) => loopback || kind === 'bridge');
-    const inside = links.filter(({ index }) => !uplinks.current.some(({ ifindex }) => ifindex === index));
+  #readFacts(chains: readonly Chain[]): HostFacts {
+    const { isDirect, netlink, uplinks, namedUplinks, nativeCidrs, masqueradePorts } = this.#options;
+    const subnets = this.#options.subnets();
+    const bridges = netlink.links().flatMap(({ kind, name }) => (kind === 'bridge' ? name : []));
+    const forwarding = ipv6Forwarding();
+    const needsIpv6 = !isDirect && subnets.some(({ cidr }) => cidr.includes(':'));
+    const closesIpv6 = forwarding === 'for weir' || (forwarding === 'off' && needsIpv6);
+    const isInside = (bridge: string): boolean => !uplinks.current.some(({ name }) => name === bridge);
     return {
+      isDirect,
+      masqueradePorts,
+      nativeCidrs,
+      namedUplinks,
+      subnets: specialSubnets(subnets, netlink),
       exits: uplinks.exits.map(({ name }) => name),
-      inside: inside.map(({ name, index }) => ({ name, index })),
-      bridges: links.filter(({ loopback }) => !loopback).map(({ name }) => name),
-      hasIpv6: subnets?.().some(({ cidr }) => cidr.includes(':')) ?? false,
+      bridges: closesIpv6 ? bridges : [],
+      insideBridges: namedUplinks.length > 0 ? bridges.filter(isInside) : [],
+      closesIpv6,
+      hasFirewalld: chains.some(({ table }) => table === 'firewalld'),
     };
   }
 
-  #needsStack({ mode, reasons, problem }: HostRoutingState): boolean {
-    if (mode !== 'auto') return mode === 'kernel';
-    const since = this.#unneededSince ?? performance.now();
-    this.#unneededSince = undefined;
-    if (reasons.length > 0 || problem !== undefined) return true;
-    const isInUse = ((this.#options.maps.config.get(0)?.flags ?? 0) & ConfigFlag.CONFIG_HOST_STACK) !== 0;
-    if (!isInUse || performance.now() - since >= LEAVE_MS) return false;
-    this.#unneededSince = since;
-    return true;
+  get #flags(): number {
+    return (this.#options.maps.config.get(0)?.flags ?? 0) & STACK_FLAGS;
   }
 
-  #setFlag(usesStack: boolean): void {
+  #setFlags(flags: number): void {
     const { config } = this.#options.maps;
     const current = config.get(0);
-    if (current === undefined) return;
-    const others = current.flags & ~ConfigFlag.CONFIG_HOST_STACK;
-    const flags = usesStack ? others | ConfigFlag.CONFIG_HOST_STACK : others;
-    if (flags !== current.flags) config.set(0, { ...current, flags });
+    if (current !== undefined) config.set(0, { ...current, flags: (current.flags & ~STACK_FLAGS) | flags });
   }
+}
+
+/** Whether a connection of a container is not masqueraded on purpose. */
+function keepsAddress(
+  { source, destination }: TrackedConnection,
+  { subnets, nativeCidrs }: HostFacts,
+): boolean {
+  const routed = subnets.flatMap((subnet) => (subnet.source === undefined ? subnet.cidr : []));
+  const isIn = (cidrs: readonly string[], address: string): boolean =>
+    cidrs.some((cidr) => cidrContains(parseCidr(cidr), address));
+  return isIn(routed, source.address) || isIn(nativeCidrs, destination.address);
 }

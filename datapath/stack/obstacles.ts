@@ -14,7 +14,7 @@ export function lacksFirewalldZone(chains: readonly Chain[]): boolean {
 /** Describes the chains of nftables that drop forwarded packets by default, in tables that name no device of weir. */
 export function closedChains(chains: readonly Chain[]): string[] {
   const namesWeir = ({ rules }: Chain): boolean =>
-    rules.some(({ devices }) => devices.some(({ device }) => String(device).startsWith('weir')));
+    rules.some(({ devices }) => devices.some((device) => device.startsWith('weir')));
   return chains
     .filter((chain) => chain.hook === 'forward' && chain.drops && !isForwardChain(chain))
     .filter(

@@ -1,40 +1,37 @@
-/** The line `firewall` of `weir status`: the way of traffic to and from the world, and the reason for it. */
+/** The line `firewall` of `weir status`: the way of traffic to and from the world, and what hinders it. */
 import type { api } from '../../base/index.ts';
+import { readSysctl } from '../../kernel/index.ts';
 import type { HostRouting, HostRoutingState } from './host-routing.ts';
 import { closedChains, lacksFirewalldZone } from './obstacles.ts';
 
-const MAX_NAMED = 3;
+const NEARLY_FULL = 0.9;
 const PASSES = "traffic to and from the world passes the host's stack";
+const DIRECT =
+  "--host-routing direct: the host's firewall and IPsec policies do not apply to traffic to and from the world";
 
-export function hostRoutingStatus(
-  routing: Pick<HostRouting, 'update' | 'unforwarded' | 'portWarnings'>,
-): api.Component {
+export function hostRoutingStatus(routing: Pick<HostRouting, 'update' | 'unforwarded'>): api.Component {
   const state = routing.update();
-  const details = { hostRouting: state.usesStack ? 'kernel' : 'direct' };
-  if (!state.usesStack) return { ...direct(state), details };
-  const found = throughStack(state, routing.unforwarded());
-  const missed = routing.portWarnings.list(state);
-  if (missed.length === 0 || found.state === 'failure') return { ...found, details };
-  const more = missed.length > MAX_NAMED ? [`the agent's log has ${missed.length - MAX_NAMED} more`] : [];
-  const message = [found.message, ...missed.slice(0, MAX_NAMED), ...more].join('; ');
-  return { state: 'warning', message, details };
+  const found = state.isDirect ? direct(state) : throughStack(state, routing.unforwarded());
+  return { ...found, details: { hostRouting: state.isDirect ? 'direct' : 'kernel' } };
 }
 
-function direct({ reasons, problem }: HostRoutingState): api.Component {
-  if (problem !== undefined) return { state: 'warning', message: `direct routing; ${problem}` };
-  if (reasons.length === 0)
-    return { state: 'ok', message: 'direct routing: the host has no rules for forwarded traffic' };
+function direct({ problem }: HostRoutingState): api.Component {
+  if (problem === undefined) return { state: 'ok', message: DIRECT };
   return {
     state: 'warning',
-    message: `traffic of weir networks bypasses the host's ${listOf(reasons)}: set --host-routing auto, or restrict containers with weir's policy (docs/host.md)`,
+    message: `${DIRECT}; large datagrams and connections to virtual machines may fail: ${problem}`,
   };
 }
 
 function throughStack(
-  { mode, reasons, chains, problem, ipsecPeers = [] }: HostRoutingState,
+  { chains, problem, lacksInput }: HostRoutingState,
   unforwarded: string[],
 ): api.Component {
-  if (problem !== undefined) return { state: 'failure', message: `${PASSES}, which may drop it: ${problem}` };
+  if (problem !== undefined)
+    return {
+      state: 'failure',
+      message: `${PASSES}, which may drop it: ${problem}; a kernel without nf_tables needs --host-routing direct (docs/host.md)`,
+    };
   if (unforwarded.length > 0)
     return {
       state: 'warning',
@@ -45,20 +42,21 @@ function throughStack(
       state: 'warning',
       message: `${PASSES}, where firewalld rejects it without the zone weir and the policy weir-forwarding: run \`firewall-cmd --reload\`, or create them (docs/host.md)`,
     };
-  if (ipsecPeers.length > 0)
+  const [tracked = 0, most = 0] = ['count', 'max'].map((name) =>
+    Number(readSysctl(`net.netfilter.nf_conntrack_${name}`)),
+  );
+  if (most > 0 && tracked >= most * NEARLY_FULL)
     return {
       state: 'warning',
-      message: `${PASSES}, where published ports do not answer clients that IPsec policies for the host's address cover (${listOf(ipsecPeers)}): add a policy for the containers' subnet, and connect to their addresses (docs/host.md)`,
+      message: `${PASSES}, where netfilter has ${tracked} of at most ${most} connections and then drops new ones: raise net.netfilter.nf_conntrack_max`,
     };
-  const because =
-    mode === 'kernel' ? '--host-routing kernel' : listOf(reasons) || 'rules that were just removed';
+  if (lacksInput)
+    return {
+      state: 'warning',
+      message: `${PASSES}, but IPv6 clients do not reach containers without IPv6: install the kernel modules nft_dup_ipv4 and nft_dup_ipv6`,
+    };
   const notes = closedChains(chains).map(
     (chain) => `; ${chain} drops by default and has no rule for "weir*" (docs/host.md)`,
   );
-  return { state: 'ok', message: `${PASSES} because of ${because}${notes.join('')}` };
-}
-
-function listOf(reasons: readonly string[]): string {
-  const more = reasons.length - MAX_NAMED;
-  return reasons.slice(0, MAX_NAMED).join(', ') + (more > 0 ? ` and ${more} more` : '');
+  return { state: 'ok', message: `${PASSES}${notes.join('')}` };
 }

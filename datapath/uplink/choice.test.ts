@@ -147,11 +147,10 @@ test('prefers global, permanent and old IPv6 addresses', () => {
   }
 });
 
-test('uses the loopback device if it has IPv6', () => {
-  const host = { links, routes: [], addresses: [address(1, '127.0.0.1', { scope: 'host' })] };
-  assert.deepEqual(loopbackOf(host), []);
-  const withIpv6 = { ...host, addresses: [...host.addresses, address(1, '::1', { scope: 'host' })] };
-  assert.deepEqual(loopbackOf(withIpv6), [{ ifindex: 1, name: 'lo', mtu: 1500, framed: true }]);
+test('uses the loopback device while it is up', () => {
+  const host = { links, routes: [], addresses: [] };
+  assert.deepEqual(loopbackOf(host), [{ ifindex: 1, name: 'lo', mtu: 1500, framed: true }]);
+  assert.deepEqual(loopbackOf({ ...host, links: links.map((each) => ({ ...each, up: false })) }), []);
 });
 
 test('a bridge of virtual machines is no uplink, also while one runs', () => {

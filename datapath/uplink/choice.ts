@@ -140,12 +140,7 @@ export function bridgesOf(host: HostView): Uplink[] {
   return bridges.map(deviceOf);
 }
 
-/**
- * Returns the loopback device if it has IPv6: IPv6 sockets of the host use it to reach published ports of containers
- * without IPv6.
- */
-export function loopbackOf({ links, addresses }: HostView): Uplink[] {
-  const hasIpv6 = ({ index }: Link): boolean =>
-    addresses.some(({ ifindex, family }) => ifindex === index && family === 6);
-  return links.filter((link) => link.up && link.loopback && hasIpv6(link)).map(deviceOf);
+/** Returns the loopback device, by which some clients reach published ports (input.h, loopback.h). */
+export function loopbackOf({ links }: HostView): Uplink[] {
+  return links.filter((link) => link.up && link.loopback).map(deviceOf);
 }

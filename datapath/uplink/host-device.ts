@@ -15,6 +15,7 @@ import type { HostProblems } from './host-problems.ts';
 import { containerRoutes, isOwnRoute, removeFormerRoutes, RESERVING_METRIC } from './own-routes.ts';
 
 export const HOST_DEVICE = 'weir0';
+const FORWARDING = { forwarding: '1', accept_local: '1', rp_filter: '2' };
 const NO_IPV6 = `net.ipv6.conf.${HOST_DEVICE}.disable_ipv6`;
 
 /** A subnet that belongs to one network. */
@@ -59,6 +60,9 @@ export class HostDevice {
     problems.attempt(`set up device ${HOST_DEVICE}`, () => {
       const index = netlink.link(HOST_DEVICE)?.index ?? netlink.createBridge({ name: HOST_DEVICE });
       if (netlink.link(index)?.up !== true) netlink.setLinkUp(index);
+      // the programs hand over packets here whose source is the host's, or belongs to another device (handover.h)
+      for (const [name, value] of Object.entries(FORWARDING))
+        ensureSysctl(`net.ipv4.conf.${HOST_DEVICE}.${name}`, value);
     });
     for (const family of new Set(addresses.map(familyOf))) {
       const wanted = new Set(addresses.filter((address) => familyOf(address) === family));

@@ -35,7 +35,7 @@ function programOf(kind: Kind, { framed }: Uplink): UplinkProgram {
   return framed ? 'from_uplink' : 'from_tunnel';
 }
 
-function isExit(kind: Kind, { name }: Uplink): boolean {
+function isExit(kind: Kind | undefined, { name }: Uplink): boolean {
   return kind === 'uplink' || (kind === 'bridge' && !DOCKER_BRIDGE.test(name));
 }
 
@@ -44,8 +44,7 @@ export class Uplinks {
   #current: Uplink[] = [];
   /** All devices with a program: uplinks, bridges and the loopback device. */
   readonly #devices = new Map<number, Uplink>();
-  /** Indexes of the devices with a program at their egress. */
-  readonly #exits = new Set<number>();
+  readonly #kinds = new Map<number, Kind>();
   #isFirst = true;
 
   constructor(options: UplinkOptions) {
@@ -57,9 +56,9 @@ export class Uplinks {
     return this.#current;
   }
 
-  /** The devices by which the host's stack may send packets of containers, because a program translates them there. */
+  /** The devices behind which containers may open connections. */
   get exits(): readonly Uplink[] {
-    return [...this.#devices.values()].filter(({ ifindex }) => this.#exits.has(ifindex));
+    return [...this.#devices.values()].filter((device) => isExit(this.#kinds.get(device.ifindex), device));
   }
 
   /** Names the devices whose programs were detached. `refresh` attaches them again. */
@@ -67,7 +66,7 @@ export class Uplinks {
     const { object, netlink } = this.#options;
     const isComplete = (device: Uplink): boolean =>
       object.hasProgram(device, 'ingress') &&
-      (!this.#exits.has(device.ifindex) || object.hasProgram(device, 'egress'));
+      (this.#kinds.get(device.ifindex) !== 'loopback' || object.hasProgram(device, 'egress'));
     return [...this.#devices.values()]
       .filter((device) => !isComplete(device) && netlink.link(device.ifindex) !== undefined)
       .map(({ name }) => `device ${name}: the programs are not attached`);
@@ -127,6 +126,16 @@ export class Uplinks {
     tasks.throwFirstError();
   }
 
+  /** Detaches the programs that releases up to a5d2c4af have at the egress. Call it when no program needs them. */
+  async releaseEgress(): Promise<void> {
+    const { object, tcx } = this.#options;
+    for (const device of this.#devices.values()) {
+      if (this.#kinds.get(device.ifindex) === 'loopback' || !object.hasProgram(device, 'egress')) continue;
+      if (tcx) await object.detach(device.name, ['egress']);
+      else detachClsact(device.ifindex, 'egress');
+    }
+  }
+
   async #adopt(device: Uplink, kind: Kind): Promise<void> {
     const { object, log } = this.#options;
     const { ifindex, name, ipv4, ipv6 } = device;
@@ -141,12 +150,11 @@ export class Uplinks {
   /** Attaches missing programs, and replaces those of an earlier process. */
   async #attach(device: Uplink, kind: Kind): Promise<void> {
     const { object } = this.#options;
-    const { ifindex } = device;
-    if (isExit(kind, device) && !(this.#exits.has(ifindex) && object.hasProgram(device, 'egress'))) {
-      await object.attach(device.framed ? 'to_uplink' : 'to_tunnel', device, 'egress');
-      this.#exits.add(ifindex);
-    }
-    if (!this.#devices.has(ifindex) || !object.hasProgram(device, 'ingress'))
+    const isNew = !this.#devices.has(device.ifindex);
+    this.#kinds.set(device.ifindex, kind);
+    if (kind === 'loopback' && (isNew || !object.hasProgram(device, 'egress')))
+      await object.attach('to_loopback', device, 'egress');
+    if (isNew || !object.hasProgram(device, 'ingress'))
       await object.attach(programOf(kind, device), device, 'ingress');
   }
 
@@ -192,7 +200,7 @@ export class Uplinks {
   #forget(ifindex: number): void {
     const { object, tcx } = this.#options;
     object.maps.uplink.delete(ifindex);
-    this.#exits.delete(ifindex);
+    this.#kinds.delete(ifindex);
     if (!tcx) for (const direction of ['ingress', 'egress'] as const) detachClsact(ifindex, direction);
   }
 

@@ -8,7 +8,13 @@ export interface TestRun {
   /** A frame with its Ethernet header, at least 14 bytes. */
   data: Buffer;
   /** Fields of the packet's __sk_buff. Both interfaces must exist. */
-  context?: { mark?: number; ifindex?: number; ingressIfindex?: number; segmentSize?: number };
+  context?: {
+    mark?: number;
+    priority?: number;
+    ifindex?: number;
+    ingressIfindex?: number;
+    segmentSize?: number;
+  };
   /** Number of runs, for timing. Each run starts with the packet that the previous one has changed. */
   repeat?: number;
   /**
@@ -47,7 +53,15 @@ const OPTIONS_SIZE = 80;
 /** BPF_F_TEST_SKB_CHECKSUM_COMPLETE */
 const CHECKSUM_COMPLETE = 4;
 /** struct __sk_buff. The kernel returns an error if other fields are set. */
-const SKB = { size: 192, mark: 8, ingressIfindex: 36, ifindex: 40, segments: 164, segmentSize: 176 } as const;
+const SKB = {
+  size: 192,
+  mark: 8,
+  priority: 32,
+  ingressIfindex: 36,
+  ifindex: 40,
+  segments: 164,
+  segmentSize: 176,
+} as const;
 /** Space for programs that enlarge the frame. */
 const GROWTH = 512;
 
@@ -59,6 +73,7 @@ export function testRun(
   const out = Buffer.alloc(data.length + GROWTH);
   const skb = Buffer.alloc(SKB.size);
   skb.writeUInt32LE(context.mark ?? 0, SKB.mark);
+  skb.writeUInt32LE(context.priority ?? 0, SKB.priority);
   skb.writeUInt32LE(context.ingressIfindex ?? 0, SKB.ingressIfindex);
   skb.writeUInt32LE(context.ifindex ?? 0, SKB.ifindex);
   skb.writeUInt32LE(context.segmentSize ?? 0, SKB.segmentSize);

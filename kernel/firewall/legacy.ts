@@ -3,15 +3,13 @@ import { closeSync, readFileSync } from 'node:fs';
 import { lastErrno, libc } from '../ebpf/libbpf.ts';
 import { KernelError } from '../failure.ts';
 import { AF_INET, AF_INET6, SOCK_CLOEXEC, SOCK_DGRAM } from '../netlink/socket-address.ts';
-import { HOOKS, MASQUERADE } from './chain.ts';
+import { HOOKS } from './chain.ts';
 import type { Chain, FirewallRule } from './chain.ts';
-import { legacyDestination } from './destination.ts';
-import { plainLegacyRule } from './plain-rule.ts';
 
 /** The socket of each family, and offsets in its struct ipt_entry or ip6t_entry. */
 export const FAMILIES = {
-  ip: { domain: AF_INET, level: 0, devices: 16, negations: 83, target: 88, next: 90, size: 112 },
-  ip6: { domain: AF_INET6, level: 41, devices: 64, negations: 132, target: 140, next: 142, size: 168 },
+  ip: { domain: AF_INET, level: 0, devices: 16, target: 88, next: 90, size: 112 },
+  ip6: { domain: AF_INET6, level: 41, devices: 64, target: 140, next: 142, size: 168 },
 } as const;
 const GET = { info: 64, entries: 65 } as const;
 /** Offsets in struct ipt_getinfo, and its size. */
@@ -35,8 +33,6 @@ export interface Entry extends Pick<FirewallRule, 'devices'> {
   /** Empty for verdicts and jumps. "ERROR" is the heading of a chain that is not built in. */
   target: string;
   data: Buffer;
-  /** Whether it has conditions of extensions, such as ports. */
-  hasMatches: boolean;
 }
 
 /** Returns the tables that are loaded. Reading another one would load it. */
@@ -80,13 +76,7 @@ function chainsOf(table: Table): Chain[] {
   const policies = new Set<number>();
   for (const [number, hook] of HOOKS.entries()) {
     if ((info.readUInt32LE(INFO.hooks) & (1 << number)) === 0) continue;
-    const chain = {
-      ...common,
-      name: hook.toUpperCase(),
-      hook,
-      precedesDnat: hook === 'prerouting',
-      rules: [],
-    };
+    const chain = { ...common, name: hook.toUpperCase(), hook, rules: [] };
     chains.set(info.readUInt32LE(INFO.starts + 4 * number), chain);
     policies.add(info.readUInt32LE(INFO.policies + 4 * number));
   }
@@ -97,17 +87,11 @@ function chainsOf(table: Table): Chain[] {
   let current: Chain | undefined;
   for (const entry of withoutFrames(entries, policies)) {
     current = chains.get(entry.at) ?? current;
-    const destination = legacyDestination(table.family, entry);
-    const rule = { ...ruleOf(entry, chains), ...plainOf(entry, current), destination };
+    const rule = ruleOf(entry, chains);
     if (current !== undefined && policies.has(entry.at)) current.drops = rule.affects;
     else current?.rules.push(rule);
   }
   return [...chains.values()];
-}
-
-function plainOf(entry: Entry, chain: Chain | undefined): Pick<FirewallRule, 'plain'> {
-  const plain = chain?.hook === 'prerouting' && plainLegacyRule(chain.family === 'ip' ? 'ip' : 'ip6', entry);
-  return plain ? { plain } : {};
 }
 
 /** Leaves out the heading and the implicit RETURN of the chains that are not built in. */
@@ -119,14 +103,16 @@ function withoutFrames(entries: readonly Entry[], policies: ReadonlySet<number>)
 }
 
 /** `chains` are indexed by the offset of their first entry, which is the verdict of a jump. */
-function ruleOf(
-  { devices, target, data, hasMatches }: Entry,
-  chains: ReadonlyMap<number, Chain>,
-): FirewallRule {
-  if (target !== '') return { devices, affects: true, masqueradesSome: target === MASQUERADE && hasMatches };
+function ruleOf({ devices, target, data }: Entry, chains: ReadonlyMap<number, Chain>): FirewallRule {
+  if (target !== '') return { devices, affects: true, redirects: target === 'REDIRECT' };
   const verdict = data.readInt32LE();
   const jump = chains.get(verdict)?.name;
-  return { devices, affects: verdict === VERDICT.drop, ...(jump !== undefined && { jump }) };
+  return {
+    devices,
+    affects: verdict === VERDICT.drop,
+    redirects: false,
+    ...(jump !== undefined && { jump }),
+  };
 }
 
 export function decodeEntries({ family }: Table, all: Buffer): Entry[] {
@@ -135,16 +121,12 @@ export function decodeEntries({ family }: Table, all: Buffer): Entry[] {
   for (let at = 0; at < all.length; at += all.readUInt16LE(at + layout.next)) {
     const entry = all.subarray(at, at + all.readUInt16LE(at + layout.next));
     const target = entry.subarray(entry.readUInt16LE(layout.target));
-    const devices = [0, 1].flatMap((side) => {
-      const device = textOf(entry.subarray(layout.devices + side * DEVICE_NAME));
-      return device === ''
-        ? []
-        : { device, isNegated: (entry.readUInt8(layout.negations) & (1 << side)) !== 0 };
-    });
+    const devices = [0, 1]
+      .map((side) => textOf(entry.subarray(layout.devices + side * DEVICE_NAME)))
+      .filter(Boolean);
     entries.push({
       at,
       bytes: entry,
-      hasMatches: entry.readUInt16LE(layout.target) > layout.size,
       devices,
       target: textOf(target.subarray(TARGET.name)),
       data: target.subarray(TARGET.data),

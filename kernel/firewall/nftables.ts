@@ -1,42 +1,38 @@
 /** Reads the chains and rules of nf_tables, which include those of iptables-nft. */
 import { decodeAttributes, decodeList, readNested, readText, text } from '../netlink/attribute.ts';
 import type { Attributes } from '../netlink/attribute.ts';
-import { HOOKS, MASQUERADE } from './chain.ts';
-import type { Chain, DeviceMatch, FirewallRule, PortMatch } from './chain.ts';
-import { LAST_PORT, nftDestination } from './destination.ts';
+import { HOOKS } from './chain.ts';
+import type { Chain, FirewallRule } from './chain.ts';
 import { dump } from './dump.ts';
-import { plainNftRule } from './plain-rule.ts';
 
 /** The netlink protocol, with its multicast group for changes. */
 export const NETFILTER = { protocol: 12, groups: 1 << 6 } as const; // NFNLGRP_NFTABLES
 
-const GET = { chains: (10 << 8) | 4, rules: (10 << 8) | 7, elements: (10 << 8) | 13 } as const; // NFNL_SUBSYS_NFTABLES, NFT_MSG_GET*
+const GET = {
+  chains: (10 << 8) | 4,
+  rules: (10 << 8) | 7,
+  sets: (10 << 8) | 10,
+  elements: (10 << 8) | 13,
+} as const; // NFNL_SUBSYS_NFTABLES, NFT_MSG_GET*
 const HEADER = 4; // struct nfgenmsg: family, version, resource
 const FAMILIES: Record<number, Chain['family']> = { 1: 'inet', 2: 'ip', 10: 'ip6' };
+export const FAMILY_NUMBER = { inet: 1, ip: 2, ip6: 10 } as const;
 const NETDEV = 5;
 const HOST_HOOKS: readonly Chain['hook'][] = ['input', 'output', 'postrouting', 'ingress'];
 
 const CHAIN = { table: 1, name: 3, hook: 4, policy: 5, use: 6, type: 7 } as const;
 const HOOK_NUMBER = 1;
-const HOOK_PRIORITY = 2;
-const DNAT_PRIORITY = -100;
-const SET = { table: 1, name: 2, elements: 3 } as const;
-const ELEMENT = { key: 1, flags: 3 } as const;
-const INTERVAL_END = 1;
 const RULE = { table: 1, chain: 2, handle: 3, expressions: 4 } as const;
 const EXPRESSION = { name: 1, data: 2 } as const;
 const META_KEY = 2;
-const KEY = { inputIndex: 4, outputName: 7, inputName: 6 } as const;
-const COMPARISON = { operator: 2, data: 3 } as const;
-const NOT_EQUAL = 1;
+const DEVICE_NAMES: readonly number[] = [6, 7];
+const COMPARED = 3;
 const DATA = { value: 1, verdict: 2 } as const;
 const IMMEDIATE_DATA = 2;
 const VERDICT = { code: 1, chain: 2 } as const;
 const DROP = 0;
 const ACCEPT = 1;
 const TARGET_NAME = 1;
-const PAYLOAD_BASE = 2;
-const TRANSPORT_HEADER = 2;
 /** The register for the result of a lookup; 0 is that of the verdict. */
 const LOOKUP_RESULT = 3;
 /** Expressions that only read or count packets. */
@@ -66,41 +62,26 @@ function hookOf(chain: Attributes): Chain['hook'] {
   return HOOKS[readNumber(readNested(chain, CHAIN.hook), HOOK_NUMBER) ?? -1];
 }
 
-function precedesDnat(chain: Attributes): boolean {
-  const priority = readNested(chain, CHAIN.hook).get(HOOK_PRIORITY)?.readInt32BE() ?? 0;
-  return (
-    hookOf(chain) === 'prerouting' && (priority <= DNAT_PRIORITY || readText(chain, CHAIN.type) === 'nat')
-  );
-}
-
-/** Returns no elements if the set does not exist. */
-export function setElements(family: number, table: string, name: string): Attributes[] {
-  const body = Buffer.concat([Buffer.of(family, 0, 0, 0), text(SET.table, table), text(SET.name, name)]);
-  return list('elements', body)
-    .flatMap(({ found }) => decodeList(found.get(SET.elements) ?? Buffer.alloc(0)))
-    .map(([, value]) => decodeAttributes(value));
-}
-
-/** A set with intervals has an element for the first port of each, and one for the port after its last. */
-function portSet(family: number, table: string, name: string): PortMatch['ranges'] {
-  const elements = setElements(family, table, name)
-    .flatMap((found) => {
-      const key = readNested(found, ELEMENT.key).get(DATA.value);
-      const isEnd = readNumber(found, ELEMENT.flags) === INTERVAL_END;
-      return key?.length === 2 ? { port: key.readUInt16BE(), isEnd } : [];
-    })
-    .toSorted((a, b) => a.port - b.port || Number(b.isEnd) - Number(a.isEnd));
-  const hasIntervals = elements.some(({ isEnd }) => isEnd);
-  return elements.flatMap(({ port, isEnd }, at): PortMatch['ranges'] =>
-    isEnd ? [] : [[port, hasIntervals ? (elements[at + 1]?.port ?? LAST_PORT + 1) - 1 : port]],
-  );
+/** Lists objects of one table. Returns none if it does not exist. */
+export function listIn(
+  { family, table }: Pick<Chain, 'family' | 'table'>,
+  what: keyof typeof GET,
+  ...attributes: Buffer[]
+): Attributes[] {
+  const body = Buffer.concat([
+    Buffer.of(FAMILY_NUMBER[family], 0, 0, 0),
+    text(CHAIN.table, table),
+    ...attributes,
+  ]);
+  return list(what, body).map(({ found }) => found);
 }
 
 /** Returns table and name of the first chain that has rules for packets of the host itself, or drops them. */
-export function findHostChain(): string | undefined {
+export function findHostChain(exceptTable: string): string | undefined {
   const chain = list('chains').find(({ family, found }) => {
     const hook = hookOf(found);
     if (hook === undefined || readText(found, CHAIN.type) === 'nat') return false;
+    if (readText(found, CHAIN.table) === exceptTable) return false;
     if (family !== NETDEV && !HOST_HOOKS.includes(hook)) return false;
     return readNumber(found, CHAIN.policy) !== ACCEPT || readNumber(found, CHAIN.use) !== 0;
   });
@@ -120,44 +101,35 @@ export function nftChains(): Chain[] {
       table,
       name,
       ...(hook && { hook }),
-      precedesDnat: precedesDnat(found),
-      ...(readText(found, CHAIN.type) === 'nat' && { isNat: true }),
       drops,
       rules: [],
     });
   }
   for (const { family, found } of list('rules')) {
     const chain = chains.get(`${family} ${readText(found, RULE.table)} ${readText(found, RULE.chain)}`);
-    chain?.rules.push(decodeRule(found, chain, family));
+    chain?.rules.push(decodeRule(found));
   }
   return [...chains.values()];
 }
 
-function decodeRule(rule: Attributes, { hook, family, table }: Chain, familyNumber: number): FirewallRule {
+function decodeRule(rule: Attributes): FirewallRule {
   const expressions = decodeList(rule.get(RULE.expressions) ?? Buffer.alloc(0)).map(([, value]) => {
     const found = decodeAttributes(value);
     return { name: readText(found, EXPRESSION.name) ?? '', data: readNested(found, EXPRESSION.data) };
   });
   const last = expressions.at(-1);
   const jump = last?.name === 'immediate' ? readText(verdictOf(last), VERDICT.chain) : undefined;
-  const plain = hook === 'prerouting' ? plainNftRule(expressions, family === 'ip') : undefined;
   return {
-    ...(plain && { plain }),
-    destination: nftDestination(expressions, family === 'ip', (set) => portSet(familyNumber, table, set)),
-    devices: expressions.flatMap((expression, at) => deviceMatch(expression, expressions[at + 1]) ?? []),
+    devices: expressions.flatMap((expression, at) => deviceOf(expression, expressions[at + 1]) ?? []),
     handle: rule.get(RULE.handle)?.readBigUInt64BE() ?? 0n,
     affects: expressions.some(isAffecting),
-    masqueradesSome: expressions.some(isMasquerade) && expressions.some(isFurtherCondition),
+    redirects: expressions.some(isRedirect),
     ...(jump !== undefined && { jump }),
   };
 }
 
-function isMasquerade({ name, data }: Expression): boolean {
-  return name === 'masq' || (name === 'target' && readText(data, TARGET_NAME) === MASQUERADE);
-}
-
-function isFurtherCondition({ name, data }: Expression): boolean {
-  return name === 'match' || (name === 'payload' && readNumber(data, PAYLOAD_BASE) === TRANSPORT_HEADER);
+function isRedirect({ name, data }: Expression): boolean {
+  return name === 'redir' || (name === 'target' && readText(data, TARGET_NAME) === 'REDIRECT');
 }
 
 function verdictOf({ data }: Expression): Attributes {
@@ -176,14 +148,11 @@ function isAffecting(expression: Expression): boolean {
   }
 }
 
-/** A condition on a device consists of two expressions: one loads its name or index, the next one compares it. */
-function deviceMatch(load: Expression, comparison: Expression | undefined): DeviceMatch | undefined {
+/** A condition on a device consists of two expressions: one loads its name, the next one compares it. */
+function deviceOf(load: Expression, comparison: Expression | undefined): string | undefined {
   if (load.name !== 'meta' || comparison?.name !== 'cmp') return undefined;
-  const key = readNumber(load.data, META_KEY) ?? 0;
-  const value = readNested(comparison.data, COMPARISON.data).get(DATA.value);
-  if (key < KEY.inputIndex || key > KEY.outputName || value === undefined) return undefined;
-  const isNegated = readNumber(comparison.data, COMPARISON.operator) === NOT_EQUAL;
-  if (key < KEY.inputName) return { device: value.readUInt32LE(), isNegated };
+  const value = readNested(comparison.data, COMPARED).get(DATA.value);
+  if (!DEVICE_NAMES.includes(readNumber(load.data, META_KEY) ?? 0) || value === undefined) return undefined;
   // a prefix has no terminating zero
-  return { device: `${value.toString()}+`.replace(/\0.*$/s, ''), isNegated };
+  return `${value.toString()}+`.replace(/\0.*$/s, '');
 }

@@ -1,6 +1,4 @@
 /** Detects firewall rules (nf_tables, iptables) and IPsec policies (xfrm). */
-import { decodeOutgoingPolicy } from '../netlink/ipsec-policy.ts';
-import type { IpsecPolicy } from '../netlink/ipsec-policy.ts';
 import { watchGroups } from '../netlink/socket.ts';
 import type { Branch, Chain } from './chain.ts';
 import { dump, isUnsupported } from './dump.ts';
@@ -24,10 +22,6 @@ const LEGACY_FILTERS = ['filter', 'mangle', 'security'];
 /** Whether the host has IPsec policies other than those of single sockets. */
 export function hasIpsecPolicies(): boolean {
   return listPolicies().some((policy) => (policy[POLICY_DIRECTION] ?? 0) < SOCKET_DIRECTIONS);
-}
-
-export function outgoingIpsecPolicies(): IpsecPolicy[] {
-  return listPolicies().flatMap((policy) => decodeOutgoingPolicy(policy) ?? []);
 }
 
 function listPolicies(): Buffer[] {
@@ -54,11 +48,11 @@ export function removeBranch(from: Chain, name: string): void {
 
 /**
  * Describes the first firewall rule or IPsec policy that applies to packets that this host itself sends or receives;
- * undefined if there is none.
+ * undefined if there is none. The caller's own table does not count.
  */
-export function findPacketFilter(): string | undefined {
+export function findPacketFilter(ownTable: string): string | undefined {
   if (hasIpsecPolicies()) return 'IPsec policies';
-  const chain = findHostChain();
+  const chain = findHostChain(ownTable);
   if (chain !== undefined) return `firewall rules in ${chain}`;
   const isFiltered = legacyTables().some(({ table }) => LEGACY_FILTERS.includes(table));
   return isFiltered ? 'firewall rules of iptables-legacy' : undefined;

@@ -47,6 +47,13 @@ export function u32be(type: number, value: number): Buffer {
   return bytes(type, word);
 }
 
+/** Encodes a number in network byte order. */
+export function u64be(type: number, value: bigint): Buffer {
+  const word = Buffer.alloc(8);
+  word.writeBigUInt64BE(value);
+  return bytes(type, word);
+}
+
 /** A NUL-terminated string. */
 export function text(type: number, value: string): Buffer {
   return bytes(type, Buffer.from(`${value}\0`));

@@ -9,6 +9,7 @@ import test from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { DatapathObject } from '../../bpf/index.ts';
+import { ConfigFlag } from '../../bpf/index.ts';
 import { tearDownHost } from '../../datapath/index.ts';
 import type { Datapath } from '../../datapath/index.ts';
 import { BpfMap, hasFeature, Netlink } from '../../kernel/index.ts';
@@ -87,7 +88,7 @@ class Stage implements AsyncDisposable {
 
   private constructor(tcx: boolean) {
     this.tcx = tcx;
-    this.#datapath = rig.openDatapath(this.bpffs.path, { tcx });
+    this.#datapath = rig.openDatapath(this.bpffs.path, { tcx, hostRouting: 'direct' });
   }
 
   static async open(tcx: boolean): Promise<Stage> {
@@ -108,7 +109,7 @@ class Stage implements AsyncDisposable {
     await goBack(this.bpffs.path, elf, { tcx: this.tcx, endpoints, uplink: device('nic0') });
   }
 
-  /** Upgrades to this version. */
+  /** Upgrades to this version, which moves the connections with the world from the direct way to the host's stack. */
   async upgrade(): Promise<Datapath> {
     this.#datapath = rig.openDatapath(this.bpffs.path, { tcx: this.tcx });
     await rig.adopt(this.#datapath, [WEB, DB], RULES);
@@ -182,6 +183,7 @@ for (const tcx of variants([hasTcx, !hasTcx])) {
     assert.deepEqual(stage.folders(), ['links', 'maps', 'programs', 'sockets']);
     const translated = [...datapath.object.maps.ct.entries()].filter(([, { natPort }]) => natPort !== 0);
     assert.ok(translated.length >= 2, 'translated connections are kept');
+    assert.ok(datapath.object.maps.config.get(0)!.flags & ConfigFlag.CONFIG_HANDED_OVER);
     await sleep(300);
     for (const talk of stage.talks) await talk.isWhole();
   });

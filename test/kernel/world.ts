@@ -8,7 +8,7 @@ export const WORLD6 = '2001:db8::1';
 export const UPLINK = '192.0.2.7';
 const UPLINK6 = '2001:db8::7';
 
-/** Creates the uplink `nic0` with the default routes. */
+/** Creates the uplink `nic0` with the default routes, and enables forwarding as dockerd does. */
 export async function openWorld(netlink: Netlink): Promise<Sandbox> {
   const world = await Sandbox.open();
   const macs = { mac: '02:77:00:00:00:01', peerMac: '02:77:00:00:00:02' };
@@ -17,6 +17,8 @@ export async function openWorld(netlink: Netlink): Promise<Sandbox> {
   world.ip('address', 'add', `${WORLD}/24`, 'dev', 'eth0');
   world.ip('address', 'add', `${WORLD6}/64`, 'dev', 'eth0', 'nodad');
   writeSysctl('net.ipv6.conf.nic0.accept_dad', '0');
+  for (const name of ['net.ipv4.conf.nic0.forwarding', 'net.ipv6.conf.all.forwarding'])
+    writeSysctl(name, '1');
   netlink.setLinkUp(index);
   netlink.addAddress(index, `${UPLINK}/24`);
   netlink.addAddress(index, `${UPLINK6}/64`);

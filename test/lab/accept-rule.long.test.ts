@@ -50,7 +50,7 @@ for (const backend of ['nft', 'legacy'])
     await sh(host, `mount --bind /usr/sbin/xtables-${backend}-multi "$(realpath /usr/sbin/iptables)"`);
     await sh(host, 'iptables -P FORWARD DROP; ip6tables -P FORWARD DROP');
     await importLabImage(host);
-    await host.agent(['--host-routing', 'kernel']);
+    await host.agent();
     await host.docker('network', 'create', ...DRIVERS, ...SUBNETS, 'own');
     await start(host, 'box', {
       network: 'own',
@@ -66,7 +66,7 @@ for (const backend of ['nft', 'legacy'])
     await sh(host, 'iptables -I DOCKER-USER -s 192.168.77.2 -j DROP');
     assert.ok(!(await answers(outside, '192.168.77.1:8080')));
 
-    await sh(host, 'iptables -F; iptables -X; ip6tables -F; nft delete table inet weir');
+    await sh(host, 'iptables -F; iptables -X; ip6tables -F; nft delete table ip weir');
     await expectForwarding(host, outside);
     await eventually(async () =>
       assert.equal((await host.weirJson<api.Status>('status')).components['firewall']?.state, 'ok'),

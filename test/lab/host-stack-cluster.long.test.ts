@@ -25,7 +25,7 @@ const { test } = lab(
   },
   async (host) => {
     second = cluster.hosts[1]!;
-    await cluster.prepare([...cluster.flags, '--host-routing', 'kernel']);
+    await cluster.prepare(cluster.flags);
     await createOnAll(cluster.hosts, 'shop');
     outside = await cluster.segment.neighbour('stack-outside', `${CLIENT}/24`);
     const labels = ['weir.service=site:80', 'weir.publish=8080:80'];

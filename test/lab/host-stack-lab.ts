@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
 import type { TestContext } from 'node:test';
-import type { api } from '../../base/index.ts';
 import { compile } from './compile.ts';
 import { importLabImage, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
@@ -11,7 +10,6 @@ import { lab } from './lab-test.ts';
 import type { Lab } from './lab-test.ts';
 import { Lan } from './lan.ts';
 import type { LabNamespace } from './namespace.ts';
-import { until } from './run.ts';
 
 export const HOST = { 4: '192.168.77.1', 6: 'fd77::1' } as const;
 export const ROUTER = { 4: '192.168.77.2', 6: 'fd77::2' } as const;
@@ -90,19 +88,21 @@ export class StackLab {
     assert.equal(found, expected, `${typeof client === 'string' ? client : 'client'} to ${rest.join(' ')}`);
   }
 
-  /** Waits until the agent uses this way. */
-  async uses(way: 'kernel' | 'direct'): Promise<void> {
-    await until(`host routing is ${way}`, async () => {
-      const { components } = await this.lab.host.weirJson<api.Status>('status');
-      return components['firewall']?.details?.['hostRouting'] === way;
-    });
+  /** Restarts the agent with the direct way until the test ends. */
+  async useDirect(context: TestContext): Promise<void> {
+    context.after(() => this.restart());
+    await this.restart('--host-routing', 'direct');
   }
 
-  /** Runs commands that add rules, waits until they apply, and deletes the rules after the test. */
+  async restart(...flags: string[]): Promise<void> {
+    await this.lab.host.killAgent();
+    await this.lab.host.agent(flags);
+  }
+
+  /** Runs commands that add rules, and deletes the rules after the test. */
   async configure(context: TestContext, ...commands: string[]): Promise<void> {
     const undo = commands.map((line) => line.replace(/ -[AI] /, ' -D ').replace(' add ', ' del '));
     context.after(() => sh(this.lab.host, ...undo.toReversed()));
     await sh(this.lab.host, ...commands);
-    await this.uses('kernel');
   }
 }

@@ -18,7 +18,7 @@ const relay = lab(
     return cluster.hosts[0]!;
   },
   async () => {
-    await cluster.prepare([...cluster.flags, '--host-routing', 'kernel']);
+    await cluster.prepare(cluster.flags);
     await createOnAll(cluster.hosts, 'shop');
     outside = await cluster.segment.neighbour('stack-client', `${CLIENT}/24`);
     const labels = ['weir.service=site:80', 'weir.publish=8080:80'];
@@ -36,7 +36,11 @@ for (const encryption of ['off', 'on'])
     `rules see requests and replies of a relayed client, with encryption ${encryption}`,
     async (host) => {
       if (encryption === 'on') await host.weir('cluster', 'encryption', 'on');
-      for (const match of [`-s ${CLIENT} -p tcp --dport 80`, `-d ${CLIENT} -p tcp --sport 80`]) {
+      for (const match of [
+        `-s ${CLIENT} -p tcp --dport 80`,
+        `-d ${CLIENT} -p tcp --sport 80`,
+        '-p tcp -m conntrack --ctorigdstport 8080',
+      ]) {
         await until('the backend answers', async () => (await page()) === 'site');
         const rule = ['DOCKER-USER', ...match.split(' '), '-j', 'DROP'];
         await host.run(['iptables', '-I', ...rule]);

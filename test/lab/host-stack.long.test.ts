@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { after } from 'node:test';
-import type { api } from '../../base/index.ts';
 import { compile } from './compile.ts';
-import { remove, start } from './containers.ts';
+import { IMAGE, remove, start } from './containers.ts';
+import { DRIVERS } from './driver.ts';
 import { HOST, ROUTER, sh, SIDES, StackLab, WORLD } from './host-stack-lab.ts';
 import type { LabHost } from './host.ts';
 import { LabNamespace } from './namespace.ts';
@@ -60,10 +60,10 @@ async function counted(host: LabHost, chain: string): Promise<number> {
   return Number.parseInt(await sh(host, `iptables -nvxL ${chain} 1`), 10);
 }
 
-test('without rules, large datagrams are fragmented for a tunnel with MTU 1280', async (host) => {
+test('on the direct way, large datagrams are fragmented for a tunnel with MTU 1280', async (host, context) => {
   far = await startMachine('stack-far');
   await dig(host, far, 99);
-  await stack.uses('direct');
+  await stack.useDirect(context);
   for (const { name, port } of SIDES) {
     // a server that leaves fragmentation to routers
     const pid = await host.docker('inspect', '-f', '{{.State.Pid}}', name);
@@ -74,7 +74,7 @@ test('without rules, large datagrams are fragmented for a tunnel with MTU 1280',
   }
 });
 
-test('without rules, containers and a virtual machine on a bridge reach each other', async (host) => {
+test('on both ways, containers and a virtual machine on a bridge reach each other', async (host, context) => {
   const machine = await startMachine('stack-vm');
   await sh(
     host,
@@ -83,14 +83,17 @@ test('without rules, containers and a virtual machine on a bridge reach each oth
     'ip address add 192.168.122.1/24 dev virbr0',
   );
   await sh(machine, 'ip address add 192.168.122.2/24 dev eth0', 'ip link set eth0 up');
-  await until('the bridge is known', async () => (await stack.seen('box', '192.168.122.2')) !== '');
-  await stack.uses('direct');
-  for (const { name, port } of SIDES) {
-    for (const protocol of ['tcp', 'udp'])
-      await stack.sees('192.168.122.1', name, '192.168.122.2', 7, protocol);
-    await stack.sees('192.168.122.2', machine, '192.168.122.1', port);
-  }
-  await stack.sees('', 'box', SIDES[0].address);
+  const expectBoth = async (): Promise<void> => {
+    for (const { name, port } of SIDES) {
+      for (const protocol of ['tcp', 'udp'])
+        await stack.sees('192.168.122.1', name, '192.168.122.2', 7, protocol);
+      await stack.sees('192.168.122.2', machine, '192.168.122.1', port);
+    }
+    await stack.sees('', 'box', SIDES[0].address);
+  };
+  await expectBoth();
+  await stack.useDirect(context);
+  await expectBoth();
 });
 
 test('a change of the way ends no connection, in either direction', async (host) => {
@@ -103,27 +106,36 @@ test('a change of the way ends no connection, in either direction', async (host)
     const lists = [stack.router.run(['ss', '-ltn']), host.run(['nsenter', '-t', pid, '-n', 'ss', '-ltn'])];
     return (await Promise.all(lists)).every((list) => list.includes(':11 '));
   });
+  const streams: Promise<{ stdout: string }>[] = [];
   const stream = (address: string, port: number) => [
-    'timeout',
-    '14',
-    talk,
-    'stream',
-    address,
-    `${port}`,
-    '20000',
+    'sh',
+    '-c',
+    `echo $$ >>/run/streams; exec ${talk} stream ${address} ${port} 5000`,
   ];
-  const streams = [
-    host.attempt(['nsenter', '-t', pid, '-n', ...stream(WORLD[4], 11)]),
-    stack.router.attempt(stream(HOST[4], BOX.port + 2)),
-  ];
-  await until('both are open', async () => {
-    const open = await stack.router.run(['ss', '-Htn', 'state', 'established']);
-    return open.split('\n').length === 2;
-  });
-  await sh(host, 'iptables -I DOCKER-USER -m conntrack --ctstate INVALID -j DROP', 'iptables -I DOCKER-USER');
-  await until('the stack forwards', async () => (await counted(host, 'DOCKER-USER')) > 20);
-  await sh(host, 'iptables -D DOCKER-USER 1', 'iptables -D DOCKER-USER 1');
-  await stack.uses('direct');
+  const open = async (): Promise<void> => {
+    streams.push(
+      host.attempt(['nsenter', '-t', pid, '-n', ...stream(WORLD[4], 11)]),
+      stack.router.attempt(stream(HOST[4], BOX.port + 2)),
+    );
+    await until('all are open', async () => (await established()) === streams.length);
+  };
+  const established = async () =>
+    (await stack.router.run(['ss', '-Htn', 'state', 'established'])).split('\n').length;
+  await open();
+  await stack.restart('--host-routing', 'direct');
+  await open();
+  await stack.restart();
+  await sh(host, 'iptables -I DOCKER-USER -m conntrack --ctstate INVALID -j DROP');
+  const ports = (await stack.router.run(['ss', '-Htn', 'state', 'established'])).match(/:\d+/g) ?? [];
+  for (const port of new Set(ports.map((text) => text.slice(1)))) {
+    if (port === '11' || port === `${BOX.port + 2}`) continue;
+    await sh(host, `iptables -I DOCKER-USER -p tcp -m conntrack --ctrepldstport ${port}`);
+    await until(`the stack forwards port ${port}`, async () => (await counted(host, 'DOCKER-USER')) > 20);
+    await sh(host, 'iptables -D DOCKER-USER 1');
+  }
+  await sh(host, 'iptables -D DOCKER-USER 1');
+  assert.equal(await established(), streams.length);
+  for (const machine of [host, stack.router]) await sh(machine, 'kill $(cat /run/streams)');
   for (const { stdout } of await Promise.all(streams)) {
     const { sent, answered } = JSON.parse(stdout) as { sent: number; answered: number };
     assert.ok(sent > 10 && answered >= sent - 1, stdout);
@@ -162,8 +174,7 @@ test('a mark and a routing rule lead into a tunnel', async (_, context) => {
     for (const family of FAMILIES) await stack.sees(TUNNEL[family], name, WORLD[family]);
 });
 
-test('the stack tells senders on both sides about a smaller MTU', async (host, context) => {
-  await stack.configure(context, 'iptables -I DOCKER-USER -s 203.0.113.9 -j DROP');
+test('the stack tells senders on both sides about a smaller MTU', async (host) => {
   for (const { name, port } of SIDES) {
     assert.equal(await echoed(far, TUNNEL[4], port + 1, 1400), '1400', name);
     const ping = await host.attemptDocker('exec', name, 'ping', '-c3', '-s1400', '2001:db8:99::2');
@@ -184,7 +195,6 @@ test('an IPsec policy for the subnet holds its packets back while there is no ke
   context.after(() => sh(host, 'ip xfrm policy flush'));
   const template = `tmpl src ${HOST[4]} dst ${ROUTER[4]} proto esp mode tunnel`;
   await sh(host, ...policies.map((policy) => `ip xfrm policy add ${policy} ${template}`));
-  await stack.uses('kernel');
   for (const { name } of SIDES) {
     await stack.sees(HOST[4], name, ROUTER[4]);
     await stack.sees('', name, WORLD[4]);
@@ -200,28 +210,22 @@ for (const kind of ['blocks', 'has no key'])
     };
     for (const family of FAMILIES) await stack.sees(HOST[family], 'box', WORLD[family]);
     await sh(host, ...FAMILIES.map((family) => add(family, `dst ${WORLD[family]}`)));
-    await stack.uses('kernel');
     for (const { name } of SIDES)
       for (const family of FAMILIES) {
         await stack.sees(HOST[family], name, ROUTER[family]);
         await stack.sees('', name, WORLD[family]);
       }
     await sh(host, add(4, 'dst 0.0.0.0/0 proto udp'));
-    const { components } = await host.weirJson<api.Status>('status');
     for (const { name, port } of SIDES) {
       await stack.sees('', stack.router, HOST[4], port, 'udp');
       await stack.sees(ROUTER[4], stack.router, HOST[4], port);
       await stack.sees('', name, ROUTER[4], 7, 'udp');
     }
-    assert.equal(components['firewall']?.state, 'warning');
-    assert.match(components['firewall'].message, /published ports do not answer .*198\.51\.100\.1/);
     await sh(host, `ip xfrm policy add src ${HOST[4]} dst ${ROUTER[4]} dir out priority 1`);
-    await stack.uses('kernel');
     for (const { port } of SIDES) await stack.sees(ROUTER[4], stack.router, HOST[4], port, 'udp');
   });
 
 test('an IPsec policy for the host’s address stops open connections, and sees new ones masqueraded', async (host, context) => {
-  await stack.configure(context, 'iptables -I DOCKER-USER -s 203.0.113.9 -j DROP');
   context.after(() => sh(host, 'ip xfrm policy flush'));
   const script = `const s = dgram.createSocket('udp4').on('message', () => { console.log('answered'); process.exit(); });
     s.bind(40000, () => setInterval(() => s.send('?', 7, '${ROUTER[4]}'), 200)); setTimeout(process.exit, 2000)`;
@@ -237,14 +241,11 @@ test('an IPsec policy for the host’s address stops open connections, and sees 
     `ip xfrm policy add src ${HOST[4]} dst ${WORLD[4]} proto tcp sport 9 dir out action block`,
     `ip xfrm policy add src ${HOST[6]} dst ${WORLD[6]} proto tcp sport 9 dir out action block`,
   );
-  await stack.uses('kernel');
   for (const { name } of SIDES) {
     assert.equal(await ask(name), '', name);
     for (const family of FAMILIES) await stack.sees(HOST[family], name, WORLD[family]);
   }
-  assert.match(await sh(host, 'nft list table inet weir'), /198\.51\.100\.1 .*packets [1-9].* masquerade/);
-  await sh(host, 'nft list table inet weir | unshare --net nft -f -', 'ip xfrm policy flush');
-  await stack.uses('kernel');
+  await sh(host, 'ip xfrm policy flush');
   assert.equal(await ask('box'), 'answered');
 });
 
@@ -273,10 +274,8 @@ test('REDIRECT leads to a published port, also from the port of the container', 
   );
   for (const port of rules.flat())
     for (const family of FAMILIES)
-      await until(
-        `port ${port} answers`,
-        async () => (await stack.seen(stack.router, HOST[family], port)) !== '',
-      );
+      assert.notEqual(await stack.seen(stack.router, HOST[family], port), '', `${port}`);
+  await stack.sees(ROUTER[6], stack.router, HOST[6], 7);
   await stack.sees(ROUTER[4], stack.router, HOST[4], 7);
   await stack.sees('', far, TUNNEL[4], 7);
 });
@@ -291,7 +290,7 @@ test('the guard of wg-quick keeps the LAN from a port on the tunnel’s address'
     `nft 'add rule ip wg-quick preraw iifname != vpn99 ip daddr ${TUNNEL[4]} fib saddr type != local drop'`,
   );
   for (const { port } of SIDES) {
-    await until('the guard holds', async () => (await stack.seen(stack.router, TUNNEL[4], port)) === '');
+    await stack.sees('', stack.router, TUNNEL[4], port);
     await stack.sees(FAR, far, TUNNEL[4], port);
   }
 });
@@ -312,7 +311,6 @@ test('the proxy for requests and a service with a backend outside obey the firew
     ]);
     return results.map(({ stdout }) => stdout.trim()).join();
   };
-  await stack.configure(context, 'iptables -I DOCKER-USER -s 203.0.113.9 -j DROP');
   await until('all answer', async () => (await pages()) === 'world,world,checked');
   await stack.configure(context, 'iptables -I DOCKER-USER -p tcp --dport 80 -j DROP');
   assert.equal(await pages(), ',,');
@@ -331,13 +329,47 @@ test('the stack is no way to a container past policy, neither for containers nor
   await stack.sees('', 'box', '203.0.113.6');
 });
 
-test('nothing leaves by a device that appears while the agent is down', async (host, context) => {
-  await stack.configure(context, 'iptables -I DOCKER-USER -s 203.0.113.9 -j DROP');
+test('a container on two networks answers from its published port under a reverse path filter', async (host, context) => {
+  context.after(() => sh(host, 'sysctl -w net.ipv4.conf.all.rp_filter=0'));
+  await sh(host, 'sysctl -w net.ipv4.conf.all.rp_filter=2');
+  await host.docker('network', 'create', ...DRIVERS, '--subnet', '10.210.9.0/24', 'other');
+  await start(host, 'both', { network: 'box', flags: ['-p', '8500:7'], command: ['probe', 'mirror', '7'] });
+  context.after(() => remove(host, 'both'));
+  await host.docker('network', 'connect', 'other', 'both');
+  const pid = await host.docker('inspect', '-f', '{{.State.Pid}}', 'both');
+  await host.run(['nsenter', '-t', pid, '-n', 'ip', 'route', 'replace', 'default', 'via', '10.210.9.1']);
+  await stack.sees(ROUTER[4], stack.router, HOST[4], 8500);
+});
+
+test('a helper of netfilter lets a TFTP server reply from another port', async (host, context) => {
+  await stack.configure(context, 'iptables -t raw -I PREROUTING -p udp --dport 69 -j CT --helper tftp');
+  const server = `dgram.createSocket('udp4').on('message', (_, from) =>
+    dgram.createSocket('udp4').send('\\0\\x03\\0\\x01file', from.port, from.address)).bind(69)`;
+  stack.router.background([process.execPath, '-e', server]);
+  for (const { name } of SIDES)
+    await until(`${name} gets the file`, async () => {
+      const command = `timeout 2 tftp -g -r file -l /tmp/file ${ROUTER[4]}; cat /tmp/file`;
+      return (await host.attemptDocker('exec', name, 'sh', '-c', command)).stdout === 'file';
+    });
+});
+
+test('while the agent is stopped, a ban applies to the next packet, and a new device carries traffic', async (host, context) => {
+  context.after(() => host.agent());
   await host.killAgent();
   await dig(host, far, 98);
-  await sh(far, `ip route add ${BOX.subnets[0]} dev vpn98`);
-  await stack.sees(HOST[4], 'box', WORLD[4]);
-  await stack.sees('', 'box', '10.98.0.2');
-  await host.agent();
-  await stack.sees('10.98.0.1', 'box', '10.98.0.2');
+  await stack.configure(
+    context,
+    `iptables -I DOCKER-USER -d ${WORLD[4]} -j DROP`,
+    `iptables -I DOCKER-USER -s ${FAR} -j DROP`,
+  );
+  for (const { name, port } of SIDES) {
+    await stack.sees('', name, WORLD[4], 7, 'udp');
+    await stack.sees('', far, TUNNEL[4], port, 'udp');
+    await stack.sees('10.98.0.1', name, '10.98.0.2');
+    await stack.sees('10.98.0.2', far, '10.98.0.1', port);
+  }
+  await host.docker('network', 'create', '--subnet', '172.31.0.0/24', 'late');
+  await host.docker('run', '-d', '--name', 'late', '--network', 'late', IMAGE, 'probe', 'mirror', '7');
+  await stack.sees('172.31.0.1', host, '172.31.0.2');
+  await stack.sees('', 'box', '172.31.0.2');
 });

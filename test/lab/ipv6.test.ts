@@ -147,7 +147,7 @@ six.test('traffic to the world is masqueraded, and the host does not become a ro
   assert.match(seen, new RegExp(`IP6 ${HOST6}\\.\\d+ > `));
   const refused = await host.attemptDocker('exec', 'box', 'curl', '-s', '-m', '3', `http://[${WORLD6}]:9`);
   assert.equal(refused.code, 7, 'connection refused immediately');
-  assert.equal(await host.run(['cat', '/proc/sys/net/ipv6/conf/all/forwarding']), '0');
+  assert.equal(await host.run(['cat', '/proc/sys/net/ipv6/conf/all/forwarding']), '2', 'only for weir');
   await neighbour.run(['ip', 'route', 'replace', `${box.ipv6}/128`, 'via', HOST6]);
   const direct = ['curl', '-s', '--connect-timeout', '1.5', `http://[${box.ipv6}]`];
   assert.equal((await neighbour.attempt(direct)).code, 28, 'the world cannot reach a container');

@@ -12,8 +12,6 @@ const FAMILIES = [4, 6] as const;
 const PROTOCOLS = ['tcp', 'udp'] as const;
 const [, BOX] = SIDES;
 const PORTS = SIDES.map(({ port }) => port);
-/** Names a port that is not published. */
-const IDLE_RULE = 'DOCKER-USER -p tcp -m conntrack --ctorigdstport 9 -j DROP';
 
 const stack = new StackLab('port-rules');
 const { test } = stack.lab;
@@ -52,7 +50,6 @@ async function nft(context: TestContext, hook: string, rules: string): Promise<v
   const { host } = stack.lab;
   context.after(() => sh(host, 'nft delete table inet own'));
   await sh(host, `nft 'table inet own { chain own { type filter hook ${hook}; ${rules}; }; }'`);
-  await stack.uses('kernel');
 }
 
 async function inBox(host: LabHost): Promise<string[]> {
@@ -78,8 +75,7 @@ test('a firewall of nftables accepts only translated connections', async (_, con
   await answers('udp');
 });
 
-test('a concatenation of nftables, after the stack was left', async (_, context) => {
-  await stack.uses('direct');
+test('a concatenation of nftables', async (_, context) => {
   const set = PORTS.map((port) => `udp . ${port}`).join(', ');
   await nft(
     context,
@@ -89,8 +85,7 @@ test('a concatenation of nftables, after the stack was left', async (_, context)
   await answers('tcp');
 });
 
-test('policy and rules on requests apply as before', async (host, context) => {
-  await stack.configure(context, `iptables -I ${IDLE_RULE}`);
+test('policy and rules on requests apply', async (host, context) => {
   const labels = ['weir.ingress=world:80 GET /'];
   await start(host, 'checked', { network: 'box', labels, flags: ['-p', '8300:80', '-p', '8301:81'] });
   context.after(() => remove(host, 'checked'));
@@ -102,8 +97,7 @@ test('policy and rules on requests apply as before', async (host, context) => {
   assert.equal((await stack.router.attempt(['curl', '-sm2', `${HOST[4]}:8301`])).code, 28);
 });
 
-test('a UDP client follows its port to another container, also with fragments', async (host, context) => {
-  await stack.configure(context, `iptables -I ${IDLE_RULE}`);
+test('a UDP client follows its port to another container, also with fragments', async (host) => {
   const script = `const s = dgram.createSocket('udp4').on('message', () => { console.log('answered'); process.exit(); });
     s.bind(40000, () => setInterval(() => s.send(Buffer.alloc(3000), 8400, '${HOST[4]}'), 200));
     setTimeout(process.exit, 3000)`;
@@ -121,53 +115,135 @@ test('the rule holds while the agent is stopped', async (host, context) => {
   await stack.configure(context, ...each('-I DOCKER-USER -p tcp -m conntrack --ctorigdstport PORT -j DROP'));
   await host.killAgent();
   await answers('udp');
-  await sh(host, 'nft list table inet weir | unshare --net nft -f -', 'nft delete table inet weir');
+  await sh(host, 'nft delete table ip weir');
   await stack.sees('', stack.router, HOST[4], BOX.port);
   await host.agent();
   await answers('udp');
 });
 
-test('connections continue over changes of the way and a flushed firewall', async (host) => {
+test('rules that name the port apply to a service, and to clients on a bridge', async (host, context) => {
+  const labels = ['weir.service=mirror:7', 'weir.publish=8600:7'];
+  await start(host, 'backend', { network: 'box', labels, command: ['probe', 'mirror', '7'] });
+  context.after(() => remove(host, 'backend'));
+  for (const family of FAMILIES) await stack.sees(ROUTER[family], stack.router, HOST[family], 8600);
+  for (const port of [8600, BOX.port]) await stack.sees(SIDES[0].address, 'control', HOST[4], port);
+  await stack.configure(
+    context,
+    ...[8600, BOX.port].map(
+      (port) => `iptables -I DOCKER-USER -p tcp -m conntrack --ctorigdstport ${port} -j DROP`,
+    ),
+  );
+  await stack.sees('', stack.router, HOST[4], 8600);
+  for (const port of [8600, BOX.port]) await stack.sees('', 'control', HOST[4], port);
+});
+
+test('a client that has used a port does not reach the next container with that address', async (host) => {
+  const script = `const s = dgram.createSocket('udp4').on('message', () => { console.log('answered'); process.exit(); });
+    s.bind(40001, () => setInterval(() => s.send('?', 8700, '${HOST[4]}'), 200)); setTimeout(process.exit, 2000)`;
+  const command = ['probe', 'mirror', '7'];
+  for (const [flags, expected] of [
+    [['-p', '8700:7/udp'], 'answered'],
+    [[], ''],
+  ] as const) {
+    await start(host, 'tenant', { network: 'box', flags: ['--ip', '10.210.7.77', ...flags], command });
+    assert.equal(await stack.router.run([process.execPath, '-e', script]), expected);
+    await remove(host, 'tenant');
+  }
+});
+
+test('a container leaves with its published port, a reserved one, its own, or a masquerade port', async (host) => {
+  const server = `const s = dgram.createSocket('udp4').on('message', (_, from) => s.send(String(from.port), from.port, from.address)).bind(12)`;
+  stack.router.background([process.execPath, '-e', server]);
+  const seenFrom = async (port: number): Promise<number> => {
+    const client = `const s = dgram.createSocket('udp4').on('message', (m) => { console.log(String(m)); process.exit(); });
+      s.bind(${port}, () => setInterval(() => s.send('?', 12, '${ROUTER[4]}'), 100))`;
+    return Number(await host.run([...(await inBox(host)), process.execPath, '-e', client]));
+  };
+  for (const [port, first, last] of [
+    [10, BOX.port + 1, BOX.port + 1],
+    [700, 512, 599],
+    [5060, 5060, 5060],
+    [8472, 8475, 32_767],
+    [50_000, 1024, 32_767],
+  ] as const) {
+    const seen = await seenFrom(port);
+    assert.ok(seen >= first && seen <= last, `${port} leaves as ${seen}`);
+  }
+});
+
+test('a server that has sent first from its published port is replaced by one with another address', async (host) => {
+  const script = `const s = dgram.createSocket('udp4').on('message', (m) => { console.log('answered'); process.exit(); });
+    s.bind(51820, () => setInterval(() => s.send('?', 7, '${ROUTER[4]}'), 100)); setTimeout(process.exit, 10000)`;
+  for (const address of ['10.210.7.78', '10.210.7.79']) {
+    await start(host, 'peer', { network: 'box', flags: ['--ip', address, '-p', '51820:51820/udp'] });
+    const pid = await host.docker('inspect', '-f', '{{.State.Pid}}', 'peer');
+    assert.equal(
+      await host.run(['nsenter', '-t', pid, '-n', process.execPath, '-e', script]),
+      'answered',
+      address,
+    );
+    await remove(host, 'peer');
+  }
+});
+
+for (const [way, port] of [
+  ['default', 13],
+  ['direct', 14],
+] as const)
+  test(`${way}: a large range of published UDP ports costs other containers no packet`, async (host, context) => {
+    stack.router.background([stack.probe, 'mirror', `${port}`]);
+    if (way === 'direct') await stack.useDirect(context);
+    await start(host, 'media', {
+      network: 'box',
+      flags: ['-p', '10000-20000:10000-20000/udp'],
+      command: ['probe', 'mirror', '15000'],
+    });
+    context.after(() => remove(host, 'media'));
+    await stack.sees(ROUTER[4], stack.router, HOST[4], 15_000, 'udp');
+    const script = `let left = 300; const next = () => { if (left-- === 0) return console.log('all');
+      const s = dgram.createSocket('udp4').on('message', () => { s.close(); next(); }); s.send('?', ${port}, '${ROUTER[4]}'); }; next()`;
+    assert.equal(
+      await host.run([...(await inBox(host)), 'timeout', '30', process.execPath, '-e', script]),
+      'all',
+    );
+  });
+
+test('a connection continues over a reload of the firewall and a restart of the agent', async (host) => {
   const talk = await compile(host, 'talk');
   const inside = await inBox(host);
   host.machine.background([...inside, talk, 'serve', '11']);
-  const sockets = async (state: string): Promise<string[]> =>
-    (await host.run([...inside, 'ss', '-Htn', 'state', state, 'sport', '11'])).split('\n').filter(Boolean);
-  await until('the server listens', async () => (await sockets('listening')).length > 0);
-  const saved = `${host.machine.folder}/rules`;
-  const streams: Promise<{ stdout: string }>[] = [];
-  const open = async (): Promise<void> => {
-    const command = `echo $$ >>${stack.router.folder}/streams; exec ${talk} stream ${HOST[4]} ${BOX.port + 2} 2000`;
-    streams.push(stack.router.attempt(['sh', '-c', command]));
-    await until('it is open', async () => (await sockets('established')).length === streams.length);
-  };
-  const use = async (rule: string, meanwhile: () => Promise<unknown>): Promise<void> => {
-    await sh(host, `iptables -I ${rule}`);
-    await stack.uses('kernel');
-    await open();
-    await meanwhile();
-    await sh(host, `iptables -D ${rule}`);
-    await stack.uses('direct');
-  };
-  await stack.uses('direct');
-  await open();
-  await use(IDLE_RULE, async () => {
-    await host.killAgent();
-    await sh(host, `iptables-save >${saved}`, 'nft flush ruleset', 'sleep 0.3', `iptables-restore ${saved}`);
-    await host.agent();
-    await sh(host, `iptables-save >${saved}`, 'nft flush ruleset', 'sleep 1', `iptables-restore ${saved}`);
-    await stack.uses('kernel');
-    await stack.sees(ROUTER[4], stack.router, HOST[4], BOX.port);
-  });
-  await use('DOCKER-USER -s 203.0.113.9 -j DROP', () => Promise.resolve());
-  await use(IDLE_RULE, async () => {
-    await host.killAgent();
-    await host.agent();
-  });
-  assert.equal((await sockets('established')).length, streams.length);
-  await sh(stack.router, `kill $(cat ${stack.router.folder}/streams)`);
-  for (const { stdout } of await Promise.all(streams)) {
-    const { sent, answered } = JSON.parse(stdout) as { sent: number; answered: number };
-    assert.ok(sent > 10 && answered >= sent - 1, stdout);
-  }
+  const sockets = (state: string) => host.run([...inside, 'ss', '-Htn', 'state', state, 'sport', '11']);
+  await until('the server listens', async () => (await sockets('listening')) !== '');
+  const stream = stack.router.attempt([
+    'sh',
+    '-c',
+    `echo $$ >/run/stream; exec ${talk} stream ${HOST[4]} ${BOX.port + 2} 2000`,
+  ]);
+  await until('it is open', async () => (await sockets('established')) !== '');
+  await sh(host, 'iptables-save | iptables-restore', 'nft delete table ip weir');
+  await until('the table is back', async () => (await stack.seen(stack.router, HOST[4], BOX.port)) !== '');
+  await stack.restart();
+  assert.notEqual(await sockets('established'), '');
+  await sh(stack.router, 'kill $(cat /run/stream)');
+  const { sent, answered } = JSON.parse((await stream).stdout) as { sent: number; answered: number };
+  assert.ok(sent > 10 && answered >= sent - 1, `${answered} of ${sent}`);
+});
+
+test('the ports stay open when the uplink becomes a bridge with br_netfilter, and rules apply', async (host, context) => {
+  await sh(
+    host,
+    'sysctl -w net.bridge.bridge-nf-call-iptables=1 net.bridge.bridge-nf-call-ip6tables=1',
+    "ip link add vmbr0 address $(ip -br link show eth0 | awk '{ print $3 }') up type bridge mcast_snooping 0",
+    'ip address flush dev eth0',
+    'ip link set eth0 master vmbr0',
+    `ip address add ${HOST[4]}/24 dev vmbr0`,
+    `ip address add ${HOST[6]}/64 dev vmbr0 nodad`,
+    ...FAMILIES.map((family) => `ip route replace default via ${ROUTER[family]}`),
+  );
+  await stack.configure(context, ...each('-t mangle -I PREROUTING -p tcp -j MARK --set-mark 3'));
+  await answers('tcp', 'udp');
+  for (const { name } of SIDES)
+    for (const family of FAMILIES) await stack.sees(HOST[family], name, ROUTER[family]);
+  await stack.configure(context, ...each('-I DOCKER-USER -p tcp -m conntrack --ctorigdstport PORT -j DROP'));
+  await answers('udp');
 });

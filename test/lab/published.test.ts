@@ -116,10 +116,15 @@ async function frontends(host: LabHost): Promise<string[]> {
 for (const family of FAMILIES) {
   const { name, local, inside } = family;
 
-  published.test(`${name}: published ports reply after forwarding is disabled on the host`, async (host) => {
+  published.test(`${name}: published ports reply after forwarding was disabled on the host`, async (host) => {
     const setting = name === 'IPv4' ? 'net.ipv4.ip_forward' : 'net.ipv6.conf.all.forwarding';
     await host.run(['sysctl', '-w', `${setting}=1`]);
     await host.run(['sysctl', '-w', `${setting}=0`]);
+    if (name === 'IPv4') {
+      const { components } = await callApi<api.Status>(host, '/v1/status');
+      await host.run(['sysctl', '-w', `${setting}=1`]);
+      assert.match(components['firewall']?.message ?? '', /does not forward from eth0/);
+    }
     const seen = `${family.host} ${family.outside}`;
     await until(
       'the published port replies',

@@ -104,8 +104,8 @@ for (const way of ['vxlan', 'native', 'encrypted'])
         .on('data', (d) => (n += d.length) === 4e6 && done(n)).write(Buffer.alloc(4e6))`;
       assert.equal(await printed(script(stream)), '4000000');
       for (const size of [1472, 5000]) {
-        const datagram = `dgram.createSocket('udp4').on('message', (m) => done(m.length))
-          .send(Buffer.alloc(${size}), 8009, '${IDLE}')`;
+        const datagram = `const s = dgram.createSocket('udp4').on('message', (m) => done(m.length));
+          setInterval(() => s.send(Buffer.alloc(${size}), 8009, '${IDLE}'), 200)`; // the first one may get an ICMP error
         assert.equal(await printed(script(datagram)), String(size));
       }
     });

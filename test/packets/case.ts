@@ -24,6 +24,7 @@ export interface Where {
   /** Device on which the host received the packet, if it forwards it. */
   from?: string;
   mark?: number;
+  priority?: number;
   /** For a GSO frame, the size of its segments. */
   segmentSize?: number;
 }
@@ -55,15 +56,14 @@ export interface Case {
 /** `next`: continues with the next program on the device. */
 const ACTION = { ok: 0, shot: 2, redirect: 7, next: 0xffff_ffff } as const;
 /** Programs that leave packets to other programs on the device. */
-const PASSING_ON = new Set(['from_uplink', 'from_tunnel', 'from_loopback', 'to_uplink']);
+const PASSING_ON = new Set(['from_uplink', 'from_tunnel', 'from_loopback']);
 const DIRECTION = {
   from_container: 2,
   to_container: 1,
   from_uplink: 1,
   from_tunnel: 1,
   from_loopback: 1,
-  to_uplink: 2,
-  to_tunnel: 2,
+  to_loopback: 2,
   from_overlay: 1,
   to_overlay: 2,
   from_wireguard: 1,

@@ -1,8 +1,5 @@
-/**
- * Errors of the host's stack about connections with other hosts. A test run cannot tag a packet, so
- * test/lab/host-stack-cluster.long.test.ts has the packets that the stack forwards.
- */
-import { EndpointFlag, IpcacheFlag } from '../../bpf/index.ts';
+/** Connections with other hosts that pass the host's stack. test/lab/host-stack-cluster.long.test.ts has whole ones. */
+import { EndpointFlag, IpcacheFlag, StackTag } from '../../bpf/index.ts';
 import { CASTS } from '../support/cast.ts';
 import { balance } from './balanced.ts';
 import { arriving, entering, forwarded, leaving, packetFrom, packetTo, pass, runCases } from './case.ts';
@@ -57,17 +54,17 @@ for (const cast of CASTS) {
       verdict: 'DROP_NO_CONNECTION',
     },
     {
-      name: 'drops such an error if the host only forwards it',
-      where: forwarded(web),
-      given: connecting,
-      packet: error.ip({ source: other }),
-      verdict: 'DROP_INVALID_SOURCE_IP',
-    },
-    {
-      name: 'drops a reply with the address of another host that no uplink has admitted',
+      name: 'a reply of another host is forwarded',
       where: forwarded(web),
       given: connecting,
       packet: packetTo(web, other).tcp({ sourcePort: 80, destinationPort: 40000, flags: 'SA' }),
+      verdict: 'stack',
+    },
+    {
+      name: 'another host opens no connection beside the tunnel',
+      where: forwarded(web),
+      given: cluster,
+      packet: packetTo(web, other).tcp(),
       verdict: 'DROP_INVALID_SOURCE_IP',
     },
   ];
@@ -105,12 +102,18 @@ for (const cast of CASTS) {
       verdict: 'DROP_HOST_MASQUERADED',
     },
     {
-      name: 'the host’s reset in place of a backend on another host leaves from the published port',
-      where: { program: 'to_uplink', device: uplink.name },
-      given: relaying,
-      packet: answer.tcp({ flags: 'RA' }),
-      verdict: 'untouched',
-      becomes: answer.ip({ source: uplink.ip }).tcp({ sourcePort: 8000, flags: 'RA' }),
+      name: 'a client that netfilter has led to a backend of another host is relayed',
+      where: { ...tunnelling.where, from: uplink.name, priority: StackTag.STACK_PUBLISHED },
+      given: cluster,
+      packet: reset.tcp({ flags: 'S' }),
+      verdict: 'redirect',
+    },
+    {
+      name: 'such a client does not get the identity of the host',
+      where: { ...tunnelling.where, from: uplink.name, priority: StackTag.STACK_PUBLISHED },
+      given: cluster,
+      packet: reset.ip({ source: uplink.ip }).tcp({ flags: 'S' }),
+      verdict: 'DROP_INVALID_SOURCE_IP',
     },
   ];
   runCases([...masqueraded, ...relayed], family);

@@ -1,93 +1,207 @@
-/** Packets that come back from the host's stack. test/lab/host-stack.long.test.ts has whole connections. */
-import { ConfigFlag } from '../../bpf/index.ts';
+/** Packets to and from the host's stack. test/lab/host-stack.long.test.ts has whole connections. */
+import assert from 'node:assert/strict';
+import { ConfigFlag, StackTag } from '../../bpf/index.ts';
 import { CASTS } from '../support/cast.ts';
-import { Packet } from '../support/packet.ts';
-import { entering, leaving, packetFrom, packetTo, pass, runCases } from './case.ts';
-import { PORT, publicationOf } from './published.ts';
+import { arriving, entering, forwarded, leaving, packetFrom, packetTo, pass, runCases } from './case.ts';
+import type { Case, Where } from './case.ts';
+import { selecting } from './policy-entries.ts';
+import { publicationOf } from './published.ts';
+import type { Packet } from '../support/packet.ts';
 import type { Rig } from './rig.ts';
 
 /** STACK_UNWANTED in handover.h. */
 const UNWANTED = 0x4000_0000;
-
-for (const { family, uplink, web, db, world } of CASTS)
-  runCases(
-    [
-      {
-        name: 'a packet that the stack sends to an uplink does not reach a container',
-        where: { program: 'to_uplink', device: uplink.name },
-        packet: packetFrom(web, db.ip).tcp(),
-        verdict: 'DROP_REDIRECTED',
-      },
-      {
-        name: 'the accept rule of weir opens no connection to the address of a container',
-        where: { ...entering(web), from: uplink.name, mark: UNWANTED },
-        packet: packetTo(web, world.ip).tcp(),
-        verdict: 'DROP_NOT_FORWARDED',
-      },
-    ],
-    family,
-  );
+const STACK = ConfigFlag.CONFIG_HOST_STACK | ConfigFlag.CONFIG_HANDED_OVER;
 
 for (const cast of CASTS) {
-  const { family, uplink, web, world } = cast;
-  const { published, toUplink, call } = publicationOf(cast);
-  const arriving = { program: 'from_uplink', device: uplink.name } as const;
-  const ports = { sourcePort: 5000, destinationPort: PORT };
-  const reply = packetFrom(web, world.ip).tcp({
-    sourcePort: 80,
-    destinationPort: 5000,
-    flags: 'SA',
-    sequence: 6,
-  });
-  const acknowledgement = toUplink(world.ip).tcp({ ...ports, flags: 'A', acknowledgement: 7 });
-  const translated = new Packet()
-    .ethernet({ source: '02:88:00:00:00:02', destination: uplink.mac })
-    .ip({ source: world.ip, destination: web.ip })
-    .tcp({ ...ports, destinationPort: 80 });
-  const reset = new Packet()
-    .ethernet({ source: uplink.mac, destination: web.mac })
-    .ip({ source: uplink.ip, destination: world.ip })
-    .tcp({ sourcePort: PORT, destinationPort: 5000, flags: 'R' });
-  /** Each step sets a round, and sends the client's SYN unless it is the last one. */
-  const rounds =
-    (...numbers: number[]) =>
+  const { family, uplink, host, web, db, world, bridge } = cast;
+  const { published, call, callInside, reply } = publicationOf(cast);
+  const unwanted = { ...forwarded(web), mark: UNWANTED };
+  const translated = { ...unwanted, priority: StackTag.STACK_PUBLISHED };
+  const request = packetFrom(web, world.ip).tcp({ sourcePort: 40000, destinationPort: 80 });
+  const toBridge = packetFrom(web, bridge.neighbour).tcp();
+  /** Each step sets the flags, or sends a packet. */
+  const after =
+    (...steps: (number | [Where, Packet])[]) =>
     (rig: Rig): void => {
       published()(rig);
-      rig.configure({ flags: ConfigFlag.CONFIG_HOST_STACK });
-      for (const [at, round] of numbers.entries()) {
-        if (at > 0) pass(rig, arriving, call);
-        rig.maps.dnat.set(rig.ifindex(uplink.name), round);
-      }
+      for (const step of steps)
+        if (typeof step === 'number') rig.configure({ flags: step });
+        else pass(rig, ...step);
     };
-  const syn = { where: arriving, packet: call, verdict: 'stack' } as const;
-  const resetting = { where: { program: 'to_uplink', device: uplink.name }, packet: reset } as const;
-  runCases(
-    [
-      { name: 'netfilter gets a new connection to a published port unchanged', given: rounds(1), ...syn },
-      {
-        name: 'an older connection is translated as before',
-        given: rounds(0, 1),
-        ...syn,
-        becomes: translated,
+  const outward: Case[] = [
+    {
+      name: 'the stack gets a packet to the world unchanged',
+      where: leaving(web),
+      given: after(STACK),
+      packet: request,
+      verdict: 'stack',
+      events: ['verdict egress allow rule 0 L3-Only', 'trace TO_NETWORK egress'],
+    },
+    {
+      name: 'its reply arrives, although only the accept rule of weir has let it pass',
+      where: unwanted,
+      given: after(STACK, [leaving(web), request]),
+      packet: packetTo(web, world.ip).tcp({ sourcePort: 80, destinationPort: 40000, flags: 'SA' }),
+      verdict: 'stack',
+    },
+    {
+      name: 'a device that the agent does not know carries traffic',
+      where: leaving(web),
+      given: after(STACK),
+      packet: toBridge,
+      verdict: 'stack',
+    },
+    {
+      name: 'it carries none if the uplinks are named',
+      where: leaving(web),
+      given: after(STACK | ConfigFlag.CONFIG_NAMED_UPLINKS),
+      packet: toBridge,
+      verdict: 'DROP_NO_UPLINK',
+    },
+    {
+      name: 'a rule of the host does not lead a container to another one',
+      where: { ...entering(db), from: web.name },
+      given: after(STACK),
+      packet: packetTo(db, web.ip).tcp(),
+      verdict: 'DROP_REDIRECTED',
+    },
+  ];
+  const inward: Case[] = [
+    {
+      name: 'netfilter gets a packet to a published port unchanged',
+      where: arriving,
+      given: after(STACK),
+      packet: call,
+      verdict: 'untouched',
+    },
+    {
+      name: 'what netfilter has led to a published port is open to the world',
+      where: translated,
+      given: after(STACK),
+      packet: callInside,
+      verdict: 'stack',
+      events: ['verdict ingress allow rule 0 all', 'trace TO_ENDPOINT ingress'],
+    },
+    {
+      name: 'policy applies to such a packet',
+      where: translated,
+      given(rig) {
+        after(STACK)(rig);
+        rig.policy(selecting(web.identity, 'ingress', [{ peer: db.identity }]));
       },
-      { name: 'so is a connection of an earlier round', given: rounds(1, 2), ...syn, becomes: translated },
-      {
-        name: 'the firewall can reject a connection',
-        given: rounds(1, 1),
-        ...resetting,
-        verdict: 'untouched',
-      },
-      {
-        name: 'the host does not reset an open connection that netfilter has not translated',
-        given(rig) {
-          rounds(1, 1)(rig);
-          pass(rig, leaving(web), reply);
-          pass(rig, arriving, acknowledgement);
-        },
-        ...resetting,
-        verdict: 'DROP_STRAY_RESET',
-      },
-    ],
-    family,
-  );
+      packet: callInside,
+      verdict: 'DROP_POLICY',
+    },
+    {
+      name: 'such a client does not get the identity of the host',
+      where: translated,
+      given: after(STACK),
+      packet: callInside.ip({ source: host.ip }),
+      verdict: 'DROP_HOST_MASQUERADED',
+    },
+    {
+      name: 'the reply is left to netfilter',
+      where: leaving(web),
+      given: after(STACK, [translated, callInside]),
+      packet: reply,
+      verdict: 'stack',
+    },
+    {
+      name: 'the accept rule of weir opens no connection to the address of a container',
+      where: unwanted,
+      given: after(STACK),
+      packet: callInside,
+      verdict: 'DROP_NOT_FORWARDED',
+    },
+    {
+      name: 'a packet to the address of a container does not continue a connection to its published port',
+      where: forwarded(web),
+      given: after(STACK, [translated, callInside]),
+      packet: callInside.tcp({ flags: 'A' }),
+      verdict: 'DROP_PORT_CLASH',
+    },
+  ];
+  const data = callInside.tcp({ flags: 'A', acknowledgement: 2 }).payload('data');
+  const answer = reply.tcp({ flags: 'A', acknowledgement: 5000 }).payload('data');
+  const established = after(STACK, [translated, callInside], [leaving(web), reply], [translated, data]);
+  const revoked = (rig: Rig): void => {
+    established(rig);
+    rig.policy(selecting(web.identity, 'ingress', [{ peer: db.identity }]), rig.generation + 1);
+  };
+  const fast: Case[] = [
+    {
+      name: 'an open connection continues inwards',
+      where: translated,
+      given: established,
+      packet: data,
+      verdict: 'stack',
+    },
+    {
+      name: 'it continues outwards, and notes what the container has acknowledged',
+      where: leaving(web),
+      given: established,
+      packet: answer,
+      verdict: 'stack',
+      check: (rig) =>
+        assert.deepEqual(
+          [...rig.maps.ct.entries()].map(([, { expected }]) => expected),
+          [5000],
+        ),
+    },
+    {
+      name: 'a new policy stops it inwards',
+      where: translated,
+      given: revoked,
+      packet: data,
+      verdict: 'DROP_POLICY',
+    },
+    { name: 'and outwards', where: leaving(web), given: revoked, packet: answer, verdict: 'DROP_POLICY' },
+    {
+      name: 'it does not continue on the address of the container',
+      where: forwarded(web),
+      given: established,
+      packet: data,
+      verdict: 'DROP_PORT_CLASH',
+    },
+    {
+      name: 'it does not lead to another container',
+      where: { ...translated, device: db.name },
+      given: established,
+      packet: data,
+      verdict: 'DROP_UNKNOWN_L3_TARGET',
+    },
+  ];
+  const changed: Case[] = [
+    {
+      name: 'the programs translate a connection of the direct way until netfilter knows it',
+      where: leaving(web),
+      given: after([arriving, call], ConfigFlag.CONFIG_HOST_STACK),
+      packet: reply,
+      verdict: 'redirect',
+      becomes: reply.ip({ source: uplink.ip, ttl: 63 }).tcp({ sourcePort: 8080 }),
+    },
+    {
+      name: 'meanwhile, a new connection is left to netfilter',
+      where: arriving,
+      given: after(ConfigFlag.CONFIG_HOST_STACK),
+      packet: call,
+      verdict: 'untouched',
+    },
+    {
+      name: 'afterwards, the older one is too',
+      where: leaving(web),
+      given: after([arriving, call], STACK, [translated, callInside]),
+      packet: reply,
+      verdict: 'stack',
+    },
+    {
+      name: 'a connection of the stack stays there when the host takes the direct way',
+      where: arriving,
+      given: after(STACK, [translated, callInside], 0),
+      packet: call.tcp({ flags: 'A' }),
+      verdict: 'untouched',
+    },
+  ];
+  runCases([...outward, ...inward, ...fast, ...changed], family);
 }

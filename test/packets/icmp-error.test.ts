@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { CASTS } from '../support/cast.ts';
+import { CASTS, NAT } from '../support/cast.ts';
 import type { Packet } from '../support/packet.ts';
 import { arriving, entering, leaving, packetFrom, pass, runCases } from './case.ts';
 import type { Case } from './case.ts';
@@ -159,11 +159,15 @@ for (const cast of CASTS) {
     runCases(
       [
         {
-          name: 'leaves a datagram that may be fragmented to the stack',
+          name: 'leaves a datagram that may be fragmented to the stack, after its translation',
           where: leaving(web),
           given: narrow,
-          packet: large,
-          verdict: 'stack',
+          packet: large.udp({ sourcePort: NAT.low }),
+          verdict: 'redirect',
+          becomes: large
+            .udp({ sourcePort: NAT.low })
+            .ip({ source: uplink.ip })
+            .ethernet({ destination: '00:00:00:00:00:00' }),
           check: wide,
         },
       ],

@@ -50,7 +50,7 @@ const SMALL_MAPS = {
   weir_name: 4096,
 };
 /** Many files do not run these programs. */
-const DEFERRED = ['from_uplink', 'to_uplink', 'from_loopback', 'to_container'] as const;
+const DEFERRED = ['from_uplink', 'from_loopback', 'to_container'] as const;
 
 /** A test rig. Use one per file, because it moves the process into a new network namespace. */
 export class Rig {
@@ -109,7 +109,7 @@ export class Rig {
     for (const map of [maps.policy, maps.uplink, maps.source, maps.subnet, maps.hostTunnel]) clear(map.map);
     for (const map of [maps.service, maps.frontend, maps.backend, maps.name]) clear(map.map);
     for (const map of [maps.node, maps.nodeMac, maps.request, maps.slot]) clear(map.map);
-    for (const map of [maps.claim, maps.holder, maps.dnat]) clear(map.map);
+    for (const map of [maps.claim, maps.holder]) clear(map.map);
     this.configure({
       generation: GENERATION,
       traceLevel: TraceLevel.TRACE_MEDIUM,
@@ -180,15 +180,21 @@ export class Rig {
     program: ProgramName,
     device: string,
     bytes: Buffer,
-    how: { from?: string; mark?: number; segmentSize?: number; checksumComplete?: boolean } = {},
+    how: {
+      from?: string;
+      mark?: number;
+      priority?: number;
+      segmentSize?: number;
+      checksumComplete?: boolean;
+    } = {},
   ): Sent {
     this.events();
-    const { from, mark = 0, segmentSize = 0, checksumComplete = false } = how;
+    const { from, mark = 0, priority = 0, segmentSize = 0, checksumComplete = false } = how;
     const ingressIfindex = from === undefined ? 0 : this.ifindex(from);
     const { retval, data } = testRun(this.programFd(program), {
       data: bytes,
       checksumComplete,
-      context: { ifindex: this.ifindex(device), ingressIfindex, mark, segmentSize },
+      context: { ifindex: this.ifindex(device), ingressIfindex, mark, priority, segmentSize },
     });
     return { action: retval, bytes: data, events: this.events() };
   }

@@ -22,6 +22,9 @@ static __always_inline bool ct_frontend_matches(const struct ct_entry *entry, co
 		return entry->source_endpoint && !entry->destination_endpoint && !entry->backend;
 	if (context->is_relayed)
 		return entry->is_relayed && addr_equal(&entry->node, &context->relay);
+	/* netfilter has translated the packet, and tells such connections apart itself */
+	if (!context->frontend_port && addr_is_none(&context->frontend))
+		return !entry->is_virtual && !entry->is_relayed;
 	return entry->frontend_port == context->frontend_port && addr_equal(&entry->frontend, &context->frontend);
 }
 

@@ -41,7 +41,15 @@ enum ct_path {
 	CT_CLASHED = 8,		   /* another connection was dropped, because it has the same ends */
 	CT_REVERSING = 16,	   /* the responder has sent a SYN, which the initiator has not accepted yet */
 	CT_MIDSTREAM = 32,	   /* TCP: the first packet was no SYN, so its sender may be the server */
+	CT_STACK = 64,		   /* one end is the world, and only netfilter translates it */
 	CT_NEEDS_ENCRYPTION = 128, /* policy allows it only while the path to the other host is encrypted */
+};
+
+/* How a connection passes between a container and the world. */
+enum ct_way {
+	WAY_DIRECT = 0,	   /* past the host's stack; the programs translate it */
+	WAY_NETFILTER = 1, /* the stack forwards it, and netfilter translates it */
+	WAY_INPUT = 2,	   /* it passes the host's rules for input, and the programs translate it (stack/input.h) */
 };
 
 struct ct_key {
@@ -81,7 +89,7 @@ struct ct_entry {
 	struct addr node;	 /* with CT_AWAY or is_relayed: the other host */
 	__u32 expected;		 /* TCP: next sequence number of a remote end, as this host's end has acknowledged it */
 	__u32 handshake;	 /* TCP: the number that a client outside has to acknowledge */
-	__u32 replied_at;	 /* tick of the last reply of a service's backend, except for TCP */
+	__u32 replied_at;	 /* tick of the last reply from a frontend, except for TCP */
 	__u32 serial;		 /* of its ticket (see table.h), 0 = it has none */
 	__u32 link;		 /* device of an initiator with a link-local address, else 0 */
 	__u16 backend;		 /* number of the service's backend, 0 = not balanced */
@@ -95,7 +103,7 @@ struct ct_entry {
 	__u8 responder_closed;
 	__u8 is_virtual; /* the frontend is a service's own address */
 	__u8 is_relayed; /* another host relays it from its published port */
-	__u8 dnat_round; /* in which netfilter translates its published port (see dnat.h), 0 = none */
+	__u8 way;	 /* enum ct_way */
 	__u8 unused[2];
 	__u32 nat_device; /* uplink by which the initiator has last sent; 0 = not known */
 };

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Fast path for packets of established connections between two containers, which are most packets. A
+ * Fast path for packets of established connections between two containers or with the world, which are most packets. A
  * recent packet of the connection has passed all checks, and the connection entry shows that nothing has changed
  * since: neither policy (generation) nor endpoints (epoch), and only a short time has passed (stamp). So one map
  * lookup is enough. The code is short because it often runs with cold caches. Every packet that needs more takes the
@@ -218,6 +218,23 @@ static __noinline int fast_leave(struct __sk_buff *skb, const struct fast *fast)
 	return action;
 }
 
+/* Leaves a packet for the world to the stack. Returns the tc action, or FAST_MISS. */
+static __always_inline int fast_hand_over(struct __sk_buff *skb, const struct fast *fast)
+{
+	const __u32 l4 = skb->protocol == bpf_htons(ETH_P_IP) ? L4_OFFSET4 : L4_OFFSET6;
+	struct ct_entry *entry = fast->entry;
+	__be32 acknowledged;
+
+	if (!(entry->flags & CT_REPLIED))
+		return FAST_MISS;
+	/* as in `ct_number` */
+	if (fast->tcp_flags &&
+	    !bpf_skb_load_bytes(skb, l4 + offsetof(struct tcphdr, ack_seq), &acknowledged, sizeof(acknowledged)))
+		entry->expected = bpf_ntohl(acknowledged);
+	metric_count(0, DIRECTION_EGRESS, skb->len);
+	return TC_ACT_OK;
+}
+
 /* Initializes the context. As a global function, it is verified once. */
 __noinline int fast_begin(void)
 {
@@ -269,6 +286,8 @@ static __noinline int fast_forward(struct __sk_buff *skb)
 		return FAST_MISS;
 	if (fast_changes(&fast) && !fast_advance(skb, &fast))
 		return FAST_MISS;
+	if (fast.entry->path & CT_STACK)
+		return fast_hand_over(skb, &fast);
 	if (!fast.to->ifindex)
 		return fast.entry->path & CT_AWAY ? fast_leave(skb, &fast) : FAST_MISS;
 	if (!(fast.entry->path & CT_ON_LINK))
@@ -292,4 +311,17 @@ static __noinline int fast_receive(struct __sk_buff *skb, const struct addr *sen
 	    !addr_equal(&fast.entry->node, sender) || (identity && identity != fast_identity(&fast)))
 		return FAST_MISS;
 	return fast_deliver(skb, eth, fast.to, DIRECTION_INGRESS);
+}
+
+/* Returns whether a packet that the stack forwards from the world may enter its container. */
+static __noinline bool fast_enter(struct __sk_buff *skb)
+{
+	struct fast fast;
+
+	if (!skb->ingress_ifindex || !fast_parse(skb, &fast) || !fast_find(&fast, false) ||
+	    !(fast.entry->path & CT_STACK) || fast.to->ifindex != skb->ifindex || fast_changes(&fast) ||
+	    (skb->priority == STACK_PUBLISHED) != ((fast.entry->flags & CT_SERVICE) && !fast.reply))
+		return false;
+	metric_count(0, DIRECTION_INGRESS, skb->len);
+	return true;
 }

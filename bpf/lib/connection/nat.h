@@ -22,6 +22,14 @@ static __always_inline bool uplink_is_bridge(const struct uplink *uplink)
 /* or its TCP handshake is not complete: the reply to another SYN does not fit and is ignored. */
 #define NAT_UNANSWERED (CT_TICKS_SYN + 1)
 
+/* Whether a port is published for another container, whose clients would reach this one. */
+static __always_inline bool nat_is_published(const struct nat_key *key, const struct addr *container)
+{
+	const struct service *service = service_find(&key->local, key->local_port, key->protocol, false);
+
+	return service && !addr_equal(&service->address, container);
+}
+
 /*
  * Claims a masquerade port for the connection. Succeeds if the connection already has it, or if its mapping expires
  * within `slack` ticks. Returns whether it succeeded; the port is then in the context's rewrite.
@@ -42,6 +50,8 @@ __noinline int nat_claim(__u32 port, __u32 slack)
 	key.remote_port = tuple->destination_port;
 	key.local_port = context->rewrite.new_port;
 	key.protocol = tuple->protocol;
+	if (key.local_port != context->nat_port && nat_is_published(&key, &tuple->source))
+		return false;
 	wanted.address = tuple->source;
 	wanted.port = tuple->source_port;
 	wanted.expires = context->expires;

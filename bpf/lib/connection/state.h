@@ -101,6 +101,16 @@ static __always_inline bool ct_is_one_way(const struct ct_entry *entry)
 	return (entry->path & (CT_MIDSTREAM | CT_BOTH_WAYS)) == CT_MIDSTREAM;
 }
 
+/* Whether the packets of a connection pass unchanged between a container's device and the host's stack. */
+static __always_inline bool ct_is_stacked(const struct ct_entry *entry, const struct context *context)
+{
+	const struct side *far = context->source.endpoint ? &context->destination : &context->source;
+
+	return entry->way == WAY_NETFILTER && identity_is_world(far->identity) && !far->end.ifindex &&
+	       !(entry->nat_port | entry->backend | entry->is_relayed | entry->egress_set | entry->ingress_set |
+		 context->upstream);
+}
+
 /*
  * Updates location and time of a validated connection. The location is written first, because other CPUs read the
  * entry in the fast path.
@@ -108,13 +118,16 @@ static __always_inline bool ct_is_one_way(const struct ct_entry *entry)
 static __always_inline void ct_stamp_entry(struct ct_entry *entry, struct context *context)
 {
 	const __u8 was = entry->path;
-	const __u8 path = (was & ~(CT_ON_LINK | CT_AWAY | CT_REVERSING)) | (context->on_link ? CT_ON_LINK : 0);
+	const bool is_stacked = ct_is_stacked(entry, context);
+	const __u8 path = (was & ~(CT_ON_LINK | CT_AWAY | CT_REVERSING | CT_STACK)) |
+			  (context->on_link ? CT_ON_LINK : 0) | (is_stacked ? CT_STACK : 0);
 	const bool high = context->high;
 
 	/* without ends the fast path skips the entry: it translates no address, and asks neither policy nor claims */
 	if (context->by_router) {
 		entry->low.ifindex = entry->high.ifindex = 0;
-	} else if (!(entry->flags & (CT_SERVICE | CT_AUDITED)) && !ct_is_one_way(entry)) {
+	} else if ((is_stacked || !(entry->flags & CT_SERVICE)) && !(entry->flags & CT_AUDITED) &&
+		   !ct_is_one_way(entry)) {
 		entry->low = high ? context->destination.end : context->source.end;
 		entry->high = high ? context->source.end : context->destination.end;
 		/* another CPU may be setting a flag */
@@ -134,7 +147,7 @@ static __always_inline void ct_advance(struct ct_entry *entry, struct context *c
 	if (!context->packet.is_error &&
 	    (ct_transition(entry, context, fresh) || !fresh || entry->epoch != context->epoch))
 		ct_stamp_entry(entry, context);
-	if (context->backend && context->reply && context->packet.protocol != IPPROTO_TCP)
+	if (context->translated && context->reply && context->packet.protocol != IPPROTO_TCP)
 		entry->replied_at = context_tick(context);
 	context->replied = entry->flags & CT_REPLIED;
 	context->answered = entry->answered;

@@ -89,6 +89,20 @@ static __always_inline bool subnet_is_reachable(const struct addr *address, __u3
 			   (options->mode == GATEWAY_UNPROTECTED && leads_outside(ifindex)));
 }
 
+/* Whether the destination is a container whose own address other machines may use. */
+__noinline int is_for_routed(void)
+{
+	const struct context *context = context_get();
+	const struct endpoint *endpoint;
+
+	if (!context ||
+	    ((context->flags & CONFIG_NAMED_UPLINKS) && !bpf_map_lookup_elem(&weir_uplink, &context->input)))
+		return false;
+	endpoint = bpf_map_lookup_elem(&weir_endpoint, &context->packet.destination);
+	return endpoint && ((endpoint->flags & ENDPOINT_ROUTED) ||
+			    subnet_is_reachable(&context->packet.destination, context->input));
+}
+
 /*
  * Whether the flow goes to a container's own address, and its network opens the port there. Policy treats it as a
  * connection to a published port. Such a port is in weir_service with the container's address. A reply does not show
@@ -111,7 +125,7 @@ static __always_inline bool flow_is_direct(const struct context *context)
 		return false;
 	if (options->mode != GATEWAY_ROUTED) {
 		if (is_container(reply ? &context->destination : &context->source) ||
-		    !(reply || subnet_is_reachable(&key.address, context->ifindex)))
+		    !(reply || subnet_is_reachable(&key.address, context->input)))
 			return false;
 		return options->mode == GATEWAY_UNPROTECTED || bpf_map_lookup_elem(&weir_service, &key);
 	}

@@ -23,14 +23,24 @@ static __always_inline bool portless_is_reserved(const struct tuple *tuple)
 }
 
 /*
- * Claims the mapping for a packet without ports, with the addresses of the context's rewrite. Other hosts of the cluster
- * trust the host's address, and would unpack whatever the packet contains. Returns 0 or a drop reason.
+ * Checks a packet without ports that is to be masqueraded. Other hosts of the cluster trust the host's address, and would
+ * unpack whatever the packet contains. Returns 0 or a drop reason.
  */
-static __always_inline int portless_claim(const struct context *context)
+static __always_inline int portless_check(const struct context *context)
 {
 	if (context->destination.identity == IDENTITY_REMOTE_NODE)
 		return DROP_FOREIGN_SENDER;
-	if (portless_is_reserved(&context->packet.tuple) || !nat_claim(0, NAT_FREE))
+	return portless_is_reserved(&context->packet.tuple) ? DROP_TUNNEL_IN_USE : 0;
+}
+
+/* Claims the mapping for such a packet, with the addresses of the context's rewrite. Returns 0 or a drop reason. */
+static __always_inline int portless_claim(const struct context *context)
+{
+	const int reason = portless_check(context);
+
+	if (reason)
+		return reason;
+	if (!nat_claim(0, NAT_FREE))
 		return DROP_TUNNEL_IN_USE;
 	if (!addr_equal(&context->rewrite.new_address, &context->nat_address))
 		nat_store(context, &context->rewrite.new_address, 0);

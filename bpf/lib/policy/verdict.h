@@ -89,7 +89,7 @@ static __always_inline void entry_begin(struct context *context, enum flow_kind 
 	entry->node = context->relay;
 	entry->backend = context->backend;
 	entry->link = context->link;
-	entry->dnat_round = context->dnat_round;
+	entry->way = context->way;
 	if (kind == FLOW_NEW && ct_is_resumed(&context->packet))
 		entry->path = CT_MIDSTREAM;
 	/* the SYN may be spoofed, so it does not shorten the timeout */
@@ -108,7 +108,9 @@ static __always_inline int flow_open(struct context *context, enum flow_kind kin
 		return DROP_NO_CONNECTION;
 	if (context->host_masqueraded)
 		return DROP_HOST_MASQUERADED;
-	if (!context->upstream)
+	if (context->is_unwanted && !is_for_routed())
+		return DROP_NOT_FORWARDED;
+	if (!context->upstream && context->way == WAY_DIRECT)
 		frontend_adopt();
 	client_resolve(context);
 	entry_begin(context, kind);
@@ -138,10 +140,18 @@ static __always_inline bool ct_is_valid(const struct ct_entry *entry, struct con
 	       (!(entry->path & CT_NEEDS_ENCRYPTION) || flow_is_encrypted());
 }
 
+/* Whether the programs go on translating a connection of the direct way, because netfilter does not know it yet. */
+static __always_inline bool ct_stays_direct(const struct ct_entry *entry, __u32 flags)
+{
+	return !(flags & CONFIG_HANDED_OVER) && (!addr_is_none(&entry->nat_address) || (entry->flags & CT_SERVICE));
+}
+
 /* Copies what the delivery needs to know about a connection into the context. */
 static __always_inline void flow_load(struct context *context, const struct ct_entry *entry)
 {
 	context->is_open = true;
+	if (entry->way != WAY_DIRECT || ct_stays_direct(entry, context->flags))
+		context->way = entry->way;
 	context->nat_port = entry->nat_port;
 	context->nat_address = entry->nat_address;
 	context->nat_device = entry->nat_device;
@@ -157,7 +167,6 @@ static __always_inline void flow_load(struct context *context, const struct ct_e
 	context->relay = entry->node;
 	context->backend = entry->backend;
 	context->link = entry->link;
-	context->dnat_round = entry->dnat_round;
 }
 
 /*

@@ -10,7 +10,6 @@
 
 /* Growth of a packet when its IPv4 header is replaced by an IPv6 header. */
 #define FAMILY_GROWTH (sizeof(struct ipv6hdr) - sizeof(struct iphdr))
-#define LOOPBACK_IFINDEX 1
 
 static __always_inline int ethertype_write(struct __sk_buff *skb, __be16 ethertype)
 {
@@ -220,7 +219,7 @@ static __always_inline int family_send(struct __sk_buff *skb, struct context *co
 	struct route route = {};
 	int reason = route_find(skb, context, &route, FAMILY_GROWTH);
 
-	if (!reason && !bpf_map_lookup_elem(&weir_uplink, &route.ifindex))
+	if (!reason && (context->flags & CONFIG_NAMED_UPLINKS) && !bpf_map_lookup_elem(&weir_uplink, &route.ifindex))
 		reason = DROP_NO_UPLINK;
 	if (!reason)
 		reason = family_to_ipv6(skb);
@@ -228,6 +227,7 @@ static __always_inline int family_send(struct __sk_buff *skb, struct context *co
 		reason = ttl_decrement(skb, true);
 	if (reason)
 		return reason;
+	stack_show(skb, context);
 	route_send(context, &route);
 	return 0;
 }

@@ -6,7 +6,6 @@
  */
 #pragma once
 #include "../deliver.h"
-#include "../stack/prerouting.h"
 #include "service.h"
 
 /* Returns how many slots of a balanced service the packet's client may use. */
@@ -30,8 +29,6 @@ static __always_inline bool frontend_resolve(struct context *context, bool is_vi
 	const struct service *service =
 		service_find(&packet->destination, tuple->destination_port, tuple->protocol, is_virtual);
 
-	if (!service && !is_virtual)
-		service = host_rule_redirect(context);
 	if (!service)
 		return false;
 	context->frontend = packet->destination;
@@ -46,7 +43,6 @@ static __always_inline bool frontend_resolve(struct context *context, bool is_vi
 		return context->translated;
 	}
 	context->translated = true;
-	context->port_id = service->id;
 	packet->destination = tuple->destination = service->address;
 	tuple->destination_port = service->port;
 	return true;
@@ -101,6 +97,7 @@ static __always_inline int deliver_link(struct __sk_buff *skb, struct context *c
 
 	if (reason)
 		return reason;
+	stack_show(skb, context);
 	trace_forward(context, TRACE_TO_NETWORK);
 	context->action = bpf_redirect_neigh(context->link, 0, 0, 0);
 	return 0;

@@ -199,7 +199,8 @@ __noinline int relay_is_open(void)
 		return false;
 	ct_key_of(&context->packet.tuple, &key);
 	entry = bpf_map_lookup_elem(&weir_ct, &key);
-	return entry && entry->backend && (entry->expires >= context_tick(context) || ct_is_resumed(&context->packet));
+	return entry && (entry->flags & CT_SERVICE) &&
+	       (entry->expires >= context_tick(context) || ct_is_resumed(&context->packet));
 }
 
 /* On the relay: sends an admitted reply of a backend to a client outside. Returns 0 or a drop reason. */
@@ -215,11 +216,9 @@ static __noinline int relay_return(struct __sk_buff *skb)
 	route.input = config->overlay; /* the lookup needs a device that forwards, which those of WireGuard do not */
 	balance_track(context);
 	fragment_store(&context->packet, &context->packet.destination, context->packet.tuple.destination_port);
+	if (context->way != WAY_DIRECT)
+		return stack_reply(skb, context, false);
 	reason = route_find(skb, context, &route, 0);
-	if (stack_is_between(context, route.ifindex, &context->packet.destination, false)) {
-		stack_tag(skb, STACK_FROM_BACKEND);
-		return deliver_host(context);
-	}
 	if (!reason && !bpf_map_lookup_elem(&weir_uplink, &route.ifindex))
 		reason = DROP_NO_UPLINK;
 	if (!reason)
@@ -248,5 +247,5 @@ static __always_inline int relay_deliver(struct __sk_buff *skb, struct context *
 		return reason ? reason : relay_return(skb);
 	}
 	nat = nat_find(&context->packet.tuple);
-	return nat ? unmasquerade(skb, context, nat, false) : deliver_host(context);
+	return nat ? unmasquerade(skb, context, nat) : deliver_host(context);
 }

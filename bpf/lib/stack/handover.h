@@ -1,53 +1,25 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Hands admitted packets to the host's stack, which forwards them by its own routes, firewall and IPsec policies. The
- * stack sees the container's address and port in both directions: addresses are translated where a packet enters and
- * leaves the host, with the same mappings as on the direct way. dnat.h has the exception.
+ * Hands admitted packets to the host's stack. It forwards them by its own routes, firewall and IPsec policies, and
+ * netfilter translates them from weir's tables (datapath/stack).
  */
 #pragma once
 #include "../connection/nat.h"
 #include "../connection/source.h"
 #include "../packet/fragment.h"
 
-/*
- * Where a packet has entered the stack. The tag is in tc_index, which fragments inherit and which, unlike the mark, the
- * host's rules neither read nor change.
- */
+/* What weir's tables say about a packet, in its priority: the host's rules use the mark. */
 enum stack_tag {
-	STACK_NONE = 0,
-	STACK_FROM_CONTAINER = 0x7701,
-	STACK_FROM_PROXY = 0x7702,
-	STACK_FROM_BACKEND = 0x7703, /* on another host, to a relayed client */
-	STACK_FROM_OUTSIDE = 0x7704,
-	STACK_DEPARTED = 0x7705,    /* has left it, and passes the egress of a tunnel for the second time */
-	STACK_TO_FRONTEND = 0x7706, /* from outside, for netfilter to translate */
+	STACK_PUBLISHED = 0x77000001,  /* forwarded to a published port, or expected by a helper of netfilter */
+	STACK_INPUT = 0x77000002,      /* see input.h */
+	STACK_REDIRECTED = 0x77000003, /* the same, after a rule of the host has changed the destination */
+	STACK_COPY = 0x77000004,       /* only for netfilter's connection tracking */
 };
 
-/* In the mark: only weir's own rule in the host's firewall has accepted the packet. Same as in datapath/stack. */
+/* In the mark: only weir's own rule in the host's firewall has accepted the packet. */
 #define STACK_UNWANTED 0x40000000
 
-static __always_inline void stack_tag(struct __sk_buff *skb, enum stack_tag tag)
-{
-	skb->tc_index = tag;
-	skb->tc_classid = tag; /* replaces tc_index after TC_ACT_OK */
-}
-
-/* Removes the tag of a packet from another network namespace, where anyone may have set it. */
-static __always_inline void stack_untag(struct __sk_buff *skb)
-{
-	if (skb->tc_index >= STACK_FROM_CONTAINER && skb->tc_index <= STACK_TO_FRONTEND)
-		skb->tc_index = STACK_NONE;
-}
-
-static __always_inline bool stack_is_leaving(__u32 tag)
-{
-	return tag >= STACK_FROM_CONTAINER && tag <= STACK_FROM_BACKEND;
-}
-
-static __always_inline bool stack_is_entering(__u32 tag)
-{
-	return tag == STACK_FROM_OUTSIDE || tag == STACK_TO_FRONTEND;
-}
+#define LOOPBACK_IFINDEX 1
 
 static __always_inline int deliver_host(struct context *context)
 {
@@ -56,45 +28,54 @@ static __always_inline int deliver_host(struct context *context)
 	return 0;
 }
 
-/* Leaves a packet from outside to the stack, which forwards it to its container. */
-static __always_inline int deliver_inward(struct __sk_buff *skb, struct context *context)
-{
-	stack_tag(skb, STACK_FROM_OUTSIDE);
-	return deliver_host(context);
-}
-
 /*
- * Whether the stack forwards a packet between a container and `peer`, which is behind an uplink or a bridge. Docker's
- * bridges have no source address, and keep the direct way: Docker would masquerade their containers as the host.
- * `is_outward`: the container has opened the connection.
+ * Leaves a packet to the stack, which forwards it to the world. `is_foreign`: no route to its source leads to its device.
+ * Linux's rp_filter drops those on devices without an address, so they enter by weir0. Returns 0 or a drop reason.
  */
-static __always_inline bool stack_is_between(const struct context *context, __u32 ifindex, const struct addr *peer,
-					     bool is_outward)
+static __always_inline int deliver_forward(struct __sk_buff *skb, struct context *context, bool is_foreign)
 {
-	const bool is_on = context->flags & CONFIG_HOST_STACK;
-	const struct uplink *uplink;
+	struct ethhdr *eth = HEADER_AT(skb, 0, struct ethhdr);
+	const struct config *config = config_get();
 
-	if (!is_on && !is_outward)
-		return false;
-	uplink = bpf_map_lookup_elem(&weir_uplink, &ifindex);
-	return uplink && uplink_is_bridge(uplink) ? source_find(ifindex, peer) != 0 : is_on;
+	if (!eth || !config)
+		return DROP_INVALID;
+	trace_forward(context, TRACE_TO_NETWORK);
+	context->action = TC_ACT_OK;
+	if (!is_foreign || context->packet.is6)
+		return 0;
+	mac_copy(eth->h_dest, config->host_mac);
+	context->action = bpf_redirect(config->host, BPF_F_INGRESS);
+	return 0;
 }
 
-/* Whether the stack forwards a packet that has arrived from outside. */
-static __always_inline bool stack_receives(const struct context *context)
-{
-	return stack_is_between(context, context->ifindex, &context->packet.tuple.source, context->reply);
-}
-
-static __always_inline bool stack_is_exit(__u32 ifindex, const struct addr *peer)
+/* Whether a container may open connections to an address behind a device. Docker's bridges have no source address. */
+static __always_inline bool is_exit(const struct context *context, __u32 ifindex, const struct addr *peer)
 {
 	const struct uplink *uplink = bpf_map_lookup_elem(&weir_uplink, &ifindex);
 
-	return uplink && (!uplink_is_bridge(uplink) || source_find(ifindex, peer));
+	if (!uplink)
+		return !(context->flags & CONFIG_NAMED_UPLINKS);
+	return !uplink_is_bridge(uplink) || source_find(ifindex, peer);
 }
 
-/* Whether the stack has to fragment an IPv4 packet that is too large for its route, or has got its first fragment. */
-static __noinline bool stack_fragments(struct __sk_buff *skb, __u32 ifindex, bool is_too_large)
+/*
+ * Shows netfilter a reply that leaves past the stack. The host's rules let the client's further packets in only if it
+ * knows the state of their connection.
+ */
+static __always_inline void stack_show(struct __sk_buff *skb, const struct context *context)
+{
+	struct ethhdr *eth = HEADER_AT(skb, 0, struct ethhdr);
+
+	if (!eth || context->way == WAY_DIRECT)
+		return;
+	__builtin_memset(eth->h_dest, 0, sizeof(eth->h_dest));
+	skb->priority = STACK_COPY;
+	bpf_clone_redirect(skb, LOOPBACK_IFINDEX, 0); /* at the ingress, it would lose its priority */
+	skb->priority = 0;
+}
+
+/* On the direct way: whether the stack has to fragment an IPv4 packet, or has got its first fragment. */
+static __noinline bool stack_fragments(struct __sk_buff *skb, bool is_too_large)
 {
 	const struct iphdr *ip = HEADER_AT(skb, L3_OFFSET, struct iphdr);
 	const struct context *context = context_get();
@@ -103,8 +84,6 @@ static __noinline bool stack_fragments(struct __sk_buff *skb, __u32 ifindex, boo
 
 	if (!context || !ip || context->packet.is6 || (ip->frag_off & bpf_htons(IP_DONT_FRAGMENT)))
 		return false;
-	/* other devices have no program that would translate it */
-	is_too_large = is_too_large && stack_is_exit(ifindex, &context->packet.destination);
 	if (!context->packet.fragment)
 		return is_too_large;
 	/* netfilter waits for all fragments, also for a last one that would fit */
@@ -116,10 +95,21 @@ static __noinline bool stack_fragments(struct __sk_buff *skb, __u32 ifindex, boo
 	return entry && entry->by_stack;
 }
 
-/*
- * Gives a packet that comes back from the stack the frontend of its connection, which the packet no longer shows. Policy
- * then sees the same flow as before.
- */
+/* Whether the stack routes a translated IPv4 packet to this device. A routing rule may name only the container's address. */
+static __noinline bool stack_routes_to(struct __sk_buff *skb, __u32 ifindex)
+{
+	const struct iphdr *ip = HEADER_AT(skb, L3_OFFSET, struct iphdr);
+	struct bpf_fib_lookup fib = { .family = FAMILY_IPV4, .ifindex = skb->ifindex, .tot_len = 1 };
+
+	if (!ip)
+		return false;
+	fib.ipv4_src = ip->saddr;
+	fib.ipv4_dst = ip->daddr;
+	bpf_fib_lookup(skb, &fib, sizeof(fib), 0);
+	return fib.ifindex == ifindex;
+}
+
+/* Gives the host's error about a reply to a client the frontend of the client's connection. */
 __noinline int stack_recall(void)
 {
 	struct context *context = context_get();
@@ -138,17 +128,4 @@ __noinline int stack_recall(void)
 	context->is_virtual = entry->is_virtual;
 	context->backend = entry->backend;
 	return 0;
-}
-
-/* Whether the packet's flow has a connection entry, on either leg. */
-__noinline int stack_knows(void)
-{
-	const struct context *context = context_get();
-	struct ct_key key;
-
-	if (!context)
-		return false;
-	ct_key_of(&context->packet.tuple, &key);
-	key.upstream = leg_is_upstream(context);
-	return bpf_map_lookup_elem(&weir_ct, &key) != 0;
 }

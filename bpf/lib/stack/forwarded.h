@@ -1,0 +1,84 @@
+/* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
+/* Packets that the host's stack sends or forwards to containers. netfilter has translated them already. */
+#pragma once
+#include "../uplink.h"
+
+/* Whether this is an error or a reset: what the host sends in place of one end of a connection that it forwards. */
+static __always_inline bool is_refusal(const struct packet *packet)
+{
+	return packet->is_error || (packet->tcp_flags & TCP_FLAG_RST_BIT);
+}
+
+/* Whether a container has sent the packet. Then a rule of the host has changed its destination. */
+static __always_inline bool is_from_container(const struct __sk_buff *skb)
+{
+	const __u32 input = skb->ingress_ifindex;
+
+	return bpf_map_lookup_elem(&weir_device, &input);
+}
+
+/* The frontend stays empty: only netfilter knows it. */
+static __always_inline void published_accept(struct context *context)
+{
+	context->translated = true;
+	context->way = WAY_NETFILTER;
+}
+
+/*
+ * Decides on a packet for a container of this host, whose ends are resolved. `input` is the device from which the host
+ * forwards it, or 0. Returns 0 or a drop reason.
+ */
+__noinline int host_admit(__u32 input, __u32 priority, __u32 mark)
+{
+	struct context *context = context_get();
+	bool is_host, is_beside;
+	int reason;
+
+	if (!context)
+		return DROP_NO_CONFIGURATION;
+	is_host = context->source.identity == IDENTITY_HOST;
+	if (!input) {
+		if (!is_host && context->packet.is_error)
+			stack_recall();
+	} else {
+		context->input = input;
+		if (priority == STACK_PUBLISHED)
+			published_accept(context);
+		else if (mark & STACK_UNWANTED)
+			context->is_unwanted = true;
+		/* sent by a container on another Docker network, or by a machine behind this host */
+		context->host_masqueraded = is_host;
+	}
+	/* beside the tunnel, another host only uses published ports and replies to masqueraded connections */
+	is_beside = is_beside_tunnel(context);
+	reason = flow_verdict(is_beside);
+	return is_beside && reason == DROP_NO_CONNECTION && !context->packet.is_error ? DROP_INVALID_SOURCE_IP : reason;
+}
+
+/* Whether a packet to the tunnel is from a client of a published port, or is the host's error or reset in place of one. */
+static __always_inline bool is_for_relay(struct __sk_buff *skb, const struct context *context)
+{
+	return skb->ingress_ifindex ? skb->priority == STACK_PUBLISHED
+				    : is_refusal(&context->packet) && relay_is_open();
+}
+
+/* Sends such a packet to the host of the backend that netfilter has chosen. Returns 0 or a drop reason. */
+static __always_inline int forwarded_relay(struct __sk_buff *skb, struct context *context)
+{
+	const struct ipcache_entry *backend = ipcache_lookup(&context->packet.destination);
+	const struct node *node = backend ? bpf_map_lookup_elem(&weir_node, &backend->tunnel) : 0;
+	int reason = external_source_check(context);
+
+	if (reason || context->source.identity == IDENTITY_HOST || !is_forwardable(&context->packet.tuple.source))
+		return DROP_INVALID_SOURCE_IP;
+	side_resolve(&context->packet.destination, &context->destination);
+	if (!backend || !node || !(context->destination.ipcache_flags & IPCACHE_REMOTE))
+		return DROP_STALE_OR_UNROUTABLE;
+	published_accept(context);
+	reason = flow_verdict(false);
+	if (reason)
+		return reason;
+	fragment_store(&context->packet, &context->packet.destination, context->packet.tuple.destination_port);
+	reason = relay_fit(skb, relay_mtu(node));
+	return reason ? reason : relay_send(skb, context, &backend->tunnel, RELAY_IDENTITY);
+}

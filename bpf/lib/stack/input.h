@@ -1,0 +1,45 @@
+/* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
+/*
+ * Clients of published ports that netfilter does not lead to a container: IPv6 clients of a container without IPv6, those
+ * with a link-local address, and those that a rule of the host has redirected. Docker leaves them to its proxy, so the
+ * host's rules for input apply. After these rules, weir's table sends their packets to the loopback device, and they are
+ * translated as on the direct way.
+ */
+#pragma once
+#include "../service/loopback.h"
+#include "../uplink.h"
+
+static __always_inline bool is_input(const struct __sk_buff *skb)
+{
+	return skb->priority == STACK_INPUT || skb->priority == STACK_REDIRECTED;
+}
+
+/* At the egress of the loopback device: notes the client's device, which the packet loses there. */
+static __always_inline void input_note(struct __sk_buff *skb)
+{
+	if (is_input(skb))
+		skb->mark = skb->ingress_ifindex;
+}
+
+/* Returns the tc action. The host has the packet already, so it is never passed on. */
+static __always_inline int input_receive(struct __sk_buff *skb)
+{
+	struct context *context = context_begin(skb, DIRECTION_INGRESS);
+	int reason;
+
+	if (!context || parse(skb) || !frontend_resolve(context, false) ||
+	    (context->packet.is_error && !connection_find(context)))
+		return TC_ACT_SHOT;
+	context->input = skb->mark;
+	context->way = WAY_INPUT;
+	/* these replies leave past netfilter, which alone could undo the redirect */
+	if (skb->priority == STACK_REDIRECTED &&
+	    (becomes_ipv4(&context->packet) || addr_is_link_local6(&context->packet.source)))
+		reason = DROP_NOT_TRANSLATED;
+	else
+		reason = route_clear(skb);
+	skb->priority = skb->mark = 0;
+	if (!reason)
+		reason = receive_request(skb, context);
+	return reason ? drop(skb, context->direction, reason) : context->action;
+}

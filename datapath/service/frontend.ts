@@ -1,0 +1,18 @@
+/** A published port of a container or of a service, in the form that both have in common. */
+
+export interface Target {
+  address: string;
+  port: number;
+  weight: number;
+}
+
+export interface Frontend {
+  /** 0.0.0.0 and :: stand for all addresses of the host in that family. */
+  address: string;
+  port: number;
+  protocol: number;
+  /** Those that take new connections. They have one family, which may differ from that of `address`. */
+  targets: readonly Target[];
+  /** Only for a service. 0: clients do not keep their backend. */
+  affinitySeconds?: number;
+}

@@ -1,0 +1,13 @@
+/** The names and numbers by which weir's firewall rules recognize its devices, packets and connections. */
+
+/** The name of weir's tables in nf_tables. */
+export const TABLE = 'weir';
+export const OWN_DEVICES = 'weir+';
+/**
+ * The bit of the mark for packets to containers that the host forwards only because of weir's rules. The datapath drops
+ * them unless they are for a published port or belong to a connection. Same as STACK_UNWANTED in handover.h.
+ */
+export const RESTRICTED = 0x4000_0000;
+/** The label of connections that netfilter has led to a published port. Unlike a mark, no rule overwrites it by accident. */
+export const PUBLISHED = 119;
+export const [TCP, UDP, SCTP] = [6, 17, 132];

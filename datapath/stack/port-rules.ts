@@ -1,0 +1,169 @@
+/** The part of weir's tables that leads clients of published ports to containers. Pure functions. */
+import { createHash } from 'node:crypto';
+import { familyOf, parseCidr } from '../../base/index.ts';
+import type { Family } from '../../base/index.ts';
+import { StackTag } from '../../bpf/index.ts';
+import { nft } from '../../kernel/index.ts';
+import type { NftChain, NftSet, TableContent } from '../../kernel/index.ts';
+import type { Frontend, Target } from '../service/frontend.ts';
+import { isWildcard } from '../service/port-table.ts';
+import { OWN_DEVICES, PUBLISHED, TCP, UDP } from './marks.ts';
+
+export interface PortOptions {
+  family: Family;
+  /** Those of this family that other machines may use. */
+  frontends: readonly Frontend[];
+  /** Names of the devices on which the ports are open. Default: all. */
+  devices: readonly string[] | undefined;
+}
+
+/** The chain that renews the affinity of clients. It is for packets that the host's rules have accepted. */
+export const AFFINITY = 'affinity';
+
+const LINK_LOCAL = parseCidr('fe80::/10');
+/** The ICMP message about a packet that is too large. */
+const TOO_BIG = { 4: [nft.protocol(1), nft.icmpType(3)], 6: [nft.protocol(58), nft.icmpType(2)] } as const;
+function onDevices(devices: PortOptions['devices'], rule: nft.Rule): nft.Rule[] {
+  return devices?.map((name) => [nft.input(name), ...rule]) ?? [rule];
+}
+
+function portOf({ protocol, port }: Pick<Frontend, 'protocol' | 'port'>): nft.Rule {
+  return [nft.protocol(protocol), nft.ports(nft.PORT, { first: port, last: port })];
+}
+
+/** Returns one set for the ports on single addresses, and one for those on all. With `data`, they are maps to the target. */
+function portSets(name: string, { family, frontends }: PortOptions, data?: nft.Field[]): NftSet[] {
+  const [single, all] = [new Map<string, string>(), new Map<string, string>()];
+  for (const { address, protocol, port, targets } of frontends) {
+    const target = data && targets[0] ? `${targets[0].address} ${targets[0].port}` : '';
+    if (isWildcard(address)) all.set(`${protocol} ${port}`, target);
+    else single.set(`${address} ${protocol} ${port}`, target);
+  }
+  const key = [nft.PROTOCOL, nft.PORT];
+  return [
+    { name: `${name}-by-address`, key: [nft.DESTINATION[family], ...key], elements: single },
+    { name, key, elements: all },
+  ].map((set) => (data ? Object.assign(set, { data }) : set));
+}
+
+/** The clients that keep a backend. The set goes when its backend does. */
+function clientsOf({ address, protocol, port }: Frontend, target: Target): NftSet {
+  const hash = createHash('sha256').update(`${target.address} ${target.port}`).digest('hex');
+  return { name: `clients-${protocol}-${port}-${hash.slice(0, 12)}`, key: [nft.SOURCE[familyOf(address)]] };
+}
+
+/** The hash of a connection selects its backend; with affinity, that of its client. */
+function serviceChain(service: Frontend): NftChain {
+  const { address, protocol, port, targets, affinitySeconds } = service;
+  const client = nft.SOURCE[familyOf(address)];
+  const fields = affinitySeconds ? [client] : [client, nft.SOURCE_PORT];
+  const total = targets.reduce((sum, { weight }) => sum + weight, 0);
+  const lead = (condition: nft.Term, target: Target): nft.Rule => [
+    nft.protocol(protocol),
+    condition,
+    nft.dnat(target),
+  ];
+  const kept = affinitySeconds
+    ? targets.map((target) => lead(nft.inSet(clientsOf(service, target)), target))
+    : [];
+  let below = 0;
+  const chosen = targets.map((target) => {
+    below += target.weight;
+    return lead(below < total ? nft.hashed(fields, below, total) : [], target);
+  });
+  return { name: `service-${protocol}-${port}`, rules: [...kept, ...chosen] };
+}
+
+function affinityRules(service: Frontend): nft.Rule[] {
+  const { protocol, targets, affinitySeconds = 0 } = service;
+  return targets.map((target) => [
+    nft.within(nft.DESTINATION, parseCidr(target.address)),
+    ...portOf({ protocol, port: target.port }),
+    nft.remember(clientsOf(service, target), affinitySeconds),
+  ]);
+}
+
+/** Translates destinations, after the nat rules of iptables and before those of firewalld. */
+export function translationRules(options: PortOptions): TableContent {
+  const { family, devices } = options;
+  const frontends = options.frontends.filter(
+    ({ targets }) => targets[0] && familyOf(targets[0].address) === family,
+  );
+  const services = frontends.filter(({ affinitySeconds }) => affinitySeconds !== undefined);
+  const sticky = services.filter(({ affinitySeconds }) => affinitySeconds !== 0);
+  const plain = frontends.filter(({ affinitySeconds }) => affinitySeconds === undefined);
+  const maps = portSets('ports', { ...options, frontends: plain }, [nft.DESTINATION[family], nft.PORT]);
+  const chains = services.map(serviceChain);
+  const label = nft.addLabel(PUBLISHED);
+  return {
+    sets: [
+      ...maps,
+      ...sticky.flatMap((service) => service.targets.map((target) => clientsOf(service, target))),
+    ],
+    chains: [
+      {
+        name: 'prerouting',
+        base: { hook: 'prerouting', type: 'nat', priority: -95 },
+        rules: [
+          ...(family === 6 ? [[nft.within(nft.SOURCE, LINK_LOCAL), nft.accept]] : []),
+          ...onDevices(devices, [nft.isLocal(nft.DESTINATION), nft.goTo('published')]),
+        ],
+      },
+      {
+        name: 'published',
+        rules: [
+          ...maps.map((map) => [nft.inSet(map), label, nft.dnatByMap(family, map)]),
+          ...services.map((service, at) => [...portOf(service), label, nft.goTo(chains[at]!.name)]),
+        ],
+      },
+      ...chains,
+      { name: AFFINITY, rules: sticky.flatMap(affinityRules) },
+    ],
+  };
+}
+
+/** Takes what reaches a published port through the host's rules for input. bpf/lib/stack/input.h has the reasons. */
+export function inputRules(options: PortOptions): TableContent {
+  const { family, frontends, devices } = options;
+  const sets = portSets('input-ports', options);
+  const tag = nft.setPriority(StackTag.STACK_INPUT);
+  const copies: NftChain = {
+    name: 'copies',
+    base: { hook: 'prerouting', type: 'filter', priority: -199 },
+    rules: [[nft.priority(StackTag.STACK_COPY), nft.drop]],
+  };
+  const chains: NftChain[] = [
+    {
+      name: 'input',
+      base: { hook: 'input', type: 'filter', priority: 200 },
+      rules: [
+        [nft.input('lo'), nft.accept],
+        [nft.isReply, nft.accept],
+        ...sets.flatMap((set) => onDevices(devices, [nft.inSet(set), nft.goTo('take')])),
+        [...TOO_BIG[family], nft.state('related'), tag, nft.copyToLoopback(family)],
+      ],
+    },
+    {
+      name: 'take',
+      rules: [
+        [nft.input(OWN_DEVICES), nft.accept],
+        // the replies would leave in the clear
+        ...(family === 6 ? [[nft.wasEncrypted, nft.accept]] : []),
+        // the host would reset a connection for a packet that netfilter has not translated
+        [nft.state('invalid'), nft.drop],
+        // the host refuses the clients of a service without backends
+        ...frontends
+          .filter(({ targets }) => targets.length === 0)
+          .map((each) => [...portOf(each), nft.state('new'), nft.accept]),
+        [tag],
+        [nft.status('dnat'), nft.setPriority(StackTag.STACK_REDIRECTED)],
+        [nft.copyToLoopback(family)],
+        [nft.state('established'), nft.drop],
+        // netfilter stores a connection only if its first packet is accepted, so the host's refusal must go nowhere
+        ...[TCP, UDP].map((protocol) => [nft.protocol(protocol), nft.orphan(family, protocol), nft.accept]),
+        [nft.drop],
+      ],
+    },
+  ];
+  return { sets, chains: family === 6 ? [...chains, copies] : chains };
+}

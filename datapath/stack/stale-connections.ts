@@ -1,0 +1,133 @@
+/**
+ * Deletes the entries of netfilter that weir's tables would no longer make. An entry keeps its first translation for as long
+ * as packets arrive, and could lead them to another container that gets the same address.
+ */
+import { familyOf } from '../../base/index.ts';
+import type { AddressAndPort, TrackedConnection, TrackedConnections } from '../../kernel/index.ts';
+import type { Conntrack } from '../conntrack.ts';
+import type { Frontend } from '../service/frontend.ts';
+import { ANY } from '../service/port-table.ts';
+import { UDP } from './marks.ts';
+
+export interface StaleOptions {
+  conntrack: Pick<Conntrack, 'hasRecentReply'>;
+  /** Whether an address is in a network of weir. */
+  isOurs: (address: string) => boolean;
+  /** Whether a container of this host or of another one has the address. */
+  isLive: (address: string) => boolean;
+  /** Returns the addresses of the host. */
+  ownAddresses: () => ReadonlySet<string>;
+}
+
+/** Each listing walks netfilter's whole table. For more ports than this, one listing for each protocol is faster. */
+const MAX_LISTINGS = 4;
+
+function keyOf(protocol: number, { address, port }: AddressAndPort): string {
+  return `${protocol} ${port} ${address}`;
+}
+
+function leadsTo({ targets }: Frontend, { address, port }: AddressAndPort): boolean {
+  return targets.some((target) => target.address === address && target.port === port);
+}
+
+/** Methods throw KernelError. */
+export class StaleConnections {
+  readonly #tracked: TrackedConnections;
+  readonly #options: StaleOptions;
+  #frontends = new Map<string, Frontend>();
+  /** Ports whose entries have to be looked at, by protocol. */
+  #pending = new Map<number, Set<number>>();
+  /** Addresses of containers that have gone. */
+  readonly #removed = new Set<string>();
+
+  constructor(tracked: TrackedConnections, options: StaleOptions) {
+    this.#tracked = tracked;
+    this.#options = options;
+  }
+
+  get isPending(): boolean {
+    return this.#pending.size + this.#removed.size > 0;
+  }
+
+  /** Notes the ports that have lost a target, and the new ones for UDP. Returns whether there are any. */
+  follow(frontends: readonly Frontend[]): boolean {
+    const before = this.#frontends;
+    this.#frontends = new Map(frontends.map((frontend) => [keyOf(frontend.protocol, frontend), frontend]));
+    const reduced = [...before].filter(([key, { targets }]) => {
+      const now = this.#frontends.get(key);
+      return now === undefined || !targets.every((target) => leadsTo(now, target));
+    });
+    const opened = [...this.#frontends].filter(
+      ([key, { protocol }]) => protocol === UDP && !before.get(key)?.targets[0],
+    );
+    for (const [, { protocol, port }] of [...reduced, ...opened]) this.#note(protocol, port);
+    return reduced.length + opened.length > 0;
+  }
+
+  /** The connections that a container has opened would keep its published port or its tunnel from the next one. */
+  noteRemoved(addresses: readonly string[]): void {
+    for (const address of addresses) this.#removed.add(address);
+  }
+
+  /** Looks at the noted addresses and ports. A port stays noted while it has connections to a former backend. */
+  sweep(): void {
+    this.#sweepRemoved();
+    const pending = this.#pending;
+    const own = this.#options.ownAddresses();
+    const isStale = (connection: TrackedConnection): boolean => this.#isStale(connection, own);
+    for (const [protocol, ports] of [...pending]) {
+      const listings =
+        ports.size > MAX_LISTINGS ? [{ protocol }] : [...ports].map((port) => ({ protocol, port }));
+      pending.delete(protocol);
+      for (const among of listings) this.#tracked.delete(among, isStale);
+    }
+  }
+
+  /** Call it after the tables were missing or outdated. Also deletes the entries that were not masqueraded. */
+  sweepAll(keepsAddress: (connection: TrackedConnection) => boolean): void {
+    const own = this.#options.ownAddresses();
+    this.#pending = new Map();
+    this.#tracked.delete('all', (connection) => {
+      const { source, destination, newSource } = connection;
+      const isLeaving =
+        this.#options.isOurs(source.address) && !own.has(source.address) && !own.has(destination.address);
+      return (isLeaving && !newSource && !keepsAddress(connection)) || this.#isStale(connection, own);
+    });
+  }
+
+  #sweepRemoved(): void {
+    const gone = new Set([...this.#removed].filter((address) => !this.#options.isLive(address)));
+    // some kernels invert the filter for an IPv6 address
+    const listings =
+      gone.size > MAX_LISTINGS || [...gone].some((each) => familyOf(each) === 6)
+        ? ['all' as const]
+        : [...gone].map((source) => ({ source }));
+    for (const among of listings) this.#tracked.delete(among, ({ source }) => gone.has(source.address));
+    this.#removed.clear();
+  }
+
+  #note(protocol: number, port: number): void {
+    this.#pending.set(protocol, (this.#pending.get(protocol) ?? new Set<number>()).add(port));
+  }
+
+  #isStale(connection: TrackedConnection, own: ReadonlySet<string>): boolean {
+    const { protocol, destination, newDestination, hasLabel } = connection;
+    const anywhere = { ...destination, address: ANY[familyOf(destination.address)] };
+    const frontend =
+      this.#frontends.get(keyOf(protocol, destination)) ?? this.#frontends.get(keyOf(protocol, anywhere));
+    if (newDestination === undefined)
+      return protocol === UDP && frontend !== undefined && own.has(destination.address);
+    if (!hasLabel || (frontend !== undefined && leadsTo(frontend, newDestination))) return false;
+    if (frontend?.affinitySeconds === undefined || !this.#isDraining(connection, newDestination)) return true;
+    this.#note(protocol, destination.port);
+    return false;
+  }
+
+  /** A former backend keeps its connections. UDP shows no end, so there it keeps them while it replies. */
+  #isDraining({ protocol, source }: TrackedConnection, backend: AddressAndPort): boolean {
+    const { conntrack, isLive } = this.#options;
+    return (
+      isLive(backend.address) && (protocol !== UDP || conntrack.hasRecentReply(protocol, source, backend))
+    );
+  }
+}

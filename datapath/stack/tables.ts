@@ -1,0 +1,127 @@
+/** The content of weir's tables in nf_tables, one for each family. Pure functions. */
+import { familyOf, parseCidr } from '../../base/index.ts';
+import type { Family } from '../../base/index.ts';
+import { StackTag } from '../../bpf/index.ts';
+import { nft } from '../../kernel/index.ts';
+import type { NftChain, TableContent } from '../../kernel/index.ts';
+import type { Frontend } from '../service/frontend.ts';
+import { OWN_DEVICES, PUBLISHED, RESTRICTED } from './marks.ts';
+import { masqueradeRules, UNMASQUERADED } from './masquerade-rules.ts';
+import type { MasqueradeOptions } from './masquerade-rules.ts';
+import { AFFINITY, inputRules, translationRules } from './port-rules.ts';
+
+/** What the tables depend on besides published ports. */
+export interface HostFacts extends Pick<MasqueradeOptions, 'masqueradePorts' | 'subnets'> {
+  isDirect: boolean;
+  nativeCidrs: readonly string[];
+  /** The setting `uplink`. If it is empty, all devices carry traffic of containers. */
+  namedUplinks: readonly string[];
+  /** Names of the uplinks, and of the bridges that are not Docker's. */
+  exits: readonly string[];
+  /** Names of all bridges. With br_netfilter, packets between their ports pass the hook forward. */
+  bridges: readonly string[];
+  /** Names of the bridges that are no uplinks. */
+  insideBridges: readonly string[];
+  /** Whether IPv6 is forwarded only for weir. */
+  closesIpv6: boolean;
+  /** weir's policy for firewalld accepts all packets to containers. */
+  hasFirewalld: boolean;
+}
+
+/** A bridge that Docker creates while the agent is stopped must be closed too, so these are no list of devices. */
+function dockerBridges({ exits }: HostFacts): nft.Rule[] {
+  const others = exits.filter((name) => name.startsWith('br-')).map(nft.notOutput);
+  return [[nft.output('docker0')], [nft.output('docker_gwbridge')], [nft.output('br-+'), ...others]];
+}
+
+function namedDevices({ namedUplinks, insideBridges }: HostFacts): string[] | undefined {
+  return namedUplinks.length === 0 ? undefined : [...namedUplinks, ...insideBridges];
+}
+
+function toContainers(
+  family: Family,
+  { closesIpv6, hasFirewalld }: HostFacts,
+  hasAffinity: boolean,
+): nft.Rule[] {
+  const published = nft.hasLabel(PUBLISHED);
+  const admit = [nft.setPriority(StackTag.STACK_PUBLISHED), nft.accept];
+  return [
+    [nft.isReply, nft.accept],
+    // until a client has answered, its address may be spoofed
+    ...(hasAffinity ? [[published, nft.state('established'), nft.jump(AFFINITY)]] : []),
+    [published, ...admit],
+    [nft.status('expected'), ...admit],
+    ...(hasFirewalld || (closesIpv6 && family === 6) ? [[nft.addMark(RESTRICTED)]] : []),
+  ];
+}
+
+function fromContainers(facts: HostFacts, native: readonly nft.Term[]): nft.Rule[] {
+  return [
+    [nft.state('established'), nft.accept],
+    [nft.isReply, nft.accept],
+    [nft.status('dnat'), nft.accept],
+    ...native.map((cidr) => [cidr, nft.accept]),
+    ...dockerBridges(facts).map((bridge) => [...bridge, nft.drop]),
+    // netfilter does not masquerade these
+    [nft.state('invalid'), nft.jump(UNMASQUERADED)],
+    [nft.state('invalid'), nft.drop],
+  ];
+}
+
+/** After the host's filter chains, so that those see the mark as the host has set it. Its drops hold whatever they accept. */
+function forwardChain(family: Family, facts: HostFacts): NftChain {
+  const leave = [nft.input(OWN_DEVICES), nft.goTo('from-containers')];
+  const named = namedDevices(facts)?.map((name) => [nft.output(name), ...leave]);
+  const closing = [
+    ...facts.bridges.map((name) => [nft.input(name), nft.output(name), nft.accept]),
+    [nft.drop],
+  ];
+  return {
+    name: 'forward',
+    base: { hook: 'forward', type: 'filter', priority: 100 },
+    rules: [
+      [nft.output(OWN_DEVICES), nft.goTo('to-containers')],
+      ...(named ? [...named, [nft.input(OWN_DEVICES), nft.drop]] : [leave]),
+      ...(facts.closesIpv6 && family === 6 ? closing : []),
+    ],
+  };
+}
+
+/** `takesInput`: whether the kernel has the expression `dup`. */
+export function tableOf(
+  family: Family,
+  facts: HostFacts,
+  all: readonly Frontend[],
+  takesInput = true,
+): TableContent {
+  const frontends = all.filter(
+    ({ address }) => familyOf(address) === family && !/^(?:127\.|::1$)/.test(address),
+  );
+  const translated = facts.isDirect ? [] : frontends;
+  const nativeCidrs = facts.nativeCidrs.map(parseCidr).filter((cidr) => cidr.family === family);
+  const subnets = facts.subnets.filter(({ cidr }) => cidr.includes(':') === (family === 6));
+  const devices = namedDevices(facts);
+  const parts = [
+    translationRules({ family, frontends: translated, devices }),
+    masqueradeRules({
+      ...facts,
+      family,
+      frontends: translated,
+      subnets,
+      nativeCidrs,
+      dockerBridges: dockerBridges(facts),
+    }),
+    ...(takesInput ? [inputRules({ family, frontends, devices })] : []),
+  ];
+  const hasAffinity = translated.some(({ affinitySeconds = 0 }) => affinitySeconds > 0);
+  const native = nativeCidrs.map((cidr) => nft.within(nft.DESTINATION, cidr));
+  return {
+    sets: parts.flatMap(({ sets }) => sets),
+    chains: [
+      forwardChain(family, facts),
+      { name: 'to-containers', rules: toContainers(family, facts, hasAffinity) },
+      { name: 'from-containers', rules: fromContainers(facts, native) },
+      ...parts.flatMap(({ chains }) => chains),
+    ],
+  };
+}

@@ -1,0 +1,134 @@
+/** Sets and maps of nf_tables, and their elements. */
+import {
+  addressText,
+  bytes,
+  decodeAttributes,
+  decodeList,
+  nested,
+  rawAddress,
+  readNested,
+  readText,
+  text,
+  u32be,
+} from '../netlink/attribute.ts';
+import { FLAG } from '../netlink/message.ts';
+import { lengthOf } from './expressions.ts';
+import type { Field, SetKey } from './expressions.ts';
+import type { Step, TableName } from './nftables-write.ts';
+import { listIn } from './nftables.ts';
+
+/** Key → data, which is empty in a set. Each is the values of its fields, separated by spaces. */
+export type Elements = ReadonlyMap<string, string>;
+
+export interface NftSet extends SetKey {
+  /** Makes it a map. */
+  data?: readonly Field[];
+  /** Without them, rules add the elements, each with a timeout. */
+  elements?: Elements;
+}
+
+const SET = {
+  name: 2,
+  flags: 3,
+  keyType: 4,
+  keyLength: 5,
+  dataType: 6,
+  dataLength: 7,
+  limits: 9,
+  id: 10,
+} as const;
+const IS_MAP = 8;
+const IS_DYNAMIC = 0x30; // NFT_SET_TIMEOUT, NFT_SET_EVAL
+const DYNAMIC_SIZE = 65_535;
+const ELEMENTS = 3;
+const ELEMENT = { key: 1, data: 2 } as const;
+/** An attribute has at most 64 KB. */
+const ELEMENTS_PER_MESSAGE = 500;
+
+/** A single field is not padded. */
+function sizeOf(fields: readonly Field[]): number {
+  return fields.length === 1 ? fields[0]!.size : lengthOf(fields);
+}
+
+function typeOf(fields: readonly Field[]): number {
+  return fields.reduce((all, { type }) => (all << 6) | type, 0);
+}
+
+function encode(fields: readonly Field[], values: string): Buffer {
+  const all = Buffer.alloc(sizeOf(fields));
+  for (const [index, value] of values.split(' ').entries()) {
+    const [at, size] = [lengthOf(fields.slice(0, index)), fields[index]?.size ?? 0];
+    if (size > 2) all.set(rawAddress(value), at);
+    else all.writeUIntBE(Number(value), at, size);
+  }
+  return all;
+}
+
+function decode(fields: readonly Field[], all: Buffer | undefined): string {
+  if (all?.length !== sizeOf(fields)) return '';
+  const values = fields.map(({ size }, index) => {
+    const at = lengthOf(fields.slice(0, index));
+    return size > 2 ? addressText(all.subarray(at, at + size)) : all.readUIntBE(at, size);
+  });
+  return values.join(' ');
+}
+
+/** `id` is unique in the transaction. */
+export function createSet({ name, key, data, elements }: NftSet, id: number): Step {
+  return [
+    'newSet',
+    FLAG.create,
+    text(SET.name, name),
+    u32be(SET.flags, (data ? IS_MAP : 0) | (elements ? 0 : IS_DYNAMIC)),
+    u32be(SET.keyType, typeOf(key)),
+    u32be(SET.keyLength, sizeOf(key)),
+    u32be(SET.id, id),
+    ...(data ? [u32be(SET.dataType, typeOf(data)), u32be(SET.dataLength, sizeOf(data))] : []),
+    ...(elements ? [] : [nested(SET.limits, u32be(1, DYNAMIC_SIZE))]),
+  ];
+}
+
+export function deleteSet(name: string): Step {
+  return ['deleteSet', 0, text(SET.name, name)];
+}
+
+export function setNames(table: TableName): string[] {
+  return listIn(table, 'sets').flatMap((found) => readText(found, SET.name) ?? []);
+}
+
+export function readElements(table: TableName, { name, key, data = [] }: NftSet): Elements {
+  const entries = listIn(table, 'elements', text(SET.name, name))
+    .flatMap((found) => decodeList(found.get(ELEMENTS) ?? Buffer.alloc(0)))
+    .map(([, value]): [string, string] => {
+      const part = (type: number): Buffer | undefined => readNested(decodeAttributes(value), type).get(1);
+      return [decode(key, part(ELEMENT.key)), decode(data, part(ELEMENT.data))];
+    });
+  return new Map(entries);
+}
+
+/** Returns the steps that lead from the present elements to those of the set. */
+export function changeElements(set: NftSet, present: Elements): Step[] {
+  const { key, data, elements = present } = set;
+  const keyOf = (values: string): Buffer => nested(ELEMENT.key, bytes(1, encode(key, values)));
+  const dataOf = (values: string): Buffer[] =>
+    data ? [nested(ELEMENT.data, bytes(1, encode(data, values)))] : [];
+  const removed = difference(present, elements).map(([values]) => nested(1, keyOf(values)));
+  const added = difference(elements, present).map(([values, to]) => nested(1, keyOf(values), ...dataOf(to)));
+  return [...inMessages('deleteElements', set, removed), ...inMessages('newElements', set, added)];
+}
+
+function difference(some: Elements, others: Elements): [string, string][] {
+  return [...some].filter(([key, data]) => others.get(key) !== data);
+}
+
+function inMessages(kind: Step[0], { name }: NftSet, elements: Buffer[]): Step[] {
+  const steps: Step[] = [];
+  while (elements.length > 0)
+    steps.push([
+      kind,
+      0,
+      text(SET.name, name),
+      nested(ELEMENTS, ...elements.splice(0, ELEMENTS_PER_MESSAGE)),
+    ]);
+  return steps;
+}
