@@ -13,6 +13,7 @@
 #include "lib/gateway/tcp-reset.h"
 #include "lib/stack/forwarded.h"
 #include "lib/stack/input.h"
+#include "lib/stack/stray-reset.h"
 
 char _license[] SEC("license") = "Dual BSD/GPL";
 
@@ -165,6 +166,16 @@ SEC("tc")
 int from_tunnel(struct __sk_buff *skb)
 {
 	return uplink_is_idle() || ethernet_header_add(skb) < 0 ? TC_ACT_UNSPEC : uplink_receive(skb);
+}
+
+/* Egress of a network card, a tunnel or a bridge of the host. */
+SEC("tc")
+int to_uplink(struct __sk_buff *skb)
+{
+	if (!is_stray_reset(skb))
+		return TC_ACT_UNSPEC;
+	metric_count(DROP_STRAY_RESET, DIRECTION_EGRESS, skb->len);
+	return TC_ACT_SHOT;
 }
 
 /* Egress of the VXLAN device: packets of the host's own processes, and of relayed clients. Packets of containers are not changed. */

@@ -1352,6 +1352,7 @@ export const StackTag = {
   STACK_INPUT: 1996488706,
   STACK_REDIRECTED: 1996488707,
   STACK_COPY: 1996488708,
+  STACK_RESET: 1996488709,
 } as const;
 
 /** enum event_type */

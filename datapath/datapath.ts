@@ -180,7 +180,6 @@ export class Datapath {
     this.enforcement.commit();
     if (this.object.isMigrating) this.#options.log.info('migrating maps of another layout');
     await this.object.migrateMaps();
-    await this.uplinks.releaseEgress();
     await this.hostRouting.takeOver();
     this.#attachSockets();
     await this.endpoints.sweep();

@@ -41,6 +41,7 @@ export type ProgramName =
   | 'to_l7'
   | 'from_docker_dns'
   | 'to_docker_dns'
+  | 'to_uplink'
   | 'to_loopback'
   | 'reclaim'
   | UplinkProgram;
@@ -190,14 +191,14 @@ export class DatapathObject {
   }
 
   /** Detaches the programs from a device. */
-  async detach(device: string, directions: readonly Direction[] = ['ingress', 'egress']): Promise<void> {
-    for (const direction of directions) {
+  async detach(device: string): Promise<void> {
+    for (const direction of ['ingress', 'egress'] as const) {
       const pin = this.#pin(device, direction);
       this.#migration?.drop(pin);
       const link = openPinnedLink(pin);
       if (link !== undefined) await detachLink(link);
-      unpin(pin);
     }
+    this.forget(device);
   }
 
   /** Whether there is a pinned link for a device of that name. */

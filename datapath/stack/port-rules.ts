@@ -20,6 +20,8 @@ export interface PortOptions {
 /** The chain that renews the affinity of clients. It is for packets that the host's rules have accepted. */
 export const AFFINITY = 'affinity';
 
+/** The sets with all published ports. */
+const PORTS = 'published-ports';
 const LINK_LOCAL = parseCidr('fe80::/10');
 /** The ICMP message about a packet that is too large. */
 const TOO_BIG = { 4: [nft.protocol(1), nft.icmpType(3)], 6: [nft.protocol(58), nft.icmpType(2)] } as const;
@@ -84,19 +86,20 @@ function affinityRules(service: Frontend): nft.Rule[] {
 }
 
 /** Translates destinations, after the nat rules of iptables and before those of firewalld. */
-export function translationRules(options: PortOptions): TableContent {
+export function translationRules(options: PortOptions, isDirect: boolean): TableContent {
   const { family, devices } = options;
   const frontends = options.frontends.filter(
-    ({ targets }) => targets[0] && familyOf(targets[0].address) === family,
+    ({ targets }) => !isDirect && targets[0] && familyOf(targets[0].address) === family,
   );
   const services = frontends.filter(({ affinitySeconds }) => affinitySeconds !== undefined);
   const sticky = services.filter(({ affinitySeconds }) => affinitySeconds !== 0);
   const plain = frontends.filter(({ affinitySeconds }) => affinitySeconds === undefined);
   const maps = portSets('ports', { ...options, frontends: plain }, [nft.DESTINATION[family], nft.PORT]);
   const chains = services.map(serviceChain);
-  const label = nft.addLabel(PUBLISHED);
+  const sets = portSets(PORTS, options);
   return {
     sets: [
+      ...sets,
       ...maps,
       ...sticky.flatMap((service) => service.targets.map((target) => clientsOf(service, target))),
     ],
@@ -112,8 +115,10 @@ export function translationRules(options: PortOptions): TableContent {
       {
         name: 'published',
         rules: [
-          ...maps.map((map) => [nft.inSet(map), label, nft.dnatByMap(family, map)]),
-          ...services.map((service, at) => [...portOf(service), label, nft.goTo(chains[at]!.name)]),
+          // in Linux 6.1, a rule cannot ask whether a map has a key
+          ...(isDirect ? [] : sets.map((set) => [nft.inSet(set), nft.addLabel(PUBLISHED)])),
+          ...maps.map((map) => [nft.dnatByMap(family, map)]),
+          ...services.map((service, at) => [...portOf(service), nft.goTo(chains[at]!.name)]),
         ],
       },
       ...chains,
@@ -125,7 +130,7 @@ export function translationRules(options: PortOptions): TableContent {
 /** Takes what reaches a published port through the host's rules for input. bpf/lib/stack/input.h has the reasons. */
 export function inputRules(options: PortOptions): TableContent {
   const { family, frontends, devices } = options;
-  const sets = portSets('input-ports', options);
+  const sets = portSets(PORTS, { ...options, frontends: [] });
   const tag = nft.setPriority(StackTag.STACK_INPUT);
   const copies: NftChain = {
     name: 'copies',
@@ -165,5 +170,5 @@ export function inputRules(options: PortOptions): TableContent {
       ],
     },
   ];
-  return { sets, chains: family === 6 ? [...chains, copies] : chains };
+  return { sets: [], chains: family === 6 ? [...chains, copies] : chains };
 }

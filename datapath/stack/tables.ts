@@ -28,6 +28,14 @@ export interface HostFacts extends Pick<MasqueradeOptions, 'masqueradePorts' | '
   hasFirewalld: boolean;
 }
 
+const RST = 4;
+/** Shows the programs that the table exists (stray-reset.h). */
+const RESETS: NftChain = {
+  name: 'resets',
+  base: { hook: 'output', type: 'filter', priority: 200 },
+  rules: [[nft.tcpFlags(RST), nft.setPriority(StackTag.STACK_RESET)]],
+};
+
 /** A bridge that Docker creates while the agent is stopped must be closed too, so these are no list of devices. */
 function dockerBridges({ exits }: HostFacts): nft.Rule[] {
   const others = exits.filter((name) => name.startsWith('br-')).map(nft.notOutput);
@@ -102,7 +110,7 @@ export function tableOf(
   const subnets = facts.subnets.filter(({ cidr }) => cidr.includes(':') === (family === 6));
   const devices = namedDevices(facts);
   const parts = [
-    translationRules({ family, frontends: translated, devices }),
+    translationRules({ family, frontends, devices }, facts.isDirect),
     masqueradeRules({
       ...facts,
       family,
@@ -119,6 +127,7 @@ export function tableOf(
     sets: parts.flatMap(({ sets }) => sets),
     chains: [
       forwardChain(family, facts),
+      RESETS,
       { name: 'to-containers', rules: toContainers(family, facts, hasAffinity) },
       { name: 'from-containers', rules: fromContainers(facts, native) },
       ...parts.flatMap(({ chains }) => chains),

@@ -65,8 +65,7 @@ export class Uplinks {
   faults(): string[] {
     const { object, netlink } = this.#options;
     const isComplete = (device: Uplink): boolean =>
-      object.hasProgram(device, 'ingress') &&
-      (this.#kinds.get(device.ifindex) !== 'loopback' || object.hasProgram(device, 'egress'));
+      object.hasProgram(device, 'ingress') && object.hasProgram(device, 'egress');
     return [...this.#devices.values()]
       .filter((device) => !isComplete(device) && netlink.link(device.ifindex) !== undefined)
       .map(({ name }) => `device ${name}: the programs are not attached`);
@@ -126,16 +125,6 @@ export class Uplinks {
     tasks.throwFirstError();
   }
 
-  /** Detaches the programs that releases up to a5d2c4af have at the egress. Call it when no program needs them. */
-  async releaseEgress(): Promise<void> {
-    const { object, tcx } = this.#options;
-    for (const device of this.#devices.values()) {
-      if (this.#kinds.get(device.ifindex) === 'loopback' || !object.hasProgram(device, 'egress')) continue;
-      if (tcx) await object.detach(device.name, ['egress']);
-      else detachClsact(device.ifindex, 'egress');
-    }
-  }
-
   async #adopt(device: Uplink, kind: Kind): Promise<void> {
     const { object, log } = this.#options;
     const { ifindex, name, ipv4, ipv6 } = device;
@@ -152,8 +141,8 @@ export class Uplinks {
     const { object } = this.#options;
     const isNew = !this.#devices.has(device.ifindex);
     this.#kinds.set(device.ifindex, kind);
-    if (kind === 'loopback' && (isNew || !object.hasProgram(device, 'egress')))
-      await object.attach('to_loopback', device, 'egress');
+    if (isNew || !object.hasProgram(device, 'egress'))
+      await object.attach(kind === 'loopback' ? 'to_loopback' : 'to_uplink', device, 'egress');
     if (isNew || !object.hasProgram(device, 'ingress'))
       await object.attach(programOf(kind, device), device, 'ingress');
   }

@@ -128,6 +128,12 @@ export const icmpType = (type: number): Term => [
   payload(HEADER.transport, 0, 1).load(1),
   compare(Buffer.of(type)),
 ];
+/** A TCP segment has these flags and no others. */
+export const tcpFlags = (flags: number): Term => [
+  ...protocol(TCP),
+  payload(HEADER.transport, 13, 1).load(1),
+  compare(Buffer.of(flags)),
+];
 export const hasIpsec: Term = [expression('rt', u32be(1, 1), u32be(2, 4)), compare(Buffer.of(1))];
 export const wasEncrypted: Term = [meta(META.decrypted), compare(Buffer.of(1))];
 

@@ -212,14 +212,20 @@ test('without tcx, programs stay filters and are replaced and removed like links
   const first = await open();
   await rig.populate(first, 1);
   const devices = ['weir1', 'nic0'];
-  assert.deepEqual(devices.map(rig.filtersOf), [['from_container', 'to_container'], ['from_uplink']]);
+  assert.deepEqual(devices.map(rig.filtersOf), [
+    ['from_container', 'to_container'],
+    ['from_uplink', 'to_uplink'],
+  ]);
   await first.close();
   const second = rig.openDatapath(bpffs.path, { tcx: false });
   await second.start();
   await second.createEndpoint(rig.specOf(1, 1));
   await second.activateEndpoint('endpoint-1', rig.ownerOf(1));
   await second.commit();
-  assert.deepEqual(devices.map(rig.filtersOf), [['from_container', 'to_container'], ['from_uplink']]);
+  assert.deepEqual(devices.map(rig.filtersOf), [
+    ['from_container', 'to_container'],
+    ['from_uplink', 'to_uplink'],
+  ]);
   assert.deepEqual(readdirSync(join(bpffs.path, 'weir', 'links')), []);
   netlink.deleteAddress(index, '192.0.2.7/24');
   netlink.setLinkDown(index);
@@ -227,7 +233,7 @@ test('without tcx, programs stay filters and are replaced and removed like links
   assert.deepEqual(rig.filtersOf('nic0'), []);
   netlink.setLinkUp(index);
   netlink.addAddress(index, '192.0.2.7/24');
-  await rig.until('an uplink again', () => rig.filtersOf('nic0').length === 1);
+  await rig.until('an uplink again', () => rig.filtersOf('nic0').length === 2);
   await second.removeEndpoint('endpoint-1');
   await second.close();
   await tearDownHost(netlink);

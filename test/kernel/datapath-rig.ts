@@ -33,6 +33,8 @@ export function openDatapath(bpffs: string, options: Partial<DatapathOptions> = 
     log: silentLog,
     supervisor: new Supervisor(silentLog),
     uplinks: [],
+    // user-mode Linux has no NAT in nf_tables
+    hostRouting: process.env['WEIR_TEST_KERNEL'] === undefined ? 'auto' : 'direct',
     masqueradePorts: MASQUERADE,
     clusterCidrs: () => [CLUSTER, CLUSTER6],
     nativeCidrs: [],

@@ -68,10 +68,7 @@ for (const [index, rule] of RULES.entries())
       }
       assert.equal(await open(), 4);
       assert.equal((await host.weirJson<api.Status>('status')).components['firewall']?.state, 'ok');
-      assert.doesNotMatch(
-        await sh(host, 'nft list tables; ls /sys/fs/bpf/weir/links'),
-        /inet weir|eth0-egress/,
-      );
+      assert.doesNotMatch(await sh(host, 'nft list tables'), /inet weir/);
       await sh(router, 'kill $(cat /run/streams)');
       const results = (await Promise.all(streams)).map(({ stdout }) => JSON.parse(stdout) as Result);
       for (const { sent, answered } of [...results, await finish<Result>(host, 'client')])

@@ -208,25 +208,37 @@ for (const [way, port] of [
     );
   });
 
-test('a connection continues over a reload of the firewall and a restart of the agent', async (host) => {
+test('connections in both directions pause while the rule set is flushed, and the agent is stopped', async (host) => {
   const talk = await compile(host, 'talk');
   const inside = await inBox(host);
   host.machine.background([...inside, talk, 'serve', '11']);
-  const sockets = (state: string) => host.run([...inside, 'ss', '-Htn', 'state', state, 'sport', '11']);
-  await until('the server listens', async () => (await sockets('listening')) !== '');
+  const pushing = `net.createServer((c) => setInterval(() => c.write('.'), 5)).listen(11)`;
+  stack.router.background([process.execPath, '-e', pushing]);
+  const count = async (machine: Pick<LabHost, 'run'>, state: string, ...prefix: string[]) =>
+    (await machine.run([...prefix, 'ss', '-Htn', 'state', state]))
+      .split('\n')
+      .filter((line) => /:(?:11|8202) /.test(`${line} `)).length;
+  await until(
+    'the servers listen',
+    async () => (await count(host, 'listening', ...inside)) * (await count(stack.router, 'listening')) > 0,
+  );
   const stream = stack.router.attempt([
     'sh',
     '-c',
     `echo $$ >/run/stream; exec ${talk} stream ${HOST[4]} ${BOX.port + 2} 2000`,
   ]);
-  await until('it is open', async () => (await sockets('established')) !== '');
-  await sh(host, 'iptables-save | iptables-restore', 'nft delete table ip weir');
-  await until('the table is back', async () => (await stack.seen(stack.router, HOST[4], BOX.port)) !== '');
-  await stack.restart();
-  assert.notEqual(await sockets('established'), '');
+  host.machine.background([...inside, process.execPath, '-e', `net.connect(11, '${ROUTER[4]}').resume()`]);
+  await until('both are open', async () => (await count(stack.router, 'established')) === 2);
+  await host.killAgent();
+  const saved = `${host.machine.folder}/rules`;
+  for (const program of ['iptables', 'ip6tables']) await sh(host, `${program}-save >${saved}.${program}`);
+  await sh(host, 'nft flush ruleset', 'sleep 0.5');
+  for (const program of ['iptables', 'ip6tables']) await sh(host, `${program}-restore ${saved}.${program}`);
+  await host.agent();
+  await stack.sees(ROUTER[4], stack.router, HOST[4], BOX.port);
+  assert.equal(await count(stack.router, 'established'), 2);
   await sh(stack.router, 'kill $(cat /run/stream)');
-  const { sent, answered } = JSON.parse((await stream).stdout) as { sent: number; answered: number };
-  assert.ok(sent > 10 && answered >= sent - 1, `${answered} of ${sent}`);
+  assert.ok((JSON.parse((await stream).stdout) as { answered: number }).answered > 0);
 });
 
 test('the ports stay open when the uplink becomes a bridge with br_netfilter, and rules apply', async (host, context) => {

@@ -56,13 +56,14 @@ export interface Case {
 /** `next`: continues with the next program on the device. */
 const ACTION = { ok: 0, shot: 2, redirect: 7, next: 0xffff_ffff } as const;
 /** Programs that leave packets to other programs on the device. */
-const PASSING_ON = new Set(['from_uplink', 'from_tunnel', 'from_loopback']);
+const PASSING_ON = new Set(['from_uplink', 'from_tunnel', 'from_loopback', 'to_uplink']);
 const DIRECTION = {
   from_container: 2,
   to_container: 1,
   from_uplink: 1,
   from_tunnel: 1,
   from_loopback: 1,
+  to_uplink: 2,
   to_loopback: 2,
   from_overlay: 1,
   to_overlay: 2,
@@ -144,8 +145,9 @@ function checkFrame(actual: Buffer, expected: Buffer): void {
   assert.equal(actual.toString('hex'), expected.toString('hex'));
 }
 
-/** Whether a drop is logged. Multicast is only logged at trace level maximum. */
+/** Whether a drop is logged. Multicast is only logged at trace level maximum, and the host's resets are only counted. */
 function isLogged({ verdict }: Case, rig: Rig): boolean {
+  if (verdict === 'DROP_STRAY_RESET') return false;
   return verdict !== 'DROP_MULTICAST' || rig.maps.config.get(0)?.traceLevel === TraceLevel.TRACE_MAX;
 }
 

@@ -12,7 +12,6 @@ const BEYOND_TESTS = [
   'DROP_WRITE_ERROR', // writing a header that was already read
   'DROP_MAPPING_LOST', // only earlier versions report it
   'DROP_DNS_NAME', // only the agent reports it: test/lab/dns-rules.test.ts
-  'DROP_STRAY_RESET', // only earlier versions report it
 ];
 
 test('every drop reason has a test case', () => {

@@ -1,7 +1,7 @@
 /** Packets to and from the host's stack. test/lab/host-stack.long.test.ts has whole connections. */
 import assert from 'node:assert/strict';
 import { ConfigFlag, StackTag } from '../../bpf/index.ts';
-import { CASTS } from '../support/cast.ts';
+import { CASTS, NAT } from '../support/cast.ts';
 import { arriving, entering, forwarded, leaving, packetFrom, packetTo, pass, runCases } from './case.ts';
 import type { Case, Where } from './case.ts';
 import { selecting } from './policy-entries.ts';
@@ -172,6 +172,41 @@ for (const cast of CASTS) {
       verdict: 'DROP_UNKNOWN_L3_TARGET',
     },
   ];
+  const reset = packetFrom(web, world.ip).ip({ source: uplink.ip }).tcp({ sourcePort: 8080, flags: 'R' });
+  const resetting = { where: { program: 'to_uplink', device: uplink.name }, given: after(STACK) } as const;
+  const resets: Case[] = [
+    {
+      name: 'without weir’s tables, the host resets no client of a published port',
+      ...resetting,
+      packet: reset,
+      verdict: 'DROP_STRAY_RESET',
+    },
+    {
+      name: 'nor a masqueraded connection',
+      ...resetting,
+      packet: reset.tcp({ sourcePort: NAT.low }),
+      verdict: 'DROP_STRAY_RESET',
+    },
+    {
+      name: 'it still resets its own connections',
+      ...resetting,
+      packet: reset.tcp({ sourcePort: 22 }),
+      verdict: 'untouched',
+    },
+    {
+      name: 'it still refuses new ones',
+      ...resetting,
+      packet: reset.tcp({ flags: 'RA' }),
+      verdict: 'untouched',
+    },
+    {
+      name: 'with the tables, every reset leaves',
+      ...resetting,
+      where: { ...resetting.where, priority: StackTag.STACK_RESET },
+      packet: reset,
+      verdict: 'untouched',
+    },
+  ];
   const changed: Case[] = [
     {
       name: 'the programs translate a connection of the direct way until netfilter knows it',
@@ -203,5 +238,5 @@ for (const cast of CASTS) {
       verdict: 'untouched',
     },
   ];
-  runCases([...outward, ...inward, ...fast, ...changed], family);
+  runCases([...outward, ...inward, ...fast, ...resets, ...changed], family);
 }

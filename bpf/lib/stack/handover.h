@@ -14,6 +14,7 @@ enum stack_tag {
 	STACK_INPUT = 0x77000002,      /* see input.h */
 	STACK_REDIRECTED = 0x77000003, /* the same, after a rule of the host has changed the destination */
 	STACK_COPY = 0x77000004,       /* only for netfilter's connection tracking */
+	STACK_RESET = 0x77000005,      /* see stray-reset.h */
 };
 
 /* In the mark: only weir's own rule in the host's firewall has accepted the packet. */
