@@ -34,7 +34,7 @@ export * from './netlink/netlink.ts';
 export type { Chain, FirewallRule, NewFirewallRule } from './firewall/chain.ts';
 export { removeNftTable } from './firewall/nftables-write.ts';
 export { TrackedConnections } from './firewall/connections.ts';
-export type { AddressAndPort, TrackedConnection } from './firewall/connections.ts';
+export type { AddressAndPort, Among, TrackedConnection } from './firewall/connections.ts';
 export * as nft from './firewall/expressions.ts';
 export type { NftSet } from './firewall/sets.ts';
 export { NftTable } from './firewall/table.ts';

@@ -88,7 +88,11 @@ function parts(change: Record<string, unknown> = {}): Parts {
     docker: { networks: healthy.docker },
     datapath: {
       uplinks: { current: healthy.uplinks },
-      hostRouting: { update: () => ({ isDirect: false, chains: [] }), unforwarded: () => [] },
+      hostRouting: {
+        update: () => ({ isDirect: false, chains: [] }),
+        unforwarded: () => [],
+        usage: () => ({ tracked: 10, most: 100 }),
+      },
       services: { count: healthy.services.length },
       socketsRefused: healthy.socketsRefused,
       policyMap: healthy.policy,
@@ -127,7 +131,7 @@ test('reports ok and the state of every component', async () => {
     datapath: 'programs attached to 1 endpoints, large TCP segments between containers',
     maps: 'none is nearly full',
     uplink: 'eth0 (192.0.2.7, 2001:db8::7, MTU 1500)',
-    firewall: 'direct routing: the host has no rules for forwarded traffic',
+    firewall: "traffic to and from the world passes the host's stack",
     services: '5 ports published',
     ipam: '5 addresses of 2 subnets in use',
     endpoints: '1 endpoints',

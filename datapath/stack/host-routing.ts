@@ -6,7 +6,13 @@ import { cidrContains, describeError, Listeners, parseCidr } from '../../base/in
 import type { Log, Supervisor, Task } from '../../base/index.ts';
 import { ConfigFlag } from '../../bpf/index.ts';
 import type { Maps } from '../../bpf/index.ts';
-import { legacyFingerprint, readChains, TrackedConnections, watchPacketFilters } from '../../kernel/index.ts';
+import {
+  legacyFingerprint,
+  readChains,
+  readSysctl,
+  TrackedConnections,
+  watchPacketFilters,
+} from '../../kernel/index.ts';
 import type { Chain, Netlink, TrackedConnection } from '../../kernel/index.ts';
 import type { Conntrack } from '../conntrack.ts';
 import { specialSubnets } from '../network/subnet-options.ts';
@@ -164,6 +170,12 @@ export class HostRouting {
   /** Returns the uplinks whose IPv4 packets the host does not forward. */
   unforwarded(): string[] {
     return unforwardedDevices(this.#options.uplinks.current.map(({ name }) => name));
+  }
+
+  /** Returns the number of netfilter's connections, and its limit. */
+  usage(): { tracked: number; most: number } {
+    const read = (name: string): number => Number(readSysctl(`net.netfilter.nf_conntrack_${name}`) ?? 0);
+    return { tracked: read('count'), most: read('max') };
   }
 
   /** Checks now if the firewall may have changed. Call it before a container can send. Does not throw. */

@@ -3,7 +3,7 @@
  * as packets arrive, and could lead them to another container that gets the same address.
  */
 import { familyOf } from '../../base/index.ts';
-import type { AddressAndPort, TrackedConnection, TrackedConnections } from '../../kernel/index.ts';
+import type { AddressAndPort, Among, TrackedConnection, TrackedConnections } from '../../kernel/index.ts';
 import type { Conntrack } from '../conntrack.ts';
 import type { Frontend } from '../service/frontend.ts';
 import { ANY } from '../service/port-table.ts';
@@ -32,7 +32,7 @@ function leadsTo({ targets }: Frontend, { address, port }: AddressAndPort): bool
 
 /** Methods throw KernelError. */
 export class StaleConnections {
-  readonly #tracked: TrackedConnections;
+  readonly #tracked: Pick<TrackedConnections, 'delete'>;
   readonly #options: StaleOptions;
   #frontends = new Map<string, Frontend>();
   /** Ports whose entries have to be looked at, by protocol. */
@@ -40,7 +40,7 @@ export class StaleConnections {
   /** Addresses of containers that have gone. */
   readonly #removed = new Set<string>();
 
-  constructor(tracked: TrackedConnections, options: StaleOptions) {
+  constructor(tracked: Pick<TrackedConnections, 'delete'>, options: StaleOptions) {
     this.#tracked = tracked;
     this.#options = options;
   }
@@ -53,9 +53,11 @@ export class StaleConnections {
   follow(frontends: readonly Frontend[]): boolean {
     const before = this.#frontends;
     this.#frontends = new Map(frontends.map((frontend) => [keyOf(frontend.protocol, frontend), frontend]));
-    const reduced = [...before].filter(([key, { targets }]) => {
+    const reduced = [...before].filter(([key, { targets, protocol }]) => {
       const now = this.#frontends.get(key);
-      return now === undefined || !targets.every((target) => leadsTo(now, target));
+      if (now === undefined) return true;
+      const drains = now.affinitySeconds !== undefined && protocol !== UDP;
+      return !drains && !targets.every((target) => leadsTo(now, target));
     });
     const opened = [...this.#frontends].filter(
       ([key, { protocol }]) => protocol === UDP && !before.get(key)?.targets[0],
@@ -64,12 +66,12 @@ export class StaleConnections {
     return reduced.length + opened.length > 0;
   }
 
-  /** The connections that a container has opened would keep its published port or its tunnel from the next one. */
+  /** Its connections would lead clients to the next container with the address, or keep a published port from another one. */
   noteRemoved(addresses: readonly string[]): void {
     for (const address of addresses) this.#removed.add(address);
   }
 
-  /** Looks at the noted addresses and ports. A port stays noted while it has connections to a former backend. */
+  /** Looks at the noted addresses and ports. A port stays noted while a former backend replies to UDP clients. */
   sweep(): void {
     this.#sweepRemoved();
     const pending = this.#pending;
@@ -97,12 +99,15 @@ export class StaleConnections {
 
   #sweepRemoved(): void {
     const gone = new Set([...this.#removed].filter((address) => !this.#options.isLive(address)));
-    // some kernels invert the filter for an IPv6 address
-    const listings =
-      gone.size > MAX_LISTINGS || [...gone].some((each) => familyOf(each) === 6)
-        ? ['all' as const]
-        : [...gone].map((source) => ({ source }));
-    for (const among of listings) this.#tracked.delete(among, ({ source }) => gone.has(source.address));
+    const ofIpv4 = [...gone].filter((address) => familyOf(address) === 4);
+    const listings = ofIpv4.flatMap((address): Among[] => [
+      { address, side: 'original' },
+      { address, side: 'reply' },
+    ]);
+    if (gone.size > ofIpv4.length) listings.push('IPv6');
+    const isGone = ({ source, newDestination, hasLabel }: TrackedConnection): boolean =>
+      gone.has(source.address) || (hasLabel && gone.has(newDestination?.address ?? ''));
+    for (const among of listings) this.#tracked.delete(among, isGone);
     this.#removed.clear();
   }
 
@@ -119,7 +124,7 @@ export class StaleConnections {
       return protocol === UDP && frontend !== undefined && own.has(destination.address);
     if (!hasLabel || (frontend !== undefined && leadsTo(frontend, newDestination))) return false;
     if (frontend?.affinitySeconds === undefined || !this.#isDraining(connection, newDestination)) return true;
-    this.#note(protocol, destination.port);
+    if (protocol === UDP) this.#note(protocol, destination.port);
     return false;
   }
 

@@ -1,6 +1,5 @@
 /** The line `firewall` of `weir status`: the way of traffic to and from the world, and what hinders it. */
 import type { api } from '../../base/index.ts';
-import { readSysctl } from '../../kernel/index.ts';
 import type { HostRouting, HostRoutingState } from './host-routing.ts';
 import { closedChains, lacksFirewalldZone } from './obstacles.ts';
 
@@ -9,9 +8,11 @@ const PASSES = "traffic to and from the world passes the host's stack";
 const DIRECT =
   "--host-routing direct: the host's firewall and IPsec policies do not apply to traffic to and from the world";
 
-export function hostRoutingStatus(routing: Pick<HostRouting, 'update' | 'unforwarded'>): api.Component {
+export function hostRoutingStatus(
+  routing: Pick<HostRouting, 'update' | 'unforwarded' | 'usage'>,
+): api.Component {
   const state = routing.update();
-  const found = state.isDirect ? direct(state) : throughStack(state, routing.unforwarded());
+  const found = state.isDirect ? direct(state) : throughStack(state, routing.unforwarded(), routing.usage());
   return { ...found, details: { hostRouting: state.isDirect ? 'direct' : 'kernel' } };
 }
 
@@ -26,6 +27,7 @@ function direct({ problem }: HostRoutingState): api.Component {
 function throughStack(
   { chains, problem, lacksInput }: HostRoutingState,
   unforwarded: string[],
+  { tracked, most }: ReturnType<HostRouting['usage']>,
 ): api.Component {
   if (problem !== undefined)
     return {
@@ -42,9 +44,6 @@ function throughStack(
       state: 'warning',
       message: `${PASSES}, where firewalld rejects it without the zone weir and the policy weir-forwarding: run \`firewall-cmd --reload\`, or create them (docs/host.md)`,
     };
-  const [tracked = 0, most = 0] = ['count', 'max'].map((name) =>
-    Number(readSysctl(`net.netfilter.nf_conntrack_${name}`)),
-  );
   if (most > 0 && tracked >= most * NEARLY_FULL)
     return {
       state: 'warning',

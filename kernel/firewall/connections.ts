@@ -42,7 +42,7 @@ const FAMILIES = {
   6: { number: 10, source: 3, destination: 4, nat: 4 },
 } as const;
 const NAT_PORTS = 3;
-const FILTER = { original: 1, bySource: 1, byProtocol: 1 << 3, byPort: 1 << 5 } as const;
+const FILTER = { original: 1, reply: 2, bySource: 1, byProtocol: 1 << 3, byPort: 1 << 5 } as const;
 const STATUS = { replied: 1 << 1, assured: 1 << 2, confirmed: 1 << 3, snat: 1 << 4, dnat: 1 << 5 } as const;
 const TCP = 6;
 /** State ESTABLISHED. Both ends use SACK, and their windows are not checked, because their scale is not known. */
@@ -68,8 +68,12 @@ export interface TrackedConnection {
   hasLabel: boolean;
 }
 
-/** The connections that the kernel lists, by their first packet. */
-type Among = 'all' | { source: string } | { protocol: number; port?: number };
+/** The connections that the kernel lists: by the first packet, or by the address that replies. */
+export type Among =
+  | 'all'
+  | 'IPv6'
+  | { address: string; side: 'original' | 'reply' }
+  | { protocol: number; port?: number };
 
 function endOf(tuple: Attributes, family: Family, side: 'source' | 'destination'): AddressAndPort {
   return {
@@ -112,15 +116,16 @@ function headerOf(family: Family): Buffer {
 }
 
 function filterOf(among: Among): Buffer[] {
-  const filter = (flags: number, tuple: Buffer): Buffer[] => [
-    nested(ENTRY.original, tuple),
-    nested(ENTRY.filter, u32(FILTER.original, flags)),
+  const filter = (flags: number, tuple: Buffer, side: 'original' | 'reply' = 'original'): Buffer[] => [
+    nested(ENTRY[side], tuple),
+    nested(ENTRY.filter, u32(FILTER[side], flags)),
   ];
-  if (among === 'all') return [];
-  if ('source' in among)
+  if (typeof among === 'string') return [];
+  if ('address' in among)
     return filter(
       FILTER.bySource,
-      nested(TUPLE.addresses, address(FAMILIES[familyOf(among.source)].source, among.source)),
+      nested(TUPLE.addresses, address(FAMILIES[4].source, among.address)),
+      among.side,
     );
   const protocol = u8(TRANSPORT.protocol, among.protocol);
   if (among.port === undefined) return filter(FILTER.byProtocol, nested(TUPLE.transport, protocol));
@@ -130,8 +135,10 @@ function filterOf(among: Among): Buffer[] {
   );
 }
 
+/** An address is one of IPv4: some kernels invert the filter for IPv6. */
 function familiesOf(among: Among): Family[] {
-  return among !== 'all' && 'source' in among ? [familyOf(among.source)] : [4, 6];
+  if (among === 'IPv6') return [6];
+  return among !== 'all' && 'address' in among ? [4] : [4, 6];
 }
 
 /** Methods throw KernelError. */

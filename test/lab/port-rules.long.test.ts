@@ -137,6 +137,53 @@ test('rules that name the port apply to a service, and to clients on a bridge', 
   for (const port of [8600, BOX.port]) await stack.sees('', 'control', HOST[4], port);
 });
 
+test('clients outside are spread over the backends, and keep theirs with affinity while more start', async (host, context) => {
+  const names = ['one', 'two', 'three', 'four', 'five'].map((name) => `backend-${name}`);
+  const launch = (name: string) =>
+    start(host, name, { network: 'box', labels: ['weir.service=site:80', 'weir.publish=8800:80'] });
+  context.after(() => remove(host, ...names));
+  const clients = Array.from({ length: 20 }, (_, at) => `192.168.77.${100 + at}`);
+  await sh(stack.router, ...clients.map((address) => `ip address add ${address}/24 dev eth0`));
+  const pages = async (from: string[]) =>
+    (
+      await sh(stack.router, ...from.map((address) => `curl -sm3 --interface ${address} ${HOST[4]}:8800`))
+    ).split('\n');
+  const usesAll = (count: number) =>
+    until(
+      `${count} backends answer`,
+      async () => new Set(await pages(clients.map(() => ROUTER[4]))).size === count,
+    );
+  for (const name of names.slice(0, 2)) await launch(name);
+  await usesAll(2);
+  await host.weir('service', 'update', 'site', '--affinity', '10m');
+  const before = await pages(clients);
+  assert.equal(new Set(before).size, 2);
+  for (const name of names.slice(2)) await launch(name);
+  await stack.restart();
+  assert.deepEqual(await pages(clients), before);
+  await host.weir('service', 'update', 'site', '--affinity', '0');
+  await usesAll(names.length);
+});
+
+test('a client that has used a port does not reach a container that is no backend', async (host) => {
+  const script = `const s = dgram.createSocket('udp4').on('message', () => { console.log('answered'); process.exit(); });
+    s.bind(40002, () => setInterval(() => s.send('?', 8701, '${HOST[4]}'), 200)); setTimeout(process.exit, 3000)`;
+  const labels = ['weir.service=voice:7/udp', 'weir.publish=8701:7/udp'];
+  for (const [own, expected] of [
+    [labels, 'answered'],
+    [[], ''],
+  ] as const) {
+    await start(host, 'tenant', {
+      network: 'box',
+      labels: [...own],
+      flags: ['--ip', '10.210.7.76'],
+      command: ['probe', 'mirror', '7'],
+    });
+    assert.equal(await stack.router.run([process.execPath, '-e', script]), expected);
+    await remove(host, 'tenant');
+  }
+});
+
 test('a client that has used a port does not reach the next container with that address', async (host) => {
   const script = `const s = dgram.createSocket('udp4').on('message', () => { console.log('answered'); process.exit(); });
     s.bind(40001, () => setInterval(() => s.send('?', 8700, '${HOST[4]}'), 200)); setTimeout(process.exit, 2000)`;
