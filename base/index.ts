@@ -7,6 +7,7 @@ export * from './address.ts';
 export type * as api from './api.gen.ts';
 export * from './changes.ts';
 export * from './clock.ts';
+export * from './drop-reasons.ts';
 export * from './durable-file.ts';
 export * from './errors.ts';
 export * from './http.ts';

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { DROP_REASONS } from '../base/index.ts';
 import { dropReason } from './drop-reason.ts';
 import { DropReason } from './layout.gen.ts';
 
@@ -15,6 +16,12 @@ const inHeader = [...header.matchAll(/^\t(DROP_\w+) = (\d+),$/gm)].map(([, name,
 
 test('the generated list equals the reasons in drop.h', () => {
   assert.deepEqual(Object.entries(DropReason), inHeader);
+});
+
+test('the table has each reason of drop.h, and one that only the agent reports', () => {
+  const codes = [...Object.values(DropReason).filter((code) => code !== 0), 223];
+  assert.deepEqual(new Set(Object.keys(DROP_REASONS).map(Number)), new Set(codes));
+  assert.equal(new Set(Object.values(DROP_REASONS).map(([name]) => name)).size, codes.length);
 });
 
 test('drop reasons have unique numbers and texts', () => {

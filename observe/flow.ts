@@ -1,7 +1,7 @@
 /** Turns a raw datapath event into a flow with names, labels, reason and rule. */
 import type { api } from '../base/index.ts';
 import { CtState, DropReason, EventType } from '../bpf/index.ts';
-import { CT_STATES, DIRECTIONS, DROP_NAME_LIMIT, OBSERVATION_POINTS, POLICY_MATCHES } from './event.ts';
+import { CT_STATES, DIRECTIONS, OBSERVATION_POINTS, POLICY_MATCHES } from './event.ts';
 import type { EventEnds, FlowEvent } from './event.ts';
 import { type FlowKind, flowOf, type Occurrence } from './occurrence.ts';
 import { hasPorts, icmpName, isIcmp, protocolName, tcpFlagNames } from './protocol.ts';
@@ -109,8 +109,7 @@ type Outcome = Pick<api.Flow, 'type' | 'verdict' | 'reason' | 'reasonCode'>;
 function outcomeOf(event: FlowEvent, names: FlowNames): Outcome {
   const code = event.reason;
   if (event.type === EventType.EVENT_DROP) {
-    const reason = code === DROP_NAME_LIMIT ? 'Too many addresses of DNS names' : names.dropReason(code);
-    return { type: 'drop', verdict: 'dropped', reason, reasonCode: code };
+    return { type: 'drop', verdict: 'dropped', reason: names.dropReason(code), reasonCode: code };
   }
   if (event.type === EventType.EVENT_TRACE) {
     const reason = OBSERVATION_POINTS[code] ?? `point ${code}`;

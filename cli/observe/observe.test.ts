@@ -98,6 +98,11 @@ test('several files are read, the oldest first', async () => {
     assert.deepEqual((await read(linesOf([toPort(2)]), ...flags)).out.match(/db:\d/g), ['db:1', 'db:2']);
 });
 
+test("a flow file with Hubble's form beside weir's gives the same as one without", async () => {
+  const both = { ...denied, flow: { verdict: 'DROPPED' }, node_name: 'one' };
+  assert.deepEqual(await read(linesOf([both]), '-o', 'json'), await read(linesOf([denied]), '-o', 'json'));
+});
+
 test('--to-fqdn finds a refused name', async () => {
   const { out } = await read(
     linesOf([toPort(1), { ...toPort(2), dnsName: 'evil.test' }]),

@@ -53,10 +53,11 @@ function objectOf(line: string): object {
     throw new Error('it is not complete JSON');
   }
   if (!fits(value, {})) throw new Error('it is not a JSON object');
-  const { weir, flow } = value as { weir?: object; flow?: unknown };
+  const { weir, flow, node_name: _node, ...own } = value as { weir?: object; [key: string]: unknown };
   if (fits(weir, {})) return weir!;
-  if (flow !== undefined) throw new Error('it has only Hubble\'s form of a flow, without the key "weir"');
-  return value as object;
+  if (flow !== undefined && !('type' in own))
+    throw new Error('it has only Hubble\'s form of a flow, without the key "weir"');
+  return own;
 }
 
 /** Throws an Error that says what is wrong with the line. */

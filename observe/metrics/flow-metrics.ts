@@ -1,19 +1,11 @@
 /** Counts flows by source and destination service, under the names of Hubble's metrics. */
-import type { api } from '../../base/index.ts';
-import { DropReason } from '../../bpf/index.ts';
+import { type api, POLICY_DROP_REASONS } from '../../base/index.ts';
 import type { FlowKind } from '../occurrence.ts';
 import * as label from './label-values.ts';
 import { counter, type Metric } from './metric.ts';
 import { isWorld, Peers } from './peers.ts';
 import { Series } from './series.ts';
 import { type Events, Tally } from './tally.ts';
-
-const POLICY_DROPS = new Set<number>([
-  DropReason.DROP_POLICY,
-  DropReason.DROP_POLICY_DENY,
-  DropReason.DROP_AUTHENTICATION_REQUIRED,
-  DropReason.DROP_DNS_NAME,
-]);
 
 type Decision = Pick<api.Flow, 'verdict' | 'reason'>;
 
@@ -121,7 +113,7 @@ export class FlowMetrics {
   #drop(flow: FlowKind, { from, to, count }: Group): void {
     const { drops, verdicts } = this.#series;
     drops.count([from, to, label.dropNameOf(flow), label.protocolOf(flow.protocol)], count);
-    if (POLICY_DROPS.has(flow.reasonCode))
+    if (POLICY_DROP_REASONS.has(flow.reasonCode))
       verdicts.count([from, to, flow.direction, 'none', 'dropped'], count);
   }
 

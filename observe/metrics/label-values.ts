@@ -1,7 +1,6 @@
 /** Turns the fields of a flow into Hubble's label values. What a container has sent passes only if it is a known value. */
-import type { api } from '../../base/index.ts';
+import { type api, DROP_REASONS } from '../../base/index.ts';
 import type { FlowKind } from '../occurrence.ts';
-import { DROP_CODES } from '../query/drop-names.ts';
 import { OTHER } from './series.ts';
 
 function oneOf(words: string): (value: string | undefined) => string {
@@ -50,11 +49,9 @@ export function rcodeOf(rcode: number): string {
   return RCODES[rcode] ?? OTHER;
 }
 
-const DROP_NAMES = new Map(Object.entries(DROP_CODES).map(([name, code]) => [code, name]));
-
 /** Returns the name that filters of flows use, such as POLICY_DENIED. */
 export function dropNameOf({ reasonCode }: FlowKind): string {
-  return DROP_NAMES.get(reasonCode) ?? String(reasonCode);
+  return DROP_REASONS[reasonCode]?.[0] ?? String(reasonCode);
 }
 
 /** Returns the empty text if there was no answer. */

@@ -1,7 +1,13 @@
 /** The meaning of each field of a filter: a function that turns one of its values into a test, or throws. */
-import { type api, cidrContains, parseCidr, tryAddress } from '../../base/index.ts';
+import {
+  type api,
+  cidrContains,
+  DROP_REASONS,
+  parseCidr,
+  POLICY_DROP_REASONS,
+  tryAddress,
+} from '../../base/index.ts';
 import { RESERVED } from '../../identity/index.ts';
-import { DROP_CODES } from './drop-names.ts';
 import { selectorTest } from './label-selector.ts';
 import { globTest, invalidValue, patternTest } from './text-match.ts';
 
@@ -101,9 +107,15 @@ const VERDICTS = {
   TRANSLATED: never,
 };
 
+const DROP_CODES = Object.fromEntries(
+  Object.entries(DROP_REASONS).map(([code, [name]]) => [name, Number(code)]),
+);
+
 const TYPES: Record<string, FlowTest> = {
   drop: ({ type }) => type === 'drop',
-  'policy-verdict': ({ type }) => type === 'policy-verdict',
+  // Hubble has two flows for a denial, a verdict and a drop; weir has one
+  'policy-verdict': ({ type, reasonCode }) =>
+    type === 'policy-verdict' || (type === 'drop' && POLICY_DROP_REASONS.has(reasonCode)),
   trace: ({ type }) => type === 'trace',
   l7: ({ type }) => type === 'l7' || type === 'dns',
   dns: ({ type }) => type === 'dns',

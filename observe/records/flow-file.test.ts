@@ -5,7 +5,26 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { type api, silentLog } from '../../base/index.ts';
+import { toHubbleFlow } from '../hubble/flow.ts';
 import { FlowFile } from './flow-file.ts';
+
+const flowAt = (length: number): api.Flow =>
+  ({
+    length,
+    node: 'one',
+    protocol: 'TCP',
+    direction: 'unknown',
+    reasonCode: 0,
+    rule: 0,
+    source: { ip: '' },
+    destination: { ip: '' },
+  }) as api.Flow;
+
+/** Has the fields of weir, and those that Hubble reads. */
+function lineAt(length: number): string {
+  const flow = flowAt(length);
+  return JSON.stringify({ ...flow, flow: toHubbleFlow(flow), node_name: flow.node });
+}
 
 function setUp(t: TestContext, limitBytes = 100e6, lostBefore = () => 0) {
   const folder = mkdtempSync(join(tmpdir(), 'weir-flows-'));
@@ -17,7 +36,7 @@ function setUp(t: TestContext, limitBytes = 100e6, lostBefore = () => 0) {
   });
   let next = 0;
   const add = (count: number): void => {
-    for (let left = count; left > 0; left--) file.add({ length: next++ } as api.Flow);
+    for (let left = count; left > 0; left--) file.add(flowAt(next++));
   };
   const lines = (name = 'flows.jsonl'): string[] =>
     readFileSync(join(folder, name), 'utf8').trimEnd().split('\n');
@@ -25,13 +44,13 @@ function setUp(t: TestContext, limitBytes = 100e6, lostBefore = () => 0) {
 }
 
 test('rotated files are private, stay below the limit together, and have the newest flows in order', async (t) => {
-  const { folder, path, file, add, lines } = setUp(t, 10_000);
+  const { folder, path, file, add, lines } = setUp(t, 20_000);
   writeFileSync(`${path}.1`, 'x'.repeat(50_000));
-  for (const count of [1, 2_999]) {
+  for (const count of [1, 299]) {
     add(count);
     await file.flush();
     assert.ok(
-      readdirSync(folder).reduce((sum, name) => sum + statSync(join(folder, name)).size, 0) <= 10_000,
+      readdirSync(folder).reduce((sum, name) => sum + statSync(join(folder, name)).size, 0) <= 20_000,
     );
   }
   const names = readdirSync(folder).toSorted().toReversed();
@@ -42,7 +61,7 @@ test('rotated files are private, stay below the limit together, and have the new
   const numbers = names.flatMap((name) => lines(name)).map((line) => JSON.parse(line).length);
   assert.deepEqual(
     numbers,
-    numbers.map((_, index) => 3_000 - numbers.length + index),
+    numbers.map((_, index) => 300 - numbers.length + index),
   );
 });
 
@@ -51,7 +70,7 @@ test('a torn last line does not spoil the next one', async (t) => {
   writeFileSync(path, '{"len', { mode: 0o644 });
   add(1);
   await file.close();
-  assert.deepEqual(lines(), ['{"len', '{"length":0}']);
+  assert.deepEqual(lines(), ['{"len', lineAt(0)]);
   assert.equal(statSync(path).mode & 0o777, 0o600);
 });
 
@@ -65,7 +84,7 @@ test('flows that cannot be written are counted, and noted when the file works ag
   rmSync(path, { recursive: true });
   add(1);
   await file.flush();
-  assert.deepEqual(lines(), ['{"type":"lost","count":3}', '{"length":3}']);
+  assert.deepEqual(lines(), ['{"type":"lost","count":3}', lineAt(3)]);
 });
 
 test('flows that arrive faster than they are written are noted with the lost events', async (t) => {

@@ -1,6 +1,7 @@
 /** Writes flows to files as JSON lines. If the disk is slow or full, flows are skipped and counted. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type api, describeError, type Log } from '../../base/index.ts';
+import { toHubbleFlow } from '../hubble/flow.ts';
 import { LineFile } from './line-file.ts';
 
 const FLUSH_MS = 100;
@@ -20,6 +21,11 @@ export interface FlowFileOptions {
   /** Returns the number of events so far that were lost before they became flows. */
   lostBefore: () => number;
   log: Log;
+}
+
+/** weir's fields, and beside them the two that `hubble observe --input-file` reads. */
+function lineOf(flow: api.Flow): string {
+  return `${JSON.stringify({ ...flow, flow: toHubbleFlow(flow), node_name: flow.node })}\n`;
 }
 
 export class FlowFile {
@@ -108,8 +114,7 @@ export class FlowFile {
     const lost = this.#skipped + this.#options.lostBefore() - this.#noted;
     let text = lost > 0 ? `${JSON.stringify({ type: 'lost', count: lost } satisfies api.Lost)}\n` : '';
     let count = 0;
-    while (count < this.#waiting.length && text.length < limit)
-      text += `${JSON.stringify(this.#waiting[count++])}\n`;
+    while (count < this.#waiting.length && text.length < limit) text += lineOf(this.#waiting[count++]!);
     await this.#file.append(Buffer.from(text));
     this.#waiting.splice(0, count);
     this.#written += count;
