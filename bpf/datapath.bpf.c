@@ -35,6 +35,8 @@ int from_container(struct __sk_buff *skb)
 	reason = container_frame(skb, context);
 	if (!reason)
 		return context->action;
+	if (is_policy_drop(reason) && context->direction == DIRECTION_EGRESS && is_dns(&context->packet))
+		query_copy(skb);
 	drop(skb, context->direction, reason);
 	if ((reason == DROP_NO_BACKEND || context->is_refused) &&
 	    tcp_reset_fits(&context->packet, reason == DROP_LEFT_PROXY))

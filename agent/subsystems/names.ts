@@ -23,6 +23,8 @@ export function openDns(parts: Parts): { proxy: Subsystem; dockerDns: Subsystem 
   const { seen } = reader;
   // so that a connection's flow has the name that the container has just resolved
   monitor.onBatch.add(() => void seen.drain());
+  monitor.droppedName = ({ time, source, sourcePort }) =>
+    seen.droppedName(time, { address: source, port: sourcePort });
   const proxy = openDnsProxy({
     ...parts,
     seen,

@@ -70,3 +70,11 @@ test('a query that Docker has forwarded through the datapath is reported once', 
   seen.reportOfDocker(message(), TO_DOCKER);
   assert.equal(queries.length, 3);
 });
+
+test('the copy of a dropped query gives its name once, and is no answer', () => {
+  const { seen, queries } = setUp([message('0100')]);
+  assert.equal(seen.droppedName(1n, CLIENT), undefined);
+  assert.equal(seen.droppedName(0n, CLIENT), 'api.test');
+  assert.equal(seen.droppedName(0n, CLIENT), undefined);
+  assert.deepEqual(queries, []);
+});

@@ -2,6 +2,7 @@
 import type { api } from '../../base/index.ts';
 import { answerSize, decodeAnswer } from '../../bpf/index.ts';
 import type { RingBuffer } from '../../kernel/index.ts';
+import { isResponse, questionOf } from '../proxy/message.ts';
 import { orIgnore, type QueryEnds } from '../proxy/name-rules.ts';
 import { describeResponse } from './query.ts';
 
@@ -10,6 +11,8 @@ const NS_PER_MS = 1e6;
 /** Docker passes on an answer at once, so few others come between. */
 const MAX_RECENT = 256;
 const RECENT_MS = 1000;
+/** About as many as the ring holds. */
+const MAX_DROPPED = 8192;
 
 export interface SeenQuery extends QueryEnds {
   /** Of the answer, in ms since 1970. */
@@ -25,6 +28,8 @@ export class SeenQueries {
   /** The latest queries, the oldest of which is replaced next. */
   readonly #recent: (SeenQuery | undefined)[] = [];
   #next = 0;
+  /** The names in dropped queries, by `keyOf`, until the event of the drop is read. */
+  readonly #dropped = new Map<string, string>();
 
   constructor(ring: Ring, publish: (query: SeenQuery) => void) {
     this.#ring = ring;
@@ -37,7 +42,7 @@ export class SeenQueries {
     let boot: number | undefined;
     return this.#ring.consume((record) => {
       const dns = describeResponse(record.subarray(answerSize));
-      if (dns === undefined) return;
+      if (dns === undefined) return this.#keepDropped(record);
       const { time, client, clientPort, server, serverPort } = decodeAnswer(record);
       boot ??= Date.now() - Number(process.hrtime.bigint()) / NS_PER_MS;
       this.#add({
@@ -48,6 +53,15 @@ export class SeenQueries {
         dns,
       });
     });
+  }
+
+  /** Returns the name in a query that the datapath has dropped. `time` is that of its event. */
+  droppedName(time: bigint, client: QueryEnds['client']): string | undefined {
+    const key = keyOf(time, client.address, client.port);
+    if (!this.#dropped.has(key)) this.drain();
+    const name = this.#dropped.get(key);
+    this.#dropped.delete(key);
+    return name;
   }
 
   /** Reports a response that the agent sends to a container. */
@@ -67,12 +81,23 @@ export class SeenQueries {
     else this.#recent[forwarded] = undefined;
   }
 
+  #keepDropped(record: Buffer): void {
+    const message = record.subarray(answerSize);
+    const name = questionOf(message)?.name;
+    if (!name || isResponse(message)) return;
+    const { time, client, clientPort } = decodeAnswer(record);
+    if (this.#dropped.size >= MAX_DROPPED) this.#dropped.clear(); // their events were lost
+    this.#dropped.set(keyOf(time, client, clientPort), name);
+  }
+
   #add(query: SeenQuery): void {
     this.#recent[this.#next] = query;
     this.#next = (this.#next + 1) % MAX_RECENT;
     this.#publish(query);
   }
 }
+
+const keyOf = (time: bigint, address: string, port: number): string => `${time} ${address} ${port}`;
 
 function isForwarded({ time, client, dns }: SeenQuery, other: SeenQuery): boolean {
   return (

@@ -1,5 +1,6 @@
 /** Delivers events from the ring buffer and the proxies to the recorder and to subscribers. */
-import { type api, Listeners } from '../../base/index.ts';
+import { type api, Listeners, POLICY_DROP_REASONS } from '../../base/index.ts';
+import { EventType } from '../../bpf/index.ts';
 import type { DnsEvent, FlowEvent, RequestEvent } from '../event.ts';
 import type { FlowRecorder } from '../flows/recorder.ts';
 import { compileFilter, type FlowFilter } from './filter.ts';
@@ -14,10 +15,24 @@ interface Client {
   queue: FlowQueue;
 }
 
+const UDP = 17;
+const DNS_PORT = 53;
+
+function isDroppedQuery({ type, reason, protocol, destinationPort }: FlowEvent): boolean {
+  return (
+    type === EventType.EVENT_DROP &&
+    protocol === UDP &&
+    POLICY_DROP_REASONS.has(reason) &&
+    destinationPort === DNS_PORT
+  );
+}
+
 /** Filters events per subscriber. An event is enriched at most once, and only if a filter matches. */
 export class Monitor {
   /** Called before events of the datapath are published: earlier DNS answers give their addresses names. */
   readonly onBatch = new Listeners();
+  /** Returns the name in a DNS query that the datapath has dropped, if it is known. */
+  droppedName: (event: FlowEvent) => string | undefined = () => undefined;
   readonly names: FlowNames;
   readonly #recorder: FlowRecorder | undefined;
   readonly #clients = new Set<Client>();
@@ -38,6 +53,10 @@ export class Monitor {
   }
 
   publish(event: FlowEvent | RequestEvent): void {
+    if (!('request' in event) && isDroppedQuery(event)) {
+      const name = event.dnsName ?? this.droppedName(event);
+      if (name !== undefined) event.dnsName = name;
+    }
     this.#recorder?.add(event);
     let flow: api.Flow | undefined;
     for (const client of this.#clients) {

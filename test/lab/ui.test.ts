@@ -113,6 +113,17 @@ ui.test('containers, hosts and the suggested policy', async () => {
   }
 });
 
+ui.test('a DNS query that the datapath drops is shown and advised by its name', async (host) => {
+  const { page } = browser;
+  await show('Map');
+  await start(host, 'job', { network: 'shop', labels: ['weir.egress=web:80'] });
+  const server = await addressOf(host, 'tool', 'shop');
+  await host.docker('exec', '-d', 'job', 'nslookup', '-type=A', 'api.example.com', server);
+  await edge('job to api.example.com, port DNS, denied').press('Enter');
+  await page.getByText(`-l weir.egress='web:80, api.example.com:443'`).waitFor();
+  assert.equal(await edge('job to tool').count(), 0);
+});
+
 ui.test('the page says when the agent is gone, and continues when it is back', async (host) => {
   const { page, errors } = browser;
   await show('Map');

@@ -1,7 +1,7 @@
 /** Explains the decision on a flow, and what would allow a denied one. */
 import type { api } from '../../base/index.ts';
 import { allowanceOf, crossesNetworks, type Direction } from './allowance.ts';
-import { hasProxyReason, outcomeOf, portOf, requestOf, ruleName } from './flow-text.ts';
+import { DNS_PORT, hasProxyReason, outcomeOf, portOf, requestOf, ruleName } from './flow-text.ts';
 import { partiesOf, refusedName, selectorOf, titleOf, valuesOf } from './party.ts';
 
 /** Drop reasons. */
@@ -69,6 +69,10 @@ function notesOn(flow: api.Flow, direction: Direction, item: string | undefined)
   );
   if (refusedName(flow) !== undefined)
     notes.push('The DNS query was refused, so the port is not known. Change 443 if it is another one.');
+  else if (direction === 'egress' && flow.destination.port === DNS_PORT)
+    notes.push(
+      'With port 53, the container can resolve every name. For one site, allow its name instead, as in example.com:443.',
+    );
   else if (crossesNetworks(flow))
     notes.push('The containers share no network, so each of them needs a rule.');
   else if (direction === 'egress' && presentLabel(flow.destination, 'ingress') !== undefined)

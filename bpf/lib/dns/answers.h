@@ -1,11 +1,16 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
-/* Copies of the DNS answers that containers get over UDP, for the agent (names/seen). The packets are not changed. */
+/*
+ * Copies of the DNS answers that containers get over UDP, and of their queries that policy drops, for the agent
+ * (names/seen). The packets are not changed.
+ */
 #pragma once
 #include "../event.h"
 
 #define DNS_PORT 53
-#define ANSWER_MIN 12	/* the header of a message */
-#define ANSWER_MAX 1232 /* the usual limit with EDNS; longer messages are cut */
+#define ANSWER_MIN 12	     /* the header of a message */
+#define ANSWER_MAX 1232	     /* the usual limit with EDNS; longer messages are cut */
+#define QUERY_MAX 271	     /* the header and the longest question */
+#define DNS_IS_RESPONSE 0x80 /* in the third byte */
 
 /* Precedes the message in a record. */
 struct answer {
@@ -86,6 +91,30 @@ static __noinline int answer_copy(struct __sk_buff *skb, __u32 l4)
 	/* clang would combine both comparisons to one from which the verifier learns no limits */
 	asm volatile("" : "+r"(length));
 	if (record && length >= ANSWER_MIN && !bpf_skb_load_bytes(skb, start, record->message, length))
+		answer_send(length);
+	return 0;
+}
+
+/* Copies the question of a query that is about to be dropped. Global, as above. */
+__noinline int query_copy(struct __sk_buff *skb)
+{
+	struct answer_record *record = answer_record_get();
+	const struct context *context = context_get();
+	__u64 length;
+	__u32 start;
+
+	if (!record || !context)
+		return 0;
+	start = context->packet.l4 + sizeof(struct udphdr);
+	length = skb->len - start;
+	asm volatile("" : "+r"(length));
+	if (length > QUERY_MAX)
+		length = QUERY_MAX;
+	asm volatile("" : "+r"(length));
+	if (length < ANSWER_MIN || bpf_skb_load_bytes(skb, start, record->message, length))
+		return 0;
+	/* the agent would take it for an answer that the container has got */
+	if (!(record->message[2] & DNS_IS_RESPONSE))
 		answer_send(length);
 	return 0;
 }
