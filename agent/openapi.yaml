@@ -619,6 +619,17 @@ paths:
             application/json:
               schema: { type: array, items: { $ref: '#/components/schemas/FlowHost' } }
         default: { $ref: '#/components/responses/Error' }
+  /v1/connections:
+    get:
+      operationId: listOpenConnections
+      summary: List the open connections of all hosts, one for each client, server and port
+      responses:
+        '200':
+          description: Connections by host
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/OpenConnections' }
+        default: { $ref: '#/components/responses/Error' }
   /v1/metrics:
     get:
       operationId: metrics
@@ -948,6 +959,45 @@ components:
           type: array
           description: Hosts that did not answer. Their endpoints are missing.
           items: { $ref: '#/components/schemas/UnavailableHost' }
+    OpenConnections:
+      type: object
+      additionalProperties: false
+      required: [hosts, unavailable]
+      properties:
+        hosts: { type: array, items: { $ref: '#/components/schemas/HostConnections' } }
+        unavailable:
+          type: array
+          description: Hosts that did not answer
+          items: { $ref: '#/components/schemas/UnavailableHost' }
+    HostConnections:
+      type: object
+      additionalProperties: false
+      required: [node, connections]
+      properties:
+        node: { type: string }
+        connections:
+          type: array
+          description: At most 5,000. All outside clients count as one.
+          items: { $ref: '#/components/schemas/OpenConnection' }
+    OpenConnection:
+      type: object
+      additionalProperties: false
+      required: [source, destination, protocol, port]
+      properties:
+        source: { $ref: '#/components/schemas/OpenEnd' }
+        destination: { $ref: '#/components/schemas/OpenEnd' }
+        protocol: { type: string }
+        port: { type: integer }
+    OpenEnd:
+      type: object
+      additionalProperties: false
+      required: [ip, labels]
+      properties:
+        ip: { type: string }
+        labels:
+          type: array
+          description: The reserved label of a host or the world; empty for a container
+          items: { type: string }
     UnavailableHost:
       type: object
       additionalProperties: false

@@ -109,6 +109,27 @@ export interface UnavailableHost {
   node: string;
   reason: string;
 }
+export interface OpenConnections {
+  hosts: HostConnections[];
+  /** Hosts that did not answer */
+  unavailable: UnavailableHost[];
+}
+export interface HostConnections {
+  node: string;
+  /** At most 5,000. All outside clients count as one. */
+  connections: OpenConnection[];
+}
+export interface OpenConnection {
+  source: OpenEnd;
+  destination: OpenEnd;
+  protocol: string;
+  port: number;
+}
+export interface OpenEnd {
+  ip: string;
+  /** The reserved label of a host or the world; empty for a container */
+  labels: string[];
+}
 export interface Identity {
   id: number;
   labels: string[];

@@ -84,25 +84,6 @@ test('older denials come before the newest flows, and none comes twice', async (
   });
 });
 
-test('open connections are reduced to client, server and port', async (context) => {
-  const ends = { source: '10.0.0.2', sourceIdentity: 300, destination: '10.0.0.3', destinationIdentity: 301 };
-  const table = [
-    { sourcePort: 1 },
-    { sourcePort: 2 },
-    { destinationPort: 81, state: 'new' },
-    { destinationPort: 82, state: 'closing' },
-    { destinationPort: 0, protocol: 'ICMPv4' },
-    { source: '192.0.2.1', sourceIdentity: 2 },
-    { source: '192.0.2.2', sourceIdentity: 2 ** 24 + 1 },
-  ].map((change) => ({ ...ends, protocol: 'TCP', destinationPort: 80, state: 'established', ...change }));
-  const { url } = await serve(context, { 'GET /v1/bpf/ct': table });
-  const server = { destination: { ip: '10.0.0.3', labels: [] }, protocol: 'TCP', port: 80 };
-  assert.deepEqual(JSON.parse(await text(await ask(`${url}v1/connections`))), [
-    { source: { ip: '10.0.0.2', labels: [] }, ...server },
-    { source: { ip: '192.0.2.2', labels: ['reserved:world'] }, ...server },
-  ]);
-});
-
 test('weir ui refuses a bad or busy port, and ends when it is interrupted', async (context) => {
   const { port, agent } = await serve(context);
   assert.equal((await agent.weir('ui --port 70000')).code, 2);

@@ -12,7 +12,6 @@ import type { AddressInfo } from 'node:net';
 import type { api } from '../base/index.ts';
 import type { Client, Query } from './client.ts';
 import { CommandError } from './command-error.ts';
-import { openConnections } from './open-connections.ts';
 
 /** scripts/runtime-files finds the files by these paths. */
 const FILES = new Map([
@@ -24,6 +23,7 @@ const FILES = new Map([
 
 /** The calls, each with the query that it gets. */
 const CALLS = new Map<string, (given: URLSearchParams) => Query>([
+  ['v1/connections', () => ({})],
   ['v1/endpoints', () => ({ scope: 'cluster' })],
   ['v1/flows/hosts', () => ({})],
   ['v1/nodes', () => ({})],
@@ -95,10 +95,6 @@ async function streamFlows(client: Client, response: ServerResponse): Promise<vo
 async function serve(client: Client, path: string, query: string, response: ServerResponse): Promise<void> {
   const [file, call] = [FILES.get(path), CALLS.get(path)];
   if (path === 'v1/flows') return streamFlows(client, response);
-  if (path === 'v1/connections') {
-    const open = openConnections(await client.get<api.BpfConnection[]>('/v1/bpf/ct'));
-    return send(response, 200, JSON.stringify(open), 'application/json');
-  }
   if (file !== undefined)
     return send(response, 200, await readFile(new URL(file.path, import.meta.url)), file.type);
   if (call === undefined) return send(response, 404, 'weir ui does not serve this path\n');

@@ -1,12 +1,12 @@
 /** Keeps the page's copy of the agent's state current, and tells the page a few times a second that it has changed. */
 import type { api } from '../base/index.ts';
-import { type OpenConnection, openLinks } from './model/open-links.ts';
+import { openLinks } from './model/open-links.ts';
 import { Traffic } from './model/traffic.ts';
 
 const DRAW_MS = 150;
 const RATE_MS = 1000;
 const POLL_MS = 3000;
-/** The agent reads its whole connection table for each answer. */
+/** Each agent reads its whole connection table for each answer. */
 const CONNECTIONS_MS = 30_000;
 const RETRY_MS = 1000;
 
@@ -97,12 +97,13 @@ export class Live {
 
   async #readConnections(): Promise<void> {
     if (this.inventory === undefined || this.inventoryProblem !== undefined) return;
-    const { endpoints, hosts } = this.inventory;
+    const { endpoints } = this.inventory;
     this.#connectionsDueMs = Date.now() + CONNECTIONS_MS;
     try {
-      const connections = await get<OpenConnection[]>('v1/connections');
-      this.traffic.setOpen(openLinks(connections, endpoints, hosts.find(({ local }) => local)?.node));
-      this.connectionsProblem = undefined;
+      const { hosts, unavailable } = await get<api.OpenConnections>('v1/connections');
+      this.traffic.setOpen(hosts.flatMap(({ node, connections }) => openLinks(connections, endpoints, node)));
+      this.connectionsProblem =
+        unavailable.map(({ node, reason }) => `host ${node}: ${reason}`).join('; ') || undefined;
     } catch (error) {
       this.connectionsProblem = messageOf(error);
     }

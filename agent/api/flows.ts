@@ -1,9 +1,10 @@
-/** Routes for recorded flows. */
+/** Routes for recorded flows and open connections. */
 import { once } from 'node:events';
 import type { Express, Request, Response } from 'express';
 import type { api } from '../../base/index.ts';
 import { badRequest } from './error.ts';
 import { clip, queryOf, smallBody } from './request.ts';
+import { plain } from './respond.ts';
 import type { AgentState } from './state.ts';
 
 /** The source of flows checks the fields. */
@@ -35,6 +36,10 @@ async function streamRecords(state: AgentState, request: Request, response: Resp
 
 export function flowRoutes(app: Express, state: AgentState): void {
   app.post('/v1/flows', smallBody, (request, response) => streamRecords(state, request, response));
+  app.get(
+    '/v1/connections',
+    plain(() => state.openConnections()),
+  );
   app.get('/v1/flows/hosts', async (request, response) => {
     queryOf(request, []);
     response.json(await state.flowSource.hosts('cluster'));

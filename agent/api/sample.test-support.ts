@@ -184,6 +184,7 @@ const inspect: Omit<
   endpointOptions: () => ({ policyAuditMode: 'disable' }),
   setEndpointOptions: (_keys, options) => options,
   endpoints: () => sampleEndpoints,
+  openConnections: () => ({ hosts: [{ node: 'one', connections: [] }], unavailable: [] }),
   clusterEndpoints: () => ({ endpoints: sampleEndpoints, unavailable: [] }),
   identities: () => [
     { id: 1, labels: ['reserved:host'], endpoints: 0 },

@@ -23,6 +23,7 @@ export interface AgentState {
   endpoints(): Awaitable<api.Endpoint[]>;
   /** Returns the endpoints of all hosts that answer. Default: those of this host. */
   clusterEndpoints(): Awaitable<api.ClusterEndpoints>;
+  openConnections(): Awaitable<api.OpenConnections>;
   /** Returns the common options of these endpoints. `keys` are Docker's endpoint IDs. */
   endpointOptions(keys: string[]): Awaitable<api.EndpointOptions>;
   /** Changes all endpoints, or none if it rejects. Resolves when the change is stored and in effect. */

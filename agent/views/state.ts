@@ -13,6 +13,7 @@ import { healthOf } from '../cluster/health.ts';
 import { withNode, withNodes } from './container-hosts.ts';
 import { clusterOf } from './cluster.ts';
 import { clusterEndpoints, endpointViews } from './endpoints.ts';
+import { clusterConnections } from './open-connections.ts';
 import { optionsOf, setAudit } from './endpoint-options.ts';
 import type { Parts } from '../parts.ts';
 import type { PolicyFile } from '../policy/large-files.ts';
@@ -49,6 +50,7 @@ export function createState(
       return currentSettings(parts, settings);
     },
     endpoints: () => endpointViews(parts),
+    openConnections: () => clusterConnections(parts),
     clusterEndpoints: () => clusterEndpoints(parts),
     endpointOptions: (keys) => optionsOf(parts.endpoints, keys),
     setEndpointOptions: async (keys, { policyAuditMode }) => {

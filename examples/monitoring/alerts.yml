@@ -90,8 +90,10 @@ groups:
           description: weir observe --protocol dns shows the names.
       - alert: WeirHttpErrors
         expr: |
-          sum by (destination) (rate(hubble_http_requests_total{status=~"5.."}[5m]))
-          / sum by (destination) (rate(hubble_http_requests_total[5m])) > 0.05
+          sum by (destination) (max by (source, destination) (
+            sum by (source, destination, reporter) (rate(hubble_http_requests_total{status=~"5.."}[5m]))))
+          / sum by (destination) (max by (source, destination) (
+            sum by (source, destination, reporter) (rate(hubble_http_requests_total[5m])))) > 0.05
         for: 10m
         labels: { severity: warning }
         annotations:

@@ -5,27 +5,18 @@ import { endpointParty } from './graph.ts';
 import { knownParty, outside, type Party } from './party.ts';
 import type { OpenLink } from './traffic.ts';
 
-/** A container has no labels here. */
-type End = Pick<api.FlowPeer, 'ip' | 'labels'>;
-
-/** As cli/open-connections.ts writes it. */
-export interface OpenConnection {
-  source: End;
-  destination: End;
-  protocol: string;
-  port: number;
-}
-
-/** Omits DNS queries, as the map does, and containers that are not among the endpoints. */
+/** For the connections of the host `node`. Omits DNS queries, as the map does, and containers that are not among the endpoints. */
 export function openLinks(
-  connections: readonly OpenConnection[],
+  connections: readonly api.OpenConnection[],
   endpoints: readonly api.Endpoint[],
-  node: string | undefined,
+  node: string,
 ): OpenLink[] {
+  // networks that do not span hosts can have the same addresses, so the host's own containers come last and win
+  const sorted = endpoints.toSorted((a, b) => Number(a.node === node) - Number(b.node === node));
   const containers = new Map(
-    endpoints.flatMap((each) => [each.ipv4, each.ipv6].map((ip) => [ip, endpointParty(each)] as const)),
+    sorted.flatMap((each) => [each.ipv4, each.ipv6].map((ip) => [ip, endpointParty(each)] as const)),
   );
-  const partyOf = (end: End, site: string): Party | undefined =>
+  const partyOf = (end: api.OpenEnd, site: string): Party | undefined =>
     end.labels.length === 0 ? containers.get(end.ip) : (knownParty(end, node) ?? outside(site));
   return connections.flatMap(({ source, destination, protocol, port }) => {
     const [from, to] = [partyOf(source, 'world'), partyOf(destination, destination.ip)];

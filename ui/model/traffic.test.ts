@@ -2,15 +2,15 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { api } from '../../base/index.ts';
 import { graphOf } from './graph.ts';
-import { type OpenConnection, openLinks } from './open-links.ts';
+import { openLinks } from './open-links.ts';
 import { allowed, container, denied, site } from './sample.test-support.ts';
 import { Traffic } from './traffic.ts';
 
 const app = { ...container('app'), ip: '10.0.0.2', node: 'one' };
 const db = { ...container('db'), ip: '10.0.0.3', node: 'two' };
 const ENDPOINTS = [app, db].map(
-  ({ ip, labels, containerName }) =>
-    ({ ipv4: ip, ipv6: '', containerName, identity: { labels } }) as api.Endpoint,
+  ({ ip, labels, containerName, node }) =>
+    ({ node, ipv4: ip, ipv6: '', containerName, identity: { labels } }) as api.Endpoint,
 );
 
 function drawn(traffic: Traffic, sinceMs = 0): string[] {
@@ -25,7 +25,7 @@ function drawn(traffic: Traffic, sinceMs = 0): string[] {
   );
 }
 
-function fromApp(ip: string, port: number, ...labels: string[]): OpenConnection {
+function fromApp(ip: string, port: number, ...labels: string[]): api.OpenConnection {
   return { source: { ip: app.ip, labels: [] }, destination: { ip, labels }, protocol: 'TCP', port };
 }
 
@@ -63,4 +63,49 @@ test('an open connection joins the edge of its flow, with its name and verdict',
     openLinks([fromApp('192.0.2.1', 80, 'reserved:world'), fromApp(db.ip, 80)], ENDPOINTS, 'one'),
   );
   assert.deepEqual(drawn(traffic), ['app db audited 80 1 open', 'app outside:a.test allowed 80 1 open']);
+});
+
+function request(status: number, change: Partial<api.Flow> = {}, latencyMs = 1): api.Flow {
+  const get = { kind: 'http', method: 'GET', path: '/', host: 'db', status, latencyMs } as const;
+  return allowed(app, db, { type: 'l7', request: get, ...change });
+}
+
+test('ten requests count as ten, on any number of connections and whichever hosts report them', () => {
+  for (const connections of [1, 10])
+    for (const nodes of [['one'], ['two'], ['one', 'two']]) {
+      const traffic = new Traffic();
+      for (let at = 0; at < 10; at++) {
+        if (at < connections) for (const node of ['one', 'two']) traffic.add(allowed(app, db, { node }));
+        for (const node of nodes) traffic.add(request(200, { node }));
+      }
+      assert.deepEqual(drawn(traffic), ['app db allowed 80 10'], `${connections} ${nodes.join()}`);
+    }
+});
+
+test('what both hosts audit counts once, and a request that the server denies is not allowed', () => {
+  const traffic = new Traffic();
+  for (const node of ['one', 'two']) traffic.add(allowed(app, db, { node, verdict: 'audited' }));
+  traffic.add(request(403));
+  traffic.add(request(403, { node: 'two', verdict: 'denied' }));
+  assert.deepEqual(drawn(traffic), ['app db audited 80 1', 'app db denied 80 1']);
+});
+
+test('an edge knows the errors and latency of its newest answers', () => {
+  const traffic = new Traffic();
+  for (const [at, status] of [200, 404, 500].entries())
+    for (const node of ['one', 'two']) traffic.add(request(status, { node }, at + 1));
+  const [edge] = traffic.edges.values();
+  assert.deepEqual(edge!.answers(0), { count: 3, errors: 1, medianMs: 2, slowMs: 3 });
+  assert.equal(edge!.answers(Infinity), undefined);
+  for (let at = 0; at < 100; at++) traffic.add(request(200, { node: 'two' }));
+  assert.equal(edge!.answers(0)?.errors, 0);
+});
+
+test('open connections of another host have edges, also if its addresses exist on this one', () => {
+  const twin = { ...ENDPOINTS[0]!, containerName: 'twin', identity: container('twin'), node: 'two' };
+  const endpoints = [twin as unknown as api.Endpoint, ...ENDPOINTS];
+  const traffic = new Traffic();
+  const open = [fromApp('10.0.0.1', 22, 'reserved:host')];
+  traffic.setOpen(['one', 'two'].flatMap((node) => openLinks(open, endpoints, node)));
+  assert.deepEqual(drawn(traffic), ['app host:one allowed 22 0 open', 'twin host:two allowed 22 0 open']);
 });

@@ -2,6 +2,7 @@
 import type { api } from '../../base/index.ts';
 import { DNS_PORT, type Outcome, outcomeOf, portOf, requestOf } from './flow-text.ts';
 import { outside, partiesOf, type Party } from './party.ts';
+import { type Answers, answersOf, Tally } from './tally.ts';
 
 const MAX_ROWS = 10_000;
 const MAX_EDGES = 3000;
@@ -9,7 +10,8 @@ const MAX_EDGES = 3000;
 const MAX_SITES = 24;
 const ROWS_OF_EDGE = 20;
 const MAX_CASES = 12;
-const RATE_SECONDS = 60;
+/** Of the proxies: HTTP's status, and Kafka's codes for topics, groups and the cluster. */
+const REFUSALS = new Set([403, 29, 30, 31]);
 
 export interface Row {
   id: number;
@@ -39,13 +41,21 @@ function keep<T>(map: Map<string, T>, key: string, value: T, limit: number): voi
 const isRemote = ({ node }: api.FlowPeer, flow: api.Flow): boolean =>
   node !== undefined && node !== flow.node;
 
+/** Between two hosts, both may report the same connection or request. */
+type Reports = [byServer: Tally, byClient: Tally];
+
+const reports = (): Reports => [new Tally(), new Tally()];
+
+function sum(tallies: readonly Tally[], valueOf: (tally: Tally) => number): number {
+  return tallies.reduce((total, tally) => total + valueOf(tally), 0);
+}
+
 /** The flows from one party to another with one outcome. */
 export class Edge {
   readonly id: string;
   readonly from: Party;
   readonly to: Party;
   readonly outcome: Outcome;
-  count = 0;
   lastMs = 0;
   /** The newest flows, the oldest first. */
   readonly rows: Row[] = [];
@@ -53,8 +63,10 @@ export class Edge {
   readonly cases = new Map<string, Row>();
   /** The ports of its open connections, which may be older than all flows. */
   readonly openPorts = new Set<string>();
-  #firstMs = Infinity;
-  readonly #bySecond = new Map<number, number>();
+  /** Connections, or dropped packets. */
+  readonly #connections = reports();
+  /** By port, because each has its own rules. */
+  readonly #requests = new Map<string, Reports>();
 
   constructor(id: string, { from, to, outcome }: Link) {
     this.id = id;
@@ -80,37 +92,73 @@ export class Edge {
     if (!this.cases.has(key) && this.cases.size >= MAX_CASES)
       this.cases.delete(this.cases.keys().next().value!);
     this.cases.set(key, row);
+    this.lastMs = Math.max(this.lastMs, ms);
     // the host of the client has counted this connection
     const isCounted = isRemote(flow.source, flow) && flow.destination.node === undefined;
-    if (this.outcome === 'allowed' && flow.type !== 'l7' && isCounted) {
-      this.lastMs = Math.max(this.lastMs, ms);
-      return;
-    }
-    this.#count(ms);
+    if (this.outcome === 'allowed' && flow.type !== 'l7' && isCounted) return;
+    // only one host gets to deny it
+    const isOfClient = this.outcome !== 'denied' && isRemote(flow.destination, flow);
+    this.#reportsOf(flow)[isOfClient ? 1 : 0].add(ms, flow.request);
   }
 
-  #count(ms: number): void {
-    this.count++;
-    this.lastMs = Math.max(this.lastMs, ms);
-    this.#firstMs = Math.min(this.#firstMs, ms);
-    const second = Math.floor(ms / 1000);
-    this.#bySecond.set(second, (this.#bySecond.get(second) ?? 0) + 1);
-    if (this.#bySecond.size > RATE_SECONDS + 1) this.#bySecond.delete(this.#bySecond.keys().next().value!);
+  get connections(): number {
+    return this.#fuller(this.#connections).count;
   }
 
-  /** Returns the flows per second in the last minute, or since the first one if there are enough to tell. */
+  get requests(): number {
+    return sum(this.#requestTallies(), ({ count }) => count);
+  }
+
+  get count(): number {
+    return this.#total(({ count }) => count);
+  }
+
+  /** Per second. */
   rate(now: number): number {
-    let sum = 0;
-    for (const [second, count] of this.#bySecond) if (second > now / 1000 - RATE_SECONDS) sum += count;
-    const age = sum < 5 ? RATE_SECONDS : (now - this.#firstMs) / 1000;
-    return sum / Math.min(RATE_SECONDS, Math.max(5, age));
+    return this.#total((tally) => tally.rate(now));
   }
+
+  /** Describes the newest answers of the server. */
+  answers(sinceMs: number): Answers | undefined {
+    return this.outcome === 'denied' ? undefined : answersOf(this.#requestTallies(), sinceMs);
+  }
+
+  /** A request that passes is not counted again as its connection. */
+  #total(valueOf: (tally: Tally) => number): number {
+    const [connections, requests] = [
+      valueOf(this.#fuller(this.#connections)),
+      sum(this.#requestTallies(), valueOf),
+    ];
+    return this.outcome === 'denied' ? connections + requests : Math.max(connections, requests);
+  }
+
+  #fuller([byServer, byClient]: Reports): Tally {
+    return byClient.count > byServer.count ? byClient : byServer;
+  }
+
+  #requestTallies(): Tally[] {
+    return [...this.#requests.values()].map((each) => this.#fuller(each));
+  }
+
+  #reportsOf(flow: api.Flow): Reports {
+    if (flow.request === undefined) return this.#connections;
+    const found = this.#requests.get(portOf(flow)) ?? reports();
+    keep(this.#requests, portOf(flow), found, MAX_CASES);
+    return found;
+  }
+}
+
+/** Whether a request has got an answer that is not the refusal of a proxy. */
+function isAnswered({ request }: api.Flow): boolean {
+  if (request === undefined || request.kind === 'tls') return false;
+  const code = request.kind === 'http' ? request.status : (request.errorCode ?? 0);
+  return code !== undefined && !REFUSALS.has(code);
 }
 
 /** Answered DNS queries, late replies and the neighbor traffic of starting containers would only clutter the map. */
 function isOnMap({ flow, outcome, to }: Row): boolean {
-  // the host of the server has the last word
-  if (outcome === 'allowed' && isRemote(flow.destination, flow)) return false;
+  // the host of the server has the last word, but sees requests only if the server has rules on them
+  if (outcome === 'allowed' && isRemote(flow.destination, flow)) return isAnswered(flow);
   const isQuery = flow.destination.port === DNS_PORT && (to.kind === 'outside' || to.kind === 'host');
   if (flow.type === 'dns' || isQuery) return outcome !== 'allowed';
   const isGroup = /^(ff|2(2[4-9]|3\d)\.|::$|$)/.test(flow.destination.ip);

@@ -121,8 +121,8 @@ function Coverage({ live, sinceMs }: Pick<ViewProps, 'live'> & { sinceMs: number
     <>
       {beginMs > sinceMs && (
         <p class="coverage muted">
-          Flows begin {day}at {clockOf(beginMs)}. Of the time before, the map has only kept denials and this
-          host's open connections.
+          Flows begin {day}at {clockOf(beginMs)}. Of the time before, the map has only kept denials and open
+          connections.
         </p>
       )}
       {connectionsProblem !== undefined && (

@@ -1,0 +1,64 @@
+/** Reduces the connection tables of all hosts to what the map of `weir ui` draws. */
+import { type api, describeError } from '../../base/index.ts';
+import type { Parts } from '../parts.ts';
+import { bpfViews } from './bpf.ts';
+
+export const OPEN_QUESTION = 'open-connections';
+const ANSWER_MS = 5_000;
+/** More than the map has edges. */
+const MAX_CONNECTIONS = 5_000;
+
+const WORLD = 'reserved:world';
+/** By identity; see identity/reserved.ts. */
+const ENTITIES = new Map([
+  [1, 'reserved:host'],
+  [2, WORLD],
+  [6, 'reserved:remote-node'],
+  [9, WORLD],
+  [10, WORLD],
+]);
+const FIRST_CIDR_IDENTITY = 2 ** 24;
+const WITH_PORTS = new Set(['TCP', 'UDP', 'SCTP']);
+
+function endOf(ip: string, identity: number): api.OpenEnd {
+  const entity = identity >= FIRST_CIDR_IDENTITY ? WORLD : ENTITIES.get(identity);
+  return { ip, labels: entity === undefined ? [] : [entity] };
+}
+
+/** Returns one for each client, server and port. All outside clients count as one. */
+export function openConnections(table: readonly api.BpfConnection[]): api.OpenConnection[] {
+  const found = new Map<string, api.OpenConnection>();
+  for (const entry of table) {
+    const [protocol, port] = [entry.protocol.toUpperCase(), entry.destinationPort];
+    if (entry.state !== 'established' || !WITH_PORTS.has(protocol)) continue;
+    const source = endOf(entry.source, entry.sourceIdentity);
+    const destination = endOf(entry.destination, entry.destinationIdentity);
+    const client = source.labels.includes(WORLD) ? WORLD : source.ip;
+    found.set(`${client} ${destination.ip} ${protocol} ${port}`, { source, destination, protocol, port });
+  }
+  // a client of many sites must not displace the connections between containers
+  const isOutbound = ({ destination }: api.OpenConnection): number =>
+    Number(destination.labels.includes(WORLD));
+  return [...found.values()].toSorted((a, b) => isOutbound(a) - isOutbound(b)).slice(0, MAX_CONNECTIONS);
+}
+
+export async function hostConnections({ datapath, labelsOf }: Parts): Promise<api.OpenConnection[]> {
+  return openConnections(await bpfViews(datapath, labelsOf).ct());
+}
+
+/** Returns those of this host, then those of the others. */
+export async function clusterConnections(parts: Parts): Promise<api.OpenConnections> {
+  const { questions, config } = parts;
+  const own = hostConnections(parts).then((connections) => ({ node: config.nodeName, connections }));
+  const others = questions.others.toSorted().map((node) =>
+    questions.ask(node, OPEN_QUESTION, {}, ANSWER_MS).then(
+      (answer) => ({ node, connections: answer as api.OpenConnection[] }),
+      (error: unknown) => ({ node, reason: describeError(error) }),
+    ),
+  );
+  const answers = await Promise.all([own, ...others]);
+  return {
+    hosts: answers.filter((answer) => 'connections' in answer),
+    unavailable: answers.filter((answer) => 'reason' in answer),
+  };
+}
