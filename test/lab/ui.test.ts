@@ -86,6 +86,16 @@ ui.test('a drag moves the map and selects nothing, and a key fits it again', asy
   await until('the map is back', isAt(x));
 });
 
+ui.test('a box can be hidden and shown again', async () => {
+  const { page } = browser;
+  await page.getByRole('button', { name: 'tool 1 container' }).click();
+  await show('Hide');
+  await edge('tool to web').first().waitFor({ state: 'detached' });
+  await edge('api to web, port 80, allowed').waitFor();
+  await page.getByRole('button', { name: 'Show 1 hidden' }).click();
+  await edge('tool to web, port 80, denied').waitFor();
+});
+
 ui.test('the flow table keeps its filters in the address, and a path stays text', async (host) => {
   const { page } = browser;
   await answered(host, 'api', '403', MARKUP);

@@ -1,9 +1,12 @@
 /** Pan and zoom by pointer, wheel and keys. The map fits its frame until the user moves it. */
 import type { RefObject } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { Drawing, Point } from './layout.ts';
+import type { Drawing } from './layout.ts';
+import type { Point } from './router.ts';
 
-const MARGIN = 36;
+const MARGIN = 24;
+/** The height of the legend and the buttons. */
+const FOOT = 36;
 const STEP = 60;
 const PAN: Record<string, [number, number]> = {
   ArrowLeft: [STEP, 0],
@@ -64,8 +67,11 @@ export function useCamera({ width, height }: Drawing): Camera {
   const frame = useRef<SVGSVGElement>(null);
   const size = useSize(frame);
   const [moved, setMoved] = useState<View | undefined>(undefined);
-  const scale = Math.max(0.02, Math.min(1.2, (size.x - 2 * MARGIN) / width, (size.y - 3 * MARGIN) / height));
-  const view = moved ?? { scale, x: (size.x - width * scale) / 2, y: (size.y - height * scale) / 2 };
+  const scale = Math.max(
+    0.02,
+    Math.min(1.2, (size.x - 2 * MARGIN) / width, (size.y - FOOT - 2 * MARGIN) / height),
+  );
+  const view = moved ?? { scale, x: (size.x - width * scale) / 2, y: (size.y - FOOT - height * scale) / 2 };
   const pan = (dx: number, dy: number): void => setMoved({ ...view, x: view.x + dx, y: view.y + dy });
   const zoom = (factor: number, { x, y } = { x: size.x / 2, y: size.y / 2 }): void => {
     const by = Math.min(3, Math.max(scale / 2, view.scale * factor)) / view.scale;

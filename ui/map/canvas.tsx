@@ -1,24 +1,29 @@
 /** Draws the map. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { counted, rateText } from '../model/flow-text.ts';
+import { counted, errorText, isFailing, rateText } from '../model/flow-text.ts';
+import type { Fold, Folded, Wire } from '../model/fold.ts';
 import type { Graph } from '../model/graph.ts';
 import { type Party, titleOf } from '../model/party.ts';
 import type { Edge } from '../model/traffic.ts';
 import { MARKS } from '../views/parts.tsx';
 import { useCamera } from './camera.ts';
-import { type Drawing, LABEL, Layout, NODE, pathOf, type Point, type Route } from './layout.ts';
+import { type Drawing, Layout, pathOf, type Route, type Size } from './layout.ts';
+import type { Point } from './router.ts';
 
 /** Below this scale, small texts cannot be read. */
 const FAR = 0.5;
+const FAILING = '▲';
 
 interface Props {
   graph: Graph;
+  folded: Folded;
   now: number;
+  sinceMs: number;
   edge: string | undefined;
   party: string | undefined;
   select(selection: { edge?: string; party?: string }): void;
-  showProject(name: string): void;
+  setFolded(titles: string[], isFolded: boolean): void;
 }
 
 interface Pressable {
@@ -47,92 +52,137 @@ function shortened(text: string, length: number): string {
   return text.length <= length ? text : `${text.slice(0, length / 2 - 1)}…${text.slice(-length / 2)}`;
 }
 
-type EdgeProps = Pressable & { edge: Edge; route: Route; rate: number };
+type EdgeProps = Pressable & {
+  wire: Wire;
+  route: Route;
+  size: Size;
+  rate: number;
+  errors: string | undefined;
+};
 
-function edgeClass({ edge, route, rate, state }: EdgeProps): string {
-  return `${edge.outcome} ${state} ${rate === 0 && !edge.isOpen ? 'idle' : ''} ${route.isDirect ? 'direct' : ''}`;
+const isOpen = ({ edges }: Wire): boolean => edges.some((edge) => edge.isOpen);
+
+function edgeClass({ wire, route, rate, state, errors }: EdgeProps): string {
+  const flags = {
+    idle: rate === 0 && !isOpen(wire),
+    direct: route.isDirect,
+    covered: route.isCovered,
+    failing: errors,
+  };
+  return [wire.outcome, state, ...Object.entries(flags).flatMap(([name, isSet]) => (isSet ? name : []))].join(
+    ' ',
+  );
 }
 
 function EdgeLine(props: EdgeProps): JSX.Element {
-  const path = pathOf(props.route.points);
+  const path = pathOf(props.route);
   const width = (1.5 + Math.log10(1 + props.rate)).toFixed(1);
+  const arrow = props.errors === undefined ? props.wire.outcome : 'audited';
   return (
     <g class={`wire ${edgeClass(props)}`} onClick={props.press}>
       <path class="reach" d={path} />
-      <path class="line" d={path} stroke-width={width} marker-end={`url(#${props.edge.outcome})`} />
+      <path class="line" d={path} stroke-width={width} marker-end={`url(#${arrow})`} />
     </g>
   );
 }
 
 function EdgeLabel(props: EdgeProps): JSX.Element {
-  const { from, to, outcome, ports, isOpen } = props.edge;
+  const { wire, rate, errors, size } = props;
+  const { from, to, outcome } = wire;
+  const ports = [...new Set(wire.edges.flatMap((edge) => edge.ports))];
   const at = props.route.label;
   const name = `${titleOf(from)} to ${titleOf(to)}, port ${ports.join(', ')}, ${outcome}`;
-  const mark = outcome === 'allowed' ? '' : `${MARKS[outcome]} `;
-  const activity = isOpen && props.rate === 0 ? 'open' : rateText(props.rate);
-  const text = `${mark}${ports[0]}${ports.length > 1 ? ` +${ports.length - 1}` : ''} · ${activity}`;
-  const [width, height] = [Math.max(LABEL.width - 30, text.length * 6.6 + 16), LABEL.height];
+  const mark =
+    (outcome === 'allowed' ? '' : `${MARKS[outcome]} `) + (errors === undefined ? '' : `${FAILING} `);
+  const short = `${mark}${ports[0]}${ports.length > 1 ? ` +${ports.length - 1}` : ''}`;
+  const full = `${short} · ${errors ?? (isOpen(wire) && rate === 0 ? 'open' : rateText(rate))}`;
+  const text = size.isCompact ? short : full;
+  const [width, { height }] = [Math.max(size.label.width * 0.7, text.length * 6.6 + 12), size.label];
   return (
     <g
       class={`edge ${edgeClass(props)}`}
       transform={`translate(${at.x} ${at.y})`}
-      {...button(props, `${name}: ${text}`, at)}
+      {...button(props, `${name}: ${full}`, at)}
     >
+      <title>{`${name}: ${full}`}</title>
       <rect x={-width / 2} y={-height / 2} width={width} height={height} rx={height / 2} />
       <text y={4}>{text}</text>
     </g>
   );
 }
 
-function captionOf({ kind }: Party, running: number): string {
+type PartyProps = Pressable & {
+  party: Party;
+  at: Point;
+  size: Size;
+  running: number;
+  fold: Fold | undefined;
+  hasErrors: boolean;
+};
+
+function captionOf({ party: { kind }, running, fold, hasErrors }: PartyProps): string {
+  if (fold !== undefined) {
+    const mark = fold.denied > 0 ? `, ${MARKS.denied} ${fold.denied}` : '';
+    return `${fold.members} folded${mark}${hasErrors ? `, ${FAILING}` : ''}`;
+  }
   if (kind === 'host' || kind === 'outside') return kind;
   return running === 0 ? 'not running' : counted(running, 'container');
 }
 
-function PartyShape(props: Pressable & { party: Party; at: Point; running: number }): JSX.Element {
-  const { party, at, running, state } = props;
-  const { width, height } = NODE;
-  const [name, caption] = [shortened(party.name, 20), captionOf(party, running)];
+function PartyShape(props: PartyProps): JSX.Element {
+  const { party, at, running, state, size, fold } = props;
+  const { width, height } = size.node;
+  const [name, caption] = [shortened(party.name, size.isCompact ? 16 : 20), captionOf(props)];
   const where = party.project === undefined ? '' : `${party.project}: `;
+  const hasCaption = !size.isCompact || fold !== undefined;
+  const isGone = running === 0 && (party.kind === 'service' || party.kind === 'container');
+  const [nameY, captionY] = size.isCompact ? [hasCaption ? -1 : 5, 12] : [-2, 14];
   return (
     <g
-      class={`party ${party.kind} ${state}`}
+      class={`party ${party.kind} ${state} ${fold?.denied ? 'troubled' : ''} ${isGone ? 'gone' : ''} ${props.hasErrors ? 'failing' : ''}`}
       transform={`translate(${at.x} ${at.y})`}
       {...button(props, `${where}${name} ${caption}`, at)}
     >
-      <title>{titleOf(party)}</title>
+      <title>{`${titleOf(party)}: ${caption}`}</title>
       <rect
         x={-width / 2}
         y={-height / 2}
         width={width}
         height={height}
-        rx={party.kind === 'outside' ? 24 : 8}
+        rx={party.kind === 'outside' ? height / 2 : 8}
       />
-      <text class={party.name.length > 14 ? 'name long' : 'name'} y={-2}>
+      <text class={party.name.length > (size.isCompact ? 12 : 14) ? 'name long' : 'name'} y={nameY}>
         {name}{' '}
       </text>
-      <text class="caption" y={14}>
-        {caption}
-      </text>
+      {hasCaption && (
+        <text class="caption" y={captionY}>
+          {caption}
+        </text>
+      )}
     </g>
   );
 }
 
-function Groups({ drawing, scale, props }: { drawing: Drawing; scale: number; props: Props }): JSX.Element {
-  const size = scale < FAR ? Math.min(64, 13 / scale) : 13;
-  const shapes = drawing.groups.map(({ title, ...box }) => (
-    <g class="group">
-      <rect {...box} rx={12} />
-      <text
-        x={box.x + 12}
-        y={scale < FAR ? box.y - 10 : box.y + 20}
-        font-size={size}
-        onClick={() => props.graph.projects.includes(title) && props.showProject(title)}
-      >
-        {shortened(title, Math.max(8, Math.floor(box.width / size / 0.62)))}
-      </text>
-    </g>
-  ));
+type GroupsProps = Pick<Pressable, 'reveal'> & { drawing: Drawing; scale: number; fold(title: string): void };
+
+function Groups({ drawing, scale, fold, reveal }: GroupsProps): JSX.Element {
+  const size = scale < FAR ? Math.min(26, 13 / scale) : 13;
+  const shapes = drawing.groups.map(({ title, ...box }) => {
+    const text = shortened(title, Math.max(8, Math.floor(box.width / size / 0.62) - 4));
+    return (
+      <g class="group">
+        <rect {...box} rx={12} />
+        <text
+          x={box.x + 12}
+          y={box.y + 20}
+          font-size={size}
+          {...button({ state: '', press: () => fold(title), reveal }, `Fold ${text}`, box)}
+        >
+          ▾ {text}
+        </text>
+      </g>
+    );
+  });
   return <g>{shapes}</g>;
 }
 
@@ -156,40 +206,63 @@ const LEGEND = (
   <p class="legend">
     <span class="key allowed" /> allowed <span class="key denied" /> {MARKS.denied} denied{' '}
     <span class="key audited" /> {MARKS.audited} audited
-    <span class="muted">port · rate of flows</span>
+    <span class="key failing" /> {FAILING} errors
+    <span class="muted">A title folds its project</span>
   </p>
 );
 
-function stateOf({ id, from, to }: Edge, { edge, party }: Props): string {
-  if (id === edge) return 'selected';
+function stateOf({ edges, from, to }: Wire, { edge, party }: Props): string {
+  if (edges.some(({ id }) => id === edge)) return 'selected';
   if (party === undefined) return '';
   return from.id === party || to.id === party ? 'near' : 'faint';
 }
 
+/** Describes the errors of the first edge that has many. */
+function errorsOf(edges: readonly Edge[], sinceMs: number): string | undefined {
+  const answers = edges.flatMap((edge) => edge.answers(sinceMs) ?? []).find(isFailing);
+  return answers && errorText(answers);
+}
+
 export function Canvas(props: Props): JSX.Element {
-  const { graph, now, select } = props;
+  const { graph, folded, now, select } = props;
   const [layout] = useState(() => new Layout());
-  const drawing = layout.of(graph.parties, graph.edges);
+  const drawing = layout.of(folded.parties, folded.wires);
+  const { size } = drawing;
   const { frame, view, zoom, fit, reveal, handlers } = useCamera(drawing);
-  const edges = graph.edges.map((edge): EdgeProps => {
-    const [route, press] = [drawing.routes.get(edge.id)!, () => select({ edge: edge.id })];
-    return { edge, route, press, reveal, rate: edge.rate(now), state: stateOf(edge, props) };
+  const setFolded = (titles: string[], isFolded: boolean): void => {
+    props.setFolded(titles, isFolded);
+    fit();
+    frame.current?.focus({ preventScroll: true }); // the pressed element goes away
+  };
+  const unfold = (...boxes: Party[]): void =>
+    setFolded(
+      boxes.flatMap(({ kind, name }) => (kind === 'fold' ? name : [])),
+      false,
+    );
+  const edges = folded.wires.map((wire): EdgeProps => {
+    const press = (): void =>
+      wire.edges.length === 1 ? select({ edge: wire.edges[0]!.id }) : unfold(wire.from, wire.to);
+    const rate = wire.edges.reduce((sum, edge) => sum + edge.rate(now), 0);
+    const [route, errors] = [drawing.routes.get(wire.id)!, errorsOf(wire.edges, props.sinceMs)];
+    return { wire, route, size, press, reveal, rate, errors, state: stateOf(wire, props) };
   });
-  const parties = graph.parties.map((party) => (
+  const parties = folded.parties.map((party) => (
     <PartyShape
       key={party.id}
-      {...{ party, reveal }}
+      {...{ party, reveal, size }}
       at={drawing.nodes.get(party.id)!}
+      hasErrors={errorsOf(folded.folds.get(party.id)?.edges ?? [], props.sinceMs) !== undefined}
+      fold={folded.folds.get(party.id)}
       running={graph.running.get(party.id) ?? 0}
       state={party.id === props.party ? 'selected' : ''}
-      press={() => select({ party: party.id })}
+      press={() => (party.kind === 'fold' ? unfold(party) : select({ party: party.id }))}
     />
   ));
   return (
     <div class="canvas">
       <svg
         ref={frame}
-        class={view.scale < FAR ? 'far' : ''}
+        class={`${view.scale < FAR ? 'far' : ''} ${size.isCompact ? 'compact' : ''}`}
         role="group"
         tabindex={0}
         aria-label="Map. Arrow keys move it, plus and minus zoom, 0 shows all."
@@ -197,15 +270,15 @@ export function Canvas(props: Props): JSX.Element {
       >
         <defs>{ARROWS}</defs>
         <g transform={`translate(${view.x} ${view.y}) scale(${view.scale})`}>
-          <Groups drawing={drawing} scale={view.scale} props={props} />
+          <Groups {...{ drawing, reveal }} scale={view.scale} fold={(title) => setFolded([title], true)} />
           <g>
             {edges.map((each) => (
-              <EdgeLine key={each.edge.id} {...each} />
+              <EdgeLine key={each.wire.id} {...each} />
             ))}
           </g>
           <g>
             {edges.map((each) => (
-              <EdgeLabel key={each.edge.id} {...each} />
+              <EdgeLabel key={each.wire.id} {...each} />
             ))}
           </g>
           <g>{parties}</g>

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { fold } from '../model/fold.ts';
 import { graphOf, type Graph } from '../model/graph.ts';
 import { allowed, container, denied, service, site } from '../model/sample.test-support.ts';
 import { Traffic } from '../model/traffic.ts';
-import { Layout, NODE } from './layout.ts';
+import { fitScale, Layout } from './layout.ts';
 
 const ALL = { sinceMs: 0, search: '', project: '', onlyDenied: false };
 
@@ -30,7 +31,11 @@ for (const count of [2, 20])
     assert.deepEqual([points.length, drawing.routes.size], [count * 10 + 1, count * 10 + 2]);
     for (const a of points)
       for (const b of points)
-        assert.ok(a === b || Math.abs(a.x - b.x) >= NODE.width || Math.abs(a.y - b.y) >= NODE.height);
+        assert.ok(
+          a === b ||
+            Math.abs(a.x - b.x) >= drawing.size.node.width ||
+            Math.abs(a.y - b.y) >= drawing.size.node.height,
+        );
     traffic.add(allowed(service('p0', 's0'), { ...service('p0', 's1'), port: 81 }));
     assert.equal(layout.of(graph(traffic).parties, graph(traffic).edges), drawing);
   });
@@ -57,4 +62,45 @@ test('a client of many sites does not flood the map', () => {
   const traffic = new Traffic();
   for (let at = 0; at < 250; at++) traffic.add(allowed(container('crawler'), site(`192.0.2.${at}`)));
   assert.equal(graph(traffic).edges.length, 25);
+});
+
+test('words with a minus and hidden boxes leave the rest of the map', () => {
+  const ids = (filter: object): string[] => graph(projects(1), filter).parties.map(({ id }) => id);
+  const without = (...gone: string[]): string[] => ids({}).filter((id) => !gone.includes(id));
+  assert.deepEqual(ids({ search: '-Constructor -s9' }), without('constructor', 'p0/s9'));
+  assert.deepEqual(ids({ search: 'p0 s3 -s7' }), ['p0/s1', 'p0/s3', 'p0/s6']);
+  assert.deepEqual(ids({ hidden: ['p0/s9', 'p0/s'] }), without('p0/s9'));
+});
+
+test('the first view of 25 services is large enough to read, and no line is behind a box', () => {
+  const traffic = new Traffic();
+  for (let at = 1; at < 24; at++) {
+    const project = `p${at >> 3}`;
+    traffic.add(allowed(service(project, `s${(at % 8) >> 1}`), service(project, `s${at % 8}`)));
+    if (at % 4 === 0) traffic.add(allowed(container('prometheus'), service(project, `s${at % 8}`)));
+  }
+  const { parties, wires } = fold(graph(traffic), { folded: [], unfolded: [] });
+  assert.equal(parties.length, 25);
+  const drawing = new Layout().of(parties, wires);
+  assert.ok(fitScale(drawing) >= 0.85);
+  const { width, height } = drawing.size.node;
+  const points = [...drawing.routes.values()].flatMap((route) => route.points);
+  for (const box of drawing.nodes.values())
+    assert.ok(
+      points.every(({ x, y }) => Math.abs(x - box.x) > width / 2 - 1 || Math.abs(y - box.y) > height / 2 - 1),
+    );
+});
+
+test('a large map starts folded, and a folded project shows its denials', () => {
+  const all = graph(projects(20));
+  const first = fold(all, { folded: [], unfolded: [] });
+  assert.equal(first.parties.length, 21);
+  const { members, denied: denials } = first.folds.get('fold:p0')!;
+  assert.deepEqual([members, denials], [10, 1]);
+  assert.deepEqual(
+    first.wires.map(({ from, to, outcome }) => `${from.id} ${to.id} ${outcome}`),
+    ['fold:p0 constructor denied'],
+  );
+  assert.equal(fold(all, { folded: [], unfolded: ['p0'] }).parties.length, 30);
+  assert.equal(fold(graph(projects(2)), { folded: ['p1'], unfolded: [] }).parties.length, 12);
 });

@@ -1,25 +1,48 @@
 /**
- * Places the boxes and edges of the map. A small map is one drawing of dagre. A large one has a drawing for each project,
- * so that a new edge changes only that one and takes little time.
+ * Places the boxes and edges of the map. A small map is one drawing of dagre. A larger one has smaller boxes, and a drawing
+ * for each project, so that they fill the window, and a new edge changes only one of them.
  */
 import { Graph, layout } from '@dagrejs/dagre';
+import { groupOf, OTHERS } from '../model/fold.ts';
 import type { Party } from '../model/party.ts';
+import { type Area, CELL, type Extent, pathAround, type Point, Router } from './router.ts';
 
-export const NODE = { width: 156, height: 48 };
-/** The same for all texts, so that a new rate moves nothing. */
-export const LABEL = { width: 112, height: 22 };
-const PAD = 20;
+export interface Size {
+  node: Extent;
+  /** The same for all texts, so that a new rate moves nothing. */
+  label: Extent;
+  /** Between boxes, in a row and in a column. */
+  gap: Point;
+  /** Boxes have no caption, and labels no rate. */
+  isCompact: boolean;
+}
+
+const ROOMY: Size = {
+  node: { width: 156, height: 48 },
+  label: { width: 112, height: 22 },
+  gap: { x: 56, y: 20 },
+  isCompact: false,
+};
+const COMPACT: Size = {
+  node: { width: 128, height: 32 },
+  label: { width: 56, height: 18 },
+  gap: { x: 20, y: 10 },
+  isCompact: true,
+};
+/** The room for the map in a window of 1440 × 800. A real window does not count, so that resizing it moves nothing. */
+const FRAME = { width: 1392, height: 590 };
+/** From this scale on, all texts are easy to read. */
+const READABLE = 0.85;
+const PAD = 12;
 const TITLE = 30;
-const GAP = 44;
+const GAP = 36;
 const ONE_DRAWING = { parties: 36, links: 70, idle: 10 };
 /** Beyond this, dagre takes too long, and a grid is used. */
 const MAX_LINKS = 150;
+/** Links times cells. Beyond this, the search for ways around the boxes takes too long. */
+const MAX_SEARCH = 1_000_000;
 const MAX_IDLE = 4;
-
-export interface Point {
-  x: number;
-  y: number;
-}
+const FOLDED = 'Folded';
 
 /** `x` and `y` are the top left corner. */
 export interface Box extends Point {
@@ -36,37 +59,51 @@ export interface Link {
 export interface Route {
   points: Point[];
   label: Point;
-  /** Not placed by dagre: it may cross boxes. */
+  /** Not placed by dagre. */
   isDirect?: true;
+  /** It leads around the boxes. Other direct routes may cross them. */
+  isAround?: true;
+  /** There is no free place for its label. */
+  isCovered?: true;
 }
 
-export interface Drawing {
-  width: number;
-  height: number;
+export interface Drawing extends Extent {
+  size: Size;
   /** Centers. */
   nodes: Map<string, Point>;
   routes: Map<string, Route>;
   groups: (Box & { title: string })[];
 }
 
-function grid(parties: readonly Party[]): Drawing {
-  const columns = Math.ceil(Math.sqrt(parties.length / 2));
-  const [dx, dy] = [NODE.width + PAD, NODE.height + PAD];
+/** Returns the scale at which a drawing fills a usual window. */
+export function fitScale({ width, height }: Extent): number {
+  return Math.min(FRAME.width / width, FRAME.height / height);
+}
+
+function grid(parties: readonly Party[], size: Size): Drawing {
+  const { width, height } = size.node;
+  const columns = Math.ceil(Math.sqrt(parties.length / 5));
+  const [dx, dy] = [width + GAP, height + PAD];
   const at = (index: number): Point => ({
-    x: (index % columns) * dx + NODE.width / 2,
-    y: Math.floor(index / columns) * dy + NODE.height / 2,
+    x: (index % columns) * dx + width / 2,
+    y: Math.floor(index / columns) * dy + height / 2,
   });
   const nodes = new Map(parties.map(({ id }, index) => [id, at(index)]));
-  const size = { width: columns * dx - PAD, height: Math.ceil(parties.length / columns) * dy - PAD };
-  return { ...size, nodes, routes: new Map(), groups: [] };
+  const extent = { width: columns * dx - GAP, height: Math.ceil(parties.length / columns) * dy - PAD };
+  return { ...extent, size, nodes, routes: new Map(), groups: [] };
 }
 
 /** Returns points from the side of one box to the side of another, level in each column, so that no box is crossed. */
-function across(from: Point, stops: Point[], to: Point, widths: ReadonlyMap<number, number>): Point[] {
+function across(
+  [from, to]: [Point, Point],
+  stops: Point[],
+  widths: ReadonlyMap<number, number>,
+  node: Extent,
+): Point[] {
   const sign = Math.sign(to.x - from.x);
   const side = ({ x, y }: Point, toward: Point, direction: number): Point => ({
-    x: x + (direction * NODE.width) / 2,
-    y: y + Math.max(-16, Math.min(16, (toward.y - y) / 5)),
+    x: x + (direction * node.width) / 2,
+    y: y + Math.max(-node.height / 3, Math.min(node.height / 3, (toward.y - y) / 5)),
   });
   const level = stops.flatMap(({ x, y }) =>
     [-sign, sign].map((end) => ({ x: x + (end * widths.get(x)!) / 2, y })),
@@ -74,15 +111,21 @@ function across(from: Point, stops: Point[], to: Point, widths: ReadonlyMap<numb
   return [side(from, stops[0] ?? to, sign), ...level, side(to, stops.at(-1) ?? from, -sign)];
 }
 
-function layered(parties: readonly Party[], links: readonly Link[], hasGroups: boolean): Drawing {
+function layered(parties: readonly Party[], links: readonly Link[], hasGroups: boolean, size: Size): Drawing {
+  const { node, label, gap } = size;
   const graph = new Graph({ compound: hasGroups, multigraph: true });
-  graph.setGraph({ rankdir: 'LR', nodesep: hasGroups ? 24 : 16, edgesep: hasGroups ? 22 : 8, ranksep: 56 });
+  graph.setGraph({
+    rankdir: 'LR',
+    nodesep: gap.y + (hasGroups ? 4 : 0),
+    edgesep: hasGroups ? 22 : 4,
+    ranksep: gap.x,
+  });
   // dagre keeps names as keys of objects, where not every name is safe
   const keys = new Map(parties.map(({ id }, index) => [id, `n${index}`]));
   const projects = hasGroups ? [...new Set(parties.flatMap(({ project }) => project ?? []))] : [];
   for (const index of projects.keys()) graph.setNode(`g${index}`, {});
   for (const { id, project } of parties) {
-    graph.setNode(keys.get(id)!, { ...NODE });
+    graph.setNode(keys.get(id)!, { ...node });
     if (hasGroups && project !== undefined) graph.setParent(keys.get(id)!, `g${projects.indexOf(project)}`);
   }
   const names = links.map(({ from, to }, index) => ({
@@ -92,78 +135,189 @@ function layered(parties: readonly Party[], links: readonly Link[], hasGroups: b
   }));
   // outside sites lie to the right of the services that their clients use
   for (const [index, { to }] of links.entries())
-    graph.setEdge(names[index]!, { ...LABEL, labelpos: 'c', minlen: to.kind === 'outside' ? 2 : 1 });
+    graph.setEdge(names[index]!, {
+      ...label,
+      labelpos: 'c',
+      minlen: to.kind === 'outside' && hasGroups ? 2 : 1,
+    });
   layout(graph);
   const nodes = new Map([...keys].map(([id, key]) => [id, graph.node(key) as Point]));
   const placed = names.map((name) => graph.edge(name) as Point & { points: Point[] });
   const columns = new Map([
-    ...placed.map(({ x }) => [x, LABEL.width - 30] as const),
-    ...[...nodes.values()].map(({ x }) => [x, NODE.width] as const),
+    ...placed.map(({ x }) => [x, label.width * 0.7] as const),
+    ...[...nodes.values()].map(({ x }) => [x, node.width] as const),
   ]);
   const routes = links.map(({ id, from, to }, index): [string, Route] => {
     const { points, x, y } = placed[index]!;
     const stops = points.slice(1, -1).filter((point) => columns.has(point.x));
-    return [id, { points: across(nodes.get(from.id)!, stops, nodes.get(to.id)!, columns), label: { x, y } }];
+    return [
+      id,
+      { points: across([nodes.get(from.id)!, nodes.get(to.id)!], stops, columns, node), label: { x, y } },
+    ];
   });
   const groups = projects.map((title, index) => {
     const { x, y, width, height } = graph.node(`g${index}`) as Box;
     return { title, x: x - width / 2, y: y - height / 2 - 6, width, height: height + 2 };
   });
   const { width, height } = graph.graph() as Box;
-  return { width, height, nodes, routes: new Map(routes), groups };
+  return { width, height, size, nodes, routes: new Map(routes), groups };
 }
 
-function draw(parties: readonly Party[], links: readonly Link[], hasGroups: boolean): Drawing {
-  if (links.length > MAX_LINKS || (links.length === 0 && !hasGroups)) return grid(parties);
+function draw(parties: readonly Party[], links: readonly Link[], hasGroups: boolean, size: Size): Drawing {
+  if (links.length > MAX_LINKS || (links.length === 0 && !hasGroups)) return grid(parties, size);
   try {
-    return layered(parties, links, hasGroups);
+    return layered(parties, links, hasGroups, size);
   } catch {
-    return grid(parties); // dagre fails on some graphs with parallel edges
+    return grid(parties, size); // dagre fails on some graphs with parallel edges
   }
 }
 
-/** Arranges drawings in rows, each in a box with its title. */
-function pack(parts: readonly [title: string, drawing: Drawing][]): Drawing {
+type Part = [title: string, drawing: Drawing];
+
+/** Gives each part the highest free place within a width, and the leftmost of those. */
+function place(parts: readonly Part[], limit: number): Extent & { boxes: Box[] } {
+  const boxes: Box[] = [];
+  for (const [, part] of parts) {
+    const [width, height] = [part.width + 2 * PAD, part.height + TITLE + PAD];
+    const lefts = [0, ...new Set(boxes.map((box) => box.x + box.width + GAP))].filter(
+      (x) => x === 0 || x + width <= limit,
+    );
+    const places = lefts.map((x): Box => {
+      const above = boxes.filter((box) => box.x < x + width + GAP && x < box.x + box.width + GAP);
+      return { x, y: Math.max(0, ...above.map((box) => box.y + box.height + GAP)), width, height };
+    });
+    boxes.push(places.toSorted((a, b) => a.y - b.y || a.x - b.x)[0]!);
+  }
+  const width = Math.max(1, ...boxes.map((box) => box.x + box.width));
+  return { boxes, width, height: Math.max(1, ...boxes.map((box) => box.y + box.height)) };
+}
+
+/** Arranges drawings so that they fill the window best, each in a box with its title. */
+function pack(parts: readonly Part[], size: Size): Drawing {
   const area = parts.reduce((sum, [, { width, height }]) => sum + (width + 2 * GAP) * (height + 2 * GAP), 0);
-  const rowWidth = Math.sqrt(area * 2.6);
-  const all: Drawing = { width: 0, height: 0, nodes: new Map(), routes: new Map(), groups: [] };
-  let [x, y] = [0, 0];
-  for (const [title, part] of parts) {
-    const size = { width: part.width + 2 * PAD, height: part.height + TITLE + PAD };
-    if (x > 0 && x + size.width > rowWidth) [x, y] = [0, all.height + 2 * GAP];
-    const [left, top] = [x + PAD, y + TITLE];
-    const moved = (point: Point): Point => ({ x: point.x + left, y: point.y + top });
+  const tries = [1, 1.2, 1.4, 1.55, 1.7, 1.85, 2, 2.3, 2.6].map((factor) =>
+    place(parts, Math.sqrt(area) * factor),
+  );
+  const { boxes, width, height } = tries.toSorted((a, b) => fitScale(b) - fitScale(a))[0]!;
+  const all: Drawing = { width, height, size, nodes: new Map(), routes: new Map(), groups: [] };
+  for (const [index, [title, part]] of parts.entries()) {
+    const box = boxes[index]!;
+    const moved = ({ x, y }: Point): Point => ({ x: x + box.x + PAD, y: y + box.y + TITLE });
     for (const [id, point] of part.nodes) all.nodes.set(id, moved(point));
     for (const [id, { points, label }] of part.routes)
       all.routes.set(id, { points: points.map(moved), label: moved(label) });
-    all.groups.push({ title, x, y, ...size });
-    all.width = Math.max(all.width, x + size.width);
-    all.height = Math.max(all.height, y + size.height);
-    x += size.width + GAP;
+    if (title !== FOLDED) all.groups.push({ title, ...box });
   }
   return all;
 }
 
+/** Returns a point of the curve that `pathOf` draws between two points; `share` is from 0 to 1. */
+function along(start: Point, end: Point, share: number): Point {
+  const x = share * (1.5 - 1.5 * share + share ** 2);
+  const y = share ** 2 * (3 - 2 * share);
+  return { x: start.x + (end.x - start.x) * x, y: start.y + (end.y - start.y) * y };
+}
+
+/** Places to try for a label. Those near the server come first, because the port is the server's. */
+const SHARES = Array.from({ length: 19 }, (_, index) =>
+  index < 17 ? 0.85 - index * 0.05 : index * 0.05 + 0.05,
+);
+
 /** `bend` keeps edges between the same boxes apart. */
-function direct(from: Point, to: Point, bend: number): Route {
-  const side = (Math.sign(to.x - from.x) || 1) * (NODE.width / 2);
-  const isColumn = from.x === to.x;
-  const [start, end] = [
-    { x: from.x + side, y: from.y },
-    { x: isColumn ? to.x + side : to.x - side, y: to.y },
+function direct(
+  [from, to]: [Point, Point],
+  bend: number,
+  { node, label }: Size,
+  isFree: (at: Point) => boolean,
+): Route {
+  const isColumn = Math.abs(to.x - from.x) < node.width;
+  const side = (isColumn ? 1 : Math.sign(to.x - from.x)) * (node.width / 2);
+  const start = { x: from.x + side, y: from.y + bend };
+  const end = { x: isColumn ? to.x + side : to.x - side, y: to.y + bend };
+  const turn = { x: Math.max(start.x, end.x) + label.width * 0.7, y: (start.y + end.y) / 2 + bend };
+  const points = isColumn ? [start, turn, end] : [start, end];
+  const places = isColumn
+    ? [turn, ...SHARES.map((share) => along(turn, end, share))]
+    : SHARES.map((share) => along(start, end, share));
+  const free = places.find(isFree);
+  return {
+    points,
+    label: free ?? (isColumn ? turn : along(start, end, 0.5)),
+    isDirect: true,
+    ...(free === undefined && { isCovered: true }),
+  };
+}
+
+/** The label is near the server, and leaves room for the arrow. */
+function around(points: Point[], isFree: (at: Point) => boolean): Route {
+  const free = points.slice(2, -3).findLast(isFree);
+  const label = free ?? points[points.length >> 1]!;
+  return { points, label, isDirect: true, isAround: true, ...(free === undefined && { isCovered: true }) };
+}
+
+function routerOf(drawing: Drawing, boxes: Area[], texts: Area[]): Router {
+  const router = new Router(drawing, boxes);
+  for (const text of texts) router.avoidText(text);
+  for (const { points } of drawing.routes.values()) router.avoidLine(points);
+  for (const { x, y, width, height } of drawing.groups) {
+    const [right, bottom] = [x + width, y + height];
+    router.avoidLine([
+      { x, y },
+      { x: right, y },
+      { x: right, y: bottom },
+      { x, y: bottom },
+      { x, y },
+    ]);
+  }
+  return router;
+}
+
+const outcomeOf = ({ id }: Link): string => id.slice(id.lastIndexOf(' '));
+const isAllowed = (link: Link): number => Number(outcomeOf(link) === ' allowed');
+
+/** Lines of one outcome may join if they have the same client, or the same server. */
+function bundleOf(link: Link, links: readonly Link[]): string {
+  const sharing = (end: 'from' | 'to'): number =>
+    links.filter((other) => other[end].id === link[end].id).length;
+  const end = sharing('to') > sharing('from') ? 'to' : 'from';
+  return `${end} ${link[end].id}${outcomeOf(link)}`;
+}
+
+/** Adds the links that dagre has not placed. Denials get the free places for labels first. */
+function addDirect(drawing: Drawing, all: readonly Link[]): void {
+  const { nodes, routes, size, groups, width, height } = drawing;
+  const { node, label } = size;
+  const links = all.filter(({ id }) => !routes.has(id)).toSorted((a, b) => isAllowed(a) - isAllowed(b));
+  const boxes = [...nodes.values()].map(({ x, y }) => ({ x, y, ...node }));
+  const texts = [
+    ...[...routes.values()].map((route) => ({ ...route.label, ...label })),
+    ...groups.map(({ x, y }) => ({ x: x + 50, y: y + 14, width: 80, height: 16 })),
   ];
-  const label = { x: (start.x + end.x) / 2 + (isColumn ? LABEL.width : 0), y: (start.y + end.y) / 2 + bend };
-  return { points: [start, label, end], label, isDirect: true };
+  const isApart = (box: Area, { x, y }: Point): boolean =>
+    Math.abs(box.x - x) * 2 >= box.width + label.width ||
+    Math.abs(box.y - y) * 2 >= box.height + label.height;
+  const isFree = (at: Point): boolean =>
+    boxes.every((box) => isApart(box, at)) && texts.every((text) => isApart(text, at));
+  let left = Math.floor((MAX_SEARCH * CELL ** 2) / (width * height));
+  const router = left > 0 && links.length > 0 ? routerOf(drawing, boxes, texts) : undefined;
+  for (const link of links) {
+    const [from, to] = [nodes.get(link.from.id)!, nodes.get(link.to.id)!];
+    const way =
+      left-- > 0 ? router?.find({ ...from, ...node }, { ...to, ...node }, bundleOf(link, links)) : undefined;
+    const route =
+      way === undefined ? direct([from, to], isAllowed(link) ? 0 : 8, size, isFree) : around(way, isFree);
+    routes.set(link.id, route);
+    if (route.isCovered) continue;
+    texts.push({ ...route.label, ...label });
+    router?.avoidText(texts.at(-1)!);
+  }
 }
 
-const OTHERS = ['No project', 'Outside'];
-
-function groupOf({ project, kind }: Party): string {
-  return project ?? OTHERS[kind === 'outside' || kind === 'host' ? 1 : 0]!;
-}
+const partOf = (party: Party): string => (party.kind === 'fold' ? FOLDED : groupOf(party));
 
 const byTitle = (a: string, b: string): number =>
-  OTHERS.indexOf(a) - OTHERS.indexOf(b) || a.localeCompare(b, 'en', { numeric: true });
+  [FOLDED, ...OTHERS].indexOf(a) - [FOLDED, ...OTHERS].indexOf(b) ||
+  a.localeCompare(b, 'en', { numeric: true });
 
 /** Returns the same drawing as long as the parties and links are the same. */
 export class Layout {
@@ -172,48 +326,68 @@ export class Layout {
 
   of(parties: readonly Party[], links: readonly Link[]): Drawing {
     const key = keyOf(parties, links);
-    if (this.#last?.key !== key) this.#last = { key, drawing: this.#draw(parties, links) };
+    if (this.#last?.key !== key) {
+      const drawing = this.#draw(
+        parties,
+        links.filter(({ from, to }) => from.id !== to.id),
+      );
+      addDirect(drawing, links);
+      this.#last = { key, drawing };
+    }
     return this.#last.drawing;
   }
 
+  /** Returns the first kind of drawing that is readable, or else the one that can be shown largest. */
   #draw(parties: readonly Party[], links: readonly Link[]): Drawing {
     const busy = new Set(links.flatMap(({ from, to }) => [from.id, to.id]));
-    const between = links.filter(({ from, to }) => from.id !== to.id);
     const isSmall =
       parties.length <= ONE_DRAWING.parties &&
       links.length <= ONE_DRAWING.links &&
       parties.length - busy.size <= ONE_DRAWING.idle;
-    const drawing =
-      isSmall && between.length > 0 ? draw(parties, between, true) : this.#byGroup(parties, between);
-    for (const { id, from, to } of links) {
-      const bend = id.endsWith('allowed') ? 0 : LABEL.height + 6;
-      if (!drawing.routes.has(id))
-        drawing.routes.set(id, direct(drawing.nodes.get(from.id)!, drawing.nodes.get(to.id)!, bend));
-    }
-    return drawing;
-  }
-
-  #byGroup(parties: readonly Party[], links: readonly Link[]): Drawing {
+    const isOne = isSmall && links.length > 0;
     const before = this.#parts;
     this.#parts = new Map();
+    const kinds = [
+      () => (isOne ? draw(parties, links, true, ROOMY) : undefined),
+      () =>
+        isOne || parties.length > ONE_DRAWING.parties
+          ? undefined
+          : this.#byGroup(parties, links, ROOMY, before),
+      () => (isOne ? draw(parties, links, true, COMPACT) : undefined),
+      () => this.#byGroup(parties, links, COMPACT, before),
+    ];
+    let best: Drawing | undefined;
+    for (const kind of kinds) {
+      const drawing = kind();
+      if (drawing !== undefined && (best === undefined || fitScale(drawing) > fitScale(best))) best = drawing;
+      if (best !== undefined && fitScale(best) >= READABLE) break;
+    }
+    return best!;
+  }
+
+  #byGroup(
+    parties: readonly Party[],
+    links: readonly Link[],
+    size: Size,
+    before: Map<string, Drawing>,
+  ): Drawing {
     const part = (members: Party[], inner: Link[]): Drawing => {
-      const key = keyOf(members, inner);
-      return this.#parts.set(key, before.get(key) ?? draw(members, inner, false)).get(key)!;
+      const key = `${size.isCompact} ${keyOf(members, inner)}`;
+      return this.#parts.set(key, before.get(key) ?? draw(members, inner, false, size)).get(key)!;
     };
-    return pack(
-      [...new Set(parties.map(groupOf))].toSorted(byTitle).flatMap((title): [string, Drawing][] => {
-        const members = parties.filter((party) => groupOf(party) === title);
-        const inner = links.filter(({ from, to }) => groupOf(from) === title && groupOf(to) === title);
-        const linked = new Set(inner.flatMap(({ from, to }) => [from.id, to.id]));
-        const idle = members.filter(({ id }) => !linked.has(id));
-        if (inner.length === 0 || idle.length <= MAX_IDLE) return [[title, part(members, inner)]];
-        const others = members.filter(({ id }) => linked.has(id));
-        return [
-          [title, part(others, inner)],
-          [title, part(idle, [])],
-        ];
-      }),
-    );
+    const parts = [...new Set(parties.map(partOf))].toSorted(byTitle).flatMap((title): Part[] => {
+      const members = parties.filter((party) => partOf(party) === title);
+      const inner = links.filter(({ from, to }) => partOf(from) === title && partOf(to) === title);
+      const linked = new Set(inner.flatMap(({ from, to }) => [from.id, to.id]));
+      const idle = members.filter(({ id }) => !linked.has(id));
+      if (inner.length === 0 || idle.length <= MAX_IDLE) return [[title, part(members, inner)]];
+      const others = members.filter(({ id }) => linked.has(id));
+      return [
+        [title, part(others, inner)],
+        [title, part(idle, [])],
+      ];
+    });
+    return pack(parts, size);
   }
 }
 
@@ -221,8 +395,9 @@ function keyOf(parties: readonly Party[], links: readonly Link[]): string {
   return [...parties, ...links].map(({ id }) => id).join('\n');
 }
 
-/** Returns a smooth path that is level at each point. */
-export function pathOf(points: readonly Point[]): string {
+/** Returns the path of a route. A curve is level at each of its points. */
+export function pathOf({ points, isAround }: Route): string {
+  if (isAround) return pathAround(points);
   const steps = points.map(({ x, y }, index) => {
     const before = points[index - 1];
     if (before === undefined) return `M${x} ${y}`;

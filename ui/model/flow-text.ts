@@ -1,6 +1,7 @@
 /** Short texts for the parts of a flow. */
 import type { api } from '../../base/index.ts';
 import { refusedName } from './party.ts';
+import type { Answers } from './tally.ts';
 
 export const DNS_PORT = 53;
 
@@ -65,4 +66,15 @@ export function rateText(perSecond: number): string {
 
 export function counted(count: number, noun: string): string {
   return `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;
+}
+
+/** The limit is that of the alert in examples/monitoring. */
+export const isFailing = ({ count, errors }: Answers): boolean => errors > count * 0.05;
+
+export const errorText = ({ count, errors }: Answers): string =>
+  `${Math.round((errors / count) * 100)}% errors`;
+
+export function latencyText(ms: number): string {
+  if (ms < 1) return 'under 1 ms';
+  return ms < 1000 ? `${Math.round(ms)} ms` : `${(ms / 1000).toFixed(1)} s`;
 }

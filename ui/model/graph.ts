@@ -15,7 +15,10 @@ export interface Graph {
 
 export interface GraphFilter {
   sinceMs: number;
+  /** All words must occur in a name. One that starts with `-` hides the names that have it. */
   search: string;
+  /** IDs of parties. */
+  hidden?: readonly string[];
   project: string;
   onlyDenied: boolean;
 }
@@ -38,20 +41,25 @@ const byId = (a: { id: string }, b: { id: string }): number => (a.id < b.id ? -1
 
 /** A filter keeps the parties that match, and those that they talk to. */
 export function graphOf(endpoints: readonly api.Endpoint[], all: Iterable<Edge>, filter: GraphFilter): Graph {
-  const search = filter.search.trim().toLowerCase();
+  const words = filter.search.toLowerCase().match(/\S+/g) ?? [];
+  const has = (party: Party, word: string): boolean => titleOf(party).toLowerCase().includes(word);
+  const isShown = (party: Party): boolean =>
+    !filter.hidden?.includes(party.id) &&
+    !words.some((word) => /^-./.test(word) && has(party, word.slice(1)));
   const matches = (party: Party): boolean =>
     (filter.project === '' || party.project === filter.project) &&
-    titleOf(party).toLowerCase().includes(search);
+    words.every((word) => word.startsWith('-') || has(party, word));
   const containers = byContainer(endpoints).flatMap(([first]) => endpointParty(first) ?? []);
   const running = new Map<string, number>();
   for (const { id } of containers) running.set(id, (running.get(id) ?? 0) + 1);
   const recent = [...all].filter(({ lastMs, isOpen }) => isOpen || lastMs >= filter.sinceMs);
-  const edges = recent.filter(
+  const found = recent.filter(
     ({ from, to, outcome }) =>
       (matches(from) || matches(to)) && !(filter.onlyDenied && outcome === 'allowed'),
   );
+  const edges = found.filter(({ from, to }) => isShown(from) && isShown(to));
   const endsOf = (list: Edge[]): Party[] => list.flatMap(({ from, to }) => [from, to]);
-  const shown = [...endsOf(edges), ...(filter.onlyDenied ? [] : containers.filter(matches))];
+  const shown = [...endsOf(edges), ...(filter.onlyDenied ? [] : containers.filter(matches))].filter(isShown);
   return {
     parties: [...new Map(shown.map((party) => [party.id, party])).values()].toSorted(byId),
     edges: edges.toSorted(byId),

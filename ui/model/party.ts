@@ -3,7 +3,8 @@ import type { api } from '../../base/index.ts';
 
 export interface Party {
   id: string;
-  kind: 'service' | 'container' | 'host' | 'outside';
+  /** A `fold` stands for all members of a group. */
+  kind: 'service' | 'container' | 'host' | 'outside' | 'fold';
   name: string;
   /** Its Compose project or Swarm stack. */
   project?: string;

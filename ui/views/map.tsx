@@ -2,7 +2,17 @@
 import type { JSX } from 'preact';
 import { linkTo } from '../address.ts';
 import { Canvas } from '../map/canvas.tsx';
-import { clockOf, counted, detailOf, portOf, rateText } from '../model/flow-text.ts';
+import {
+  clockOf,
+  counted,
+  detailOf,
+  errorText,
+  isFailing,
+  latencyText,
+  portOf,
+  rateText,
+} from '../model/flow-text.ts';
+import { fold } from '../model/fold.ts';
 import { type GraphFilter, graphOf } from '../model/graph.ts';
 import { type Party, titleOf } from '../model/party.ts';
 import type { Edge } from '../model/traffic.ts';
@@ -22,7 +32,30 @@ const VERDICTS = [
 
 const nameOf = ({ from, to }: Edge): string => `${titleOf(from)} → ${titleOf(to)}`;
 
-function EdgeDetails({ edge, now }: { edge: Edge; now: number }): JSX.Element {
+/** A list in the address has one item a line. */
+const listOf = (value = ''): string[] => value.split('\n').filter(Boolean);
+
+function countsOf({ outcome, connections, requests }: Edge): string[] {
+  return [
+    ...(requests > 0 ? [counted(requests, 'request')] : []),
+    ...(connections > 0 ? [counted(connections, outcome === 'denied' ? 'packet' : 'connection')] : []),
+  ];
+}
+
+function Health({ edge, sinceMs }: { edge: Edge; sinceMs: number }): JSX.Element | null {
+  const answers = edge.answers(sinceMs);
+  if (answers === undefined) return null;
+  const { count, medianMs, slowMs = 0 } = answers;
+  return (
+    <p class={isFailing(answers) ? 'note' : ''}>
+      {errorText(answers)} in the newest {counted(count, 'answer')}.
+      {medianMs !== undefined &&
+        ` Latency: median ${latencyText(medianMs)}, 95th percentile ${latencyText(slowMs)}.`}
+    </p>
+  );
+}
+
+function EdgeDetails({ edge, now, sinceMs }: { edge: Edge; now: number; sinceMs: number }): JSX.Element {
   const open = edge.isOpen && <p>Open connections to port {[...edge.openPorts].join(', ')}.</p>;
   const newest = edge.rows.at(-1);
   if (newest === undefined)
@@ -37,8 +70,9 @@ function EdgeDetails({ edge, now }: { edge: Edge; now: number }): JSX.Element {
     <>
       {open}
       <p class="muted">
-        {counted(edge.count, 'flow')} · {rateText(edge.rate(now))} · last at {clockOf(edge.lastMs)}
+        {[...countsOf(edge), rateText(edge.rate(now))].join(' · ')} · last at {clockOf(edge.lastMs)}
       </p>
+      <Health edge={edge} sinceMs={sinceMs} />
       {[...edge.cases].map(([key, row]) => (
         <Explanation key={key} row={row} />
       ))}
@@ -85,6 +119,15 @@ function PartyDetails({
       </ul>
       <p class="links">
         <a href={linkTo({ search: titleOf(party) })}>Only its neighbors</a>
+        <a
+          href={linkTo({
+            ...address.values,
+            party: '',
+            hide: [...listOf(address.values['hide']), party.id].join('\n'),
+          })}
+        >
+          Hide
+        </a>
         <a href={linkTo({ view: 'flows', search: titleOf(party) })}>Its flows</a>
         {(party.kind === 'service' || party.kind === 'container') && (
           <a href={linkTo({ view: 'containers', search: titleOf(party) })}>Its containers</a>
@@ -104,10 +147,11 @@ function Nothing({ live, isFiltered }: Pick<ViewProps, 'live'> & { isFiltered: b
 }
 
 function filterOf({ address, live }: ViewProps): GraphFilter {
-  const { search = '', project = '', verdict = '', minutes } = address.values;
+  const { search = '', project = '', verdict = '', minutes, hide } = address.values;
   return {
     search,
     project,
+    hidden: listOf(hide),
     onlyDenied: verdict !== '',
     sinceMs: live.now - (Number(minutes) || 60) * 60_000,
   };
@@ -132,16 +176,39 @@ function Coverage({ live, sinceMs }: Pick<ViewProps, 'live'> & { sinceMs: number
   );
 }
 
+function Hidden({ address }: Pick<ViewProps, 'address'>): JSX.Element | null {
+  const hidden = listOf(address.values['hide']);
+  if (hidden.length === 0) return null;
+  return (
+    <button title={hidden.join(', ')} onClick={() => address.set({ hide: '' })}>
+      Show {hidden.length} hidden
+    </button>
+  );
+}
+
+function setFolded(address: ViewProps['address'], titles: string[], isFolded: boolean): void {
+  const changed = (name: string, isAdded: boolean): string =>
+    [
+      ...listOf(address.values[name]).filter((title) => !titles.includes(title)),
+      ...(isAdded ? titles : []),
+    ].join('\n');
+  address.set({ fold: changed('fold', isFolded), unfold: changed('unfold', !isFolded) });
+}
+
 export function MapView({ live, address }: ViewProps): JSX.Element {
   const { now, traffic } = live;
   const filter = filterOf({ live, address });
   const graph = graphOf(live.inventory?.endpoints ?? [], traffic.edges.values(), filter);
+  // the chosen project is open, unless the user folds it
+  const unfolded = [...listOf(address.values['unfold']), filter.project];
+  const folded = fold(graph, { folded: listOf(address.values['fold']), unfolded });
   const edge = traffic.edges.get(address.values['edge'] ?? '');
-  const party = graph.parties.find(({ id }) => id === address.values['party']);
+  const party = folded.parties.find(({ id }) => id === address.values['party']);
   const select = (selection: { edge?: string; party?: string }): void =>
     address.set({ edge: '', party: '', ...selection });
   const denied = graph.edges.filter(({ outcome }) => outcome === 'denied').length;
-  const filters = filter.search + filter.project + (filter.onlyDenied ? '!' : '');
+  const filters =
+    filter.search + filter.project + (filter.onlyDenied ? '!' : '') + (address.values['hide'] ?? '');
   return (
     <>
       <div class="toolbar">
@@ -154,6 +221,7 @@ export function MapView({ live, address }: ViewProps): JSX.Element {
         />
         <Choice address={address} name="verdict" label="Verdict" options={VERDICTS} />
         <Choice address={address} name="minutes" label="Last" options={PERIODS} />
+        <Hidden address={address} />
         <span class="summary">
           {counted(graph.edges.length, 'edge')}{' '}
           {denied > 0 && <Badge outcome="denied" text={`${denied} denied`} />}
@@ -166,15 +234,16 @@ export function MapView({ live, address }: ViewProps): JSX.Element {
         ) : (
           <Canvas
             key={filters}
-            {...{ graph, now, select }}
+            {...{ graph, folded, now, select }}
+            sinceMs={filter.sinceMs}
             edge={edge?.id}
             party={party?.id}
-            showProject={(name) => address.set({ project: name })}
+            setFolded={(titles, isFolded) => setFolded(address, titles, isFolded)}
           />
         )}
         {edge && (
           <Panel key={edge.id} title={nameOf(edge)} close={() => select({})}>
-            <EdgeDetails edge={edge} now={now} />
+            <EdgeDetails edge={edge} now={now} sinceMs={filter.sinceMs} />
           </Panel>
         )}
         {party && (

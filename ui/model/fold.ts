@@ -1,0 +1,91 @@
+/** Draws the members of a project as one box, and joins their edges. */
+import type { Outcome } from './flow-text.ts';
+import type { Graph } from './graph.ts';
+import type { Party } from './party.ts';
+import type { Edge } from './traffic.ts';
+
+/** With more boxes, names are too small to read. */
+const MAX_BOXES = 40;
+/** Smaller groups are folded only on request. */
+const MIN_MEMBERS = { project: 2, other: 13 };
+
+export const OTHERS = ['No project', 'Outside'];
+
+/** A line of the map: one edge, or all those between two boxes of which one is folded. */
+export interface Wire {
+  id: string;
+  from: Party;
+  to: Party;
+  outcome: Outcome;
+  edges: Edge[];
+}
+
+export interface Fold {
+  members: number;
+  /** Those between its members. */
+  edges: Edge[];
+  /** The number of denied ones among them. */
+  denied: number;
+}
+
+export interface Folded {
+  parties: Party[];
+  wires: Wire[];
+  /** By the ID of the box. */
+  folds: Map<string, Fold>;
+}
+
+/** The titles of the groups that the user has chosen. */
+export interface FoldChoices {
+  folded: readonly string[];
+  unfolded: readonly string[];
+}
+
+export function groupOf({ project, kind }: Party): string {
+  return project ?? OTHERS[kind === 'outside' || kind === 'host' ? 1 : 0]!;
+}
+
+function foldedTitles(parties: readonly Party[], { folded, unfolded }: FoldChoices): Set<string> {
+  const sizes = new Map<string, number>();
+  for (const title of parties.map(groupOf)) sizes.set(title, (sizes.get(title) ?? 0) + 1);
+  const inside = parties.length - (sizes.get(OTHERS[1]!) ?? 0);
+  const isCrowded = (title: string): boolean => (title === OTHERS[1] ? parties.length : inside) > MAX_BOXES;
+  const isLarge = (title: string): boolean =>
+    sizes.get(title)! >= MIN_MEMBERS[OTHERS.includes(title) ? 'other' : 'project'];
+  // a map of one box says nothing
+  const hasSeveral = [...sizes.keys()].filter((title) => title !== OTHERS[1]).length > 1;
+  const automatic = [...sizes.keys()].filter(
+    (title) =>
+      (hasSeveral || title === OTHERS[1]) && isCrowded(title) && isLarge(title) && !unfolded.includes(title),
+  );
+  return new Set([...folded, ...automatic]);
+}
+
+export function fold({ parties, edges }: Graph, choices: FoldChoices): Folded {
+  const titles = foldedTitles(parties, choices);
+  const boxOf = (party: Party): Party => {
+    const name = groupOf(party);
+    return titles.has(name) ? { id: `fold:${name}`, kind: 'fold', name } : party;
+  };
+  const boxes = parties.map(boxOf);
+  const folds = new Map<string, Fold>();
+  for (const { id, kind } of boxes)
+    if (kind === 'fold') folds.set(id, { members: (folds.get(id)?.members ?? 0) + 1, edges: [], denied: 0 });
+  const wires = new Map<string, Wire>();
+  for (const edge of edges) {
+    const [from, to, { outcome }] = [boxOf(edge.from), boxOf(edge.to), edge];
+    if (from.kind === 'fold' && from.id === to.id) {
+      folds.get(from.id)!.edges.push(edge);
+      if (outcome === 'denied') folds.get(from.id)!.denied++;
+      continue;
+    }
+    const id = `${from.id} ${to.id} ${outcome}`;
+    if (!wires.has(id)) wires.set(id, { id, from, to, outcome, edges: [] });
+    wires.get(id)!.edges.push(edge);
+  }
+  return {
+    parties: [...new Map(boxes.map((box) => [box.id, box])).values()],
+    wires: [...wires.values()],
+    folds,
+  };
+}
