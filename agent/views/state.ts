@@ -50,8 +50,7 @@ export function createState(
       return currentSettings(parts, settings);
     },
     endpoints: () => endpointViews(parts),
-    openConnections: () => clusterConnections(parts),
-    clusterEndpoints: () => clusterEndpoints(parts),
+    ...{ clusterEndpoints: () => clusterEndpoints(parts), openConnections: () => clusterConnections(parts) },
     endpointOptions: (keys) => optionsOf(parts.endpoints, keys),
     setEndpointOptions: async (keys, { policyAuditMode }) => {
       await setAudit(parts.endpoints, keys, policyAuditMode === 'enable');

@@ -7,7 +7,7 @@ import type { Graph } from '../model/graph.ts';
 import { type Party, titleOf } from '../model/party.ts';
 import type { Edge } from '../model/traffic.ts';
 import { MARKS } from '../views/parts.tsx';
-import { useCamera } from './camera.ts';
+import { type Camera, useCamera } from './camera.ts';
 import { type Drawing, Layout, pathOf, type Route, type Size } from './layout.ts';
 import type { Point } from './router.ts';
 
@@ -62,6 +62,12 @@ type EdgeProps = Pressable & {
 
 const isOpen = ({ edges }: Wire): boolean => edges.some((edge) => edge.isOpen);
 
+function classes(flags: Record<string, unknown>): string {
+  return Object.keys(flags)
+    .filter((name) => flags[name])
+    .join(' ');
+}
+
 function edgeClass({ wire, route, rate, state, errors }: EdgeProps): string {
   const flags = {
     idle: rate === 0 && !isOpen(wire),
@@ -69,9 +75,7 @@ function edgeClass({ wire, route, rate, state, errors }: EdgeProps): string {
     covered: route.isCovered,
     failing: errors,
   };
-  return [wire.outcome, state, ...Object.entries(flags).flatMap(([name, isSet]) => (isSet ? name : []))].join(
-    ' ',
-  );
+  return `${wire.outcome} ${state} ${classes(flags)}`;
 }
 
 function EdgeLine(props: EdgeProps): JSX.Element {
@@ -129,17 +133,21 @@ function captionOf({ party: { kind }, running, fold, hasErrors }: PartyProps): s
   return running === 0 ? 'not running' : counted(running, 'container');
 }
 
+function partyClass({ party: { kind }, state, running, fold, hasErrors }: PartyProps): string {
+  const gone = running === 0 && (kind === 'service' || kind === 'container');
+  return `party ${kind} ${state} ${classes({ gone, troubled: fold?.denied, failing: hasErrors })}`;
+}
+
 function PartyShape(props: PartyProps): JSX.Element {
-  const { party, at, running, state, size, fold } = props;
+  const { party, at, size, fold } = props;
   const { width, height } = size.node;
   const [name, caption] = [shortened(party.name, size.isCompact ? 16 : 20), captionOf(props)];
   const where = party.project === undefined ? '' : `${party.project}: `;
   const hasCaption = !size.isCompact || fold !== undefined;
-  const isGone = running === 0 && (party.kind === 'service' || party.kind === 'container');
   const [nameY, captionY] = size.isCompact ? [hasCaption ? -1 : 5, 12] : [-2, 14];
   return (
     <g
-      class={`party ${party.kind} ${state} ${fold?.denied ? 'troubled' : ''} ${isGone ? 'gone' : ''} ${props.hasErrors ? 'failing' : ''}`}
+      class={partyClass(props)}
       transform={`translate(${at.x} ${at.y})`}
       {...button(props, `${where}${name} ${caption}`, at)}
     >
@@ -223,8 +231,54 @@ function errorsOf(edges: readonly Edge[], sinceMs: number): string | undefined {
   return answers && errorText(answers);
 }
 
+interface Scene extends Pick<Camera, 'reveal'> {
+  drawing: Drawing;
+  unfold(...boxes: Party[]): void;
+}
+
+function edgesOf(props: Props, { drawing, reveal, unfold }: Scene): EdgeProps[] {
+  const [{ folded, now, select }, { size }] = [props, drawing];
+  return folded.wires.map((wire): EdgeProps => {
+    const press = (): void =>
+      wire.edges.length === 1 ? select({ edge: wire.edges[0]!.id }) : unfold(wire.from, wire.to);
+    const rate = wire.edges.reduce((sum, edge) => sum + edge.rate(now), 0);
+    const [route, errors] = [drawing.routes.get(wire.id)!, errorsOf(wire.edges, props.sinceMs)];
+    return { wire, route, size, press, reveal, rate, errors, state: stateOf(wire, props) };
+  });
+}
+
+function partiesOf(props: Props, { drawing, reveal, unfold }: Scene): JSX.Element[] {
+  const [{ graph, folded, select }, { size }] = [props, drawing];
+  return folded.parties.map((party) => (
+    <PartyShape
+      key={party.id}
+      {...{ party, reveal, size }}
+      at={drawing.nodes.get(party.id)!}
+      hasErrors={errorsOf(folded.folds.get(party.id)?.edges ?? [], props.sinceMs) !== undefined}
+      fold={folded.folds.get(party.id)}
+      running={graph.running.get(party.id) ?? 0}
+      state={party.id === props.party ? 'selected' : ''}
+      press={() => (party.kind === 'fold' ? unfold(party) : select({ party: party.id }))}
+    />
+  ));
+}
+
+function Zoom({ zoom, fit }: Pick<Camera, 'zoom' | 'fit'>): JSX.Element {
+  return (
+    <div class="zoom">
+      <button aria-label="Zoom in" onClick={() => zoom(1.4)}>
+        +
+      </button>
+      <button aria-label="Zoom out" onClick={() => zoom(1 / 1.4)}>
+        −
+      </button>
+      <button onClick={fit}>Fit</button>
+    </div>
+  );
+}
+
 export function Canvas(props: Props): JSX.Element {
-  const { graph, folded, now, select } = props;
+  const { folded } = props;
   const [layout] = useState(() => new Layout());
   const drawing = layout.of(folded.parties, folded.wires);
   const { size } = drawing;
@@ -239,25 +293,8 @@ export function Canvas(props: Props): JSX.Element {
       boxes.flatMap(({ kind, name }) => (kind === 'fold' ? name : [])),
       false,
     );
-  const edges = folded.wires.map((wire): EdgeProps => {
-    const press = (): void =>
-      wire.edges.length === 1 ? select({ edge: wire.edges[0]!.id }) : unfold(wire.from, wire.to);
-    const rate = wire.edges.reduce((sum, edge) => sum + edge.rate(now), 0);
-    const [route, errors] = [drawing.routes.get(wire.id)!, errorsOf(wire.edges, props.sinceMs)];
-    return { wire, route, size, press, reveal, rate, errors, state: stateOf(wire, props) };
-  });
-  const parties = folded.parties.map((party) => (
-    <PartyShape
-      key={party.id}
-      {...{ party, reveal, size }}
-      at={drawing.nodes.get(party.id)!}
-      hasErrors={errorsOf(folded.folds.get(party.id)?.edges ?? [], props.sinceMs) !== undefined}
-      fold={folded.folds.get(party.id)}
-      running={graph.running.get(party.id) ?? 0}
-      state={party.id === props.party ? 'selected' : ''}
-      press={() => (party.kind === 'fold' ? unfold(party) : select({ party: party.id }))}
-    />
-  ));
+  const scene = { drawing, reveal, unfold };
+  const edges = edgesOf(props, scene);
   return (
     <div class="canvas">
       <svg
@@ -281,18 +318,10 @@ export function Canvas(props: Props): JSX.Element {
               <EdgeLabel key={each.wire.id} {...each} />
             ))}
           </g>
-          <g>{parties}</g>
+          <g>{partiesOf(props, scene)}</g>
         </g>
       </svg>
-      <div class="zoom">
-        <button aria-label="Zoom in" onClick={() => zoom(1.4)}>
-          +
-        </button>
-        <button aria-label="Zoom out" onClick={() => zoom(1 / 1.4)}>
-          −
-        </button>
-        <button onClick={fit}>Fit</button>
-      </div>
+      <Zoom {...{ zoom, fit }} />
       {LEGEND}
     </div>
   );
