@@ -76,6 +76,17 @@ for (const { family, web, db, world, host, uplink } of CASTS) {
     assert.deepEqual(copies(), [[ends(world.ip), bytes.subarray(-asked.length)]]);
   });
 
+  test(`${family}: copies the start of a query that policy drops, but no answer that poses as one`, () => {
+    rig.policy([]);
+    const long = Buffer.concat([ASKED, Buffer.alloc(400)]);
+    for (const message of [ASKED, long, ANSWER, ASKED.subarray(0, 11)])
+      rig.send('from_container', web.name, packetFrom(web, world.ip).udp(ASKING).payload(message).bytes());
+    assert.deepEqual(copies(), [
+      [ends(world.ip), ASKED],
+      [ends(world.ip), long.subarray(0, 271)],
+    ]);
+  });
+
   test(`${family}: cuts a long answer, and skips one without a complete header`, () => {
     const long = Buffer.concat([ANSWER, Buffer.alloc(1300, 7)]);
     ask(db.ip);

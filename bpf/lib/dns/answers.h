@@ -95,8 +95,8 @@ static __noinline int answer_copy(struct __sk_buff *skb, __u32 l4)
 	return 0;
 }
 
-/* Copies the question of a query that is about to be dropped. Global, as above. */
-__noinline int query_copy(struct __sk_buff *skb)
+/* Copies the question of a query that policy drops. Not global: Linux 6.1 and older would not know `skb`. */
+static __noinline int query_copy(struct __sk_buff *skb)
 {
 	struct answer_record *record = answer_record_get();
 	const struct context *context = context_get();
