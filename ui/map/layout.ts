@@ -347,16 +347,18 @@ export class Layout {
     const isOne = isSmall && links.length > 0;
     const before = this.#parts;
     this.#parts = new Map();
+    let best: Drawing | undefined;
+    // one drawing takes long, and smaller boxes gain less than half
+    const isNear = (): boolean => isOne && fitScale(best!) * 1.5 >= READABLE;
     const kinds = [
       () => (isOne ? draw(parties, links, true, ROOMY) : undefined),
       () =>
         isOne || parties.length > ONE_DRAWING.parties
           ? undefined
           : this.#byGroup(parties, links, ROOMY, before),
-      () => (isOne ? draw(parties, links, true, COMPACT) : undefined),
+      () => (isNear() ? draw(parties, links, true, COMPACT) : undefined),
       () => this.#byGroup(parties, links, COMPACT, before),
     ];
-    let best: Drawing | undefined;
     for (const kind of kinds) {
       const drawing = kind();
       if (drawing !== undefined && (best === undefined || fitScale(drawing) > fitScale(best))) best = drawing;
