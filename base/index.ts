@@ -21,3 +21,4 @@ export * from './subsystem.ts';
 export * from './supervisor.ts';
 export * from './unfinished-calls.ts';
 export * from './yaml.ts';
+export * from './credentials.ts';

@@ -45,7 +45,7 @@ export function openRequests(
     http: proxyCheck.engine,
     recordsValues: config.requestValues === 'show',
   });
-  requests.onRequest.add(requestPublisher(parts));
+  requests.onRequest.add(requestPublisher(parts, config.requestValues === 'show'));
   requests.onLost.add((count) => monitor.lost(count));
   prepareSigning(parts);
   const status = async (): Promise<api.Component> => {

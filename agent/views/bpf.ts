@@ -1,4 +1,5 @@
 /** Reads the maps of the datapath for `weir bpf … list`. Shows what the kernel has, not what the agent expects. */
+import { labelWithoutCredentials } from '../../base/index.ts';
 import type { api } from '../../base/index.ts';
 import { dropReason, EndpointFlag, PolicyDirection, PolicyVerdict } from '../../bpf/index.ts';
 import type { PolicyEntry, PolicyKey } from '../../bpf/index.ts';
@@ -50,7 +51,12 @@ function policyEntry(
     identity: key.subject,
     direction: key.direction === PolicyDirection.DIRECTION_INGRESS ? 'ingress' : 'egress',
     peer,
-    peerName: peer === 0 ? 'any' : peer === PEER_NETWORK ? 'same-network' : labelsOf(peer).join(' '),
+    peerName:
+      peer === 0
+        ? 'any'
+        : peer === PEER_NETWORK
+          ? 'same-network'
+          : labelsOf(peer).map(labelWithoutCredentials).join(' '),
     protocol: protocolOf(key.protocol),
     port: portOf(key),
     verdict: verdictOf(entry),

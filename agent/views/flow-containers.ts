@@ -1,4 +1,5 @@
 /** Finds the containers of flows, on this host and on others. Events are read late, so it keeps those that have ended. */
+import { labelWithoutCredentials } from '../../base/index.ts';
 import type { Datapath, Endpoint } from '../../datapath/index.ts';
 import type { FlowContainer } from '../../observe/index.ts';
 import { namedBy } from './suggestions.ts';
@@ -27,7 +28,7 @@ export interface FlowContainerSources {
 function describe({ name, identity, labels }: Omit<Remote, 'host'>, node: string | undefined): FlowContainer {
   const { isService, subject, project } = namedBy(name, labels);
   return {
-    ...{ name, identity, labels: [...labels] },
+    ...{ name, identity, labels: labels.map(labelWithoutCredentials) },
     ...(node !== undefined && { node }),
     ...(project !== undefined && { composeProject: project }),
     ...(isService && { composeService: subject }),

@@ -1,5 +1,5 @@
 /** Converts the numbers in flow events to names, according to the current state of this host. */
-import { systemClock } from '../../base/index.ts';
+import { labelWithoutCredentials, systemClock } from '../../base/index.ts';
 import { dropReason } from '../../bpf/index.ts';
 import type { Ipam } from '../../ipam/index.ts';
 import { WallClock } from '../../observe/index.ts';
@@ -70,7 +70,9 @@ export function flowNames(sources: FlowNameSources, revisions: PolicyRevisions):
       const last = sources.lastOwner(address);
       return last && { name: last.name, stoppedAt: new Date(last.freedAt).toISOString() };
     },
-    identityLabels: cachedForBatch(sources.labelsOf),
+    identityLabels: cachedForBatch((identity: number) =>
+      sources.labelsOf(identity).map(labelWithoutCredentials),
+    ),
     ruleLabels: (rule, revision) => revisions.ruleLabels(rule, revision),
     defaultDeny: (identity, direction) => defaultDeny[direction](identity),
     ruleLog: (rule, revision) => revisions.ruleLog(rule, revision),

@@ -1,4 +1,5 @@
 /** Calculates what an import would change for the containers of this host and for their live connections. */
+import { labelWithoutCredentials } from '../../base/index.ts';
 import { setImmediate } from 'node:timers/promises';
 import type { api } from '../../base/index.ts';
 import type { Connection } from '../../datapath/index.ts';
@@ -170,7 +171,7 @@ function nameOf(protocol: number): string {
 function peerView({ id, labels }: Peer, snapshot: HostSnapshot): api.PreviewPeer {
   return {
     identity: isCidrIdentity(id) ? 0 : id,
-    labels: [...labels],
+    labels: labels.map(labelWithoutCredentials),
     containers: snapshot.containersOf(id),
   };
 }

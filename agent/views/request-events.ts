@@ -1,12 +1,19 @@
 /** Publishes the requests that the proxies have decided on, and records them for suggestions. */
+import { pathWithoutTokens } from '../../base/index.ts';
 import type { RequestRecord } from '../../l7/index.ts';
 import type { RequestEvent } from '../../observe/index.ts';
 import type { Parts } from '../parts.ts';
 
 type Sources = Pick<Parts, 'monitor' | 'connections' | 'policy'>;
 
+function withoutTokens(request: RequestRecord['request']): RequestRecord['request'] {
+  if (request.kind !== 'http') return request;
+  const path = pathWithoutTokens(request.path);
+  return path === request.path ? request : { ...request, path };
+}
+
 /** Returns the function to call for each request. */
-export function requestPublisher(parts: Sources): (record: RequestRecord) => void {
+export function requestPublisher(parts: Sources, showsValues = false): (record: RequestRecord) => void {
   const { names } = parts.monitor;
   const eventOf = (record: RequestRecord): RequestEvent => {
     const { client, server } = record;
@@ -23,7 +30,7 @@ export function requestPublisher(parts: Sources): (record: RequestRecord) => voi
       destinationIdentity: to.identity,
       revision: parts.policy.revision,
       time: record.time,
-      request: record.request,
+      request: showsValues ? record.request : withoutTokens(record.request),
       verdict: record.verdict,
       direction: record.direction,
       rule: record.rule,

@@ -1,4 +1,4 @@
-import { UserError, cidrContains, parseCidr } from '../../base/index.ts';
+import { labelWithoutCredentials, UserError, cidrContains, parseCidr } from '../../base/index.ts';
 import {
   RESERVED,
   type Label,
@@ -121,5 +121,5 @@ function invalid(problem: string, hint: string): UserError {
 }
 
 export function formatLabels(labels: readonly string[]): string {
-  return `[${labels.join(' ')}]`;
+  return `[${labels.map(labelWithoutCredentials).join(' ')}]`;
 }

@@ -1,0 +1,77 @@
+/** Hides what looks like a credential in paths of requests and in labels of containers. */
+
+const HIDDEN = '[secret]';
+const WORDS = 'token|secret|passw(?:or)?d|pwd|credential|api[-_.]?key|(?:access|private|license)[-_.]?key';
+
+/** A path without a match has nothing to hide. */
+const SUSPECT = /[\w+-]{16}|[=:%]/;
+/** As in `;jsessionid=…`. */
+const PARAMETER = new RegExp(
+  `([;/&](?:[\\w.-]{0,40}(?:${WORDS}|sess(?:ion)?[-_]?(?:id)?)|sid|key|auth|sig)=)[^;/&]+`,
+  'gi',
+);
+const TELEGRAM = /(\/bot)\d+(?::|%3a)[\w-]+/gi;
+/** Tokens of well-known services, and JSON web tokens. */
+const PREFIXED =
+  /(?<![a-zA-Z\d])(?:(?:gh[pousr]_|github_pat_|glpat-|xox[a-z]-|[sr]k_(?:live|test)_|AKIA)[\w-]{12,}|eyJ[\w-]{8,}\.[\w.-]+)/g;
+/** Here, also hexadecimal numbers and UUIDs are tokens, and not IDs. */
+const ANNOUNCED = new RegExp(
+  `(/(?:[\\w-]{0,40}(?:${WORDS}|reset|webhook)|key|hook|session)s?/)(?=[\\w-]*\\d)[\\w-]{16,}`,
+  'gi',
+);
+/** An escape is matched by itself, so that it stays whole. */
+const RUN = /%[\da-f]{2}|[\w+-]{16,}/gi;
+
+/** Whether letters and digits alternate as in generated text, and not as in `ListObjectsV2Request`. */
+function isRandom(text: string): boolean {
+  if (/^[\da-f]+$/i.test(text)) return false;
+  if ((text.match(/\d+/g) ?? []).length >= 3) return true;
+  const rest = text.replace(/[A-Z]?[a-z]+/g, (word) =>
+    word.length > 1 && /[aeiouy]/i.test(word) ? '' : word,
+  );
+  return /[a-z]/.test(text) && /[A-Z]/.test(text) && rest.length > text.length * 0.4;
+}
+
+/** Keeps encoded slashes, which a rule has to name. */
+function hide(_: string, before: string, value: string): string {
+  return (
+    before + value.replace(/(%2f|%5c|\\)|(?:(?!%2f|%5c)[^\\])+/gi, (__, slash?: string) => slash ?? HIDDEN)
+  );
+}
+
+/** Returns a path with `[secret]` in place of each token. The query stays as it is. */
+export function pathWithoutTokens(path: string): string {
+  if (!SUSPECT.test(path)) return path;
+  const end = path.includes('?') ? path.indexOf('?') : path.length;
+  const hidden = path
+    .slice(0, end)
+    .replace(PARAMETER, (all, before: string) => hide(all, before, all.slice(before.length)))
+    .replace(TELEGRAM, `$1${HIDDEN}`)
+    .replace(PREFIXED, HIDDEN)
+    .replace(ANNOUNCED, `$1${HIDDEN}`)
+    .replace(RUN, (run) => (run.match(/[a-z\d]{16,}/gi)?.some(isRandom) ? HIDDEN : run));
+  return hidden + path.slice(end);
+}
+
+const SECRET_KEY = new RegExp(
+  `${WORDS}|(?:basic|digest)[-_]?auth|authorization|(?:^|[-_.])(?:pass|dsn)$`,
+  'i',
+);
+/** They have names and rules, also those of secrets. */
+const PLAIN_KEY = /^(weir|com\.docker)\./;
+const PASSWORD_HASH = /\$(?:apr1|2[aby]|[156y]|argon2\w*)\$|\{SHA\}/;
+
+/** Returns an identity label with `[secret]` in place of a credential in its value. */
+export function labelWithoutCredentials(label: string): string {
+  const [, key, value = ''] = /^container:([^=]+)=(.+)$/s.exec(label) ?? [];
+  if (key === undefined || PLAIN_KEY.test(key) || /^(true|false)$/.test(value)) return label;
+  if (SECRET_KEY.test(key) || PASSWORD_HASH.test(value)) return `container:${key}=${HIDDEN}`;
+  const hidden = value
+    .replace(/(:\/\/)[^\s/]{1,500}@/g, `$1${HIDDEN}@`)
+    .replace(/\b(Bearer|Basic) [\w.~+/=-]{12,}/g, `$1 ${HIDDEN}`)
+    .replace(PREFIXED, HIDDEN)
+    .replace(/(:\/\/[^\s/?]{1,300})([^\s?]*)(\?\S+)?/g, (_, site: string, path: string, query?: string) =>
+      [site, pathWithoutTokens(path), query === undefined ? '' : `?${HIDDEN}`].join(''),
+    );
+  return `container:${key}=${hidden}`;
+}
