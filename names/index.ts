@@ -10,4 +10,5 @@ export type { LearnedName } from './learned/learned-name.ts';
 export { type LearnedNames, openLearnedNames } from './learned/learned-names.ts';
 export { answerQuery } from './proxy/answer.ts';
 export { DnsProxy } from './proxy/proxy.ts';
+export { EarlierAnswers } from './rules/earlier-answers.ts';
 export { openSeenQueries } from './seen/reader.ts';

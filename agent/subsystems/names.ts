@@ -1,10 +1,17 @@
 /** Connects DNS for containers with the monitor and with suggestions for rules. */
 import { join } from 'node:path';
 import type { Subsystem } from '../../base/index.ts';
-import { openDnsProxy, openDockerDns, openLearnedNames, openSeenQueries } from '../../names/index.ts';
+import {
+  EarlierAnswers,
+  openDnsProxy,
+  openDockerDns,
+  openLearnedNames,
+  openSeenQueries,
+} from '../../names/index.ts';
 import { NAMES_FILE } from '../config/config.ts';
 import type { Parts } from '../parts.ts';
 import type { Environment } from '../subsystem.ts';
+import { cachedForBatch } from '../views/flow-names.ts';
 import { endNamesOf } from '../views/observations.ts';
 import { endsOfQuery } from '../views/suggestions.ts';
 
@@ -19,7 +26,17 @@ export function openNames(
 export function openDns(parts: Parts): { proxy: Subsystem; dockerDns: Subsystem & { prepare: () => void } } {
   const { connections, datapath, monitor, revisions } = parts;
   const names = endNamesOf(parts);
-  const reader = openSeenQueries(parts, (query) => monitor.publishDns(query));
+  const earlier = new EarlierAnswers({
+    ...parts,
+    containerAt: cachedForBatch(
+      (address: string) =>
+        datapath.endpoints.list().find((each) => each.addresses.includes(address))?.owner?.containerId,
+    ),
+  });
+  const reader = openSeenQueries(parts, (query) => {
+    earlier.add(query);
+    monitor.publishDns(query);
+  });
   const { seen } = reader;
   // so that a connection's flow has the name that the container has just resolved
   monitor.onBatch.add(() => void seen.drain());
@@ -38,6 +55,13 @@ export function openDns(parts: Parts): { proxy: Subsystem; dockerDns: Subsystem 
         connections.store(client.endpointId, { ...ends, protocol, port, lastSeen: Date.now() });
     },
   });
+  const allowEarlier = (): void => {
+    seen.drain();
+    earlier.allow(proxy.dnsRules);
+  };
+  datapath.enforcement.onApplied.add(allowEarlier);
+  // a rule that selects a container by its name gives it another identity
+  datapath.onActivated.add(async () => allowEarlier());
   const both: Subsystem = {
     serve: async () => {
       await reader.serve?.();

@@ -28,6 +28,7 @@ const NAMES: Record<string, string> = {
   'other.example': OTHER,
   'rebound.example': HOST,
   'idle.example': IDLE,
+  'kept.example': OTHER,
 };
 
 let segment: Lan | undefined;
@@ -183,6 +184,21 @@ names.test(
       return all.find(({ name }) => name === 'learner')?.egress.join();
     };
     await until('the connection was seen', async () => /other\.example:80/.test((await suggested()) ?? ''));
+    await setPolicy(host, []);
+  },
+);
+
+names.test(
+  'an address that a container has got before the import of its name stays allowed',
+  async (host) => {
+    await start(host, 'keeper', { network: 'shop', labels: ['app=keeper'], flags: ['--dns', SERVER] });
+    assert.equal(await get(host, 'keeper', 'http://kept.example:8080'), '404');
+    const { rule } = await until('the connection was seen', async () => {
+      const all = await host.weirJson<api.PolicySuggestion[]>('policy', 'suggest');
+      return all.find(({ name, egress }) => name === 'keeper' && egress.includes('kept.example:8080'));
+    });
+    await setPolicy(host, [rule]);
+    assert.equal(await get(host, 'keeper', `http://${OTHER}:8080`), '404');
     await setPolicy(host, []);
   },
 );

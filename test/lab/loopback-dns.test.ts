@@ -32,7 +32,7 @@ const names = lab(
   },
   async (host) => {
     const flags = ['--no-resolv', '--no-hosts', '--bind-interfaces', `--listen-address=${LOCAL}`];
-    const names = ['api', 'other', 'first'].map((name) => `--address=/${name}.example/${SERVER}`);
+    const names = ['api', 'other', 'first', 'kept'].map((name) => `--address=/${name}.example/${SERVER}`);
     const user = ['--user=root', '--conf-file=/dev/null'];
     const log = ['--log-queries', '--log-facility=-'];
     const dnsmasq = host.machine.background(
@@ -73,6 +73,24 @@ names.test('a container reaches the names in its label and nothing else', async 
   const address = await addressOf(host, 'db', 'shop');
   assert.match((await host.attemptDocker('exec', 'bot', 'nslookup', address)).stdout, /name = db/);
 });
+
+names.test.long(
+  'an address that a container has got before the import of its name stays allowed',
+  async (host) => {
+    // weir sees the answers of Docker's server only on a network with services
+    await start(host, 'keeper', { network: 'shop', labels: ['weir.service=keeper:80'] });
+    await until('weir answers', async () => (await get(host, 'keeper', 'http://keeper.weir')) === '200');
+    assert.equal(await get(host, 'keeper', 'http://kept.example'), '404');
+    const egress = [
+      { toFQDNs: [{ matchName: 'kept.example' }] },
+      { toPorts: [{ ports: [{ port: '53' }], rules: { dns: [{ matchName: 'kept.example' }] } }] },
+    ];
+    await setPolicy(host, [{ endpointSelector: { matchLabels: { 'weir:name': 'keeper' } }, egress }]);
+    assert.equal(await get(host, 'keeper', `http://${SERVER}`, 3), '404');
+    await setPolicy(host, []);
+    await host.docker('rm', '-f', 'keeper');
+  },
+);
 
 names.test('no query leaves the host for a container whose rules allow no DNS', async (host) => {
   await start(host, 'closed', { network: 'shop', labels: ['weir.egress=db:80'] });
