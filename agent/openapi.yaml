@@ -187,12 +187,25 @@ paths:
       summary: Suggest rules that allow exactly the observed connections and requests
       parameters:
         - { name: network, in: query, schema: { type: string }, description: Only containers on this network }
+        - {
+            name: project,
+            in: query,
+            schema: { type: string },
+            description: Only this Compose project or stack,
+          }
         - name: seconds
           in: query
           schema: { type: integer, minimum: 1, default: 3600 }
           description: Only connections that are open or began in the last seconds, and since the agent started
       responses:
         '200': { $ref: '#/components/responses/PolicySuggestions' }
+        default: { $ref: '#/components/responses/Error' }
+  /v1/policy/suggestions/coverage:
+    get:
+      operationId: getSuggestionCoverage
+      summary: Return for how long the observations of each running host are complete
+      responses:
+        '200': { $ref: '#/components/responses/ObservedTimes' }
         default: { $ref: '#/components/responses/Error' }
   /v1/policy/wait:
     get:
@@ -744,6 +757,11 @@ components:
       description: Addresses
       content:
         { application/json: { schema: { type: array, items: { $ref: '#/components/schemas/Address' } } } }
+    ObservedTimes:
+      description: One entry for each host
+      content:
+        application/json:
+          schema: { type: array, items: { $ref: '#/components/schemas/ObservedTime' } }
     PolicySuggestions:
       description: One suggestion for each container or service
       content:
@@ -1425,6 +1443,18 @@ components:
         containerName: { type: string, description: Empty if it is not a container on this host }
         endpoint: { type: integer, description: 0 if it is not an endpoint on this host }
         node: { type: string, description: 'In a cluster, the host of the container' }
+    ObservedTime:
+      type: object
+      additionalProperties: false
+      required: [node, reason]
+      properties:
+        node: { type: string }
+        seconds:
+          { type: integer, description: Nothing is missing in the last seconds; absent if that is unknown }
+        reason:
+          type: string
+          enum: [started, evicted, overload, unknown]
+          description: What limits the time. It is unknown for a host with an earlier release.
     PolicySuggestion:
       type: object
       additionalProperties: false

@@ -502,6 +502,13 @@ export interface Address {
   /** In a cluster, the host of the container */
   node?: string;
 }
+export interface ObservedTime {
+  node: string;
+  /** Nothing is missing in the last seconds; absent if that is unknown */
+  seconds?: number;
+  /** What limits the time. It is unknown for a host with an earlier release. */
+  reason: 'started' | 'evicted' | 'overload' | 'unknown';
+}
 export interface PolicySuggestion {
   name: string;
   /** Whether the name is that of a Compose or Swarm service */

@@ -160,6 +160,29 @@ export class Conntrack {
     });
   }
 
+  /** Returns whether the server has accepted a connection; `failed` also if there is none. A reset is no answer. */
+  answerOf(
+    ends: Pick<Connection, `${'source' | 'destination'}${'' | 'Port'}` | 'protocol'>,
+  ): 'accepted' | 'waiting' | 'failed' {
+    const find = (low: string, lowPort: number, high: string, highPort: number): CtEntry | undefined =>
+      this.#ct.get({
+        low,
+        lowPort,
+        high,
+        highPort,
+        protocol: ends.protocol,
+        initiatorHigh: 0,
+        message: 0,
+        upstream: 0,
+      });
+    const entry =
+      find(ends.source, ends.sourcePort, ends.destination, ends.destinationPort) ??
+      find(ends.destination, ends.destinationPort, ends.source, ends.sourcePort);
+    if (entry === undefined) return 'failed';
+    if (entry.answered !== 0) return 'accepted';
+    return (entry.flags & CtFlag.CT_RESET) !== 0 || entry.expires < tickNow() ? 'failed' : 'waiting';
+  }
+
   /** Returns the destinations of all connections that have not expired. Much faster than `list`. */
   async destinations(): Promise<Set<string>> {
     const now = tickNow();

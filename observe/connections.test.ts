@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { CtState } from '../bpf/index.ts';
+import type { Answer } from './answers.ts';
 import { ConnectionLog } from './connections.ts';
 import type { FlowEvent } from './event.ts';
 import { sampleEvent } from './sample.test-support.ts';
@@ -9,10 +10,11 @@ const [VERDICT, TRACE] = [5, 4];
 const [INGRESS, EGRESS] = [1, 2];
 
 function open() {
-  const state = { now: 1_000, name: '' };
+  const state = { now: 1_000, name: '', answer: 'accepted' as Answer };
   const log = new ConnectionLog({
     now: () => state.now,
     describeRequest: () => [],
+    answerOf: () => state.answer,
     describe: ({ source, destination }, direction) =>
       destination === '10.0.0.9'
         ? undefined
@@ -50,23 +52,45 @@ test('ignores replies, and protocols without ports', () => {
   assert.deepEqual(list(), []);
 });
 
-test('limits its size and the number of events per second', () => {
+test('records a connection only when its server has accepted it', () => {
+  const { state, log, add, list } = open();
+  const attempt = (answer: Answer, destinationPort: number, protocol = 6): void => {
+    state.answer = answer;
+    add({ destination: '10.0.0.2', destinationPort, protocol });
+  };
+  attempt('waiting', 1);
+  attempt('failed', 2);
+  attempt('failed', 3, 17);
+  log.checkAnswers();
+  attempt('waiting', 4);
+  assert.deepEqual(list(), ['egress 10.0.0.2 17 3']);
+  attempt('accepted', 2);
+  assert.deepEqual(list(), ['egress 10.0.0.2 17 3', 'egress 10.0.0.2 6 2', 'egress 10.0.0.2 6 4']);
+});
+
+test('limits its size and the number of events per second, and tells since when nothing is missing', () => {
   const { state, log, add } = open();
-  for (let port = 1; port <= 10_010; port++) add({ destination: '10.0.0.2', destinationPort: port });
+  for (let count = 0; count < 3_000; count++) add({ destination: '10.0.0.2', destinationPort: 1 });
+  assert.deepEqual(log.coverage, { since: 1_000, reason: 'started' });
+  for (let port = 2; port <= 10_010; port++) {
+    state.now++;
+    add({ destination: '10.0.0.2', destinationPort: port });
+  }
   assert.equal(log.since(0).length, 10_000);
   assert.equal(log.since(0)[0]?.port, 11);
-  const ready = Array.from({ length: 3_000 }, () => log.countEvent()).filter(Boolean);
-  assert.equal(ready.length, 2_000);
-  state.now += 1_000;
-  assert.equal(log.countEvent(), true);
+  assert.deepEqual(log.coverage, { since: 1_009, reason: 'evicted' });
+  state.now = 20_000;
+  for (let port = 1; port <= 3_000; port++) add({ destination: '10.0.0.3', destinationPort: port });
+  assert.equal(log.since(20_000).length, 2_000);
+  assert.deepEqual(log.coverage, { since: 20_000, reason: 'overload' });
 });
 
 test('clients outside are one entry, and a busy container replaces its own entries', () => {
-  const { log, add, list } = open();
+  const { state, log, add, list } = open();
   add({ sourceEndpoint: 7, destination: '10.0.0.7', destinationPort: 80 });
   for (const source of ['192.0.2.1', '192.0.2.2']) add({ direction: INGRESS, source, sourceIdentity: 2 });
   assert.equal(log.since(0).length, 2);
-  for (let port = 1; port <= 10_010; port++) add({ sourceEndpoint: 8, destinationPort: port });
+  for (let port = 1; port <= 10_010; port++, state.now++) add({ sourceEndpoint: 8, destinationPort: port });
   assert.ok(list().includes('egress 10.0.0.7 6 80'));
 });
 

@@ -8,7 +8,7 @@
  * must not change them.
  */
 export { ConnectionLog } from './connections.ts';
-export type { ConnectionEnds, SeenConnection } from './seen-connection.ts';
+export type { ConnectionEnds, Named, SeenConnection } from './seen-connection.ts';
 export { DROP_NAME_LIMIT, type DnsEvent, type FlowEvent, type RequestEvent } from './event.ts';
 export type { FlowFilter } from './monitor/filter.ts';
 export type { FlowContainer, FlowNames } from './flow.ts';

@@ -1,8 +1,8 @@
 /** A kind of connection that was observed, in the terms of rules. */
 import type { HttpRule, KafkaRule, TlsFilter } from '../policy/index.ts';
 
-/** Names of both ends, as in rules. */
-export interface ConnectionEnds {
+/** A container, as rules name it. */
+export interface Named {
   /** Name of the container, or of its service. */
   subject: string;
   isService: boolean;
@@ -12,7 +12,19 @@ export interface ConnectionEnds {
   selector: Record<string, string>;
   /** Networks of the container. */
   networks: readonly string[];
+  /** Only in lists of running containers. */
+  containerName?: string;
+}
+
+/** Names of both ends, as in rules. */
+export interface ConnectionEnds extends Named {
   peer: string;
+  /** The peer, if it is a container. Hosts of an earlier release do not report it. */
+  other?: Named;
+  /** Set if that container is on another host. */
+  isAway?: true;
+  /** Set if only the server's host knows whether its rules have let this pass. */
+  isUnconfirmed?: true;
   /**
    * Container ID and address, if the peer is a host or outside: the container may resolve names to it, also later.
    * `name` is one that was known when the connection began.
@@ -40,4 +52,10 @@ export interface SeenConnection extends ConnectionEnds {
   requests?: { http?: HttpRule[]; kafka?: KafkaRule[] };
   /** Set if these requests were inside TLS. */
   serverName?: string;
+}
+
+/** The time since which nothing is missing, and what happened then. */
+export interface Coverage {
+  since: number;
+  reason: 'started' | 'evicted' | 'overload';
 }

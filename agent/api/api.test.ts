@@ -229,6 +229,7 @@ const CASES: { method: Method; path: string; url?: string; body?: object; status
     ...[{ path: 1 }, { headers: 'A' }, { kafkaApiVersion: -1 }, { url: '/' }].map((request) => {
       return { method: 'post' as const, path: '/v1/policy/trace', body: { ...trace, request }, status: 400 };
     }),
+    { method: 'get', path: '/v1/policy/suggestions/coverage', want: { length: 1 } },
     { method: 'get', path: '/v1/policy/suggestions', want: { length: 1 } },
     {
       method: 'get',

@@ -1,6 +1,6 @@
 /** The agent's REST API. A test checks that routes and responses match openapi.yaml. */
-import express, { type Express, type Request, type RequestHandler } from 'express';
-import { UserError, type api, type Log } from '../../base/index.ts';
+import express, { type Express, type Request, type RequestHandler, type Response } from 'express';
+import { labelWithoutCredentials, UserError, type api, type Log } from '../../base/index.ts';
 import { parseIfLarge } from '../policy/large-files.ts';
 import { authorityRoutes } from './ca.ts';
 import { clusterRoutes, encryptionRoutes } from './cluster.ts';
@@ -30,6 +30,14 @@ const DEFAULT_WAIT_MS = 360_000;
 const MAX_WAIT_MS = 3_600_000;
 const HOUR_SECONDS = 3_600;
 const MAX_SECONDS = 366 * 24 * HOUR_SECONDS;
+
+/** For responses with labels of containers. Filters and rules work with the real values. */
+function hideCredentials(_request: Request, response: Response, next: () => void): void {
+  const hide = (_key: string, value: unknown): unknown =>
+    typeof value === 'string' ? labelWithoutCredentials(value) : value;
+  response.json = (body: unknown) => response.type('json').send(JSON.stringify(body, hide));
+  next();
+}
 
 function inspectRoutes(app: Express, state: AgentState): void {
   app.get(
@@ -190,10 +198,18 @@ function suggestionRoute(app: Express, state: AgentState): void {
   app.get(
     '/v1/policy/suggestions',
     respond((request) => {
-      const query = queryOf(request, ['network', 'seconds']);
+      const query = queryOf(request, ['network', 'project', 'seconds']);
       const seconds = integer(single(query, 'seconds') ?? String(HOUR_SECONDS), 'seconds', [1, MAX_SECONDS]);
-      return state.suggestions({ network: single(query, 'network'), seconds });
+      return state.suggestions({
+        network: single(query, 'network'),
+        project: single(query, 'project'),
+        seconds,
+      });
     }),
+  );
+  app.get(
+    '/v1/policy/suggestions/coverage',
+    plain(() => state.observedTimes()),
   );
 }
 
@@ -305,6 +321,7 @@ export function createApi(state: AgentState, { log, audit }: { log: Log; audit?:
   app.disable('etag');
   app.enable('case sensitive routing');
   if (audit !== undefined) app.use(audit);
+  app.use(['/v1/endpoints', '/v1/identities', '/v1/ips', '/v1/policy/trace'], hideCredentials);
   inspectRoutes(app, state);
   flowRoutes(app, state);
   endpointRoutes(app, state);

@@ -262,6 +262,7 @@ const inspect: Omit<
       local: true,
     },
   ],
+  observedTimes: () => [{ node: 'node1', seconds: 60, reason: 'started' }],
   suggestions: ({ network = '' }) => [
     { name: `web${network}`, isService: true, ingress: ['world:80'], egress: ['db:5432'], rule: {} },
   ],

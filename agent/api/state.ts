@@ -40,7 +40,12 @@ export interface AgentState {
   /** Returns what an import would change. Throws the same errors as `importPolicy`. */
   previewPolicy(files: PolicyFile[], options: { replaceAll: boolean }): Awaitable<api.PolicyPreview>;
   /** Returns rules for the connections of the last seconds. */
-  suggestions(options: { network: string | undefined; seconds: number }): Awaitable<api.PolicySuggestion[]>;
+  suggestions(options: {
+    network: string | undefined;
+    project?: string | undefined;
+    seconds: number;
+  }): Awaitable<api.PolicySuggestion[]>;
+  observedTimes(): Awaitable<api.ObservedTime[]>;
   /** An empty `dports` means any port. */
   tracePolicy(query: ParsedTrace): Awaitable<api.TraceResult>;
   /** Resolves when the revision is enforced, on timeout, or when `signal` aborts because the client disconnected. */

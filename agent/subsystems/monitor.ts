@@ -26,6 +26,8 @@ import { endsOf, endsOfRequest } from '../views/suggestions.ts';
 
 /** Interval at which lost events are counted, and containers that have ended are forgotten. */
 const TICK_MS = 1_000;
+/** The connections of a container are deleted soon after it has ended. */
+const ANSWERS_MS = 200;
 
 type Sources = Pick<
   Parts,
@@ -58,13 +60,17 @@ export function openMonitor(
     const before = lost;
     lost = lostEvents(datapath);
     monitor.lost(lost - before);
+    if (lost > before) connections.missed();
   };
   const tick = (): void => {
     countLost();
     recorder.tick();
     containers.tick();
   };
-  const tasks = backgroundTasks(supervisor, [{ name: 'count lost events', everyMs: TICK_MS, run: tick }]);
+  const tasks = backgroundTasks(supervisor, [
+    { name: 'count lost events', everyMs: TICK_MS, run: tick },
+    { name: 'follow new connections', everyMs: ANSWERS_MS, run: () => connections.checkAnswers() },
+  ]);
   let stream: EventStream | undefined;
   // from then on, the events that have waited for the agent get names
   const serve = async (): Promise<void> => {
@@ -128,6 +134,7 @@ function connectionsOf(sources: Sources, resolved: ResolvedNames): ConnectionLog
     {
       describe: (event, direction) => endsOf(ends, event, direction),
       describeRequest: (event) => endsOfRequest(ends, event),
+      answerOf: (sockets) => sources.datapath.conntrack.answerOf(sockets),
       now: Date.now,
     },
     resolved,
@@ -146,8 +153,7 @@ function publisher(
     beginBatch(undefined);
     const event = decode() as Event & FlowEvent;
     event.revision = revisionOf(event.generation);
-    const isAllowed = type === EventType.EVENT_POLICY_VERDICT && (event.reason === 0 || event.audit !== 0);
-    if (isAllowed && connections.countEvent()) connections.add(event);
+    connections.add(event);
     monitor.publish(event);
   };
 }

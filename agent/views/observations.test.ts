@@ -38,6 +38,7 @@ function open(kind: RequestKind, side: typeof ON_SERVER | typeof ON_CLIENT, live
   const connections: ConnectionLog = new ConnectionLog({
     describe: (event, direction) => endsOf(endNamesOf(parts), event, direction),
     describeRequest: (event) => endsOfRequest(endNamesOf(parts), event),
+    answerOf: () => 'accepted',
     now: Date.now,
   });
   const parts = partsOf({ datapath, connections, learnedNames: { all: () => [] } });

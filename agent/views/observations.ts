@@ -2,19 +2,13 @@
 import { HostError } from '../../base/index.ts';
 import type { api } from '../../base/index.ts';
 import { PEER_CHANNEL_PORT } from '../../cluster/index.ts';
-import type { ConnectionLog, SeenConnection } from '../../observe/index.ts';
+import type { ConnectionLog, Named, SeenConnection } from '../../observe/index.ts';
 import { isOutside } from '../../policy/index.ts';
 import { findNetwork } from '../../service/index.ts';
 import type { Parts } from '../parts.ts';
 import { filtersOf } from './request-rules.ts';
-import {
-  type ConnectionSources,
-  endsOf,
-  type Named,
-  namedBy,
-  suggestionsFor,
-  withAllNames,
-} from './suggestions.ts';
+import { confirmed } from './suggested-edges.ts';
+import { type ConnectionSources, endsOf, namedBy, suggestionsFor, withAllNames } from './suggestions.ts';
 
 /** IANA numbers of TCP, UDP and SCTP. */
 const WITH_PORTS = new Set([6, 17, 132]);
@@ -24,11 +18,22 @@ const ANSWER_MS = 5_000;
 export interface ObservationQuery {
   network: string | undefined;
   seconds: number;
+  /** Asks only for the coverage. */
+  isBrief?: boolean;
 }
 
+export interface SuggestionQuery extends ObservationQuery {
+  project?: string | undefined;
+}
+
+/** Hosts of an earlier release send only the first two. */
 interface Observations {
   seen: SeenConnection[];
   running: Named[];
+  /** Connections from other hosts to which rules on requests have applied. */
+  checked?: SeenConnection[];
+  /** As a duration, because the clocks of hosts may differ. */
+  coverage?: Omit<api.ObservedTime, 'node'>;
 }
 
 type NameSources = Pick<Parts, 'datapath' | 'learnedNames'> & {
@@ -47,18 +52,37 @@ export function endNamesOf({ datapath, learnedNames, connections }: NameSources)
 }
 
 /** Rejects with UserError NETWORK_NOT_FOUND, or with HostError CLUSTER_UNREACHABLE if a running host does not answer. */
-export async function suggestionsOf(parts: Parts, query: ObservationQuery): Promise<api.PolicySuggestion[]> {
+export async function suggestionsOf(parts: Parts, query: SuggestionQuery): Promise<api.PolicySuggestion[]> {
   const network = query.network === undefined ? undefined : findNetwork(parts.networks, query.network).name;
-  const others = parts.cluster?.nodes.list().filter(({ isLocal }) => !isLocal) ?? [];
-  const all = await Promise.all([
-    observationsOf(parts, { ...query, network }),
-    ...others.map(({ name }) => requestFrom(parts, name, { ...query, network })),
-  ]);
-  return suggestionsFor(
-    all.flatMap(({ seen }) => seen),
-    network,
-    all.flatMap(({ running }) => running),
+  // a server on another network has a say too
+  const all = await ofAllHosts(parts, { network: undefined, seconds: query.seconds });
+  const seen = confirmed(
+    all.flatMap((each) => each.seen),
+    all.flatMap(({ checked = [] }) => checked),
   );
+  return suggestionsFor(seen, {
+    ...{ network, project: query.project },
+    running: all.flatMap(({ running }) => running),
+    hasEarlierRelease: all.some(({ coverage }) => coverage === undefined),
+  });
+}
+
+/** Returns for how long the observations of each host are complete. Rejects as `suggestionsOf`. */
+export async function observedTimesOf(parts: Parts): Promise<api.ObservedTime[]> {
+  const nodes = [parts.config.nodeName, ...otherHosts(parts)];
+  const all = await ofAllHosts(parts, { network: undefined, seconds: 1, isBrief: true });
+  return all.map(({ coverage }, at) => ({ node: nodes[at]!, ...(coverage ?? { reason: 'unknown' }) }));
+}
+
+function otherHosts({ cluster }: Parts): string[] {
+  return cluster?.nodes.list().flatMap(({ isLocal, name }) => (isLocal ? [] : name)) ?? [];
+}
+
+function ofAllHosts(parts: Parts, query: ObservationQuery): Promise<Observations[]> {
+  return Promise.all([
+    observationsOf(parts, query),
+    ...otherHosts(parts).map((node) => requestFrom(parts, node, query)),
+  ]);
 }
 
 async function requestFrom({ hosts }: Parts, node: string, observe: ObservationQuery): Promise<Observations> {
@@ -83,20 +107,24 @@ async function requestFrom({ hosts }: Parts, node: string, observe: ObservationQ
 /** Returns the connections and containers of this host. */
 export async function observationsOf(
   { connections, datapath, learnedNames }: Parts,
-  { network, seconds }: ObservationQuery,
+  { network, seconds, isBrief }: ObservationQuery,
 ): Promise<Observations> {
+  const { since, reason } = connections.coverage;
+  const coverage = { seconds: Math.max(0, Math.floor((Date.now() - since) / 1000)), reason };
+  if (isBrief === true) return { seen: [], running: [], coverage };
   const isWanted = ({ networks }: Named): boolean => network === undefined || networks.includes(network);
-  const seen = [
+  const all = [
     ...connections.since(Date.now() - seconds * 1000),
     ...(await openConnections({ datapath, learnedNames, connections })),
-  ].filter((each) => each.hasRequestRules !== true);
-  const running = datapath.endpoints
-    .list()
-    .flatMap(({ owner }) =>
-      owner === undefined || owner.containerName === '' ? [] : namedBy(owner.containerName, owner.labels),
-    );
+  ].filter(isWanted);
+  const seen = all.filter(({ hasRequestRules }) => !hasRequestRules);
+  const checked = all.filter((each) => each.hasRequestRules && each.isAway && each.direction === 'ingress');
+  const running = datapath.endpoints.list().flatMap(({ owner }) => {
+    const { containerName = '', labels = [] } = owner ?? {};
+    return containerName === '' ? [] : { ...namedBy(containerName, labels), containerName };
+  });
   const resolved = [...learnedNames.all(), ...connections.resolved.all()];
-  return { seen: withAllNames(seen.filter(isWanted), resolved), running: running.filter(isWanted) };
+  return { seen: withAllNames(seen, resolved), running: running.filter(isWanted), checked, coverage };
 }
 
 /** Returns one of each kind. Those of a pool may have begun long ago. */

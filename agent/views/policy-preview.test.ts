@@ -42,6 +42,7 @@ function partsWith(connections: Connection[]): Parts {
       endpoints: { list: () => owned },
       services: { list: () => [{ key: 'web', protocol: 'tcp', port: 8080 }] },
       conntrack: { list: () => Promise.resolve(connections) },
+      overlay: { list: () => new Map() },
       object: { maps: { endpoint: new Map(), ipcache: new Map(), node: new Map() } },
       ipcache: { sources: { cluster: ['10.210.0.0/16'], nodes: [] } },
       enforcement: {

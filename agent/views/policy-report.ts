@@ -28,8 +28,12 @@ export function reportOf(parts: Parts, policy: CompiledPolicy, imported: readonl
   const owners = datapath.endpoints.list().flatMap(({ owner }) => owner ?? []);
   const internal = new Set(owners.filter(({ noWorld }) => noWorld).map(({ identity }) => identity));
   const used = identities.list().filter(({ endpoints }) => endpoints > 0);
+  const remote = new Map(
+    [...datapath.overlay.list().values()].map(({ identity, labels }) => [identity, labels]),
+  );
   const reports = reportRules(policy, imported, {
     identities: used.map((identity) => ({ ...identity, internal: internal.has(identity.id) })),
+    remote: [...remote].map(([id, labels]) => ({ id, labels, endpoints: 0, internal: false })),
     networks: networks.list().flatMap(({ name }) => name ?? []),
     containerRanges: datapath.ipcache.sources.cluster,
     hasOthers: datapath.ipcache.sources.nodes.length > 0,

@@ -28,6 +28,7 @@ function open(filters: RequestFilter[] = []) {
   };
   const connections = new ConnectionLog({
     describe: () => undefined,
+    answerOf: () => 'accepted',
     describeRequest: (event) => endsOfRequest(names, event),
     now: () => clock.now,
   });

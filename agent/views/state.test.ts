@@ -101,7 +101,7 @@ const parts: Parts = partsOf({
   },
   policy: { revision: 4, rules, select: () => rules },
   networks: { list: () => networks },
-  connections: { since: () => [], resolved: { all: () => [] } },
+  connections: { since: () => [], coverage: { since: 0, reason: 'started' }, resolved: { all: () => [] } },
   endpoints: { list: () => [view] },
   services: { list: () => [service] },
   ipam: {

@@ -44,6 +44,7 @@ function suggested(...requests: RequestEvent[]) {
   const log = new ConnectionLog({
     describe: (event, direction) => endsOf(SOURCES, event, direction),
     describeRequest: (event) => endsOfRequest(SOURCES, event),
+    answerOf: () => 'accepted',
     now: () => 1,
   });
   const direction = PolicyDirection.DIRECTION_EGRESS;
@@ -75,7 +76,7 @@ test('a name whose requests were all denied is left out', () => {
 });
 
 test('a secret in a path becomes a pattern', () => {
-  assert.equal(suggested(get('ai.io', '/bot[secret]/send')).egress[0], 'ai.io:443 GET /[^/?]+/send');
+  assert.equal(suggested(get('ai.io', '/bot[secret]/send')).egress[0], 'ai.io:443 GET /bot[^/?]+/send');
 });
 
 test('plain HTTP on port 443 of a name, and TLS on another port, get the whole port', () => {

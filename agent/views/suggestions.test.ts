@@ -43,7 +43,7 @@ test('finds names for both ends that are valid in rules', () => {
   assert.equal(ends('ingress', { source: '198.51.100.1' })?.peer, 'world');
   assert.equal(ends('ingress', { source: '10.0.0.254', sourceIdentity: 1 })?.peer, 'host');
   assert.deepEqual(ends('ingress', { source: '10.0.0.1' }), {
-    ...{ ...API, peer: 'api' },
+    ...{ ...API, peer: 'api', other: API },
   });
   assert.equal(ends('ingress', { source: '10.0.0.99', sourceIdentity: 300 }), undefined, 'has ended');
   for (const unknown of [3, 9])
@@ -77,7 +77,7 @@ test('suggests one rule for each service, for which the labels are valid', () =>
     egress: [{ toCIDR: ['192.0.2.53/32'], toPorts: [{ ports: [{ port: '53', protocol: 'UDP' }] }] }],
   });
   assert.deepEqual(
-    suggestionsFor(all, 'lab').map(({ name }) => name),
+    suggestionsFor(all, { network: 'lab' }).map(({ name }) => name),
     ['bot'],
   );
 });
@@ -122,7 +122,7 @@ test('rules select the services of one project or stack, also those without conn
     named('compose.service=db', 'compose.project=blog'),
     named('swarm.service.name=st_web', 'stack.namespace=st'),
   ];
-  const found = suggestionsFor([{ ...seen, direction: 'ingress' }], 'shop', idle);
+  const found = suggestionsFor([{ ...seen, direction: 'ingress' }], { network: 'shop', running: idle });
   assert.deepEqual(
     found.map(({ project, name, ingress }) => `${project} ${name} ${ingress.join()}`).toSorted(),
     ['blog db ', 'shop db api:80', 'st web '],

@@ -3,11 +3,19 @@ import { familyOf } from '../../base/index.ts';
 import type { api } from '../../base/index.ts';
 import type { Endpoint } from '../../datapath/index.ts';
 import { isEndpointIdentity, NAME_LABEL, NETWORK_LABEL, RESERVED } from '../../identity/index.ts';
-import type { ConnectionEnds, FlowEvent, RequestEvent, SeenConnection } from '../../observe/index.ts';
-import { isPeerName, ruleOfTexts, SERVICE_LABELS, STACK_LABEL, TCP } from '../../policy/index.ts';
+import type { ConnectionEnds, FlowEvent, Named, RequestEvent, SeenConnection } from '../../observe/index.ts';
+import {
+  isPeerName,
+  PROJECT_LABEL,
+  ruleOfTexts,
+  SERVICE_LABELS,
+  STACK_LABEL,
+  TCP,
+} from '../../policy/index.ts';
 import type { Distance, RequestFilter, Rule } from '../../policy/index.ts';
 import type { LearnedName } from '../../names/index.ts';
 import type { ConnectionFlow } from './request-rules.ts';
+import { clearPeers, exactPeer, keyOf, shortPeer } from './suggested-peers.ts';
 import {
   allowsHost,
   isOpened,
@@ -16,15 +24,9 @@ import {
   requestRulesOf,
 } from './suggested-requests.ts';
 
-const PROJECT_LABEL = 'container:com.docker.compose.project';
 const DNS_PORT = 53;
 const HOSTS: Record<number, string> = { [RESERVED.host]: 'host', [RESERVED['remote-node']]: 'remote-node' };
 const SUFFIX: Record<number, string> = { 17: '/udp', 132: '/sctp' };
-
-export type Named = Omit<
-  ConnectionEnds,
-  'peer' | 'resolved' | 'host' | 'allowsHost' | 'hasRequestRules' | 'tlsFilters' | 'serverName'
->;
 
 export interface EndNames {
   endpoints: () => readonly Endpoint[];
@@ -104,7 +106,8 @@ function namedEndsOf(
   if (subject === undefined || subject.containerName === '') return undefined;
   const own = namedBy(subject.containerName, subject.labels);
   const container = identity === RESERVED.host ? undefined : containerAt(names, address);
-  if (container !== undefined) return { ...own, peer: peerText(container, own) };
+  const isAway = event.sourceEndpoint === 0 || event.destinationEndpoint === 0;
+  if (container !== undefined) return { ...withPeer(own, container), ...(isAway && { isAway }) };
   if (isEndpointIdentity(identity)) return undefined; // the container has ended
   if (direction === 'ingress') return { ...own, peer: HOSTS[identity] ?? 'world' };
   return { ...own, ...destinationOf(names, subject.containerId, { address, identity }) };
@@ -151,8 +154,8 @@ export function endsOfRequest(
 function endsBetween(client: Named, server: Named): (ConnectionEnds & Pick<SeenConnection, 'direction'>)[] {
   if (client.subject === '' || server.subject === '') return [];
   return [
-    { ...client, direction: 'egress', peer: peerText(server, client) },
-    { ...server, direction: 'ingress', peer: peerText(client, server) },
+    { ...withPeer(client, server), direction: 'egress' },
+    { ...withPeer(server, client), direction: 'ingress' },
   ];
 }
 
@@ -169,13 +172,8 @@ function destinationOf(
   };
 }
 
-/** Returns a label for a container on another network, or whose name would be read as an entity, address or DNS name. */
-function peerText({ subject: name, selector, networks }: Named, own: Named): string {
-  if (networks.length > 0 && !networks.some((network) => own.networks.includes(network)))
-    return `${NETWORK_LABEL}=${networks[0]}`;
-  return /\.|^(\d+|world|host|remote-node|cluster|all|none)$/.test(name)
-    ? `${Object.keys(selector)[0]}=${name}`
-    : name;
+function withPeer(own: Named, other: Named): ConnectionEnds {
+  return { ...own, peer: shortPeer(other, own), other };
 }
 
 /**
@@ -208,12 +206,14 @@ export function withAllNames(
 /** A peer with its port, as in a label, and the requests to it. */
 type Item = [text: string, requests: RequestRules | undefined];
 
+type PeerText = (peer: Named, own: Named) => string;
+
 /** Returns the items of one direction. A name in a label allows the DNS queries that it needs. */
-function itemsOf(connections: readonly SeenConnection[]): Item[] {
+function itemsOf(connections: readonly SeenConnection[], peerText: PeerText): Item[] {
   const hasNames = connections.some(({ peer }) => isPeerName(peer));
   const groups = new Map<string, SeenConnection[]>();
   for (const each of hasNames ? connections.filter(({ port }) => port !== DNS_PORT) : connections) {
-    const text = `${each.peer}:${each.port}${SUFFIX[each.protocol] ?? ''}`;
+    const text = `${each.other ? peerText(each.other, each) : each.peer}:${each.port}${SUFFIX[each.protocol] ?? ''}`;
     (groups.get(text) ?? groups.set(text, []).get(text)!).push(each);
   }
   return [...groups.keys()].toSorted().map((text) => [text, requestRulesOf(groups.get(text)!)]);
@@ -222,7 +222,7 @@ function itemsOf(connections: readonly SeenConnection[]): Item[] {
 /** Returns the rule that labels with these items would declare, but also with requests that labels have no form for. */
 function ruleOf(selector: Named['selector'], items: Record<SeenConnection['direction'], Item[]>): Rule {
   const textOf = (list: Item[]): string =>
-    list.map(([text, requests]) => (requests === undefined ? text : `${text}/tcp`)).join() || 'none';
+    list.map(([text]) => (/\d$/.test(text) ? `${text}/tcp` : text)).join() || 'none';
   const rule = ruleOfTexts(selector, { ingress: textOf(items.ingress), egress: textOf(items.egress) });
   for (const direction of ['ingress', 'egress'] as const)
     for (const [at, [, requests]] of items[direction].entries()) {
@@ -232,35 +232,54 @@ function ruleOf(selector: Named['selector'], items: Record<SeenConnection['direc
   return rule;
 }
 
+export interface SuggestionScope {
+  network?: string | undefined;
+  project?: string | undefined;
+  running?: readonly Named[];
+  /** Set if a host would refuse labels with a project or a network in a peer. */
+  hasEarlierRelease?: boolean;
+}
+
 /**
- * Returns a suggestion for each container or service with connections, sorted by name. If a network is given and has some,
- * also for the others of `running` on it.
+ * Returns a suggestion for each container or service with connections, sorted by name. If a network or project is given
+ * and has some, also for its other running ones.
  */
 export function suggestionsFor(
   seen: readonly SeenConnection[],
-  network?: string,
-  running: readonly Named[] = [],
+  { network, project, running = [], hasEarlierRelease = false }: SuggestionScope = {},
 ): api.PolicySuggestion[] {
-  const found = seen.filter(({ networks }) => network === undefined || networks.includes(network));
-  const others = running.filter(({ networks }) => found.length > 0 && networks.includes(network ?? ''));
-  const keyOf = ({ isService, project, subject }: Named): string => `${isService} ${project} ${subject}`;
-  return [...new Map([...others, ...found].map((each) => [keyOf(each), each]))]
-    .map(([key, named]) =>
-      suggestionFor(
-        named,
-        found.filter((each) => keyOf(each) === key),
-      ),
-    )
+  const isWanted = (each: Named): boolean =>
+    (network === undefined || each.networks.includes(network)) &&
+    (project === undefined || each.project === project);
+  const found = seen.filter(isWanted);
+  const others = found.length > 0 && (network ?? project) !== undefined ? running.filter(isWanted) : [];
+  const peerText = hasEarlierRelease ? shortPeer : clearPeers([...running, ...seen]);
+  const groups = new Map(others.map((each) => [keyOf(each), { named: each, own: [] as SeenConnection[] }]));
+  for (const each of found) {
+    if (!groups.has(keyOf(each))) groups.set(keyOf(each), { named: each, own: [] });
+    groups.get(keyOf(each))!.own.push(each);
+  }
+  return [...groups.values()]
+    .map(({ named, own }) => suggestionFor(named, own, peerText))
     .toSorted((a, b) => (a.name < b.name ? -1 : 1));
 }
 
 function suggestionFor(
   { subject, isService, project, selector }: Named,
   own: readonly SeenConnection[],
+  peerText: PeerText,
 ): api.PolicySuggestion {
-  const [ingress, egress] = (['ingress', 'egress'] as const).map((direction) =>
-    itemsOf(own.filter((each) => each.direction === direction)),
-  ) as [Item[], Item[]];
+  const itemsBy = (text: PeerText): Record<SeenConnection['direction'], Item[]> => ({
+    ingress: itemsOf(
+      own.filter(({ direction }) => direction === 'ingress'),
+      text,
+    ),
+    egress: itemsOf(
+      own.filter(({ direction }) => direction === 'egress'),
+      text,
+    ),
+  });
+  const { ingress, egress } = itemsBy(peerText);
   // as in the file of the stack
   const name = STACK_LABEL in selector ? subject.replace(`${project}_`, '') : subject;
   // an import replaces the rule with the same labels
@@ -271,6 +290,6 @@ function suggestionFor(
     ...(project !== undefined && { project }),
     ingress: ingress.flatMap((item) => labelItemsOf(...item)),
     egress: egress.flatMap((item) => labelItemsOf(...item)),
-    rule: { labels, ...ruleOf(selector, { ingress, egress }) },
+    rule: { labels, ...ruleOf(selector, itemsBy(exactPeer)) },
   };
 }

@@ -1,11 +1,20 @@
 /** weir policy suggest: writes rules for the observed connections. */
-import { InvalidArgumentError, type Command } from 'commander';
+import { InvalidArgumentError, Option, type Command } from 'commander';
 import type { api } from '../../base/index.ts';
+import type { Client } from '../client.ts';
+import { CommandError, usage } from '../command-error.ts';
 import type { Context } from '../context.ts';
 import { printable } from '../io.ts';
 import { show, withOutput, type OutputOptions } from '../output/output.ts';
+import {
+  findProject,
+  forShell,
+  type OverrideOptions,
+  serviceLines,
+  writeOverride,
+} from './policy-override.ts';
 
-interface Options extends OutputOptions {
+interface Options extends OutputOptions, OverrideOptions {
   network?: string;
   since: number;
   policy?: boolean;
@@ -20,27 +29,8 @@ function timeOf(text: string): number {
   return Number(count) * SECONDS[unit]!;
 }
 
-type Quote = (text: string) => string;
-
-const forYaml: Quote = (text) => `'${printable(text).replaceAll("'", "''")}'`;
-const forShell: Quote = (text) => `'${printable(text).replaceAll("'", "'\\''")}'`;
-const nameOf = (name: string, quote: Quote): string => (/^\w[-\w.]*$/.test(name) ? name : quote(name));
-const textOf = (items: readonly string[], quote: Quote): string => quote(items.join(', ') || 'none');
-
-/** A list with requests is long, so it gets a line for each item. */
-function labelLines(key: string, items: readonly string[]): string[] {
-  if (!items.some((item) => /:\d+ /.test(item))) return [`      ${key}: ${textOf(items, forYaml)}`];
-  return [`      ${key}: |`, ...items.map((item) => `        ${printable(item)}`)];
-}
-
-function serviceLines({ name, ingress, egress }: api.PolicySuggestion): string[] {
-  return [
-    `  ${nameOf(name, forYaml)}:`,
-    '    labels:',
-    ...labelLines('weir.ingress', ingress),
-    ...labelLines('weir.egress', egress),
-  ];
-}
+const nameOf = (name: string): string => (/^\w[-\w.]*$/.test(name) ? name : forShell(name));
+const textOf = (items: readonly string[]): string => forShell(items.join(', ') || 'none');
 
 /** Returns labels for a Compose file, and flags for containers that Compose has not started. */
 function labelsText(suggestions: readonly api.PolicySuggestion[]): string {
@@ -57,9 +47,67 @@ function labelsText(suggestions: readonly api.PolicySuggestion[]): string {
     .filter(({ isService }) => !isService)
     .map(
       ({ name, ingress, egress }) =>
-        `docker run --name ${nameOf(name, forShell)} -l weir.ingress=${textOf(ingress, forShell)} -l weir.egress=${textOf(egress, forShell)} …`,
+        `docker run --name ${nameOf(name)} -l weir.ingress=${textOf(ingress)} -l weir.egress=${textOf(egress)} …`,
     );
   return [...compose, ...containers, ''].join('\n');
+}
+
+/** Returns the two largest units, as in `3h 20m`. */
+function durationText(seconds: number): string {
+  const [days, hours] = [Math.floor(seconds / 86_400), Math.floor(seconds / 3_600) % 24];
+  const parts = [`${days}d`, `${hours}h`, `${Math.floor(seconds / 60) % 60}m`, `${seconds % 60}s`];
+  const first = parts.findIndex((part) => !part.startsWith('0'));
+  return first < 0
+    ? '0s'
+    : parts
+        .slice(first, first + 2)
+        .filter((part) => !part.startsWith('0'))
+        .join(' ');
+}
+
+const CAUSES = {
+  started: 'its agent started then',
+  evicted: 'it had no room for older ones',
+  overload: 'it missed events under load',
+};
+
+/** Returns a line for each host whose observations do not cover the time. */
+async function gapsOf(client: Client, wanted: number): Promise<string[]> {
+  const hosts = await client
+    .get<api.ObservedTime[]>('/v1/policy/suggestions/coverage')
+    .catch((error: unknown) => {
+      if (error instanceof CommandError && error.code === 'PATH_NOT_FOUND') return []; // an agent of an earlier release
+      throw error;
+    });
+  return hosts.flatMap(({ node, seconds = 0, reason }) => {
+    if (reason === 'unknown')
+      return `host ${node} has an earlier release: its observations may cover less time and include failed connections, and labels cannot tell projects apart`;
+    if (seconds >= wanted) return [];
+    return `the observations of host ${node} cover only the last ${durationText(seconds)} of ${durationText(wanted)}: ${CAUSES[reason]}`;
+  });
+}
+
+function policyText(all: readonly api.PolicySuggestion[]): string {
+  return `${JSON.stringify(
+    all.map(({ rule }) => rule),
+    null,
+    2,
+  )}\n`;
+}
+
+async function suggest({ io }: Context, client: Client, options: Options): Promise<void> {
+  if (options.composeFile !== undefined && options.override === undefined)
+    throw usage('--compose-file needs --override');
+  const compose = options.override === undefined ? undefined : await findProject(options, io.env);
+  const query = {
+    seconds: options.since,
+    network: options.network,
+    project: compose?.name ?? options.project,
+  };
+  const found = await client.get<api.PolicySuggestion[]>('/v1/policy/suggestions', query);
+  for (const gap of await gapsOf(client, options.since)) io.err(`weir: ${printable(gap)}\n`);
+  if (compose !== undefined) writeOverride(io, compose, found);
+  else await show(io, options, found, options.policy === true ? policyText : labelsText);
 }
 
 export function addSuggest(group: Command, context: Context): void {
@@ -68,6 +116,7 @@ export function addSuggest(group: Command, context: Context): void {
       'write rules that allow the observed connections and requests, as labels or as a policy file',
     )
     .option('--network <name>', 'only containers on this network')
+    .option('--project <name>', 'only this Compose project or Swarm stack')
     .option(
       '--since <time>',
       'only connections of this time, at most since the agent started',
@@ -75,22 +124,12 @@ export function addSuggest(group: Command, context: Context): void {
       SECONDS['h'],
     )
     .option('--policy', 'print a policy file')
-    .action(async (options: Options, command: Command) => {
-      const query = {
-        seconds: options.since,
-        ...(options.network !== undefined && { network: options.network }),
-      };
-      const found = await context
-        .client(command)
-        .get<api.PolicySuggestion[]>('/v1/policy/suggestions', query);
-      const human = (all: api.PolicySuggestion[]): string =>
-        options.policy === true
-          ? `${JSON.stringify(
-              all.map(({ rule }) => rule),
-              null,
-              2,
-            )}\n`
-          : labelsText(all);
-      await show(context.io, options, found, human);
-    });
+    .addOption(
+      new Option(
+        '--override [file]',
+        'write the labels to an override file for the Compose project of this folder',
+      ).conflicts(['policy', 'output']),
+    )
+    .option('--compose-file <file>', 'the Compose file for --override, if it has another name or folder')
+    .action((options: Options, command: Command) => suggest(context, context.client(command), options));
 }

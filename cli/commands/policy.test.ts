@@ -12,6 +12,7 @@ const ANSWERS: Answers = {
   'POST /v1/policy/preview': preview,
   'PUT /v1/policy': { revision: 6, count: 2, rules: reports },
   'POST /v1/policy/validate': { valid: true, count: 1, rules: reports.slice(1) },
+  'GET /v1/policy/suggestions/coverage': [{ node: 'a', seconds: 3600, reason: 'started' }],
   'GET /v1/policy/suggestions?seconds=3600': [
     {
       name: 'api',
@@ -75,7 +76,7 @@ services:
   'a: $(id)':
     labels:
       weir.ingress: 'none'
-      weir.egress: 'k=''$(id)'':80'
+      weir.egress: 'k=''$$(id)'':80'
 docker run --name 'a: $(id)' -l weir.ingress='none' -l weir.egress='k='\\''$(id)'\\'':80' …`,
   },
   { line: 'policy wait 3', out: '\nRevision: 3' },

@@ -9,9 +9,10 @@ export const REST = '.*';
 const MAX_SEGMENTS = 12;
 const MAX_SEGMENT = 80;
 
+/** Stands for a secret or a token in records. */
+const HIDDEN = '[secret]';
+
 const IDS: readonly [RegExp, string][] = [
-  // stands for the value of a secret in records
-  [/\[secret\]/, ANY],
   [/^\d+$/, '[0-9]+'],
   [/^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i, '[-0-9a-fA-F]{36}'],
   [/^[\da-f]{16,}$/i, '[0-9a-fA-F]{16,}'],
@@ -33,7 +34,7 @@ export function hasSlash(pattern: string): boolean {
 function segmentPattern(segment: string): string {
   // no other pattern matches it
   if (/(^|[;\\]|%(2f|5c|3b))(\.|%2e)($|[;\\]|%(2f|5c|3b))/i.test(segment)) return REST;
-  const pattern = IDS.find(([id]) => id.test(segment))?.[1] ?? escape(segment);
+  const pattern = IDS.find(([id]) => id.test(segment))?.[1] ?? segment.split(HIDDEN).map(escape).join(ANY);
   if (pattern.length <= MAX_SEGMENT) return pattern;
   return hasSlash(pattern) ? REST : `[^/?]{${Math.min(segment.length, MAX_SEGMENT)},}`;
 }

@@ -1,4 +1,5 @@
 /** Records the requests that have passed, by client and port, so that rules can be suggested for them. */
+import { isEndpointIdentity } from '../../identity/index.ts';
 import { isOutside, pathProblem } from '../../policy/index.ts';
 import type { Direction, HttpRequest, KafkaRequest } from '../../policy/index.ts';
 import type { ConnectionEnds, SeenConnection } from '../seen-connection.ts';
@@ -50,13 +51,31 @@ function siteOf({ serverName, request, destinationIdentity }: RequestEvent): str
   return serverName ?? (request.kind === 'http' && isOutside(destinationIdentity) ? request.host : undefined);
 }
 
+/** Whether the answer may be a denial by the rules of a server on another host. gRPC and Kafka have it in the body. */
+function mayBeDenied({
+  destinationEndpoint,
+  destinationIdentity,
+  request,
+  protocol,
+  status,
+}: RequestEvent): boolean {
+  if (destinationEndpoint !== 0 || !isEndpointIdentity(destinationIdentity)) return false;
+  return request.kind !== 'http' || protocol === 'gRPC' || status === undefined || status >= 400;
+}
+
+/** An allowed request has a reason if it has not reached the server. */
+function hasPassed({ verdict, reason }: RequestEvent): boolean {
+  return verdict === 'audited' || (verdict === 'allowed' && reason === undefined);
+}
+
 function hasSameEnds(a: RequestEvent, b: RequestEvent): boolean {
   return (
     a.source === b.source &&
     a.sourceIdentity === b.sourceIdentity &&
     a.destination === b.destination &&
     a.destinationPort === b.destinationPort &&
-    siteOf(a) === siteOf(b)
+    siteOf(a) === siteOf(b) &&
+    mayBeDenied(a) === mayBeDenied(b)
   );
 }
 
@@ -66,6 +85,8 @@ function isAllowable({ method, path }: HttpRequest): boolean {
 }
 
 export class RequestLog {
+  /** Time of the last request that was removed for lack of room. */
+  evictedUntil = 0;
   readonly #options: RequestLogOptions;
   /** Sorted by the last request, oldest first. */
   readonly #groups = new Map<string, Group>();
@@ -81,7 +102,7 @@ export class RequestLog {
 
   add(event: RequestEvent): void {
     const { request } = event;
-    if (event.verdict === 'denied' || request.kind === 'tls') return;
+    if (!hasPassed(event) || request.kind === 'tls') return;
     const now = this.#options.now();
     const { group, kinds } = this.#recentOf(event, now);
     if (group === undefined || kinds.size >= MAX_KINDS || kinds.size === kinds.add(kindOf(request)).size)
@@ -113,7 +134,7 @@ export class RequestLog {
     this.#interval = interval;
     if (this.#last !== undefined && hasSameEnds(this.#last.first, event)) return this.#last;
     const client = isOutside(event.sourceIdentity) ? event.sourceIdentity : event.source;
-    const key = `${client} ${event.destination} ${event.destinationPort} ${siteOf(event)}`;
+    const key = `${client} ${event.destination} ${event.destinationPort} ${siteOf(event)} ${mayBeDenied(event)}`;
     let recent = this.#recent.get(key);
     if (recent === undefined)
       this.#recent.set(key, (recent = { first: event, group: this.#groupOf(event, now), kinds: new Set() }));
@@ -126,7 +147,9 @@ export class RequestLog {
   }
 
   #groupOf(event: RequestEvent, lastSeen: number): Group | undefined {
-    const sides = this.#options.describeRequest(event);
+    const sides = this.#options
+      .describeRequest(event)
+      .map((side): Side => (mayBeDenied(event) ? { ...side, isUnconfirmed: true } : side));
     if (sides.length === 0) return undefined;
     const { destinationPort: port, request, serverName } = event;
     const key = JSON.stringify([sides, port, serverName]);
@@ -149,6 +172,7 @@ export class RequestLog {
   #trim(): void {
     while (this.#size > CAPACITY) {
       const [oldest = ''] = this.#groups.keys();
+      this.evictedUntil = this.#groups.get(oldest)!.lastSeen;
       this.#remove(oldest);
       this.#forgetRecent();
     }

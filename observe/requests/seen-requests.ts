@@ -1,4 +1,5 @@
 /** Bounded sets of the requests from one client to one port, and the rules that allow them. */
+import { pathWithoutTokens } from '../../base/index.ts';
 import { decideKafka, KAFKA_API_KEYS, kafkaApiName } from '../../policy/index.ts';
 import type { HttpRequest, HttpRule, KafkaRequest, KafkaRule } from '../../policy/index.ts';
 import { SeenPaths } from './seen-paths.ts';
@@ -27,7 +28,7 @@ export class SeenHttp {
     const key = hasRoom && /^[A-Z]{1,16}$/.test(method) ? method : '';
     const paths = this.#methods.get(key) ?? new SeenPaths();
     this.#methods.set(key, paths);
-    paths.add(path, now);
+    paths.add(pathWithoutTokens(path), now);
   }
 
   since(time: number): HttpRule[] {

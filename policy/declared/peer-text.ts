@@ -1,6 +1,6 @@
 /** Parses one item of the labels `weir.ingress` and `weir.egress`: `PEER[:PORT[-PORT]][/PROTOCOL] [REQUEST]`. */
 import { parseCidr } from '../../base/index.ts';
-import { NAME_LABEL, parseLabel } from '../../identity/index.ts';
+import { NAME_LABEL, NETWORK_LABEL, parseLabel } from '../../identity/index.ts';
 import { canonicalName } from '../parse/names.ts';
 import { HTTPS, sharesTcpPort } from '../parse/ports.ts';
 import type { Entity, LabelSelector, NameSelector, PortRule, PortSpec, Protocol } from '../rule.ts';
@@ -23,6 +23,8 @@ const NAME = /^[a-zA-Z0-9][a-zA-Z0-9_-]*$/;
 const DNS_NAME = /^([-a-z0-9_*]+\.)+[-a-z0-9_*]+\.?$/i;
 /** Includes patterns and ranges, which would pass for DNS names. */
 const LIKE_ADDRESS = /^([\d.]+|\d+\.[-\d.*]+)(\/\d*)?$/;
+const OF_PROJECT = /^([-\w.]+)@([-\w.]+)$/;
+const ON_NETWORK = new RegExp(`^${NETWORK_LABEL}=([^+]+)\\+([^+]*[@=].*)$`);
 const LAST_PORT = 65_535;
 
 /** Labels that hold the name of a service. */
@@ -31,6 +33,7 @@ export const SERVICE_LABELS = [
   'container:com.docker.swarm.service.name',
 ] as const;
 
+export const PROJECT_LABEL = 'container:com.docker.compose.project';
 export const STACK_LABEL = 'container:com.docker.stack.namespace';
 
 /** `stack` is the Swarm stack of the container. Throws UserError POLICY_LABEL_INVALID. */
@@ -79,7 +82,7 @@ function requireBrackets(text: string): string {
 function parsePeer(text: string, stack?: string): PeerItem {
   const entity = ENTITIES.find((name) => name === text);
   if (entity !== undefined) return { entity };
-  if (text.includes('=')) return { endpoints: [selectorOf(text)] };
+  if (text.includes('=') || OF_PROJECT.test(text)) return { endpoints: [selectorOf(text)] };
   const address = text.replace(/^\[(.*)\](\/\d+)?$/, '$1$2');
   if (address !== text || LIKE_ADDRESS.test(text)) return { cidr: cidrOf(address) };
   if (NAME.test(text)) return { endpoints: selectorsOfName(text, stack) };
@@ -98,7 +101,14 @@ function parsePeer(text: string, stack?: string): PeerItem {
   );
 }
 
+/** Reads `key=value` and `SERVICE@PROJECT`, also after `weir:network=NAME+`. */
 function selectorOf(text: string): LabelSelector {
+  const [, network, peer] = ON_NETWORK.exec(text) ?? [];
+  if (network !== undefined && peer !== undefined)
+    return { matchLabels: { ...selectorOf(peer).matchLabels, [NETWORK_LABEL]: network } };
+  const [, service, project] = OF_PROJECT.exec(text) ?? [];
+  if (service !== undefined && project !== undefined)
+    return { matchLabels: { [SERVICE_LABELS[0]]: service, [PROJECT_LABEL]: project } };
   if (/^[^=]*!=/.test(text)) throw invalidItem('"!=" is not supported', 'list the peers that are allowed');
   const { source, key, value } = parseLabel(text, 'any');
   return { matchLabels: { [source === 'any' ? key : `${source}:${key}`]: value } };

@@ -51,7 +51,7 @@ export class NameResolution {
     const all = checked.filter((peer) => rule.subject.matches(peer)).map((peer) => this.#queriesOf(peer));
     const missing = names.filter((name) => all.some(({ covered }) => !overlaps(covered, selectorName(name))));
     if (missing.length > 0) return [namesWarning(rule.rule, missing)];
-    if (!restricts || all.every(({ isMentioned }) => isMentioned)) return [];
+    if (!restricts || isSuggested(rule.rule) || all.every(({ isMentioned }) => isMentioned)) return [];
     const message = 'its containers cannot resolve external names: no rule allows DNS to the world';
     return [{ kind: 'no-name-resolution', message, fix: { endpointSelector, egress: [ALLOW_DNS] } }];
   }
@@ -67,6 +67,11 @@ export class NameResolution {
     this.#bySubject.set(subject, queries);
     return queries;
   }
+}
+
+/** `weir policy suggest` leaves out DNS only for containers that have not used it. */
+function isSuggested({ labels = [] }: Rule): boolean {
+  return labels.some((label) => /^(unspec:)?suggested=/.test(label));
 }
 
 function namesWarning({ endpointSelector, enableDefaultDeny }: Rule, missing: NameSelector[]): RuleWarning {

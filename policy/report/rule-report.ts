@@ -30,7 +30,8 @@ export function reportRules(
   host: HostState,
 ): RuleReport[] {
   const wanted = new Set(imported);
-  const labels = new KnownLabels(host);
+  const { remote = [] } = host;
+  const labels = new KnownLabels({ ...host, identities: [...host.identities, ...remote] });
   const names = new NameResolution(policy, host.context);
   const requests = new RequestWarnings(policy, host.secretOf);
   const reportOf = (compiled: CompiledRule): RuleReport => {
@@ -43,7 +44,7 @@ export function reportRules(
       endpoints: subjects.reduce((sum, { endpoints }) => sum + endpoints, 0),
       identities: subjects.length,
       warnings: [
-        ...(subjects.length === 0 ? [SELECTS_NOTHING] : []),
+        ...(subjects.length === 0 && !remote.some((each) => subject.matches(each)) ? [SELECTS_NOTHING] : []),
         ...labels.check(containerSelectorsOf(rule)),
         ...names.check(compiled, subjects),
         ...requests.check(compiled, subjects).map((message): RuleWarning => ({ kind: 'requests', message })),

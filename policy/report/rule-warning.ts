@@ -31,6 +31,8 @@ export interface UsedIdentity extends Peer {
 /** Identities and networks of this host, which rules are checked against. */
 export interface HostState {
   identities: readonly UsedIdentity[];
+  /** The identities of containers on other hosts. */
+  remote?: readonly UsedIdentity[];
   networks: readonly string[];
   /** Subnets of the container networks. */
   containerRanges: readonly string[];

@@ -89,7 +89,7 @@ test('a container without rules gets the name that it has resolved, in flows and
     'policy-verdict allowed TCP api.test': 1,
   });
   const suggestions = await callApi<api.PolicySuggestion[]>(host, '/v1/policy/suggestions');
-  assert.deepEqual(suggestions.find(({ name }) => name === 'free')?.egress, ['api.test:80', 'web:9']);
+  assert.deepEqual(suggestions.find(({ name }) => name === 'free')?.egress, ['api.test:80']);
 });
 
 test('a refused query is one flow', async (host) => {
