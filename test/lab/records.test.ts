@@ -37,9 +37,10 @@ async function linesOf<T = Line>(host: LabHost, path = AUDIT): Promise<T[]> {
   return lines.slice(0, -1).map((line) => JSON.parse(line) as T);
 }
 
-async function logged(host: LabHost, event: string): Promise<Line> {
+/** Waits for the line of an event with this index: the agent may write it after its answer. */
+async function logged(host: LabHost, event: string, index = 0): Promise<Line> {
   const find = async (): Promise<Line | undefined> =>
-    (await linesOf(host)).findLast((line) => line.event === event);
+    (await linesOf(host)).filter((line) => line.event === event)[index];
   await until(`the audit log has ${event}`, async () => (await find()) !== undefined);
   return (await find())!;
 }
@@ -88,14 +89,14 @@ records.test('the audit log has each change with its user, also those of other h
   const second = cluster.hosts[1]!;
   await setPolicy(host, [rule('a', 'one'), rule('b', 'one')]);
   await setPolicy(host, [rule('a', 'two'), rule('c', 'one')]);
-  const { added, replaced, removed, revision } = await logged(host, 'policy.import');
+  const { added, replaced, removed, revision } = await logged(host, 'policy.import', 1);
   assert.match(JSON.stringify([added, replaced, removed, revision]), /name=c.*name=a.*name=b.*,3]$/);
   assert.notEqual((await host.attemptWeir('policy', 'delete', 'name=none')).code, 0);
   await host.run(['env', 'SUDO_USER=ops', WEIR, 'config', 'PolicyAuditMode=enable']);
   const { user } = await logged(host, 'audit-mode.change');
   assert.deepEqual([user?.uid, user?.name, user?.sudoUser], [0, 'root', 'ops']);
   await host.weir('endpoint', 'config', 'db', 'PolicyAuditMode=enable');
-  assert.deepEqual((await logged(host, 'audit-mode.change'))['containers'], ['db']);
+  assert.deepEqual((await logged(host, 'audit-mode.change', 1))['containers'], ['db']);
 
   const [, token = ''] = /cluster join (\S+)/.exec(await host.weir('cluster', 'init')) ?? [];
   await second.weir('cluster', 'join', token);
