@@ -35,7 +35,8 @@ const MAX_SECONDS = 366 * 24 * HOUR_SECONDS;
 function hideCredentials(_request: Request, response: Response, next: () => void): void {
   const hide = (_key: string, value: unknown): unknown =>
     typeof value === 'string' ? labelWithoutCredentials(value) : value;
-  response.json = (body: unknown) => response.type('json').send(JSON.stringify(body, hide));
+  const send = response.json.bind(response); // the audit log has wrapped it
+  response.json = (body: unknown) => send(JSON.parse(JSON.stringify(body, hide)));
   next();
 }
 
