@@ -37,7 +37,7 @@ async function linesOf<T = Line>(host: LabHost, path = AUDIT): Promise<T[]> {
   return lines.slice(0, -1).map((line) => JSON.parse(line) as T);
 }
 
-/** Waits for the line of an event with this index: the agent may write it after its answer. */
+/** Waits for a line of an event. `index` counts the lines of that event. */
 async function logged(host: LabHost, event: string, index = 0): Promise<Line> {
   const find = async (): Promise<Line | undefined> =>
     (await linesOf(host)).filter((line) => line.event === event)[index];
