@@ -643,6 +643,22 @@ paths:
             application/json:
               schema: { $ref: '#/components/schemas/OpenConnections' }
         default: { $ref: '#/components/responses/Error' }
+  /v1/history:
+    get:
+      operationId: getHistory
+      summary: Return the totals of each edge in a time, from all hosts
+      parameters:
+        - name: seconds
+          in: query
+          schema: { type: integer, minimum: 1, default: 3600 }
+          description: Only edges that were used in the last seconds
+      responses:
+        '200':
+          description: Edges, and the time that they cover
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/History' }
+        default: { $ref: '#/components/responses/Error' }
   /v1/metrics:
     get:
       operationId: metrics
@@ -977,6 +993,77 @@ components:
           type: array
           description: Hosts that did not answer. Their endpoints are missing.
           items: { $ref: '#/components/schemas/UnavailableHost' }
+    History:
+      type: object
+      additionalProperties: false
+      required: [edges, hosts, unavailable]
+      properties:
+        edges: { type: array, items: { $ref: '#/components/schemas/Edge' } }
+        hosts:
+          type: array
+          description: >-
+            The time that the totals of each host cover. Totals are kept for periods, so it can begin a little before the
+            time that was asked for.
+          items: { $ref: '#/components/schemas/ObservedTime' }
+        unavailable:
+          type: array
+          description: Hosts that did not answer, or have an earlier release
+          items: { $ref: '#/components/schemas/UnavailableHost' }
+    Edge:
+      type: object
+      description: The traffic from a client to one port of a server, with one verdict. What two hosts report counts once.
+      additionalProperties: false
+      required:
+        [
+          client,
+          server,
+          protocol,
+          verdict,
+          lastSeen,
+          connections,
+          refused,
+          unanswered,
+          drops,
+          sentBytes,
+          receivedBytes,
+          requests,
+          errors,
+        ]
+      properties:
+        client: { $ref: '#/components/schemas/EdgeEnd' }
+        server: { $ref: '#/components/schemas/EdgeEnd' }
+        protocol: { type: string, description: As in a flow }
+        port: { type: integer, description: 'Absent without ports, and for further edges that had no room' }
+        verdict: { type: string, enum: [allowed, audited, denied] }
+        lastSeen: { type: string, description: RFC 3339 in UTC }
+        connections: { type: integer, description: New ones that the server has answered }
+        refused: { type: integer, description: New ones that it has refused }
+        unanswered: { type: integer, description: New ones without any answer }
+        drops: { type: integer, description: Dropped packets and refused DNS queries }
+        sentBytes: { type: integer, description: 'From client to server, with headers' }
+        receivedBytes: { type: integer, description: From server to client }
+        requests: { type: integer, description: Only where rules on requests apply }
+        errors: { type: integer, description: 'Requests with a status from 500, or an error code of Kafka' }
+        meanLatencyMs: { type: number, description: Until the answer began; absent without answers }
+        maxLatencyMs: { type: number }
+        patterns:
+          type: array
+          items: { type: string }
+          description: 'Up to 20 patterns of the requests that have passed, such as GET /users/[0-9]+'
+        flows:
+          type: array
+          items: { $ref: '#/components/schemas/Flow' }
+          description: Unless it is allowed, the newest flow for each reason and kind of request; at most 12
+    EdgeEnd:
+      type: object
+      additionalProperties: false
+      required: [kind, name]
+      properties:
+        kind: { type: string, enum: [service, container, host, outside] }
+        name:
+          type: string
+          description: 'Outside: a DNS name, an address, `world` for all clients, or `other` for ends that had no room'
+        project: { type: string, description: Compose project or Swarm stack of a service }
     OpenConnections:
       type: object
       additionalProperties: false
@@ -1450,11 +1537,29 @@ components:
       properties:
         node: { type: string }
         seconds:
-          { type: integer, description: Nothing is missing in the last seconds; absent if that is unknown }
+          {
+            type: integer,
+            description: 'The last seconds are covered, but for the gaps; absent if that is unknown',
+          }
         reason:
           type: string
-          enum: [started, evicted, overload, unknown]
-          description: What limits the time. It is unknown for a host with an earlier release.
+          enum: [asked, started, expired, evicted, overload, unknown]
+          description: >-
+            What limits the time: the query, the start of the history, the days or the size that it may have. It is
+            unknown for a host with an earlier release.
+        gaps: { type: array, items: { $ref: '#/components/schemas/Gap' }, description: The oldest first }
+    Gap:
+      type: object
+      description: A time of which something may be missing
+      additionalProperties: false
+      required: [secondsAgo, seconds, reason]
+      properties:
+        secondsAgo: { type: integer, description: When it began }
+        seconds: { type: integer }
+        reason:
+          type: string
+          enum: [stopped, overload, lost]
+          description: The agent did not run, it has missed events, or a file is damaged or could not be written
     PolicySuggestion:
       type: object
       additionalProperties: false

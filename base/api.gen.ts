@@ -4,14 +4,14 @@
 export type Health = 'ok' | 'warning' | 'failure';
 export type EndpointId = number;
 export type EndpointState = 'restoring' | 'creating' | 'waiting-for-identity' | 'ready' | 'disconnecting';
+export type FlowType = 'drop' | 'trace' | 'policy-verdict' | 'l7' | 'dns';
+/** The request of a flow of type l7 */
+export type FlowRequest = FlowHttp | FlowKafka | FlowTls;
 export type ChangedVerdict = 'allowed' | 'denied';
 /** audited: denied by policy, but allowed because of audit mode */
 export type DirectionVerdict = 'allowed' | 'denied' | 'audited' | 'none';
 /** ANY, with port 0: all protocols and ports */
 export type ServiceProtocol = 'TCP' | 'UDP' | 'SCTP' | 'ANY';
-export type FlowType = 'drop' | 'trace' | 'policy-verdict' | 'l7' | 'dns';
-/** The request of a flow of type l7 */
-export type FlowRequest = FlowHttp | FlowKafka | FlowTls;
 export type MonitorRecord = Flow | Lost;
 export type FlowRecord = Flow | Lost | HostEvent;
 
@@ -108,6 +108,210 @@ export interface ClusterEndpoints {
 export interface UnavailableHost {
   node: string;
   reason: string;
+}
+export interface History {
+  edges: Edge[];
+  /** The time that the totals of each host cover. Totals are kept for periods, so it can begin a little before the time that was asked for. */
+  hosts: ObservedTime[];
+  /** Hosts that did not answer, or have an earlier release */
+  unavailable: UnavailableHost[];
+}
+/** The traffic from a client to one port of a server, with one verdict. What two hosts report counts once. */
+export interface Edge {
+  client: EdgeEnd;
+  server: EdgeEnd;
+  /** As in a flow */
+  protocol: string;
+  /** Absent without ports, and for further edges that had no room */
+  port?: number;
+  verdict: 'allowed' | 'audited' | 'denied';
+  /** RFC 3339 in UTC */
+  lastSeen: string;
+  /** New ones that the server has answered */
+  connections: number;
+  /** New ones that it has refused */
+  refused: number;
+  /** New ones without any answer */
+  unanswered: number;
+  /** Dropped packets and refused DNS queries */
+  drops: number;
+  /** From client to server, with headers */
+  sentBytes: number;
+  /** From server to client */
+  receivedBytes: number;
+  /** Only where rules on requests apply */
+  requests: number;
+  /** Requests with a status from 500, or an error code of Kafka */
+  errors: number;
+  /** Until the answer began; absent without answers */
+  meanLatencyMs?: number;
+  maxLatencyMs?: number;
+  /** Up to 20 patterns of the requests that have passed, such as GET /users/[0-9]+ */
+  patterns?: string[];
+  /** Unless it is allowed, the newest flow for each reason and kind of request; at most 12 */
+  flows?: Flow[];
+}
+export interface EdgeEnd {
+  kind: 'service' | 'container' | 'host' | 'outside';
+  /** Outside: a DNS name, an address, `world` for all clients, or `other` for ends that had no room */
+  name: string;
+  /** Compose project or Swarm stack of a service */
+  project?: string;
+}
+export interface Flow {
+  /** RFC 3339 in UTC, with nanoseconds */
+  time: string;
+  type: FlowType;
+  /** audited: denied by policy, but allowed because of audit mode */
+  verdict: 'forwarded' | 'dropped' | 'allowed' | 'denied' | 'audited';
+  /** The drop reason, the observation point, or the kind of policy match */
+  reason: string;
+  /** Drop reason; 0 if the packet was not dropped */
+  reasonCode: number;
+  /** Relative to the endpoint whose policy was evaluated */
+  direction: 'ingress' | 'egress' | 'unknown';
+  source: FlowPeer;
+  destination: FlowPeer;
+  /** TCP, UDP, SCTP, ICMPv4, ICMPv6, or the number */
+  protocol: string;
+  tcpFlags?: string[];
+  icmp?: FlowIcmp;
+  /** The name in a DNS query that was refused */
+  dnsName?: string;
+  request?: FlowRequest;
+  dns?: FlowDns;
+  egress?: FlowDecision;
+  /** The host that has recorded the flow; absent in the monitor */
+  node?: string;
+  ctState: 'new' | 'established' | 'reply' | 'related';
+  /** Position in the rule list, starting at 1; 0 means no rule */
+  rule: number;
+  /** For a denial without a rule, the labels and network options that turn on default deny */
+  ruleLabels: string[];
+  /** The log value of the rule; absent if it has none */
+  policyLog?: string;
+  /** True on an encrypted path to another host; absent otherwise */
+  encrypted?: boolean;
+  policyRevision: number;
+  /** Bytes; 0 for a request */
+  length: number;
+  /** Empty for a request */
+  interface: string;
+  /** 10.210.0.4:40312 -> 10.210.0.2:80 tcp SYN */
+  summary: string;
+}
+export interface FlowPeer {
+  ip: string;
+  /** Absent if the protocol has no ports */
+  port?: number;
+  identity: number;
+  labels: string[];
+  /** Absent if it is not an endpoint on this host */
+  endpointId?: number;
+  /** Absent if it is not a container on this host */
+  containerName?: string;
+  /** The service through which the client connects; absent if it uses none */
+  serviceName?: string;
+  /** Up to ten names that have resolved to an external address for containers with DNS rules; absent if none */
+  dnsNames?: string[];
+  lastContainer?: LastContainer;
+  /** Host of the container; absent if it is no container */
+  node?: string;
+  /** Compose project or Swarm stack of the container */
+  composeProject?: string;
+  /** Compose or Swarm service of the container */
+  composeService?: string;
+  process?: FlowProcess;
+}
+/** The last container that used an address which is free now */
+export interface LastContainer {
+  name: string;
+  stoppedAt: string;
+}
+/** The process that has opened the connection, if it is on the host of the flow */
+export interface FlowProcess {
+  /** As the host sees it */
+  pid: number;
+  command: string;
+}
+export interface FlowIcmp {
+  type: number;
+  code: number;
+  /** EchoRequest, DestinationUnreachable, …; the number if it has no name */
+  name: string;
+}
+export interface FlowHttp {
+  kind: 'http';
+  method: string;
+  /** Without the values of the query, unless the agent records them */
+  path: string;
+  host: string;
+  /** HTTP/1.1, HTTP/2 or gRPC */
+  protocol?: string;
+  /** "name", or "name: value" if the agent records values; absent if none was recorded */
+  headers?: string[];
+  /** Absent without an answer */
+  status?: number;
+  /** Time until the answer began */
+  latencyMs?: number;
+  /** Only for a request inside TLS; empty if the handshake has none */
+  serverName?: string;
+  /** Names of the secrets that the proxy has put into the request */
+  secrets?: string[];
+  /** Names of the headers that did not match a rule with the action LOG */
+  mismatches?: string[];
+}
+export interface FlowKafka {
+  kind: 'kafka';
+  /** produce, fetch, …; the number if it has no name */
+  apiKey: string;
+  apiVersion: number;
+  clientID: string;
+  topics: string[];
+  /** Absent if it is not known */
+  errorCode?: number;
+  /** Time until the answer began */
+  latencyMs?: number;
+}
+export interface FlowTls {
+  kind: 'tls';
+  /** Empty if the handshake has none */
+  serverName: string;
+}
+/** A DNS query, from the source to the destination, with its answer */
+export interface FlowDns {
+  /** The name in lower case, without a dot at the end */
+  query: string;
+  /** A, AAAA, TXT, or the number */
+  type: string;
+  /** Absent without an answer */
+  rcode?: number;
+  addresses: string[];
+  ttl?: number;
+}
+/** The verdict of the client's policy, where the flow's own fields have that of the server */
+export interface FlowDecision {
+  verdict: 'allowed' | 'audited';
+  reason: string;
+  rule: number;
+  ruleLabels: string[];
+}
+export interface ObservedTime {
+  node: string;
+  /** The last seconds are covered, but for the gaps; absent if that is unknown */
+  seconds?: number;
+  /** What limits the time: the query, the start of the history, the days or the size that it may have. It is unknown for a host with an earlier release. */
+  reason: 'asked' | 'started' | 'expired' | 'evicted' | 'overload' | 'unknown';
+  /** The oldest first */
+  gaps?: Gap[];
+}
+/** A time of which something may be missing */
+export interface Gap {
+  /** When it began */
+  secondsAgo: number;
+  seconds: number;
+  /** The agent did not run, it has missed events, or a file is damaged or could not be written */
+  reason: 'stopped' | 'overload' | 'lost';
 }
 export interface OpenConnections {
   hosts: HostConnections[];
@@ -260,40 +464,6 @@ export interface ConnectionChange {
   after: ChangedVerdict;
   /** Labels of the rules that match, in the old policy and in the new one */
   ruleLabels?: string[];
-}
-export interface FlowPeer {
-  ip: string;
-  /** Absent if the protocol has no ports */
-  port?: number;
-  identity: number;
-  labels: string[];
-  /** Absent if it is not an endpoint on this host */
-  endpointId?: number;
-  /** Absent if it is not a container on this host */
-  containerName?: string;
-  /** The service through which the client connects; absent if it uses none */
-  serviceName?: string;
-  /** Up to ten names that have resolved to an external address for containers with DNS rules; absent if none */
-  dnsNames?: string[];
-  lastContainer?: LastContainer;
-  /** Host of the container; absent if it is no container */
-  node?: string;
-  /** Compose project or Swarm stack of the container */
-  composeProject?: string;
-  /** Compose or Swarm service of the container */
-  composeService?: string;
-  process?: FlowProcess;
-}
-/** The last container that used an address which is free now */
-export interface LastContainer {
-  name: string;
-  stoppedAt: string;
-}
-/** The process that has opened the connection, if it is on the host of the flow */
-export interface FlowProcess {
-  /** As the host sees it */
-  pid: number;
-  command: string;
 }
 /** Allowed connections whose rules on requests would change */
 export interface RequestChange {
@@ -501,13 +671,6 @@ export interface Address {
   endpoint: number;
   /** In a cluster, the host of the container */
   node?: string;
-}
-export interface ObservedTime {
-  node: string;
-  /** Nothing is missing in the last seconds; absent if that is unknown */
-  seconds?: number;
-  /** What limits the time. It is unknown for a host with an earlier release. */
-  reason: 'started' | 'evicted' | 'overload' | 'unknown';
 }
 export interface PolicySuggestion {
   name: string;
@@ -808,110 +971,6 @@ export interface BpfMetric {
   direction: 'ingress' | 'egress' | 'unknown';
   packets: number;
   bytes: number;
-}
-/** A DNS query, from the source to the destination, with its answer */
-export interface FlowDns {
-  /** The name in lower case, without a dot at the end */
-  query: string;
-  /** A, AAAA, TXT, or the number */
-  type: string;
-  /** Absent without an answer */
-  rcode?: number;
-  addresses: string[];
-  ttl?: number;
-}
-/** The verdict of the client's policy, where the flow's own fields have that of the server */
-export interface FlowDecision {
-  verdict: 'allowed' | 'audited';
-  reason: string;
-  rule: number;
-  ruleLabels: string[];
-}
-export interface FlowIcmp {
-  type: number;
-  code: number;
-  /** EchoRequest, DestinationUnreachable, …; the number if it has no name */
-  name: string;
-}
-export interface FlowHttp {
-  kind: 'http';
-  method: string;
-  /** Without the values of the query, unless the agent records them */
-  path: string;
-  host: string;
-  /** HTTP/1.1, HTTP/2 or gRPC */
-  protocol?: string;
-  /** "name", or "name: value" if the agent records values; absent if none was recorded */
-  headers?: string[];
-  /** Absent without an answer */
-  status?: number;
-  /** Time until the answer began */
-  latencyMs?: number;
-  /** Only for a request inside TLS; empty if the handshake has none */
-  serverName?: string;
-  /** Names of the secrets that the proxy has put into the request */
-  secrets?: string[];
-  /** Names of the headers that did not match a rule with the action LOG */
-  mismatches?: string[];
-}
-export interface FlowKafka {
-  kind: 'kafka';
-  /** produce, fetch, …; the number if it has no name */
-  apiKey: string;
-  apiVersion: number;
-  clientID: string;
-  topics: string[];
-  /** Absent if it is not known */
-  errorCode?: number;
-  /** Time until the answer began */
-  latencyMs?: number;
-}
-export interface FlowTls {
-  kind: 'tls';
-  /** Empty if the handshake has none */
-  serverName: string;
-}
-export interface Flow {
-  /** RFC 3339 in UTC, with nanoseconds */
-  time: string;
-  type: FlowType;
-  /** audited: denied by policy, but allowed because of audit mode */
-  verdict: 'forwarded' | 'dropped' | 'allowed' | 'denied' | 'audited';
-  /** The drop reason, the observation point, or the kind of policy match */
-  reason: string;
-  /** Drop reason; 0 if the packet was not dropped */
-  reasonCode: number;
-  /** Relative to the endpoint whose policy was evaluated */
-  direction: 'ingress' | 'egress' | 'unknown';
-  source: FlowPeer;
-  destination: FlowPeer;
-  /** TCP, UDP, SCTP, ICMPv4, ICMPv6, or the number */
-  protocol: string;
-  tcpFlags?: string[];
-  icmp?: FlowIcmp;
-  /** The name in a DNS query that was refused */
-  dnsName?: string;
-  request?: FlowRequest;
-  dns?: FlowDns;
-  egress?: FlowDecision;
-  /** The host that has recorded the flow; absent in the monitor */
-  node?: string;
-  ctState: 'new' | 'established' | 'reply' | 'related';
-  /** Position in the rule list, starting at 1; 0 means no rule */
-  rule: number;
-  /** For a denial without a rule, the labels and network options that turn on default deny */
-  ruleLabels: string[];
-  /** The log value of the rule; absent if it has none */
-  policyLog?: string;
-  /** True on an encrypted path to another host; absent otherwise */
-  encrypted?: boolean;
-  policyRevision: number;
-  /** Bytes; 0 for a request */
-  length: number;
-  /** Empty for a request */
-  interface: string;
-  /** 10.210.0.4:40312 -> 10.210.0.2:80 tcp SYN */
-  summary: string;
 }
 export interface Lost {
   type: 'lost';

@@ -66,6 +66,8 @@ function durationText(seconds: number): string {
 }
 
 const CAUSES = {
+  asked: 'no more was asked for',
+  expired: 'it keeps no older ones',
   started: 'its agent started then',
   evicted: 'it had no room for older ones',
   overload: 'it missed events under load',
