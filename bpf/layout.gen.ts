@@ -426,10 +426,11 @@ export interface CtEntry {
   isVirtual: number;
   isRelayed: number;
   way: number;
+  attempt: number;
   natDevice: number;
 }
 export const ctEntrySize = 152;
-export const ctEntryOffset = { expires: 0, generation: 4, sourceIdentity: 8, destinationIdentity: 12, sourceEndpoint: 16, destinationEndpoint: 18, natPort: 20, frontendPort: 22, stamp: 24, epoch: 28, low: 32, high: 48, frontend: 64, natAddress: 80, node: 96, expected: 112, handshake: 116, repliedAt: 120, serial: 124, link: 128, backend: 132, egressSet: 134, ingressSet: 136, flags: 138, path: 139, answered: 140, initiatorClosed: 141, responderClosed: 142, isVirtual: 143, isRelayed: 144, way: 145, natDevice: 148 } as const;
+export const ctEntryOffset = { expires: 0, generation: 4, sourceIdentity: 8, destinationIdentity: 12, sourceEndpoint: 16, destinationEndpoint: 18, natPort: 20, frontendPort: 22, stamp: 24, epoch: 28, low: 32, high: 48, frontend: 64, natAddress: 80, node: 96, expected: 112, handshake: 116, repliedAt: 120, serial: 124, link: 128, backend: 132, egressSet: 134, ingressSet: 136, flags: 138, path: 139, answered: 140, initiatorClosed: 141, responderClosed: 142, isVirtual: 143, isRelayed: 144, way: 145, attempt: 146, natDevice: 148 } as const;
 export function decodeCtEntry(bytes: Buffer, at = 0): CtEntry {
   return {
     expires: bytes.readUInt32LE(at),
@@ -463,6 +464,7 @@ export function decodeCtEntry(bytes: Buffer, at = 0): CtEntry {
     isVirtual: bytes.readUInt8(at + 143),
     isRelayed: bytes.readUInt8(at + 144),
     way: bytes.readUInt8(at + 145),
+    attempt: bytes.readUInt8(at + 146),
     natDevice: bytes.readUInt32LE(at + 148),
   };
 }
@@ -498,6 +500,7 @@ export function encodeCtEntry(value: CtEntry, bytes: Buffer = Buffer.alloc(152),
   bytes.writeUInt8(value.isVirtual, at + 143);
   bytes.writeUInt8(value.isRelayed, at + 144);
   bytes.writeUInt8(value.way, at + 145);
+  bytes.writeUInt8(value.attempt, at + 146);
   bytes.writeUInt32LE(value.natDevice, at + 148);
   return bytes;
 }
@@ -518,6 +521,74 @@ export function decodeShare(bytes: Buffer, at = 0): Share {
 export function encodeShare(value: Share, bytes: Buffer = Buffer.alloc(8), at = 0): Buffer {
   bytes.writeUInt32LE(value.open, at);
   bytes.writeUInt32LE(value.brief, at + 4);
+  return bytes;
+}
+
+/** struct edge_key */
+export interface EdgeKey {
+  source: string;
+  destination: string;
+  sourceIdentity: number;
+  destinationIdentity: number;
+  sourceEndpoint: number;
+  destinationEndpoint: number;
+  destinationPort: number;
+  protocol: number;
+  flags: number;
+}
+export const edgeKeySize = 48;
+export const edgeKeyOffset = { source: 0, destination: 16, sourceIdentity: 32, destinationIdentity: 36, sourceEndpoint: 40, destinationEndpoint: 42, destinationPort: 44, protocol: 46, flags: 47 } as const;
+export function decodeEdgeKey(bytes: Buffer, at = 0): EdgeKey {
+  return {
+    source: addressFromBytes(bytes, at),
+    destination: addressFromBytes(bytes, at + 16),
+    sourceIdentity: bytes.readUInt32LE(at + 32),
+    destinationIdentity: bytes.readUInt32LE(at + 36),
+    sourceEndpoint: bytes.readUInt16LE(at + 40),
+    destinationEndpoint: bytes.readUInt16LE(at + 42),
+    destinationPort: bytes.readUInt16BE(at + 44),
+    protocol: bytes.readUInt8(at + 46),
+    flags: bytes.readUInt8(at + 47),
+  };
+}
+export function encodeEdgeKey(value: EdgeKey, bytes: Buffer = Buffer.alloc(48), at = 0): Buffer {
+  addressBytes(value.source).copy(bytes, at);
+  addressBytes(value.destination).copy(bytes, at + 16);
+  bytes.writeUInt32LE(value.sourceIdentity, at + 32);
+  bytes.writeUInt32LE(value.destinationIdentity, at + 36);
+  bytes.writeUInt16LE(value.sourceEndpoint, at + 40);
+  bytes.writeUInt16LE(value.destinationEndpoint, at + 42);
+  bytes.writeUInt16BE(value.destinationPort, at + 44);
+  bytes.writeUInt8(value.protocol, at + 46);
+  bytes.writeUInt8(value.flags, at + 47);
+  return bytes;
+}
+
+/** struct edge_count */
+export interface EdgeCount {
+  sent: bigint;
+  received: bigint;
+  opened: number;
+  accepted: number;
+  refused: number;
+}
+export const edgeCountSize = 32;
+export const edgeCountOffset = { sent: 0, received: 8, opened: 16, accepted: 20, refused: 24 } as const;
+export function decodeEdgeCount(bytes: Buffer, at = 0): EdgeCount {
+  return {
+    sent: bytes.readBigUInt64LE(at),
+    received: bytes.readBigUInt64LE(at + 8),
+    opened: bytes.readUInt32LE(at + 16),
+    accepted: bytes.readUInt32LE(at + 20),
+    refused: bytes.readUInt32LE(at + 24),
+  };
+}
+export function encodeEdgeCount(value: EdgeCount, bytes: Buffer = Buffer.alloc(32), at = 0): Buffer {
+  bytes.writeBigUInt64LE(value.sent, at);
+  bytes.writeBigUInt64LE(value.received, at + 8);
+  bytes.writeUInt32LE(value.opened, at + 16);
+  bytes.writeUInt32LE(value.accepted, at + 20);
+  bytes.writeUInt32LE(value.refused, at + 24);
   return bytes;
 }
 
@@ -1344,6 +1415,13 @@ export const CtWay = {
   WAY_DIRECT: 0,
   WAY_NETFILTER: 1,
   WAY_INPUT: 2,
+} as const;
+
+/** enum edge_flag */
+export const EdgeFlag = {
+  EDGE_ODD: 1,
+  EDGE_AUDITED: 2,
+  EDGE_MISSED: 4,
 } as const;
 
 /** enum stack_tag */

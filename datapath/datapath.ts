@@ -36,6 +36,7 @@ import { Balancer } from './service/balancer.ts';
 import { Services } from './service/services.ts';
 import type { PortOwner, PortRequest } from './service/services.ts';
 import type { PublishedPort } from './service/port-table.ts';
+import { Traffic } from './traffic.ts';
 import { uniqueAddresses } from './uplink/choice.ts';
 import { removeFormerRoutes } from './uplink/own-routes.ts';
 import { Uplinks } from './uplink/uplinks.ts';
@@ -52,6 +53,7 @@ export class Datapath {
   readonly ipcache: Ipcache;
   readonly conntrack: Conntrack;
   readonly connectionLimits: ConnectionLimits;
+  readonly traffic: Traffic;
   readonly uplinks: Uplinks;
   /** Published ports of containers. */
   readonly services: Services;
@@ -97,9 +99,8 @@ export class Datapath {
     const { bpffs, log, supervisor, nodeAddresses, context, tcx = hasFeature('tcx') } = options;
     const { subnets = () => [], declaredRules = () => [], routing = 'vxlan' } = options;
     const tunnel = (): Tunnel | undefined => this.#tunnel();
-    this.object = new DatapathObject({
-      ...{ bpffs, tcx, maxEntries: options.mapSizes ?? {}, loaded: options.early?.object },
-    });
+    const { mapSizes: maxEntries = {}, early } = options;
+    this.object = new DatapathObject({ bpffs, tcx, maxEntries, loaded: early?.object });
     const [object, maps] = [this.object, this.object.maps];
     const netlink = (this.#netlink = Netlink.open());
     this.#formerPorts = configure(maps.config, options);
@@ -109,6 +110,7 @@ export class Datapath {
     this.enforcement = new Enforcement({ policyMap, ipcache, cidrs, context, declaredRules });
     this.checksumGuard = new ChecksumGuard(object, netlink);
     this.conntrack = new Conntrack(maps);
+    this.traffic = new Traffic(object);
     const uplinks = (this.uplinks = new Uplinks({ netlink, object, tcx, log, names: options.uplinks }));
     this.hosts = new Hosts({ ...options, netlink, maps, ipcache, uplinks, routing, tunnel: options.tunnel });
     this.hostRouting = this.#openHostRouting();

@@ -8,6 +8,7 @@
  */
 export type { Connection } from './conntrack.ts';
 export { Datapath } from './datapath.ts';
+export { Traffic, type TrafficCount } from './traffic.ts';
 export type { DatapathOptions } from './options.ts';
 export type { Attachment, Endpoint, EndpointSpec, Owner } from './endpoint/table.ts';
 export { HOST_DEVICE, tearDownHost } from './uplink/host-device.ts';

@@ -9,7 +9,7 @@
  */
 #pragma once
 #include "config.h"
-#include "connection/conntrack.h"
+#include "connection/edge.h"
 #include "l7/sets.h"
 #include "policy/ipcache.h"
 #include "policy/policy.h"
@@ -115,6 +115,7 @@ struct context {
 	__u8 upstream;	       /* struct ct_key */
 	__u8 way;	       /* enum ct_way */
 	__u8 is_unwanted;      /* only weir's own rule in the host's firewall has accepted the packet */
+	__u8 counted;	       /* enum edge_change */
 	struct slot_key sets;
 	__u32 proxy;		 /* struct config */
 	__u32 owner;		 /* with from_proxy or to_proxy: device of a container of the connection */
@@ -122,6 +123,8 @@ struct context {
 	__u32 affinity;		 /* time for which the client keeps the backend, in ticks; 0 = none */
 	struct ct_entry entry;	 /* scratch space for a decision on a connection, not initialized */
 	struct ticket ticket;	 /* scratch space for a new connection */
+	struct edge_key edge;	 /* with `counted`, else not initialized */
+	struct edge_count count; /* scratch space for a new edge */
 	struct l4_fields fields; /* scratch space for a translation */
 	struct arrival arrival;	 /* of a packet from the tunnel, else not initialized */
 };

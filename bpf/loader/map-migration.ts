@@ -30,6 +30,7 @@ const STATE = [
   'weir_checksum',
   'weir_slot',
   'weir_holder',
+  'weir_turn',
 ] as const;
 
 /** A map whose entries are copied, by default into the new map of the same name. */
@@ -42,7 +43,7 @@ interface Copy {
 /** State that only the datapath has. */
 const FLOWS: readonly Copy[] = [
   { from: 'weir_ct', amendment: amendConnection },
-  ...['weir_nat', 'weir_balance', 'weir_affinity', 'weir_fragment'].map((from) => ({ from })),
+  ...['weir_nat', 'weir_balance', 'weir_affinity', 'weir_fragment', 'weir_traffic'].map((from) => ({ from })),
   { from: 'weir_balance', to: 'weir_affinity', amendment: selectAffinity },
 ];
 

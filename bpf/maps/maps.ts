@@ -38,6 +38,7 @@ export const MAPS = [
   ],
   ...['weir_request', 'weir_released', 'weir_slot', 'weir_process', 'weir_answers'],
   ...['weir_claim', 'weir_holder', 'weir_checksum'],
+  ...['weir_traffic', 'weir_turn', 'weir_edge_share'],
 ] as const;
 
 /** Maps with a configurable size (`--bpf-map-size`), without the prefix "weir_". */
@@ -166,6 +167,8 @@ export function openMaps(object: Pick<BpfObject, 'map'>) {
     agentSocket: typed('weir_agent_socket', number32, number32),
     uplink: typed('weir_uplink', number32, codec(l.uplinkSize, l.encodeUplink, l.decodeUplink)),
     metrics: typed('weir_metrics', number32, codec<layout.Metric>(l.metricSize, encodeMetric, decodeMetric)),
+    traffic: object.map('weir_traffic'),
+    turn: typed('weir_turn', number32, number32),
     events: object.map('weir_events'),
     answers: object.map('weir_answers'),
   };

@@ -66,6 +66,7 @@ for (const cast of CASTS) {
             ...{ initiatorClosed: 0, responderClosed: 0 },
             path: 0,
             answered: 0,
+            attempt: 1,
             ...{ natAddress: '::', node: '::', expected: 0, handshake: 0, repliedAt: 0 },
             ...{ isVirtual: 0, isRelayed: 0, link: 0, way: 0, egressSet: 0, ingressSet: 0 },
             backend: 0,

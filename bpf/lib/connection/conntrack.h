@@ -52,6 +52,9 @@ enum ct_way {
 	WAY_INPUT = 2,	   /* it passes the host's rules for input, and the programs translate it (stack/input.h) */
 };
 
+/* Whether the outcome of a new connection is still to be counted (edge.h). */
+enum ct_attempt { ATTEMPT_OVER = 0, ATTEMPT_WAITING = 1, ATTEMPT_UNREACHABLE = 2 };
+
 struct ct_key {
 	struct addr low;
 	struct addr high;
@@ -104,7 +107,8 @@ struct ct_entry {
 	__u8 is_virtual; /* the frontend is a service's own address */
 	__u8 is_relayed; /* another host relays it from its published port */
 	__u8 way;	 /* enum ct_way */
-	__u8 unused[2];
+	__u8 attempt;	 /* enum ct_attempt */
+	__u8 unused;
 	__u32 nat_device; /* uplink by which the initiator has last sent; 0 = not known */
 };
 

@@ -191,6 +191,33 @@ static __always_inline bool fast_parse(struct __sk_buff *skb, struct fast *fast)
 	return skb->protocol == bpf_htons(ETH_P_IPV6) && fast_parse6(skb, fast);
 }
 
+/* Counts a packet that the fast path forwards. Most packets only add bytes to an edge that exists. */
+static __noinline int fast_count(const struct fast *fast, __u32 length)
+{
+	__u32 change = fast->reply ? EDGE_RECEIVED : EDGE_SENT;
+	struct ct_entry *entry = fast->entry;
+	struct edge_count *count;
+	struct context *context;
+	struct edge_key key;
+
+	if (fast->upstream || !edge_counts(entry))
+		return 0;
+	if (fast->reply)
+		change |= edge_answer(entry, fast->tcp_flags);
+	edge_key_of(&fast->tuple, entry, fast->reply, &key);
+	key.flags |= turn_get() & EDGE_ODD;
+	count = bpf_map_lookup_elem(&weir_traffic, &key);
+	if (count) {
+		edge_add(count, change, length);
+		return 0;
+	}
+	context = context_get();
+	if (!context)
+		return 0;
+	context->edge = key;
+	return traffic_add(change, length);
+}
+
 static __always_inline int fast_deliver(struct __sk_buff *skb, struct ethhdr *eth, const struct ct_end *to,
 					enum policy_direction direction)
 {
@@ -273,11 +300,25 @@ static __always_inline bool fast_advance(struct __sk_buff *skb, const struct fas
 	return true;
 }
 
+/* Sends a packet of a container or the proxy. Returns the tc action, or FAST_MISS. */
+static __always_inline int fast_send(struct __sk_buff *skb, struct ethhdr *eth, const struct fast *fast)
+{
+	if (fast->entry->path & CT_STACK)
+		return fast_hand_over(skb, fast);
+	if (!fast->to->ifindex)
+		return fast->entry->path & CT_AWAY ? fast_leave(skb, fast) : FAST_MISS;
+	if (!(fast->entry->path & CT_ON_LINK))
+		ttl_decrement(skb, skb->protocol == bpf_htons(ETH_P_IPV6));
+	return fast_deliver(skb, eth, fast->to, DIRECTION_EGRESS);
+}
+
 /* Returns the tc action, or FAST_MISS if the packet needs the slow path. The packet is unchanged then. */
 static __noinline int fast_forward(struct __sk_buff *skb)
 {
+	const __u32 length = skb->len;
 	struct ethhdr *eth;
 	struct fast fast;
+	int action;
 
 	if (!fast_parse(skb, &fast) || !fast_find_local(skb, &fast))
 		return FAST_MISS;
@@ -286,13 +327,10 @@ static __noinline int fast_forward(struct __sk_buff *skb)
 		return FAST_MISS;
 	if (fast_changes(&fast) && !fast_advance(skb, &fast))
 		return FAST_MISS;
-	if (fast.entry->path & CT_STACK)
-		return fast_hand_over(skb, &fast);
-	if (!fast.to->ifindex)
-		return fast.entry->path & CT_AWAY ? fast_leave(skb, &fast) : FAST_MISS;
-	if (!(fast.entry->path & CT_ON_LINK))
-		ttl_decrement(skb, skb->protocol == bpf_htons(ETH_P_IPV6));
-	return fast_deliver(skb, eth, fast.to, DIRECTION_EGRESS);
+	action = fast_send(skb, eth, &fast);
+	if (action != FAST_MISS)
+		fast_count(&fast, length);
+	return action;
 }
 
 /*
@@ -310,6 +348,7 @@ static __noinline int fast_receive(struct __sk_buff *skb, const struct addr *sen
 	if (!eth || fast_changes(&fast) || !fast.to->ifindex || !(fast.entry->path & CT_AWAY) ||
 	    !addr_equal(&fast.entry->node, sender) || (identity && identity != fast_identity(&fast)))
 		return FAST_MISS;
+	fast_count(&fast, skb->len);
 	return fast_deliver(skb, eth, fast.to, DIRECTION_INGRESS);
 }
 
@@ -322,6 +361,7 @@ static __noinline bool fast_enter(struct __sk_buff *skb)
 	    !(fast.entry->path & CT_STACK) || fast.to->ifindex != skb->ifindex || fast_changes(&fast) ||
 	    (skb->priority == STACK_PUBLISHED) != ((fast.entry->flags & CT_SERVICE) && !fast.reply))
 		return false;
+	fast_count(&fast, skb->len);
 	metric_count(0, DIRECTION_INGRESS, skb->len);
 	return true;
 }

@@ -7,6 +7,7 @@
 #include "../connection/classify.h"
 #include "../connection/state.h"
 #include "../connection/table.h"
+#include "../connection/traffic.h"
 #include "../l7/legs.h"
 #include "../service/outbound.h"
 #include "../service/relayed.h"
@@ -118,6 +119,7 @@ static __always_inline int flow_open(struct context *context, enum flow_kind kin
 	if (reason)
 		return reason;
 	flow_record();
+	traffic_note_decided(true);
 	return table_insert(context, replaces);
 }
 
@@ -191,6 +193,7 @@ static __always_inline int flow_continue(struct context *context, struct ct_entr
 		if (context->ct_state == CT_NEW)
 			context->ct_state = CT_ESTABLISHED;
 		ct_advance(entry, context, fresh);
+		traffic_note(context, entry);
 		/* it was copied from the maps of another version */
 		if (!entry->serial)
 			entry->serial = ticket_issue(share_of(entry), serial_new());
@@ -211,6 +214,7 @@ static __always_inline int flow_continue(struct context *context, struct ct_entr
 		return context->reply ? 0 : DROP_LEFT_PROXY;
 	}
 	flow_record();
+	traffic_note_decided(false);
 	return bpf_map_update_elem(&weir_ct, &context->key, &context->entry, BPF_EXIST) ? DROP_CT_INSERT_FAILED : 0;
 }
 
@@ -252,19 +256,12 @@ static __always_inline bool flow_is_live(struct context *context, struct ct_entr
 	return true;
 }
 
-/*
- * Returns the verdict on the packet in the context: 0 or a drop reason. `is_reply` means that the packet matched a
- * masquerade mapping, so it must be a reply.
- */
-__noinline int flow_verdict(__u32 is_reply)
+static __always_inline int flow_admit(struct context *context, __u32 is_reply)
 {
-	struct context *context = context_get();
 	bool fresh = false, from_responder = false;
 	enum flow_kind kind = FLOW_NEW;
 	struct ct_entry *entry;
 
-	if (!context)
-		return DROP_NO_CONFIGURATION;
 	context->high = ct_key_of(&context->packet.tuple, &context->key);
 	context->key.upstream = context->upstream = leg_is_upstream(context);
 	entry = bpf_map_lookup_elem(&weir_ct, &context->key);
@@ -285,4 +282,21 @@ __noinline int flow_verdict(__u32 is_reply)
 	if (entry && kind == FLOW_CLASH)
 		return flow_clash(context, entry);
 	return flow_open(context, kind, entry);
+}
+
+/*
+ * Returns the verdict on the packet in the context: 0 or a drop reason. Counts it if it passes. `is_reply` means that the
+ * packet matched a masquerade mapping, so it must be a reply.
+ */
+__noinline int flow_verdict(__u32 is_reply)
+{
+	struct context *context = context_get();
+	int reason;
+
+	if (!context)
+		return DROP_NO_CONFIGURATION;
+	reason = flow_admit(context, is_reply);
+	if (!reason && context->counted)
+		traffic_add(context->counted, context->length);
+	return reason;
 }

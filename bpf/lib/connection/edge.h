@@ -1,0 +1,91 @@
+/* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
+/* An edge is all connections from one client to one port of a server. traffic.h counts them together. */
+#pragma once
+#include "../policy/ipcache.h"
+#include "conntrack.h"
+
+enum edge_flag {
+	EDGE_ODD = 1,	  /* counted in an odd turn */
+	EDGE_AUDITED = 2, /* passes only because of audit mode */
+	EDGE_MISSED = 4,  /* no edge: `opened` is the number of packets that have found no room */
+};
+
+struct edge_key {
+	struct addr source; /* none for all clients outside */
+	struct addr destination;
+	__u32 source_identity;
+	__u32 destination_identity;
+	__u16 source_endpoint;
+	__u16 destination_endpoint;
+	__be16 destination_port;
+	__u8 protocol;
+	__u8 flags; /* enum edge_flag */
+};
+
+struct edge_count {
+	__u64 sent; /* bytes of the client's frames */
+	__u64 received;
+	__u32 opened;
+	__u32 accepted;
+	__u32 refused;
+	__u32 unused;
+};
+
+/* What a packet adds to its edge. */
+enum edge_change { EDGE_SENT = 1, EDGE_RECEIVED = 2, EDGE_OPENED = 4, EDGE_ACCEPTED = 8, EDGE_REFUSED = 16 };
+
+/* Fills the key for a packet of a connection, except for EDGE_ODD. */
+static __always_inline void edge_key_of(const struct tuple *tuple, const struct ct_entry *entry, bool reply,
+					struct edge_key *key)
+{
+	key->source = reply ? tuple->destination : tuple->source;
+	key->destination = reply ? tuple->source : tuple->destination;
+	if (identity_is_world(entry->source_identity))
+		key->source = (struct addr){};
+	key->source_identity = entry->source_identity;
+	key->destination_identity = entry->destination_identity;
+	key->source_endpoint = entry->source_endpoint;
+	key->destination_endpoint = entry->destination_endpoint;
+	key->destination_port = reply ? tuple->source_port : tuple->destination_port;
+	key->protocol = tuple->protocol;
+	key->flags = entry->flags & CT_AUDITED ? EDGE_AUDITED : 0;
+}
+
+/*
+ * Whether the packets of a connection are counted here. A host that only relays it leaves that to the server's host. A
+ * stray segment, such as a late FIN of a server, would make an edge in the wrong direction.
+ */
+static __always_inline bool edge_counts(const struct ct_entry *entry)
+{
+	return (entry->source_endpoint || entry->destination_endpoint) &&
+	       (entry->answered || !(entry->path & CT_MIDSTREAM));
+}
+
+/*
+ * Records a reply in the entry, if it is the first answer. `tcp_flags` is 0 for other protocols. Returns enum edge_change.
+ * An answer after an ICMP error counts as a further connection, so that each has one outcome.
+ */
+static __always_inline __u8 edge_answer(struct ct_entry *entry, __u8 tcp_flags)
+{
+	const __u8 opened = entry->attempt == ATTEMPT_UNREACHABLE ? EDGE_OPENED : 0;
+
+	if (entry->attempt == ATTEMPT_OVER || (tcp_flags && !(tcp_flags & (TCP_FLAG_SYN_BIT | TCP_FLAG_RST_BIT))))
+		return 0;
+	entry->attempt = ATTEMPT_OVER;
+	return opened | (tcp_flags & TCP_FLAG_RST_BIT ? EDGE_REFUSED : EDGE_ACCEPTED);
+}
+
+#define ICMP_CODE_TOO_LARGE 4
+
+/* The same for an ICMP error to the client. */
+static __always_inline __u8 edge_error(struct ct_entry *entry, const struct packet *packet)
+{
+	const bool is_unreachable =
+		packet->is6 ? packet->icmp_type == ICMP6_UNREACH
+			    : packet->icmp_type == ICMP_DEST_UNREACH && packet->icmp_code != ICMP_CODE_TOO_LARGE;
+
+	if (entry->attempt != ATTEMPT_WAITING || !is_unreachable)
+		return 0;
+	entry->attempt = ATTEMPT_UNREACHABLE;
+	return EDGE_REFUSED;
+}

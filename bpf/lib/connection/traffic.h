@@ -1,0 +1,174 @@
+/* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
+/*
+ * Counts bytes and connections for each edge. The agent begins a new turn every few seconds, and then reads and deletes
+ * the entries of the former one, which no program writes any more. So weir_traffic has only the edges in use, and
+ * connections hold no reference to it. Counting never changes a verdict.
+ */
+#pragma once
+#include "../context.h"
+
+#define TRAFFIC_SIZE 16384
+/* Edges of one turn. The rest is for the next turn, until the agent has deleted these. */
+#define TRAFFIC_ROOM (TRAFFIC_SIZE * 3 / 4)
+#define TRAFFIC_CLIENTS 4096
+
+struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__uint(max_entries, TRAFFIC_SIZE);
+	__type(key, struct edge_key);
+	__type(value, struct edge_count);
+} weir_traffic SEC(".maps");
+
+struct {
+	__uint(type, BPF_MAP_TYPE_ARRAY);
+	__uint(max_entries, 1);
+	__type(key, __u32);
+	__type(value, __u32);
+} weir_turn SEC(".maps");
+
+struct edge_share {
+	__u32 turn;
+	__u32 edges; /* added in that turn */
+};
+
+/* By a hash of the client. The last index has the sum of all others. */
+struct {
+	__uint(type, BPF_MAP_TYPE_ARRAY);
+	__uint(max_entries, TRAFFIC_CLIENTS + 1);
+	__type(key, __u32);
+	__type(value, struct edge_share);
+} weir_edge_share SEC(".maps");
+
+static __always_inline __u32 turn_get(void)
+{
+	const __u32 zero = 0, *turn = bpf_map_lookup_elem(&weir_turn, &zero);
+
+	return turn ? *turn : 0;
+}
+
+static __always_inline struct edge_share *edge_share_get(__u32 index, __u32 turn)
+{
+	struct edge_share *share = bpf_map_lookup_elem(&weir_edge_share, &index);
+
+	if (share && share->turn != turn)
+		*share = (struct edge_share){ .turn = turn };
+	return share;
+}
+
+/* A container of this host is one client with all its addresses. Clients outside are one for each server. */
+static __always_inline __u32 edge_client(const struct edge_key *key)
+{
+	const __u32 half = TRAFFIC_CLIENTS / 2;
+	const struct addr *address = addr_is_none(&key->source) ? &key->destination : &key->source;
+
+	if (key->source_endpoint)
+		return key->source_endpoint % half;
+	return half + hash_mix(address->word[1] ^ address->word[2] ^ address->word[3]) % half;
+}
+
+/* Takes room for the context's edge. A client gets half of what the others leave. Returns whether there was some. */
+__noinline int edge_reserve(__u32 turn)
+{
+	const struct context *context = context_get();
+	struct edge_share *share, *total;
+
+	if (!context)
+		return false;
+	share = edge_share_get(edge_client(&context->edge), turn);
+	total = edge_share_get(TRAFFIC_CLIENTS, turn);
+	if (!share || !total || share->edges + total->edges >= TRAFFIC_ROOM)
+		return false;
+	__sync_fetch_and_add(&share->edges, 1);
+	__sync_fetch_and_add(&total->edges, 1);
+	return true;
+}
+
+static __always_inline struct edge_count *edge_insert(struct context *context)
+{
+	context->count = (struct edge_count){};
+	bpf_map_update_elem(&weir_traffic, &context->edge, &context->count, BPF_NOEXIST);
+	return bpf_map_lookup_elem(&weir_traffic, &context->edge);
+}
+
+/* Counts a packet for which there is no room. */
+__noinline int traffic_miss(__u32 turn)
+{
+	struct context *context = context_get();
+	struct edge_count *count;
+
+	if (!context)
+		return 0;
+	context->edge = (struct edge_key){ .flags = EDGE_MISSED | (turn & EDGE_ODD) };
+	count = bpf_map_lookup_elem(&weir_traffic, &context->edge);
+	if (!count)
+		count = edge_insert(context);
+	if (count)
+		__sync_fetch_and_add(&count->opened, 1);
+	return 0;
+}
+
+static __always_inline void edge_add(struct edge_count *count, __u32 change, __u32 length)
+{
+	if (change & EDGE_SENT)
+		__sync_fetch_and_add(&count->sent, length);
+	if (change & EDGE_RECEIVED)
+		__sync_fetch_and_add(&count->received, length);
+	if (change & EDGE_OPENED)
+		__sync_fetch_and_add(&count->opened, 1);
+	if (change & EDGE_ACCEPTED)
+		__sync_fetch_and_add(&count->accepted, 1);
+	if (change & EDGE_REFUSED)
+		__sync_fetch_and_add(&count->refused, 1);
+}
+
+/* Adds a packet to the context's edge. `change` is enum edge_change. */
+__noinline int traffic_add(__u32 change, __u32 length)
+{
+	struct context *context = context_get();
+	const __u32 turn = turn_get();
+	struct edge_count *count;
+
+	if (!context)
+		return 0;
+	context->edge.flags = (context->edge.flags & ~EDGE_ODD) | (turn & EDGE_ODD);
+	count = bpf_map_lookup_elem(&weir_traffic, &context->edge);
+	if (!count && edge_reserve(turn))
+		count = edge_insert(context);
+	if (!count)
+		return traffic_miss(turn);
+	edge_add(count, change, length);
+	return 0;
+}
+
+/*
+ * Notes in the context what an admitted packet of the slow path adds to its edge, and updates the entry. Of the two legs
+ * through the proxy, the client's one counts.
+ */
+static __always_inline void traffic_note(struct context *context, struct ct_entry *entry)
+{
+	const struct packet *packet = &context->packet;
+
+	if (context->upstream || !edge_counts(entry))
+		return;
+	edge_key_of(&packet->tuple, entry, context->reply, &context->edge);
+	if (packet->is_error)
+		context->counted |= context->reply ? edge_error(entry, packet) : 0;
+	else
+		context->counted |= context->reply ? EDGE_RECEIVED | edge_answer(entry, packet->tcp_flags) : EDGE_SENT;
+}
+
+/* The same for the context's entry, before it is stored. */
+__noinline int traffic_note_decided(__u32 is_new)
+{
+	struct context *context = context_get();
+
+	if (!context)
+		return 0;
+	if (is_new && !context->upstream && edge_counts(&context->entry)) {
+		context->entry.attempt = ATTEMPT_WAITING;
+		context->counted = EDGE_OPENED;
+	}
+	traffic_note(context, &context->entry);
+	return 0;
+}
