@@ -21,6 +21,7 @@ import { openDatapath } from './subsystems/datapath.ts';
 import { openDockerSocket } from './subsystems/docker-socket.ts';
 import { openDockerSync, openEndpoints } from './subsystems/endpoints.ts';
 import { openFlowQueries } from './subsystems/flow-queries.ts';
+import { openHistory } from './subsystems/history.ts';
 import { openHubble } from './subsystems/hubble.ts';
 import { openMetrics } from './subsystems/metrics.ts';
 import { openRecords } from './subsystems/records.ts';
@@ -165,12 +166,14 @@ export class Agent {
       'requests',
       openRequests(environment, { ...state, monitor, connections }, proxyCheck),
     );
-    return {
+    const parts = {
       ...environment,
       ...state,
       ...{ containers, hosts, questions: new Questions(hosts), monitor, connections, flowLog, requests },
       ...{ docker, files, runtime, endpoints, claimants, encryption },
     };
+    const { history } = await this.#add('history', openHistory(parts));
+    return { ...parts, history };
   }
 
   /** Opens the subsystems that no other one uses. */

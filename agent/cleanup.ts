@@ -6,7 +6,7 @@ import { ManagedCluster } from '../cluster/index.ts';
 import { releasePorts, tearDownHost } from '../datapath/index.ts';
 import { lockFolder, Netlink } from '../kernel/index.ts';
 import { stopProxies } from '../l7/index.ts';
-import { AUDIT_FILE } from '../observe/index.ts';
+import { AUDIT_FILE, HISTORY_FOLDER } from '../observe/index.ts';
 import { AUTHORITY_FILE, BUNDLE_FOLDER } from '../secrets/index.ts';
 import {
   CALLS_FOLDER,
@@ -53,7 +53,7 @@ export async function cleanUp(config: AgentConfig): Promise<string[]> {
       config.stateDir,
       (name) =>
         [STORE_FILE, AUDIT_FILE, AUTHORITY_FILE].some((file) => name.startsWith(file)) ||
-        [KEY_FOLDER, SECRETS_FOLDER].includes(name),
+        [KEY_FOLDER, SECRETS_FOLDER, HISTORY_FOLDER].includes(name),
     );
     const places = [pins, config.pluginSocket, api, join(config.stateDir, STORE_FILE)];
     return [...cluster, `${devices.length} devices removed`, ...places.map((path) => `${path} removed`)];

@@ -196,7 +196,7 @@ paths:
         - name: seconds
           in: query
           schema: { type: integer, minimum: 1, default: 3600 }
-          description: Only connections that are open or began in the last seconds, and since the agent started
+          description: Only connections that are open or began in the last seconds
       responses:
         '200': { $ref: '#/components/responses/PolicySuggestions' }
         default: { $ref: '#/components/responses/Error' }

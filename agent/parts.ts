@@ -7,7 +7,7 @@ import type { IdentityAllocator } from '../identity/index.ts';
 import type { Ipam } from '../ipam/index.ts';
 import type { Store } from '../kvstore/index.ts';
 import type { Requests } from '../l7/index.ts';
-import type { ConnectionLog, FlowLog, Monitor } from '../observe/index.ts';
+import type { ConnectionLog, FlowLog, History, Monitor } from '../observe/index.ts';
 import type { Authority, Secrets } from '../secrets/index.ts';
 import type { ServiceCommands, ServiceRegistry } from '../service/index.ts';
 import type { Environment } from './subsystem.ts';
@@ -41,6 +41,7 @@ export interface Parts extends Environment {
   questions: Questions;
   monitor: Monitor;
   connections: ConnectionLog;
+  history: History;
   revisions: PolicyRevisions;
   labelsOf: (identity: number) => string[];
   /** Undefined on a single host. */

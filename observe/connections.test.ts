@@ -15,11 +15,11 @@ function open() {
     now: () => state.now,
     describeRequest: () => [],
     answerOf: () => state.answer,
-    describe: ({ source, destination }, direction) =>
+    describe: ({ source, destination, sourceEndpoint }, direction) =>
       destination === '10.0.0.9'
         ? undefined
         : {
-            ...{ subject: 'web', isService: true, selector: {}, networks: ['shop'] },
+            ...{ subject: `web${sourceEndpoint}`, isService: true, selector: {}, networks: ['shop'] },
             peer: state.name || (direction === 'egress' ? destination : source),
           },
   });
@@ -68,21 +68,23 @@ test('records a connection only when its server has accepted it', () => {
   assert.deepEqual(list(), ['egress 10.0.0.2 17 3', 'egress 10.0.0.2 6 2', 'egress 10.0.0.2 6 4']);
 });
 
-test('limits its size and the number of events per second, and tells since when nothing is missing', () => {
+test('limits its size and the number of events per second, and tells what is missing', () => {
   const { state, log, add } = open();
+  let missed = 0;
+  log.onMissed.add(() => void missed++);
   for (let count = 0; count < 3_000; count++) add({ destination: '10.0.0.2', destinationPort: 1 });
-  assert.deepEqual(log.coverage, { since: 1_000, reason: 'started' });
+  assert.deepEqual([log.evictedUntil, missed], [0, 0]);
   for (let port = 2; port <= 10_010; port++) {
     state.now++;
     add({ destination: '10.0.0.2', destinationPort: port });
   }
   assert.equal(log.since(0).length, 10_000);
   assert.equal(log.since(0)[0]?.port, 11);
-  assert.deepEqual(log.coverage, { since: 1_009, reason: 'evicted' });
+  assert.deepEqual([log.evictedUntil, missed], [1_009, 0]);
   state.now = 20_000;
   for (let port = 1; port <= 3_000; port++) add({ destination: '10.0.0.3', destinationPort: port });
   assert.equal(log.since(20_000).length, 2_000);
-  assert.deepEqual(log.coverage, { since: 20_000, reason: 'overload' });
+  assert.equal(missed, 1_000);
 });
 
 test('clients outside are one entry, and a busy container replaces its own entries', () => {

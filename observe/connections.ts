@@ -3,22 +3,32 @@
  * connections between the same ends, with the same protocol and port, are one entry. One that the server refuses or
  * never answers is not recorded, except with UDP, which needs no answer.
  */
+import { Listeners } from '../base/index.ts';
 import { CtState, EventType, PolicyDirection } from '../bpf/index.ts';
 import { isOutside } from '../policy/index.ts';
 import { type Answer, AwaitedAnswers, type Sockets } from './answers.ts';
 import type { FlowEvent } from './event.ts';
 import { ResolvedNames } from './flows/resolved-names.ts';
-import { RequestLog, type RequestLogOptions } from './requests/request-log.ts';
-import type { ConnectionEnds, Coverage, SeenConnection } from './seen-connection.ts';
+import { RequestLog, type RequestLogOptions, type SavedRequests } from './requests/request-log.ts';
+import type { ConnectionEnds, SeenConnection, WithNames } from './seen-connection.ts';
 
 export interface ConnectionLogOptions extends RequestLogOptions {
   /** Returns the names of both ends; undefined if no rule can contain one of them. */
   describe: (event: FlowEvent, direction: SeenConnection['direction']) => ConnectionEnds | undefined;
   answerOf: (sockets: Sockets) => Answer;
+  /** Number of entries. */
+  capacity?: number;
+}
+
+/** The history's file has this form. */
+export interface SavedConnections {
+  connections: SeenConnection[];
+  requests: SavedRequests[];
+  evictedUntil: number;
 }
 
 const CAPACITY = 10_000;
-/** If the log is full, endpoints with more entries lose theirs first. */
+/** If the log is full, containers with more entries lose theirs first. */
 const SHARE = 100;
 /** Per second, without repeated connections. Further ones are skipped. */
 const MAX_EVENTS = 2_000;
@@ -28,16 +38,29 @@ const SECOND = 1_000;
 const UDP = 17;
 const PORTS = new Set([6, UDP, 132]);
 
+function keyOf(seen: SeenConnection): string {
+  const { other, resolved } = seen;
+  const port = `${seen.direction} ${seen.protocol} ${seen.port}`;
+  const peer = `${seen.peer} ${other?.project} ${other?.subject} ${other?.isService} ${seen.isAway}`;
+  return `${peer} ${resolved?.address} ${resolved?.name} ${port} ${seen.hasRequestRules}`;
+}
+
+const subjectOf = ({ project, subject, isService }: SeenConnection): string =>
+  `${project} ${subject} ${isService}`;
+
 export class ConnectionLog {
+  /** Called when events were lost or skipped. */
+  readonly onMissed = new Listeners();
   readonly requests: RequestLog;
   readonly resolved: ResolvedNames;
   readonly #options: ConnectionLogOptions;
-  /** By endpoint, sorted by the last connection, oldest first. */
-  readonly #seen = new Map<number, Map<string, SeenConnection>>();
+  /** By container or service, sorted by the last connection, oldest first. */
+  readonly #seen = new Map<string, Map<string, SeenConnection>>();
   /** Kinds of connections, by address, that were added in the current interval. */
   readonly #recent = new Set<string>();
   readonly #awaited: AwaitedAnswers;
-  #coverage: Coverage;
+  #evictedUntil = 0;
+  #changes = 0;
   #interval = 0;
   #size = 0;
   #second = 0;
@@ -48,17 +71,20 @@ export class ConnectionLog {
     this.#options = options;
     this.requests = new RequestLog(options);
     this.#awaited = new AwaitedAnswers(options.answerOf);
-    this.#coverage = { since: options.now(), reason: 'started' };
   }
 
-  get coverage(): Coverage {
-    const { evictedUntil } = this.requests;
-    return evictedUntil > this.#coverage.since ? { since: evictedUntil, reason: 'evicted' } : this.#coverage;
+  /** Time of the last connection or request that was removed for lack of room. */
+  get evictedUntil(): number {
+    return Math.max(this.#evictedUntil, this.requests.evictedUntil);
   }
 
-  /** Notes that events were lost or skipped. */
-  missed(): void {
-    this.#coverage = { since: this.#options.now(), reason: 'overload' };
+  get size(): number {
+    return this.#size + this.requests.size;
+  }
+
+  /** Grows with each change. */
+  get changes(): number {
+    return this.#changes + this.requests.changes;
   }
 
   /** Records the connections that their server has accepted in the meantime. Call it several times a second. */
@@ -76,40 +102,68 @@ export class ConnectionLog {
       : [event.destinationEndpoint, isOutside(event.sourceIdentity) ? 'world' : event.source];
     const kind = `${subject} ${peer} ${isEgress} ${event.protocol} ${event.destinationPort}`;
     if (this.#isRepeated(kind)) return;
-    if (this.#countEvent()) this.#follow(event, subject, kind);
-    else this.missed();
+    if (this.#countEvent()) this.#follow(event, kind);
+    else this.onMissed.emit();
   }
 
   /** Stores a connection if its server has accepted it, or as soon as it does. */
-  #follow(event: FlowEvent, subject: number, kind: string): void {
+  #follow(event: FlowEvent, kind: string): void {
     const answer = event.protocol === UDP ? 'accepted' : this.#options.answerOf(event);
     if (answer === 'failed') return;
     if (answer === 'accepted') this.#recent.add(kind);
     const seen = this.#describe(event, event.direction === PolicyDirection.DIRECTION_EGRESS);
     if (seen === undefined) return;
-    if (answer === 'accepted') this.store(subject, seen);
-    else this.#awaited.add(event, seen.lastSeen, () => this.store(subject, seen));
+    if (answer === 'accepted') this.store(seen);
+    else this.#awaited.add(event, seen.lastSeen, () => this.store(seen));
   }
 
-  /** Adds a connection without an event. It counts for the share of the endpoint with the number `subject`. */
-  store(subject: number, seen: SeenConnection): void {
-    const port = `${seen.direction} ${seen.protocol} ${seen.port}`;
-    const peer = `${seen.peer} ${seen.other?.project} ${seen.other?.subject} ${seen.other?.isService} ${seen.isAway}`;
-    const site = `${seen.resolved?.address} ${seen.resolved?.name}`;
-    const key = `${seen.project} ${seen.subject} ${peer} ${site} ${port} ${seen.hasRequestRules}`;
+  /** Adds a connection without an event. */
+  store(seen: SeenConnection): void {
+    const [subject, key] = [subjectOf(seen), keyOf(seen)];
     const own = this.#seen.get(subject) ?? new Map<string, SeenConnection>();
+    if ((own.get(key)?.lastSeen ?? 0) > seen.lastSeen) return;
     if (!own.delete(key)) this.#size++;
     own.set(key, seen);
     this.#seen.delete(subject);
     this.#seen.set(subject, own);
-    this.#trim();
+    this.#changes++;
+    if (this.#size > (this.#options.capacity ?? CAPACITY)) this.#evict(subject);
+  }
+
+  saved(withNames: WithNames): SavedConnections {
+    this.#awaited.check();
+    const all = this.#all()
+      .flatMap(withNames)
+      .toSorted((a, b) => a.lastSeen - b.lastSeen);
+    // a name can have many addresses
+    const connections = [...new Map(all.map((seen) => [`${subjectOf(seen)} ${keyOf(seen)}`, seen])).values()];
+    return { connections, requests: this.requests.saved(withNames), evictedUntil: this.evictedUntil };
+  }
+
+  restore({ connections, requests, evictedUntil }: SavedConnections): void {
+    for (const seen of connections.toSorted((a, b) => a.lastSeen - b.lastSeen)) this.store(seen);
+    this.requests.restore(requests);
+    this.#evictedUntil = Math.max(this.#evictedUntil, evictedUntil);
+  }
+
+  /** Forgets the connections and requests before a time. */
+  expire(before: number): void {
+    for (const [subject, own] of this.#seen)
+      for (const [key, { lastSeen }] of own) {
+        if (lastSeen >= before) break;
+        this.#remove(subject, key);
+      }
+    this.requests.expire(before);
   }
 
   /** Returns the connections observed since a time. Those with requests have a further entry for these. */
   since(time: number): SeenConnection[] {
     this.#awaited.check();
-    const all = [...this.#seen.values()].flatMap((own) => [...own.values()]);
-    return [...all.filter(({ lastSeen }) => lastSeen >= time), ...this.requests.since(time)];
+    return [...this.#all().filter(({ lastSeen }) => lastSeen >= time), ...this.requests.since(time)];
+  }
+
+  #all(): SeenConnection[] {
+    return [...this.#seen.values()].flatMap((own) => [...own.values()]);
   }
 
   #isRepeated(kind: string): boolean {
@@ -126,16 +180,22 @@ export class ConnectionLog {
     return ++this.#events <= MAX_EVENTS;
   }
 
-  /** Removes the oldest entry of an endpoint with many, or else of the one that has been silent the longest. */
-  #trim(): void {
-    if (this.#size <= CAPACITY) return;
-    const all = [...this.#seen];
-    const [endpoint, own] = all.find(([, { size }]) => size > SHARE) ?? all[0]!;
-    const [oldest, { lastSeen }] = own.entries().next().value!;
-    if (lastSeen >= this.#coverage.since) this.#coverage = { since: lastSeen, reason: 'evicted' };
-    own.delete(oldest);
-    if (own.size === 0) this.#seen.delete(endpoint);
+  /** Removes the oldest entry of a container with many, or else of the one that has been silent the longest. */
+  #evict(newest: string): void {
+    const hasMany = (subject: string): boolean => this.#seen.get(subject)!.size > SHARE;
+    const subjects = hasMany(newest) ? [newest] : [...this.#seen.keys()];
+    const subject = subjects.find(hasMany) ?? subjects[0]!;
+    const [oldest, { lastSeen }] = this.#seen.get(subject)!.entries().next().value!;
+    this.#evictedUntil = Math.max(this.#evictedUntil, lastSeen);
+    this.#remove(subject, oldest);
+  }
+
+  #remove(subject: string, key: string): void {
+    const own = this.#seen.get(subject)!;
+    own.delete(key);
+    if (own.size === 0) this.#seen.delete(subject);
     this.#size--;
+    this.#changes++;
   }
 
   #describe(event: FlowEvent, isEgress: boolean): SeenConnection | undefined {

@@ -1,6 +1,6 @@
 /**
  * Turns datapath events, DNS queries and requests into flows, with container names, labels, drop reason and rule. It
- * keeps the newest ones (`FlowLog`) and delivers events to subscribers (`Monitor`).
+ * keeps the newest ones (`FlowLog`), and totals for weeks (`History`), and delivers events to subscribers (`Monitor`).
  *
  * Guarantees: a slow subscriber never slows down the datapath or the agent. It loses events and gets their number.
  * Does not: decide about packets, or use Docker. Names come from the caller's `FlowNames`.
@@ -8,7 +8,7 @@
  * must not change them.
  */
 export { ConnectionLog } from './connections.ts';
-export type { ConnectionEnds, Named, SeenConnection } from './seen-connection.ts';
+export type { ConnectionEnds, Named, SeenConnection, WithNames } from './seen-connection.ts';
 export { DROP_NAME_LIMIT, type DnsEvent, type FlowEvent, type RequestEvent } from './event.ts';
 export type { FlowFilter } from './monitor/filter.ts';
 export type { FlowContainer, FlowNames } from './flow.ts';
@@ -19,6 +19,7 @@ export type { FlowSink, FlowSubscription } from './monitor/subscription.ts';
 export { WallClock } from './wall-clock.ts';
 export { monitorStatus } from './status.ts';
 export * from './flows/index.ts';
+export * from './history/index.ts';
 export * from './query/index.ts';
 export * from './hubble/index.ts';
 export * from './metrics/index.ts';

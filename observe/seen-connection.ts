@@ -54,8 +54,11 @@ export interface SeenConnection extends ConnectionEnds {
   serverName?: string;
 }
 
-/** The time since which nothing is missing, and what happened then. */
+/** Returns a connection for each DNS name of its peer. They no longer depend on the container or on its rules. */
+export type WithNames = (seen: SeenConnection) => SeenConnection[];
+
+/** The time before which something is missing, and why. */
 export interface Coverage {
   since: number;
-  reason: 'started' | 'evicted' | 'overload';
+  reason: 'asked' | 'started' | 'expired' | 'evicted';
 }

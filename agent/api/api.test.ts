@@ -262,6 +262,7 @@ const CASES: { method: Method; path: string; url?: string; body?: object; status
     { method: 'get', path: '/v1/bpf/metrics' },
     { method: 'get', path: '/v1/metrics' },
     { method: 'get', path: '/v1/connections', want: { unavailable: [] } },
+    { method: 'get', path: '/v1/history', want: { unavailable: [] } },
     { method: 'get', path: '/v1/flows/hosts', want: { length: 1 } },
     ...[{ last: -1 }, { colour: 'red' }, { allow: [{ verdict: ['maybe'] }] }, { deny: {} }, []].map(
       (body) => {

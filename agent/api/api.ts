@@ -195,16 +195,19 @@ function changeService(change: AgentState['createService']): Handler<api.Service
   };
 }
 
-function suggestionRoute(app: Express, state: AgentState): void {
+function secondsOf(query: ReturnType<typeof queryOf>): number {
+  return integer(single(query, 'seconds') ?? String(HOUR_SECONDS), 'seconds', [1, MAX_SECONDS]);
+}
+
+function historyRoutes(app: Express, state: AgentState): void {
   app.get(
     '/v1/policy/suggestions',
     respond((request) => {
       const query = queryOf(request, ['network', 'project', 'seconds']);
-      const seconds = integer(single(query, 'seconds') ?? String(HOUR_SECONDS), 'seconds', [1, MAX_SECONDS]);
       return state.suggestions({
         network: single(query, 'network'),
         project: single(query, 'project'),
-        seconds,
+        seconds: secondsOf(query),
       });
     }),
   );
@@ -212,10 +215,14 @@ function suggestionRoute(app: Express, state: AgentState): void {
     '/v1/policy/suggestions/coverage',
     plain(() => state.observedTimes()),
   );
+  app.get(
+    '/v1/history',
+    respond((request) => state.history(secondsOf(queryOf(request, ['seconds'])))),
+  );
 }
 
 function policyRoutes(app: Express, state: AgentState): void {
-  suggestionRoute(app, state);
+  historyRoutes(app, state);
   app.get(
     '/v1/policy',
     respond((request) => state.policy(labelsOf(queryOf(request, ['labels'])))),

@@ -184,6 +184,11 @@ const inspect: Omit<
   endpointOptions: () => ({ policyAuditMode: 'disable' }),
   setEndpointOptions: (_keys, options) => options,
   endpoints: () => sampleEndpoints,
+  history: () => ({
+    edges: [],
+    hosts: [{ node: 'one', seconds: 9, reason: 'started', gaps: [] }],
+    unavailable: [],
+  }),
   openConnections: () => ({ hosts: [{ node: 'one', connections: [] }], unavailable: [] }),
   clusterEndpoints: () => ({ endpoints: sampleEndpoints, unavailable: [] }),
   identities: () => [

@@ -24,6 +24,8 @@ export interface AgentState {
   /** Returns the endpoints of all hosts that answer. Default: those of this host. */
   clusterEndpoints(): Awaitable<api.ClusterEndpoints>;
   openConnections(): Awaitable<api.OpenConnections>;
+  /** Returns the edges of all hosts that were used in the last seconds. */
+  history(seconds: number): Awaitable<api.History>;
   /** Returns the common options of these endpoints. `keys` are Docker's endpoint IDs. */
   endpointOptions(keys: string[]): Awaitable<api.EndpointOptions>;
   /** Changes all endpoints, or none if it rejects. Resolves when the change is stored and in effect. */

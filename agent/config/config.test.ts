@@ -66,6 +66,8 @@ test('has the documented defaults', () => {
     upstreamCa: undefined,
     flowFile: undefined,
     flowFileSize: 100,
+    historyDays: 30,
+    historySize: 100,
     flowFileFilter: '',
     policyLabels: 'on',
     cloudMetadata: 'deny',

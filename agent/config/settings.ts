@@ -286,6 +286,8 @@ export const SETTINGS = {
     '',
     (text) => text,
   ),
+  historyDays: setting('<days>', 'time for which totals of connections are kept', '30', integerIn(1, 366)),
+  historySize: setting('<MB>', 'size limit of these totals', '100', integerIn(1, 10_000)),
   logLevel: setting('<level>', 'debug, info, warn or error', 'info', oneOf('debug', 'info', 'warn', 'error')),
   logFormat: setting('<format>', 'text or json', 'text', oneOf('text', 'json')),
 } as const;

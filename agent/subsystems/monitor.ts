@@ -28,6 +28,9 @@ import { endsOf, endsOfRequest } from '../views/suggestions.ts';
 const TICK_MS = 1_000;
 /** The connections of a container are deleted soon after it has ended. */
 const ANSWERS_MS = 200;
+/** Kinds of connections for suggestions, by the size of the history. They are all in memory. */
+const CONNECTIONS_PER_MB = 200;
+const MAX_CONNECTIONS = 100_000;
 
 type Sources = Pick<
   Parts,
@@ -53,14 +56,14 @@ export function openMonitor(
     },
   });
   const monitor = new Monitor(names, recorder);
-  const connections = connectionsOf(sources, resolved);
+  const connections = connectionsOf(sources, resolved, config.historySize);
   const lostBefore = lostEvents(datapath);
   let lost = lostBefore;
   const countLost = (): void => {
     const before = lost;
     lost = lostEvents(datapath);
     monitor.lost(lost - before);
-    if (lost > before) connections.missed();
+    if (lost > before) connections.onMissed.emit();
   };
   const tick = (): void => {
     countLost();
@@ -128,7 +131,7 @@ function namesOf(
   );
 }
 
-function connectionsOf(sources: Sources, resolved: ResolvedNames): ConnectionLog {
+function connectionsOf(sources: Sources, resolved: ResolvedNames, megabytes: number): ConnectionLog {
   const ends = endNamesOf({ ...sources, connections: { resolved } });
   return new ConnectionLog(
     {
@@ -136,6 +139,7 @@ function connectionsOf(sources: Sources, resolved: ResolvedNames): ConnectionLog
       describeRequest: (event) => endsOfRequest(ends, event),
       answerOf: (sockets) => sources.datapath.conntrack.answerOf(sockets),
       now: Date.now,
+      capacity: Math.min(megabytes * CONNECTIONS_PER_MB, MAX_CONNECTIONS),
     },
     resolved,
   );

@@ -52,7 +52,7 @@ export function openDns(parts: Parts): { proxy: Subsystem; dockerDns: Subsystem 
     // so that suggested rules allow forwarded queries
     onUsed: (client, { address, peer, port }, protocol) => {
       for (const ends of endsOfQuery(names, client, { address, identity: peer.id }))
-        connections.store(client.endpointId, { ...ends, protocol, port, lastSeen: Date.now() });
+        connections.store({ ...ends, protocol, port, lastSeen: Date.now() });
     },
   });
   const allowEarlier = (): void => {

@@ -41,7 +41,8 @@ function open(kind: RequestKind, side: typeof ON_SERVER | typeof ON_CLIENT, live
     answerOf: () => 'accepted',
     now: Date.now,
   });
-  const parts = partsOf({ datapath, connections, learnedNames: { all: () => [] } });
+  const history = { connectionsCoverage: () => ({ seconds: 1, reason: 'started' as const }) };
+  const parts = partsOf({ datapath, connections, history, learnedNames: { all: () => [] } });
   const connect = (destinationPort: number): void => {
     for (const direction of [EGRESS, INGRESS]) connections.add({ ...FLOW, direction, destinationPort });
   };

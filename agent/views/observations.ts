@@ -2,7 +2,7 @@
 import { HostError } from '../../base/index.ts';
 import type { api } from '../../base/index.ts';
 import { PEER_CHANNEL_PORT } from '../../cluster/index.ts';
-import type { ConnectionLog, Named, SeenConnection } from '../../observe/index.ts';
+import type { ConnectionLog, Named, SeenConnection, WithNames } from '../../observe/index.ts';
 import { isOutside } from '../../policy/index.ts';
 import { findNetwork } from '../../service/index.ts';
 import type { Parts } from '../parts.ts';
@@ -106,11 +106,10 @@ async function requestFrom({ hosts }: Parts, node: string, observe: ObservationQ
 
 /** Returns the connections and containers of this host. */
 export async function observationsOf(
-  { connections, datapath, learnedNames }: Parts,
+  { connections, datapath, learnedNames, history }: Parts,
   { network, seconds, isBrief }: ObservationQuery,
 ): Promise<Observations> {
-  const { since, reason } = connections.coverage;
-  const coverage = { seconds: Math.max(0, Math.floor((Date.now() - since) / 1000)), reason };
+  const coverage = history.connectionsCoverage();
   if (isBrief === true) return { seen: [], running: [], coverage };
   const isWanted = ({ networks }: Named): boolean => network === undefined || networks.includes(network);
   const all = [
@@ -123,12 +122,16 @@ export async function observationsOf(
     const { containerName = '', labels = [] } = owner ?? {};
     return containerName === '' ? [] : { ...namedBy(containerName, labels), containerName };
   });
-  const resolved = [...learnedNames.all(), ...connections.resolved.all()];
-  return { seen: withAllNames(seen, resolved), running: running.filter(isWanted), checked, coverage };
+  const named = seen.flatMap(namesNow({ learnedNames, connections }));
+  return { seen: named, running: running.filter(isWanted), checked, coverage };
+}
+
+export function namesNow({ learnedNames, connections }: Omit<NameSources, 'datapath'>): WithNames {
+  return withAllNames([...learnedNames.all(), ...connections.resolved.all()]);
 }
 
 /** Returns one of each kind. Those of a pool may have begun long ago. */
-async function openConnections(sources: NameSources): Promise<SeenConnection[]> {
+export async function openConnections(sources: NameSources): Promise<SeenConnection[]> {
   const { datapath } = sources;
   const kinds = (await datapath.conntrack.list())
     .filter(({ replied, closing, protocol }) => replied && !closing && WITH_PORTS.has(protocol))

@@ -167,7 +167,7 @@ test('requests to an address count only for their host, and a name without rules
     address: OUTSIDE,
     name,
   }));
-  const [client] = suggestionsFor(withAllNames(connections.since(0), learned));
+  const [client] = suggestionsFor(connections.since(0).flatMap(withAllNames(learned)));
   assert.deepEqual(client?.egress, ['api.test:80 GET /public', 'deb.test:80']);
 });
 

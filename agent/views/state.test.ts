@@ -101,7 +101,8 @@ const parts: Parts = partsOf({
   },
   policy: { revision: 4, rules, select: () => rules },
   networks: { list: () => networks },
-  connections: { since: () => [], coverage: { since: 0, reason: 'started' }, resolved: { all: () => [] } },
+  connections: { since: () => [], resolved: { all: () => [] } },
+  history: { connectionsCoverage: () => ({ seconds: 1, reason: 'started' }) },
   endpoints: { list: () => [view] },
   services: { list: () => [service] },
   ipam: {

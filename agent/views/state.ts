@@ -22,7 +22,7 @@ import { reportInSteps } from './policy-report.ts';
 import { waitForPolicy } from './policy-wait.ts';
 import { secretCalls } from './secrets.ts';
 import { namedService, serviceViews } from './services.ts';
-import { observedTimesOf, suggestionsOf } from './observations.ts';
+import { historyCalls } from './history.ts';
 import { statusOf } from './status.ts';
 import { ClusterCommands } from '../cluster/commands.ts';
 import { encryptionCalls } from '../cluster/encryption.ts';
@@ -67,7 +67,7 @@ export function createState(
     deletePolicy: (which) => policy.delete(which),
     validatePolicy: (files) => validatePolicy(parts, files),
     previewPolicy: (files, options) => previewOf(parts, policy.plan(files, options)),
-    ...{ suggestions: (query) => suggestionsOf(parts, query), observedTimes: () => observedTimesOf(parts) },
+    ...historyCalls(parts),
     tracePolicy: (query) => tracePolicy(parts, query),
     waitRevision: (revision, ...limits) => waitForPolicy(parts, revision, ...limits),
     networks: () => networkViews(parts),

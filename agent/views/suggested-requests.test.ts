@@ -51,7 +51,7 @@ function suggested(...requests: RequestEvent[]) {
   log.add(sampleEvent({ ...ENDS, type: EventType.EVENT_POLICY_VERDICT, reason: 0, direction }));
   for (const request of requests) log.requests.add(request);
   const learned = NAMES.map((name) => ({ name, address: ENDS.destination, container: 'bot' }));
-  return suggestionsFor(withAllNames(log.since(0), learned))[0] ?? assert.fail();
+  return suggestionsFor(log.since(0).flatMap(withAllNames(learned)))[0] ?? assert.fail();
 }
 
 test('requests inside TLS are suggested for their own name only', () => {

@@ -101,7 +101,7 @@ test('suggests all names that a container has resolved to an address, and a labe
   const learned = Object.entries({ 'api.example.com': 'other', 'a.test': 'bot', 'b.test': 'bot' }).map(
     ([name, container]) => ({ name, container, address }),
   );
-  assert.deepEqual(suggestionsFor(withAllNames(seen, learned))[0]?.egress, [
+  assert.deepEqual(suggestionsFor(seen.flatMap(withAllNames(learned)))[0]?.egress, [
     'a.test:443',
     'b.test:443',
     'weir:name=my.db:443',
@@ -148,7 +148,7 @@ test('suggests the address instead of a resolved name that a label would read as
     const event = { sourceEndpoint: 2, destination: address, destinationIdentity: 2 } as FlowEvent;
     const found = endsOf({ ...names, nameOf: () => name }, event, 'egress')!;
     const seen = [{ ...found, direction: 'egress' as const, protocol: 6, port: 443, lastSeen: 0 }];
-    const [suggestion] = suggestionsFor(withAllNames(seen, [{ name, address, container: 'bot' }]));
+    const [suggestion] = suggestionsFor(seen.flatMap(withAllNames([{ name, address, container: 'bot' }])));
     assert.deepEqual(suggestion?.egress, [`${address}:443`], name);
   }
 });
@@ -175,7 +175,8 @@ test('suggests a host together with the name by which a container has reached it
   const egress = [RESERVED.host, RESERVED['remote-node']].map((destinationIdentity) => {
     const found = ends('egress', { sourceEndpoint: 2, destination: address, destinationIdentity })!;
     const seen = [{ ...found, direction: 'egress' as const, protocol: 6, port: 80, lastSeen: 0 }];
-    return suggestionsFor(withAllNames(seen, [{ name: 'my.example', address, container: 'bot' }]))[0]?.egress;
+    return suggestionsFor(seen.flatMap(withAllNames([{ name: 'my.example', address, container: 'bot' }])))[0]
+      ?.egress;
   });
   assert.deepEqual(egress, [
     ['host:80', 'my.example:80'],
@@ -187,7 +188,7 @@ test('suggests rules for both ends of a DNS query that the agent has forwarded',
   const suggested = (address: string, identity: number): string[] => {
     const found = endsOfQuery(names, endpoint(2, '10.0.0.2', 'bot'), { address, identity });
     const seen = found.map((each) => ({ ...each, protocol: 17, port: 53, lastSeen: 0 }));
-    return suggestionsFor(withAllNames(seen, [])).map(
+    return suggestionsFor(seen.flatMap(withAllNames([]))).map(
       ({ name, ingress, egress }) => `${name} <${ingress.join()} >${egress.join()}`,
     );
   };

@@ -3,7 +3,14 @@ import { familyOf } from '../../base/index.ts';
 import type { api } from '../../base/index.ts';
 import type { Endpoint } from '../../datapath/index.ts';
 import { isEndpointIdentity, NAME_LABEL, NETWORK_LABEL, RESERVED } from '../../identity/index.ts';
-import type { ConnectionEnds, FlowEvent, Named, RequestEvent, SeenConnection } from '../../observe/index.ts';
+import type {
+  ConnectionEnds,
+  FlowEvent,
+  Named,
+  RequestEvent,
+  SeenConnection,
+  WithNames,
+} from '../../observe/index.ts';
 import {
   isPeerName,
   PROJECT_LABEL,
@@ -181,10 +188,7 @@ function withPeer(own: Named, other: Named): ConnectionEnds {
  * choose these names, so only plain DNS names count. Without any, the peer stays the address. Requests
  * are only for their server name or host, and a connection says nothing about a peer whose TLS rules open.
  */
-export function withAllNames(
-  seen: readonly SeenConnection[],
-  learned: readonly Omit<LearnedName, 'expires'>[],
-): SeenConnection[] {
+export function withAllNames(learned: readonly Omit<LearnedName, 'expires'>[]): WithNames {
   const names = new Map<string, Set<string>>();
   for (const { container, address, name } of learned) {
     const key = `${container} ${address}`;
@@ -198,9 +202,11 @@ export function withAllNames(
     if (isHost || found.length === 0) return [peer, ...found];
     return found.includes(serverName) ? [serverName] : found;
   };
-  return seen.flatMap(({ tlsFilters = [], ...each }) =>
-    peersOf(each).flatMap((peer) => (isOpened(tlsFilters, peer) ? [] : { ...each, peer })),
-  );
+  return (seen) => {
+    if (seen.resolved === undefined && seen.tlsFilters === undefined) return [seen];
+    const { tlsFilters = [], resolved: _resolved, ...each } = seen;
+    return peersOf(seen).flatMap((peer) => (isOpened(tlsFilters, peer) ? [] : { ...each, peer }));
+  };
 }
 
 /** A peer with its port, as in a label, and the requests to it. */

@@ -5,6 +5,7 @@ import { FlowLog } from '../flows/flow-log.ts';
 import { occurrenceAt } from '../occurrence.ts';
 import { sampleFlow } from '../hubble/sample.test-support.ts';
 import { ClusterFlows } from './cluster-source.ts';
+import type { OlderDenials } from './pages.ts';
 
 const START = Date.parse('2100-01-01T00:00:00Z');
 const timeAt = (ms: number): string => new Date(START + ms).toISOString().replace('Z', '000000Z');
@@ -21,6 +22,7 @@ class Hosts {
   start(
     node: string,
     capacity?: number,
+    denials: number[] = [],
   ): { log: FlowLog; source: ClusterFlows; add(...times: number[]): void } {
     const [log, own] = [new FlowLog(capacity), new Map<string, (body: never) => unknown>()];
     this.handlers.set(node, own);
@@ -30,7 +32,19 @@ class Hosts {
       return JSON.parse(JSON.stringify(await handler(JSON.parse(JSON.stringify(body)) as never)));
     };
     const questions = { others: this.#names.filter((name) => name !== node), handle: own.set.bind(own), ask };
-    const source = new ClusterFlows({ log, node, questions, version: '1', addressOf: () => undefined });
+    const older: OlderDenials = async (_time, count, matches) =>
+      denials
+        .map((ms) => sampleFlow({ node, time: timeAt(ms) }))
+        .filter(matches)
+        .slice(-count);
+    const source = new ClusterFlows({
+      log,
+      older,
+      node,
+      questions,
+      version: '1',
+      addressOf: () => undefined,
+    });
     const { time: _time, summary: _summary, ...kind } = sampleFlow({ node });
     const add = (...times: number[]): void => {
       for (const ms of times) log.add(kind, occurrenceAt(START + ms, 4242));
@@ -127,4 +141,14 @@ test('lost events are reported only for the part of the log that is read', async
   a.add(2, 3);
   assert.deepEqual(await all(a.source, {}), ['lost 5', 1, 2, 3]);
   assert.deepEqual(await all(a.source, { last: 1 }), [3]);
+});
+
+test('denials from the history come before the flows that a host still has, each once', async () => {
+  const hosts = new Hosts('a', 'b');
+  const [a, b] = [hosts.start('a', 2, [1, 3, 6]), hosts.start('b')];
+  a.add(3, 5, 6);
+  b.add(2, 4);
+  assert.deepEqual(await all(b.source, {}), [1, 2, 3, 4, 5, 6]);
+  assert.deepEqual(await all(b.source, { last: 4 }), [3, 4, 5, 6]);
+  assert.deepEqual(await all(a.source, { since: timeAt(2), scope: 'local' }), [3, 5, 6]);
 });

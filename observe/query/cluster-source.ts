@@ -5,7 +5,7 @@ import type { FlowLog } from '../flows/flow-log.ts';
 import { type HostReader, reasonOf } from './cursor.ts';
 import { compileFlowQuery } from './filter.ts';
 import { mergeHosts } from './merge.ts';
-import { FlowPages, type Page, type PageRequest } from './pages.ts';
+import { FlowPages, type OlderDenials, type Page, type PageRequest } from './pages.ts';
 import type { FlowSource } from './source.ts';
 
 const ANSWER_MS = 2_000;
@@ -17,6 +17,7 @@ const NO_FLOWS = { version: '', uptimeSeconds: 0, kept: 0, capacity: 0, seen: 0,
 
 export interface ClusterFlowsOptions {
   log: FlowLog;
+  older?: OlderDenials;
   node: string;
   version: string;
   addressOf: (node: string) => string | undefined;
@@ -30,12 +31,11 @@ export interface ClusterFlowsOptions {
 export class ClusterFlows implements FlowSource {
   readonly #options: ClusterFlowsOptions;
   readonly #pages: FlowPages;
-  readonly #began = new Date().toISOString();
   readonly #open = new Map<string, Set<Promise<unknown>>>();
 
   constructor(options: ClusterFlowsOptions) {
     this.#options = options;
-    this.#pages = new FlowPages(options.log);
+    this.#pages = new FlowPages(options.log, options.older);
     options.questions.handle('flow-host', () => this.#state());
     options.questions.handle('flows', (request: PageRequest) =>
       this.#pages.read(request, compileFlowQuery(request.query), AbortSignal.timeout(ANSWER_MS)),
@@ -80,7 +80,7 @@ export class ClusterFlows implements FlowSource {
     const { node, version, log } = this.#options;
     const { capacity, seen, lost, oldest } = log;
     const counts = { uptimeSeconds: process.uptime(), kept: seen - oldest, capacity, seen, lost };
-    const keptSince = oldest > 0 ? log.at(oldest)!.time : this.#began;
+    const { keptSince } = this.#pages;
     return { node, local: true, state: 'connected', version, ...counts, keptSince };
   }
 

@@ -10,6 +10,14 @@ const PAGE_FLOWS = 500;
 /** A search lets other work run after this time. */
 const SLICE_MS = 10;
 const MAX_LOSSES = 1024;
+const MAX_OLDER = 2_000;
+
+/** Returns the newest `count` that match of the denials in the history, the oldest first. */
+export type OlderDenials = (
+  time: { start: number; end: number },
+  count: number,
+  matches: FlowTest,
+) => Promise<api.Flow[]>;
 
 export interface Position {
   /** Differs after a restart, when the numbers begin again. */
@@ -43,18 +51,50 @@ export interface Page {
 
 export class FlowPages {
   readonly #log: FlowLog;
+  readonly #older: OlderDenials | undefined;
+  readonly #began = new Date().toISOString();
   readonly #run = randomUUID();
   /** The count of lost events before flow number `at`, for each change. */
   readonly #losses = [{ at: -1, total: 0 }];
   #lost = 0;
 
-  constructor(log: FlowLog) {
+  constructor(log: FlowLog, older?: OlderDenials) {
     this.#log = log;
+    this.#older = older;
     log.onFlow.add(() => this.#noteLoss(log.seen - 1));
   }
 
   /** `matches` is the compiled query of the request. */
-  async read({ query, position, end }: PageRequest, matches: FlowTest, signal: AbortSignal): Promise<Page> {
+  async read(request: PageRequest, matches: FlowTest, signal: AbortSignal): Promise<Page> {
+    const { keptSince } = this;
+    const page = await this.#readLog(request, matches, signal);
+    const { last, since } = request.query;
+    const count = Math.min((last ?? Infinity) - page.found, MAX_OLDER);
+    const time = { start: since === undefined ? 0 : Date.parse(since), end: Date.parse(keptSince) };
+    if (this.#older === undefined || request.position !== undefined || count <= 0 || time.start > time.end)
+      return page;
+    const before = flowTime(keptSince);
+    const older = await this.#older(time, count, (flow) => flow.time < before && matches(flow));
+    return {
+      ...page,
+      flows: [...older, ...page.flows],
+      found: last === undefined ? 0 : page.found + older.length,
+    };
+  }
+
+  /** From this time on, the log has all flows. */
+  get keptSince(): string {
+    const log = this.#log;
+    const oldest = log.timeAt(log.oldest) ?? this.#began;
+    // events that have waited for the agent are older than it
+    return log.oldest > 0 || oldest < this.#began ? oldest : this.#began;
+  }
+
+  async #readLog(
+    { query, position, end }: PageRequest,
+    matches: FlowTest,
+    signal: AbortSignal,
+  ): Promise<Page> {
     const log = this.#log;
     await setImmediate();
     const { seen } = log;

@@ -2,9 +2,9 @@
 import { isEndpointIdentity } from '../../identity/index.ts';
 import { isOutside, pathProblem } from '../../policy/index.ts';
 import type { Direction, HttpRequest, KafkaRequest } from '../../policy/index.ts';
-import type { ConnectionEnds, SeenConnection } from '../seen-connection.ts';
+import type { ConnectionEnds, SeenConnection, WithNames } from '../seen-connection.ts';
 import type { RequestEvent } from '../event.ts';
-import { SeenHttp, SeenKafka } from './seen-requests.ts';
+import { type Pair, type SavedPaths, SeenHttp, SeenKafka } from './seen-requests.ts';
 
 /** The ends of a connection, as the client or the server has them in its rules. */
 export type Side = ConnectionEnds & { direction: Direction };
@@ -22,6 +22,8 @@ interface Group {
   lastSeen: number;
   seen: SeenHttp | SeenKafka;
 }
+
+export type SavedRequests = Omit<Group, 'seen'> & ({ http: SavedPaths } | { kafka: Pair[] });
 
 /** What two addresses have sent in the current interval. */
 interface Recent {
@@ -87,6 +89,8 @@ function isAllowable({ method, path }: HttpRequest): boolean {
 export class RequestLog {
   /** Time of the last request that was removed for lack of room. */
   evictedUntil = 0;
+  /** Grows with each change. */
+  changes = 0;
   readonly #options: RequestLogOptions;
   /** Sorted by the last request, oldest first. */
   readonly #groups = new Map<string, Group>();
@@ -100,6 +104,10 @@ export class RequestLog {
     this.#options = options;
   }
 
+  get size(): number {
+    return this.#size;
+  }
+
   add(event: RequestEvent): void {
     const { request } = event;
     if (!hasPassed(event) || request.kind === 'tls') return;
@@ -111,8 +119,44 @@ export class RequestLog {
     const before = seen.size;
     if (request.kind === 'kafka' && seen instanceof SeenKafka) seen.add(request, now);
     if (request.kind === 'http' && seen instanceof SeenHttp && isAllowable(request)) seen.add(request, now);
-    this.#size += seen.size - before;
-    this.#trim();
+    this.#grow(seen.size - before);
+  }
+
+  saved(withNames: WithNames): SavedRequests[] {
+    return [...this.#groups.values()].map(({ seen, ...group }) => {
+      const { port, serverName, lastSeen } = group;
+      const common = { protocol: TCP, port, lastSeen, ...(serverName !== undefined && { serverName }) };
+      const sides = group.sides.flatMap((side) =>
+        withNames({ ...side, ...common }).map(({ peer }): Side => {
+          const { resolved: _resolved, ...rest } = side;
+          return { ...rest, peer };
+        }),
+      );
+      return {
+        ...group,
+        sides,
+        ...(seen instanceof SeenHttp ? { http: seen.saved() } : { kafka: seen.saved() }),
+      };
+    });
+  }
+
+  restore(groups: readonly SavedRequests[]): void {
+    for (const saved of groups) {
+      const { seen } = this.#touch(saved, 'http' in saved ? SeenHttp : SeenKafka);
+      const before = seen.size;
+      if ('http' in saved && seen instanceof SeenHttp) seen.restore(saved.http);
+      if ('kafka' in saved && seen instanceof SeenKafka) seen.restore(saved.kafka);
+      this.#grow(seen.size - before);
+    }
+  }
+
+  /** Forgets the clients that have sent nothing since a time. */
+  expire(before: number): void {
+    for (const [key, { lastSeen }] of this.#groups) {
+      if (lastSeen >= before) return;
+      this.#remove(key);
+      this.#forgetRecent();
+    }
   }
 
   /** Returns the connections with requests since a time, and the rules that allow these. */
@@ -152,8 +196,12 @@ export class RequestLog {
       .map((side): Side => (mayBeDenied(event) ? { ...side, isUnconfirmed: true } : side));
     if (sides.length === 0) return undefined;
     const { destinationPort: port, request, serverName } = event;
+    return this.#touch({ sides, port, serverName, lastSeen }, request.kind === 'http' ? SeenHttp : SeenKafka);
+  }
+
+  /** Returns the group, which is now the newest one. */
+  #touch({ sides, port, serverName, lastSeen }: Omit<Group, 'seen'>, Seen: new () => Group['seen']): Group {
     const key = JSON.stringify([sides, port, serverName]);
-    const Seen = request.kind === 'http' ? SeenHttp : SeenKafka;
     const known = this.#groups.get(key);
     const group =
       known?.seen instanceof Seen ? known : { sides, port, serverName, lastSeen, seen: new Seen() };
@@ -167,9 +215,12 @@ export class RequestLog {
     const group = this.#groups.get(key);
     if (group !== undefined) this.#size -= group.seen.size + 1;
     this.#groups.delete(key);
+    this.changes++;
   }
 
-  #trim(): void {
+  #grow(count: number): void {
+    this.#size += count;
+    this.changes++;
     while (this.#size > CAPACITY) {
       const [oldest = ''] = this.#groups.keys();
       this.evictedUntil = this.#groups.get(oldest)!.lastSeen;

@@ -8,7 +8,7 @@ const MAX_PATTERNS = 100;
 /** A subfolder with this many patterns is widened in place of its parent. */
 const FULL_FOLDER = 8;
 
-interface Entry {
+export interface Entry {
   segments: string[];
   hasQuery: boolean;
   lastSeen: number;
@@ -66,9 +66,17 @@ export class SeenPaths {
 
   add(path: string, now: number): void {
     const [beforeQuery = ''] = path.split('?', 1);
-    const segments = segmentPatterns(beforeQuery);
-    if (!this.#entries.has(segments.join('/'))) fit(segments, [...this.#entries.values()]);
-    const isNew = this.#merge({ segments, hasQuery: beforeQuery !== path, lastSeen: now });
+    this.restore({ segments: segmentPatterns(beforeQuery), hasQuery: beforeQuery !== path, lastSeen: now });
+  }
+
+  entries(): Entry[] {
+    return [...this.#entries.values()];
+  }
+
+  /** Takes the entry over. */
+  restore(entry: Entry): void {
+    if (!this.#entries.has(entry.segments.join('/'))) fit(entry.segments, this.entries());
+    const isNew = this.#merge(entry);
     if (!isNew) return;
     if (this.size > MAX_SIBLINGS) this.#widen(widenSiblings);
     if (this.size > MAX_PATTERNS) this.#widen(widenFolder);
@@ -94,7 +102,7 @@ export class SeenPaths {
   }
 
   #widen(widen: (entries: readonly Entry[], depth: number) => void): void {
-    const entries = [...this.#entries.values()];
+    const entries = this.entries();
     widen(entries, 0);
     this.#entries.clear();
     for (const entry of entries) this.#merge(entry);

@@ -2,7 +2,7 @@
 import { pathWithoutTokens } from '../../base/index.ts';
 import { decideKafka, KAFKA_API_KEYS, kafkaApiName } from '../../policy/index.ts';
 import type { HttpRequest, HttpRule, KafkaRequest, KafkaRule } from '../../policy/index.ts';
-import { SeenPaths } from './seen-paths.ts';
+import { type Entry, SeenPaths } from './seen-paths.ts';
 
 /** Further methods, and those with unusual names, get rules for any method. */
 const MAX_METHODS = 12;
@@ -16,6 +16,8 @@ const ROLES: Record<string, KafkaRule['role']> = {
   sharefetch: 'consume',
 };
 
+export type SavedPaths = [method: string, entries: Entry[]][];
+
 export class SeenHttp {
   readonly #methods = new Map<string, SeenPaths>();
 
@@ -24,11 +26,23 @@ export class SeenHttp {
   }
 
   add({ method, path }: HttpRequest, now: number): void {
+    this.#pathsOf(method).add(pathWithoutTokens(path), now);
+  }
+
+  saved(): SavedPaths {
+    return [...this.#methods].map(([method, paths]) => [method, paths.entries()]);
+  }
+
+  restore(saved: SavedPaths): void {
+    for (const [method, entries] of saved) for (const entry of entries) this.#pathsOf(method).restore(entry);
+  }
+
+  #pathsOf(method: string): SeenPaths {
     const hasRoom = this.#methods.has(method) || this.#methods.size < MAX_METHODS;
     const key = hasRoom && /^[A-Z]{1,16}$/.test(method) ? method : '';
     const paths = this.#methods.get(key) ?? new SeenPaths();
     this.#methods.set(key, paths);
-    paths.add(pathWithoutTokens(path), now);
+    return paths;
   }
 
   since(time: number): HttpRule[] {
@@ -38,7 +52,7 @@ export class SeenHttp {
   }
 }
 
-interface Pair {
+export interface Pair {
   apiKey: number;
   /** Absent if the request has none. */
   topic: string | undefined;
@@ -75,6 +89,17 @@ export class SeenKafka {
       const hasRoom = this.size < MAX_PAIRS || this.#pairs.has(`${apiKey} ${name}`);
       const topic = hasRoom ? name : ANY_TOPIC;
       if (TOPIC.test(name)) this.#pairs.set(`${apiKey} ${topic}`, { apiKey, topic, lastSeen });
+    }
+  }
+
+  saved(): Pair[] {
+    return [...this.#pairs.values()];
+  }
+
+  restore(pairs: readonly Pair[]): void {
+    for (const pair of pairs) {
+      const key = pair.topic === undefined ? `${pair.apiKey}` : `${pair.apiKey} ${pair.topic}`;
+      if (pair.lastSeen > (this.#pairs.get(key)?.lastSeen ?? 0)) this.#pairs.set(key, pair);
     }
   }
 

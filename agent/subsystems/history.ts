@@ -1,0 +1,56 @@
+/** Keeps the history of this host, and answers the questions of other hosts about it. */
+import { join } from 'node:path';
+import { backgroundTasks, type Subsystem } from '../../base/index.ts';
+import { History, HISTORY_FOLDER } from '../../observe/index.ts';
+import type { Parts } from '../parts.ts';
+import { HISTORY_QUESTION } from '../views/history.ts';
+import { namesNow, openConnections } from '../views/observations.ts';
+
+const MEGABYTE = 1_000_000;
+/** Containers that have ended keep their names a little longer. */
+const COLLECT_MS = 2_000;
+/** The shortest period has so many of these. */
+const COLLECTS = 3;
+const SAVE_MS = 60_000;
+/** A connection that stays open has no further events. */
+const OPEN_MS = 600_000;
+
+export function openHistory(parts: Omit<Parts, 'history'>): Subsystem & Pick<Parts, 'history'> {
+  const { config, connections, datapath } = parts;
+  const history = new History({
+    folder: join(config.stateDir, HISTORY_FOLDER),
+    days: config.historyDays,
+    limitBytes: config.historySize * MEGABYTE,
+    node: config.nodeName,
+    nodeAt: (host) => parts.cluster?.nodes.list().find(({ address }) => address === host)?.name,
+    names: parts.monitor.names,
+    connections,
+    withNames: () => namesNow(parts),
+    takeTraffic: () => (void datapath, []),
+    now: Date.now,
+    log: parts.log.child('history'),
+  });
+  parts.flowLog.onFlow.add((kind, occurrence) => history.counter.addFlow(kind, occurrence));
+  parts.questions.handle(HISTORY_QUESTION, (seconds: number) => history.totals(seconds));
+  let collects = 0;
+  const collect = (): void => (++collects % COLLECTS === 0 ? history.turn() : history.collect());
+  const keepOpen = async (): Promise<void> => {
+    for (const seen of await openConnections(parts)) connections.store(seen);
+  };
+  const tasks = backgroundTasks(parts.supervisor, [
+    { name: 'count traffic', afterMs: COLLECT_MS, everyMs: COLLECT_MS, run: collect },
+    { name: 'note the open connections', afterMs: OPEN_MS, everyMs: OPEN_MS, run: keepOpen },
+    { name: 'save the history', everyMs: SAVE_MS, run: () => history.save() },
+  ]);
+  let isServing = false;
+  return {
+    history,
+    status: { history: () => history.status() },
+    restore: () => history.open(),
+    serve: () => ((isServing = true), tasks.serve()),
+    close: async () => {
+      await tasks.close();
+      if (isServing) await history.save(true);
+    },
+  };
+}

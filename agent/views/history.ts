@@ -1,0 +1,34 @@
+/** Joins the histories of all hosts. */
+import { type api, describeError } from '../../base/index.ts';
+import { type HostHistory, mergeEdges } from '../../observe/index.ts';
+import type { AgentState } from '../api/state.ts';
+import type { Parts } from '../parts.ts';
+import { observedTimesOf, suggestionsOf } from './observations.ts';
+
+export const HISTORY_QUESTION = 'history';
+const ANSWER_MS = 10_000;
+
+export function historyCalls(parts: Parts): Pick<AgentState, 'history' | 'suggestions' | 'observedTimes'> {
+  return {
+    history: (seconds) => clusterHistory(parts, seconds),
+    suggestions: (query) => suggestionsOf(parts, query),
+    observedTimes: () => observedTimesOf(parts),
+  };
+}
+
+async function clusterHistory({ questions, config, history }: Parts, seconds: number): Promise<api.History> {
+  const own = history.totals(seconds).then((found) => ({ node: config.nodeName, found }));
+  const others = questions.others.toSorted().map((node) =>
+    questions.ask(node, HISTORY_QUESTION, seconds, ANSWER_MS).then(
+      (answer) => ({ node, found: answer as HostHistory }),
+      (error: unknown) => ({ node, reason: describeError(error) }),
+    ),
+  );
+  const answers = await Promise.all([own, ...others]);
+  const hosts = answers.filter((answer) => 'found' in answer);
+  return {
+    edges: mergeEdges(hosts.map(({ found }) => found)),
+    hosts: hosts.map(({ node, found }) => ({ node, ...found.coverage })),
+    unavailable: answers.filter((answer) => 'reason' in answer),
+  };
+}

@@ -1,0 +1,90 @@
+/** Names the ends of an edge, and writes what tells edges apart as one text. Files and other hosts have it in this form. */
+import type { api } from '../../base/index.ts';
+import { NETWORK_LABEL } from '../../identity/index.ts';
+import { PROJECT_LABEL, SERVICE_LABELS, STACK_LABEL } from '../../policy/index.ts';
+import type { Named } from '../seen-connection.ts';
+
+/** Separates the parts of a key. */
+export const TAB = '\t';
+const MAX_TEXT = 255;
+
+export interface EdgeKey {
+  /** Both are results of `endText`. */
+  client: string;
+  server: string;
+  verdict: api.Edge['verdict'];
+  /** Which end is on the host that has counted it, if another host may count it too. */
+  side: 'client' | 'server' | '';
+  protocol: string;
+  /** Empty without one. */
+  port: string;
+  /** The reason and the request of a denial. */
+  cause: string;
+}
+
+/** Containers choose most of these texts. */
+export function plain(text: string): string {
+  return text.slice(0, MAX_TEXT).replace(/[\t\n]/g, '\ufffd');
+}
+
+export function endText({ kind, name, project }: api.EdgeEnd): string {
+  return project === undefined ? `${kind}\n${plain(name)}` : `${kind}\n${plain(name)}\n${plain(project)}`;
+}
+
+export function parseEnd(text: string): api.EdgeEnd {
+  const [kind, name = '', project] = text.split('\n');
+  return { kind: kind as api.EdgeEnd['kind'], name, ...(project !== undefined && { project }) };
+}
+
+export const outside = (name: string): string => endText({ kind: 'outside', name });
+/** Stands for the ends that had no room. */
+export const OTHER = outside('other');
+
+export function edgeKey({ client, server, verdict, side, protocol, port, cause }: EdgeKey): string {
+  return [client, server, verdict, side, protocol, port, cause].join(TAB);
+}
+
+export function parseKey(key: string): EdgeKey {
+  const [client = '', server = '', verdict, side, protocol = '', port = '', cause = ''] = key.split(TAB);
+  return { client, server, verdict, side, protocol, port, cause } as EdgeKey;
+}
+
+function serviceEnd(service: string, project: string | undefined, isStack: boolean): string {
+  if (project === undefined) return endText({ kind: 'service', name: service });
+  return endText({ kind: 'service', name: isStack ? service.replace(`${project}_`, '') : service, project });
+}
+
+export function endOfNamed({ subject, isService, project, selector }: Named): string {
+  return isService
+    ? serviceEnd(subject, project, STACK_LABEL in selector)
+    : endText({ kind: 'container', name: subject });
+}
+
+/** The flows of a container share its list of labels. */
+const services = new WeakMap<readonly string[], string | undefined>();
+
+function serviceOf(labels: readonly string[]): string | undefined {
+  if (services.has(labels)) return services.get(labels);
+  const valueOf = (key: string): string | undefined =>
+    labels.find((label) => label.startsWith(`${key}=`))?.slice(key.length + 1);
+  const [ofCompose, ofSwarm] = SERVICE_LABELS.map(valueOf);
+  const service = ofCompose ?? ofSwarm;
+  const isStack = ofCompose === undefined;
+  const end = service && serviceEnd(service, valueOf(isStack ? STACK_LABEL : PROJECT_LABEL), isStack);
+  services.set(labels, end);
+  return end;
+}
+
+/** Whether it is a container, though its name may not be known. */
+export function isContainer({ labels }: api.FlowPeer): boolean {
+  return labels.some((label) => label.startsWith(`${NETWORK_LABEL}=`) || label === 'reserved:init');
+}
+
+/** Returns undefined if it is neither a container nor a service. */
+export function endOfPeer(peer: api.FlowPeer): string | undefined {
+  const service = serviceOf(peer.labels);
+  if (service) return service;
+  const name =
+    peer.containerName || peer.serviceName || peer.lastContainer?.name || (isContainer(peer) ? peer.ip : '');
+  return name === '' ? undefined : endText({ kind: 'container', name });
+}

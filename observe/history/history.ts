@@ -1,0 +1,262 @@
+/**
+ * What the containers of this host have done, through restarts: totals for each edge, the connections for suggestions,
+ * and the time that they cover. A failure of the disk costs history and shows in the status; no call rejects for it.
+ */
+import { mkdir, readdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { type api, describeError, KeyedLock, type Log } from '../../base/index.ts';
+import type { ConnectionLog, SavedConnections } from '../connections.ts';
+import type { Coverage, WithNames } from '../seen-connection.ts';
+import { EdgeCounter, type EdgeCounterOptions, type Traffic } from './edge-counter.ts';
+import { Column, type Row } from './edge-table.ts';
+import { readHistoryFile, SUFFIX, writeHistoryFile } from './history-file.ts';
+import type { Span } from './period-files.ts';
+import { Periods } from './periods.ts';
+import { type Patterns, patternsOf } from './request-patterns.ts';
+import { type CoveredTime, type SavedTimeline, Timeline } from './timeline.ts';
+
+export const HISTORY_FOLDER = 'history';
+
+const [MINUTE, DAY] = [60_000, 86_400_000];
+/** Parts of the size, and rows of a file. The rest of the size is for the connections. */
+const ROOM = { allowed: { share: 0.65, capacity: 50_000 }, denied: { share: 0.25, capacity: 10_000 } };
+/** An idle host writes no more often. */
+const IDLE_MS = 10 * MINUTE;
+/** The file of the connections is written as a whole: once a minute with so many, and less often with more. */
+const CONNECTIONS_A_MINUTE = 2_000;
+/** For so long, the status names a damaged file. */
+const DAMAGE_MS = 10 * MINUTE;
+
+export interface HistoryOptions extends EdgeCounterOptions {
+  folder: string;
+  days: number;
+  limitBytes: number;
+  connections: ConnectionLog;
+  /** Returns the function that gives connections their DNS names, as they are known now. */
+  withNames: () => WithNames;
+  /** Returns what the datapath has counted since the last call. */
+  takeTraffic: () => readonly Traffic[];
+  now: () => number;
+  log: Log;
+}
+
+/** The answer of one host. */
+export interface HostHistory {
+  rows: Row[];
+  patterns: Patterns[];
+  coverage: CoveredTime;
+}
+
+export class History {
+  readonly counter: EdgeCounter;
+  readonly #options: HistoryOptions;
+  readonly #timeline: Timeline;
+  readonly #allowed: Periods;
+  /** Also what is only audited. */
+  readonly #denied: Periods;
+  readonly #lock = new KeyedLock();
+  /** What the files have, and when that was last true. */
+  readonly #saved = { connections: { changes: 0, at: 0, bytes: 0 }, timeline: { changes: -1, at: 0 } };
+  #isOpen = false;
+  #writeProblem: string | undefined;
+  #damage: { message: string; at: number } | undefined;
+
+  constructor(options: HistoryOptions) {
+    const { folder, limitBytes, connections } = (this.#options = options);
+    const now = (this.#saved.connections.at = options.now());
+    const periodsOf = (name: keyof typeof ROOM): Periods => {
+      const { share, capacity } = ROOM[name];
+      const onLost = this.#lost.bind(this);
+      return new Periods(
+        { folder: join(folder, name), limitBytes: limitBytes * share, capacity, onLost },
+        now,
+      );
+    };
+    [this.#timeline, this.#allowed, this.#denied] = [
+      new Timeline(now),
+      periodsOf('allowed'),
+      periodsOf('denied'),
+    ];
+    this.counter = new EdgeCounter(
+      options,
+      (verdict) => (verdict === 'allowed' ? this.#allowed : this.#denied).table,
+    );
+    connections.onMissed.add(() => this.missed());
+  }
+
+  /** Reads what earlier agents have written. If that fails, `save` tries again. */
+  open(): Promise<void> {
+    return this.#onDisk(async () => {});
+  }
+
+  /** Notes that something of the last second is missing. */
+  missed(): void {
+    const end = this.#options.now();
+    this.#timeline.add({ start: end - 1_000, end, reason: 'overload' });
+  }
+
+  /** Counts what the datapath has counted. Call it while the containers that have just ended still have names. */
+  collect(): void {
+    const now = this.#options.now();
+    for (const traffic of this.#options.takeTraffic()) this.counter.addTraffic(traffic, now);
+    this.counter.settle();
+  }
+
+  /** Ends the shortest period. Call it every few seconds. */
+  turn(): void {
+    this.collect();
+    for (const periods of [this.#allowed, this.#denied]) periods.turn(this.#options.now());
+  }
+
+  /** Call it once a minute, and with `isLast` before the agent ends. */
+  save(isLast = false): Promise<void> {
+    return this.#onDisk(async () => {
+      if (isLast) this.turn();
+      const now = this.#options.now();
+      // first, since it makes room on a full disk
+      if (!isLast) await this.#prune(now);
+      const written = [await this.#denied.write(), await this.#allowed.write()];
+      written.push(await this.#saveConnections(now, isLast));
+      await this.#saveTimeline(now, isLast || written.includes(true));
+      if (isLast) return;
+      for (const { files } of [this.#allowed, this.#denied]) await files.compact(now);
+      await this.#prune(now);
+    });
+  }
+
+  /** Returns the edges that were used in the last seconds. */
+  totals(seconds: number): Promise<HostHistory> {
+    const { connections, withNames, node, now } = this.#options;
+    return this.#lock.run('', async () => {
+      this.collect();
+      const at = now();
+      const time = Math.max(at - seconds * 1000, this.#expiry(at).since);
+      const parts = await Promise.all([this.#allowed.since(time), this.#denied.since(time)]);
+      const reason = time > at - seconds * 1000 ? 'expired' : 'asked';
+      const limits: Coverage[] = [
+        { since: Math.min(...parts.map(({ start }) => start)), reason },
+        { since: this.#timeline.evictedUntil, reason: 'evicted' },
+      ];
+      return {
+        rows: parts.flatMap(({ rows }) => rows.filter(([, totals]) => totals[Column.lastSeen]! >= time)),
+        patterns: patternsOf(connections.requests.since(time).flatMap(withNames()), node),
+        coverage: this.#timeline.covered(limits, at),
+      };
+    });
+  }
+
+  /** Returns the newest `count` that match of the kept denials in a time, the oldest first. Each edge has one in each period. */
+  denials({ start, end }: Span, count: number, matches: (flow: api.Flow) => boolean): Promise<api.Flow[]> {
+    return this.#lock.run('', async () => {
+      this.counter.settle();
+      const flows: api.Flow[] = [];
+      for await (const rows of this.#denied.each(start)) {
+        for (const [, totals, text] of rows) {
+          if (text === undefined || totals[Column.lastSeen]! > end) continue;
+          const flow = JSON.parse(text) as api.Flow;
+          if (matches(flow)) flows.push(flow);
+        }
+        if (flows.length >= count) break;
+      }
+      return flows.toSorted((a, b) => (a.time < b.time ? -1 : 1)).slice(-count);
+    });
+  }
+
+  /** Returns the time that the connections for suggestions cover. */
+  connectionsCoverage(): CoveredTime {
+    const { connections, now } = this.#options;
+    const limits: Coverage[] = [this.#expiry(now()), { since: connections.evictedUntil, reason: 'evicted' }];
+    return this.#timeline.covered(limits, now());
+  }
+
+  status(): api.Component {
+    const { limitBytes, now } = this.#options;
+    const damage = now() - (this.#damage?.at ?? -Infinity) < DAMAGE_MS ? this.#damage?.message : undefined;
+    const problem = this.#writeProblem ?? damage;
+    if (problem !== undefined) return { state: 'warning', message: problem };
+    const bytes = this.#allowed.files.bytes + this.#denied.files.bytes + this.#saved.connections.bytes;
+    const since = Math.max(this.#timeline.started, this.#timeline.evictedUntil, this.#expiry(now()).since);
+    const begin = `${new Date(since).toISOString().slice(0, 19)}Z`;
+    return { state: 'ok', message: `since ${begin}, ${(bytes / 1e6).toFixed(1)} of ${limitBytes / 1e6} MB` };
+  }
+
+  #expiry(now: number): Coverage {
+    return { since: now - this.#options.days * DAY, reason: 'expired' };
+  }
+
+  #pathOf(name: 'timeline' | 'connections'): string {
+    return join(this.#options.folder, `${name}${SUFFIX}`);
+  }
+
+  #onDisk(work: () => Promise<void>): Promise<void> {
+    const { folder, log } = this.#options;
+    return this.#lock.run('', async () => {
+      try {
+        await mkdir(folder, { recursive: true, mode: 0o700 });
+        if (!this.#isOpen) await this.#restore();
+        await work();
+        this.#writeProblem = undefined;
+      } catch (error) {
+        const problem = `cannot write the history to ${folder}, so it is lost when the agent stops: ${describeError(error)}`;
+        if (this.#writeProblem === undefined) log.warn(problem);
+        this.#writeProblem = problem;
+      }
+    });
+  }
+
+  async #restore(): Promise<void> {
+    const { folder, connections } = this.#options;
+    const names = await readdir(folder);
+    for (const name of names.filter((each) => each.endsWith('.tmp')))
+      await rm(join(folder, name), { force: true });
+    for (const { files } of [this.#allowed, this.#denied]) await files.open();
+    this.#isOpen = true;
+    const end = this.#timeline.started;
+    // in case the timeline is lost
+    this.#timeline.started = Math.min(end, this.#allowed.files.start ?? end, this.#denied.files.start ?? end);
+    const load = async (name: 'timeline' | 'connections', use: (content: never) => void): Promise<void> => {
+      try {
+        if (names.includes(`${name}${SUFFIX}`)) use(await readHistoryFile<never>(this.#pathOf(name)));
+      } catch (error) {
+        this.#lost({ start: this.#timeline.started, end }, this.#pathOf(name), error);
+      }
+    };
+    await load('timeline', (saved: SavedTimeline) => this.#timeline.restore(saved, end));
+    await load('connections', (saved: SavedConnections) => connections.restore(saved));
+  }
+
+  #lost(span: Span, path: string, error: unknown): void {
+    const message = `cannot read ${path}, so the history has a gap: ${describeError(error)}`;
+    if (message !== this.#damage?.message) this.#options.log.warn(message);
+    this.#damage = { message, at: this.#options.now() };
+    this.#timeline.add({ ...span, reason: 'lost' });
+  }
+
+  async #prune(now: number): Promise<void> {
+    const { since } = this.#expiry(now);
+    for (const { files } of [this.#allowed, this.#denied])
+      this.#timeline.evictedUntil = Math.max(this.#timeline.evictedUntil, (await files.prune(since)) ?? 0);
+    this.#timeline.expire(since);
+    this.#options.connections.expire(since);
+  }
+
+  async #saveConnections(now: number, isLast: boolean): Promise<boolean> {
+    const { connections, withNames } = this.#options;
+    const saved = this.#saved.connections;
+    const { changes, size } = connections;
+    if (changes === saved.changes) saved.at = now;
+    const pauseMs = Math.min(IDLE_MS, Math.floor(size / CONNECTIONS_A_MINUTE) * MINUTE);
+    if (changes === saved.changes || (!isLast && Math.abs(now - saved.at) < pauseMs)) return false;
+    const bytes = await writeHistoryFile(this.#pathOf('connections'), connections.saved(withNames()));
+    this.#saved.connections = { changes, at: now, bytes };
+    return true;
+  }
+
+  async #saveTimeline(now: number, isDue: boolean): Promise<void> {
+    const [{ changes }, saved] = [this.#timeline, this.#saved.timeline];
+    if (!isDue && changes === saved.changes && Math.abs(now - saved.at) < IDLE_MS) return;
+    const until = Math.min(this.#saved.connections.at, this.#allowed.writtenUntil);
+    await writeHistoryFile(this.#pathOf('timeline'), this.#timeline.saved(until));
+    this.#saved.timeline = { changes, at: now };
+  }
+}

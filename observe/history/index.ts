@@ -1,0 +1,2 @@
+export { History, HISTORY_FOLDER, type HostHistory } from './history.ts';
+export { mergeEdges } from './merge-edges.ts';

@@ -1,0 +1,86 @@
+/** The time that a host's history covers: when it begins, and its gaps. Times are milliseconds since 1970. */
+import type { api } from '../../base/index.ts';
+import type { Coverage } from '../seen-connection.ts';
+import type { Span } from './period-files.ts';
+
+/** Beyond it, the two that are closest become one. */
+const MAX_GAPS = 100;
+/** Gaps with the same reason and less time between them are one. */
+const NEAR_MS = 5_000;
+
+type Gap = Span & Pick<api.Gap, 'reason'>;
+
+/** As a duration, because the clocks of hosts may differ. */
+export type CoveredTime = Omit<api.ObservedTime, 'node'>;
+
+export interface SavedTimeline {
+  started: number;
+  /** Totals before it had no room. */
+  evictedUntil: number;
+  /** All files are complete up to this time. */
+  savedUntil: number;
+  gaps: Gap[];
+}
+
+export class Timeline {
+  started: number;
+  evictedUntil = 0;
+  /** Grows with each change of the gaps. */
+  changes = 0;
+  /** The oldest first. */
+  #gaps: Gap[] = [];
+
+  constructor(now: number) {
+    this.started = now;
+  }
+
+  /** Continues the timeline of an earlier agent. This one has started at `end`. */
+  restore({ started, evictedUntil, savedUntil, gaps }: SavedTimeline, end: number): void {
+    if (![started, evictedUntil, savedUntil].every(Number.isFinite)) throw new Error('a time is missing');
+    for (const gap of [...gaps, { start: savedUntil, end, reason: 'stopped' } as const]) this.add(gap);
+    [this.started, this.evictedUntil] = [Math.min(started, this.started), evictedUntil];
+  }
+
+  saved(savedUntil: number): SavedTimeline {
+    return { started: this.started, evictedUntil: this.evictedUntil, savedUntil, gaps: this.#gaps };
+  }
+
+  add({ start, end, reason }: Gap): void {
+    if (!(end > start)) return;
+    const near = this.#gaps.find(
+      (gap) => gap.reason === reason && gap.start <= end + NEAR_MS && start <= gap.end + NEAR_MS,
+    );
+    if (near !== undefined) [near.start, near.end] = [Math.min(near.start, start), Math.max(near.end, end)];
+    else this.#gaps = [...this.#gaps, { start, end, reason }].toSorted((a, b) => a.start - b.start);
+    if (this.#gaps.length > MAX_GAPS) this.#joinClosest();
+    this.changes++;
+  }
+
+  expire(before: number): void {
+    this.#gaps = this.#gaps.filter(({ end }) => end > before);
+  }
+
+  /** Returns the time from the latest of these limits, or from the start. */
+  covered(limits: readonly Coverage[], now: number): CoveredTime {
+    const { since, reason } = [...limits, { since: this.started, reason: 'started' } as const].reduce(
+      (a, b) => (b.since > a.since ? b : a),
+    );
+    const secondsOf = (ms: number): number => Math.max(0, Math.round(ms / 1000));
+    const gaps = this.#gaps
+      .filter(({ end }) => end > since)
+      .map((gap) => ({ ...gap, start: Math.max(gap.start, since) }))
+      .map((gap) => ({
+        secondsAgo: secondsOf(now - gap.start),
+        seconds: Math.max(1, secondsOf(gap.end - gap.start)),
+        reason: gap.reason,
+      }));
+    return { seconds: secondsOf(now - since), reason, gaps };
+  }
+
+  #joinClosest(): void {
+    const distances = this.#gaps.slice(1).map(({ start }, at) => start - this.#gaps[at]!.end);
+    const at = distances.indexOf(Math.min(...distances));
+    const [second] = this.#gaps.splice(at + 1, 1);
+    this.#gaps[at]!.end = Math.max(this.#gaps[at]!.end, second!.end);
+  }
+}
