@@ -15,6 +15,7 @@ import { egressStream } from './egress-stream.ts';
 import { encrypted } from './encrypted.ts';
 import { flows } from './flows.ts';
 import { clusterFootprint, footprint } from './footprint.ts';
+import { history } from './history.ts';
 import { hostStack } from './host-stack.ts';
 import { https } from './https.ts';
 import { outsideStream } from './outside-stream.ts';
@@ -43,6 +44,7 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   'round-trip': { run: roundTrip, rounds: 101 },
   'connect-rate': { run: connectRate, rounds: 101 },
   flows: { run: flows, rounds: 5 },
+  history: { run: history, rounds: 5 },
   'published-port': { run: publishedPort, rounds: 9 },
   service: { run: service, rounds: 9 },
   'service-count': { run: serviceCount, rounds: 11 },
@@ -70,6 +72,7 @@ const IPV4_ONLY = new Set([
   'encrypted',
   'egress-stream',
   'host-stack',
+  'history',
 ]);
 
 const ARGUMENTS = {

@@ -1,6 +1,7 @@
 /** Keeps the history of this host, and answers the questions of other hosts about it. */
 import { join } from 'node:path';
 import { backgroundTasks, type Subsystem } from '../../base/index.ts';
+import type { TrafficCount } from '../../datapath/index.ts';
 import { History, HISTORY_FOLDER } from '../../observe/index.ts';
 import type { Parts } from '../parts.ts';
 import { HISTORY_QUESTION } from '../views/history.ts';
@@ -11,12 +12,18 @@ const MEGABYTE = 1_000_000;
 const COLLECT_MS = 2_000;
 /** The shortest period has so many of these. */
 const COLLECTS = 3;
-const SAVE_MS = 60_000;
+const SAVE_MS = 5_000;
 /** A connection that stays open has no further events. */
 const OPEN_MS = 600_000;
 
 export function openHistory(parts: Omit<Parts, 'history'>): Subsystem & Pick<Parts, 'history'> {
   const { config, connections, datapath } = parts;
+  const takeTraffic = (): TrafficCount[] => {
+    const missed = datapath.traffic.missed();
+    const counts = datapath.traffic.take();
+    if (datapath.traffic.missed() > missed) history.missed();
+    return counts;
+  };
   const history = new History({
     folder: join(config.stateDir, HISTORY_FOLDER),
     days: config.historyDays,
@@ -26,7 +33,7 @@ export function openHistory(parts: Omit<Parts, 'history'>): Subsystem & Pick<Par
     names: parts.monitor.names,
     connections,
     withNames: () => namesNow(parts),
-    takeTraffic: () => (void datapath, []),
+    takeTraffic,
     now: Date.now,
     log: parts.log.child('history'),
   });
@@ -40,7 +47,7 @@ export function openHistory(parts: Omit<Parts, 'history'>): Subsystem & Pick<Par
   const tasks = backgroundTasks(parts.supervisor, [
     { name: 'count traffic', afterMs: COLLECT_MS, everyMs: COLLECT_MS, run: collect },
     { name: 'note the open connections', afterMs: OPEN_MS, everyMs: OPEN_MS, run: keepOpen },
-    { name: 'save the history', everyMs: SAVE_MS, run: () => history.save() },
+    { name: 'save the history', everyMs: SAVE_MS, run: () => (history.isDue ? history.save() : undefined) },
   ]);
   let isServing = false;
   return {

@@ -238,3 +238,26 @@ test('a clock that is set back loses no totals', async (t) => {
   }
   assert.equal(sum(await (await host.start()).edges(DAY), 'sentBytes'), 4);
 });
+
+test('a rare denial and a new kind of connection are due before the minute is over', async (t) => {
+  const host = await new Host(t).start();
+  const isDueAfter = async (action: () => void): Promise<boolean> => {
+    action();
+    host.history.turn();
+    const { isDue } = host.history;
+    await host.pass(5_000);
+    return isDue;
+  };
+  const actions = [
+    () => host.count({ sent: 1 }),
+    () => host.drop(),
+    () => host.drop(),
+    () => host.request(),
+    () => host.request(),
+  ];
+  const results = [];
+  for (const action of actions) results.push(await isDueAfter(action));
+  assert.deepEqual(results, [false, true, false, true, false]);
+  host.now += MINUTE;
+  assert.equal(host.history.isDue, true);
+});

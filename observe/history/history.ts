@@ -57,6 +57,8 @@ export class History {
   readonly #lock = new KeyedLock();
   /** What the files have, and when that was last true. */
   readonly #saved = { connections: { changes: 0, at: 0, bytes: 0 }, timeline: { changes: -1, at: 0 } };
+  /** The last attempt to save. */
+  #last = { at: 0, size: 0, hadDenials: false };
   #isOpen = false;
   #writeProblem: string | undefined;
   #damage: { message: string; at: number } | undefined;
@@ -108,11 +110,20 @@ export class History {
     for (const periods of [this.#allowed, this.#denied]) periods.turn(this.#options.now());
   }
 
-  /** Call it once a minute, and with `isLast` before the agent ends. */
+  /** True once a minute, and earlier for what a power failure should not take: a rare denial, or a new kind of connection. */
+  get isDue(): boolean {
+    const { at, size, hadDenials } = this.#last;
+    const { connections, now } = this.#options;
+    const hasNews = connections.size > size && connections.size < CONNECTIONS_A_MINUTE;
+    return Math.abs(now() - at) >= MINUTE || hasNews || (!hadDenials && this.#denied.hasUnwritten);
+  }
+
+  /** Call it when it is due, and with `isLast` before the agent ends. */
   save(isLast = false): Promise<void> {
     return this.#onDisk(async () => {
       if (isLast) this.turn();
       const now = this.#options.now();
+      this.#last = { at: now, size: this.#options.connections.size, hadDenials: this.#denied.hasUnwritten };
       // first, since it makes room on a full disk
       if (!isLast) await this.#prune(now);
       const written = [await this.#denied.write(), await this.#allowed.write()];

@@ -35,6 +35,10 @@ export class Periods {
     return this.#current.table;
   }
 
+  get hasUnwritten(): boolean {
+    return this.#unwritten.table.size > 0;
+  }
+
   get writtenUntil(): number {
     return this.#unwritten.start;
   }

@@ -1,5 +1,7 @@
 /** One row for each feature. A new feature adds its row to `FEATURES`. */
 import assert from 'node:assert/strict';
+import type { api } from '../../../base/index.ts';
+import { callApi } from '../api.ts';
 import { capture } from '../encrypted-lab.ts';
 import type { LabHost } from '../host.ts';
 import { BUNDLE, setSecret } from '../https-lab.ts';
@@ -19,6 +21,15 @@ function ingress(server: string, client: string, port: number, rules?: object): 
   const peer =
     client === 'world' ? { fromEntities: [client] } : { fromEndpoints: [{ matchLabels: { app: client } }] };
   return { endpointSelector: { matchLabels: { app: server } }, ingress: [{ ...peer, toPorts }] };
+}
+
+/** Returns the totals of the edge from `near` to `db`, which are on different hosts. */
+async function totalsOn(host: LabHost, port: number): Promise<Pick<api.Edge, 'receivedBytes' | 'drops'>> {
+  const { edges } = await callApi<api.History>(host, '/v1/history');
+  const found = edges.find(
+    (edge) => edge.client.name === 'near' && edge.server.name === 'db' && edge.port === port,
+  );
+  return found ?? { receivedBytes: 0, drops: 0 };
 }
 
 async function deniedRequestsOn(host: LabHost): Promise<number> {
@@ -186,6 +197,29 @@ export const FEATURES: readonly Feature[] = [
         const before = await deniedRequestsOn(site.hosts[0]);
         await getsForbidden('near', `http://web/${DENIED}-`)(site, mark);
         await until('the counter grows', async () => (await deniedRequestsOn(site.hosts[0])) > before);
+      },
+    },
+  },
+  {
+    name: 'history',
+    allows: {
+      'it has the bytes of an encrypted connection, and a denial on the other host': async (site, mark) => {
+        const [host] = site.hosts;
+        const [allowed, denied] = [await totalsOn(host, 80), await totalsOn(host, 81)];
+        await passes('near', 'http://{db}/', '-H', 'size: 100000')(site, mark);
+        await fails('near', 'http://{db}:81/')(site, `${DENIED}-${mark}`);
+        await until('both are in the history', async () => {
+          const hasBytes = (await totalsOn(host, 80)).receivedBytes > allowed.receivedBytes + 100_000;
+          return hasBytes && (await totalsOn(host, 81)).drops > denied.drops;
+        });
+      },
+      'a suggestion has a request that has passed, and none that was denied': async (site) => {
+        await passes('far', 'http://web/public/')(site, 'suggested');
+        await until('the request is suggested', async () => {
+          const { stdout } = await site.hosts[1].attemptWeir('policy', 'suggest');
+          assert.doesNotMatch(stdout, new RegExp(`/${DENIED}|/private|db:81`));
+          return /far:80 GET \/public\//.test(stdout);
+        });
       },
     },
   },
