@@ -57,3 +57,9 @@ export async function identified(host: LabHost): Promise<void> {
 export function statusOf(host: LabHost): Promise<api.Status> {
   return callApi<api.Status>(host, '/v1/status');
 }
+
+/** Returns the edges of a client in the history of all hosts, without those of DNS. */
+export async function edgesOf(host: LabHost, client: string): Promise<api.Edge[]> {
+  const { edges } = await callApi<api.History>(host, '/v1/history');
+  return edges.filter((edge) => edge.client.name === client && edge.port !== 53);
+}

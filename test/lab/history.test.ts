@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs';
 import { after } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import type { api } from '../../base/index.ts';
-import { callApi } from './api.ts';
+import { callApi, edgesOf } from './api.ts';
 import { IMAGE, importLabImage, start } from './containers.ts';
 import { DRIVERS, PLUGIN_FOLDER } from './driver.ts';
 import { LabHost } from './host.ts';
@@ -64,9 +64,8 @@ function runOnce(host: LabHost, name: string, script: string): Promise<string> {
   );
 }
 
-async function edgesOf(host: LabHost, client: string): Promise<Map<string, api.Edge>> {
-  const { edges } = await callApi<api.History>(host, '/v1/history?seconds=604800');
-  const own = edges.filter((edge) => edge.client.name === client && edge.port !== 53);
+async function edgesByName(host: LabHost, client: string): Promise<Map<string, api.Edge>> {
+  const own = await edgesOf(host, client);
   return new Map(own.map((edge) => [`${edge.server.name}:${edge.port} ${edge.verdict}`, edge]));
 }
 
@@ -74,7 +73,7 @@ const historyStatus = async (host: LabHost): Promise<api.Component> =>
   (await callApi<api.Status>(host, '/v1/status')).components['history']!;
 
 async function expectBackup(host: LabHost): Promise<void> {
-  const edges = await edgesOf(host, 'backup');
+  const edges = await edgesByName(host, 'backup');
   assert.deepEqual(
     [...edges.keys()],
     ['db:80 allowed', 'db:81 denied', 'db:82 allowed', 'store.test:80 allowed'],
@@ -100,7 +99,7 @@ test('a job that has ended keeps its edges, its suggestion and its denial throug
     'backup',
     'curl -so /dev/null db/dump; curl -s store.test; curl -s db:82; curl -sm 0.2 db:81',
   );
-  await until('the denial is counted', async () => (await edgesOf(host, 'backup')).has('db:81 denied'));
+  await until('the denial is counted', async () => (await edgesByName(host, 'backup')).has('db:81 denied'));
   await expectBackup(host);
   if (PLUGIN_FOLDER !== '') return;
   await restart(host);
@@ -114,7 +113,7 @@ test('a job that has ended keeps its edges, its suggestion and its denial throug
 
 test.long('20,000 allowed connections are all counted, and erase no denial', async (host) => {
   await runOnce(host, 'busy', "curl -so /dev/null -Z --parallel-max 8 'db/?[1-20000]' >/dev/null");
-  assert.equal((await edgesOf(host, 'busy')).get('db:80 allowed')?.connections, 20_000);
+  assert.equal((await edgesByName(host, 'busy')).get('db:80 allowed')?.connections, 20_000);
   await expectBackup(host);
 });
 
@@ -129,7 +128,7 @@ test.long('a full disk costs no traffic, and the status warns until there is roo
   await host.run(['rm', `${FOLDER}/filler`]);
   await runOnce(host, 'other', 'curl -s store.test');
   await until('the status is Ok', async () => (await historyStatus(host)).state === 'ok');
-  assert.equal((await edgesOf(host, 'busy')).get('db:80 allowed')?.connections, 20_001);
+  assert.equal((await edgesByName(host, 'busy')).get('db:80 allowed')?.connections, 20_001);
   await restart(host, `umount ${FOLDER}`);
 });
 

@@ -1,7 +1,6 @@
 /** One row for each feature. A new feature adds its row to `FEATURES`. */
 import assert from 'node:assert/strict';
-import type { api } from '../../../base/index.ts';
-import { callApi } from '../api.ts';
+import { edgesOf } from '../api.ts';
 import { capture } from '../encrypted-lab.ts';
 import type { LabHost } from '../host.ts';
 import { BUNDLE, setSecret } from '../https-lab.ts';
@@ -24,11 +23,9 @@ function ingress(server: string, client: string, port: number, rules?: object): 
 }
 
 /** Returns the totals of the edge from `near` to `db`, which are on different hosts. */
-async function totalsOn(host: LabHost, port: number): Promise<Pick<api.Edge, 'receivedBytes' | 'drops'>> {
-  const { edges } = await callApi<api.History>(host, '/v1/history');
-  const found = edges.find(
-    (edge) => edge.client.name === 'near' && edge.server.name === 'db' && edge.port === port,
-  );
+async function totalsOn(host: LabHost, port: number): Promise<{ receivedBytes: number; drops: number }> {
+  const edges = await edgesOf(host, 'near');
+  const found = edges.find((edge) => edge.server.name === 'db' && edge.port === port);
   return found ?? { receivedBytes: 0, drops: 0 };
 }
 
