@@ -18,6 +18,8 @@ export interface Call {
   timeoutMs?: number;
   /** For a change: how to learn whether it took effect if no response arrives. */
   outcomeHint?: string;
+  /** Ends the request, which then fails. */
+  signal?: AbortSignal;
 }
 
 /** Returns the socket path of an address: unix:///path or /path. */
@@ -51,7 +53,7 @@ export class Client {
 
   /** Sends a request and returns the parsed response. Throws CommandError with the agent's message if it fails. */
   async call<T>(path: string, call: Call): Promise<T> {
-    const response = await this.#open(path, call);
+    const response = await this.#open(path, call, call.signal);
     const text = await textOf(response);
     if (response.statusCode !== 200) throw this.#errorOf(response, text);
     return this.#parse(text) as T;

@@ -4,11 +4,14 @@ import { test } from 'node:test';
 import { type Answers, fakeAgent } from './fake-agent.test-support.ts';
 
 /** Defines a test for each command line. The expected output starts after the first line break of `out`. */
-export function prints(answers: Answers, cases: { line: string; code?: number; out: string }[]): void {
-  for (const { line, code = 0, out } of cases) {
+export function prints(
+  answers: Answers,
+  cases: { line: string; code?: number; out: string; err?: string }[],
+): void {
+  for (const { line, code = 0, out, err = '' } of cases) {
     test(`weir ${line}`, async () => {
       await using agent = await fakeAgent(answers);
-      assert.deepEqual(await agent.weir(line), { code, out: `${out.slice(1)}\n`, err: '' });
+      assert.deepEqual(await agent.weir(line), { code, out: `${out.slice(1)}\n`, err });
     });
   }
 }

@@ -1,4 +1,5 @@
 import type { Readable } from 'node:stream';
+import type { Screen } from './screen.ts';
 
 /** The parts of the process that commands use. Tests pass their own. */
 export interface Io {
@@ -8,6 +9,8 @@ export interface Io {
   readStdin(): Promise<string>;
   /** Returns standard input as bytes. */
   openStdin(): Readable & { isTTY?: boolean };
+  /** Takes the window. Returns undefined if the output is not a terminal that can be redrawn. */
+  openScreen?(): Screen | undefined;
   /** Aborted when the user interrupts the command. */
   interrupted: AbortSignal;
 }

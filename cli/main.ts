@@ -8,6 +8,7 @@
  */
 import type { Io } from './io.ts';
 import { run } from './program.ts';
+import { openScreen } from './screen.ts';
 
 const interrupt = new AbortController();
 
@@ -23,6 +24,10 @@ const io: Io = {
   env: process.env,
   readStdin,
   openStdin: () => process.stdin,
+  openScreen: () =>
+    process.stdout.isTTY && process.env['TERM'] !== 'dumb'
+      ? openScreen(process.stdin, process.stdout)
+      : undefined,
   interrupted: interrupt.signal,
 };
 

@@ -17,6 +17,7 @@ import { addMonitor } from './commands/monitor.ts';
 import { addBugtool } from './commands/bugtool.ts';
 import { addMetrics } from './commands/metrics.ts';
 import { addObserve } from './commands/observe.ts';
+import { addTop } from './commands/top.ts';
 import { addUi } from './commands/ui.ts';
 import { addPolicy } from './commands/policy.ts';
 import { addSecret } from './commands/secret.ts';
@@ -60,6 +61,7 @@ export function createProgram(context: Context): Command {
   addKvstore(program, context);
   addService(program, context);
   addObserve(program, context);
+  addTop(program, context);
   addUi(program, context);
   addMonitor(program, context);
   addMetrics(program, context);

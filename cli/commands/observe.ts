@@ -50,7 +50,7 @@ export function addObserve(program: Command, context: Context): void {
       new Option('--first <count>', 'the oldest flows').argParser(countOf).conflicts(['last', 'follow']),
     )
     .addOption(new Option('--all', 'all recorded flows').conflicts(['last', 'first']))
-    .option('--since <time>', 'flows from this time on: 5m, 1h30m or 2026-01-31T12:00:00Z')
+    .option('--since <time>', 'flows from this time on: 5m, 1h30m, 7d or 2026-01-31T12:00:00Z')
     .option('--until <time>', 'flows up to this time')
     .option('--local', 'only the flows of this host')
     .addOption(

@@ -23,7 +23,8 @@ test('suggest says which time the observations cover', async () => {
   assert.equal(out, '[]\n');
   assert.equal(
     err,
-    'weir: the observations of host a cover only the last 2h 5m of 7d: its agent started then\n',
+    'weir: the observations of host b cover the last 7d\n' +
+      'weir: the observations of host a cover only the last 2h 5m of 7d: the history begins then\n',
   );
 });
 

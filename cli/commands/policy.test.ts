@@ -57,6 +57,7 @@ Revision: 3`,
   { line: 'policy delete --all', out: '\nRevision: 5' },
   {
     line: 'policy suggest',
+    err: 'weir: the observations cover the last 1h\n',
     out: `
 services:
   api:
@@ -67,10 +68,12 @@ docker run --name bot -l weir.ingress='none' -l weir.egress='api:80' …`,
   },
   {
     line: 'policy suggest --since 10m --network lab',
+    err: 'weir: the observations cover the last 10m\n',
     out: '\nNo connections were seen. Use the containers for a while, then try again.',
   },
   {
     line: 'policy suggest --since 1m',
+    err: 'weir: the observations cover the last 1m\n',
     out: `
 services:
   'a: $(id)':

@@ -1,6 +1,7 @@
 /** Turns the options of `weir observe` into a query. */
 import type { api } from '../../base/index.ts';
 import { usage } from '../command-error.ts';
+import { parseDuration } from '../duration.ts';
 import { filtersOfFlags, flowTime, type GivenFlag } from './shared.ts';
 
 export type { GivenFlag };
@@ -21,19 +22,14 @@ export interface ObserveOptions {
 }
 
 const DEFAULT_LAST = 20;
-const UNIT_MS: Record<string, number> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
-const DURATION = /(\d+(?:\.\d+)?)(ms|[smhd])/g;
 
 /** Accepts a time before now, or a date with an optional time. Without a zone it is in UTC, like the output. */
 function timeOf(flag: string, original: string): string {
   const text = original.trim().toLowerCase();
   try {
-    if (text !== '' && text.replace(DURATION, '') === '') {
-      const parts = [...text.matchAll(DURATION)].map(
-        ([, count, unit = '']) => Number(count) * UNIT_MS[unit]!,
-      );
-      return flowTime(new Date(Math.max(0, Date.now() - parts.reduce((a, b) => a + b))).toISOString());
-    }
+    const seconds = parseDuration(text);
+    if (seconds !== undefined)
+      return flowTime(new Date(Math.max(0, Date.now() - seconds * 1000)).toISOString());
     const [, date, minute = '00:00', second = ':00', zone = 'z'] =
       /^([\d-]{10})(?:[t ](\d\d:\d\d)(:[\d.]+)?(z|[+-][\d:]+)?)?$/.exec(text) ?? [];
     return flowTime(`${date}T${minute}${second}${zone}`.toUpperCase());

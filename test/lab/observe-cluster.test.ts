@@ -51,8 +51,14 @@ flows.test(
       async () =>
         (await open()).hosts[1]?.connections.some(({ destination }) => destination.ip === db) === true,
     );
+    await until('weir top has the edges of the other host', async () =>
+      /^api +db +80\/tcp +allowed .*^tool +db +80\/tcp +denied /ms.test(
+        await host.weir('top', '--since', '1h'),
+      ),
+    );
 
     await other.killAgent();
+    assert.match((await host.attemptWeir('top')).stderr, /the observations of host node2 are missing/);
     assert.equal((await open()).unavailable[0]?.node, 'node2');
     const { code, stderr } = await host.attemptWeir(...denials);
     assert.equal(code, 0);

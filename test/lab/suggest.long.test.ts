@@ -209,6 +209,6 @@ suggest.test(
       return stdout.includes("--name site -l weir.ingress='host:81, remote-node:80'");
     });
     const { stderr } = await host.attemptWeir('policy', 'suggest');
-    assert.match(stderr, /host node2 cover only the last \d+s of 1h: its agent started then/);
+    assert.match(stderr, /node2 cover only the last .* of 1h: the history begins then/);
   },
 );

@@ -1,0 +1,37 @@
+/** Reads and writes lengths of time, such as 1h30m. */
+import { usage } from './command-error.ts';
+
+const UNITS: Record<string, number> = { ms: 0.001, s: 1, m: 60, h: 3_600, d: 86_400, w: 604_800 };
+const PART = /(\d{1,15}(?:\.\d+)?) ?(ms|[smhdw]) ?/gy;
+const MAX_SECONDS = 3_650 * 86_400;
+
+/** Returns the seconds, or undefined if the text is no length of time. Letter case does not matter. */
+export function parseDuration(original: string): number | undefined {
+  const text = original.trim().toLowerCase();
+  if (text === '' || text.replace(PART, '') !== '') return undefined;
+  return [...text.matchAll(PART)].reduce(
+    (sum, [, count, unit = '']) => sum + Number(count) * UNITS[unit]!,
+    0,
+  );
+}
+
+/** Option parser of commander for --since. Returns whole seconds. */
+export function sinceSeconds(text: string): number {
+  const seconds = parseDuration(text);
+  if (seconds === undefined)
+    throw usage(`--since: "${text}" is not a length of time`, 'write 90m, 1h30m or 7d');
+  if (seconds < 1 || seconds > MAX_SECONDS) throw usage(`--since: "${text}" is not between 1s and 3650d`);
+  return Math.round(seconds);
+}
+
+/** Returns the two largest units of whole seconds, as in `3h 20m`. */
+export function durationText(seconds: number): string {
+  const [days, hours] = [Math.floor(seconds / 86_400), Math.floor(seconds / 3_600) % 24];
+  const parts = [`${days}d`, `${hours}h`, `${Math.floor(seconds / 60) % 60}m`, `${seconds % 60}s`];
+  const first = parts.findIndex((part) => !part.startsWith('0'));
+  if (first < 0) return '0s';
+  return parts
+    .slice(first, first + 2)
+    .filter((part) => !part.startsWith('0'))
+    .join(' ');
+}

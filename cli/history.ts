@@ -1,0 +1,17 @@
+/** Reads the history of edges, for `weir top` and the page. */
+import type { api } from '../base/index.ts';
+import type { Call, Client } from './client.ts';
+import { CommandError } from './command-error.ts';
+import { isEarlierRelease } from './coverage.ts';
+
+/** Throws CommandError, also if the agent has no history. */
+export async function readHistory(client: Client, seconds: number, call: Call = {}): Promise<api.History> {
+  try {
+    return await client.call<api.History>('/v1/history', { ...call, query: { seconds } });
+  } catch (error) {
+    if (!isEarlierRelease(error)) throw error;
+    throw new CommandError('the agent has an earlier release, which keeps no history', {
+      hint: 'upgrade and restart it',
+    });
+  }
+}
