@@ -56,6 +56,15 @@ test('only the listed calls reach the agent, with their own query', async (conte
   assert.equal(agent.requests.length, 1);
 });
 
+test('the history is passed on, with the words on the time that it covers', async (context) => {
+  const history = { edges: [], hosts: [{ node: 'a', seconds: 60, reason: 'asked' }], unavailable: [] };
+  const { url } = await serve(context, { 'GET /v1/history?seconds=60': history });
+  assert.deepEqual(JSON.parse(await text(await ask(`${url}v1/history?seconds=60&scope=local`))), {
+    ...history,
+    coverage: ['the observations cover the last 1m'],
+  });
+});
+
 test("flows are passed on, and the agent's stream ends with that of the browser", async (context) => {
   let ended: Promise<unknown> | undefined;
   const follow = (response: ServerResponse): void => {
@@ -76,10 +85,10 @@ test('older denials come before the newest flows, and none comes twice', async (
   const { url, agent } = await serve(context, {
     'POST /v1/flows': (response: ServerResponse) => response.end(answers.shift()),
   });
-  assert.equal(await text(await ask(`${url}v1/flows`)), `${old}{"type":"begin","time":"2"}\n${first}${next}`);
+  assert.equal(await text(await ask(`${url}v1/flows`)), `${old}${first}${next}`);
   assert.deepEqual(agent.requests.at(-1)?.body, {
     allow: [{ verdict: ['DROPPED', 'AUDIT'] }],
-    last: 20_000,
+    last: 5000,
     until: '2',
   });
 });

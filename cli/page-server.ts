@@ -10,8 +10,10 @@ import { readFile } from 'node:fs/promises';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { api } from '../base/index.ts';
-import type { Client, Query } from './client.ts';
+import type { Client } from './client.ts';
 import { CommandError } from './command-error.ts';
+import { coverageLines, suggestionCoverage } from './coverage.ts';
+import { readHistory } from './history.ts';
 
 /** scripts/runtime-files finds the files by these paths. */
 const FILES = new Map([
@@ -21,19 +23,31 @@ const FILES = new Map([
   ['licenses.txt', { path: '../page/licenses.txt', type: 'text/plain' }],
 ]);
 
-/** The calls, each with the query that it gets. */
-const CALLS = new Map<string, (given: URLSearchParams) => Query>([
-  ['v1/connections', () => ({})],
-  ['v1/endpoints', () => ({ scope: 'cluster' })],
-  ['v1/flows/hosts', () => ({})],
-  ['v1/nodes', () => ({})],
-  ['v1/policy', () => ({})],
-  ['v1/policy/suggestions', (given) => ({ seconds: given.get('seconds') ?? undefined })],
-  ['v1/services', () => ({})],
-  ['v1/status', () => ({})],
+type Answer = (client: Client, path: string, seconds: number) => Promise<unknown>;
+
+const passed: Answer = (client, path) => client.get(path);
+
+/** The page gets the same words on the covered time as the commands print. */
+const history: Answer = async (client, _, seconds) => {
+  const found = await readHistory(client, seconds);
+  return { ...found, coverage: coverageLines(found, seconds) };
+};
+
+/** The calls. Of the browser's query, only `seconds` reaches the agent. */
+const CALLS = new Map<string, Answer>([
+  ['v1/connections', passed],
+  ['v1/endpoints', (client, path) => client.get(path, { scope: 'cluster' })],
+  ['v1/flows/hosts', passed],
+  ['v1/history', history],
+  ['v1/nodes', passed],
+  ['v1/policy', passed],
+  ['v1/policy/suggestions', (client, path, seconds) => client.get(path, { seconds })],
+  ['v1/policy/suggestions/coverage', (client, _, seconds) => suggestionCoverage(client, seconds)],
+  ['v1/services', passed],
+  ['v1/status', passed],
 ]);
 const FLOWS: api.FlowQuery = { follow: true, last: 5000 };
-const DENIALS: api.FlowQuery = { allow: [{ verdict: ['DROPPED', 'AUDIT'] }], last: 20_000 };
+const DENIALS: api.FlowQuery = { allow: [{ verdict: ['DROPPED', 'AUDIT'] }], last: 5000 };
 
 /** With any port, because a tunnel may have another one. */
 const LOOPBACK = /^(127\.0\.0\.1|localhost|\[::1\])(:\d+)?$/i;
@@ -61,7 +75,7 @@ function send(response: ServerResponse, status: number, body: string | Buffer, t
 const isFlow = (record: api.FlowRecord): record is api.Flow =>
   record.type !== 'lost' && record.type !== 'host';
 
-/** Yields the older denials, the time from which all flows follow, and these. */
+/** Yields the older denials, and then all flows. */
 async function* pageRecords(client: Client, signal: AbortSignal): AsyncGenerator<object[]> {
   const query = (body: api.FlowQuery): AsyncGenerator<api.FlowRecord[]> =>
     client.batches('/v1/flows', { method: 'POST', body }, signal);
@@ -72,7 +86,6 @@ async function* pageRecords(client: Client, signal: AbortSignal): AsyncGenerator
       hasBegun = true;
       for await (const older of query({ ...DENIALS, until: time }))
         yield older.filter((record) => isFlow(record) && record.time < time);
-      yield [{ type: 'begin', time }];
     }
     yield records;
   }
@@ -98,7 +111,7 @@ async function serve(client: Client, path: string, query: string, response: Serv
   if (file !== undefined)
     return send(response, 200, await readFile(new URL(file.path, import.meta.url)), file.type);
   if (call === undefined) return send(response, 404, 'weir ui does not serve this path\n');
-  const answer = await client.get(`/${path}`, call(new URLSearchParams(query)));
+  const answer = await call(client, `/${path}`, Number(new URLSearchParams(query).get('seconds') ?? 3600));
   send(response, 200, JSON.stringify(answer), 'application/json');
 }
 

@@ -1,5 +1,6 @@
 /** Keeps the page's copy of the agent's state current, and tells the page a few times a second that it has changed. */
 import type { api } from '../base/index.ts';
+import { type Answer, HistoryReader } from './history.ts';
 import { openLinks } from './model/open-links.ts';
 import { Traffic } from './model/traffic.ts';
 
@@ -9,12 +10,6 @@ const POLL_MS = 3000;
 /** Each agent reads its whole connection table for each answer. */
 const CONNECTIONS_MS = 30_000;
 const RETRY_MS = 1000;
-
-/** Before it, the stream has only denials. */
-interface Begin {
-  type: 'begin';
-  time: string;
-}
 
 export interface Inventory {
   endpoints: api.Endpoint[];
@@ -42,6 +37,11 @@ export async function get<T>(path: string): Promise<T> {
 
 export class Live {
   readonly traffic = new Traffic();
+  readonly history = new HistoryReader(this.traffic, {
+    read: (seconds) => get<Answer>(`v1/history?seconds=${seconds}`),
+    nowMs: () => this.now,
+    onChange: () => this.#changed(),
+  });
   inventory: Inventory | undefined;
   /** Why the inventory is not current. */
   inventoryProblem: string | undefined;
@@ -50,8 +50,6 @@ export class Live {
   problem = '';
   /** When the connection came back, until the user has read that. */
   resumedAt: number | undefined;
-  /** From when the page has all flows. */
-  beginMs: number | undefined;
   /** Why the open connections are not current. */
   connectionsProblem: string | undefined;
   /** Number of flows that did not reach the page. */
@@ -121,6 +119,7 @@ export class Live {
         get<api.Status>('v1/status'),
       ]);
       this.inventory = { endpoints, services, rules, nodes, hosts, status };
+      this.traffic.setHosts(nodes);
       this.inventoryProblem = undefined;
     } catch (error) {
       this.inventoryProblem = messageOf(error);
@@ -145,7 +144,10 @@ export class Live {
 
   async #read(response: Response): Promise<void> {
     this.#clockOffset = Number(response.headers.get('weir-time')) - Date.now();
-    if (this.connection === 'lost') this.resumedAt = this.now;
+    if (this.connection === 'lost') {
+      this.resumedAt = this.now;
+      this.history.expire();
+    }
     this.connection = 'live';
     this.silentHosts.clear();
     this.#changed();
@@ -156,14 +158,13 @@ export class Live {
     for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
       const lines = (rest + chunk.value).split('\n');
       rest = lines.pop() ?? '';
-      for (const line of lines) this.#take(JSON.parse(line) as api.FlowRecord | Begin, known);
+      for (const line of lines) this.#take(JSON.parse(line) as api.FlowRecord, known);
       this.#changed();
     }
   }
 
-  #take(record: api.FlowRecord | Begin, known: ReadonlyMap<string | undefined, string>): void {
+  #take(record: api.FlowRecord, known: ReadonlyMap<string | undefined, string>): void {
     if (record.type === 'lost') this.lost += record.count;
-    else if (record.type === 'begin') this.beginMs ??= Date.parse(record.time);
     else if (record.type === 'host') {
       if (record.state === 'connected') this.silentHosts.delete(record.node);
       else this.silentHosts.set(record.node, record.reason ?? '');

@@ -1,5 +1,5 @@
 /**
- * The page of `weir ui`. It runs in the browser and only reads: flows as a stream, everything else by polling.
+ * The page of `weir ui`. It runs in the browser and only reads: flows as a stream, the history and all else by polling.
  *
  * Guarantees: text from containers is never read as markup. Memory is bounded, however long the page is open.
  * Note: imports only types from other folders.

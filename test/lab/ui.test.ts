@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { after } from 'node:test';
+import { AgentProcess } from './agent-process.ts';
 import { agentSocketOf, visit, type Visit } from './browser.ts';
 import { addressOf, IMAGE, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
@@ -14,13 +15,14 @@ const AXE = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.mi
 const MARKUP = '/<img/src=x>';
 
 let browser: Visit;
+let agent: Awaited<ReturnType<LabHost['agent']>>;
 let web = '';
 
 after(() => browser?.[Symbol.asyncDispose]());
 const ui = lab(
   () => LabHost.start({ name: 'ui' }),
   async (host) => {
-    await Promise.all([host.image(IMAGE), host.agent()]);
+    [agent] = await Promise.all([host.agent(), host.image(IMAGE)]);
     browser = await visit(agentSocketOf(host));
     await browser.page.goto(browser.url);
     await browser.page.evaluate(AXE);
@@ -134,29 +136,48 @@ ui.test('a DNS query that the datapath drops is shown and advised by its name', 
   assert.equal(await edge('job to tool').count(), 0);
 });
 
-ui.test('the page says when the agent is gone, and continues when it is back', async (host) => {
-  const { page, errors } = browser;
-  await show('Map');
-  await host.killAgent();
-  await page.getByText('keeps trying').waitFor();
-  await host.agent();
-  await page.getByText('The agent is back').waitFor();
-  await host.docker('exec', 'api', 'curl', '-s', 'http://tool:81');
-  await edge('api to tool, port 81, allowed').waitFor();
-  assert.deepEqual(errors, []);
+ui.test('an edge shows its bytes, and one with refused connections is marked', async (host) => {
+  const { page } = browser;
+  await host.attemptDocker('exec', 'api', 'curl', '-s', 'http://tool:9');
+  await edge('api to tool, port 9, allowed: ▲ 9 · refused').waitFor();
+  await edge('api to web, port 80, allowed').press('Enter');
+  await page.getByRole('row', { name: /^Received [\d.]+ k?B/ }).waitFor();
+  await assertAccessible();
 });
 
-ui.test('a connection from before the start of the agent is on the map as open', async (host) => {
+ui.test('weir top has the same edges, and says which time it covers', async (host) => {
+  const { stdout, stderr } = await host.attemptWeir('top', '--since', '7D');
+  assert.match(stdout, /^api +web +80\/tcp +allowed +[\d.]+ k?B +[\d.]+ k?B +\d+ /m);
+  assert.match(stdout, /^tool +web +80\/tcp +denied /m);
+  assert.match(stderr, /cover only the last .* of 7d/);
+});
+
+ui.test('the page says when the agent is gone, and continues when it is back', async (host) => {
   const { page, errors } = browser;
   const tool = await addressOf(host, 'tool', 'shop');
   await host.docker('exec', '-d', 'web', 'sh', '-c', `sleep 600 | curl -s telnet://${tool}:81`);
   await edge('web to tool, port 81, allowed').waitFor();
-  await host.killAgent();
+  await (agent instanceof AgentProcess ? agent.stop() : agent.kill());
+  await page.getByText('keeps trying').waitFor();
   await host.agent();
-  await page.reload();
-  await edge('web to tool, port 81, allowed: 81 · open').press('Enter');
-  await page.getByText('Open connections to port 81').waitFor();
+  await page.getByText('The agent is back').waitFor();
   await host.docker('exec', 'api', 'curl', '-s', 'http://tool:81');
-  await page.getByText('Flows begin').waitFor();
+  await edge('api to tool, port 9, 81, allowed').waitFor();
+  assert.deepEqual(errors, []);
+});
+
+ui.test('a new page has the denials and open connections from before the start of the agent', async () => {
+  const { page, errors } = browser;
+  await page.getByLabel('Last').selectOption('30 days');
+  await page.reload();
+  await page.getByText(/cover only the last .* of 30d/).waitFor();
+  await edge('web to tool, port 81, allowed').press('Enter');
+  await page.getByText('Open connections to port 81').waitFor();
+  // a plugin was killed, which costs the newest history
+  if (agent instanceof AgentProcess) {
+    await edge('api to web, port 80, allowed').waitFor();
+    await edge('tool to web, port 80, denied').press('Enter');
+    await page.getByText(`-l weir.ingress='api:80 GET /, tool:80'`).waitFor();
+  }
   assert.deepEqual(errors, []);
 });

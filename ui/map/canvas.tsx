@@ -1,11 +1,11 @@
 /** Draws the map. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { counted, errorText, isFailing, rateText } from '../model/flow-text.ts';
+import { counted } from '../model/flow-text.ts';
 import type { Fold, Folded, Wire } from '../model/fold.ts';
 import type { Graph } from '../model/graph.ts';
+import { type Reading, readingOf } from '../model/measure.ts';
 import { type Party, titleOf } from '../model/party.ts';
-import type { Edge } from '../model/traffic.ts';
 import { MARKS } from '../views/parts.tsx';
 import { type Camera, useCamera } from './camera.ts';
 import { type Drawing, Layout, pathOf, type Route, type Size } from './layout.ts';
@@ -18,8 +18,8 @@ const FAILING = '▲';
 interface Props {
   graph: Graph;
   folded: Folded;
-  now: number;
-  sinceMs: number;
+  recentSeconds: number;
+  measure: string;
   edge: string | undefined;
   party: string | undefined;
   select(selection: { edge?: string; party?: string }): void;
@@ -56,11 +56,8 @@ type EdgeProps = Pressable & {
   wire: Wire;
   route: Route;
   size: Size;
-  rate: number;
-  errors: string | undefined;
+  reading: Reading;
 };
-
-const isOpen = ({ edges }: Wire): boolean => edges.some((edge) => edge.isOpen);
 
 function classes(flags: Record<string, unknown>): string {
   return Object.keys(flags)
@@ -68,20 +65,20 @@ function classes(flags: Record<string, unknown>): string {
     .join(' ');
 }
 
-function edgeClass({ wire, route, rate, state, errors }: EdgeProps): string {
+function edgeClass({ wire, route, state, reading }: EdgeProps): string {
   const flags = {
-    idle: rate === 0 && !isOpen(wire),
+    idle: reading.isIdle,
     direct: route.isDirect,
     covered: route.isCovered,
-    failing: errors,
+    failing: reading.trouble,
   };
   return `${wire.outcome} ${state} ${classes(flags)}`;
 }
 
 function EdgeLine(props: EdgeProps): JSX.Element {
   const path = pathOf(props.route);
-  const width = (1.5 + Math.log10(1 + props.rate)).toFixed(1);
-  const arrow = props.errors === undefined ? props.wire.outcome : 'audited';
+  const width = (1.5 + Math.min(5, props.reading.weight)).toFixed(1);
+  const arrow = props.reading.trouble === undefined ? props.wire.outcome : 'audited';
   return (
     <g class={`wire ${edgeClass(props)}`} onClick={props.press}>
       <path class="reach" d={path} />
@@ -91,16 +88,18 @@ function EdgeLine(props: EdgeProps): JSX.Element {
 }
 
 function EdgeLabel(props: EdgeProps): JSX.Element {
-  const { wire, rate, errors, size } = props;
+  const { wire, reading, size } = props;
+  const { trouble, details } = reading;
   const { from, to, outcome } = wire;
-  const ports = [...new Set(wire.edges.flatMap((edge) => edge.ports))];
+  const ports = [...new Set(wire.edges.flatMap((edge) => edge.summary.ports))];
   const at = props.route.label;
   const name = `${titleOf(from)} to ${titleOf(to)}, port ${ports.join(', ')}, ${outcome}`;
   const mark =
-    (outcome === 'allowed' ? '' : `${MARKS[outcome]} `) + (errors === undefined ? '' : `${FAILING} `);
+    (outcome === 'allowed' ? '' : `${MARKS[outcome]} `) + (trouble === undefined ? '' : `${FAILING} `);
   const short = `${mark}${ports[0]}${ports.length > 1 ? ` +${ports.length - 1}` : ''}`;
-  const full = `${short} · ${errors ?? (isOpen(wire) && rate === 0 ? 'open' : rateText(rate))}`;
-  const text = size.isCompact ? short : full;
+  const full = `${short} · ${trouble ?? reading.text}`;
+  const bytes = trouble === undefined && reading.sum && mark + (size.isCompact ? reading.sum : reading.text);
+  const text = bytes || (size.isCompact ? short : full);
   const [width, { height }] = [Math.max(size.label.width * 0.7, text.length * 6.6 + 12), size.label];
   return (
     <g
@@ -108,7 +107,7 @@ function EdgeLabel(props: EdgeProps): JSX.Element {
       transform={`translate(${at.x} ${at.y})`}
       {...button(props, `${name}: ${full}`, at)}
     >
-      <title>{`${name}: ${full}`}</title>
+      <title>{`${name}: ${full}\n${details}`.trim()}</title>
       <rect x={-width / 2} y={-height / 2} width={width} height={height} rx={height / 2} />
       <text y={4}>{text}</text>
     </g>
@@ -214,7 +213,7 @@ const LEGEND = (
   <p class="legend">
     <span class="key allowed" /> allowed <span class="key denied" /> {MARKS.denied} denied{' '}
     <span class="key audited" /> {MARKS.audited} audited
-    <span class="key failing" /> {FAILING} errors
+    <span class="key failing" /> {FAILING} failing
     <span class="muted">A title folds its project</span>
   </p>
 );
@@ -225,25 +224,21 @@ function stateOf({ edges, from, to }: Wire, { edge, party }: Props): string {
   return from.id === party || to.id === party ? 'near' : 'faint';
 }
 
-/** Describes the errors of the first edge that has many. */
-function errorsOf(edges: readonly Edge[], sinceMs: number): string | undefined {
-  const answers = edges.flatMap((edge) => edge.answers(sinceMs) ?? []).find(isFailing);
-  return answers && errorText(answers);
-}
-
 interface Scene extends Pick<Camera, 'reveal'> {
   drawing: Drawing;
   unfold(...boxes: Party[]): void;
 }
 
 function edgesOf(props: Props, { drawing, reveal, unfold }: Scene): EdgeProps[] {
-  const [{ folded, now, select }, { size }] = [props, drawing];
+  const [{ folded, select }, { size }] = [props, drawing];
   return folded.wires.map((wire): EdgeProps => {
     const press = (): void =>
       wire.edges.length === 1 ? select({ edge: wire.edges[0]!.id }) : unfold(wire.from, wire.to);
-    const rate = wire.edges.reduce((sum, edge) => sum + edge.rate(now), 0);
-    const [route, errors] = [drawing.routes.get(wire.id)!, errorsOf(wire.edges, props.sinceMs)];
-    return { wire, route, size, press, reveal, rate, errors, state: stateOf(wire, props) };
+    const [route, reading] = [
+      drawing.routes.get(wire.id)!,
+      readingOf(wire.edges, props.recentSeconds, props.measure),
+    ];
+    return { wire, route, size, press, reveal, reading, state: stateOf(wire, props) };
   });
 }
 
@@ -254,7 +249,7 @@ function partiesOf(props: Props, { drawing, reveal, unfold }: Scene): JSX.Elemen
       key={party.id}
       {...{ party, reveal, size }}
       at={drawing.nodes.get(party.id)!}
-      hasErrors={errorsOf(folded.folds.get(party.id)?.edges ?? [], props.sinceMs) !== undefined}
+      hasErrors={folded.folds.get(party.id)?.edges.some(({ summary }) => summary.trouble) === true}
       fold={folded.folds.get(party.id)}
       running={graph.running.get(party.id) ?? 0}
       state={party.id === props.party ? 'selected' : ''}

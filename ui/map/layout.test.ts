@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fold } from '../model/fold.ts';
 import { graphOf, type Graph } from '../model/graph.ts';
-import { allowed, container, denied, service, site } from '../model/sample.test-support.ts';
+import { allowed, container, denied, part, service, site } from '../model/sample.test-support.ts';
+import { thinOut } from '../model/thin-out.ts';
 import { Traffic } from '../model/traffic.ts';
 import { fitScale, Layout } from './layout.ts';
 
@@ -45,16 +46,6 @@ test('a search keeps the neighbors of what it finds', () => {
   assert.deepEqual(
     parties.map(({ id }) => id),
     ['p7/s1', 'p7/s3', 'p7/s6', 'p7/s7'],
-  );
-});
-
-test('a connection that two hosts have recorded counts once', () => {
-  const traffic = new Traffic();
-  for (const node of ['one', 'two'])
-    traffic.add(allowed({ ...container('a'), node: 'one' }, container('b'), { node }));
-  assert.deepEqual(
-    graph(traffic).edges.map(({ count }) => count),
-    [1],
   );
 });
 
@@ -103,4 +94,27 @@ test('a large map starts folded, and a folded project shows its denials', () => 
   );
   assert.equal(fold(all, { folded: [], unfolded: ['p0'] }).parties.length, 30);
   assert.equal(fold(graph(projects(2)), { folded: ['p1'], unfolded: [] }).parties.length, 12);
+});
+
+test('of 5,000 edges, the map draws the denied, the failing and the busiest ones', () => {
+  const traffic = new Traffic();
+  const special: Record<number, object> = {
+    7: { verdict: 'denied' },
+    8: { refused: 1 },
+    9: { sentBytes: 1e9 },
+  };
+  traffic.setTotals(
+    Array.from({ length: 5000 }, (_, at) =>
+      part({ client: { kind: 'container', name: `job${at}` }, sentBytes: at, ...special[at] }),
+    ),
+  );
+  const { parties, wires } = thinOut(
+    fold(graph(traffic), { folded: [], unfolded: [] }),
+    new Map([['job1', 1]]),
+  );
+  assert.deepEqual([wires.length, parties.length], [250, 252]);
+  assert.deepEqual(
+    parties.map(({ id }) => id).filter((id) => id.length < 7),
+    ['db', 'job1', 'job7', 'job8', 'job9'],
+  );
 });

@@ -1,7 +1,6 @@
 /** Short texts for the parts of a flow. */
 import type { api } from '../../base/index.ts';
 import { refusedName } from './party.ts';
-import type { Answers } from './tally.ts';
 
 export const DNS_PORT = 53;
 
@@ -58,8 +57,13 @@ export function clockOf(ms: number): string {
   return new Date(ms).toTimeString().slice(0, 8);
 }
 
+/** With the day, unless it is today. */
+export function momentOf(ms: number, now: number): string {
+  const day = new Date(ms).toDateString();
+  return day === new Date(now).toDateString() ? clockOf(ms) : `${day.slice(4, 10)} ${clockOf(ms)}`;
+}
+
 export function rateText(perSecond: number): string {
-  if (perSecond === 0) return 'idle';
   if (perSecond < 1) return `${Math.max(1, Math.round(perSecond * 60))}/min`;
   return perSecond < 1000 ? `${Math.round(perSecond)}/s` : `${(perSecond / 1000).toFixed(1)}k/s`;
 }
@@ -68,11 +72,14 @@ export function counted(count: number, noun: string): string {
   return `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;
 }
 
-/** The limit is that of the alert in examples/monitoring. */
-export const isFailing = ({ count, errors }: Answers): boolean => errors > count * 0.05;
+const BYTE_UNITS = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'];
 
-export const errorText = ({ count, errors }: Answers): string =>
-  `${Math.round((errors / count) * 100)}% errors`;
+export function bytesText(bytes: number): string {
+  let [value, unit] = [bytes, 0];
+  for (; value >= 999.5 && unit < BYTE_UNITS.length - 1; unit++) value /= 1000;
+  if (unit === 0) return `${value > 0 ? Math.max(1, Math.round(value)) : 0} B`;
+  return `${value.toFixed(value < 9.95 ? 1 : 0)} ${BYTE_UNITS[unit]}`;
+}
 
 export function latencyText(ms: number): string {
   if (ms < 1) return 'under 1 ms';

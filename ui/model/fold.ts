@@ -2,7 +2,7 @@
 import type { Outcome } from './flow-text.ts';
 import type { Graph } from './graph.ts';
 import type { Party } from './party.ts';
-import type { Edge } from './traffic.ts';
+import type { Edge } from './edge.ts';
 
 /** With more boxes, names are too small to read. */
 const MAX_BOXES = 40;

@@ -1,7 +1,7 @@
 /** Selects the parties and edges that the map shows. */
 import type { api } from '../../base/index.ts';
 import { containerParty, type Party, titleOf } from './party.ts';
-import type { Edge } from './traffic.ts';
+import type { Edge } from './edge.ts';
 
 export interface Graph {
   /** Both are sorted, so that the layout does not depend on the order of flows. */
@@ -14,6 +14,7 @@ export interface Graph {
 }
 
 export interface GraphFilter {
+  /** For edges that only flows have. */
   sinceMs: number;
   /** All words must occur in a name. One that starts with `-` hides the names that have it. */
   search: string;
@@ -52,7 +53,9 @@ export function graphOf(endpoints: readonly api.Endpoint[], all: Iterable<Edge>,
   const containers = byContainer(endpoints).flatMap(([first]) => endpointParty(first) ?? []);
   const running = new Map<string, number>();
   for (const { id } of containers) running.set(id, (running.get(id) ?? 0) + 1);
-  const recent = [...all].filter(({ lastMs, isOpen }) => isOpen || lastMs >= filter.sinceMs);
+  const recent = [...all].filter(
+    (edge) => edge.hasTotals || edge.isOpen || edge.summary.lastMs >= filter.sinceMs,
+  );
   const found = recent.filter(
     ({ from, to, outcome }) =>
       (matches(from) || matches(to)) && !(filter.onlyDenied && outcome === 'allowed'),

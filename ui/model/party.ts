@@ -48,6 +48,14 @@ export function hostEntity({ labels }: Container): string | undefined {
 
 export const outside = (name: string): Party => ({ id: `outside:${name}`, kind: 'outside', name });
 
+export const OTHER_SITES = 'other sites';
+
+/** Returns the party that the flows of this end of an edge have. */
+export function partyOfEnd({ kind, name, project }: api.EdgeEnd): Party {
+  if (kind === 'host' || kind === 'outside') return { id: `${kind}:${name}`, kind, name };
+  return project === undefined ? { id: name, kind, name } : { id: `${project}/${name}`, kind, name, project };
+}
+
 /** Whether it is a container, though its name may not be known. */
 export function isContainer({ labels }: Container): boolean {
   return labels.some((label) => label.startsWith('weir:network=') || label === 'reserved:init');

@@ -1,7 +1,7 @@
 /** The filters of the flow table. */
 import { detailOf, ruleName } from './flow-text.ts';
 import { titleOf } from './party.ts';
-import type { Row } from './traffic.ts';
+import type { Row } from './edge.ts';
 
 type Texts = Record<'from' | 'to' | 'search', string>;
 

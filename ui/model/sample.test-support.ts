@@ -42,3 +42,13 @@ export function allowed(
     ...change,
   });
 }
+
+/** An edge of the history. */
+export function part(change: Partial<api.Edge> = {}): api.Edge {
+  return {
+    ...{ client: { kind: 'container', name: 'app' }, server: { kind: 'container', name: 'db' } },
+    ...{ protocol: 'TCP', port: 80, verdict: 'allowed', lastSeen: '2026-01-01T00:00:00Z' },
+    ...{ connections: 0, refused: 0, unanswered: 0, drops: 0, sentBytes: 0, receivedBytes: 0 },
+    ...{ requests: 0, errors: 0, ...change },
+  };
+}

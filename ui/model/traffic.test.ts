@@ -2,8 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { api } from '../../base/index.ts';
 import { graphOf } from './graph.ts';
+import { readingOf } from './measure.ts';
 import { openLinks } from './open-links.ts';
-import { allowed, container, denied, site } from './sample.test-support.ts';
+import { allowed, container, denied, part, service, site } from './sample.test-support.ts';
+import { eventsOf } from './totals.ts';
 import { Traffic } from './traffic.ts';
 
 const app = { ...container('app'), ip: '10.0.0.2', node: 'one' };
@@ -21,7 +23,8 @@ function drawn(traffic: Traffic, sinceMs = 0): string[] {
     onlyDenied: false,
   });
   return edges.map(
-    ({ id, ports, count, isOpen }) => `${id} ${ports.join()} ${count}${isOpen ? ' open' : ''}`,
+    ({ id, summary, isOpen }) =>
+      `${id} ${summary.ports.join()} ${eventsOf(summary.totals)}${isOpen ? ' open' : ''}`,
   );
 }
 
@@ -31,8 +34,8 @@ function fromApp(ip: string, port: number, ...labels: string[]): api.OpenConnect
 
 test("between two hosts, the server's verdict makes the edge", () => {
   for (const [verdict, edge] of [
-    [denied, 'app db denied 80 1'],
-    [allowed, 'app db allowed 80 1'],
+    [denied, 'app db denied 80 0'],
+    [allowed, 'app db allowed 80 0'],
   ] as const) {
     const traffic = new Traffic();
     traffic.add(allowed(app, db, { direction: 'egress' }));
@@ -62,43 +65,80 @@ test('an open connection joins the edge of its flow, with its name and verdict',
   traffic.setOpen(
     openLinks([fromApp('192.0.2.1', 80, 'reserved:world'), fromApp(db.ip, 80)], ENDPOINTS, 'one'),
   );
-  assert.deepEqual(drawn(traffic), ['app db audited 80 1 open', 'app outside:a.test allowed 80 1 open']);
+  assert.deepEqual(drawn(traffic), ['app db audited 80 0 open', 'app outside:a.test allowed 80 0 open']);
 });
 
-function request(status: number, change: Partial<api.Flow> = {}, latencyMs = 1): api.Flow {
-  const get = { kind: 'http', method: 'GET', path: '/', host: 'db', status, latencyMs } as const;
-  return allowed(app, db, { type: 'l7', request: get, ...change });
-}
-
-test('ten requests count as ten, on any number of connections and whichever hosts report them', () => {
-  for (const connections of [1, 10])
-    for (const nodes of [['one'], ['two'], ['one', 'two']]) {
-      const traffic = new Traffic();
-      for (let at = 0; at < 10; at++) {
-        if (at < connections) for (const node of ['one', 'two']) traffic.add(allowed(app, db, { node }));
-        for (const node of nodes) traffic.add(request(200, { node }));
-      }
-      assert.deepEqual(drawn(traffic), ['app db allowed 80 10'], `${connections} ${nodes.join()}`);
-    }
+const minute = (...edges: api.Edge[]): api.History => ({
+  edges,
+  hosts: [{ node: 'one', seconds: 60, reason: 'asked' }],
+  unavailable: [],
 });
 
-test('what both hosts audit counts once, and a request that the server denies is not allowed', () => {
+test('flows join the edges of the history, and add nothing to their numbers', () => {
   const traffic = new Traffic();
-  for (const node of ['one', 'two']) traffic.add(allowed(app, db, { node, verdict: 'audited' }));
-  traffic.add(request(403));
-  traffic.add(request(403, { node: 'two', verdict: 'denied' }));
-  assert.deepEqual(drawn(traffic), ['app db audited 80 1', 'app db denied 80 1']);
+  const client = { kind: 'service', project: 'shop', name: 'web' } as const;
+  traffic.setTotals([part({ client, connections: 10, requests: 10 })]);
+  for (let at = 0; at < 50; at++) traffic.add(allowed(service('shop', 'web'), container('db')));
+  assert.deepEqual(drawn(traffic), ['shop/web db allowed 80 10']);
 });
 
-test('an edge knows the errors and latency of its newest answers', () => {
+test('a denial of the history has its flow without any live one, and allowed queries are hidden', () => {
   const traffic = new Traffic();
-  for (const [at, status] of [200, 404, 500].entries())
-    for (const node of ['one', 'two']) traffic.add(request(status, { node }, at + 1));
-  const [edge] = traffic.edges.values();
-  assert.deepEqual(edge!.answers(0), { count: 3, errors: 1, medianMs: 2, slowMs: 3 });
-  assert.equal(edge!.answers(Infinity), undefined);
-  for (let at = 0; at < 100; at++) traffic.add(request(200, { node: 'two' }));
-  assert.equal(edge!.answers(0)?.errors, 0);
+  const flow = denied(app, site('192.0.2.53'), { dnsName: 'a.test' });
+  const query = { server: { kind: 'outside', name: 'a.test' }, protocol: 'UDP', port: 53 } as const;
+  traffic.setTotals([part({ ...query, verdict: 'denied', drops: 1, flows: [flow] }), part(query)]);
+  assert.deepEqual(drawn(traffic, Infinity), ['app outside:a.test denied DNS 1']);
+  assert.deepEqual(
+    [...traffic.edges.values()].flatMap(({ cases }) => [...cases.values()]),
+    [flow],
+  );
+  traffic.setTotals([]);
+  assert.equal(traffic.edges.size, 0);
+});
+
+test('an edge of the last minute stays until the next totals come', () => {
+  const traffic = new Traffic();
+  traffic.setTotals([part({ connections: 100 })]);
+  traffic.setRecent(minute(part({ connections: 6 }), part({ port: 81, connections: 2 })));
+  traffic.setRecent(minute());
+  assert.deepEqual(drawn(traffic), ['app db allowed 80,81 102']);
+});
+
+test('the busiest sites of a client get the boxes, and the others share one with their sum', () => {
+  const traffic = new Traffic();
+  const sites = (prefix: string): api.Edge[] =>
+    Array.from({ length: 30 }, (_, at) =>
+      part({ server: { kind: 'outside', name: `${prefix}${at}` }, sentBytes: at, connections: 1 }),
+    );
+  for (const prefix of ['a', 'b']) {
+    traffic.setTotals(sites(prefix));
+    assert.equal(traffic.edges.size, 25);
+    assert.ok(traffic.edges.has(`app outside:${prefix}29 allowed`));
+    assert.ok(drawn(traffic).includes('app outside:other sites allowed 80 6'));
+  }
+});
+
+test('an edge fails if one of its ports has many errors, or mostly refused or unanswered connections', () => {
+  const troubleOf = (totals: Partial<api.Edge>, recent: Partial<api.Edge> = {}): string | undefined => {
+    const traffic = new Traffic();
+    traffic.setTotals([part({ port: 81, connections: 1000, requests: 1000 }), part(totals)]);
+    traffic.setRecent(minute(part(recent)));
+    return traffic.edges.get('app db allowed')!.summary.trouble;
+  };
+  assert.equal(troubleOf({ requests: 9, errors: 3 }), '33% errors');
+  assert.equal(troubleOf({ connections: 1, refused: 2 }), 'refused');
+  assert.equal(troubleOf({ connections: 900, unanswered: 3 }, { unanswered: 3 }), 'unanswered');
+  assert.equal(troubleOf({ connections: 9, refused: 1, requests: 100, errors: 5 }), undefined);
+});
+
+test('a line shows its activity, or its bytes in both directions', () => {
+  const traffic = new Traffic();
+  traffic.setTotals([part({ connections: 1, sentBytes: 2.5e6, receivedBytes: 999_600_000 })]);
+  traffic.setRecent(minute(part({ sentBytes: 600, receivedBytes: 120_000 })));
+  assert.deepEqual(
+    ['', 'throughput', 'bytes'].map((measure) => readingOf([...traffic.edges.values()], 60, measure).text),
+    ['2.0 kB/s', '↑10 B/s ↓2.0 kB/s', '↑2.5 MB ↓1.0 GB'],
+  );
 });
 
 test('open connections of another host have edges, also if its addresses exist on this one', () => {
@@ -108,4 +148,15 @@ test('open connections of another host have edges, also if its addresses exist o
   const open = [fromApp('10.0.0.1', 22, 'reserved:host')];
   traffic.setOpen(['one', 'two'].flatMap((node) => openLinks(open, endpoints, node)));
   assert.deepEqual(drawn(traffic), ['app host:one allowed 22 0 open', 'twin host:two allowed 22 0 open']);
+});
+
+test('flows of another host join its edge, also those that came before its name', () => {
+  const traffic = new Traffic();
+  const flow = allowed({ ...site('192.0.2.2'), labels: ['reserved:remote-node'] }, container('db'));
+  traffic.setTotals([part({ client: { kind: 'host', name: 'two' }, connections: 2 })]);
+  traffic.add(flow);
+  traffic.setHosts([{ name: 'two', address: '192.0.2.2' }]);
+  traffic.add(flow);
+  assert.deepEqual(drawn(traffic), ['host:two db allowed 80 2']);
+  assert.equal(traffic.edges.get('host:two db allowed')?.rows.length, 2);
 });

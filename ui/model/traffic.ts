@@ -1,26 +1,14 @@
-/** The newest flows, and their sum for each pair of parties. */
+/** The newest flows, and the edges of the map: those of the history, of these flows and of open connections. */
 import type { api } from '../../base/index.ts';
-import { DNS_PORT, type Outcome, outcomeOf, portOf, requestOf } from './flow-text.ts';
-import { outside, partiesOf, type Party } from './party.ts';
-import { type Answers, answersOf, Tally } from './tally.ts';
+import { Edge, keep, type Link, type Row } from './edge.ts';
+import { DNS_PORT, outcomeOf } from './flow-text.ts';
+import { OTHER_SITES, outside, partiesOf, type Party, partyOfEnd } from './party.ts';
 
 const MAX_ROWS = 10_000;
+/** Edges that keep flows. */
 const MAX_EDGES = 3000;
 /** Further outside destinations of one client share a box. */
 const MAX_SITES = 24;
-const ROWS_OF_EDGE = 20;
-const MAX_CASES = 12;
-/** Of the proxies: HTTP's status, and Kafka's codes for topics, groups and the cluster. */
-const REFUSALS = new Set([403, 29, 30, 31]);
-
-export interface Row {
-  id: number;
-  ms: number;
-  flow: api.Flow;
-  from: Party;
-  to: Party;
-  outcome: Outcome;
-}
 
 export interface OpenLink {
   from: Party;
@@ -28,191 +16,135 @@ export interface OpenLink {
   port: string;
 }
 
-type Link = Pick<Row, 'from' | 'to' | 'outcome'>;
-
-/** Sets a key as the newest one, and removes the oldest if there are too many. */
-function keep<T>(map: Map<string, T>, key: string, value: T, limit: number): void {
-  map.delete(key);
-  map.set(key, value);
-  if (map.size > limit) map.delete(map.keys().next().value!);
-}
-
-/** Whether it is a container of another host than the one that has recorded the flow. */
-const isRemote = ({ node }: api.FlowPeer, flow: api.Flow): boolean =>
-  node !== undefined && node !== flow.node;
-
-/** Between two hosts, both may report the same connection or request. */
-type Reports = [byServer: Tally, byClient: Tally];
-
-const reports = (): Reports => [new Tally(), new Tally()];
-
-function sum(tallies: readonly Tally[], valueOf: (tally: Tally) => number): number {
-  return tallies.reduce((total, tally) => total + valueOf(tally), 0);
-}
-
-/** The flows from one party to another with one outcome. */
-export class Edge {
-  readonly id: string;
-  readonly from: Party;
-  readonly to: Party;
-  readonly outcome: Outcome;
-  lastMs = 0;
-  /** The newest flows, the oldest first. */
-  readonly rows: Row[] = [];
-  /** The newest flow for each decision: port, rule and, if it was not allowed, request. */
-  readonly cases = new Map<string, Row>();
-  /** The ports of its open connections, which may be older than all flows. */
-  readonly openPorts = new Set<string>();
-  /** Connections, or dropped packets. */
-  readonly #connections = reports();
-  /** By port, because each has its own rules. */
-  readonly #requests = new Map<string, Reports>();
-
-  constructor(id: string, { from, to, outcome }: Link) {
-    this.id = id;
-    this.from = from;
-    this.to = to;
-    this.outcome = outcome;
-  }
-
-  get isOpen(): boolean {
-    return this.openPorts.size > 0;
-  }
-
-  get ports(): string[] {
-    const ports = new Set([...[...this.cases.values()].map(({ flow }) => portOf(flow)), ...this.openPorts]);
-    return [...ports].toSorted((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10));
-  }
-
-  add(row: Row): void {
-    const { flow, ms } = row;
-    if (this.rows.push(row) > ROWS_OF_EDGE) this.rows.shift();
-    const request = this.outcome === 'allowed' ? '' : `${flow.reasonCode} ${requestOf(flow)}`;
-    const key = `${portOf(flow)} ${flow.direction} ${request}`;
-    if (!this.cases.has(key) && this.cases.size >= MAX_CASES)
-      this.cases.delete(this.cases.keys().next().value!);
-    this.cases.set(key, row);
-    this.lastMs = Math.max(this.lastMs, ms);
-    // the host of the client has counted this connection
-    const isCounted = isRemote(flow.source, flow) && flow.destination.node === undefined;
-    if (this.outcome === 'allowed' && flow.type !== 'l7' && isCounted) return;
-    // only one host gets to deny it
-    const isOfClient = this.outcome !== 'denied' && isRemote(flow.destination, flow);
-    this.#reportsOf(flow)[isOfClient ? 1 : 0].add(ms, flow.request);
-  }
-
-  get connections(): number {
-    return this.#fuller(this.#connections).count;
-  }
-
-  get requests(): number {
-    return sum(this.#requestTallies(), ({ count }) => count);
-  }
-
-  get count(): number {
-    return this.#total(({ count }) => count);
-  }
-
-  /** Per second. */
-  rate(now: number): number {
-    return this.#total((tally) => tally.rate(now));
-  }
-
-  /** Describes the newest answers of the server. */
-  answers(sinceMs: number): Answers | undefined {
-    return this.outcome === 'denied' ? undefined : answersOf(this.#requestTallies(), sinceMs);
-  }
-
-  /** A request that passes is not counted again as its connection. */
-  #total(valueOf: (tally: Tally) => number): number {
-    const [connections, requests] = [
-      valueOf(this.#fuller(this.#connections)),
-      sum(this.#requestTallies(), valueOf),
-    ];
-    return this.outcome === 'denied' ? connections + requests : Math.max(connections, requests);
-  }
-
-  #fuller([byServer, byClient]: Reports): Tally {
-    return byClient.count > byServer.count ? byClient : byServer;
-  }
-
-  #requestTallies(): Tally[] {
-    return [...this.#requests.values()].map((each) => this.#fuller(each));
-  }
-
-  #reportsOf(flow: api.Flow): Reports {
-    if (flow.request === undefined) return this.#connections;
-    const found = this.#requests.get(portOf(flow)) ?? reports();
-    keep(this.#requests, portOf(flow), found, MAX_CASES);
-    return found;
-  }
-}
-
-/** Whether a request has got an answer that is not the refusal of a proxy. */
-function isAnswered({ request }: api.Flow): boolean {
-  if (request === undefined || request.kind === 'tls') return false;
-  const code = request.kind === 'http' ? request.status : (request.errorCode ?? 0);
-  return code !== undefined && !REFUSALS.has(code);
-}
+const isAllowedQuery = ({ to, outcome }: Link, port: number | undefined): boolean =>
+  outcome === 'allowed' && port === DNS_PORT && (to.kind === 'outside' || to.kind === 'host');
 
 /** Answered DNS queries, late replies and the neighbor traffic of starting containers would only clutter the map. */
-function isOnMap({ flow, outcome, to }: Row): boolean {
-  // the host of the server has the last word, but sees requests only if the server has rules on them
-  if (outcome === 'allowed' && isRemote(flow.destination, flow)) return isAnswered(flow);
-  const isQuery = flow.destination.port === DNS_PORT && (to.kind === 'outside' || to.kind === 'host');
-  if (flow.type === 'dns' || isQuery) return outcome !== 'allowed';
-  const isGroup = /^(ff|2(2[4-9]|3\d)\.|::$|$)/.test(flow.destination.ip);
-  return flow.ctState !== 'reply' && flow.ctState !== 'related' && !isGroup;
+function isOnMap(row: Row): boolean {
+  const { flow, outcome } = row;
+  const { node = flow.node, port, ip } = flow.destination;
+  // the host of the server has the last word
+  if (outcome === 'allowed' && (node !== flow.node || flow.type === 'dns')) return false;
+  const isGroup = /^(ff|2(2[4-9]|3\d)\.|::$|$)/.test(ip);
+  return !isAllowedQuery(row, port) && flow.ctState !== 'reply' && flow.ctState !== 'related' && !isGroup;
 }
+
+const sitesKey = ({ from, outcome }: Link): string => `${from.id} ${outcome}`;
+const bytesOf = ({ sentBytes, receivedBytes }: api.Edge): number => sentBytes + receivedBytes;
 
 export class Traffic {
   /** The oldest first. */
   rows: Row[] = [];
   readonly edges = new Map<string, Edge>();
-  /** Number of all flows so far. */
-  count = 0;
-  readonly #sites = new Map<string, Set<string>>();
+  /** The time that the recent totals of the edges cover. */
+  recentSeconds = 1;
+  #count = 0;
+  #recent: readonly api.Edge[] = [];
+  readonly #withFlows = new Map<string, Edge>();
+  /** The number of outside destinations of each client. */
+  readonly #sites = new Map<string, number>();
   /** The outside site that a client has last reached at an address. */
   readonly #siteAt = new Map<string, Party>();
+  /** The names of hosts by their address. */
+  #hosts = new Map<string, string>();
 
   add(flow: api.Flow): void {
     const [from, to] = partiesOf(flow);
-    const row = { id: ++this.count, ms: Date.parse(flow.time), flow, from, to, outcome: outcomeOf(flow) };
+    const row = { id: ++this.#count, ms: Date.parse(flow.time), flow, from, to, outcome: outcomeOf(flow) };
     if (this.rows.push(row) > MAX_ROWS * 1.1) this.rows = this.rows.slice(-MAX_ROWS);
     if (!isOnMap(row)) return;
     if (to.kind === 'outside' && row.outcome === 'allowed')
       keep(this.#siteAt, `${from.id} ${flow.destination.ip}`, to, MAX_EDGES);
-    this.#edgeOf(row).add(row);
+    this.#addToEdge(row);
+  }
+
+  #addToEdge(row: Row): void {
+    const edge = this.#edgeOf(row);
+    edge.addRow(row);
+    const oldest = keep(this.#withFlows, edge.id, edge, MAX_EDGES);
+    if (oldest !== undefined) this.#forget('flows', [oldest]);
+  }
+
+  /** Replaces the history of the chosen time. The busiest sites of a client get the boxes. */
+  setTotals(parts: readonly api.Edge[]): void {
+    this.#forget('recent');
+    this.#forget('totals');
+    for (const part of parts.toSorted((a, b) => bytesOf(b) - bytesOf(a)))
+      this.#edgeOfPart(part)?.addTotals(part);
+    for (const part of this.#recent) this.#edgeOfPart(part)?.addRecent(part);
+  }
+
+  /** Replaces the history of the last minute. Its edges stay until the next totals come. */
+  setRecent({ edges, hosts }: Pick<api.History, 'edges' | 'hosts'>): void {
+    this.#recent = edges;
+    this.recentSeconds = Math.max(1, ...hosts.map(({ seconds = 0 }) => seconds));
+    this.#forget('recent');
+    for (const part of edges) this.#edgeOfPart(part)?.addRecent(part);
+  }
+
+  /** Flows know other hosts by their address, and the history by their name. */
+  setHosts(nodes: readonly Pick<api.Node, 'name' | 'address'>[]): void {
+    this.#hosts = new Map(nodes.map(({ address, name }) => [address, name]));
+    const isRenamed = ({ from, to }: Edge): boolean => this.#named(from) !== from || this.#named(to) !== to;
+    for (const edge of [...this.edges.values()].filter(isRenamed)) {
+      const { rows } = edge;
+      this.#forget('flows', [edge]);
+      for (const row of rows) this.#addToEdge(row);
+    }
   }
 
   /** Replaces the open connections. */
   setOpen(links: readonly OpenLink[]): void {
-    for (const edge of this.edges.values()) edge.openPorts.clear();
+    this.#forget('open');
     for (const { from, to, port } of links) {
       const named = to.kind === 'outside' ? this.#siteAt.get(`${from.id} ${to.name}`) : undefined;
       const ends = { from, to: named ?? to };
       // a connection that only audit mode lets through must not look allowed
       const audited = this.edges.get(`${from.id} ${ends.to.id} audited`);
-      const edge = audited?.ports.includes(port) ? audited : this.#edgeOf({ ...ends, outcome: 'allowed' });
-      edge.openPorts.add(port);
+      const isAudited = audited?.summary.ports.includes(port) === true;
+      (isAudited ? audited : this.#edgeOf({ ...ends, outcome: 'allowed' })).addOpen(port);
     }
-    for (const [id, { isOpen, rows }] of this.edges) if (!isOpen && rows.length === 0) this.edges.delete(id);
   }
 
-  #edgeOf(link: Link): Edge {
-    const to = this.#destinationOf(link);
-    const id = `${link.from.id} ${to.id} ${link.outcome}`;
-    const edge = this.edges.get(id) ?? new Edge(id, { ...link, to });
-    keep(this.edges, id, edge, MAX_EDGES);
+  #forget(what: Parameters<Edge['forget']>[0], edges: Iterable<Edge> = this.edges.values()): void {
+    for (const edge of edges) {
+      edge.forget(what);
+      if (!edge.isEmpty || this.edges.get(edge.id) !== edge) continue;
+      this.edges.delete(edge.id);
+      this.#countSite(edge, -1);
+    }
+  }
+
+  #countSite(edge: Edge, change: number): void {
+    if (edge.to.kind !== 'outside') return;
+    const count = (this.#sites.get(sitesKey(edge)) ?? 0) + change;
+    if (count > 0) this.#sites.set(sitesKey(edge), count);
+    else this.#sites.delete(sitesKey(edge));
+  }
+
+  #edgeOfPart({ client, server, verdict, port }: api.Edge): Edge | undefined {
+    const to =
+      server.kind === 'outside' && server.name === 'other' ? outside(OTHER_SITES) : partyOfEnd(server);
+    const link = { from: partyOfEnd(client), to, outcome: verdict };
+    return isAllowedQuery(link, port) ? undefined : this.#edgeOf(link);
+  }
+
+  #named(party: Party): Party {
+    const name = party.kind === 'host' ? this.#hosts.get(party.name) : undefined;
+    return name === undefined || name === party.name ? party : partyOfEnd({ kind: 'host', name });
+  }
+
+  #edgeOf({ from, to, outcome }: Link): Edge {
+    const link = { from: this.#named(from), to: this.#named(to), outcome };
+    const id = `${link.from.id} ${link.to.id} ${link.outcome}`;
+    const known = this.edges.get(id);
+    if (known !== undefined) return known;
+    const isSite = link.to.kind === 'outside' && link.to.name !== OTHER_SITES;
+    if (isSite && (this.#sites.get(sitesKey(link)) ?? 0) >= MAX_SITES)
+      return this.#edgeOf({ from: link.from, to: outside(OTHER_SITES), outcome: link.outcome });
+    const edge = new Edge(id, link);
+    this.edges.set(id, edge);
+    this.#countSite(edge, 1);
     return edge;
-  }
-
-  #destinationOf({ from, to, outcome }: Link): Party {
-    if (to.kind !== 'outside') return to;
-    const key = `${from.id} ${outcome}`;
-    const sites = this.#sites.get(key) ?? new Set<string>();
-    keep(this.#sites, key, sites, MAX_EDGES);
-    if (sites.size < MAX_SITES) sites.add(to.id);
-    return sites.has(to.id) ? to : outside('other sites');
   }
 }

@@ -30,7 +30,7 @@ function portsOf(endpoints: Endpoint[], { inventory, traffic }: Live): string[] 
   const incoming = [...traffic.edges.values()].filter(
     ({ to, outcome }) => to.id === id && outcome !== 'denied',
   );
-  const used = [...new Set(incoming.flatMap(({ ports }) => ports))];
+  const used = [...new Set(incoming.flatMap(({ summary }) => summary.ports))];
   return [...new Set(offered), ...(used.length > 0 ? [`in use: ${used.join(', ')}`] : [])];
 }
 
@@ -96,6 +96,7 @@ function Line({ endpoints, live }: { endpoints: [Endpoint, ...Endpoint[]]; live:
 }
 
 export function ContainersView({ live, address }: ViewProps): JSX.Element {
+  live.history.need(); // for the ports in use
   const all = byContainer(live.inventory?.endpoints ?? []);
   if (all.length === 0) return <NoContainers live={live} />;
   const search = (address.values['search'] ?? '').trim().toLowerCase();

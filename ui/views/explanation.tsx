@@ -1,13 +1,14 @@
 /** Why a flow was allowed or denied, and what would allow it. */
 import type { JSX } from 'preact';
+import type { api } from '../../base/index.ts';
 import { adviceFor, decisionsOf } from '../model/advice.ts';
-import { portOf, requestOf } from '../model/flow-text.ts';
-import { titleOf } from '../model/party.ts';
+import { outcomeOf, portOf, requestOf } from '../model/flow-text.ts';
+import { partiesOf, titleOf } from '../model/party.ts';
 import { labelFlags, rulesText, serviceLines } from '../model/quote.ts';
-import type { Row } from '../model/traffic.ts';
 import { Badge, Snippet } from './parts.tsx';
 
-function Remedy({ row: { flow, from, to } }: { row: Row }): JSX.Element {
+function Remedy({ flow }: { flow: api.Flow }): JSX.Element {
+  const [from, to] = partiesOf(flow);
   const { label, rules, notes } = adviceFor(flow);
   const subject = flow.direction === 'egress' ? from : to;
   const labels = label && { [label.key]: label.value };
@@ -39,8 +40,8 @@ function Remedy({ row: { flow, from, to } }: { row: Row }): JSX.Element {
   );
 }
 
-export function Explanation({ row }: { row: Row }): JSX.Element {
-  const { flow, outcome } = row;
+export function Explanation({ flow }: { flow: api.Flow }): JSX.Element {
+  const outcome = outcomeOf(flow);
   const port = portOf(flow);
   return (
     <div class="case">
@@ -57,7 +58,7 @@ export function Explanation({ row }: { row: Row }): JSX.Element {
         </p>
       ))}
       {flow.encrypted === true && <p>The path between the hosts is encrypted.</p>}
-      {outcome !== 'allowed' && <Remedy row={row} />}
+      {outcome !== 'allowed' && <Remedy flow={flow} />}
     </div>
   );
 }

@@ -1,10 +1,10 @@
 /** The flow table. Only the visible rows are in the document. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { clockOf, counted, detailOf, portOf, ruleName } from '../model/flow-text.ts';
+import { counted, detailOf, momentOf, portOf, ruleName } from '../model/flow-text.ts';
 import { titleOf } from '../model/party.ts';
 import { rowFilter } from '../model/row-filter.ts';
-import type { Row } from '../model/traffic.ts';
+import type { Row } from '../model/edge.ts';
 import { Explanation } from './explanation.tsx';
 import { Badge, Choice, Empty, Head, Panel, Snippet, TextField, type ViewProps } from './parts.tsx';
 
@@ -26,7 +26,7 @@ function Line({ row, isOpen, open }: { row: Row; isOpen: boolean; open(row: Row)
   return (
     <tr class={isOpen ? 'open' : ''} onClick={() => open(row)}>
       <td>
-        <button class="link">{clockOf(ms)}</button>
+        <button class="link">{momentOf(ms, Date.now())}</button>
       </td>
       <td>
         <Badge outcome={outcome} />
@@ -105,7 +105,7 @@ export function FlowsView({ live: { traffic }, address }: ViewProps): JSX.Elemen
             close={() => setOpened(undefined)}
           >
             <p class="muted">{opened.flow.summary}</p>
-            <Explanation row={opened} />
+            <Explanation flow={opened.flow} />
             <details>
               <summary>All fields</summary>
               <Snippet title="JSON" text={JSON.stringify(opened.flow, null, 2)} />

@@ -107,6 +107,26 @@ export function Choice({ address, name, label, options }: FieldProps & { options
   );
 }
 
+/** Minutes; the default is an hour. */
+export const PERIODS = [
+  ['1', 'minute'],
+  ['10', '10 minutes'],
+  ['', 'hour'],
+  ['360', '6 hours'],
+  ['1440', 'day'],
+  ['10080', '7 days'],
+  ['43200', '30 days'],
+];
+
+export function secondsOf({ values }: Address): number {
+  const minutes = Number(values['minutes']);
+  return Number.isInteger(minutes) && minutes > 0 ? minutes * 60 : 3600;
+}
+
+/** Joins the lines of the commands on the covered time. */
+export const sentences = (lines: readonly string[]): string =>
+  lines.map((line) => `${line.charAt(0).toUpperCase()}${line.slice(1)}.`).join(' ');
+
 export function Head({ names }: { names: string[] }): JSX.Element {
   return (
     <thead>

@@ -4,13 +4,8 @@ import { useEffect, useState } from 'preact/hooks';
 import type { api } from '../../base/index.ts';
 import { get, messageOf } from '../live.ts';
 import { forShell, labelFlags, nameFor, serviceLines } from '../model/quote.ts';
-import { Choice, Empty, Snippet, type ViewProps } from './parts.tsx';
+import { Choice, Empty, PERIODS, secondsOf, sentences, Snippet, type ViewProps } from './parts.tsx';
 
-const PERIODS = [
-  ['10', '10 minutes'],
-  ['', 'hour'],
-  ['1440', 'day'],
-];
 const FORMS = [
   ['', 'labels'],
   ['file', 'policy file'],
@@ -63,13 +58,17 @@ function Suggestions({ all, form }: { all: api.PolicySuggestion[]; form: string 
 
 export function PolicyView({ live, address }: ViewProps): JSX.Element {
   const [answer, setAnswer] = useState<api.PolicySuggestion[] | string>('Loading…');
+  const [coverage, setCoverage] = useState<string[]>([]);
   const [round, setRound] = useState(0);
-  const seconds = (Number(address.values['minutes']) || 60) * 60;
+  const seconds = secondsOf(address);
   useEffect(() => {
     let isCurrent = true;
     void get<api.PolicySuggestion[]>(`v1/policy/suggestions?seconds=${seconds}`)
       .catch(messageOf)
       .then((found) => isCurrent && setAnswer(found));
+    void get<string[]>(`v1/policy/suggestions/coverage?seconds=${seconds}`)
+      .catch((error) => [`the covered time is not known: ${messageOf(error)}`])
+      .then((lines) => isCurrent && setCoverage(lines));
     return () => void (isCurrent = false);
   }, [seconds, round, live.connection === 'lost']);
   return (
@@ -79,6 +78,7 @@ export function PolicyView({ live, address }: ViewProps): JSX.Element {
         <Choice address={address} name="form" label="As" options={FORMS} />
         <button onClick={() => setRound(round + 1)}>Refresh</button>
       </div>
+      <p class="coverage muted">{sentences(coverage)}</p>
       <div class="scroll page narrow">
         <h2>Least-privilege policy</h2>
         <p class="muted">

@@ -1,0 +1,153 @@
+/** The traffic from one party to another with one outcome. Its numbers are the history's; flows only explain it. */
+import type { api } from '../../base/index.ts';
+import { DNS_PORT, type Outcome, outcomeOf, portOf, portText, requestOf } from './flow-text.ts';
+import type { Party } from './party.ts';
+import { atLeast, sumOf, type Totals, troubleOf } from './totals.ts';
+
+const MAX_ROWS = 20;
+const MAX_CASES = 12;
+
+export interface Link {
+  from: Party;
+  to: Party;
+  outcome: Outcome;
+}
+
+export interface Row extends Link {
+  id: number;
+  ms: number;
+  flow: api.Flow;
+}
+
+export interface Summary {
+  ports: string[];
+  lastMs: number;
+  /** Of the chosen time. */
+  totals: Totals;
+  /** Of the last minute. */
+  recent: Totals;
+  /** What fails on one of its ports. */
+  trouble: string | undefined;
+}
+
+/** Sets a key as the newest one. If there are too many, it removes the oldest and returns its value. */
+export function keep<T>(map: Map<string, T>, key: string, value: T, limit: number): T | undefined {
+  map.delete(key);
+  map.set(key, value);
+  if (map.size <= limit) return undefined;
+  const [oldest, removed] = map.entries().next().value!;
+  map.delete(oldest);
+  return removed;
+}
+
+/** As `portOf` names the port of a flow. */
+export function portOfEdge({ port, protocol, flows = [] }: api.Edge): string {
+  if (port === DNS_PORT && flows.some((flow) => portOf(flow) === 'DNS')) return 'DNS';
+  return port === undefined ? protocol || 'other' : portText(port, protocol);
+}
+
+/** An edge to further sites has several servers. */
+const keyOf = ({ server, port, protocol }: api.Edge): string => `${server.name} ${port} ${protocol}`;
+
+function caseOf(flow: api.Flow): string {
+  const request = outcomeOf(flow) === 'allowed' ? '' : `${flow.reasonCode} ${requestOf(flow)}`;
+  return `${portOf(flow)} ${flow.direction} ${request}`;
+}
+
+const byNumber = (a: string, b: string): number => a.localeCompare(b, 'en', { numeric: true });
+
+export class Edge {
+  readonly id: string;
+  readonly from: Party;
+  readonly to: Party;
+  readonly outcome: Outcome;
+  /** The newest flows, the oldest first. */
+  rows: Row[] = [];
+  /** The ports of its open connections, which may be silent for longer than the chosen time. */
+  readonly openPorts = new Set<string>();
+  readonly #cases = new Map<string, api.Flow>();
+  readonly #totals = new Map<string, api.Edge>();
+  readonly #recent = new Map<string, api.Edge>();
+  #summary: Summary | undefined;
+
+  constructor(id: string, { from, to, outcome }: Link) {
+    this.id = id;
+    this.from = from;
+    this.to = to;
+    this.outcome = outcome;
+  }
+
+  get isOpen(): boolean {
+    return this.openPorts.size > 0;
+  }
+
+  /** Whether the history of the chosen time has it. */
+  get hasTotals(): boolean {
+    return this.#totals.size > 0;
+  }
+
+  get isEmpty(): boolean {
+    return !this.hasTotals && !this.isOpen && this.rows.length === 0;
+  }
+
+  get summary(): Summary {
+    return (this.#summary ??= this.#summarize());
+  }
+
+  /** The history's edges of the chosen time, one for each port. */
+  get parts(): api.Edge[] {
+    return [...this.#totals.values()];
+  }
+
+  /** The newest flow for each decision: port, rule and, if it was not allowed, request. */
+  get cases(): Map<string, api.Flow> {
+    const samples = [...this.#totals.values(), ...this.#recent.values()].flatMap(({ flows = [] }) => flows);
+    const found = new Map<string, api.Flow>();
+    for (const flow of [...samples, ...this.#cases.values()].sort((a, b) => (a.time < b.time ? -1 : 1)))
+      keep(found, caseOf(flow), flow, MAX_CASES);
+    return new Map([...found].sort(([a], [b]) => byNumber(a, b)));
+  }
+
+  addRow(row: Row): void {
+    if (this.rows.push(row) > MAX_ROWS) this.rows.shift();
+    keep(this.#cases, caseOf(row.flow), row.flow, MAX_CASES);
+    this.#summary = undefined;
+  }
+
+  addOpen(port: string): void {
+    this.openPorts.add(port);
+    this.#summary = undefined;
+  }
+
+  addTotals(part: api.Edge): void {
+    this.#totals.set(keyOf(part), part);
+    this.#summary = undefined;
+  }
+
+  addRecent(part: api.Edge): void {
+    this.#recent.set(keyOf(part), part);
+    this.addTotals(atLeast(this.#totals.get(keyOf(part)), part));
+  }
+
+  forget(what: 'flows' | 'open' | 'totals' | 'recent'): void {
+    const kept = { flows: this.#cases, open: this.openPorts, totals: this.#totals, recent: this.#recent }[
+      what
+    ];
+    if (kept.size > 0) this.#summary = undefined;
+    kept.clear();
+    if (what === 'flows') this.rows = [];
+  }
+
+  #summarize(): Summary {
+    const [parts, recent] = [this.parts, [...this.#recent.values()]];
+    const ports = [...parts.map(portOfEdge), ...[...this.#cases.values()].map(portOf), ...this.openPorts];
+    const times = [...parts.map(({ lastSeen }) => Date.parse(lastSeen)), ...this.rows.map(({ ms }) => ms)];
+    return {
+      ports: [...new Set(ports)].sort(byNumber),
+      lastMs: times.reduce((a, b) => Math.max(a, b), 0),
+      totals: sumOf(parts),
+      recent: sumOf(recent),
+      trouble: this.outcome === 'denied' ? undefined : [...recent, ...parts].map(troubleOf).find(Boolean),
+    };
+  }
+}

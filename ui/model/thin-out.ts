@@ -1,0 +1,26 @@
+/** Limits the lines of the map, because the history of a month can have thousands. */
+import type { Folded, Wire } from './fold.ts';
+
+const MAX_WIRES = 250;
+
+/** Bytes count by their number of digits, so that the choice rarely changes. */
+function rankOf({ outcome, edges }: Wire): number {
+  if (outcome !== 'allowed') return 200;
+  if (edges.some(({ summary }) => summary.trouble)) return 100;
+  const bytes = edges.reduce(
+    (sum, { summary: { totals } }) => sum + totals.sentBytes + totals.receivedBytes,
+    0,
+  );
+  return String(bytes).length;
+}
+
+/** Keeps the lines that are not allowed, then failing ones, then the busiest; and their boxes, and those that run. */
+export function thinOut(folded: Folded, running: ReadonlyMap<string, number>): Folded {
+  if (folded.wires.length <= MAX_WIRES) return folded;
+  const ranked = folded.wires.map((wire) => ({ wire, rank: rankOf(wire) })).sort((a, b) => b.rank - a.rank);
+  const kept = new Set(ranked.slice(0, MAX_WIRES).map(({ wire }) => wire));
+  const wires = folded.wires.filter((wire) => kept.has(wire));
+  const ends = new Set(wires.flatMap(({ from, to }) => [from.id, to.id]));
+  const parties = folded.parties.filter(({ id, kind }) => kind === 'fold' || ends.has(id) || running.has(id));
+  return { ...folded, parties, wires };
+}

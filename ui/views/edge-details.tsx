@@ -1,0 +1,145 @@
+/** The numbers of an edge, the decisions on it, and its newest flows. */
+import type { JSX } from 'preact';
+import { linkTo } from '../address.ts';
+import { type Edge, portOfEdge } from '../model/edge.ts';
+import { bytesText, detailOf, latencyText, momentOf, portOf, rateText } from '../model/flow-text.ts';
+import { titleOf } from '../model/party.ts';
+import { type Totals, troubleOf } from '../model/totals.ts';
+import { Explanation } from './explanation.tsx';
+import { Head } from './parts.tsx';
+
+const MAX_PATTERNS = 20;
+const COUNTS = [
+  ['Sent', 'sentBytes'],
+  ['Received', 'receivedBytes'],
+  ['Connections', 'connections'],
+  ['Refused', 'refused'],
+  ['Unanswered', 'unanswered'],
+  ['Drops', 'drops'],
+  ['Requests', 'requests'],
+  ['Errors', 'errors'],
+] as const;
+
+interface Props {
+  edge: Edge;
+  now: number;
+  /** The time that the recent totals cover. */
+  recentSeconds: number;
+}
+
+function latencyOf({ meanLatencyMs, maxLatencyMs = 0 }: Totals): string {
+  return meanLatencyMs === undefined
+    ? '–'
+    : `${latencyText(meanLatencyMs)}, up to ${latencyText(maxLatencyMs)}`;
+}
+
+function numbersOf({ edge, recentSeconds }: Props): string[][] {
+  const { totals, recent } = edge.summary;
+  const rows = COUNTS.filter(([, name]) => totals[name] > 0).map(([title, name]) => {
+    const [isBytes, rate] = [name.endsWith('Bytes'), recent[name] / recentSeconds];
+    const total = isBytes ? bytesText(totals[name]) : totals[name].toLocaleString('en');
+    if (rate === 0) return [title, total, '–'];
+    return [title, total, isBytes ? `${bytesText(rate)}/s` : rateText(rate)];
+  });
+  return totals.meanLatencyMs === undefined
+    ? rows
+    : [...rows, ['Latency', latencyOf(totals), latencyOf(recent)]];
+}
+
+function Numbers(props: Props): JSX.Element {
+  if (!props.edge.hasTotals) return <p class="muted">The history has no numbers for it.</p>;
+  return (
+    <table class="small numbers">
+      <Head names={['Traffic', 'Chosen time', 'Last minute']} />
+      <tbody>
+        {numbersOf(props).map(([title, ...cells]) => (
+          <tr>
+            <th scope="row">{title}</th>
+            {cells.map((cell) => (
+              <td>{cell}</td>
+            ))}
+          </tr>
+        ))}
+      </tbody>
+    </table>
+  );
+}
+
+function Trouble({ edge }: Pick<Props, 'edge'>): JSX.Element | null {
+  const { trouble } = edge.summary;
+  if (trouble === undefined) return null;
+  const ports = [...new Set(edge.parts.filter((part) => troubleOf(part) === trouble).map(portOfEdge))];
+  const where = ports.length > 0 ? `to port ${ports.slice(0, 8).join(', ')}` : 'of the last minute';
+  const isOfRequests = trouble.endsWith('errors');
+  return (
+    <p class="note">
+      {isOfRequests ? `Requests ${where} have` : `Most connections ${where} are`} {trouble}.
+    </p>
+  );
+}
+
+function Patterns({ edge }: Pick<Props, 'edge'>): JSX.Element | null {
+  const all = [...new Set(edge.parts.flatMap(({ patterns = [] }) => patterns))].toSorted();
+  if (all.length === 0) return null;
+  return (
+    <>
+      <h3>Requests</h3>
+      <p>
+        {all.slice(0, MAX_PATTERNS).map((pattern) => (
+          <code class="rule">{pattern}</code>
+        ))}
+      </p>
+    </>
+  );
+}
+
+function NewestFlows({ edge, now }: Props): JSX.Element | null {
+  const newest = edge.rows.at(-1);
+  if (newest === undefined) return null;
+  const filter = { from: titleOf(newest.from), to: titleOf(newest.to), verdict: edge.outcome };
+  return (
+    <>
+      <h3>Newest flows</h3>
+      <table class="small">
+        <Head names={['Time', 'Client', 'Port', 'Detail']} />
+        <tbody>
+          {edge.rows.toReversed().map(({ ms, flow }) => (
+            <tr>
+              <td>{momentOf(ms, now)}</td>
+              <td>{flow.source.process?.command ?? flow.source.containerName ?? flow.source.ip}</td>
+              <td>{portOf(flow)}</td>
+              <td class="wrap">{detailOf(flow)}</td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+      <p>
+        <a href={linkTo({ view: 'flows', ...filter })}>Show in the flow table</a>
+      </p>
+    </>
+  );
+}
+
+export function EdgeDetails(props: Props): JSX.Element {
+  const { edge, now } = props;
+  const [{ lastMs, ports }, { cases }] = [edge.summary, edge];
+  return (
+    <>
+      {lastMs > 0 && (
+        <p class="muted">
+          Port {ports.slice(0, 20).join(', ')}
+          {ports.length > 20 && ', …'} · last seen {momentOf(lastMs, now)}
+        </p>
+      )}
+      {edge.isOpen && <p>Open connections to port {[...edge.openPorts].join(', ')}.</p>}
+      <Trouble edge={edge} />
+      <Numbers {...props} />
+      {[...cases].map(([key, flow]) => (
+        <Explanation key={key} flow={flow} />
+      ))}
+      {cases.size === 0 && <p class="muted">Its next connection will show which rule decides.</p>}
+      <Patterns edge={edge} />
+      <NewestFlows {...props} />
+    </>
+  );
+}
