@@ -24,7 +24,7 @@ export interface EdgeKey {
 
 /** Containers choose most of these texts. */
 export function plain(text: string): string {
-  return text.slice(0, MAX_TEXT).replace(/[\t\n]/g, '\ufffd');
+  return text.slice(0, MAX_TEXT).replace(/\p{Cc}/gu, '\ufffd');
 }
 
 export function endText({ kind, name, project }: api.EdgeEnd): string {

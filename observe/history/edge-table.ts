@@ -62,7 +62,7 @@ export class EdgeTable {
     return this.#rows.get(key) ?? this.#admit(key);
   }
 
-  merge(rows: readonly Row[]): void {
+  merge(rows: Iterable<Row>): void {
     for (const [key, totals, flow] of rows) {
       const row = this.rowOf(key);
       if (

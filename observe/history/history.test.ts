@@ -196,7 +196,7 @@ test('a damaged file costs its period, which becomes a gap, and the status says 
   assert.match(host.history.status().message, /^cannot read .*allowed.*, so the history has a gap/);
   await host.pass(HOUR);
   assert.equal(host.history.status().state, 'ok');
-  for (const name of ['timeline', 'connections']) writeFileSync(join(host.folder, `${name}.json.gz`), 'x');
+  for (const name of ['timeline', 'connections']) writeFileSync(join(host.folder, `${name}.gz`), 'x');
   await host.start();
   assert.equal(sum(await host.edges(DAY), 'sentBytes'), 5);
   assert.deepEqual((await host.coverage(DAY)).gaps, [{ secondsAgo: 3_780, seconds: 3_780, reason: 'lost' }]);
@@ -207,7 +207,7 @@ test('a period in a later format is left as it is', async (t) => {
   host.count({ sent: 1 });
   await host.pass(MINUTE);
   const files = filesOf(host, 'allowed');
-  writeFileSync(files[0]!, gzipSync('{"version":2}'));
+  writeFileSync(files[0]!, gzipSync('{"version":2}\n'));
   assert.deepEqual(await host.edges(DAY), []);
   assert.match(host.history.status().message, /version 2 of the format/);
   assert.deepEqual(filesOf(host, 'allowed'), files);

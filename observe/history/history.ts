@@ -227,7 +227,8 @@ export class History {
     this.#timeline.started = Math.min(end, this.#allowed.files.start ?? end, this.#denied.files.start ?? end);
     const load = async (name: 'timeline' | 'connections', use: (content: never) => void): Promise<void> => {
       try {
-        if (names.includes(`${name}${SUFFIX}`)) use(await readHistoryFile<never>(this.#pathOf(name)));
+        if (names.includes(`${name}${SUFFIX}`))
+          use((await readHistoryFile(this.#pathOf(name))).content as never);
       } catch (error) {
         this.#lost({ start: this.#timeline.started, end }, this.#pathOf(name), error);
       }

@@ -5,7 +5,8 @@
 import { mkdir, readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { EdgeTable, type Row } from './edge-table.ts';
-import { isDamage, readHistoryFile, SUFFIX, writeHistoryFile } from './history-file.ts';
+import { isDamage, SUFFIX } from './history-file.ts';
+import { readRows, writeRows } from './rows-file.ts';
 
 const [MINUTE, HOUR] = [60_000, 3_600_000];
 /** Periods are joined to one of this length when it has been over for that time. */
@@ -15,7 +16,7 @@ const LENGTHS = [
   { length: HOUR, age: 65 * MINUTE },
   { length: 5 * MINUTE, age: 6 * MINUTE },
 ];
-const NAME = /^(\d{1,15})-(\d{1,15})\.json\.gz$/;
+const NAME = /^(\d{1,15})-(\d{1,15})\.gz$/;
 
 export interface Span {
   start: number;
@@ -36,10 +37,6 @@ export interface PeriodFilesOptions {
 function blockOf({ start }: Span, now: number): string | undefined {
   const fitting = LENGTHS.find(({ length, age }) => start - (start % length) + length + age <= now);
   return fitting && `${fitting.length} ${Math.floor(start / fitting.length)}`;
-}
-
-function isRow(row: unknown): row is Row {
-  return Array.isArray(row) && typeof row[0] === 'string' && Array.isArray(row[1]);
 }
 
 export class PeriodFiles {
@@ -83,7 +80,7 @@ export class PeriodFiles {
 
   async add(span: Span, rows: readonly Row[]): Promise<void> {
     await mkdir(this.#options.folder, { recursive: true, mode: 0o700 }); // a user may have deleted it
-    const bytes = await writeHistoryFile(this.#pathOf(span), { rows });
+    const bytes = await writeRows(this.#pathOf(span), rows);
     this.#periods = [...this.#periods, { ...span, bytes }].toSorted((a, b) => a.start - b.start);
   }
 
@@ -93,7 +90,7 @@ export class PeriodFiles {
   }
 
   /** Yields the rows of periods, and leaves out those that cannot be read. It unpacks the next file meanwhile. */
-  async *read(spans: readonly Span[]): AsyncGenerator<Row[]> {
+  async *read(spans: readonly Span[]): AsyncGenerator<Iterable<Row>> {
     let next = spans[0] && this.#read(spans[0]);
     for (let at = 1; next !== undefined; at++) {
       const rows = await next;
@@ -133,11 +130,9 @@ export class PeriodFiles {
     for (const period of periods) await this.#remove(period);
   }
 
-  async #read(span: Span): Promise<Row[] | undefined> {
+  async #read(span: Span): Promise<Iterable<Row> | undefined> {
     try {
-      const { rows } = await readHistoryFile<{ rows: unknown }>(this.#pathOf(span));
-      if (Array.isArray(rows) && rows.every(isRow)) return rows;
-      throw new Error('it has no rows');
+      return await readRows(this.#pathOf(span));
     } catch (error) {
       this.#options.onLost(span, this.#pathOf(span), error);
       if (isDamage(error)) await this.#remove(span).catch(() => {});

@@ -78,7 +78,7 @@ export class Periods {
   }
 
   /** Yields the rows of each period that ends after a time, the newest first. Not during `write`. */
-  async *each(time: number): AsyncGenerator<Row[]> {
+  async *each(time: number): AsyncGenerator<Iterable<Row>> {
     const spans = this.files.after(time);
     yield* [this.table.rows(), this.#unwritten.table.rows()];
     yield* this.files.read(spans);
