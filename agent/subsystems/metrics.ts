@@ -18,6 +18,7 @@ export function openMetrics(
   const { config, supervisor, log } = parts;
   const flows = new FlowMetrics();
   parts.flowLog.onFlow.add((kind, { latencyMs }) => flows.add(kind, latencyMs));
+  parts.datapath.traffic.onCounts.add((counts) => flows.addTraffic(counts, parts.monitor.names));
   const events = countEvents(parts);
   const read = async (): Promise<Metric[]> => [
     ...(await agentMetrics(parts, checks)),
@@ -61,6 +62,11 @@ function countEvents({ requests, policy, datapath }: Parts): () => Metric[] {
     counter('weir_policy_change_total', 'Changes of the imported policy', [
       [{ outcome: 'success' }, changes],
     ]),
+    counter(
+      'weir_traffic_missed_packets_total',
+      'Packets that were not counted for lack of room',
+      datapath.traffic.missed(),
+    ),
     counter('hubble_lost_events_total', 'Events that were lost before they became flows', [
       [{ source: 'ring_buffer' }, lostEvents(datapath)],
       [{ source: 'proxy' }, lostRequests],

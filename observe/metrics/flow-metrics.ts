@@ -1,11 +1,13 @@
 /** Counts flows by source and destination service, under the names of Hubble's metrics. */
 import { type api, POLICY_DROP_REASONS } from '../../base/index.ts';
+import type { FlowNames } from '../flow.ts';
 import type { FlowKind } from '../occurrence.ts';
 import * as label from './label-values.ts';
 import { counter, type Metric } from './metric.ts';
 import { isWorld, Peers } from './peers.ts';
 import { Series } from './series.ts';
 import { type Events, Tally } from './tally.ts';
+import { type EdgeTraffic, TrafficMetrics } from './traffic-metrics.ts';
 
 type Decision = Pick<api.Flow, 'verdict' | 'reason'>;
 
@@ -33,6 +35,7 @@ function reporterOf({ direction }: FlowKind): string {
 
 export class FlowMetrics {
   readonly #peers = new Peers();
+  readonly #traffic = new TrafficMetrics(this.#peers);
   readonly #tally = new Tally<FlowKind>((kind, events) => this.#record(kind, events));
   readonly #series = {
     flows: series(
@@ -60,25 +63,34 @@ export class FlowMetrics {
     this.#tally.add(kind, latencyMs);
   }
 
+  addTraffic(counts: readonly EdgeTraffic[], names: FlowNames): void {
+    for (const count of counts) this.#traffic.add(count, names);
+  }
+
   /** Deletes the series of containers that are gone. Call it every few seconds, with the names of all containers. */
   expire(running: ReadonlySet<string>, now: number): void {
     this.#tally.flush();
     const ended = this.#peers.expire(running, now);
-    if (ended.size > 0) for (const item of Object.values(this.#series)) item.forget(ended);
+    if (ended.size > 0) for (const item of [...this.#ofEvents(), this.#traffic.bytes]) item.forget(ended);
   }
 
   read(): Metric[] {
     this.#tally.flush();
-    const all = Object.values(this.#series);
+    const all = this.#ofEvents();
     const overflows = all.reduce((sum, item) => sum + item.overflows, 0);
     return [
       ...all.map((item) => item.read()),
+      this.#traffic.bytes.read(),
       counter(
         'weir_metrics_overflow_total',
         'Events counted as other because of a limit of series',
         overflows,
       ),
     ];
+  }
+
+  #ofEvents(): Series[] {
+    return [...Object.values(this.#series), ...Object.values(this.#traffic.connections)];
   }
 
   #record(flow: FlowKind, { count, seconds }: Events): void {

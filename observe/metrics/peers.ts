@@ -31,6 +31,10 @@ export function isWorld({ identity, containerName }: api.FlowPeer): boolean {
   );
 }
 
+export function isContainerIdentity(identity: number): boolean {
+  return !RESERVED_PEERS.has(identity) && !isCidrIdentity(identity);
+}
+
 export class Peers {
   readonly #services = new Map<string, Use>();
   readonly #names = new Map<string, Use>();
