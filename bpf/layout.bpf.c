@@ -74,6 +74,7 @@ EXPORT(enum, policy_match);
 EXPORT(enum, ct_state);
 EXPORT(enum, ct_flag);
 EXPORT(enum, ct_way);
+EXPORT(enum, ct_attempt);
 EXPORT(enum, edge_flag);
 EXPORT(enum, stack_tag);
 EXPORT(enum, event_type);

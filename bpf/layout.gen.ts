@@ -1417,6 +1417,13 @@ export const CtWay = {
   WAY_INPUT: 2,
 } as const;
 
+/** enum ct_attempt */
+export const CtAttempt = {
+  ATTEMPT_OVER: 0,
+  ATTEMPT_WAITING: 1,
+  ATTEMPT_UNREACHABLE: 2,
+} as const;
+
 /** enum edge_flag */
 export const EdgeFlag = {
   EDGE_ODD: 1,

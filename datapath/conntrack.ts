@@ -5,6 +5,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { addressBytes, addressFromBytes } from '../base/index.ts';
 import {
+  CtAttempt,
   CtFlag,
   ctEntryOffset,
   ctEntrySize,
@@ -19,6 +20,7 @@ import type { AddressAndPort, BpfMap, MapBatch } from '../kernel/index.ts';
 /** Times in the maps are in ticks of 2^30 ns since boot. */
 const TICK_SHIFT = 30n;
 const ADDRESS_BYTES = 16;
+const UDP = 17;
 /** BALANCE_TICKS_SILENT in balance.h. */
 const SILENT_TICKS = 10;
 
@@ -121,6 +123,11 @@ function isExpired(values: Buffer, at: number, now: number): boolean {
   return values.readUInt32LE(at + ctEntryOffset.expires) < now;
 }
 
+function answerOfDatagram(entry: CtEntry | undefined): 'accepted' | 'waiting' | 'failed' {
+  if (entry === undefined || (entry.flags & CtFlag.CT_REPLIED) !== 0) return 'accepted';
+  return entry.attempt === CtAttempt.ATTEMPT_UNREACHABLE ? 'failed' : 'waiting';
+}
+
 export class Conntrack {
   /** Number of entries after the last sweep, by the map's name in the kernel. */
   readonly counts = new Map<string, number>();
@@ -160,7 +167,7 @@ export class Conntrack {
     });
   }
 
-  /** Returns whether the server has accepted a connection; `failed` also if there is none. A reset is no answer. */
+  /** Returns whether the server has accepted a connection; `failed` also if there is none, except with UDP. A reset is no answer. */
   answerOf(
     ends: Pick<Connection, `${'source' | 'destination'}${'' | 'Port'}` | 'protocol'>,
   ): 'accepted' | 'waiting' | 'failed' {
@@ -178,6 +185,7 @@ export class Conntrack {
     const entry =
       find(ends.source, ends.sourcePort, ends.destination, ends.destinationPort) ??
       find(ends.destination, ends.destinationPort, ends.source, ends.sourcePort);
+    if (ends.protocol === UDP) return answerOfDatagram(entry);
     if (entry === undefined) return 'failed';
     if (entry.answered !== 0) return 'accepted';
     return (entry.flags & CtFlag.CT_RESET) !== 0 || entry.expires < tickNow() ? 'failed' : 'waiting';

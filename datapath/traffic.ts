@@ -23,7 +23,7 @@ export interface TrafficCount {
   opened: number;
   /** Connections that got a SYN-ACK or, without TCP, a first reply. */
   accepted: number;
-  /** Connections that got a reset or ICMP unreachable instead. */
+  /** Connections that got a reset instead, or an ICMP error about the port or a firewall. */
   refused: number;
   /** Bytes from the client to the server, with the headers from Ethernet on. */
   sent: number;

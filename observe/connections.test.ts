@@ -60,12 +60,28 @@ test('records a connection only when its server has accepted it', () => {
   };
   attempt('waiting', 1);
   attempt('failed', 2);
-  attempt('failed', 3, 17);
+  attempt('accepted', 3, 17);
+  state.answer = 'failed';
   log.checkAnswers();
   attempt('waiting', 4);
   assert.deepEqual(list(), ['egress 10.0.0.2 17 3']);
   attempt('accepted', 2);
   assert.deepEqual(list(), ['egress 10.0.0.2 17 3', 'egress 10.0.0.2 6 2', 'egress 10.0.0.2 6 4']);
+});
+
+test('UDP needs no answer, unless the server has refused such datagrams lately', () => {
+  const { state, log, add, list } = open();
+  for (const [answer, destinationPort] of [
+    ['waiting', 1],
+    ['failed', 2],
+    ['waiting', 2],
+  ] as const) {
+    state.answer = answer;
+    add({ destination: '10.0.0.2', destinationPort, protocol: 17 });
+    state.now += 1_000;
+    log.checkAnswers();
+  }
+  assert.deepEqual(list(), ['egress 10.0.0.2 17 1']);
 });
 
 test('limits its size and the number of events per second, and tells what is missing', () => {

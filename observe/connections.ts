@@ -1,7 +1,7 @@
 /**
  * Records connections from and to containers of this host, so that rules can be suggested for them. Repeated
  * connections between the same ends, with the same protocol and port, are one entry. One that the server refuses or
- * never answers is not recorded, except with UDP, which needs no answer.
+ * never answers is not recorded. UDP needs no answer.
  */
 import { Listeners } from '../base/index.ts';
 import { CtState, EventType, PolicyDirection } from '../bpf/index.ts';
@@ -34,6 +34,8 @@ const SHARE = 100;
 const MAX_EVENTS = 2_000;
 /** Repeated connections are skipped within this interval. Later, their address may belong to another container. */
 const INTERVAL_MS = 200;
+/** Linux limits its ICMP errors, so datagrams without one are refused too for this time. */
+const REFUSED_MS = 30_000;
 const SECOND = 1_000;
 const UDP = 17;
 const PORTS = new Set([6, UDP, 132]);
@@ -58,6 +60,8 @@ export class ConnectionLog {
   readonly #seen = new Map<string, Map<string, SeenConnection>>();
   /** Kinds of connections, by address, that were added in the current interval. */
   readonly #recent = new Set<string>();
+  /** Kinds of UDP, with the time of their last refusal. */
+  readonly #refused = new Map<string, number>();
   readonly #awaited: AwaitedAnswers;
   #evictedUntil = 0;
   #changes = 0;
@@ -108,13 +112,27 @@ export class ConnectionLog {
 
   /** Stores a connection if its server has accepted it, or as soon as it does. */
   #follow(event: FlowEvent, kind: string): void {
-    const answer = event.protocol === UDP ? 'accepted' : this.#options.answerOf(event);
-    if (answer === 'failed') return;
-    if (answer === 'accepted') this.#recent.add(kind);
+    const answer = this.#options.answerOf(event);
+    const isUdp = event.protocol === UDP;
+    if (answer === 'accepted' || isUdp) this.#recent.add(kind);
+    if (answer === 'failed') return isUdp ? this.#noteRefusal(kind) : undefined;
     const seen = this.#describe(event, event.direction === PolicyDirection.DIRECTION_EGRESS);
     if (seen === undefined) return;
-    if (answer === 'accepted') this.store(seen);
-    else this.#awaited.add(event, seen.lastSeen, () => this.store(seen));
+    if (answer === 'accepted') return this.store(seen);
+    this.#awaited.add(event, seen.lastSeen, (isAccepted) => {
+      if (isUdp && !isAccepted) this.#noteRefusal(kind);
+      if (isAccepted && !this.#isRefused(kind)) this.store(seen);
+    });
+  }
+
+  #noteRefusal(kind: string): void {
+    this.#refused.delete(kind);
+    this.#refused.set(kind, this.#options.now());
+    if (this.#refused.size > MAX_EVENTS) this.#refused.delete(this.#refused.keys().next().value!);
+  }
+
+  #isRefused(kind: string): boolean {
+    return this.#options.now() - (this.#refused.get(kind) ?? -Infinity) < REFUSED_MS;
   }
 
   /** Adds a connection without an event. */

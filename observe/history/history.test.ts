@@ -1,5 +1,14 @@
 import assert from 'node:assert/strict';
-import { copyFileSync, mkdirSync, readdirSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
+import {
+  copyFileSync,
+  cpSync,
+  mkdirSync,
+  readdirSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
 import { gzipSync } from 'node:zlib';
@@ -260,4 +269,30 @@ test('a rare denial and a new kind of connection are due before the minute is ov
   assert.deepEqual(results, [false, true, false, true, false]);
   host.now += MINUTE;
   assert.equal(host.history.isDue, true);
+});
+
+test('the files of version 1 are read whole', async (t) => {
+  const host = new Host(t);
+  cpSync(new URL('../../../test/formats/history-1', import.meta.url), host.folder, { recursive: true });
+  host.now += HOUR;
+  await host.start();
+  assert.deepEqual(
+    (await host.edges(DAY)).map((edge) => [
+      edge.port,
+      edge.connections,
+      edge.receivedBytes,
+      edge.errors,
+      edge.patterns,
+      edge.flows?.length,
+    ]),
+    [
+      [80, 2, 2_000, 1, ['GET /public/a'], undefined],
+      [81, 0, 0, 0, undefined, 1],
+      [9092, 0, 0, 0, ['produce orders'], undefined],
+    ],
+  );
+  assert.equal(host.connections.since(0)[0]?.peer, 'store.example');
+  assert.deepEqual((await host.coverage(DAY)).gaps, [
+    { secondsAgo: 3_540, seconds: 3_540, reason: 'stopped' },
+  ]);
 });

@@ -66,7 +66,12 @@ function runOnce(host: LabHost, name: string, script: string): Promise<string> {
 
 async function edgesByName(host: LabHost, client: string): Promise<Map<string, api.Edge>> {
   const own = await edgesOf(host, client);
-  return new Map(own.map((edge) => [`${edge.server.name}:${edge.port} ${edge.verdict}`, edge]));
+  return new Map(
+    own.map((edge) => [
+      `${edge.server.name}:${edge.port}${edge.protocol === 'TCP' ? '' : '/udp'} ${edge.verdict}`,
+      edge,
+    ]),
+  );
 }
 
 const historyStatus = async (host: LabHost): Promise<api.Component> =>
@@ -76,7 +81,7 @@ async function expectBackup(host: LabHost): Promise<void> {
   const edges = await edgesByName(host, 'backup');
   assert.deepEqual(
     [...edges.keys()],
-    ['db:80 allowed', 'db:81 denied', 'db:82 allowed', 'store.test:80 allowed'],
+    ['db:80 allowed', 'db:81 denied', 'db:82 allowed', 'db:82/udp allowed', 'store.test:80 allowed'],
   );
   const { connections, receivedBytes, sentBytes } = edges.get('db:80 allowed')!;
   assert.ok(
@@ -97,7 +102,7 @@ test('a job that has ended keeps its edges, its suggestion and its denial throug
   await runOnce(
     host,
     'backup',
-    'curl -so /dev/null db/dump; curl -s store.test; curl -s db:82; curl -sm 0.2 db:81',
+    'curl -so /dev/null db/dump; curl -s store.test; curl -s db:82; curl -sm 0.2 tftp://db:82/a; curl -sm 0.2 db:81',
   );
   await until('the denial is counted', async () => (await edgesByName(host, 'backup')).has('db:81 denied'));
   await expectBackup(host);

@@ -123,9 +123,10 @@ for (const cast of CASTS) {
     counted(ACCEPTED);
   });
 
-  it('does not count the error for a packet that is too large as a refusal', () => {
+  it('does not count the errors for a large packet and for a missing host as refusals', () => {
     pass(rig, leaving(web), datagram);
     pass(rig, leaving(db), error(family === 'IPv4' ? { type: 3, code: 4 } : { type: 2, code: 0 }));
+    pass(rig, leaving(db), error(family === 'IPv4' ? { type: 3, code: 1 } : { type: 1, code: 3 }));
     counted({ opened: 1, accepted: 0, refused: 0 });
   });
 

@@ -46,9 +46,10 @@ const attemptsOf = ({ connections, refused, unanswered }: Totals): number =>
 export const eventsOf = (totals: Totals): number =>
   Math.max(attemptsOf(totals), totals.requests) + totals.drops;
 
-/** Returns a short text if too many requests or connections fail. */
-export function troubleOf(totals: Totals): string | undefined {
-  const { errors, requests, refused, unanswered } = totals;
+/** Returns a short text if too many requests or connections fail. UDP needs no answer. */
+export function troubleOf(totals: Totals & { protocol?: string }): string | undefined {
+  const { errors, requests, refused } = totals;
+  const unanswered = totals.protocol === 'UDP' ? 0 : totals.unanswered;
   if (refused + unanswered > attemptsOf(totals) * MAX_FAILED_CONNECTIONS)
     return refused >= unanswered ? 'refused' : 'unanswered';
   if (errors > requests * MAX_ERRORS) return `${Math.round((errors / requests) * 100)}% errors`;

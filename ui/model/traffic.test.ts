@@ -127,6 +127,7 @@ test('an edge fails if one of its ports has many errors, or mostly refused or un
   };
   assert.equal(troubleOf({ requests: 9, errors: 3 }), '33% errors');
   assert.equal(troubleOf({ connections: 1, refused: 2 }), 'refused');
+  assert.equal(troubleOf({ protocol: 'UDP', unanswered: 9 }), undefined);
   assert.equal(troubleOf({ connections: 900, unanswered: 3 }, { unanswered: 3 }), 'unanswered');
   assert.equal(troubleOf({ connections: 9, refused: 1, requests: 100, errors: 5 }), undefined);
 });

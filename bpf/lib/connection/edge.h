@@ -75,16 +75,17 @@ static __always_inline __u8 edge_answer(struct ct_entry *entry, __u8 tcp_flags)
 	return opened | (tcp_flags & TCP_FLAG_RST_BIT ? EDGE_REFUSED : EDGE_ACCEPTED);
 }
 
-#define ICMP_CODE_TOO_LARGE 4
+/* Codes of "unreachable", as bits: the protocol or the port is closed, or a firewall rejects it. */
+#define REFUSALS4 (1 << 2 | 1 << 3 | 1 << 9 | 1 << 10 | 1 << 13)
+#define REFUSALS6 (1 << 1 | 1 << 4 | 1 << 5 | 1 << 6)
 
-/* The same for an ICMP error to the client. */
+/* The same for an ICMP error to the client. A server that is not there has not answered. */
 static __always_inline __u8 edge_error(struct ct_entry *entry, const struct packet *packet)
 {
-	const bool is_unreachable =
-		packet->is6 ? packet->icmp_type == ICMP6_UNREACH
-			    : packet->icmp_type == ICMP_DEST_UNREACH && packet->icmp_code != ICMP_CODE_TOO_LARGE;
+	const __u32 refusals = packet->is6 ? (packet->icmp_type == ICMP6_UNREACH ? REFUSALS6 : 0)
+					   : (packet->icmp_type == ICMP_DEST_UNREACH ? REFUSALS4 : 0);
 
-	if (entry->attempt != ATTEMPT_WAITING || !is_unreachable)
+	if (entry->attempt != ATTEMPT_WAITING || packet->icmp_code > 15 || !(refusals >> packet->icmp_code & 1))
 		return 0;
 	entry->attempt = ATTEMPT_UNREACHABLE;
 	return EDGE_REFUSED;
