@@ -1570,6 +1570,8 @@ components:
         project: { type: string, description: Its Compose project or Swarm stack }
         ingress: { type: array, items: { type: string }, description: Items for the label weir.ingress }
         egress: { type: array, items: { type: string }, description: Items for the label weir.egress }
+        notes:
+          { type: array, items: { type: string }, description: Where it allows more or less than has worked }
         rule: { $ref: '#/components/schemas/Rule' }
     ResolvedName:
       type: object

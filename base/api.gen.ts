@@ -682,6 +682,8 @@ export interface PolicySuggestion {
   ingress: string[];
   /** Items for the label weir.egress */
   egress: string[];
+  /** Where it allows more or less than has worked */
+  notes?: string[];
   rule: Rule;
 }
 export interface ResolvedName {

@@ -69,5 +69,8 @@ export const DROP_REASONS: Readonly<Record<number, readonly [name: string, text:
   241: ['LEFT_PROXY', 'Connection no longer passes the proxy'],
 };
 
+/** The reasons for which a server is not there or not ready, as while a stack starts. No rule has denied the packet. */
+export const ABSENCE_DROP_REASONS: ReadonlySet<number> = new Set([151, 158, 169, 210, 221, 224, 241]);
+
 /** The reasons that are verdicts of the policy. */
 export const POLICY_DROP_REASONS: ReadonlySet<number> = new Set([133, 181, 189, 222]);

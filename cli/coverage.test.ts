@@ -25,7 +25,7 @@ test('200 hosts with less time, gaps or no answer get one line for each cause', 
     [
       'the observations of host h0 cover the last 1h',
       'the observations of hosts h1, h2, h3 and 196 more cover only the last 1m 1s to 4m 19s of 1h: the history begins then',
-      'hosts h0, h1, h2 and 196 more have 199 gaps of up to 11s, the latest of 5s from 30s ago: the agent did not run',
+      'hosts h0, h1, h2 and 196 more have 199 gaps of up to 11s, the latest of 5s from 30s ago: the agent was stopped or restarted',
       'host h9 has a gap of 7s from 39s ago: a file is damaged or could not be written',
       'the observations of host x are missing: no answer',
     ],
@@ -40,7 +40,7 @@ test('suggest cuts the covered time and its gaps to --since', async () => {
   });
   assert.equal(
     (await agent.weir('policy suggest')).err,
-    'weir: the observations cover the last 1h\nweir: host a has a gap of 1m from 1h ago: the agent did not run\n',
+    'weir: the observations cover the last 1h\nweir: host a has a gap of 1m from 1h ago: the agent was stopped or restarted\n',
   );
 });
 

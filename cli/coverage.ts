@@ -15,7 +15,7 @@ const LIMITS: Record<string, string> = {
   overload: 'events were missed under load',
 };
 const GAPS: Record<string, string> = {
-  stopped: 'the agent did not run',
+  stopped: 'the agent was stopped or restarted',
   overload: 'events were missed under load',
   lost: 'a file is damaged or could not be written',
 };

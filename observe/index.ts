@@ -12,6 +12,7 @@ export type { ConnectionEnds, Named, SeenConnection, WithNames } from './seen-co
 export { DROP_NAME_LIMIT, type DnsEvent, type FlowEvent, type RequestEvent } from './event.ts';
 export type { FlowFilter } from './monitor/filter.ts';
 export type { FlowContainer, FlowNames } from './flow.ts';
+export { isGeneratedName } from './generated-names.ts';
 export { flowOf } from './occurrence.ts';
 export { Monitor } from './monitor/monitor.ts';
 export { hasPorts, protocolName } from './protocol.ts';

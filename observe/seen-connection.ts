@@ -30,6 +30,10 @@ export interface ConnectionEnds extends Named {
    * `name` is one that was known when the connection began.
    */
   resolved?: { container: string; address: string; isHost: boolean; name?: string };
+  /** Set if the peer is an address that the container may have resolved where weir does not see it. */
+  isUnnamed?: true;
+  /** If the peer is a DNS name: the address that it had, as a peer. */
+  address?: string;
   /** The host of plain HTTP requests to such a peer, without its port. */
   host?: string;
   /** Set if the rules allow every request for that host, as a name in a label does on port 80. */

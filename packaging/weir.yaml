@@ -20,3 +20,7 @@
 # flow-file: /var/log/weir/flows.jsonl
 # flow-file-size: 100
 # flow-file-filter: "--verdict DROPPED"
+
+# For how many days the totals of connections are kept, and their size in MB:
+# history-days: 30
+# history-size: 100

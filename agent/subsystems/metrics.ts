@@ -5,6 +5,7 @@ import { counter, FlowMetrics, MetricsServer, ProxyMetrics, samplesOf } from '..
 import type { Metric } from '../../observe/index.ts';
 import type { Parts } from '../parts.ts';
 import { lostEvents } from '../views/bpf.ts';
+import { containerNames } from '../views/container-names.ts';
 import { agentMetrics } from '../views/metrics.ts';
 import { statusOf } from '../views/status.ts';
 
@@ -72,12 +73,4 @@ function countEvents({ requests, policy, datapath }: Parts): () => Metric[] {
       [{ source: 'proxy' }, lostRequests],
     ]),
   ];
-}
-
-/** Returns the names of the containers on all hosts. */
-function containerNames({ datapath }: Parts): Set<string> {
-  return new Set([
-    ...datapath.endpoints.list().flatMap(({ owner }) => owner?.containerName ?? []),
-    ...Array.from(datapath.overlay.list().values(), ({ name }) => name),
-  ]);
 }

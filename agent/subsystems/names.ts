@@ -14,6 +14,7 @@ import type { Environment } from '../subsystem.ts';
 import { cachedForBatch } from '../views/flow-names.ts';
 import { endNamesOf } from '../views/observations.ts';
 import { endsOfQuery } from '../views/suggestions.ts';
+import { followLookups } from './lookups.ts';
 
 export function openNames(
   { config, log, supervisor }: Environment,
@@ -26,6 +27,7 @@ export function openNames(
 export function openDns(parts: Parts): { proxy: Subsystem; dockerDns: Subsystem & { prepare: () => void } } {
   const { connections, datapath, monitor, revisions } = parts;
   const names = endNamesOf(parts);
+  followLookups(parts);
   const earlier = new EarlierAnswers({
     ...parts,
     containerAt: cachedForBatch(

@@ -3,6 +3,7 @@ import { type api, describeError } from '../../base/index.ts';
 import { type HostHistory, mergeEdges } from '../../observe/index.ts';
 import type { AgentState } from '../api/state.ts';
 import type { Parts } from '../parts.ts';
+import { containerNames } from './container-names.ts';
 import { observedTimesOf, suggestionsOf } from './observations.ts';
 
 export const HISTORY_QUESTION = 'history';
@@ -16,7 +17,8 @@ export function historyCalls(parts: Parts): Pick<AgentState, 'history' | 'sugges
   };
 }
 
-async function clusterHistory({ questions, config, history }: Parts, seconds: number): Promise<api.History> {
+async function clusterHistory(parts: Parts, seconds: number): Promise<api.History> {
+  const { questions, config, history } = parts;
   const own = history.totals(seconds).then((found) => ({ node: config.nodeName, found }));
   const others = questions.others.toSorted().map((node) =>
     questions.ask(node, HISTORY_QUESTION, seconds, ANSWER_MS).then(
@@ -27,7 +29,10 @@ async function clusterHistory({ questions, config, history }: Parts, seconds: nu
   const answers = await Promise.all([own, ...others]);
   const hosts = answers.filter((answer) => 'found' in answer);
   return {
-    edges: mergeEdges(hosts.map(({ found }) => found)),
+    edges: mergeEdges(
+      hosts.map(({ found }) => found),
+      containerNames(parts),
+    ),
     hosts: hosts.map(({ node, found }) => ({ node, ...found.coverage })),
     unavailable: answers.filter((answer) => 'reason' in answer),
   };

@@ -8,6 +8,7 @@ import { findNetwork } from '../../service/index.ts';
 import type { Parts } from '../parts.ts';
 import { filtersOf } from './request-rules.ts';
 import { confirmed } from './suggested-edges.ts';
+import { withoutVainLookups } from './suggested-lookups.ts';
 import { type ConnectionSources, endsOf, namedBy, suggestionsFor, withAllNames } from './suggestions.ts';
 
 /** IANA numbers of TCP, UDP and SCTP. */
@@ -47,6 +48,7 @@ export function endNamesOf({ datapath, learnedNames, connections }: NameSources)
     nameOf: (address, container) =>
       datapath.enforcement.namesOf(address).find((name) => learnedNames.has({ container, name, address })) ??
       connections.resolved.namesOf(container, address)[0],
+    isHidden: (client) => connections.resolved.isHidden(client),
     filtersOf: (flow, distance) => filtersOf(datapath, flow, distance),
   };
 }
@@ -116,7 +118,7 @@ export async function observationsOf(
     ...connections.since(Date.now() - seconds * 1000),
     ...(await openConnections({ datapath, learnedNames, connections })),
   ].filter(isWanted);
-  const seen = all.filter(({ hasRequestRules }) => !hasRequestRules);
+  const seen = withoutVainLookups(all).filter(({ hasRequestRules }) => !hasRequestRules);
   const checked = all.filter((each) => each.hasRequestRules && each.isAway && each.direction === 'ingress');
   const running = datapath.endpoints.list().flatMap(({ owner }) => {
     const { containerName = '', labels = [] } = owner ?? {};

@@ -163,7 +163,7 @@ test('does not suggest a name that only another container has resolved', () => {
         enforcement: { namesOf: () => ['api.example.com'] },
       },
       learnedNames: { has: ({ container }) => container === resolver },
-      connections: { resolved: { namesOf: () => [] } },
+      connections: { resolved: { isHidden: () => false, namesOf: () => [] } },
     });
     return endsOf(endNamesOf(parts), event, 'egress')?.resolved?.name;
   });
@@ -194,4 +194,31 @@ test('suggests rules for both ends of a DNS query that the agent has forwarded',
   };
   assert.deepEqual(suggested('10.0.0.3', 300), ['bot < >db:53/udp', 'db <bot:53/udp >']);
   assert.deepEqual(suggested('198.51.100.1', 2), ['bot < >198.51.100.1:53/udp']);
+});
+
+test('a peer with a generated name is left out once it has ended, and a note says so', () => {
+  const [db, ended, live] = ['db', 'busy_burnell', 'zen_kilby'].map((name) =>
+    namedBy(name, ['weir:network=shop']),
+  );
+  const seen = [ended!, live!].flatMap((other) => [
+    {
+      ...db!,
+      peer: other.subject,
+      other,
+      direction: 'ingress' as const,
+      protocol: 6,
+      port: 5432,
+      lastSeen: 1,
+    },
+    { ...other, peer: 'db', other: db!, direction: 'egress' as const, protocol: 6, port: 5432, lastSeen: 1 },
+  ]);
+  const found = suggestionsFor(seen, { running: [db!, live!] });
+  assert.deepEqual(
+    found.map(({ name, ingress }) => [name, ingress]),
+    [
+      ['db', ['zen_kilby:5432']],
+      ['zen_kilby', []],
+    ],
+  );
+  assert.match(found[0]?.notes?.join() ?? '', /^busy_burnell had names that Docker has generated/);
 });

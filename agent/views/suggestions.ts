@@ -22,6 +22,8 @@ import {
 import type { Distance, RequestFilter, Rule } from '../../policy/index.ts';
 import type { LearnedName } from '../../names/index.ts';
 import type { ConnectionFlow } from './request-rules.ts';
+import { isUnnamed, withUnseenLookups } from './suggested-lookups.ts';
+import { goneAmong, notesOn } from './suggested-notes.ts';
 import { clearPeers, exactPeer, keyOf, shortPeer } from './suggested-peers.ts';
 import {
   allowsHost,
@@ -41,6 +43,8 @@ export interface EndNames {
   remote: (address: string) => { name: string; labels: readonly string[] } | undefined;
   /** Returns a DNS name that the container with this ID has resolved to an address. */
   nameOf: (address: string, container: string) => string | undefined;
+  /** See `ResolvedNames.isHidden`. */
+  isHidden?: (client: string) => boolean;
 }
 
 export interface ConnectionSources extends EndNames {
@@ -117,7 +121,8 @@ function namedEndsOf(
   if (container !== undefined) return { ...withPeer(own, container), ...(isAway && { isAway }) };
   if (isEndpointIdentity(identity)) return undefined; // the container has ended
   if (direction === 'ingress') return { ...own, peer: HOSTS[identity] ?? 'world' };
-  return { ...own, ...destinationOf(names, subject.containerId, { address, identity }) };
+  const ends = { ...own, ...destinationOf(names, subject.containerId, { address, identity }) };
+  return !(identity in HOSTS) && names.isHidden?.(event.source) ? { ...ends, isUnnamed: true } : ends;
 }
 
 /** Returns the ends of a DNS query that the agent forwards: for the client, and for the server if it is a container. */
@@ -205,7 +210,11 @@ export function withAllNames(learned: readonly Omit<LearnedName, 'expires'>[]): 
   return (seen) => {
     if (seen.resolved === undefined && seen.tlsFilters === undefined) return [seen];
     const { tlsFilters = [], resolved: _resolved, ...each } = seen;
-    return peersOf(seen).flatMap((peer) => (isOpened(tlsFilters, peer) ? [] : { ...each, peer }));
+    const { isUnnamed: _isUnnamed, ...named } = each;
+    return peersOf(seen).flatMap((peer) => {
+      if (isOpened(tlsFilters, peer)) return [];
+      return peer === each.peer ? each : { ...named, peer, address: each.peer };
+    });
   };
 }
 
@@ -216,7 +225,7 @@ type PeerText = (peer: Named, own: Named) => string;
 
 /** Returns the items of one direction. A name in a label allows the DNS queries that it needs. */
 function itemsOf(connections: readonly SeenConnection[], peerText: PeerText): Item[] {
-  const hasNames = connections.some(({ peer }) => isPeerName(peer));
+  const hasNames = connections.some(({ peer }) => isPeerName(peer)) && !connections.some(isUnnamed);
   const groups = new Map<string, SeenConnection[]>();
   for (const each of hasNames ? connections.filter(({ port }) => port !== DNS_PORT) : connections) {
     const text = `${each.other ? peerText(each.other, each) : each.peer}:${each.port}${SUFFIX[each.protocol] ?? ''}`;
@@ -260,13 +269,22 @@ export function suggestionsFor(
   const found = seen.filter(isWanted);
   const others = found.length > 0 && (network ?? project) !== undefined ? running.filter(isWanted) : [];
   const peerText = hasEarlierRelease ? shortPeer : clearPeers([...running, ...seen]);
+  const isGone = goneAmong(running);
   const groups = new Map(others.map((each) => [keyOf(each), { named: each, own: [] as SeenConnection[] }]));
   for (const each of found) {
     if (!groups.has(keyOf(each))) groups.set(keyOf(each), { named: each, own: [] });
     groups.get(keyOf(each))!.own.push(each);
   }
   return [...groups.values()]
-    .map(({ named, own }) => suggestionFor(named, own, peerText))
+    .filter(({ named }) => !isGone(named))
+    .map(({ named, own }) => {
+      const kept = withUnseenLookups(own.filter(({ other }) => other === undefined || !isGone(other)));
+      const notes = notesOn(
+        kept,
+        own.flatMap(({ other }) => (other && isGone(other) ? other.subject : [])),
+      );
+      return { ...suggestionFor(named, kept, peerText), ...(notes.length > 0 && { notes }) };
+    })
     .toSorted((a, b) => (a.name < b.name ? -1 : 1));
 }
 

@@ -64,6 +64,8 @@ async function suggest({ io }: Context, client: Client, options: Options): Promi
   };
   const found = await client.get<api.PolicySuggestion[]>('/v1/policy/suggestions', query);
   for (const line of await suggestionCoverage(client, options.since)) io.err(`weir: ${line}\n`);
+  for (const { name, notes = [] } of found)
+    for (const note of notes) io.err(`weir: ${printable(`${name}: ${note}`)}\n`);
   if (compose !== undefined) writeOverride(io, compose, found);
   else await show(io, options, found, options.policy === true ? policyText : labelsText);
 }

@@ -17,6 +17,8 @@ interface OfContainer {
  * later. The oldest ones go when a limit is reached.
  */
 export class ResolvedNames {
+  /** Whether the answers to the container with this address never get here. */
+  isHidden: (client: string) => boolean = () => false;
   /** By container ID, the one that has been silent the longest first. */
   readonly #containers = new Map<string, OfContainer>();
   #count = 0;
@@ -41,6 +43,10 @@ export class ResolvedNames {
   /** Returns the names, the newest first. The list never changes. */
   namesOf(container: string, address: string): string[] {
     return this.#containers.get(container)?.names.get(address) ?? NONE;
+  }
+
+  has(container: string): boolean {
+    return this.#containers.has(container);
   }
 
   all(): { container: string; address: string; name: string }[] {

@@ -1,5 +1,5 @@
 /** Counts the datapath's connections and bytes, and the requests and denials among the flows, for their edges. */
-import type { api } from '../../base/index.ts';
+import { ABSENCE_DROP_REASONS, type api } from '../../base/index.ts';
 import { CtState } from '../../bpf/index.ts';
 import type { EventEnds } from '../event.ts';
 import { type FlowNames, peerOf } from '../flow.ts';
@@ -35,7 +35,8 @@ const GROUP_ADDRESS = /^(ff|2(2[4-9]|3\d)\.|::$|$)/;
 /** Of the proxies: HTTP's status, and Kafka's codes for topics, groups and the cluster. */
 const REFUSALS = new Set([403, 29, 30, 31]);
 
-function verdictOf({ verdict, egress }: FlowKind): Verdict {
+function verdictOf({ verdict, egress, reasonCode }: FlowKind): Verdict {
+  if (verdict === 'dropped' && ABSENCE_DROP_REASONS.has(reasonCode)) return 'allowed';
   if (verdict === 'dropped' || verdict === 'denied') return 'denied';
   return verdict === 'audited' || egress?.verdict === 'audited' ? 'audited' : 'allowed';
 }
@@ -44,6 +45,8 @@ function codeOf(request: api.FlowRequest | undefined): number | undefined {
   if (request?.kind === 'http') return request.status;
   return request?.kind === 'kafka' ? request.errorCode : undefined;
 }
+
+const hasRequest = ({ request }: FlowKind): boolean => request !== undefined && request.kind !== 'tls';
 
 function isError({ request }: FlowKind): boolean {
   const code = codeOf(request) ?? 0;
@@ -92,7 +95,7 @@ export class EdgeCounter {
   /** Called for each flow. The datapath counts allowed connections itself. */
   addFlow(kind: FlowKind, occurrence: Occurrence): void {
     const verdict = verdictOf(kind);
-    if (verdict === 'allowed' && (kind.request === undefined || kind.request.kind === 'tls')) return;
+    if (verdict === 'allowed' && kind.type !== 'drop' && !hasRequest(kind)) return;
     const hasOwnCause = verdict !== 'allowed' && occurrence.path !== undefined;
     let row = this.#rows.get(kind);
     if (hasOwnCause || (row === undefined && !this.#rows.has(kind)))
@@ -150,9 +153,11 @@ export class EdgeCounter {
 
 function count(totals: number[], kind: FlowKind, verdict: Verdict, { time, latencyMs }: Occurrence): void {
   totals[Column.lastSeen] = Math.max(totals[Column.lastSeen]!, Math.floor(Number(time) / 1e6));
-  if (kind.request === undefined || kind.request.kind === 'tls') {
-    if (verdict === 'denied') totals[Column.drops]!++;
+  if (!hasRequest(kind)) {
+    if (verdict !== 'audited') totals[Column.drops]!++;
     else if (kind.dnsName !== undefined) totals[Column.requests]!++;
+    // to the client, a server that is not there has not answered
+    if (verdict === 'allowed' && kind.ctState === 'new') totals[Column.opened]!++;
     return;
   }
   totals[Column.requests]!++;

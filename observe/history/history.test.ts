@@ -171,6 +171,15 @@ test('a scan of ports and addresses keeps its sum, and hides no denial of anothe
   assert.ok(edges.some(({ client, port }) => client.name === 'web' && port === 22));
 });
 
+test('a server or a proxy that is not there yet has not answered, and has denied nothing', async (t) => {
+  const host = await new Host(t).start();
+  for (const reason of [151, 224]) host.drop({ reason });
+  assert.deepEqual(
+    (await host.edges(HOUR)).map(({ verdict, unanswered, drops }) => [verdict, unanswered, drops]),
+    [['allowed', 2, 2]],
+  );
+});
+
 test('a denied name and each kind of denied request have a flow', async (t) => {
   const host = await new Host(t).start();
   host.drop({ dnsName: 'evil\t.example', destinationPort: 53, protocol: 17 });

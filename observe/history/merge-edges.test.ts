@@ -50,3 +50,15 @@ test('what one host only audits does not look allowed', () => {
   assert.deepEqual(merged(row('client', counts), row('server', counts, 'audited')), ['audited 1/0 0B 0r']);
   assert.deepEqual(merged(row('client', counts, 'audited'), row('server', counts)), ['audited 1/0 0B 0r']);
 });
+
+test('containers with generated names are one client once they have ended', () => {
+  const rows = ['busy_burnell', 'zen_kilby3', 'sharp_ptolemy', 'my_job'].map((name): Row => {
+    const [key, totals] = row('', { accepted: 1 });
+    return [key.replace(client!, endText({ kind: 'container', name })), totals];
+  });
+  const edges = mergeEdges([{ rows, patterns: [] }], new Set(['sharp_ptolemy']));
+  assert.deepEqual(
+    edges.map((edge) => `${edge.client.name} ${edge.connections}`),
+    ['(unnamed) 2', 'my_job 1', 'sharp_ptolemy 1'],
+  );
+});

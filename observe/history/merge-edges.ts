@@ -1,6 +1,7 @@
 /** Joins the totals of several hosts. Between two hosts, both may have counted a connection or a request. */
 import type { api } from '../../base/index.ts';
-import { type EdgeKey, parseEnd, parseKey, TAB } from './edge-key.ts';
+import { isGeneratedName } from '../generated-names.ts';
+import { type EdgeKey, endText, parseEnd, parseKey, TAB } from './edge-key.ts';
 import { addTotals, Column, noTotals } from './edge-table.ts';
 import type { HostHistory } from './history.ts';
 
@@ -33,11 +34,27 @@ export function linkKey({
   return [client, server, protocol, port].join(TAB);
 }
 
-function linksOf(hosts: readonly Pick<HostHistory, 'rows'>[]): Map<string, Link> {
+const UNNAMED = endText({ kind: 'container', name: '(unnamed)' });
+
+/** Returns a function that makes one end of all containers with generated names that have ended. */
+function joinerOf(running: ReadonlySet<string>): (end: string) => string {
+  const known = new Map<string, string>();
+  const join = (end: string): string => {
+    const { kind, name } = parseEnd(end);
+    return kind === 'container' && isGeneratedName(name) && !running.has(name) ? UNNAMED : end;
+  };
+  return (end) => known.get(end) ?? known.set(end, join(end)).get(end)!;
+}
+
+function linksOf(
+  hosts: readonly Pick<HostHistory, 'rows'>[],
+  join: (end: string) => string,
+): Map<string, Link> {
   const links = new Map<string, Link>();
   for (const { rows } of hosts)
     for (const [text, totals, flow] of rows) {
       const key = parseKey(text);
+      [key.client, key.server] = [join(key.client), join(key.server)];
       const name = linkKey(key);
       const link = links.get(name) ?? links.set(name, {}).get(name)!;
       const reports = (link[key.verdict] ??= { key, sides: {}, flows: [] });
@@ -107,12 +124,15 @@ function edgeOf(reports: Reports, patterns: ReadonlySet<string> | undefined): ap
   return edge;
 }
 
-/** Returns the edges, sorted by client, server and port. */
-export function mergeEdges(hosts: readonly Pick<HostHistory, 'rows' | 'patterns'>[]): api.Edge[] {
+/** Returns the edges, sorted by client, server and port. `running` has the names of containers. */
+export function mergeEdges(
+  hosts: readonly Pick<HostHistory, 'rows' | 'patterns'>[],
+  running: ReadonlySet<string> = new Set(),
+): api.Edge[] {
   const patterns = new Map<string, Set<string>>();
   for (const [link, texts] of hosts.flatMap((host) => host.patterns))
     patterns.set(link, new Set([...(patterns.get(link) ?? []), ...texts]));
-  return [...linksOf(hosts)]
+  return [...linksOf(hosts, joinerOf(running))]
     .toSorted(([a], [b]) => (a < b ? -1 : 1))
     .flatMap(([name, link]) => {
       reconcile(link);

@@ -127,9 +127,11 @@ export class RequestLog {
       const { port, serverName, lastSeen } = group;
       const common = { protocol: TCP, port, lastSeen, ...(serverName !== undefined && { serverName }) };
       const sides = group.sides.flatMap((side) =>
-        withNames({ ...side, ...common }).map(({ peer }): Side => {
+        withNames({ ...side, ...common }).map(({ peer, address }): Side => {
           const { resolved: _resolved, ...rest } = side;
-          return { ...rest, peer };
+          if (address === undefined) return rest;
+          delete rest.isUnnamed;
+          return { ...rest, peer, address };
         }),
       );
       return {

@@ -1,4 +1,6 @@
 /** The newest flows, and the edges of the map: those of the history, of these flows and of open connections. */
+// oxlint-disable-next-line no-restricted-imports -- the index needs Node.js
+import { ABSENCE_DROP_REASONS } from '../../base/drop-reasons.ts';
 import type { api } from '../../base/index.ts';
 import { Edge, keep, type Link, type Row } from './edge.ts';
 import { DNS_PORT, outcomeOf } from './flow-text.ts';
@@ -25,6 +27,7 @@ function isOnMap(row: Row): boolean {
   const { node = flow.node, port, ip } = flow.destination;
   // the host of the server has the last word
   if (outcome === 'allowed' && (node !== flow.node || flow.type === 'dns')) return false;
+  if (ABSENCE_DROP_REASONS.has(flow.reasonCode) && flow.type === 'drop') return false; // the history has it as unanswered
   const isGroup = /^(ff|2(2[4-9]|3\d)\.|::$|$)/.test(ip);
   return !isAllowedQuery(row, port) && flow.ctState !== 'reply' && flow.ctState !== 'related' && !isGroup;
 }
