@@ -54,6 +54,8 @@ export class Datapath {
   readonly conntrack: Conntrack;
   readonly connectionLimits: ConnectionLimits;
   readonly traffic: Traffic;
+  /** Called before an endpoint is removed, while it still has its rules and connections. A listener must not throw. */
+  readonly onRemoving = new Listeners();
   readonly uplinks: Uplinks;
   /** Published ports of containers. */
   readonly services: Services;
@@ -268,6 +270,7 @@ export class Datapath {
    * Removes an endpoint. When this returns, all its traffic is dropped; `close` waits until its device is deleted.
    */
   async removeEndpoint(key: string): Promise<void> {
+    this.onRemoving.emit();
     for (const address of this.endpoints.get(key)?.addresses ?? []) this.redirect.endConnectionsOf(address);
     this.services.unpublish(key);
     const endpoint = this.endpoints.remove(key);

@@ -96,6 +96,11 @@ export class ConnectionLog {
     this.#awaited.check(this.#options.now());
   }
 
+  /** Does the same for all of them, before some are deleted. */
+  settle(): void {
+    this.#awaited.check();
+  }
+
   add(event: FlowEvent): void {
     if (event.type !== EventType.EVENT_POLICY_VERDICT || event.ctState === CtState.CT_REPLY) return;
     const isDenied = event.reason !== 0 && event.audit === 0;

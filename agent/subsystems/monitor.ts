@@ -56,7 +56,7 @@ export function openMonitor(
     },
   });
   const monitor = new Monitor(names, recorder);
-  const connections = connectionsOf(sources, resolved, config.historySize);
+  const connections = connectionsOf(sources, { resolved, containers }, config.historySize);
   const lostBefore = lostEvents(datapath);
   let lost = lostBefore;
   const countLost = (): void => {
@@ -75,6 +75,17 @@ export function openMonitor(
     { name: 'follow new connections', everyMs: ANSWERS_MS, run: () => connections.checkAnswers() },
   ]);
   let stream: EventStream | undefined;
+  // the last connections of a short job would be read after it has gone
+  const readNow = (): void => {
+    try {
+      stream?.read();
+      connections.settle();
+    } catch {
+      connections.onMissed.emit();
+    }
+  };
+  const readOnce = cachedForBatch(readNow);
+  for (const { onRemoving } of [datapath, datapath.overlay]) onRemoving.add(() => readOnce(undefined));
   // from then on, the events that have waited for the agent get names
   const serve = async (): Promise<void> => {
     containers.update();
@@ -87,7 +98,10 @@ export function openMonitor(
   };
   const close = async (): Promise<void> => {
     await tasks.close();
-    await stream?.stop();
+    readNow();
+    const stopped = stream?.stop();
+    stream = undefined;
+    await stopped;
     netlink.close();
   };
   const status: Checks = { monitor: () => (countLost(), monitorStatus(monitor, lostBefore + flowLog.lost)) };
@@ -131,12 +145,18 @@ function namesOf(
   );
 }
 
-function connectionsOf(sources: Sources, resolved: ResolvedNames, megabytes: number): ConnectionLog {
+function connectionsOf(
+  sources: Sources,
+  { resolved, containers }: { resolved: ResolvedNames; containers: FlowContainers },
+  megabytes: number,
+): ConnectionLog {
   const ends = endNamesOf({ ...sources, connections: { resolved } });
+  // the proxy reports a request after its answer
+  const withEnded = { ...ends, endpoints: () => [...ends.endpoints(), ...containers.ended()] };
   return new ConnectionLog(
     {
       describe: (event, direction) => endsOf(ends, event, direction),
-      describeRequest: (event) => endsOfRequest(ends, event),
+      describeRequest: (event) => endsOfRequest(withEnded, event),
       answerOf: (sockets) => sources.datapath.conntrack.answerOf(sockets),
       now: Date.now,
       capacity: Math.min(megabytes * CONNECTIONS_PER_MB, MAX_CONNECTIONS),

@@ -70,6 +70,11 @@ export class FlowContainers {
       if (current.get(address) !== remote && this.#expires(remote)) this.#remotes.delete(address);
   }
 
+  /** Returns the endpoints that have just ended. */
+  ended(): Endpoint[] {
+    return [...this.#byNumber.values()].filter((endpoint) => !this.#exists(endpoint));
+  }
+
   endpoint(number: number): Endpoint | undefined {
     return this.#byNumber.get(number);
   }

@@ -133,11 +133,10 @@ export function endsOfQuery(
 ): (ConnectionEnds & Pick<SeenConnection, 'direction'>)[] {
   if (owner === undefined || owner.containerName === '') return [];
   const [client, server] = [namedBy(owner.containerName, owner.labels), containerAt(names, address)];
-  if (server === undefined)
-    return [
-      { ...client, direction: 'egress', peer: identity === RESERVED.host ? 'host' : bracketed(address) },
-    ];
-  return endsBetween(client, server);
+  if (server !== undefined) return endsBetween(client, server);
+  // no other peer allows a server on the host's loopback address
+  if (/^(127\.|::1$)/.test(address)) return [{ ...client, direction: 'egress', peer: 'world' }];
+  return [{ ...client, direction: 'egress', peer: identity === RESERVED.host ? 'host' : bracketed(address) }];
 }
 
 /**

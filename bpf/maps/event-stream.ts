@@ -26,11 +26,13 @@ export interface RawEvent {
 export class EventStream {
   readonly #ring: RingBuffer;
   readonly #task: Task;
+  /** Reads the waiting events now. Returns the time until the next read. */
+  readonly read: () => number;
 
   constructor(events: BpfMap, onEvent: (event: RawEvent) => void, supervisor: Supervisor) {
     this.#ring = new RingBuffer(events);
     const decode = eventDecoder();
-    const run = (): number => {
+    this.read = (): number => {
       const count = this.#ring.consume(
         (record) => onEvent({ type: record[eventOffset.type]!, decode: () => decode(record) }),
         LIMIT,
@@ -38,7 +40,7 @@ export class EventStream {
       if (count === LIMIT) return 0;
       return count > 0 ? BUSY_MS : IDLE_MS;
     };
-    this.#task = supervisor.start({ name: 'read flow events', afterMs: IDLE_MS, run });
+    this.#task = supervisor.start({ name: 'read flow events', afterMs: IDLE_MS, run: this.read });
   }
 
   async stop(): Promise<void> {

@@ -1,4 +1,5 @@
 /** Connects containers of this host with those of other hosts, over a VXLAN device. */
+import { Listeners } from '../../base/index.ts';
 import { isDeepStrictEqual } from 'node:util';
 import { ensureSysctl } from '../../kernel/index.ts';
 import type { Netlink } from '../../kernel/index.ts';
@@ -29,6 +30,8 @@ export interface Remote extends RemoteContainer {
 }
 
 export class Overlay {
+  /** Called before a container is removed. A listener must not throw. */
+  readonly onRemoving = new Listeners();
   readonly #options: OverlayOptions;
   /** Containers by address. */
   readonly #remotes = new Map<string, Remote>();
@@ -108,6 +111,7 @@ export class Overlay {
 
   /** Idempotent. */
   remove(address: string): void {
+    this.onRemoving.emit();
     const remote = this.#remotes.get(address);
     if (remote !== undefined) this.#options.onRemove?.(address);
     this.#options.ipcache.remove(address);

@@ -143,3 +143,11 @@ test.long('the history outlasts a power failure', async (host) => {
   await host.startDockerd();
   await expectBackup(host);
 });
+
+test.long('the last connection of each short job is suggested', async (host) => {
+  const jobs = Array.from({ length: 20 }, (_, at) => `job${at}`);
+  for (const job of jobs) await runOnce(host, job, 'curl -s store.test');
+  const all = await callApi<api.PolicySuggestion[]>(host, '/v1/policy/suggestions');
+  for (const job of jobs)
+    assert.deepEqual(all.find(({ name }) => name === job)?.egress, ['store.test:80'], job);
+});
