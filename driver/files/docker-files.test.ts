@@ -203,4 +203,6 @@ test('knows the DNS names that Docker resolves for a container', (context) => {
   for (const name of ['far', 'api.example', '4.2.1.10.in-addr.arpa'])
     assert.equal(files.resolves(idOf('db'), name), false, name);
   assert.equal(files.resolves(idOf('far'), 'web'), false, 'on another network');
+  folder.container('starting', { networks: { app: { NetworkID: '' } } });
+  assert.equal(files.resolves(idOf('starting'), 'web'), true, 'before Docker has stored its network');
 });

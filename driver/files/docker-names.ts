@@ -21,7 +21,8 @@ export class DockerNames {
 
   /** Whether Docker resolves a name, in lower case, for a container. `folder` is Docker's data folder. */
   has(folder: string, containerId: string, name: string): boolean {
-    if (this.#now() - this.#readAt > MAX_AGE_MS) this.#read(folder);
+    const isNew = containerId !== '' && !this.#networks.has(containerId);
+    if (isNew || this.#now() - this.#readAt > MAX_AGE_MS) this.#read(folder);
     const networks = this.#networks.get(containerId) ?? [];
     if (networks.some((network) => this.#names.get(network)?.has(name) === true)) return true;
     const own = this.#files.find(({ id }) => id === containerId);
@@ -55,8 +56,14 @@ export class DockerNames {
     const files = this.#containers.read(folder);
     this.#files = files;
     this.#readAt = this.#now();
+    // a container runs a moment before its file has the IDs of its networks
+    const all = files.flatMap(({ networks }) => [...networks]);
+    const ids = new Map(all.flatMap(([name, { id }]) => (id === '' ? [] : [[name, id] as const])));
     this.#networks = new Map(
-      files.map(({ id, networks }) => [id, [...networks.values()].map((to) => to.id)]),
+      files.map(({ id, networks }) => [
+        id,
+        [...networks].map(([name, to]) => to.id || (ids.get(name) ?? name)),
+      ]),
     );
     this.#names = new Map();
     for (const file of files) this.#add(file);
