@@ -100,7 +100,7 @@ test('limits its size and the number of events per second, and tells what is mis
   state.now = 20_000;
   for (let port = 1; port <= 3_000; port++) add({ destination: '10.0.0.3', destinationPort: port });
   assert.equal(log.since(20_000).length, 2_000);
-  assert.equal(missed, 1_000);
+  assert.equal(missed, 1);
 });
 
 test('clients outside are one entry, and a busy container replaces its own entries', () => {

@@ -51,7 +51,7 @@ const subjectOf = ({ project, subject, isService }: SeenConnection): string =>
   `${project} ${subject} ${isService}`;
 
 export class ConnectionLog {
-  /** Called when events were lost or skipped. */
+  /** Called about once a second while events are lost or skipped. */
   readonly onMissed = new Listeners();
   readonly requests: RequestLog;
   readonly resolved: ResolvedNames;
@@ -112,7 +112,7 @@ export class ConnectionLog {
     const kind = `${subject} ${peer} ${isEgress} ${event.protocol} ${event.destinationPort}`;
     if (this.#isRepeated(kind)) return;
     if (this.#countEvent()) this.#follow(event, kind);
-    else this.onMissed.emit();
+    else if (this.#events === MAX_EVENTS + 1) this.onMissed.emit();
   }
 
   /** Stores a connection if its server has accepted it, or as soon as it does. */

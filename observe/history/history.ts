@@ -91,10 +91,10 @@ export class History {
     return this.#onDisk(async () => {});
   }
 
-  /** Notes that something of the last second is missing. */
+  /** Notes that something of the last second or of this one is missing. */
   missed(): void {
-    const end = this.#options.now();
-    this.#timeline.add({ start: end - 1_000, end, reason: 'overload' });
+    const now = this.#options.now();
+    this.#timeline.add({ start: now - 1_000, end: now + 1_000, reason: 'overload' });
   }
 
   /** Counts what the datapath has counted. Call it while the containers that have just ended still have names. */

@@ -153,6 +153,7 @@ test(`loses no acknowledged write in at least ${ROUNDS} power failures`, async (
   await startAgent(path.dirname(file), disk.mountPoint);
   assert.deepEqual(readdirSync(path.dirname(file)).toSorted(), [
     'authority.pem',
+    'history',
     'store.json',
     'store.json.journal',
   ]);
