@@ -45,6 +45,9 @@ export class EdgeTable {
   /** Number of rows by client, and by client and server. */
   readonly #counts = new Map<string, number>();
 
+  /** The row that came after another one. Files are sorted, and comparing a key costs less than looking it up. */
+  readonly #next = new Map<Row | undefined, Row>();
+
   constructor(capacity: number) {
     this.#capacity = capacity;
   }
@@ -63,8 +66,12 @@ export class EdgeTable {
   }
 
   merge(rows: Iterable<Row>): void {
+    let last: Row | undefined;
     for (const [key, totals, flow] of rows) {
-      const row = this.rowOf(key);
+      const likely = this.#next.get(last);
+      const row = likely?.[0] === key ? likely : this.rowOf(key);
+      if (row !== likely) this.#next.set(last, row);
+      last = row;
       if (
         flow !== undefined &&
         (row[2] === undefined || totals[Column.lastSeen]! >= row[1][Column.lastSeen]!)

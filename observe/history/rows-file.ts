@@ -15,7 +15,8 @@ interface Header {
 }
 
 /** Returns the size of the file. */
-export function writeRows(path: string, rows: readonly Row[]): Promise<number> {
+export function writeRows(path: string, unsorted: readonly Row[]): Promise<number> {
+  const rows = unsorted.toSorted(([a], [b]) => (a < b ? -1 : 1));
   const totals = Buffer.alloc(rows.length * COLUMNS * DOUBLE);
   let at = 0;
   for (const row of rows) for (const value of row[1]) at = totals.writeDoubleLE(value, at);
