@@ -75,17 +75,7 @@ export function openMonitor(
     { name: 'follow new connections', everyMs: ANSWERS_MS, run: () => connections.checkAnswers() },
   ]);
   let stream: EventStream | undefined;
-  // the last connections of a short job would be read after it has gone
-  const readNow = (): void => {
-    try {
-      stream?.read();
-      connections.settle();
-    } catch {
-      connections.onMissed.emit();
-    }
-  };
-  const readOnce = cachedForBatch(readNow);
-  for (const { onRemoving } of [datapath, datapath.overlay]) onRemoving.add(() => readOnce(undefined));
+  const readNow = readBeforeRemovals(datapath, connections, () => stream?.read());
   // from then on, the events that have waited for the agent get names
   const serve = async (): Promise<void> => {
     containers.update();
@@ -106,6 +96,25 @@ export function openMonitor(
   };
   const status: Checks = { monitor: () => (countLost(), monitorStatus(monitor, lostBefore + flowLog.lost)) };
   return { monitor, connections, flowLog, status, serve, close };
+}
+
+/** The last connections of a short job would be read after it has gone. Returns the function that reads them. */
+function readBeforeRemovals(
+  datapath: Sources['datapath'],
+  connections: ConnectionLog,
+  read: () => unknown,
+): () => void {
+  const readNow = (): void => {
+    try {
+      read();
+      connections.settle();
+    } catch {
+      connections.onMissed.emit();
+    }
+  };
+  const readOnce = cachedForBatch(readNow);
+  for (const { onRemoving } of [datapath, datapath.overlay]) onRemoving.add(() => readOnce(undefined));
+  return readNow;
 }
 
 function containersOf({ datapath, cluster }: Sources, node: string): FlowContainers {

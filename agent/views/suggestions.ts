@@ -121,8 +121,10 @@ function namedEndsOf(
   if (container !== undefined) return { ...withPeer(own, container), ...(isAway && { isAway }) };
   if (isEndpointIdentity(identity)) return undefined; // the container has ended
   if (direction === 'ingress') return { ...own, peer: HOSTS[identity] ?? 'world' };
-  const ends = { ...own, ...destinationOf(names, subject.containerId, { address, identity }) };
-  return !(identity in HOSTS) && names.isHidden?.(event.source) ? { ...ends, isUnnamed: true } : ends;
+  return {
+    ...own,
+    ...destinationOf(names, subject.containerId, { address, identity, client: event.source }),
+  };
 }
 
 /** Returns the ends of a DNS query that the agent forwards: for the client, and for the server if it is a container. */
@@ -174,10 +176,11 @@ function endsBetween(client: Named, server: Named): (ConnectionEnds & Pick<SeenC
 function destinationOf(
   names: EndNames,
   container: string,
-  { address, identity }: { address: string; identity: number },
-): Pick<ConnectionEnds, 'peer' | 'resolved'> {
+  { address, identity, client }: { address: string; identity: number; client: string },
+): Pick<ConnectionEnds, 'peer' | 'resolved' | 'isUnnamed'> {
   const name = names.nameOf(address, container);
   return {
+    ...(!(identity in HOSTS) && names.isHidden?.(client) === true && { isUnnamed: true }),
     peer: identity === RESERVED.host ? 'host' : bracketed(address),
     resolved: { container, address, isHost: identity in HOSTS, ...(name !== undefined && { name }) },
   };

@@ -4,6 +4,7 @@ import {
   cpSync,
   mkdirSync,
   readdirSync,
+  renameSync,
   rmSync,
   statSync,
   truncateSync,
@@ -86,6 +87,8 @@ test('connections and requests for suggestions outlast a restart, with their tim
   assert.deepEqual(since(7 * DAY), ['s3.example ', 'web /old,/new,/newest']);
   assert.deepEqual(since(DAY), ['web /new,/newest']);
   await host.pass(31 * DAY);
+  assert.equal(since(99 * DAY).length, 2, 'the clock may be wrong');
+  await host.start();
   assert.deepEqual(since(99 * DAY), []);
   assert.deepEqual(host.history.connectionsCoverage(), { seconds: 30 * 86_400, reason: 'expired', gaps: [] });
 });
@@ -127,7 +130,9 @@ test('a crash while periods are joined counts nothing twice', async (t) => {
   const [first = ''] = filesOf(host, 'allowed');
   copyFileSync(first, `${first}.kept`);
   await host.pass(HOUR);
-  copyFileSync(`${first}.kept`, first);
+  const joined = filesOf(host, 'allowed').find((path) => path.endsWith('.gz'))!;
+  renameSync(joined, `${joined}.joined`);
+  renameSync(`${first}.kept`, first);
   await host.start();
   assert.equal(sum(await host.edges(DAY), 'sentBytes'), 3);
 });
@@ -246,6 +251,22 @@ test('while nothing can be written, totals stay in memory and the status warns',
   await host.pass(MINUTE);
   assert.equal(host.history.status().state, 'ok');
   assert.equal(sum(await (await host.start()).edges(DAY), 'sentBytes'), 3);
+});
+
+test('a clock that was far ahead for a while has erased nothing, and its periods are not in the last minutes', async (t) => {
+  const host = await new Host(t).start();
+  for (const [sent, ms] of [
+    [1, MINUTE],
+    [0, 40 * DAY],
+    [2, MINUTE],
+    [0, -40 * DAY + HOUR],
+    [4, MINUTE],
+  ] as const) {
+    if (sent > 0) host.count({ sent });
+    await host.pass(ms);
+  }
+  assert.equal(sum(await host.edges(5 * MINUTE), 'sentBytes'), 4);
+  assert.equal(sum(await host.edges(DAY), 'sentBytes'), 5);
 });
 
 test('a clock that is set back loses no totals', async (t) => {

@@ -24,6 +24,8 @@ const ROOM = { allowed: { share: 0.65, capacity: 50_000 }, denied: { share: 0.25
 const IDLE_MS = 10 * MINUTE;
 /** The file of the connections is written as a whole: once a minute with so many, and less often with more. */
 const CONNECTIONS_A_MINUTE = 2_000;
+/** After the clock has jumped a day ahead, nothing expires for so many saves, about a day: it may be wrong. */
+const DOUBTFUL_SAVES = 1_440;
 /** For so long, the status names a damaged file. */
 const DAMAGE_MS = 10 * MINUTE;
 
@@ -59,6 +61,7 @@ export class History {
   readonly #saved = { connections: { changes: 0, at: 0, bytes: 0 }, timeline: { changes: -1, at: 0 } };
   /** The last attempt to save. */
   #last = { at: 0, size: 0, hadDenials: false };
+  #doubtfulSaves = 0;
   #isOpen = false;
   #writeProblem: string | undefined;
   #damage: { message: string; at: number } | undefined;
@@ -115,7 +118,12 @@ export class History {
     const { at, size, hadDenials } = this.#last;
     const { connections, now } = this.#options;
     const hasNews = connections.size > size && connections.size < CONNECTIONS_A_MINUTE;
-    return Math.abs(now() - at) >= MINUTE || hasNews || (!hadDenials && this.#denied.hasUnwritten);
+    return (
+      (this.#saved.timeline.at === 0 && this.#writeProblem === undefined) ||
+      Math.abs(now() - at) >= MINUTE ||
+      hasNews ||
+      (!hadDenials && this.#denied.hasUnwritten)
+    );
   }
 
   /** Call it when it is due, and with `isLast` before the agent ends. */
@@ -123,6 +131,8 @@ export class History {
     return this.#onDisk(async () => {
       if (isLast) this.turn();
       const now = this.#options.now();
+      const hasJumped = this.#last.at > 0 && now - this.#last.at > DAY;
+      this.#doubtfulSaves = hasJumped ? DOUBTFUL_SAVES : Math.max(0, this.#doubtfulSaves - 1);
       this.#last = { at: now, size: this.#options.connections.size, hadDenials: this.#denied.hasUnwritten };
       // first, since it makes room on a full disk
       if (!isLast) await this.#prune(now);
@@ -142,7 +152,7 @@ export class History {
       this.collect();
       const at = now();
       const time = Math.max(at - seconds * 1000, this.#expiry(at).since);
-      const parts = await Promise.all([this.#allowed.since(time), this.#denied.since(time)]);
+      const parts = await Promise.all([this.#allowed.since(time, at), this.#denied.since(time, at)]);
       const reason = time > at - seconds * 1000 ? 'expired' : 'asked';
       const limits: Coverage[] = [
         { since: Math.min(...parts.map(({ start }) => start)), reason },
@@ -161,7 +171,7 @@ export class History {
     return this.#lock.run('', async () => {
       this.counter.settle();
       const flows: api.Flow[] = [];
-      for await (const rows of this.#denied.each(start)) {
+      for await (const rows of this.#denied.each(start, this.#options.now())) {
         for (const [, totals, text] of rows) {
           if (text === undefined || totals[Column.lastSeen]! > end) continue;
           const flow = JSON.parse(text) as api.Flow;
@@ -233,7 +243,10 @@ export class History {
         this.#lost({ start: this.#timeline.started, end }, this.#pathOf(name), error);
       }
     };
-    await load('timeline', (saved: SavedTimeline) => this.#timeline.restore(saved, end));
+    await load('timeline', (saved: SavedTimeline) => {
+      this.#timeline.restore(saved, end);
+      this.#last.at = saved.savedUntil;
+    });
     await load('connections', (saved: SavedConnections) => connections.restore(saved));
   }
 
@@ -245,7 +258,7 @@ export class History {
   }
 
   async #prune(now: number): Promise<void> {
-    const { since } = this.#expiry(now);
+    const since = this.#doubtfulSaves > 0 ? 0 : this.#expiry(now).since;
     for (const { files } of [this.#allowed, this.#denied])
       this.#timeline.evictedUntil = Math.max(this.#timeline.evictedUntil, (await files.prune(since)) ?? 0);
     this.#timeline.expire(since);

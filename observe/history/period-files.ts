@@ -2,7 +2,7 @@
  * A folder with one file of totals for each period, named START-END in milliseconds since 1970. As periods get older, they
  * are joined to longer ones. Each file stands alone, so damage costs only its period. Make one call at a time.
  */
-import { mkdir, readdir, rm, stat } from 'node:fs/promises';
+import { mkdir, readdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { EdgeTable, type Row } from './edge-table.ts';
 import { isDamage, SUFFIX } from './history-file.ts';
@@ -16,7 +16,9 @@ const LENGTHS = [
   { length: HOUR, age: 65 * MINUTE },
   { length: 5 * MINUTE, age: 6 * MINUTE },
 ];
-const NAME = /^(\d{1,15})-(\d{1,15})\.gz$/;
+const NAME = /^(\d{1,15})-(\d{1,15})\.gz(\.joined)?$/;
+/** A joined period has this suffix until its parts are deleted. */
+const JOINED = '.joined';
 
 export interface Span {
   start: number;
@@ -57,36 +59,40 @@ export class PeriodFiles {
     const { folder } = this.#options;
     await mkdir(folder, { recursive: true, mode: 0o700 });
     const found: Period[] = [];
+    let joined: Period | undefined;
     for (const name of await readdir(folder)) {
-      const [, start, end] = NAME.exec(name) ?? [];
+      const [, start, end, isJoined] = NAME.exec(name) ?? [];
       const path = join(folder, name);
       if (name.endsWith('.tmp')) await rm(path, { force: true });
-      else if (start !== undefined) found.push({ start: +start, end: +end!, bytes: (await stat(path)).size });
+      if (start === undefined) continue;
+      const period = { start: Number(start), end: Number(end), bytes: (await stat(path)).size };
+      if (isJoined === undefined) found.push(period);
+      else joined = period;
     }
-    this.#periods = [];
-    for (const period of found.toSorted((a, b) => a.start - b.start || b.end - a.end))
-      if (period.end > (this.end ?? -1)) this.#periods.push(period);
-      else await rm(this.#pathOf(period), { force: true }); // it has been joined to the one before
+    this.#periods = found.toSorted((a, b) => a.start - b.start);
+    const whole = joined;
+    if (whole !== undefined)
+      await this.#replace(
+        found.filter(({ start, end }) => start >= whole.start && end <= whole.end),
+        whole,
+      );
   }
 
   get start(): number | undefined {
     return this.#periods[0]?.start;
   }
 
-  /** The end of the newest period. A new one must not start before it. */
-  get end(): number | undefined {
-    return this.#periods.at(-1)?.end;
-  }
-
   async add(span: Span, rows: readonly Row[]): Promise<void> {
     await mkdir(this.#options.folder, { recursive: true, mode: 0o700 }); // a user may have deleted it
-    const bytes = await writeRows(this.#pathOf(span), rows);
-    this.#periods = [...this.#periods, { ...span, bytes }].toSorted((a, b) => a.start - b.start);
+    this.#insert({ ...span, bytes: await writeRows(this.#pathOf(span), rows) });
   }
 
-  /** Returns the periods that end after a time, the newest first. */
-  after(time: number): Span[] {
-    return this.#periods.filter(({ end }) => end > time).toReversed();
+  /**
+   * Returns the periods that end after a time, the newest first. After the clock was set back, some are in the future:
+   * those count that are no further from now than that time.
+   */
+  after(time: number, now: number): Span[] {
+    return this.#periods.filter(({ start, end }) => end > time && start - now <= now - time).toReversed();
   }
 
   /** Yields the rows of periods, and leaves out those that cannot be read. It unpacks the next file meanwhile. */
@@ -126,8 +132,21 @@ export class PeriodFiles {
       if (rows === undefined) return; // next time, if the file is gone by then
       table.merge(rows);
     }
-    await this.add({ start: periods[0]!.start, end: periods.at(-1)!.end }, table.rows());
-    for (const period of periods) await this.#remove(period);
+    const span = { start: periods[0]!.start, end: Math.max(...periods.map(({ end }) => end)) };
+    await this.#replace(periods, {
+      ...span,
+      bytes: await writeRows(this.#pathOf(span) + JOINED, table.rows()),
+    });
+  }
+
+  async #replace(parts: readonly Period[], joined: Period): Promise<void> {
+    for (const part of parts) await this.#remove(part);
+    await rename(this.#pathOf(joined) + JOINED, this.#pathOf(joined));
+    this.#insert(joined);
+  }
+
+  #insert(period: Period): void {
+    this.#periods = [...this.#periods, period].toSorted((a, b) => a.start - b.start);
   }
 
   async #read(span: Span): Promise<Iterable<Row> | undefined> {

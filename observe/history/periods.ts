@@ -54,10 +54,8 @@ export class Periods {
     const [written, end] = [this.#unwritten, this.#current.start];
     this.#unwritten = this.#open(end);
     if (written.table.size === 0) return false;
-    // periods never overlap, even if the clock was set back
-    const start = Math.max(written.start, this.files.end ?? 0);
     try {
-      await this.files.add({ start, end: Math.max(end, start + 1) }, written.table.rows());
+      await this.files.add({ start: Math.min(written.start, end - 1), end }, written.table.rows());
       return true;
     } catch (error) {
       written.table.merge(this.#unwritten.table.rows());
@@ -67,19 +65,19 @@ export class Periods {
   }
 
   /** Returns the totals of the periods that end after a time. Not during `write`. */
-  async since(time: number): Promise<Totals> {
+  async since(time: number, now: number): Promise<Totals> {
     const table = new EdgeTable(this.#capacity);
     const isRecent = time >= this.#previous.start;
     const before = isRecent ? this.#previous : this.#unwritten;
-    const spans = isRecent ? [] : this.files.after(time);
+    const spans = isRecent ? [] : this.files.after(time, now);
     for (const open of [this.#current, before]) table.merge(open.table.rows());
     for await (const rows of this.files.read(spans)) table.merge(rows);
     return { start: Math.min(before.start, spans.at(-1)?.start ?? time, time), rows: table.rows() };
   }
 
   /** Yields the rows of each period that ends after a time, the newest first. Not during `write`. */
-  async *each(time: number): AsyncGenerator<Iterable<Row>> {
-    const spans = this.files.after(time);
+  async *each(time: number, now: number): AsyncGenerator<Iterable<Row>> {
+    const spans = this.files.after(time, now);
     yield* [this.table.rows(), this.#unwritten.table.rows()];
     yield* this.files.read(spans);
   }

@@ -67,7 +67,7 @@ export class Timeline {
     );
     const secondsOf = (ms: number): number => Math.max(0, Math.round(ms / 1000));
     const gaps = this.#gaps
-      .filter(({ end }) => end > since)
+      .filter(({ start, end }) => end > since && start <= now)
       .map((gap) => ({ ...gap, start: Math.max(gap.start, since) }))
       .map((gap) => ({
         secondsAgo: secondsOf(now - gap.start),

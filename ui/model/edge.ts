@@ -142,12 +142,14 @@ export class Edge {
     const [parts, recent] = [this.parts, [...this.#recent.values()]];
     const ports = [...parts.map(portOfEdge), ...[...this.#cases.values()].map(portOf), ...this.openPorts];
     const times = [...parts.map(({ lastSeen }) => Date.parse(lastSeen)), ...this.rows.map(({ ms }) => ms)];
+    const failing = this.outcome === 'denied' ? [] : [...recent, ...parts].filter(troubleOf);
     return {
-      ports: [...new Set(ports)].sort(byNumber),
+      // a label has only the first one
+      ports: [...new Set([...failing.map(portOfEdge), ...ports.sort(byNumber)])],
       lastMs: times.reduce((a, b) => Math.max(a, b), 0),
       totals: sumOf(parts),
       recent: sumOf(recent),
-      trouble: this.outcome === 'denied' ? undefined : [...recent, ...parts].map(troubleOf).find(Boolean),
+      trouble: failing[0] && troubleOf(failing[0]),
     };
   }
 }

@@ -118,6 +118,12 @@ test('the busiest sites of a client get the boxes, and the others share one with
   }
 });
 
+test('a failing port is the first one of its edge', () => {
+  const traffic = new Traffic();
+  traffic.setTotals([part({ port: 80, connections: 3 }), part({ port: 82, refused: 1 })]);
+  assert.deepEqual(traffic.edges.get('app db allowed')!.summary.ports, ['82', '80']);
+});
+
 test('an edge fails if one of its ports has many errors, or mostly refused or unanswered connections', () => {
   const troubleOf = (totals: Partial<api.Edge>, recent: Partial<api.Edge> = {}): string | undefined => {
     const traffic = new Traffic();
