@@ -2119,6 +2119,7 @@ components:
         tcpFlags: { type: array, items: { type: string } }
         icmp: { $ref: '#/components/schemas/FlowIcmp' }
         dnsName: { type: string, description: 'The name in a DNS query that was refused' }
+        searchDomain: { type: string, description: The search domain of the client with which dnsName ends }
         request: { $ref: '#/components/schemas/FlowRequest' }
         dns: { $ref: '#/components/schemas/FlowDns' }
         egress: { $ref: '#/components/schemas/FlowDecision' }

@@ -178,6 +178,8 @@ export interface Flow {
   icmp?: FlowIcmp;
   /** The name in a DNS query that was refused */
   dnsName?: string;
+  /** The search domain of the client with which dnsName ends */
+  searchDomain?: string;
   request?: FlowRequest;
   dns?: FlowDns;
   egress?: FlowDecision;

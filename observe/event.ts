@@ -9,6 +9,8 @@ export interface FlowEvent extends Omit<Event, 'generation'> {
   revision: number;
   /** The name in a DNS query that the agent has refused. */
   dnsName?: string;
+  /** The client's search domain with which `dnsName` ends. */
+  searchDomain?: string | undefined;
 }
 
 /** The addresses of a connection, with their identities and endpoint numbers. */

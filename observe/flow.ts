@@ -155,6 +155,7 @@ function addDetails(flow: FlowKind, event: FlowEvent, names: FlowNames): void {
   if (event.encrypted === 1) flow.encrypted = true;
   if (pid !== 0) flow.source.process = { pid, command };
   if (event.dnsName !== undefined) flow.dnsName = event.dnsName;
+  if (event.searchDomain !== undefined) flow.searchDomain = event.searchDomain;
   const policyLog = rule === 0 ? undefined : names.ruleLog(rule, event.revision);
   if (policyLog !== undefined) flow.policyLog = policyLog;
   if (flow.reasonCode === DropReason.DROP_STALE_OR_UNROUTABLE)

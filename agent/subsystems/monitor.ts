@@ -75,7 +75,7 @@ export function openMonitor(
     { name: 'follow new connections', everyMs: ANSWERS_MS, run: () => connections.checkAnswers() },
   ]);
   let stream: EventStream | undefined;
-  const readNow = readBeforeRemovals(datapath, connections, () => stream?.read());
+  const readNow = readBeforeRemovals(datapath, connections, () => (stream?.read(), countLost()));
   // from then on, the events that have waited for the agent get names
   const serve = async (): Promise<void> => {
     containers.update();

@@ -44,6 +44,11 @@ export function openDns(parts: Parts): { proxy: Subsystem; dockerDns: Subsystem 
   monitor.onBatch.add(() => void seen.drain());
   monitor.droppedName = ({ time, source, sourcePort }) =>
     seen.droppedName(time, { address: source, port: sourcePort });
+  const searchDomainsAt = cachedForBatch((id: number) => {
+    const owner = datapath.endpoints.list().find(({ endpointId }) => endpointId === id)?.owner;
+    return owner === undefined ? [] : parts.runtime.searchDomainsOf(owner.containerId);
+  });
+  monitor.searchDomainsOf = ({ sourceEndpoint }) => searchDomainsAt(sourceEndpoint);
   const proxy = openDnsProxy({
     ...parts,
     seen,

@@ -187,7 +187,15 @@ test('a packet keeps all its own values among similar ones', () => {
         tcpFlags: [16],
         ctState: [CtState.CT_REPLY],
       },
-      ...{ icmpType: [8], icmpCode: [1], encrypted: [1], pid: [8], command: ['wget'], dnsName: ['api.test'] },
+      ...{
+        icmpType: [8],
+        icmpCode: [1],
+        encrypted: [1],
+        pid: [8],
+        command: ['wget'],
+        dnsName: ['api.test'],
+        searchDomain: ['test'],
+      },
     });
     expectOwnFlows(events, (event) => enrich(event, sampleNames));
   }

@@ -61,7 +61,8 @@ function hasSameHeaders(a: FlowEvent, b: FlowEvent): boolean {
     a.tcpFlags === b.tcpFlags &&
     a.icmpType === b.icmpType &&
     a.icmpCode === b.icmpCode &&
-    a.dnsName === b.dnsName
+    a.dnsName === b.dnsName &&
+    a.searchDomain === b.searchDomain
   );
 }
 

@@ -33,6 +33,8 @@ export class Monitor {
   readonly onBatch = new Listeners();
   /** Returns the name in a DNS query that the datapath has dropped, if it is known. */
   droppedName: (event: FlowEvent) => string | undefined = () => undefined;
+  /** Returns the search domains of the container that has sent a query. */
+  searchDomainsOf: (event: FlowEvent) => readonly string[] = () => [];
   readonly names: FlowNames;
   readonly #recorder: FlowRecorder | undefined;
   readonly #clients = new Set<Client>();
@@ -53,10 +55,7 @@ export class Monitor {
   }
 
   publish(event: FlowEvent | RequestEvent): void {
-    if (!('request' in event) && isDroppedQuery(event)) {
-      const name = event.dnsName ?? this.droppedName(event);
-      if (name !== undefined) event.dnsName = name;
-    }
+    if (!('request' in event)) this.#nameQuery(event);
     this.#recorder?.add(event);
     let flow: api.Flow | undefined;
     for (const client of this.#clients) {
@@ -64,6 +63,13 @@ export class Monitor {
       flow ??= 'request' in event ? requestFlow(event, this.names) : enrich(event, this.names);
       client.queue.push(flow);
     }
+  }
+
+  #nameQuery(event: FlowEvent): void {
+    const name = event.dnsName ?? (isDroppedQuery(event) ? this.droppedName(event) : undefined);
+    if (name === undefined) return;
+    event.dnsName = name;
+    event.searchDomain = this.searchDomainsOf(event).find((domain) => name.endsWith(`.${domain}`));
   }
 
   /**

@@ -1,0 +1,29 @@
+/** Writes what a container has sent as text that neither a terminal nor a shell interprets. */
+import type { Denial } from './denial.ts';
+
+/** Leaves only printable ASCII, so that no text can move the cursor or look like another name. */
+export function inert(text: string): string {
+  return text.replace(/[^ -~…]/gu, (sign) => `\\u{${sign.codePointAt(0)!.toString(16)}}`);
+}
+
+export function shellWord(text: string): string {
+  return `'${inert(text).replaceAll("'", String.raw`'\''`)}'`;
+}
+
+export function siteText({ name, port, protocol }: Pick<Denial, 'name' | 'port' | 'protocol'>): string {
+  const address = port === undefined ? name : `${name}:${port}`;
+  return word(protocol === undefined || protocol === 'tcp' ? address : `${address}/${protocol}`);
+}
+
+/** Without spaces, a name or a path cannot pass for the words around it. */
+function word(text: string): string {
+  return inert(text).replaceAll(' ', String.raw`\u{20}`);
+}
+
+export function denialText(denial: Denial): string {
+  const { kind, method = '', path = '' } = denial;
+  const site = siteText(denial);
+  if (kind === 'request')
+    return method === '' ? `request to ${site}` : `${word(method)} ${site}${word(path)}`;
+  return `${{ dns: 'lookup of', connection: 'connection to', tls: 'TLS to' }[kind]} ${site}`;
+}
