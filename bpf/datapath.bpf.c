@@ -39,7 +39,8 @@ int from_container(struct __sk_buff *skb)
 		query_copy(skb);
 	drop(skb, context->direction, reason);
 	if ((reason == DROP_NO_BACKEND || context->is_refused) &&
-	    tcp_reset_fits(&context->packet, reason == DROP_LEFT_PROXY))
+	    (tcp_reset_fits(&context->packet, reason == DROP_LEFT_PROXY) ||
+	     (is_policy_drop(reason) && tcp_reset_fits(&context->packet, true))))
 		tcp_reset_reply(skb);
 	else
 		icmp_error_reply(skb, reason);

@@ -1314,6 +1314,7 @@ export const EndpointFlag = {
   ENDPOINT_SPANNED: 16,
   ENDPOINT_MULTIHOMED: 8,
   ENDPOINT_ROUTED: 4,
+  ENDPOINT_REJECTS: 32,
 } as const;
 
 /** enum gateway_mode */

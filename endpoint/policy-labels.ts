@@ -2,19 +2,25 @@
  * Rules in the labels of containers and the options of networks. Checks them when a container starts, and includes the
  * names of containers in identities as soon as a rule contains them.
  */
-import { describeError, KeyedLock, Listeners } from '../base/index.ts';
+import { describeError, KeyedLock, Listeners, UserError } from '../base/index.ts';
 import type { Log } from '../base/index.ts';
 import type { Member, Membership } from './contract.ts';
 import type { Networks } from './networks.ts';
 import { formatLabel, networkLabel } from '../identity/index.ts';
 import {
+  checkExemptNames,
   checkPolicyLabels,
+  checkSandboxLabels,
   containerNamesIn,
   DeclaredRules,
   doubtsAbout,
   imageRuleLabels,
+  INSPECT_KEY,
+  inspectLabels,
   POLICY_KEYS,
+  secretLabels,
 } from '../policy/index.ts';
+import { labelledSecrets } from '../secrets/index.ts';
 import type { PolicyLabelsMode, Rule } from '../policy/index.ts';
 
 export interface PolicyLabelsSettings {
@@ -93,6 +99,18 @@ export class PolicyLabels {
     this.#proxy.require(this.rulesOf(labels));
   }
 
+  /** Throws UserError if a container with these labels and rules cannot have the inspection that it asks for. */
+  checkInspection(labels: Member['labels'], rules: readonly Rule[]): void {
+    checkSandboxLabels(labels);
+    try {
+      this.requireProxy(inspectLabels(labels));
+    } catch (cause) {
+      throw cause instanceof UserError ? new UserError(cause.code, `label ${INSPECT_KEY}`, { cause }) : cause;
+    }
+    const own = [...inspectLabels(labels), ...secretLabels(labelledSecrets(labels))];
+    checkExemptNames([...rules, ...this.rulesOf(own)]);
+  }
+
   /** Whether the name of a container is part of its identity. */
   hasName(name: string): boolean {
     return this.#names.has(name);
@@ -130,7 +148,10 @@ export class PolicyLabels {
         if (this.isRestoring) this.#restored.add(member.key);
         if (this.#mode !== 'off') this.#check(member);
         const rules = this.#rulesOfMember(member);
-        if (!this.#restored.has(member.key)) this.#proxy.require(rules);
+        if (!this.#restored.has(member.key)) {
+          this.checkInspection(member.labels, rules);
+          this.#proxy.require(rules);
+        }
         await this.use(rules);
         await next.join(member);
       },

@@ -5,7 +5,7 @@
  */
 import { UserError } from '../base/index.ts';
 import { NAME_LABEL, networkLabel, RESERVED } from '../identity/index.ts';
-import { imageRuleLabels, secretLabels } from '../policy/index.ts';
+import { imageRuleLabels, inspectLabels, rejectsDenied, secretLabels } from '../policy/index.ts';
 import { labelledSecrets } from '../secrets/index.ts';
 import type { EndpointDatapath, IdentitySource, LabelFilter, Owner } from './contract.ts';
 import type { Endpoint } from './endpoint.ts';
@@ -63,6 +63,7 @@ export class Sandboxes {
       ...new Set(names.map(networkLabel)),
       ...imageRuleLabels(container.imageRules ?? {}),
       ...secretLabels(labelledSecrets(container.labels)),
+      ...inspectLabels(container.labels),
       ...(hasName(container.name) ? [`${NAME_LABEL}=${container.name}`] : []),
     ];
   }
@@ -81,6 +82,7 @@ export class Sandboxes {
       labels: identity.labels,
       ...shared,
       ...(member.audit === true && { audit: true }),
+      ...(rejectsDenied(member.container?.labels ?? {}) && { rejectsDenied: true }),
       ...ownOf(networks.get(member.networkId), labels !== undefined),
     };
     if (sameOwner(member.owner, owner)) return;

@@ -78,6 +78,15 @@ export {
 } from './requests/server-name.ts';
 export { exampleOf, hostPattern, selectsName } from './resolve/dns-name.ts';
 export { bindingProblem, secretProblem, type SecretUse } from './secret-use.ts';
+export { type RuleMistake, ruleMistake } from './declared/rule-mistake.ts';
+export {
+  checkExemptNames,
+  checkSandboxLabels,
+  countsFromImage,
+  INSPECT_KEY,
+  inspectLabels,
+  rejectsDenied,
+} from './declared/sandbox-labels.ts';
 export { secretLabels } from './declared/secret-label.ts';
 export type { HttpRequest, KafkaRequest, Request, RequestVerdict } from './requests/request.ts';
 export { defaultDenyOf } from './trace/default-deny.ts';

@@ -104,12 +104,19 @@ export interface KafkaRule {
   topic?: string;
 }
 
+export interface Inspection {
+  /** Patterns of the names in `weir.no-inspect`. */
+  except: readonly string[];
+}
+
 export interface PortRule {
   ports: PortSpec[];
   /** Names that TLS handshakes may ask for, as in `NameSelector.matchPattern`. */
   serverNames?: string[];
   /** Only in rules of labels: `serverNames` lets other protocols than TLS pass. */
   otherProtocols?: true;
+  /** Only after `withInspection`: the ports have HTTPS, which is intercepted whatever other rules allow. */
+  inspect?: Inspection;
   /** The certificate with which the proxy ends the client's TLS. A rule with either context has `rules.http`. */
   terminatingTLS?: TlsContext;
   /** The authority, and any client certificate, with which the proxy opens TLS to the server. */
@@ -184,4 +191,6 @@ export interface Rule {
   isDefault?: true;
   /** A secret of `weir.secrets`, with the patterns of its names. Such a rule has no items. As `layer`. */
   secret?: { name: string; names: string[] };
+  /** The label `weir.inspect`. Such a rule has no items, but changes those of the others. As `layer`. */
+  inspect?: Inspection;
 }

@@ -162,6 +162,11 @@ static __always_inline int container_decide(struct context *context, const struc
 	}
 	context->on_link = endpoint && !found && is_on_link(context, device);
 	reason = flow_verdict(mapping != 0);
+	if (is_policy_drop(reason) && context->direction == DIRECTION_EGRESS && !context->reply &&
+	    (context->source.flags & ENDPOINT_REJECTS)) {
+		context->flags |= CONFIG_DENY_ICMP;
+		context->is_refused = true;
+	}
 	/* the reset comes from the address that the client has used */
 	if (context->is_refused && context->translated)
 		frontend_undo(context);

@@ -14,6 +14,7 @@ enum endpoint_flag {
 	ENDPOINT_SPANNED = 16,	 /* its network spans several hosts, which accept its packets */
 	ENDPOINT_MULTIHOMED = 8, /* the container has endpoints on several networks */
 	ENDPOINT_ROUTED = 4,	 /* not masqueraded: connections to the world keep the container's address */
+	ENDPOINT_REJECTS = 32,	 /* packets that its egress policy denies get a TCP reset or an ICMP error */
 };
 
 struct endpoint {

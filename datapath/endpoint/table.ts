@@ -49,6 +49,8 @@ export interface Owner {
   noWorld: boolean;
   /** Whether the container has endpoints on several networks. */
   isMultihomed?: true;
+  /** Whether packets that its egress policy denies get a TCP reset or an ICMP error. */
+  rejectsDenied?: true;
   /** Whether denials of its policy are only logged. */
   audit?: true;
   /** Whether its connections to the world are not masqueraded. */
@@ -124,10 +126,11 @@ function defined(...addresses: (string | undefined)[]): string[] {
   return addresses.filter((address) => address !== undefined);
 }
 
-function flagsOf({ noWorld, audit, isRouted, isMultihomed }: Owner): number {
+function flagsOf({ noWorld, audit, isRouted, isMultihomed, rejectsDenied }: Owner): number {
   return (
     (noWorld ? EndpointFlag.ENDPOINT_NO_WORLD : 0) |
     (isMultihomed === true ? EndpointFlag.ENDPOINT_MULTIHOMED : 0) |
+    (rejectsDenied === true ? EndpointFlag.ENDPOINT_REJECTS : 0) |
     (audit === true ? EndpointFlag.ENDPOINT_AUDIT : 0) |
     (isRouted === true ? EndpointFlag.ENDPOINT_ROUTED : 0)
   );

@@ -1,5 +1,5 @@
 /** Which labels of a container count, given which are its own and not those of its image. */
-import { isPolicyKey, policyTextsOf } from '../../policy/index.ts';
+import { countsFromImage, isPolicyKey, policyTextsOf } from '../../policy/index.ts';
 import type { Container } from '../../endpoint/index.ts';
 
 export type Labels = Record<string, string>;
@@ -58,7 +58,7 @@ export function confirmedKeys(
 }
 
 /**
- * Removes the labels of the image that do not count. Those that configure weir never do: an image could claim a port of the
+ * Removes the labels of the image that do not count. Those that configure weir do only if they allow nothing: an image could claim a port of the
  * host. Those of Compose or Swarm count only if it has set others on the container: it always does, and images that Compose
  * builds have some of them.
  */
@@ -68,6 +68,7 @@ export function countedLabels(all: Labels, own: readonly string[], mode: ImageLa
   );
   const counts = (key: string): boolean =>
     own.includes(key) ||
+    countsFromImage(key, all[key] ?? '') ||
     (mode === 'count' && !configuresWeir(key) && !claimed.some((prefix) => key.startsWith(prefix)));
   const entries = Object.entries(all);
   const missing = entries.filter(([key]) => configuresWeir(key) && !counts(key));

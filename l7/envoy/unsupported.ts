@@ -15,6 +15,7 @@ type PortRule = NonNullable<Item['toPorts']>[number];
 
 /** Returns the first thing in these rules that Envoy cannot enforce, as the object of a sentence. */
 export function unsupportedIn(rules: readonly Rule[]): string | undefined {
+  if (rules.some(({ inspect }) => inspect !== undefined)) return 'TLS interception';
   if (rules.some(({ secret }) => secret !== undefined)) return INSIDE_TLS;
   const items = rules.flatMap(({ ingress = [], egress = [] }): Item[] => [...ingress, ...egress]);
   return items.flatMap((item) => (item.toPorts ?? []).flatMap((each) => inPortRule(each, item) ?? []))[0];

@@ -52,8 +52,10 @@ function unresolvedPatternsOf(slot: Slot): string[] {
 function openedOf(slot: Slot, secrets: SecretValues): string[] {
   const ofRules = filtersOf(slot).flatMap((filter) => {
     const plain = unopenedFilter(filter).layers.flat();
+    const exempt = filter.layers.flat().flatMap(({ inside }) => inside?.except ?? []);
+    const passing = [...plain.map(({ match }) => match), ...exempt];
     const patterns = openedPatterns(filter).map(({ pattern }) => pattern);
-    return patterns.filter((pattern) => !plain.some(({ match }) => mayLift(match, pattern)));
+    return patterns.filter((pattern) => !passing.some((each) => mayLift(each, pattern)));
   });
   const patterns = [...ofRules, ...secretPatternsOf(slot, secrets)];
   return patterns.filter((pattern) => treatmentOf(slot, exampleOf(pattern), secrets) !== undefined);

@@ -16,6 +16,7 @@ import { meantDirection } from './misspelt-key.ts';
 import { doubtAbout, explain, rejectMistake } from './peer-mistakes.ts';
 import { parseItem, type PeerItem, STACK_LABEL } from './peer-text.ts';
 import { splitItems } from './request-text.ts';
+import { exemptNamesOf, INSPECT_KEY, INSPECT_LABEL } from './sandbox-labels.ts';
 import { SECRET_LABEL } from './secret-label.ts';
 import { withSiteNames } from './site-names.ts';
 
@@ -137,6 +138,7 @@ export class DeclaredRules {
     const label = `${source}:${key}`;
     if (label === NETWORK_LABEL) return this.#ofNetwork(value);
     if (label === SECRET_LABEL) return [this.#ofSecret(value)];
+    if (label === INSPECT_LABEL) return [this.#ofInspection(value)];
     const declared = DIRECTIONS.find((each) => label === `container:${POLICY_KEYS[each]}`);
     const direction = declared ?? DIRECTIONS.find((each) => label === IMAGE_LABELS[each]);
     if (direction === undefined || this.#sources.mode === 'off') return [];
@@ -163,6 +165,14 @@ export class DeclaredRules {
       labels: [`${ORIGIN}=weir.secrets=${name}`],
       endpointSelector: { matchLabels: { [SECRET_LABEL]: name } },
       secret,
+    }));
+  }
+
+  #ofInspection(value: string): Rule {
+    return this.#cached({ inspect: value }, () => ({
+      labels: [`${ORIGIN}=${INSPECT_KEY}=${value}`],
+      endpointSelector: { matchLabels: { [INSPECT_LABEL]: value } },
+      inspect: { except: exemptNamesOf(value) },
     }));
   }
 

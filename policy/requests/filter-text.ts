@@ -16,7 +16,10 @@ export const filterText = cached((filter) => JSON.stringify(filter));
 /** Returns what a filter allows, without the numbers of its rules, which change when other rules are removed. */
 export const filterContent = cached(({ kind, layers, ...others }) => {
   const clauses = layers.map((layer) =>
-    layer.map((clause) => ('inside' in clause ? [clause.match, clause.inside] : clause.match)),
+    layer.map((clause) => {
+      if ('inside' in clause) return [clause.match, clause.inside];
+      return 'isTlsOnly' in clause ? [clause.match] : clause.match;
+    }),
   );
   return JSON.stringify([kind, clauses, ...Object.entries(others)]);
 });

@@ -15,7 +15,9 @@ export interface Inside {
   isResolved: boolean;
   /** With `isResolved`: the name must also match one of these patterns. */
   serverNames?: string[];
-  /** The connection is to port 443 of a DNS name. */
+  /** Set by `weir.inspect`: no plain clause lifts this one, but it is not for the names of these patterns. */
+  except?: readonly string[];
+  /** The connection is to port 443 of a DNS name, or to another one that is inspected. */
   isHttps?: true;
   /** Whether the server gets TLS: with `isHttps` or `originatingTLS`. */
   hasOrigin: boolean;

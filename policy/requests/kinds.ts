@@ -10,9 +10,11 @@ export function requestKindOf(rule: PortRule): RequestKind | undefined {
   return serverNames === undefined ? undefined : 'tls';
 }
 
-/** Returns the kinds of requests that rules restrict, or that get a secret. Each needs a proxy. */
+/** Returns the kinds of requests that rules restrict, inspect, or give a secret. Each needs a proxy. */
 export function requestKindsOf(rules: readonly Rule[]): Set<RequestKind> {
   const items = rules.flatMap(({ ingress = [], egress = [] }) => [...ingress, ...egress]);
   const kinds = items.flatMap(({ toPorts = [] }) => toPorts.flatMap((each) => requestKindOf(each) ?? []));
-  return new Set(rules.some(({ secret }) => secret !== undefined) ? [...kinds, 'tls'] : kinds);
+  return new Set(
+    rules.some(({ secret, inspect }) => (secret ?? inspect) !== undefined) ? [...kinds, 'tls'] : kinds,
+  );
 }

@@ -26,6 +26,7 @@ export function isHttp({ rules, terminatingTLS, originatingTLS }: PortRule): boo
  */
 export function partsOf(rule: PortRule, names: readonly string[]): PortPart[] {
   if (!isHttp(rule)) return [rule];
+  if (rule.inspect !== undefined) return [opened(rule, names, true)];
   const other = (part: PortRule): PortPart => (rule.terminatingTLS ? opened(part, names, false) : part);
   if (names.length === 0 || !sharesTcpPort(rule.ports, [HTTPS])) return [other(rule)];
   const ports = rule.ports.flatMap((spec) => withoutPort(spec, HTTPS));
@@ -42,6 +43,7 @@ function opened(rule: PortRule, names: readonly string[], isHttps: boolean): Por
     http: rules?.http?.length ? rules.http : [{}],
     isResolved,
     ...(isResolved && serverNames && { serverNames }),
+    ...(rule.inspect && { except: rule.inspect.except }),
     ...(isHttps && { isHttps }),
     hasOrigin: isHttps || originatingTLS !== undefined,
     ...(terminatingTLS && { terminatingTLS: terminatingTLS.secret }),

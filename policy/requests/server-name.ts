@@ -52,6 +52,7 @@ function withoutLifted(layer: NameClause[]): NameClause[] {
 /** Whether a clause does more than allow requests, so that it stays in force beside a plain one. */
 export function hasEffect({ inside }: NameClause): boolean {
   if (inside === undefined) return false;
+  if (inside.except !== undefined) return true;
   return (inside.terminatingTLS ?? inside.originatingTLS) !== undefined || inside.http.some(hasMismatch);
 }
 
@@ -102,7 +103,13 @@ export function allowsOtherProtocols({
 /** Whether a filter opens a name that an earlier one has let pass. No rule reaches the connections from that time. */
 export function opensMore(before: TlsFilter, after: TlsFilter): boolean {
   const clauses = [...before.layers, ...after.layers].flat();
-  const patterns = new Set(clauses.flatMap(({ match, inside }) => [match, ...(inside?.serverNames ?? [])]));
+  const patterns = new Set(
+    clauses.flatMap(({ match, inside }) => [
+      match,
+      ...(inside?.serverNames ?? []),
+      ...(inside?.except ?? []),
+    ]),
+  );
   return (
     openedPatterns(after).length > 0 &&
     [...patterns]
@@ -124,6 +131,7 @@ function isPlain({ inside }: NameClause): boolean {
 
 function isFor({ match, inside }: NameClause, name: string): boolean {
   if (match === '') return true;
+  if (selects(inside?.except ?? [], name)) return false;
   return selects([match], name) && selects(inside?.serverNames ?? ['*'], name);
 }
 

@@ -70,7 +70,7 @@ export interface CompiledPolicy {
   cidrs: string[];
   /** For each CIDR the CIDRs inside it, including itself. */
   nested: ReadonlyMap<string, readonly string[]>;
-  /** All selectors of DNS names whose addresses the rules allow, or that secrets are for. */
+  /** All selectors of DNS names whose addresses the rules allow, that secrets are for, or that are not inspected. */
   names: NameSelectors;
 }
 
@@ -116,6 +116,11 @@ export function withoutRules(policy: CompiledPolicy, isUsed: (rule: Rule) => boo
     isUsed(rule.rule) ? rule : { ...rule, isRetired: true as const },
   );
   return { ...policy, rules };
+}
+
+/** Returns a rule with other egress items in force. */
+export function withEgress(compiled: CompiledRule, egress: EgressItem[]): CompiledRule {
+  return { ...compiled, items: compileNew({ ...compiled.rule, egress }, compiled.number).items };
 }
 
 const compiledRules = new WeakMap<Rule, CompiledRule>();
@@ -261,6 +266,7 @@ function namesOf(rules: CompiledRule[]): string[] {
   return rules.flatMap(({ items, rule }) => [
     ...items.egress.flatMap(({ peers }) => peers.names),
     ...(rule.secret?.names ?? []),
+    ...(rule.inspect?.except ?? []),
   ]);
 }
 

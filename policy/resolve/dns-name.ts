@@ -52,3 +52,19 @@ export function hostPattern(selector: string): string {
     .replaceAll(/\*+/g, (_, at) => (at === 0 && selector.startsWith('**.') ? '[-\\w.]+' : '[-\\w]*'));
   return String.raw`${name}\.?`;
 }
+
+/** Whether `outer` selects every name that `inner` does. */
+export function includesSelector(outer: string, inner: string): boolean {
+  if (outer === '*' || outer === inner) return true;
+  if (inner === '*' || (inner.startsWith('**.') && !outer.startsWith('**.'))) return false;
+  // only a wildcard of `outer` matches this text
+  const filler = '_'.repeat(outer.length + 1);
+  return selectsName(outer, inner.replaceAll(/\*+/g, filler));
+}
+
+/** Returns the selectors of either list that one of the other list includes. */
+export function commonSelectors(some: readonly string[], others: readonly string[]): string[] {
+  const inside = (inner: readonly string[], outer: readonly string[]): string[] =>
+    inner.filter((name) => outer.some((each) => includesSelector(each, name)));
+  return [...new Set([...inside(some, others), ...inside(others, some)])];
+}

@@ -16,6 +16,7 @@ import {
 } from './entry.ts';
 import { EndpointIndex } from './endpoint-index.ts';
 import { METADATA_DNS, withoutOverridden } from './metadata.ts';
+import { withInspection } from './inspection.ts';
 import { intersect } from './intersect.ts';
 import {
   type Peer,
@@ -171,7 +172,8 @@ export class SubjectPolicy {
     this.#groups = groupsOf(subject, context);
     this.#isOnClosedNetwork = openGroupsOf(subject, context).length < this.#groups.length;
     const rules = RuleIndex.of(policy.rules).selecting(subject);
-    this.rules = context.mode === 'never' ? rules.filter(isOfSecret) : withoutOverridden(rules);
+    this.rules =
+      context.mode === 'never' ? rules.filter(isOfSecret) : withInspection(withoutOverridden(rules));
     this.#networks = [...LabelIndex.of(subject.labels).networks];
     this.isOnSpanned = this.#networks.some((network) => context.isSpanned?.(network));
   }
@@ -179,7 +181,8 @@ export class SubjectPolicy {
   /** Returns everything about the endpoint that its entries for a direction depend on. */
   keyOf(direction: Direction): string {
     const rules = this.rules.filter(
-      (rule) => rule.enforces[direction] || rule.items[direction].length > 0 || isOfSecret(rule),
+      (rule) =>
+        rule.enforces[direction] || rule.items[direction].length > 0 || isOfSecret(rule) || rule.rule.inspect,
     );
     const numbers = rules.map(({ number }) => number).join(); // one word, because names of networks can be numbers
     return [direction, this.#subject.id === RESERVED.init, numbers, ...this.#networks].join(' ');

@@ -18,6 +18,9 @@ const KNOWN: readonly string[] = [
   'weir.egress',
   'weir.sources',
   'weir.secrets',
+  'weir.inspect',
+  'weir.no-inspect',
+  'weir.deny-response',
 ];
 const LIKE_KNOWN = /^weir(\.|[-_:/]?(service|publish)$|.*(in|e)gress)/i;
 

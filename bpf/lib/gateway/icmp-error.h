@@ -2,7 +2,8 @@
 /*
  * ICMP errors that the gateway sends to containers, as a router would: destination unreachable, so that a connection
  * fails at once, or packet too large for the route (RFC 1191, RFC 8201). The error replaces the frame and quotes its
- * IP header and the next eight bytes. Packets that policy denies get an error only with CONFIG_DENY_ICMP.
+ * IP header and the next eight bytes. Packets that policy denies get an error only with CONFIG_DENY_ICMP,
+ * which ENDPOINT_REJECTS sets for one packet.
  */
 #pragma once
 #include "reply.h"

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
  * TCP resets for new connections to a service without backends, like those of a closed port. A client's kernel handles a
- * reset at once, but an ICMP error during connect() only after a second. Open connections that cannot go on get one too.
+ * reset at once, but an ICMP error during connect() only after a second. Open connections that cannot go on get one too,
+ * and so does denied egress with ENDPOINT_REJECTS.
  */
 #pragma once
 #include "reply.h"

@@ -1,0 +1,42 @@
+/** Translates a path as shells, routers and browsers spell it into the regular expression that it is meant as. */
+
+const SEGMENT = '[^/]+';
+/** Escapes and classes, in which nothing is a mistake. */
+const VERBATIM = /\\[pPx]\{\w+\}|\\.|\[\^?\]?(?:\[:\w+:\]|\\.|[^\]\\])*\]|\(\?P?<\w+>/g;
+/** Stands for one of them. It is in no valid path. */
+const HIDDEN = '\uE000';
+
+const GLOB = 'the path is a regular expression, in which * repeats the character before it';
+const VARIABLE = 'the path has no variables';
+const QUERY = 'the path is a regular expression, in which ? makes the character before it optional';
+
+/** The replacements apply in this order. */
+const MISTAKES: readonly [found: RegExp, replacement: string, problem: string][] = [
+  [/#[\w-]*$/g, '', 'a request has no #fragment'],
+  [/(?<=[\w/}>])\?(?=[\w%.-]+=|\*$)/g, String.raw`\?`, QUERY],
+  [/\$?\{(?:[+*]\w+|\w+(?:\*|\.\.\.|:path))\}|(?<=\/)\*[a-z]\w*$|(?<=\/):\w+\*$/gi, '.*', VARIABLE],
+  [/(?<==)(?:\$?\{[a-z_][\w-]*\}|<[\w:-]+>|:[a-z_]\w*)/gi, '[^&]*', VARIABLE],
+  [/\$?\{[a-z_][\w-]*\}|<[\w:-]+>|(?<=\/):[a-z_]\w*(?=$|[/\\.])/gi, SEGMENT, VARIABLE],
+  [/\{([\w.-]+),([\w.-]*[a-z][\w.-]*)\}/gi, '($1|$2)', 'the path has no {a,b} lists'],
+  [/\/\*\*\/\*\.(?=\w)/g, String.raw`/.*\.`, GLOB],
+  [/\/\*\*\/(?!\*+$)/g, '/(.*/)?', GLOB],
+  [/(?<=\/)(?:\*\*\/)?\*+$/g, '.*', GLOB],
+  [/(?<=\/)\*(?=\/|\\\?)/g, SEGMENT, GLOB],
+  [/(?<=[\w/-])\*\.(?=\w)/g, String.raw`[^/]*\.`, GLOB],
+  [/(?<=[\w=?@-])\*+$/g, '.*', GLOB],
+  [/(?<==)\*/g, '[^&]*', GLOB],
+  [/(?<=[\w/@-])\*+/g, '[^/]*', GLOB],
+];
+
+/** Returns the corrected path, and why it differs. */
+export function respellPath(path: string): { text: string; problems: string[] } {
+  const verbatim = path.match(VERBATIM) ?? [];
+  const problems = new Set<string>();
+  let text = path.replace(VERBATIM, HIDDEN);
+  for (const [found, replacement, problem] of MISTAKES) {
+    const replaced = text.replace(found, replacement);
+    if (replaced !== text) problems.add(problem);
+    text = replaced;
+  }
+  return { text: text.replaceAll(HIDDEN, () => verbatim.shift() ?? ''), problems: [...problems] };
+}

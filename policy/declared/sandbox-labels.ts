@@ -1,0 +1,109 @@
+/** The labels `weir.inspect`, `weir.no-inspect` and `weir.deny-response`. */
+import { splitList } from '../../base/index.ts';
+import { editDistance } from '../nearest-name.ts';
+import { canonicalName } from '../parse/names.ts';
+import { HTTPS, sharesTcpPort } from '../parse/ports.ts';
+import { isHttp } from '../requests/port-rule.ts';
+import { commonSelectors, selectorName } from '../resolve/dns-name.ts';
+import type { Rule } from '../rule.ts';
+import { invalidItem } from './invalid-item.ts';
+
+export const INSPECT_KEY = 'weir.inspect';
+export const NO_INSPECT_KEY = 'weir.no-inspect';
+export const DENY_RESPONSE_KEY = 'weir.deny-response';
+/** Key of the identity label for the first two. Only the agent writes labels of this source. */
+export const INSPECT_LABEL = 'weir:inspect';
+
+type Labels = Readonly<Record<string, string>>;
+
+/** The one value that each of these labels can have. */
+const VALUES = new Map([
+  [INSPECT_KEY, 'all'],
+  [DENY_RESPONSE_KEY, 'icmp'],
+]);
+const EXCEPT = ' except ';
+const NAME = /^([-a-z\d_*]+\.)+[-a-z\d_*]*[a-z*][-a-z\d_*]*$/;
+
+/** Whether a label allows nothing, so that it counts also if the image has it. Otherwise an image could cancel it. */
+export function countsFromImage(key: string, value: string): boolean {
+  return VALUES.get(key) === value;
+}
+
+/** Whether denied egress of a container with these labels fails at once. */
+export function rejectsDenied(labels: Labels): boolean {
+  return countsFromImage(DENY_RESPONSE_KEY, labels[DENY_RESPONSE_KEY] ?? '');
+}
+
+/** Returns the identity label for the labels of a container, if they turn on inspection. */
+export function inspectLabels(labels: Labels): string[] {
+  if (labels[INSPECT_KEY] !== 'all') return [];
+  const names = splitList(labels[NO_INSPECT_KEY] ?? '').map(canonicalName);
+  const except = [...new Set(names.filter((name) => NAME.test(name)))].toSorted();
+  return [`${INSPECT_LABEL}=all${except.length === 0 ? '' : EXCEPT + except.join()}`];
+}
+
+/** Returns the names that the value of the identity label exempts. */
+export function exemptNamesOf(value: string): string[] {
+  return value.split(EXCEPT)[1]?.split(',') ?? [];
+}
+
+/** Throws UserError POLICY_LABEL_INVALID for a misspelt key or a wrong value. */
+export function checkSandboxLabels(labels: Labels): void {
+  for (const [key, value] of Object.entries(labels)) {
+    const meant = meantKey(key);
+    const right = `write ${meant}=${VALUES.get(meant ?? '') ?? 'NAME'}`;
+    if (meant !== undefined && meant !== key) throw invalidItem(`label ${key} is unknown`, right);
+    if (VALUES.has(key) && VALUES.get(key) !== value)
+      throw invalidItem(
+        `label ${key}: ${JSON.stringify(value)} is not valid`,
+        `${right}, or remove the label`,
+      );
+  }
+  const names = splitList(labels[NO_INSPECT_KEY] ?? '');
+  for (const [at, name] of names.entries()) checkName(name, at);
+  if (names.length > 0 && labels[INSPECT_KEY] === undefined)
+    throw invalidItem(`label ${NO_INSPECT_KEY} has no effect alone`, `add ${INSPECT_KEY}=all, or remove it`);
+}
+
+function checkName(text: string, at: number): void {
+  if (NAME.test(canonicalName(text))) return;
+  const name = canonicalName(text.replace(/^\w+:\/\/|[:/].*/g, ''));
+  throw invalidItem(
+    `label ${NO_INSPECT_KEY}, item ${at + 1} ${JSON.stringify(text)}: is not a DNS name`,
+    `write ${NAME.test(name) ? name : 'names such as api.example.com or *.example.com, separated by commas'}`,
+  );
+}
+
+/** Returns the key that a label is meant to have. It may differ in case, punctuation, an ending or two letters. */
+function meantKey(key: string): string | undefined {
+  const lettersOf = (text: string): string => text.toLowerCase().replaceAll(/[^a-z\d]/g, '');
+  // `-l weir.inspect:all` has all of it in the key
+  const letters = lettersOf(key.replace(/(?<=.{6})[:\s].*/, '')).replace(/^wier/, 'weir');
+  if (key.length > 300 || !letters.startsWith('weir')) return undefined;
+  const word = letters.replace(/(ion|all)$/, '').replace(/^weirpolicy/, 'weir');
+  const keys = [INSPECT_KEY, NO_INSPECT_KEY, DENY_RESPONSE_KEY];
+  const distanceOf = (each: string): number => editDistance(word, lettersOf(each));
+  return keys.toSorted((a, b) => distanceOf(a) - distanceOf(b)).find((each) => distanceOf(each) <= 2);
+}
+
+/** Throws UserError POLICY_LABEL_INVALID if the rules of a container need to intercept a name that it exempts. */
+export function checkExemptNames(rules: readonly Rule[]): void {
+  const except = rules.flatMap(({ inspect }) => inspect?.except ?? []);
+  for (const rule of except.length === 0 ? [] : rules) {
+    const [name] = commonSelectors(except, rule.secret?.names ?? namesWithRequests(rule));
+    if (name === undefined) continue;
+    const [what, fix] = rule.secret
+      ? [`the secret ${rule.secret.name} needs`, 'remove the secret']
+      : ['its HTTP rules need', `allow ${name}:443 instead of these rules or their preset`];
+    throw invalidItem(
+      `label ${NO_INSPECT_KEY} exempts ${name}, but ${what} TLS interception`,
+      `remove the name from the label, or ${fix}`,
+    );
+  }
+}
+
+function namesWithRequests({ egress = [] }: Rule): string[] {
+  return egress
+    .filter(({ toPorts = [] }) => toPorts.some((each) => isHttp(each) && sharesTcpPort(each.ports, [HTTPS])))
+    .flatMap(({ toFQDNs = [] }) => toFQDNs.map(selectorName));
+}
