@@ -5,6 +5,7 @@
 import { describeError, KeyedLock, Listeners, UserError } from '../base/index.ts';
 import type { Log } from '../base/index.ts';
 import type { Member, Membership } from './contract.ts';
+import { LabelMistakes } from './label-mistakes.ts';
 import type { Networks } from './networks.ts';
 import { formatLabel, networkLabel } from '../identity/index.ts';
 import {
@@ -18,6 +19,7 @@ import {
   INSPECT_KEY,
   inspectLabels,
   POLICY_KEYS,
+  policyTextsOf,
   secretLabels,
 } from '../policy/index.ts';
 import { labelledSecrets } from '../secrets/index.ts';
@@ -48,6 +50,7 @@ export class PolicyLabels {
   readonly #restored = new Set<string>();
   /** Names of those with such a mistake, by endpoint. */
   readonly #mistaken = new Map<string, string>();
+  readonly #mistakes = new LabelMistakes();
   readonly #mode: PolicyLabelsMode;
   readonly #networks: Pick<Networks, 'find' | 'policyOf'>;
   readonly #declared: DeclaredRules;
@@ -92,6 +95,11 @@ export class PolicyLabels {
     if (this.#mistaken.size === 0) return undefined;
     const names = [...new Set(this.#mistaken.values())].join(', ');
     return `${names} cannot start again because of a mistake in weir's labels: the agent's log has the correct form`;
+  }
+
+  /** Warnings about rules that are valid, but cannot mean what they say. */
+  get mistakes(): string[] {
+    return this.#mistakes.warnings;
   }
 
   /** Throws if the proxy cannot enforce the rules for these identity labels. */
@@ -154,10 +162,12 @@ export class PolicyLabels {
         }
         await this.use(rules);
         await next.join(member);
+        if (this.#mode !== 'off') this.#noteMistakes(member);
       },
       leave: (key) => {
         this.#restored.delete(key);
         this.#mistaken.delete(key);
+        this.#mistakes.delete(key);
         return next.leave(key);
       },
     };
@@ -177,6 +187,11 @@ export class PolicyLabels {
     }
     for (const reason of doubtsAbout(labels))
       this.#log.warn('a label may have a mistake', { container, reason });
+  }
+
+  #noteMistakes({ key, containerName, labels, imageRules = {}, networkId }: Member): void {
+    const ofNetwork = this.#networks.policyOf(this.#networks.find(networkId)?.name ?? '');
+    this.#mistakes.set(key, containerName, [policyTextsOf(labels), imageRules, ofNetwork]);
   }
 
   #rulesOfMember({ labels, imageRules = {}, networkId }: Member): Rule[] {

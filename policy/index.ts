@@ -78,7 +78,7 @@ export {
 } from './requests/server-name.ts';
 export { exampleOf, hostPattern, selectsName } from './resolve/dns-name.ts';
 export { bindingProblem, secretProblem, type SecretUse } from './secret-use.ts';
-export { type RuleMistake, ruleMistake } from './declared/rule-mistake.ts';
+export { mistakesIn, type RuleMistake, ruleMistake } from './declared/rule-mistake.ts';
 export {
   checkExemptNames,
   checkSandboxLabels,

@@ -9,6 +9,7 @@ export function policyStatus(parts: Parts): api.Component {
   const warnings = [
     policy.problem,
     parts.policyLabels.problem,
+    ...parts.policyLabels.mistakes,
     excluded,
     unprotected(parts),
     refusedNames(parts),

@@ -225,7 +225,7 @@ for (const [text, message] of [
   ['"role=db"', /has quotes/],
   ['[db:80, web:80]', /has quotes or brackets/],
   ['db:80; web:80', /has a semicolon/],
-  ['https://api.test/v1', /is a URL \(write api\.test:443\)/],
+  ['https://api.test/v1', /is a URL \(write api\.test:443 \/v1\)/],
   ['postgres://user@db:5432/shop', /is a URL \(write db:5432\)/],
   ['app.example.io/name=db:0', /"0" is not a port/],
   ['api.test/v1', /has a path/],

@@ -12,6 +12,7 @@ import { METADATA } from '../resolve/metadata.ts';
 import type { EgressItem, IngressItem, Rule } from '../rule.ts';
 import { isTooLarge, isTooLargeWhenSplit } from './image-limit.ts';
 import { invalidItem } from './invalid-item.ts';
+import { respellItem } from './item-spelling.ts';
 import { meantDirection } from './misspelt-key.ts';
 import { doubtAbout, explain, rejectMistake } from './peer-mistakes.ts';
 import { parseItem, type PeerItem, STACK_LABEL } from './peer-text.ts';
@@ -296,7 +297,11 @@ function mapItems(text: string, where: string, parse: (item: string) => PeerItem
     } catch (error) {
       if (!(error instanceof UserError)) throw error;
       const { message, hint = describeError(error) } = explain(item, items.slice(0, at)) ?? error;
-      throw invalidItem(`${where}, item ${at + 1} ${JSON.stringify(item)}: ${message}`, hint);
+      const meant = respellItem(item);
+      throw invalidItem(
+        `${where}, item ${at + 1} ${JSON.stringify(item)}: ${message}`,
+        meant ? `write ${meant}` : hint,
+      );
     }
   });
 }

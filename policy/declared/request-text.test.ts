@@ -27,7 +27,7 @@ for (const [request, rules] of [
 
 for (const [egress, message] of [
   ['web GET /a', /has a request without a port/],
-  ['web:80/public/.*', /write a space before it/],
+  ['web:80/public/.*', /has a path \(write web:80 \/public/],
   ['web:80 GET /a, POST /b', /item 2 "POST \/b": is a request without a peer/],
   ['web:80 GET,POST /a', /has a comma in its request/],
   ['web:80 GET /a,b', /has a comma in its request/],

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { checkPolicyTexts } from './declared-rules.ts';
-import { ruleMistake } from './rule-mistake.ts';
+import { describeError } from '../../base/index.ts';
+import { checkPolicyTexts, ruleMistake } from '../index.ts';
 
 const PATHS = {
   '/repos/acme/*': '/repos/acme/.*',
@@ -55,4 +55,30 @@ test('HTTP rules on port 443 need a DNS name', () => {
 test('a URL with a query is not taken for a label', () => {
   assert.equal(ruleMistake('a.io/search?q=x')?.hint, String.raw`write a.io:443 /search\?q=x`);
   assert.equal(ruleMistake('https://a.io/search?q=x')?.hint, String.raw`write a.io:443 /search\?q=x`);
+});
+
+test('a URL or a request in another form is refused with the whole corrected item', () => {
+  const items = {
+    'https://a.io/repos/acme/*': 'a.io:443 /repos/acme/.*',
+    'http://a.io:8080/': 'a.io:8080',
+    'GET https://a.io/users/{id}': 'a.io:443 GET /users/[^/]+',
+    'https://a.io GET /x': 'a.io:443 GET /x',
+    'get a.io/x': 'a.io:443 GET /x',
+    'a.io/api': 'a.io:443 /api',
+    'a.io:443/v1/*': 'a.io:443 /v1/.*',
+    'a.io GET /x': 'a.io:443 GET /x',
+    'web GET /x': 'web:80 GET /x',
+    'a.io:443 GET /x/**': 'a.io:443 GET /x/.*',
+    'a.io:443 GET /x/**/y': 'a.io:443 GET /x/(.*/)?y',
+    'a.io:443 GET x/y': 'a.io:443 GET /x/y',
+    'a.io:443 GET *': 'a.io:443 GET',
+    'a.io:443 * /x': 'a.io:443 /x',
+    'a.io:443 GET POST /x': 'a.io:443 GET|POST /x',
+    'a.io:443 GET https://a.io/x': 'a.io:443 GET /x',
+  };
+  for (const [egress, meant] of Object.entries(items))
+    assert.throws(
+      () => checkPolicyTexts({ egress }, 'label'),
+      (error) => describeError(error).endsWith(`(write ${meant})`) || assert.fail(describeError(error)),
+    );
 });

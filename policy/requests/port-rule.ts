@@ -43,7 +43,7 @@ function opened(rule: PortRule, names: readonly string[], isHttps: boolean): Por
     http: rules?.http?.length ? rules.http : [{}],
     isResolved,
     ...(isResolved && serverNames && { serverNames }),
-    ...(rule.inspect && { except: rule.inspect.except }),
+    ...rule.inspect,
     ...(isHttps && { isHttps }),
     hasOrigin: isHttps || originatingTLS !== undefined,
     ...(terminatingTLS && { terminatingTLS: terminatingTLS.secret }),

@@ -1,0 +1,56 @@
+/** Translates a URL, or a request in another usual form, into the item that it is meant as. */
+import { respellPath } from './path-spelling.ts';
+import { parseItem, type PeerItem } from './peer-text.ts';
+
+export const METHOD = '(?:GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS)';
+const METHODS = String.raw`${METHOD}(?:[|,\s]+${METHOD})*|ANY|ALL|\*`;
+const HOST = String.raw`\[[\da-f:.]+\]|[\w*][-\w.*]*`;
+const LOOSE = new RegExp(
+  String.raw`^(?:(?<before>${METHODS})\s+)?(?:(?<scheme>https?)://)?(?<host>${HOST})(?::(?<port>\d+))?` +
+    String.raw`(?:/|(?<joined>/\S+))?(?:\s+(?<after>${METHODS})(?=\s|$))?(?:\s+(?<path>\S+))?$`,
+  'i',
+);
+/** A peer alone, with a protocol or the length of a prefix, or a label. */
+const NO_REQUEST = /^[^\s/]*($|\/(tcp|udp|sctp|icmp|\d+)(\s|$)|:\d+\/[a-z]+$)|^[^\s?]*=/i;
+
+/** Returns a valid item, or undefined if the meaning is not clear. */
+export function respellItem(item: string): string | undefined {
+  const parts = NO_REQUEST.test(item) ? undefined : LOOSE.exec(item)?.groups;
+  const meant = parts && itemOf(parts);
+  return meant !== undefined && meant !== item && validItem(meant) !== undefined ? meant : undefined;
+}
+
+function itemOf(parts: Partial<Record<string, string>>): string | undefined {
+  const { before, scheme, host = '', port, joined, after, path } = parts;
+  const methods = before ?? after;
+  const target = pathOf(path ?? joined, host, methods);
+  if (target === undefined || (before && after) || (joined && path)) return undefined;
+  return [`${host}:${port ?? portOf(scheme, host)}`, methodsOf(methods), target].filter(Boolean).join(' ');
+}
+
+function portOf(scheme: string | undefined, host: string): number {
+  const isTls = scheme === undefined ? validItem(host)?.name !== undefined : scheme.toLowerCase() === 'https';
+  return isTls ? 443 : 80;
+}
+
+function methodsOf(text = ''): string {
+  return /^(ANY|ALL|\*)$/i.test(text) ? '' : text.toUpperCase().replaceAll(/[|,\s]+/g, '|');
+}
+
+/** Returns undefined for a word that is no path. */
+function pathOf(word: string | undefined, host: string, methods: string | undefined): string | undefined {
+  if (word === undefined || /^\*+$/.test(word)) return '';
+  const [, site, rest = ''] = /^https?:\/\/([^/:]+)(?::\d+)?(.*)$/i.exec(word) ?? [];
+  if (site !== undefined) return site === host ? respellPath(rest).text : undefined;
+  if (word.startsWith('/')) return respellPath(word).text;
+  return methods !== undefined && /^[\w-]+\//.test(word) ? respellPath(`/${word}`).text : undefined;
+}
+
+/** Returns undefined for an item that is refused. */
+export function validItem(item: string): PeerItem | undefined {
+  try {
+    return parseItem(item);
+  } catch {
+    return undefined;
+  }
+}
