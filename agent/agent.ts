@@ -30,6 +30,7 @@ import { openIdentities } from './subsystems/identities.ts';
 import { openMonitor } from './subsystems/monitor.ts';
 import { openDns, openNames } from './subsystems/names.ts';
 import { ipamSources, openNetworks } from './subsystems/networks.ts';
+import { openPresets } from './subsystems/presets.ts';
 import { openRequests } from './subsystems/requests.ts';
 import { openSecrets } from './subsystems/secrets.ts';
 import { openPolicy } from './policy/policy.ts';
@@ -52,7 +53,7 @@ type StoredParts = Pick<
   'store' | 'cluster' | 'managed' | 'identities' | 'networks' | 'ipam' | 'datapath' | 'labelsOf'
 > &
   Pick<Parts, 'policy' | 'revisions' | 'policyLabels' | 'learnedNames' | 'services' | 'serviceCommands'> &
-  Pick<Parts, 'secrets' | 'authority'>;
+  Pick<Parts, 'secrets' | 'authority' | 'presets'>;
 
 export class Agent {
   readonly #options: AgentOptions;
@@ -114,9 +115,10 @@ export class Agent {
       'networks',
       openNetworks(environment, { store, cluster }, ipamSources(later)),
     );
+    const { presets } = await this.#add('presets', openPresets(environment, later));
     const proxyCheck = new ProxyCheck(environment.config);
     const policyLabels = new PolicyLabels(
-      { ...environment.config, namesOfSecret: (name) => secrets.get({ name })?.names },
+      { ...environment.config, presets, namesOfSecret: (name) => secrets.get({ name })?.names },
       networks,
       environment.log.child('policy'),
       proxyCheck,
@@ -140,7 +142,7 @@ export class Agent {
       ...{ store, identities, networks, ipam, datapath, policy, revisions, labelsOf },
       ...{ services, serviceCommands, cluster, policyLabels, learnedNames, secrets, authority },
     };
-    const parts = await this.#openContainers(environment, { ...state, managed }, proxyCheck);
+    const parts = await this.#openContainers(environment, { ...state, managed, presets }, proxyCheck);
     await this.#openServers(parts);
   }
 

@@ -17,6 +17,7 @@ import type { Cluster } from '../cluster/index.ts';
 import type { LearnedNames } from '../names/index.ts';
 import type { PolicyRepository } from './policy/repository.ts';
 import type { PolicyRevisions } from './policy/revisions.ts';
+import type { HostPresets } from './presets/host-presets.ts';
 
 export interface Parts extends Environment {
   store: Store;
@@ -28,6 +29,7 @@ export interface Parts extends Environment {
   policy: PolicyRepository;
   networks: Networks;
   policyLabels: PolicyLabels;
+  presets: HostPresets;
   learnedNames: LearnedNames;
   services: ServiceRegistry;
   serviceCommands: ServiceCommands;

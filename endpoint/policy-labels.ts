@@ -20,16 +20,19 @@ import {
   inspectLabels,
   POLICY_KEYS,
   policyTextsOf,
+  presetsIn,
   secretLabels,
 } from '../policy/index.ts';
 import { labelledSecrets } from '../secrets/index.ts';
-import type { PolicyLabelsMode, Rule } from '../policy/index.ts';
+import type { PolicyLabelsMode, Presets, Rule } from '../policy/index.ts';
 
 export interface PolicyLabelsSettings {
   policyLabels: PolicyLabelsMode;
   cloudMetadata: 'allow' | 'deny';
   /** Returns the patterns of the names that a secret is for. Default: no secret exists. */
   namesOfSecret?: (secret: string) => readonly string[] | undefined;
+  /** `refresh` reads their files again. Default: no preset exists. */
+  presets?: { readonly current: Presets; refresh(): Promise<void> };
 }
 
 /** The proxy that rules on requests need. */
@@ -61,14 +64,16 @@ export class PolicyLabels {
   readonly #changes = new KeyedLock();
   readonly #log: Log;
   readonly #proxy: RequestProxy;
+  readonly #presets: PolicyLabelsSettings['presets'];
 
   constructor(
-    { policyLabels: mode, cloudMetadata, namesOfSecret }: PolicyLabelsSettings,
+    { policyLabels: mode, cloudMetadata, namesOfSecret, presets }: PolicyLabelsSettings,
     networks: Pick<Networks, 'find' | 'policyOf'>,
     log: Log,
     proxy = NO_PROXY,
   ) {
     this.#proxy = proxy;
+    this.#presets = presets;
     this.#log = log;
     this.#mode = mode;
     this.#networks = networks;
@@ -77,6 +82,9 @@ export class PolicyLabels {
       deniesMetadata: cloudMetadata === 'deny',
       get checksServerNames() {
         return proxy.checksServerNames;
+      },
+      get presets() {
+        return presets?.current;
       },
       optionsOf: (network) => networks.policyOf(network),
       namesOfSecret: (secret) => namesOfSecret?.(secret),
@@ -154,6 +162,8 @@ export class PolicyLabels {
     return {
       join: async (member) => {
         if (this.isRestoring) this.#restored.add(member.key);
+        else if (presetsIn(member.labels[POLICY_KEYS.egress] ?? '').length > 0)
+          await this.#presets?.refresh();
         if (this.#mode !== 'off') this.#check(member);
         const rules = this.#rulesOfMember(member);
         if (!this.#restored.has(member.key)) {
@@ -175,7 +185,8 @@ export class PolicyLabels {
 
   #check({ key, labels, containerName: container }: Member): void {
     try {
-      checkPolicyLabels(labels);
+      // the status of presets reports those that a running container has lost
+      checkPolicyLabels(labels, this.#restored.has(key) ? undefined : this.#presets?.current);
     } catch (error) {
       if (!this.#restored.has(key)) throw error;
       this.#mistaken.set(key, container);

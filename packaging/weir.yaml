@@ -7,6 +7,9 @@
 # Container labels that are part of the identity in policy rules (default: all labels except those of common tools):
 # labels: "team app !build"
 
+# Your own presets for weir.egress, as files NAME.txt:
+# preset-dir: /etc/weir/presets
+
 # Docker's API with the ports of weir networks, on /run/weir/docker.sock (on or off):
 # docker-api-proxy: on
 

@@ -70,6 +70,7 @@ test('has the documented defaults', () => {
     historySize: 100,
     flowFileFilter: '',
     policyLabels: 'on',
+    presetDir: '/etc/weir/presets',
     cloudMetadata: 'deny',
     policyDenyResponse: 'none',
     policyAuditMode: 'disable',

@@ -193,6 +193,12 @@ export const SETTINGS = {
     'on',
     oneOf('off', 'narrow', 'on'),
   ),
+  presetDir: setting(
+    '<path>',
+    'folder with your own presets for weir.egress',
+    '/etc/weir/presets',
+    directory,
+  ),
   cloudMetadata: setting(
     '<deny|allow>',
     'whether containers reach the metadata services of clouds without a rule that contains the address',

@@ -46,7 +46,13 @@ export function openApi(
 
 export function openPlugin(
   { config, log }: Environment,
-  { networks, endpoints, ipam, cluster }: Pick<Parts, 'networks' | 'endpoints' | 'ipam' | 'cluster'>,
+  {
+    networks,
+    endpoints,
+    ipam,
+    cluster,
+    presets,
+  }: Pick<Parts, 'networks' | 'endpoints' | 'ipam' | 'cluster' | 'presets'>,
   onStarting: () => void,
 ): Subsystem {
   const driverLog = log.child('driver');
@@ -58,7 +64,10 @@ export function openPlugin(
   const hasPool = (subnet: string): boolean => ipam.list().some(({ cidr }) => cidr === subnet);
   const driver = { networks, endpoints, scope, isClustered, hasPool, onStarting, log: driverLog, calls };
   const app = createPluginApp({
-    networkDriver: createNetworkDriver(driver),
+    networkDriver: createNetworkDriver({
+      ...driver,
+      presets: () => presets.refresh().then(() => presets.current),
+    }),
     ipamDriver: createIpamDriver(ipam, { log: log.child('ipam'), calls }),
     onActivate: () => removeInterrupted({ ipam, endpoints, log: driverLog }),
     log: driverLog,

@@ -8,6 +8,7 @@ import {
   UserError,
 } from '../../base/index.ts';
 import type { Endpoints, Networks } from '../../endpoint/index.ts';
+import { checkPolicyTexts, type PolicyTexts, type Presets } from '../../policy/index.ts';
 import { checkEndpointOptions } from './options.ts';
 import { joinResponse } from './join-response.ts';
 import { parsePortRequests } from './port-request.ts';
@@ -33,6 +34,8 @@ export interface NetworkDriverOptions extends PluginContext {
    * later.
    */
   onStarting?: () => void;
+  /** Returns the presets that the options of a new network may contain. Default: every name is accepted. */
+  presets?: () => Promise<Presets>;
 }
 
 /** Returns the router for all NetworkDriver calls. `pluginHandler` in base describes error responses. */
@@ -47,12 +50,20 @@ export function createNetworkDriver(options: NetworkDriverOptions): Router {
 
 type Methods = Record<string, (body: PluginBody) => object | Promise<object>>;
 
+async function checkPresets(
+  texts: PolicyTexts | undefined,
+  { presets }: NetworkDriverOptions,
+): Promise<void> {
+  if (texts !== undefined) checkPolicyTexts(texts, 'option', await presets?.());
+}
+
 function networkMethods(options: NetworkDriverOptions): Methods {
   const { networks, endpoints, scope = 'local', isClustered = false, hasPool = () => true, log } = options;
   return {
     GetCapabilities: () => ({ Scope: scope, ConnectivityScope: 'global' }),
     CreateNetwork: async (body) => {
       const request = parseNetworkRequest(body);
+      await checkPresets(request.options.policy, options);
       if (request.options.isSpanned === true && !isClustered)
         throw new UserError('NO_CLUSTER', 'weir.span=cluster: this host belongs to no cluster', {
           hint: 'start the agent with --kvstore etcd, see docs/cluster.md',

@@ -16,6 +16,7 @@ import { respellItem } from './item-spelling.ts';
 import { meantDirection } from './misspelt-key.ts';
 import { doubtAbout, explain, rejectMistake } from './peer-mistakes.ts';
 import { parseItem, type PeerItem, STACK_LABEL } from './peer-text.ts';
+import { isPreset, presetNameOf, Presets, presetsIn } from './presets.ts';
 import { splitItems } from './request-text.ts';
 import { exemptNamesOf, INSPECT_KEY, INSPECT_LABEL } from './sandbox-labels.ts';
 import { SECRET_LABEL } from './secret-label.ts';
@@ -49,12 +50,15 @@ export interface DeclaredSources {
   optionsOf(network: string): PolicyTexts;
   /** Returns the patterns of the names that a secret is for; undefined if this host does not have it. */
   namesOfSecret?(secret: string): readonly string[] | undefined;
+  /** Default: none. */
+  presets?: Presets | undefined;
 }
 
 /** The rules of one container or network, as text. */
 export type PolicyTexts = Partial<Record<Direction, string>>;
 
 const DIRECTIONS: readonly Direction[] = ['ingress', 'egress'];
+const NO_PRESETS = new Presets();
 const NONE: PeerItem[] = [{ entity: 'none' }];
 /** Keys of the identity labels for rules that may come from the image of a container. */
 const IMAGE_LABELS = { ingress: 'weir:image-ingress', egress: 'weir:image-egress' } as const;
@@ -78,21 +82,25 @@ export function policyTextsOf(labels: Readonly<Record<string, string>>): PolicyT
 }
 
 /** Checks the labels of a container. A misspelt key is an error too, because the container would have no rules. */
-export function checkPolicyLabels(labels: Readonly<Record<string, string>>): void {
+export function checkPolicyLabels(labels: Readonly<Record<string, string>>, presets?: Presets): void {
   for (const [key, value] of Object.entries(labels)) {
     const meant = isPolicyKey(key) ? undefined : meantDirection(key, value);
     if (meant !== undefined) throw invalidItem(`label ${key} is unknown`, `write ${POLICY_KEYS[meant]}`);
   }
-  checkPolicyTexts(policyTextsOf(labels), 'label');
+  checkPolicyTexts(policyTextsOf(labels), 'label', presets);
 }
 
-/** Throws UserError POLICY_LABEL_INVALID for the first error, with its position. `what` is "label" or "option". */
-export function checkPolicyTexts(texts: PolicyTexts, what: string): void {
+/**
+ * Throws UserError POLICY_LABEL_INVALID for the first error, with its position. `what` is "label" or "option". Without
+ * `presets`, it accepts every name of a preset.
+ */
+export function checkPolicyTexts(texts: PolicyTexts, what: string, presets?: Presets): void {
   for (const direction of DIRECTIONS) {
     const text = texts[direction];
     if (text === undefined) continue;
     mapItems(text, `${what} ${POLICY_KEYS[direction]}`, (item) => {
-      rejectMistake(item);
+      if (isPreset(item)) presets?.require(presetNameOf(item, direction));
+      else rejectMistake(item);
       return itemOf(item, direction);
     });
   }
@@ -178,8 +186,11 @@ export class DeclaredRules {
   }
 
   #rule(declaration: Declaration): Rule {
-    const { checksServerNames = false } = this.#sources;
-    return this.#cached([declaration, checksServerNames], () => ruleOf(declaration, checksServerNames));
+    const { checksServerNames = false, presets } = this.#sources;
+    const contents = presetsIn(declaration.text).map((name) => presets?.find(name)?.items);
+    return this.#cached([declaration, checksServerNames, contents], () =>
+      ruleOf({ ...declaration, presets }, checksServerNames),
+    );
   }
 
   #cached(source: object, derive: () => Rule): Rule {
@@ -190,7 +201,14 @@ export class DeclaredRules {
   }
 }
 
-interface Declaration {
+/** What the items of a list can refer to. */
+interface Scope {
+  /** The Swarm stack of the endpoints. */
+  stack?: string | undefined;
+  presets?: Presets | undefined;
+}
+
+interface Declaration extends Scope {
   direction: Direction;
   /** Key and value of the label that selects the endpoints. */
   label: string;
@@ -198,8 +216,6 @@ interface Declaration {
   /** The list of peers. */
   text: string;
   layer: string | undefined;
-  /** The Swarm stack of the endpoints. */
-  stack?: string | undefined;
 }
 
 /** Whether a rule comes from a label or a network option, so that it cannot be imported. */
@@ -210,7 +226,7 @@ export function isDeclared({ labels = [] }: Rule): boolean {
 function ruleOf(declaration: Declaration, checksServerNames: boolean): Rule {
   const { direction, label, value, text, layer, stack } = declaration;
   const origin = label === NETWORK_LABEL ? `${layer} ${POLICY_KEYS[direction]}` : POLICY_KEYS[direction];
-  const listed = itemsOrNone(text, direction, stack);
+  const listed = itemsOrNone(text, direction, declaration);
   const isOfImage = label === IMAGE_LABELS[direction];
   const items = isOfImage && isTooLarge(listed) ? NONE : listed;
   const egress = (list: readonly PeerItem[]): EgressItem[] => {
@@ -266,19 +282,25 @@ function egressOf(items: readonly PeerItem[]): EgressItem[] {
   return [...items.map(egressItem), ...queriesOf(items)];
 }
 
-function itemsOrNone(text: string, direction: Direction, stack?: string): PeerItem[] {
+function itemsOrNone(text: string, direction: Direction, scope?: Scope): PeerItem[] {
   try {
-    return itemsOf(text, 'label', direction, stack);
+    return itemsOf(text, 'label', direction, scope);
   } catch {
     return NONE;
   }
 }
 
-function itemsOf(text: string, where: string, direction: Direction, stack?: string): PeerItem[] {
-  return mapItems(text, where, (item) => itemOf(item, direction, stack));
+function itemsOf(text: string, where: string, direction: Direction, scope?: Scope): PeerItem[] {
+  return mapItems(text, where, (item) => itemOf(item, direction, scope));
 }
 
-function itemOf(text: string, direction: Direction, stack?: string): PeerItem {
+/** A preset stands for several items. */
+function itemOf(
+  text: string,
+  direction: Direction,
+  { stack, presets = NO_PRESETS }: Scope = {},
+): PeerItem | PeerItem[] {
+  if (isPreset(text)) return presets.itemsOf(presetNameOf(text, direction));
   if (text === '') throw invalidItem('is empty', 'write PEER:PORT, or none to deny everything');
   const item = parseItem(text, stack);
   if (item.name === undefined || direction === 'egress') return item;
@@ -289,9 +311,9 @@ function itemOf(text: string, direction: Direction, stack?: string): PeerItem {
 }
 
 /** Parses each item of a list. An error gets the position of the item, and its likely cause. */
-function mapItems(text: string, where: string, parse: (item: string) => PeerItem): PeerItem[] {
+function mapItems(text: string, where: string, parse: (item: string) => PeerItem | PeerItem[]): PeerItem[] {
   const items = splitItems(text);
-  return (items.length === 0 ? [''] : items).map((item, at) => {
+  return (items.length === 0 ? [''] : items).flatMap((item, at) => {
     try {
       return parse(item);
     } catch (error) {

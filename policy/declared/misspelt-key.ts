@@ -2,6 +2,7 @@
 import { editDistance, nearestName } from '../nearest-name.ts';
 import type { Direction } from '../resolve/entry.ts';
 import { parseItem } from './peer-text.ts';
+import { presetsIn } from './presets.ts';
 import { splitItems } from './request-text.ts';
 
 const DIRECTIONS: readonly Direction[] = ['ingress', 'egress'];
@@ -31,6 +32,7 @@ export function meantDirection(key: string, value: string): Direction | undefine
 
 /** A single word is a valid peer too, but so is the value of almost any label. */
 function looksLikeRule(text: string): boolean {
+  if (presetsIn(text).length > 0) return true;
   try {
     const items = splitItems(text).map((item) => parseItem(item));
     return items.some(({ entity, cidr, toPorts }) => (entity ?? cidr ?? toPorts) !== undefined);

@@ -1,0 +1,97 @@
+/** The presets of this host: the built-in ones, and the user's files, whose changes it follows. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
+import { describeError, KeyedLock, Listeners, type Log } from '../../base/index.ts';
+import { type PresetFile, Presets } from '../../policy/index.ts';
+import { EXTENSION, type Folder, readFolder } from './read-folder.ts';
+
+/** An editor empties or removes a file before it writes the new one. That must not end connections. */
+const SETTLE_MS = 100;
+const MAX_READS = 10;
+
+export interface HostPresetsOptions {
+  builtIn: readonly PresetFile[];
+  /** With the user's files. */
+  folder: string;
+  log: Log;
+}
+
+export class HostPresets {
+  /** A listener puts `current` into force. If it throws, the changed presets allow nothing. */
+  readonly onChanged = new Listeners();
+  readonly #options: HostPresetsOptions;
+  readonly #refreshes = new KeyedLock();
+  #folder: Folder;
+  #current: Presets;
+
+  constructor(options: HostPresetsOptions) {
+    this.#options = options;
+    this.#folder = readFolder(options.folder);
+    this.#current = new Presets(options.builtIn, this.#filesOf(this.#folder));
+  }
+
+  get current(): Presets {
+    return this.#current;
+  }
+
+  /** What is wrong with the folder and its files, one line for each. */
+  get problems(): string[] {
+    const { ignored, problem } = this.#folder;
+    if (problem !== undefined) return [`${problem}, so presets allow nothing`];
+    const hint = `name it NAME${EXTENSION}, with a-z, 0-9, - and _ in NAME`;
+    return [
+      ...this.#current
+        .list()
+        .flatMap((each) => (each.problem ? `@${each.name} allows nothing: ${each.problem}` : [])),
+      ...ignored.map((entry) => `${JSON.stringify(entry)} in ${this.#options.folder} is ignored: ${hint}`),
+    ];
+  }
+
+  /** Reads the user's files again. Their changes are in force when it resolves. */
+  refresh(): Promise<void> {
+    return this.#refreshes.run('', async () => {
+      let [before, read] = [this.#folder, readFolder(this.#options.folder)];
+      for (let count = 1; count < MAX_READS && !isDeepStrictEqual(before, read); count++) {
+        await sleep(SETTLE_MS);
+        [before, read] = [read, readFolder(this.#options.folder)];
+      }
+      if (!isDeepStrictEqual(this.#folder, read)) this.#change(read);
+    });
+  }
+
+  /** Any built-in preset may have been replaced in a folder that cannot be read. */
+  #filesOf({ files, problem }: Folder): PresetFile[] {
+    if (problem === undefined) return files;
+    return this.#options.builtIn.map(({ name }) => ({ name, path: this.#options.folder, problem }));
+  }
+
+  #change(folder: Folder): void {
+    const [before, files] = [this.#current, this.#filesOf(folder)];
+    try {
+      this.#apply(files);
+    } catch (error) {
+      const problem = `cannot be enforced: ${describeError(error)}`;
+      const failed = changedNames(before, this.#current).map((name) => {
+        return { name, path: this.#current.find(name)?.path ?? this.#options.folder, problem };
+      });
+      this.#apply([...files, ...failed]);
+    }
+    this.#folder = folder;
+    for (const name of changedNames(before, this.#current)) {
+      const { items = [], problem } = this.#current.find(name) ?? { problem: 'its file was deleted' };
+      if (problem === undefined)
+        this.#options.log.info('a preset has changed', { name, items: items.join(', ') });
+      else this.#options.log.warn('a preset allows nothing', { name, reason: problem });
+    }
+  }
+
+  #apply(files: readonly PresetFile[]): void {
+    this.#current = new Presets(this.#options.builtIn, files);
+    this.onChanged.emit();
+  }
+}
+
+function changedNames(before: Presets, after: Presets): string[] {
+  const names = new Set([...before.list(), ...after.list()].map(({ name }) => name));
+  return [...names].filter((name) => !isDeepStrictEqual(before.find(name)?.items, after.find(name)?.items));
+}

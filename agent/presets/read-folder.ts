@@ -1,0 +1,60 @@
+/** Reads the files `NAME.txt` of a folder of presets. */
+import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { describeError } from '../../base/index.ts';
+import { PRESET_NAME, type PresetFile } from '../../policy/index.ts';
+
+export const EXTENSION = '.txt';
+const MAX_BYTES = 64 * 1024;
+const MAX_FILES = 256;
+/** Hidden files, documents, and the copies that editors and package managers leave. */
+const UNRELATED = /^[.#]|^readme|~$|\.(md|bak|old|orig|swp|tmp|(dpkg|ucf)-\w+|rpm\w+)$/i;
+
+export interface Folder {
+  files: PresetFile[];
+  /** Files that are no presets because of their names. */
+  ignored: string[];
+  /** Why the files are not known. */
+  problem?: string;
+}
+
+/** A folder that does not exist is empty. Never throws. */
+export function readFolder(folder: string): Folder {
+  try {
+    const entries = readdirSync(folder).filter((entry) => !UNRELATED.test(entry));
+    if (entries.length > MAX_FILES) throw new Error(`it has more than ${MAX_FILES} files`);
+    return {
+      files: entries.filter(isPresetFile).map((entry) => readPreset(folder, entry)),
+      ignored: entries.filter((entry) => !isPresetFile(entry)),
+    };
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return { files: [], ignored: [] };
+    return { files: [], ignored: [], problem: `cannot read the folder ${folder}: ${describeError(error)}` };
+  }
+}
+
+function nameOf(entry: string): string {
+  return entry.slice(0, -EXTENSION.length);
+}
+
+function isPresetFile(entry: string): boolean {
+  return entry.endsWith(EXTENSION) && PRESET_NAME.test(nameOf(entry));
+}
+
+function readPreset(folder: string, entry: string): PresetFile {
+  const file = { name: nameOf(entry), path: join(folder, entry) };
+  try {
+    const stats = statSync(file.path);
+    if (!stats.isFile()) return { ...file, problem: 'is not a regular file' };
+    if (stats.size > MAX_BYTES) return { ...file, problem: `is larger than ${MAX_BYTES / 1024} KiB` };
+    return { ...file, text: decode(readFileSync(file.path)) };
+  } catch (error) {
+    return { ...file, problem: describeError(error) };
+  }
+}
+
+/** Reads UTF-8, or UTF-16 with a byte order mark. */
+function decode(bytes: Buffer): string {
+  const encoding = { fffe: 'utf-16le', feff: 'utf-16be' }[bytes.toString('hex', 0, 2)];
+  return new TextDecoder(encoding).decode(bytes);
+}

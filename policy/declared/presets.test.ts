@@ -1,0 +1,114 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { describeError } from '../../base/index.ts';
+import type { Rule } from '../rule.ts';
+import { checkPolicyLabels, DeclaredRules, imageRuleLabels } from './declared-rules.ts';
+import { type PresetFile, Presets } from './presets.ts';
+
+type Texts = Record<string, string>;
+
+const BUILT_IN: Texts = { npm: '# Packages\nnpm.example:443 GET|HEAD\n', api: 'api.example:443' };
+
+function presetsOf(own: Texts = {}): Presets {
+  const files = (texts: Texts): PresetFile[] =>
+    Object.entries(texts).map(([name, text]) => ({ name, path: `${name}.txt`, text }));
+  return new Presets(files(BUILT_IN), files(own));
+}
+
+function rulesFor(presets: Presets): DeclaredRules {
+  return new DeclaredRules({ mode: 'on', checksServerNames: true, optionsOf: () => ({}), presets });
+}
+
+function egressOf(text: string, own?: Texts): Rule['egress'] {
+  const [rule] = rulesFor(presetsOf(own)).of([`container:weir.egress=${text}`]);
+  return rule?.egress;
+}
+
+function refusalOf(labels: Texts, own?: Texts): string {
+  try {
+    checkPolicyLabels(labels, presetsOf(own));
+    return 'accepted';
+  } catch (error) {
+    return describeError(error);
+  }
+}
+
+test('a preset allows the same as its items in the label', () => {
+  assert.deepEqual(
+    egressOf('@npm, db:5432, @api'),
+    egressOf('npm.example:443 GET|HEAD, db:5432, api.example:443'),
+  );
+});
+
+test('a preset that is missing, not valid or empty allows nothing, and the other items stay in force', () => {
+  for (const own of [{}, { mine: 'a.example:443\nb.example:http' }, { mine: '# nothing' }]) {
+    assert.deepEqual(egressOf('@mine', own), egressOf('none'));
+    assert.deepEqual(egressOf('@mine, @api', own), egressOf('none, api.example:443'));
+  }
+});
+
+test('a label with a wrong preset is refused with the correct form', () => {
+  const cases: [Texts, RegExp][] = [
+    [{ 'weir.egress': 'db:80, @nmp' }, /item 2 "@nmp": preset @nmp is unknown \(did you mean @npm\?\)$/],
+    [{ 'weir.egress': '@NPM' }, /did you mean @npm/],
+    [{ 'weir.egress': '@something' }, /weir preset list/],
+    [{ 'weir.ingress': '@npm' }, /in weir.egress only/],
+    [{ 'weir.egress': '@npm:443' }, /no port or request \(write @npm alone\)/],
+    [{ 'weir.egress': '@npm @api' }, /a comma is missing \(write @npm, @api\)/],
+    [{ 'weir.egress': '@' }, /write @NAME/],
+    [{ 'weir.egress': '@../x' }, /write @NAME/],
+    [{ weir_egres: '@npm' }, /write weir.egress/],
+    [{ 'weir.egress': '@npm\n# comment\n- @api, web@shop:80' }, /^accepted$/],
+    [{ 'weir.egress': 'a.example:443 GET /a,@npm' }, /comma in its request/],
+  ];
+  for (const [labels, expected] of cases) assert.match(refusalOf(labels), expected);
+});
+
+test('a mistake in a file is reported with its line', () => {
+  const cases: [string, RegExp][] = [
+    [
+      '# a\r\n\r\nhttps://a.example/',
+      /mine.txt:3: "https:\/\/a.example\/": is a URL \(write a.example:443\)/,
+    ],
+    ['npm', /mine.txt:1: "npm": selects containers/],
+    ['@mine', /mine.txt:1: preset @mine contains itself/],
+    ['@other', /mine.txt:1: preset @other is not valid: other.txt:1: preset @mine contains itself/],
+    ['@apj', /mine.txt:1: preset @apj is unknown \(did you mean @api\?\)/],
+    [Array.from({ length: 257 }, (_, at) => `a${at}.example:443`).join('\n'), /:257: more than 256 items/],
+  ];
+  for (const [mine, expected] of cases)
+    assert.match(refusalOf({ 'weir.egress': '@mine' }, { mine, other: '@mine' }), expected);
+});
+
+test('nested presets are expanded, and each item counts once', () => {
+  const { items } = presetsOf({ all: '@npm, @both\n10.0.0.0/8:22', both: '@npm\n@api' }).require('all');
+  assert.deepEqual(items, ['npm.example:443 GET|HEAD', 'api.example:443', '10.0.0.0/8:22']);
+});
+
+test("a user's file replaces a built-in preset, also if it is not valid, and can contain it", () => {
+  const itemsWith = (npm: string): string[] | undefined => presetsOf({ npm }).find('npm')?.items;
+  assert.deepEqual(itemsWith('mirror.example:443'), ['mirror.example:443']);
+  assert.deepEqual(itemsWith('mirror.example:x'), []);
+  assert.deepEqual(itemsWith('@npm, mirror.example:443'), ['npm.example:443 GET|HEAD', 'mirror.example:443']);
+});
+
+test('a rule stays the same object until the items of one of its presets change', () => {
+  const sources = { mode: 'on' as const, optionsOf: () => ({ egress: '@mine' }), presets: presetsOf() };
+  const rules = new DeclaredRules(sources);
+  const ruleWith = (own: Texts): Rule | undefined => {
+    sources.presets = presetsOf(own);
+    return rules.of(['weir:network=shop'])[0];
+  };
+  const first = ruleWith({ mine: '@api' });
+  assert.equal(ruleWith({ mine: '# a comment\n@api', npm: 'none' }), first);
+  assert.notEqual(ruleWith({ mine: '@api', api: 'b.example:443' }), first);
+});
+
+test("presets in an image's label only restrict, and their items count for its size limit", () => {
+  const large = Array.from({ length: 200 }, (_, at) => `a${at}.example:443`).join('\n');
+  const ruleOf = (egress: string): Rule | undefined =>
+    rulesFor(presetsOf({ large })).of(imageRuleLabels({ egress }))[0];
+  assert.equal(ruleOf('@npm')?.layer, 'labels');
+  assert.deepEqual(ruleOf('@npm')?.egress, egressOf('@npm'));
+  assert.deepEqual(ruleOf('@large')?.egress, egressOf('none'));
+});
