@@ -19,6 +19,8 @@ export interface SlotSide {
   filter: RequestFilter;
   /** Requests that the filter denies pass, and are reported. */
   isAudited: boolean;
+  /** A further item of the client's `weir.egress` may not allow what the filter denies, so a denial suggests none. */
+  isLimited?: true;
 }
 
 /** The TLS that the proxy opens to a server, whose certificate must be valid for the name. All texts are PEM. */

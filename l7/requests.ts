@@ -14,6 +14,7 @@ import { openKafka } from './kafka/engine.ts';
 import { stopProxyProcess } from './process.ts';
 import { readRecords, signal } from './process-record.ts';
 import { Proxy } from './proxy.ts';
+import { asLimited } from './sites/limited.ts';
 import { Sites } from './sites/sites.ts';
 import type { SiteSources } from './sites/sources.ts';
 import { deleteLeakedSlots, slotKeysOf } from './slot-keys.ts';
@@ -47,6 +48,8 @@ export interface RequestsOptions extends SiteSources {
   folder: string;
   /** Whether records contain the values of headers and queries. */
   recordsValues: boolean;
+  /** Whether `weir.egress` cannot allow anything, because of the setting `policy-labels`. */
+  ignoresItems?: boolean;
   supervisor: Supervisor;
   log: Log;
 }
@@ -268,7 +271,10 @@ export class Requests {
       const { sets, released } = enforcement.requests;
       this.#plan = this.#slots.plan([...object.maps.slot.entries()], { keys, sets, released });
       this.#keep(this.#plan.assigned);
-      const { slots, onLoaded } = await this.#sites.complete(this.#plan.assigned.map(({ slot }) => slot));
+      const planned = this.#plan.assigned.map(({ slot }) => slot);
+      const { slots, onLoaded } = await this.#sites.complete(
+        this.#options.ignoresItems === true ? planned.map(asLimited) : planned,
+      );
       const results = await allOf(NAMES.map((name) => this.#apply(name, slots)));
       onLoaded();
       this.#keep(results.flat());

@@ -44,6 +44,7 @@ export function openRequests(
     bundle: join(config.runDir, BUNDLE_FOLDER, 'bundle.crt').replace(/^\/host(?=\/run\/)/, ''),
     http: proxyCheck.engine,
     recordsValues: config.requestValues === 'show',
+    ignoresItems: config.policyLabels !== 'on',
   });
   requests.onRequest.add(requestPublisher(parts, config.requestValues === 'show'));
   requests.onLost.add((count) => monitor.lost(count));

@@ -4,8 +4,8 @@
  * A request takes one step for each layer, first those of egress. A step looks up the request's key, which starts with
  * the numbers of step and slot. All steps of a slot are in one map, so one commit changes them together.
  */
-import { allowsEveryRequest, passesOtherProtocols } from '../../policy/index.ts';
-import type { Direction } from '../../policy/index.ts';
+import { allowsEveryRequest, passesOtherProtocols, patternToPcre } from '../../policy/index.ts';
+import type { Clause, Direction, HttpRule } from '../../policy/index.ts';
 import type { Site, Slot, SlotSide } from '../engine.ts';
 import type { Sides } from '../secret-headers.ts';
 import { HTTP_RULER, httpBranch, httpPattern, serverNameBranch } from './branch.ts';
@@ -19,14 +19,17 @@ export type HaproxyKind = keyof typeof MAP_COUNTS;
 
 /**
  * The first letter of a step's result. `open` also allows the request, and says that no enforced rule restricts more
- * than its host. The rest is for the record: verdict, direction, rule, and the part of the ruler that is added to the rule.
+ * than its host. `suggest` also denies it, and says that an item of `weir.egress` could allow it.
+ * The rest is for the record: verdict, direction, rule, and the part of the ruler that is added to the rule.
  */
-export const ACTION = { allow: 'A', open: 'O', next: 'N', deny: 'D' };
+export const ACTION = { allow: 'A', open: 'O', next: 'N', deny: 'D', suggest: 'S' };
 /** What the key starts with if a connection in a TLS slot has another protocol. */
 export const OTHER_PROTOCOL = 'o';
 const DIRECTIONS = ['egress', 'ingress'] as const;
 /** Work of PCRE for each branch, up to ten. A pattern that needs more does not match. */
 const MATCH_LIMIT = 100_000;
+/** Length of a pattern of hosts that surely fits into a line. */
+const MAX_HOSTS = 8000;
 
 export interface SlotLines {
   /** Lines with clauses. */
@@ -44,6 +47,8 @@ interface Step {
   otherwise?: number | undefined;
   /** It restricts only the host. */
   isOfHosts?: boolean;
+  /** A pattern for the start of the keys whose denial a further item of `weir.egress` would lift. */
+  suggestFor?: string | undefined;
 }
 
 export function mapName(kind: HaproxyKind, slot: number): string {
@@ -95,7 +100,11 @@ function otherProtocolLines(slot: Slot): string[] {
     : [String.raw`\A${OTHER_PROTOCOL}s${slot.number}\n ${result}${side.slice(0, 1)}${rule}`];
 }
 
-function stepsOf({ filter, isAudited }: SlotSide, direction: Direction, problems: string[]): Step[] {
+function stepsOf(
+  { filter, isAudited, isLimited }: SlotSide,
+  direction: Direction,
+  problems: string[],
+): Step[] {
   const side = { direction, isAudited };
   if (filter.layers.length === 0) return [{ ...side, branches: [], otherwise: 0 }];
   if (filter.kind === 'kafka') return [{ ...side, branches: [] }];
@@ -111,12 +120,22 @@ function stepsOf({ filter, isAudited }: SlotSide, direction: Direction, problems
     ...{ ...side, branches: layer.map((clause) => httpBranch(clause)) },
     isOfHosts: layer.every(({ match }) => Object.keys(match).join() === 'host'),
     otherwise: layer.find((clause) => allowsEveryRequest([[clause]]))?.rule,
+    suggestFor: direction === 'egress' && !isAudited && !isLimited ? knownHosts(layer) : undefined,
   }));
+}
+
+/** Another host than those of the rules may be no name of this server, and an item for it would not apply. */
+function knownHosts(layer: readonly Clause<HttpRule>[]): string | undefined {
+  if (layer.length === 0) return undefined;
+  const hosts = new Set(layer.map(({ match }) => match.host));
+  if (hosts.has(undefined)) return '';
+  const pattern = Array.from(hosts, (host = '') => patternToPcre(host, true)).join('|');
+  return pattern.length > MAX_HOSTS ? undefined : String.raw`(?:[^\n]*+\n){2}(?:${pattern})(?::\d+)?\n`;
 }
 
 function addStep(
   lines: SlotLines,
-  { direction, isAudited, branches, otherwise }: Step,
+  { direction, isAudited, branches, otherwise, suggestFor }: Step,
   { tag, isHttp, action }: { tag: string; isHttp: boolean; action: string },
 ): void {
   const side = direction.slice(0, 1);
@@ -131,6 +150,8 @@ function addStep(
       `an entry of rule ${rule} allows nothing, because its patterns are too large together`,
     );
   const refusal = `${isAudited ? `${action}u` : `${ACTION.deny}d`}${side}${branches[0]?.rule ?? 0}`;
+  if (suggestFor !== undefined && otherwise === undefined)
+    lines.defaults.push(`${tag}${suggestFor} ${ACTION.suggest}${refusal.slice(1)}`);
   lines.defaults.push(`${tag} ${otherwise === undefined ? refusal : `${action}a${side}${otherwise}`}`);
 }
 

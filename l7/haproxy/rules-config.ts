@@ -1,8 +1,9 @@
 /** The parts of HAProxy's configuration that slots and sites have in common. */
 import { SHARED } from '../process.ts';
-import { bodyRules, IS_DRAINED } from './answers-config.ts';
+import { bodyRules } from './answers-config.ts';
 import { changeLookups } from './changes-config.ts';
 import { RULER } from './combine.ts';
+import { denialTexts, grpcDenials, httpDenials } from './denial-config.ts';
 import { ACTION, MAX_LAYERS } from './maps.ts';
 import { KEEP_ENDS } from './records.ts';
 
@@ -69,7 +70,7 @@ export function keyRules(id: string): string[] {
 
 /**
  * Answers the requests that the map denies, except uploads: the section must send those to `DRAIN`. A
- * backend passes the names of the headers that it can change.
+ * site's backend passes the names of the headers that it can change.
  */
 export function decisionRules(map: string, changedNames?: readonly string[]): string[] {
   const [first, ...later] = steps('http-request', map);
@@ -85,8 +86,9 @@ export function decisionRules(map: string, changedNames?: readonly string[]): st
     ...changeLookups(`${SHARED}/${map}`, changedNames),
     // After an upgrade nothing is checked or recorded. Without the header, the server continues with HTTP/1.1.
     `http-request del-header upgrade unless ${isFree} || ${isWebSocket}`,
-    `http-request return status 403 hdr grpc-status 7 hdr grpc-message "Access denied" if !${IS_ALLOWED} ${IS_GRPC}`,
+    ...denialTexts(changedNames !== undefined),
+    ...grpcDenials(`!${IS_ALLOWED} ${IS_GRPC}`),
     ...bodyRules(`!${IS_ALLOWED}`),
-    String.raw`http-request return status 403 content-type text/plain string "Access denied\r\n" if !${IS_ALLOWED} !${IS_DRAINED}`,
+    ...httpDenials(`!${IS_ALLOWED}`),
   ];
 }

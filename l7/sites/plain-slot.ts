@@ -2,6 +2,7 @@
 import { hostPattern, passesOtherProtocols } from '../../policy/index.ts';
 import type { HttpFilter, HttpRule, RequestKind, TlsFilter } from '../../policy/index.ts';
 import type { Slot, SlotSide } from '../engine.ts';
+import { limitOf } from './limited.ts';
 import type { SecretValues } from './secret-values.ts';
 
 /** Rules for another protocol allow nothing. The server names of a label restrict only TLS. */
@@ -64,7 +65,7 @@ export function plainSlot(slot: Slot, secrets: SecretValues): Slot {
   };
   return {
     ...{ number, kind },
-    ...(egress && { egress: complete(egress) }),
+    ...(egress && { egress: { ...complete(egress), ...limitOf(egress) } }),
     ...(server && { ingress: complete(server) }),
     ...(origin && { origin }),
   };

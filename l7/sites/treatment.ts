@@ -2,6 +2,7 @@
 import { type Direction, type HttpFilter, type OpenedName, treatName } from '../../policy/index.ts';
 import type { SecretName } from '../../secrets/index.ts';
 import type { Origin, Site, Slot, SlotSide } from '../engine.ts';
+import { limitOf } from './limited.ts';
 import type { SecretValues } from './secret-values.ts';
 
 const NOTHING: HttpFilter = { kind: 'http', layers: [[]] };
@@ -81,7 +82,7 @@ function siteOf(
   const sideOf = (direction: Direction): Partial<Site> => {
     const [side, { filter }] = [slot[direction], stages[direction]];
     return side && filter?.layers.length
-      ? { [direction]: { ...side, filter: secrets.withValues(filter, verified) } }
+      ? { [direction]: { ...side, ...limitOf(side, name), filter: secrets.withValues(filter, verified) } }
       : {};
   };
   return { ...sideOf('egress'), ...sideOf('ingress'), headers, ...(origin && { origin }) };

@@ -14,7 +14,7 @@ function cached(compute: (filter: RequestFilter) => string): (filter: RequestFil
 export const filterText = cached((filter) => JSON.stringify(filter));
 
 /** Returns what a filter allows, without the numbers of its rules, which change when other rules are removed. */
-export const filterContent = cached(({ kind, layers, ...others }) => {
+export const filterContent = cached(({ kind, layers, limits: _, ...others }) => {
   const clauses = layers.map((layer) =>
     layer.map((clause) => {
       if ('inside' in clause) return [clause.match, clause.inside];

@@ -38,22 +38,29 @@ export interface NameClause extends Clause<string> {
  * A request passes if a clause of each layer matches it. So a filter without layers allows everything, and an empty
  * layer nothing. Filters are plain data, and can be compared and sent as JSON.
  */
-export type RequestFilter =
-  | { kind: 'http'; layers: Clause<HttpRule>[][]; originatingTLS?: SecretName }
-  | { kind: 'kafka'; layers: Clause<KafkaRule>[][] }
-  | {
-      kind: 'tls';
-      layers: NameClause[][];
-      /** Those of the client's label. They allow nothing, but the proxy opens the TLS of their names. */
-      secrets?: string[];
-      /** The other secrets of that label, which this host does not have. */
-      missing?: string[];
-      /**
-       * Lists of selectors of DNS names. Unless the proxy opens a name that has resolved to the server's address, a name of
-       * each list must have. Only the datapath's filters have it.
-       */
-      unopenedAt?: string[][];
-    };
+export type RequestFilter = Limits &
+  (
+    | { kind: 'http'; layers: Clause<HttpRule>[][]; originatingTLS?: SecretName }
+    | { kind: 'kafka'; layers: Clause<KafkaRule>[][] }
+    | {
+        kind: 'tls';
+        layers: NameClause[][];
+        /** Those of the client's label. They allow nothing, but the proxy opens the TLS of their names. */
+        secrets?: string[];
+        /** The other secrets of that label, which this host does not have. */
+        missing?: string[];
+        /**
+         * Lists of selectors of DNS names. Unless the proxy opens a name that has resolved to the server's address, a name of
+         * each list must have. Only the datapath's filters have it.
+         */
+        unopenedAt?: string[][];
+      }
+  );
+
+interface Limits {
+  /** How many of the last layers only restrict, as the rules of a network or an image do. Only egress has it. */
+  limits?: number;
+}
 
 export type RequestKind = RequestFilter['kind'];
 export type HttpFilter = Extract<RequestFilter, { kind: 'http' }>;

@@ -234,6 +234,7 @@ test('originatingTLS alone takes plain HTTP, also beside a plain allow and anoth
     kind: 'http',
     layers: [[{ rule: 2, match: {} }], [{ rule: 1, match: { path: '/x' } }]],
     originatingTLS: OPENS.originatingTLS.secret,
+    limits: 1,
   });
 });
 

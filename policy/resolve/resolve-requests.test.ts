@@ -85,12 +85,17 @@ function expectedFilter(rules: Rule[], packet: ModelPacket, context: ModelContex
       found.some((one) => one.kind === each),
     )[0];
     const clauses = found.flatMap((one) => (one.kind === kind ? one.clauses : []));
-    return kind === undefined ? [] : { kind, clauses };
+    return kind === undefined ? [] : { kind, clauses, isLimit: layer !== '' };
   });
   const kind = (layers.find((layer) => layer.kind !== 'tls') ?? layers[0])?.kind;
   if (kind === undefined) return undefined;
   const isMixed = layers.some((layer) => layer.kind !== kind);
-  return { kind, layers: isMixed ? [[]] : layers.map(({ clauses }) => clauses) };
+  const limits = packet.direction === 'egress' ? layers.filter(({ isLimit }) => isLimit).length : 0;
+  return {
+    kind,
+    layers: isMixed ? [[]] : layers.map(({ clauses }) => clauses),
+    ...(limits > 0 && { limits }),
+  };
 }
 
 test('lookups give the same filters as the model, whether peers are resolved together or one by one', () => {

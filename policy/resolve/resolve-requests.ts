@@ -155,7 +155,7 @@ class Allows {
   #filterOf(allows: readonly Allow[], named: readonly Allow[]): RequestFilter | undefined {
     const key = [allows, named].map((list) => list.map(({ order }) => order).join()).join(' ');
     if (!this.#filters.has(key)) {
-      const filter = filterOf(allows, named);
+      const filter = filterOf(this.#direction, allows, named);
       const hasSecrets = [...allows, ...(filter === undefined ? [] : named)].some(
         (allow) => allow.isOfSecret,
       );
@@ -165,13 +165,20 @@ class Allows {
   }
 }
 
-function filterOf(allows: readonly Allow[], named: readonly Allow[]): RequestFilter | undefined {
+function filterOf(
+  direction: Direction,
+  allows: readonly Allow[],
+  named: readonly Allow[],
+): RequestFilter | undefined {
   const names = new Set(allows.flatMap(({ layer, isOfSecret }) => (isOfSecret ? [] : layer)));
   const layers = [...names].toSorted().map((name): SharedLayer => {
     const isOwn = ({ layer, isOfSecret }: Allow): boolean => layer === name && !isOfSecret;
     return sharedLayer(allows.filter(isOwn), named.filter(isOwn));
   });
-  const filter = intersectionOf(layers.flatMap(({ grants }) => unionOf(grants) ?? []));
+  const unions = layers.map(({ grants }) => unionOf(grants));
+  const limits = unions.slice(names.has('') ? 1 : 0).filter((union) => union !== undefined).length;
+  const all = intersectionOf(unions.filter((union) => union !== undefined));
+  const filter = all && limits > 0 && direction === 'egress' ? { ...all, limits } : all;
   const unopenedAt = layers.flatMap((layer) => (layer.unopenedAt ? [[...layer.unopenedAt]] : []));
   return filter?.kind === 'tls' && unopenedAt.length > 0 ? { ...filter, unopenedAt } : filter;
 }

@@ -151,7 +151,8 @@ test('passes calls of gRPC with streams and trailers, and denies others with sta
         resolve(error === null ? value : [error.code, error.details]),
       ),
     );
-  assert.deepEqual([await call('Delete'), await call('Get')], [[7, 'Access denied'], 'sk-1']);
+  assert.match(String(await call('Delete')), /^7,Access denied\. weir: .* POST \S+\/shop\.Cart\/Delete$/);
+  assert.equal(await call('Get'), 'sk-1');
   const stream = client.makeBidiStreamRequest('/shop.Cart/Watch', same, String);
   for (const message of ['one', 'two']) {
     stream.write(Buffer.from(message));

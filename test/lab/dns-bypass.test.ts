@@ -146,6 +146,7 @@ bypass.test('the target of an alias resolves only for a container that has got t
   assert.match(await dig('follower', 'cdn.example', 'CNAME'), /CNAME\s+edge\.test/);
   assert.match(await dig('follower', 'edge.test'), new RegExp(`A\\s+${SERVERS.dnsmasq}`));
   const curl = (...flags: string[]) => host.docker('exec', 'follower', 'curl', '-s', ...flags, 'edge.test');
-  assert.deepEqual([await curl('-H', 'Host: cdn.example'), await curl()], ['outside', 'Access denied']);
+  assert.equal(await curl('-H', 'Host: cdn.example'), 'outside');
+  assert.match(await curl(), /^Access denied\r?\nweir: .* GET edge\.test:80\/$/);
   assert.match(await dig('bind', 'edge.test'), /REFUSED/);
 });

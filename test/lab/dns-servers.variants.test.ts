@@ -137,7 +137,7 @@ servers.test('search domains and aliases of containers work beside DNS rules', a
   await start(host, 'seeker', { network: NETWORK, labels, flags: ['--dns', SERVERS.bind, ...search] });
   const expected = {
     // the name resolves, but is not the host of an allowed site
-    api: 'Access denied',
+    api: 'Access denied\r\nweir: the egress rules of this container do not allow GET api:80/',
     'api.example': 'outside',
     target: 'target',
     alias: 'target',

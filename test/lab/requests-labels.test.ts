@@ -148,10 +148,10 @@ labels.test('a name in weir.egress allows only that host on port 80', async (hos
   assert.equal(await curl('http://deb.example/./Packages'), 'deb.example');
   assert.equal(await curl('-dx', 'http://api.example/v1/messages?beta=true'), 'api.example');
   for (const name of ['other.example', 'api.example'])
-    assert.equal(await curl('-H', `Host: ${name}`, 'http://deb.example/'), 'Access denied');
-  assert.equal(
+    assert.match(await curl('-H', `Host: ${name}`, 'http://deb.example/'), /^Access denied\r\nweir: /);
+  assert.match(
     await curl('-dx', '-H', 'Host: other.example', 'http://api.example/v1/messages'),
-    'Access denied',
+    /^Access denied\r\nweir: .* POST other\.example:80\/v1\/messages$/,
   );
   await remove(host);
 });

@@ -68,7 +68,7 @@ export class Client implements Disposable {
     try {
       const [answer] = await once(outgoing.end(Buffer.alloc(size)), 'response');
       const body = Buffer.concat(await answer.toArray()).toString();
-      return `${answer.statusCode} ${body.trim()}`;
+      return `${answer.statusCode} ${body.trim().split('\r\n', 1)[0]}`;
     } catch (error) {
       return String((error as NodeJS.ErrnoException).code);
     }
