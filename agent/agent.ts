@@ -38,6 +38,7 @@ import { checkSockets, openApi, openPlugin } from './subsystems/servers.ts';
 import { PolicyLabels } from '../endpoint/index.ts';
 import { openServices, openServiceTasks } from './subsystems/services.ts';
 import { openStore } from './subsystems/store.ts';
+import { openUpstreamProxy } from './subsystems/upstream-proxy.ts';
 import { labelsOfIdentity } from './views/state.ts';
 
 /** Timeout for closing all subsystems. Only running Docker calls take longer than a moment. */
@@ -180,7 +181,8 @@ export class Agent {
 
   /** Opens the subsystems that no other one uses. */
   async #openServers(parts: Parts): Promise<void> {
-    const { proxy, dockerDns } = openDns(parts);
+    const { proxiedNames } = await this.#add('upstream proxy', openUpstreamProxy(parts));
+    const { proxy, dockerDns } = openDns(parts, proxiedNames);
     await this.#add('DNS', proxy);
     await this.#add('DNS in place of Docker', dockerDns);
     const { flowSource } = await this.#add('queries of flows', openFlowQueries(parts));

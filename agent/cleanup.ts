@@ -5,11 +5,12 @@ import { createLog, HostError, isListening } from '../base/index.ts';
 import { ManagedCluster } from '../cluster/index.ts';
 import { releasePorts, tearDownHost } from '../datapath/index.ts';
 import { lockFolder, Netlink } from '../kernel/index.ts';
-import { stopProxies } from '../l7/index.ts';
+import { removeConnector, stopProxies } from '../l7/index.ts';
 import { AUDIT_FILE, HISTORY_FOLDER } from '../observe/index.ts';
 import { AUTHORITY_FILE, BUNDLE_FOLDER } from '../secrets/index.ts';
 import {
   CALLS_FOLDER,
+  CONNECTOR_FOLDER,
   KEY_FOLDER,
   NAMES_FILE,
   PROXY_FOLDER,
@@ -21,7 +22,7 @@ import { removeDockerSocket } from './subsystems/docker-socket.ts';
 
 /** Error codes of rmdir for a folder that is not empty or is a mount point. */
 const NOT_REMOVABLE = new Set(['ENOTEMPTY', 'EEXIST', 'EBUSY']);
-const DEVICE = /^weir(?:\d+c?|l7|sum)$/;
+const DEVICE = /^weir(?:\d+c?|l7|sum|up)$/;
 
 /**
  * Returns one line per removed item. Throws HostError AGENT_RUNNING if an agent listens on the API socket or uses the
@@ -34,6 +35,7 @@ export async function cleanUp(config: AgentConfig): Promise<string[]> {
   using lock = existsSync(pins) ? lockFolder(pins) : undefined;
   if (lock === undefined && existsSync(pins)) throw agentRunning(`uses the datapath in ${pins}`);
   const cluster = await leaveCluster(config);
+  await removeConnector(join(config.runDir, CONNECTOR_FOLDER));
   await stopProxies(join(config.runDir, PROXY_FOLDER));
   const netlink = Netlink.open();
   try {

@@ -8,6 +8,7 @@
 #include "lib/container.h"
 #include "lib/dns/docker-dns.h"
 #include "lib/connection/fast.h"
+#include "lib/l7/connector.h"
 #include "lib/l7/listener.h"
 #include "lib/policy/checksum-guard.h"
 #include "lib/gateway/tcp-reset.h"
@@ -148,6 +149,13 @@ SEC("tc")
 int to_l7(struct __sk_buff *skb)
 {
 	return listener_receive(skb);
+}
+
+/* Ingress of the device in the namespace of the connector for an upstream proxy. */
+SEC("tc")
+int to_connector(struct __sk_buff *skb)
+{
+	return connector_receive(skb);
 }
 
 /* Ingress of a network card or of a bridge of the host. */

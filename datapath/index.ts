@@ -20,6 +20,7 @@ export { Claims } from './policy/claims.ts';
 export { changeEach, ContainerInterfaces } from './policy/container-interfaces.ts';
 export type { NodeAddress } from './policy/ipcache.ts';
 export type { Repair } from './repairs.ts';
+export { ConnectorDevice } from './proxy/connector-device.ts';
 export { DnsRedirect } from './proxy/dns-redirect.ts';
 export * from './proxy/docker-dns.ts';
 export { Names, type ServiceName } from './service/names.ts';

@@ -11,3 +11,5 @@ export { findHaproxy, openHaproxy } from './haproxy/index.ts';
 export { ProxyCheck } from './proxy-check.ts';
 export { stopProxyProcess } from './process.ts';
 export { Requests, stopProxies } from './requests.ts';
+export type { ProxyAccess } from './upstream/control.ts';
+export { removeConnector, UpstreamProxy } from './upstream/upstream-proxy.ts';

@@ -7,7 +7,7 @@
 import { spawn } from 'node:child_process';
 import { chmodSync, chownSync, closeSync, mkdirSync, openSync, readFileSync } from 'node:fs';
 import { existsSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describeError, HostError, Listeners, monotonicClock } from '../base/index.ts';
 import type { Log, Supervisor, Task } from '../base/index.ts';
@@ -17,10 +17,8 @@ import type { ProcessRecord } from './process-record.ts';
 
 /** User and group of the proxies. Debian and systemd give this number to no account. */
 const PROXY_ID = 65_527;
-const UNPRIVILEGED = [
-  ...[`--reuid=${PROXY_ID}`, `--regid=${PROXY_ID}`, '--clear-groups', '--no-new-privs'],
-  ...['--inh-caps', '--ambient-caps', '--bounding-set'].map((set) => `${set}=-all,+net_raw`),
-];
+/** The same for a process in the host's network namespace, which the others must not control. */
+const ON_HOST_ID = 65_526;
 /** The host's root cgroup, as the managed plugin sees it. It exists only with cgroup v2. */
 const HOST_CGROUP = '/host/cgroup/cgroup.procs';
 const CHECK_MS = 300;
@@ -38,6 +36,8 @@ const ALERT = /(?<=^\[ALERT\][^:]*: ).*/gm;
 export const SHARED = '/proc/self/fd/3';
 /** Runs a script below `SHARED` or /proc/self/cwd. Without the flags, Node.js would use the real path. */
 export const NODE = [process.execPath, '--preserve-symlinks', '--preserve-symlinks-main'];
+/** By default, garbage grows to 32 MB, and two compilers that a proxy can do without take 4 MB. */
+export const NODE_FLAGS = ['--max-semi-space-size=2', '--no-maglev', '--no-sparkplug'];
 
 export interface ProxyProcessOptions {
   /** For messages: "the HTTP proxy". */
@@ -49,6 +49,10 @@ export interface ProxyProcessOptions {
   command: readonly string[];
   /** A folder that the proxy can read as `SHARED`, even if it cannot enter the folders above. */
   shared?: string;
+  /** Opens the descriptors that a new process gets after `shared`. They are closed when it has started. */
+  inherit?: () => number[];
+  /** Whether `namespace` is the host's. The process has no capability then, and a user of its own. */
+  isOnHost?: boolean;
   /** A process that was started with another version, command or namespace is stopped softly and replaced. */
   version: string;
   /** Returns the socket in the working folder by which a process gets its rules. One that has lost it is replaced. */
@@ -69,6 +73,13 @@ export interface ProxyProcessOptions {
 
 export function workFolder(folder: string): string {
   return join(folder, 'work');
+}
+
+/** Returns the nearest folder above a script that has all the packages which it imports. */
+export function folderWithPackages(script: string): string {
+  let folder = dirname(script);
+  while (folder !== '/' && !existsSync(join(folder, 'node_modules/koffi'))) folder = dirname(folder);
+  return folder;
 }
 
 export class ProxyProcess {
@@ -108,7 +119,7 @@ export class ProxyProcess {
     this.#createFolders();
     const temporary = join(this.#options.folder, 'file.tmp');
     writeFileSync(temporary, content, { mode: 0o600 });
-    chownSync(temporary, 0, PROXY_ID);
+    chownSync(temporary, 0, this.#id);
     chmodSync(temporary, 0o640);
     renameSync(temporary, this.path(name));
   }
@@ -139,6 +150,10 @@ export class ProxyProcess {
     await this.#task?.stop();
     await this.#starting?.catch(() => undefined); // the caller of `start` gets the error
     this.#task = this.#current = undefined;
+  }
+
+  get #id(): number {
+    return this.#options.isOnHost === true ? ON_HOST_ID : PROXY_ID;
   }
 
   #ensure(): Promise<void> {
@@ -196,20 +211,21 @@ export class ProxyProcess {
   #createFolders(): void {
     mkdirSync(this.path(''), { recursive: true });
     chmodSync(this.#options.folder, 0o700);
-    chownSync(this.path(''), 0, PROXY_ID);
+    chownSync(this.path(''), 0, this.#id);
     chmodSync(this.path(''), 0o1770);
   }
 
   async #spawn(signature: string): Promise<ProcessRecord> {
-    const { name, folder, namespace, command, shared, stopSignal, log } = this.#options;
+    const { name, folder, namespace, command, shared, inherit, stopSignal, log } = this.#options;
     this.#createFolders();
     openPluginRoot();
     rmSync(join(folder, OUTPUT_FILE), { force: true });
     const output = openSync(join(folder, OUTPUT_FILE), 'a', 0o600);
     const files = shared === undefined ? [] : [openSync(shared, 'r')];
     try {
+      files.push(...(inherit?.() ?? []));
       const child = inNetworkNamespace(namespace, () =>
-        spawn('setpriv', [...UNPRIVILEGED, '--', ...command], {
+        spawn('setpriv', [...unprivileged(this.#id), '--', ...command], {
           ...{ detached: true, cwd: this.path(''), env: { PATH: process.env['PATH'] ?? '/usr/bin:/bin' } },
           stdio: ['ignore', output, output, ...files],
         }),
@@ -259,6 +275,15 @@ export class ProxyProcess {
   #error(reason: string): HostError {
     return new HostError('PROXY_FAILED', `start ${this.#options.name}: ${reason}`);
   }
+}
+
+/** Returns the arguments of setpriv. */
+function unprivileged(id: number): string[] {
+  const capabilities = id === PROXY_ID ? '-all,+net_raw' : '-all';
+  return [
+    ...[`--reuid=${id}`, `--regid=${id}`, '--clear-groups', '--no-new-privs'],
+    ...['--inh-caps', '--ambient-caps', '--bounding-set'].map((set) => `${set}=${capabilities}`),
+  ];
 }
 
 /** Docker gives the root folder of a managed plugin mode 0700, so only root could load libraries there. */

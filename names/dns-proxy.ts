@@ -19,7 +19,8 @@ const [TCP, UDP] = [6, 17];
 /** For a container whose rules have changed since it sent a query. */
 const UNRESTRICTED: NameRules = { isAllowed: () => true, onAnswer: () => {} };
 
-interface Options extends NamesOptions, Pick<DnsRulesOptions, 'learnedNames' | 'onUsed' | 'policyLabels'> {
+interface Options
+  extends NamesOptions, Pick<DnsRulesOptions, 'learnedNames' | 'onUsed' | 'policyLabels' | 'proxiedNames'> {
   /** Shows a denial in the monitor. */
   publish: (event: Omit<FlowEvent, 'revision'>) => void;
   seen: SeenQueries;

@@ -12,3 +12,4 @@ export { answerQuery } from './proxy/answer.ts';
 export { DnsProxy } from './proxy/proxy.ts';
 export { EarlierAnswers } from './rules/earlier-answers.ts';
 export { openSeenQueries } from './seen/reader.ts';
+export { ProxiedNames, type ProxyExceptions } from './rules/proxied-names.ts';

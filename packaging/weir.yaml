@@ -16,6 +16,11 @@
 # Authorities that rules inside HTTPS accept for servers, besides the trusted roots of this host:
 # upstream-ca: /etc/weir/company.crt
 
+# A proxy through which containers reach the names that rules allow, a file with USER:PASSWORD, and exceptions:
+# upstream-proxy: http://proxy.corp.example:3128
+# upstream-proxy-credentials: /etc/weir/proxy-credentials
+# upstream-proxy-exceptions: .corp.example, 10.0.0.0/8
+
 # Log level (debug, info, warn or error):
 # log-level: info
 

@@ -105,3 +105,12 @@ export { complementToRe2 } from './requests/complement.ts';
 export { partsOf } from './requests/port-rule.ts';
 export { requestKindsOf } from './requests/kinds.ts';
 export { filterContent, filterText } from './requests/filter-text.ts';
+export type { CompiledRule } from './resolve/compile.ts';
+export { RuleIndex } from './resolve/rule-index.ts';
+export {
+  allowedProxyWarning,
+  allowedProxyWarnings,
+  type ProxyHost,
+  type ProxyVariable,
+  proxyVariablesOf,
+} from './report/proxy-variables.ts';

@@ -4,10 +4,11 @@
  */
 import { readFileSync } from 'node:fs';
 import { Command, CommanderError, Option } from 'commander';
-import { parseCidr, UserError, WeirError, type api } from '../../base/index.ts';
+import { cidrsOverlap, parseCidr, UserError, WeirError, type api } from '../../base/index.ts';
 import { LabelFilter } from '../../identity/index.ts';
 import { parseConfigFile, type FileValue } from './file.ts';
 import { flagOf, UNSUPPORTED, SETTINGS, variableOf, type Setting, type SettingName } from './settings.ts';
+import { withoutCredentials } from './upstream-proxy.ts';
 import { invalid } from './value.ts';
 import { parseLabelPrefixFile } from './label-prefix-file.ts';
 
@@ -22,6 +23,8 @@ export const SECRETS_FOLDER = 'secrets';
 export const CALLS_FOLDER = 'calls';
 /** Folder in the run folder with the files of the proxies for requests. */
 export const PROXY_FOLDER = 'proxy';
+/** Folder in the run folder with the files of the connector to the upstream proxy. */
+export const CONNECTOR_FOLDER = `${PROXY_FOLDER}/connector`;
 /** In the state folder: the private keys of WireGuard. */
 export const KEY_FOLDER = 'wireguard';
 /** File in the run folder with the addresses of DNS names. */
@@ -164,10 +167,38 @@ function collect(lookup: Lookup): Loaded {
       source: 'default',
       place: `--${flag}`,
     };
-    settings.push({ name: flag, value: found.text, source: found.source });
+    const shown = name === 'upstreamProxy' ? withoutCredentials(found.text) : found.text;
+    if (shown !== found.text && found.source === 'flag')
+      throw invalid(
+        `--${flag}: every user can read a command line`,
+        'put the credentials into the file of --upstream-proxy-credentials',
+      );
+    settings.push({ name: flag, value: shown, source: found.source });
     return [name, readAt(found.place, () => SETTINGS[name].read(found.text))] as const;
   });
   return { config: Object.fromEntries(values) as AgentConfig, settings };
+}
+
+function checkUpstreamProxy({
+  upstreamProxy: proxy,
+  upstreamProxyCredentials: file,
+  ...config
+}: AgentConfig): void {
+  if (file !== undefined && proxy === undefined)
+    throw invalid(
+      '--upstream-proxy-credentials has no effect without --upstream-proxy',
+      'add it, or remove both',
+    );
+  if (file !== undefined && proxy?.credentials !== undefined)
+    throw invalid(
+      '--upstream-proxy has credentials besides --upstream-proxy-credentials',
+      'remove them from the URL',
+    );
+  if (
+    proxy !== undefined &&
+    cidrsOverlap(parseCidr(config.upstreamProxyRange), parseCidr(config.clusterCidr))
+  )
+    throw invalid('--upstream-proxy-range overlaps --cluster-cidr', 'write a range that nothing else uses');
 }
 
 function checkCombination(config: AgentConfig): void {
@@ -183,6 +214,7 @@ function checkCombination(config: AgentConfig): void {
       `write ${length} to 30`,
     );
   }
+  checkUpstreamProxy(config);
   readAt('--run-dir', () => SETTINGS.pluginSocket.read(`${runDir}/weir.sock`));
 }
 

@@ -26,6 +26,7 @@ import {
   type Reader,
 } from './value.ts';
 import { uniqueLocalPrefix } from './unique-local.ts';
+import { proxyExceptions, proxyUrl, syntheticRange } from './upstream-proxy.ts';
 
 const CLUSTER_NAME = 'default';
 
@@ -240,6 +241,30 @@ export const SETTINGS = {
     "file with authorities that rules inside TLS accept for servers, besides the host's trusted roots",
     '',
     optional(directory),
+  ),
+  upstreamProxy: setting(
+    '<url>',
+    'proxy through which containers reach the DNS names that rules allow, such as "http://proxy.corp.example:3128"',
+    '',
+    optional(proxyUrl),
+  ),
+  upstreamProxyCredentials: setting(
+    '<path>',
+    'file with USER:PASSWORD for --upstream-proxy',
+    '',
+    optional(directory),
+  ),
+  upstreamProxyExceptions: setting(
+    '<list>',
+    'domains, addresses and CIDRs that are reached without --upstream-proxy, as in NO_PROXY',
+    '',
+    proxyExceptions,
+  ),
+  upstreamProxyRange: setting(
+    '<cidr>',
+    'unused addresses to which names resolve that are reached through --upstream-proxy',
+    '198.18.0.0/16',
+    syntheticRange,
   ),
   labels: setting(
     '<spec>',

@@ -1,5 +1,6 @@
 import type { api } from '../../base/index.ts';
 import type { Parts } from '../parts.ts';
+import { allowedProxies } from '../views/allowed-proxies.ts';
 import { excludedLabels } from '../views/excluded-labels.ts';
 
 export function policyStatus(parts: Parts): api.Component {
@@ -13,6 +14,7 @@ export function policyStatus(parts: Parts): api.Component {
     excluded,
     unprotected(parts),
     refusedNames(parts),
+    ...allowedProxies(parts),
   ].filter((warning) => warning !== undefined);
   return { state: warnings.length > 0 ? 'warning' : 'ok', message: [message, ...warnings].join('; ') };
 }

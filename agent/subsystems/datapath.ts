@@ -31,7 +31,8 @@ export async function openDatapath(
       tunnel: config.tunnel,
       hostRouting: config.hostRouting,
       clusterCidrs: () => [...new Set([...clusterCidrs, ...subnetsInUse()])],
-      nativeCidrs: config.nativeCidr,
+      // the connector has to know its clients
+      nativeCidrs: [...config.nativeCidr, ...(config.upstreamProxy ? [config.upstreamProxyRange] : [])],
       nodeAddresses: ipam.nodeAddresses,
       subnets: () => networks.subnets(),
       ...(cluster && { tunnelSources: () => tunnelSources({ config, datapath }, cluster.id) }),

@@ -7,6 +7,7 @@ import {
   openDockerDns,
   openLearnedNames,
   openSeenQueries,
+  type ProxiedNames,
 } from '../../names/index.ts';
 import { NAMES_FILE } from '../config/config.ts';
 import type { Parts } from '../parts.ts';
@@ -24,7 +25,10 @@ export function openNames(
   return openLearnedNames({ datapath, supervisor, path, log: log.child('dns') });
 }
 
-export function openDns(parts: Parts): { proxy: Subsystem; dockerDns: Subsystem & { prepare: () => void } } {
+export function openDns(
+  parts: Parts,
+  proxiedNames?: ProxiedNames,
+): { proxy: Subsystem; dockerDns: Subsystem & { prepare: () => void } } {
   const { connections, datapath, monitor, revisions } = parts;
   const names = endNamesOf(parts);
   followLookups(parts);
@@ -52,6 +56,7 @@ export function openDns(parts: Parts): { proxy: Subsystem; dockerDns: Subsystem 
   const proxy = openDnsProxy({
     ...parts,
     seen,
+    proxiedNames,
     publish: (event) => {
       const revision = revisions.revisionOf(datapath.object.maps.config.get(0)?.generation ?? 0);
       monitor.publish({ ...event, revision });

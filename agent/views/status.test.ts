@@ -82,9 +82,9 @@ function parts(change: Record<string, unknown> = {}): Parts {
       labels: healthy.labels,
       routing: healthy.routing,
     },
-    policyLabels: {},
+    policyLabels: { mistakes: [] },
     enlargedMaps: healthy.enlarged,
-    files: { unprotected: () => healthy.unprotected },
+    files: { unprotected: () => healthy.unprotected, proxyVariables: () => new Map() },
     docker: { networks: healthy.docker },
     datapath: {
       uplinks: { current: healthy.uplinks },

@@ -405,6 +405,14 @@ static __always_inline int direct_send(struct __sk_buff *skb, struct context *co
 	return 0;
 }
 
+#define CONNECTOR_GATEWAY 0xa9fe7701 /* same as in connector-device.ts */
+
+/* Whether a route is that of the synthetic addresses. Its device is no uplink. */
+static __always_inline bool is_to_connector(const struct route *route)
+{
+	return route->next_hop.nh_family == FAMILY_IPV4 && route->next_hop.ipv4_nh == bpf_htonl(CONNECTOR_GATEWAY);
+}
+
 /*
  * Sends a packet to the world. The route is looked up before any translation, because an ICMP error for a packet that is
  * too large must quote the packet as the container sent it. In the stack it only explains a drop, because weir's table
@@ -420,6 +428,8 @@ static __noinline int deliver_world(struct __sk_buff *skb)
 		return DROP_NO_CONFIGURATION;
 	if (context->way == WAY_DIRECT || !context->replied) {
 		reason = route_find(skb, context, &route, 0);
+		if (!reason && is_to_connector(&route))
+			return stack_send(skb, context);
 		if (!reason && world_is_opened(context) &&
 		    !is_exit(context, route.ifindex, &context->packet.destination))
 			return DROP_NO_UPLINK;

@@ -39,6 +39,7 @@ export type ProgramName =
   | 'from_checksum'
   | 'from_l7'
   | 'to_l7'
+  | 'to_connector'
   | 'from_docker_dns'
   | 'to_docker_dns'
   | 'to_uplink'
@@ -52,6 +53,7 @@ const UPLINK_PROGRAMS: readonly ProgramName[] = ['from_uplink', 'from_tunnel', '
 /** Programs for rules on requests, for clusters and for uplinks that are tunnels. The kernel verifies them at first use. */
 const DEFERRED: readonly ProgramName[] = [
   'from_l7',
+  'to_connector',
   'from_overlay',
   'to_overlay',
   'from_wireguard',

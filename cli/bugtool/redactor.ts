@@ -16,6 +16,7 @@ const PATTERNS: [RegExp, string][] = [
   [/\b(?:weir1-|SWMTKN-|gh[pousr]_|github_pat_|glpat-|xox[a-z]-|sk[-_]|AKIA|eyJ)[\w.-]{12,}/g, HIDDEN],
   [/\$(?:apr1|2[aby]|[156y]|argon2\w*)\$[^\s"]+/g, HIDDEN],
   // credentials in URLs, and in addresses of proxies without a scheme
+  [/(upstream[-_]proxy\b['"]?[:=] *(?:['"]?\w+:\/\/)?).{1,500}@/gi, `$1${HIDDEN}@`],
   [/(:\/\/)[^\s"]{1,500}@/g, `$1${HIDDEN}@`],
   [/(^|[\s"=,])[\w.%-]{1,100}:(?!\/\/)[^\s"=]{1,200}@(?!sha256:)/g, `$1${HIDDEN}@`],
   [QUERY, `$1${HIDDEN}`],

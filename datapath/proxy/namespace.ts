@@ -44,13 +44,16 @@ export function leadsInside(link: Link, { path, inside }: Pair): boolean {
   return peer?.index === link.peerIndex && peer?.peerIndex === link.index;
 }
 
-/** Returns why packets do not get from the host to the sockets in the namespace and back; undefined if they do. */
-export function faultOf(link: Link | undefined, pair: Pair): string | undefined {
+/**
+ * Returns why packets do not get from the host to the sockets in the namespace and back; undefined if they do.
+ * `hasProgram`: whether the host's end needs one.
+ */
+export function faultOf(link: Link | undefined, pair: Pair, hasProgram = true): string | undefined {
   const device = `device ${pair.outside}`;
   if (link === undefined) return `${device} is missing`;
   if (!leadsInside(link, pair)) return `${device} leads to another network namespace`;
   if (!link.up) return `${device} is down`;
-  if (!hasClsact(link.index, 'ingress')) return `${device}: the programs are not attached`;
+  if (hasProgram && !hasClsact(link.index, 'ingress')) return `${device}: the programs are not attached`;
   return isSetUpInside(pair) ? undefined : `the network namespace behind ${device} has lost its routes`;
 }
 
@@ -74,7 +77,7 @@ export function isSetUpInside({ path, inside }: Pair): boolean {
   });
 }
 
-function withNetlink<T>(path: string, use: (netlink: Netlink) => T): T {
+export function withNetlink<T>(path: string, use: (netlink: Netlink) => T): T {
   const netlink = Netlink.openIn(path);
   try {
     return use(netlink);

@@ -1,6 +1,7 @@
 /** Reads Docker's file about one container, `config.v2.json`. */
 import { existsSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
+import { type ProxyVariable, proxyVariablesOf } from '../../policy/index.ts';
 
 export interface ContainerFile {
   id: string;
@@ -8,6 +9,8 @@ export interface ContainerFile {
   hostname: string;
   /** Labels of the container, including those of its image. */
   labels: Record<string, string>;
+  /** The proxies in its environment. */
+  proxies: ProxyVariable[];
   /** "sha256:…" */
   image: string;
   /** Digest of the image's manifest for the container's platform; empty unless containerd stores the images. */
@@ -49,7 +52,7 @@ interface Content {
   Driver: string;
   /** `Pid` is 0 if the container is created, stopped, or waiting for a restart. */
   State: { Pid: number; FinishedAt: string; Health?: object | null };
-  Config: { Hostname?: string; Labels?: Record<string, string> | null };
+  Config: { Hostname?: string; Env?: string[] | null; Labels?: Record<string, string> | null };
   NetworkSettings: {
     SandboxID?: string;
     Networks?: Record<string, NetworkContent | null> | null;
@@ -82,6 +85,7 @@ export function readContainerFile(folder: string, id: string): ContainerFile {
     name: content.Name.slice(1),
     hostname: content.Config.Hostname ?? '',
     labels: content.Config.Labels ?? {},
+    proxies: proxyVariablesOf(content.Config.Env ?? []),
     image: content.Image,
     manifest: content.ImageManifest?.digest ?? '',
     storage: content.Driver,

@@ -3,7 +3,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { HostError, monotonicClock } from '../../base/index.ts';
 import type { Container } from '../../endpoint/index.ts';
-import { isPolicyKey } from '../../policy/index.ts';
+import { isPolicyKey, type ProxyVariable } from '../../policy/index.ts';
 import { NO_NETWORKS } from '../client/docker-client.ts';
 import type { OwnLabels } from '../labels/own-labels.ts';
 import { containerFile, type ContainerFile, readContainerFile } from './container-file.ts';
@@ -103,6 +103,19 @@ export class DockerFiles {
         .map(({ name }) => name);
     } catch {
       return []; // `verify` reports it
+    }
+  }
+
+  /** Returns the proxies in the environments of containers by ID, for those that have some. */
+  proxyVariables(): Map<string, ProxyVariable[]> {
+    const folder = this.#options.folder()?.path;
+    try {
+      const files = folder === undefined ? [] : this.#containers.read(folder);
+      return new Map(
+        files.filter(({ proxies }) => proxies.length > 0).map(({ id, proxies }) => [id, proxies]),
+      );
+    } catch {
+      return new Map(); // `verify` reports it
     }
   }
 

@@ -1,22 +1,20 @@
 /** The agent's side of the Kafka proxy. */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { closeSync, existsSync, openSync, readFileSync } from 'node:fs';
+import { closeSync, openSync, readFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import type { Socket } from 'node:net';
-import { dirname, join, relative } from 'node:path';
+import { join, relative } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { HostError, Listeners } from '../../base/index.ts';
 import type { Engine, EngineOptions, RequestRecord, Slot } from '../engine.ts';
-import { NODE, ProxyProcess, SHARED } from '../process.ts';
+import { folderWithPackages, NODE, NODE_FLAGS, ProxyProcess, SHARED } from '../process.ts';
 import { controlSocket, RULES_FILE } from './control.ts';
 import type { FromProxy, ToProxy } from './control.ts';
 
 const NAME = 'the Kafka proxy';
 const REPLY_MS = 10_000;
-/** By default, garbage grows to 32 MB, and two compilers that the proxy can do without take 4 MB. */
-const NODE_FLAGS = ['--max-semi-space-size=2', '--no-maglev', '--no-sparkplug'];
 
 /** Returns the engine for slots of kind `kafka`. It starts no process before `apply`. */
 export function openKafka(options: EngineOptions): Engine {
@@ -113,11 +111,4 @@ function parse(line: string): FromProxy | undefined {
   } catch {
     return undefined;
   }
-}
-
-/** Returns the nearest folder above a script that has all the packages which it imports. */
-function folderWithPackages(script: string): string {
-  let folder = dirname(script);
-  while (folder !== '/' && !existsSync(join(folder, 'node_modules/koffi'))) folder = dirname(folder);
-  return folder;
 }

@@ -115,6 +115,7 @@ export function answerWithAll(
   query: Buffer,
   all: readonly string[],
   isDatagram: boolean,
+  ttl = REPLICA_TTL_SECONDS,
 ): Buffer | undefined {
   const end = readQuestion(query);
   if (end === undefined) return undefined;
@@ -122,7 +123,7 @@ export function answerWithAll(
   const size = RECORD_SIZE[familyOf(asked[0] ?? '::')];
   const room = Math.floor(((isDatagram ? DATAGRAM_MAX : MESSAGE_MAX) - end) / size);
   const flags = isDatagram && asked.length > room ? FLAG.truncated : 0;
-  return responseOf(query, end, { addresses: asked.slice(0, room), ttl: REPLICA_TTL_SECONDS, flags });
+  return responseOf(query, end, { addresses: asked.slice(0, room), ttl, flags });
 }
 
 function shuffle(items: string[]): string[] {

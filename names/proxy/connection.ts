@@ -7,6 +7,7 @@ import { answerQuery, isQueryStart, QUERY_START } from './answer.ts';
 import type { Resolve } from './answer.ts';
 import { MessageSplitter } from './message-splitter.ts';
 import { type NameRules, refuse, report } from './name-rules.ts';
+import { answerItself } from './own-answer.ts';
 
 /** Bytes of the length before each message. */
 const PREFIX = 2;
@@ -64,6 +65,8 @@ class Connection {
   /** Data of the client that arrived before the protocol was known. */
   #start = Buffer.alloc(0);
   #server: Socket | undefined;
+  /** The number of queries that the agent is still to answer itself. */
+  #awaited = 0;
 
   constructor(options: ConnectionOptions) {
     this.#options = options;
@@ -135,8 +138,17 @@ class Connection {
     const answer = answerQuery(query, resolve);
     if (answer !== undefined) this.#options.onResponse?.(answer.subarray(PREFIX));
     const response = answer ?? withLength(refusal());
-    if (response === undefined) this.#forward(query);
-    else send(client, response, client);
+    if (response !== undefined) send(client, response, client);
+    else if (rules && answerItself(query.subarray(PREFIX), rules, false, (own) => this.#deliver(own)))
+      this.#awaited++;
+    else this.#forward(query);
+  }
+
+  #deliver(response: Buffer): void {
+    const { client, onResponse } = this.#options;
+    onResponse?.(response);
+    send(client, withLength(response)!, client);
+    if (--this.#awaited === 0 && client.readableEnded) this.#endClient();
   }
 
   #endSilence(): void {
@@ -146,6 +158,7 @@ class Connection {
   }
 
   #endClient(): void {
+    if (this.#awaited > 0) return;
     if (this.#protocol === 'unknown') this.#setProtocol('other');
     if (this.#server === undefined) this.#options.client.end();
     else this.#server.end();

@@ -10,6 +10,7 @@ import { send } from './connection.ts';
 import { HEADER, isFailure, questionOf } from './message.ts';
 import { MessageSplitter } from './message-splitter.ts';
 import { type ClientPort, type NameRules, orIgnore, passes, refuse, reportAndDeliver } from './name-rules.ts';
+import { answerItself } from './own-answer.ts';
 import { Upstreams } from './upstreams.ts';
 
 /** Limits the connections of one container. */
@@ -249,6 +250,12 @@ export class ContainerDns {
 
   /** Opens a connection for each query, because the next one may be for another server. */
   #forward(message: Buffer, client: Socket, [route, ...others]: readonly Route[]): void {
+    const deliver = (response: Buffer): void => {
+      this.#reportForwarded(response, clientOf(client));
+      send(client, withLength(response), client);
+      this.#await(client, -1);
+    };
+    if (route !== undefined && answerItself(message.subarray(PREFIX), route.rules, false, deliver)) return;
     const upstream = route === undefined || client.destroyed ? undefined : this.#connect(route.server);
     if (route === undefined || upstream === undefined) {
       client.destroy();
@@ -270,11 +277,7 @@ export class ContainerDns {
         const isUsable = others.length === 0 || !isFailure(response.subarray(PREFIX));
         upstream.destroy(isUsable ? undefined : NO_ANSWER);
         if (!isUsable) return;
-        reportAndDeliver(response.subarray(PREFIX), route.rules, () => {
-          this.#reportForwarded(response.subarray(PREFIX), clientOf(client));
-          send(client, response, client);
-          this.#await(client, -1);
-        });
+        reportAndDeliver(response.subarray(PREFIX), route.rules, () => deliver(response.subarray(PREFIX)));
       })
       .write(message);
   }

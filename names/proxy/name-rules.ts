@@ -11,6 +11,11 @@ export interface NameRules {
   onAnswer(name: string, addresses: string[], ttlSeconds: number): void;
   /** Returns a promise if connections to the addresses of a name have to wait for a proxy. It never rejects. */
   pending?(name: string): Promise<void> | undefined;
+  /**
+   * Returns undefined if the server's answer for a name counts. Otherwise it resolves to the addresses that the container
+   * gets in its place, or to undefined if the query fails.
+   */
+  ownAddresses?(name: string): Promise<readonly string[] | undefined> | undefined;
   /** Called with the names for which a name is an alias, before the container gets them. */
   onAlias?(name: string, targets: Target[]): void;
   /** Called with the name of a query that is not allowed. */

@@ -6,6 +6,7 @@ import { createSocket } from 'node:dgram';
 import type { Socket } from 'node:dgram';
 import { isIPv6 } from 'node:net';
 import { type Clock, monotonicClock } from '../../base/index.ts';
+import { answerItself } from './own-answer.ts';
 import { type Client, TIMEOUT_MS, Upstream } from './upstream.ts';
 
 export interface UpstreamsOptions {
@@ -39,6 +40,7 @@ export class Upstreams {
 
   /** Sends a query to its server, and later reports and returns the response. There may be none. */
   send(query: Buffer, { client, server, rules, reply }: Origin): void {
+    if (answerItself(query, rules, true, reply)) return;
     const key = `${client} ${server}`;
     const { upstream, idle } = this.#upstreams.get(key) ?? this.#add(key, server);
     idle.refresh();

@@ -5,6 +5,7 @@ import {
   acceptsQuery,
   isResolvable,
   resolvableNames,
+  RuleIndex,
   verdictWithoutSecrets,
   withRules,
 } from '../../policy/index.ts';
@@ -14,6 +15,7 @@ import type { Endpoints, PolicyLabels, Runtime } from '../../endpoint/index.ts';
 import { Aliases } from './aliases.ts';
 import type { DeniedQuery, RefusedAnswer } from './denied-query.ts';
 import { type DnsServer, serversAt } from './dns-server.ts';
+import type { ProxiedNames } from './proxied-names.ts';
 import type { LearnedNames } from '../learned/learned-names.ts';
 
 const DNS_PORT = 53;
@@ -27,6 +29,8 @@ export interface DnsRulesOptions {
   endpoints: Pick<Endpoints, 'isMixed'>;
   learnedNames: LearnedNames;
   policyLabels: Pick<PolicyLabels, 'rulesOf'>;
+  /** Absent without an upstream proxy. */
+  proxiedNames?: ProxiedNames | undefined;
   /** Called for each query that is not allowed. */
   onDenied: (query: DeniedQuery) => void;
   /** Called with the first address of an answer that a limit keeps from being allowed. */
@@ -119,6 +123,7 @@ export class DnsRules {
       searchDomains: () => (domains ??= [...runtime.searchDomainsOf(owner.containerId)]),
       isAllowed: (name) => isOpen && (isListed(name) || aliasesOf(name).some(isListed)),
       isAudited,
+      ...(isTrusted && !owner.noWorld && this.#throughProxy(query, isListed)),
       onAlias: (name, targets) => {
         if (isTrusted) this.#aliases.add(endpoint.key, name, targets);
       },
@@ -138,6 +143,22 @@ export class DnsRules {
           server: { address, port: DNS_PORT, identity: servers[0]!.peer.id },
         }),
       onForwarded: this.#reporterOf(servers, query),
+    };
+  }
+
+  #throughProxy(
+    { owner, policy, server }: Query,
+    isListed: (name: string) => boolean,
+  ): Pick<NameRules, 'ownAddresses'> {
+    const { proxiedNames, runtime } = this.#options;
+    if (proxiedNames === undefined) return {};
+    const rules = RuleIndex.of(policy.rules).selecting({ id: owner.identity, labels: owner.labels });
+    const isSearch = (name: string): boolean =>
+      runtime.searchDomainsOf(owner.containerId).some((domain) => name.endsWith(`.${domain}`));
+    const isAudited = (name: string): boolean =>
+      (owner.audit === true || this.#options.datapath.audit) && !isListed(name) && !isSearch(name);
+    return {
+      ownAddresses: (name) => proxiedNames.addressesOf(name, { rules, server, isAudited: isAudited(name) }),
     };
   }
 

@@ -11,7 +11,7 @@ function isRunning(pid: number): boolean {
   }
 }
 
-export function pidsOfProxy(host: LabHost, engine: 'haproxy' | 'kafka'): number[] {
+export function pidsOfProxy(host: LabHost, engine: 'haproxy' | 'kafka' | 'connector'): number[] {
   const folder = `/proc/${host.machine.pid}/root/run/weir/proxy/${engine}`;
   const names = existsSync(folder) ? readdirSync(folder).filter((name) => name.endsWith('.pid')) : [];
   return names.map((name) => Number.parseInt(name, 10)).filter(isRunning);

@@ -72,6 +72,7 @@ const DIRECTION = {
   from_checksum: 2,
   from_l7: 2,
   to_l7: 1,
+  to_connector: 1,
   from_docker_dns: 1,
   to_docker_dns: 2,
   reclaim: 2,

@@ -1,0 +1,55 @@
+/** Leads the names that rules allow through the proxy of the setting `upstream-proxy`. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { cidrContains, parseCidr, type Subsystem, UserError } from '../../base/index.ts';
+import { type ProxyAccess, removeConnector, UpstreamProxy } from '../../l7/index.ts';
+import { ProxiedNames } from '../../names/index.ts';
+import { CONNECTOR_FOLDER } from '../config/config.ts';
+import { parseCredentials } from '../config/upstream-proxy.ts';
+import type { Parts } from '../parts.ts';
+import { requestPublisher } from '../views/request-events.ts';
+
+/** Throws UserError CONFIG_INVALID for a bad file of credentials. */
+export function openUpstreamProxy(parts: Parts): Subsystem & { proxiedNames?: ProxiedNames } {
+  const { config, datapath, learnedNames: names, log, monitor, supervisor } = parts;
+  const { upstreamProxy: url, upstreamProxyCredentials: file, upstreamProxyRange: range } = config;
+  const folder = join(config.runDir, CONNECTOR_FOLDER);
+  if (url === undefined) return { restore: () => removeConnector(folder) };
+  const proxy = new UpstreamProxy({
+    ...{ datapath, names, folder, range, supervisor, log: log.child('upstream-proxy') },
+    access: (): ProxyAccess => (file === undefined ? url : { ...url, credentials: readCredentials(file) }),
+  });
+  proxy.onFailure.add(requestPublisher(parts));
+  proxy.onLost.add((count) => monitor.lost(count));
+  return {
+    proxiedNames: new ProxiedNames({
+      exceptions: config.upstreamProxyExceptions,
+      isInside: (address) => isInside(parts, address),
+      addressOf: (name) => proxy.addressOf(name),
+    }),
+    status: { 'upstream-proxy': () => proxy.status() },
+    restore: () => proxy.start(),
+    close: () => proxy.close(),
+  };
+}
+
+function readCredentials(file: string): string {
+  let text: string;
+  try {
+    text = readFileSync(file, 'utf8');
+  } catch (error) {
+    throw new UserError('CONFIG_INVALID', `--upstream-proxy-credentials: read ${file}`, { cause: error });
+  }
+  return parseCredentials(text, file);
+}
+
+function isInside({ config, datapath, networks }: Parts, address: string): boolean {
+  const { host, nodes } = datapath.ipcache.sources;
+  const subnets = [config.clusterCidr, config.clusterCidr6, ...networks.subnets().map(({ cidr }) => cidr)];
+  return (
+    subnets.some((subnet) => cidrContains(parseCidr(subnet), address)) ||
+    [...host, ...nodes.map((node) => node.address)].includes(address) ||
+    datapath.overlay.list().has(address) ||
+    datapath.uplinks.leadsInside(address)
+  );
+}

@@ -1,0 +1,40 @@
+/** Warns about containers whose rules allow the proxy in their own variables. */
+import type { Owner } from '../../datapath/index.ts';
+import { RESERVED } from '../../identity/index.ts';
+import { allowedProxyWarning, type ProxyHost, RuleIndex, SERVICE_LABELS } from '../../policy/index.ts';
+import type { Parts } from '../parts.ts';
+
+type Sources = Pick<Parts, 'datapath' | 'files' | 'learnedNames'>;
+
+/** Returns one line for each mistake, with all containers that have it. */
+export function allowedProxies(parts: Sources): string[] {
+  const variables = parts.files.proxyVariables();
+  if (variables.size === 0) return [];
+  const { endpoints, enforcement } = parts.datapath;
+  const containers = new Map<string, Set<string>>();
+  for (const { owner } of endpoints.list()) {
+    const own = owner && variables.get(owner.containerId);
+    if (owner === undefined || own === undefined) continue;
+    const rules = RuleIndex.of(enforcement.compiled.rules).selecting({
+      id: owner.identity,
+      labels: owner.labels,
+    });
+    const warning = allowedProxyWarning(rules, own, (host) => resolve(parts, host));
+    if (warning !== undefined)
+      containers.set(warning, (containers.get(warning) ?? new Set<string>()).add(owner.containerName));
+  }
+  return [...containers].map(([warning, names]) => `${[...names].toSorted().join(', ')}: ${warning}`);
+}
+
+function resolve({ datapath, learnedNames }: Sources, host: string): ProxyHost {
+  const addresses = learnedNames.addressesOf(host);
+  const isNamed = ({ containerName, labels }: Owner): boolean =>
+    containerName === host || SERVICE_LABELS.some((key) => labels.includes(`${key}=${host}`));
+  const containers = datapath.endpoints
+    .list()
+    .flatMap(({ owner, addresses: own }) =>
+      owner && (isNamed(owner) || own.includes(host)) ? { id: owner.identity, labels: owner.labels } : [],
+    );
+  const isThisHost = [host, ...addresses].some((each) => datapath.ipcache.sources.host.includes(each));
+  return { addresses, peers: isThisHost ? [{ id: RESERVED.host, labels: [] }] : containers };
+}

@@ -1,0 +1,90 @@
+/**
+ * The main file of the connector's process. It accepts the connections to synthetic addresses in a network namespace of
+ * their own, and connects to the upstream proxy from that of the host. It never connects to anything else.
+ */
+import { readFileSync, readlinkSync, rmSync } from 'node:fs';
+import { createServer, type Socket } from 'node:net';
+import { join } from 'node:path';
+import { type ConnectorSettings, controlSocket, INHERITED, NAMES_FOLDER, SETTINGS_FILE } from './control.ts';
+import { Outcomes } from './outcomes.ts';
+import { servePlainHttp } from './plain-http.ts';
+import type { Target } from './proxy-request.ts';
+import { reset, tunnel } from './tunnel.ts';
+
+const HTTP_PORT = 80;
+/** One container must not use up the descriptors. */
+const MAX_PER_CLIENT = 4_096;
+const BACKLOG = 4_096;
+
+const outcomes = new Outcomes();
+const connections = new Map<string, number>();
+let lastProxy: string | undefined;
+
+function readSettings(): ConnectorSettings {
+  const settings = JSON.parse(readFileSync(SETTINGS_FILE, 'utf8')) as ConnectorSettings;
+  const proxy = JSON.stringify(settings.proxy);
+  if (proxy !== lastProxy) outcomes.forget();
+  lastProxy = proxy;
+  return settings;
+}
+
+/** Returns undefined for an unknown client, and throws for an address without a name. */
+function targetOf(socket: Socket): Target | undefined {
+  const client = { address: socket.remoteAddress ?? '', port: socket.remotePort ?? 0 };
+  const server = { address: socket.localAddress ?? '', port: socket.localPort ?? 0 };
+  const { proxy, clients } = readSettings();
+  if (!clients.includes(client.address)) return undefined;
+  const name = readlinkSync(join(NAMES_FOLDER, server.address));
+  return {
+    ...{ name, port: server.port, proxy },
+    onSuccess: () => outcomes.succeed(name, server.port),
+    onFailure: (problem) => outcomes.fail({ time: Date.now(), client, server, name, ...problem }),
+  };
+}
+
+/** Counts a connection while it is open, and returns the number of its client. */
+function count(socket: Socket): number {
+  const { remoteAddress: address = '' } = socket;
+  const change = (by: number): number => {
+    const number = (connections.get(address) ?? 0) + by;
+    if (number === 0) connections.delete(address);
+    else connections.set(address, number);
+    return number;
+  };
+  socket.once('close', () => change(-1));
+  return change(1);
+}
+
+function serve(socket: Socket): void {
+  const target = targetOf(socket);
+  if (target === undefined) return reset(socket);
+  if (count(socket) <= MAX_PER_CLIENT)
+    return (target.port === HTTP_PORT ? servePlainHttp : tunnel)(socket, target);
+  const reason = `a container can have ${MAX_PER_CLIENT} connections through the upstream proxy`;
+  target.onFailure({ cause: 'site', reason });
+  reset(socket);
+}
+
+const options = { allowHalfOpen: true, pauseOnConnect: true, noDelay: true };
+const listener = createServer({ ...options, keepAlive: true, keepAliveInitialDelay: 60_000 }, (socket) => {
+  socket.on('error', () => socket.destroy());
+  try {
+    serve(socket);
+  } catch {
+    reset(socket);
+  }
+}).listen({ fd: INHERITED.listener }, BACKLOG);
+// a connection was not accepted, for example without free descriptors
+listener.once('listening', () => listener.on('error', () => {}));
+
+const socketPath = controlSocket(process.pid);
+rmSync(socketPath, { force: true });
+createServer((agent) => {
+  readSettings();
+  agent.on('error', () => agent.destroy()).end(JSON.stringify(outcomes.take()));
+}).listen(socketPath);
+
+process.once('SIGTERM', () => {
+  rmSync(socketPath, { force: true });
+  listener.close(() => process.exit(0));
+});

@@ -1,0 +1,136 @@
+/** Finds rules that allow what a container's own variables name as its proxy. Every site passes through that one. */
+import { cidrContains, parseCidr, tryAddress } from '../../base/index.ts';
+import { NAME_LABEL, RESERVED } from '../../identity/index.ts';
+import { ruleOfTexts } from '../declared/declared-rules.ts';
+import { SERVICE_LABELS } from '../declared/peer-text.ts';
+import { splitItems } from '../declared/request-text.ts';
+import { compile, type CompiledItem, type CompiledRule } from '../resolve/compile.ts';
+import { selectsName } from '../resolve/dns-name.ts';
+import { entryCovers, PEER_ANY, PEER_WORLD, TCP } from '../resolve/entry.ts';
+import type { Peer } from '../resolve/isolation.ts';
+
+const VARIABLE =
+  /^((?:https?|all)_proxy)=\s*(?:([a-z\d]+):\/\/)?(?:.*@)?([-\w.]+|\[[\da-f:.]+\])(?::(\d+))?(?:\/[^@]*)?\s*$/is;
+const IN_CONTAINER = /^(localhost|127\.[\d.]+|::1)$/;
+const HTTPS_PORT = 443;
+/** Without a port, curl uses 1080, and most other programs that of the scheme. */
+const DEFAULT_PORTS: Partial<Record<string, number[]>> = { http: [80, 1080], https: [HTTPS_PORT] };
+/** Any identity of a container. */
+const SOME_CONTAINER = 0xffff;
+
+/** A proxy in the environment of a container, without its credentials. */
+export interface ProxyVariable {
+  variable: string;
+  host: string;
+  port: number;
+}
+
+/** What a host in a variable stands for, besides its text. */
+export interface ProxyHost {
+  addresses: readonly string[];
+  /** Containers, and reserved identities of hosts. */
+  peers: readonly Peer[];
+}
+
+/** Reads entries of the form NAME=VALUE. */
+export function proxyVariablesOf(environment: readonly string[]): ProxyVariable[] {
+  return environment.flatMap((entry) => {
+    const [, variable, scheme = 'http', name = '', port] = VARIABLE.exec(entry) ?? [];
+    const host = tryAddress(name.replaceAll(/^\[|\]$/g, '')) ?? name.toLowerCase().replace(/\.$/, '');
+    if (variable === undefined || IN_CONTAINER.test(host)) return [];
+    const ports = port === undefined ? (DEFAULT_PORTS[scheme.toLowerCase()] ?? [1080]) : [Number(port)];
+    return ports.map((each) => ({ variable, host, port: each }));
+  });
+}
+
+/** Returns a line for each item of a `weir.egress` label that allows a proxy of the environment. Ignores invalid items. */
+export function allowedProxyWarnings(egress: string, environment: readonly string[]): string[] {
+  const variables = proxyVariablesOf(environment);
+  return splitItems(variables.length === 0 ? '' : egress).flatMap((item) => {
+    const rules = rulesOfItem(item);
+    const found = variables.find((variable) => ruleAllowing(variable, rules) !== undefined);
+    return found === undefined ? [] : warningOf(`the rule ${item}`, found);
+  });
+}
+
+/** Returns a line if `rules`, which are all that select a container, allow one of its proxies. */
+export function allowedProxyWarning(
+  rules: readonly CompiledRule[],
+  variables: readonly ProxyVariable[],
+  resolve: (host: string) => ProxyHost,
+): string | undefined {
+  for (const variable of variables) {
+    const rule = ruleAllowing(variable, rules, resolve(variable.host));
+    if (rule !== undefined) return warningOf(titleOf(rule), variable);
+  }
+  return undefined;
+}
+
+function rulesOfItem(item: string): CompiledRule[] {
+  try {
+    return compile([ruleOfTexts({}, { egress: item })]).rules;
+  } catch {
+    return [];
+  }
+}
+
+function titleOf({ number, rule: { labels = [] } }: CompiledRule): string {
+  const origin = /^weir:from=([^=]+)/.exec(labels[0] ?? '')?.[1];
+  return origin === undefined ? `rule ${number}` : `a rule of ${origin}`;
+}
+
+function warningOf(rule: string, { variable, host, port }: ProxyVariable): string {
+  const proxy = `${host.includes(':') ? `[${host}]` : host}:${port}`;
+  return (
+    `${rule} allows ${proxy}, the proxy in ${variable}, so every site and request passes and no secret is added: ` +
+    "remove the rule and the variable, and give the proxy to weir's setting upstream-proxy"
+  );
+}
+
+/** Each source of rules that restricts egress must allow the proxy. */
+function ruleAllowing(
+  { host, port }: ProxyVariable,
+  rules: readonly CompiledRule[],
+  known: ProxyHost = { addresses: [], peers: [] },
+): CompiledRule | undefined {
+  const hasSecrets = rules.some(({ rule }) => rule.secret !== undefined);
+  const fits = (item: CompiledItem): boolean => {
+    if (item.dns !== undefined || !hasPort(item, port)) return false;
+    // without secrets, a proxy adds nothing to a rule for all sites
+    const matters = item.verdict === 'deny' || hasSecrets || !hasPort(item, HTTPS_PORT);
+    return hasHost(item, host, known) || (matters && isForAll(item, host, known));
+  };
+  const having = (verdict: string): CompiledRule[] =>
+    rules.filter(({ items }) => items.egress.some((item) => item.verdict === verdict && fits(item)));
+  const allowing = having('allow');
+  const layers = new Set(allowing.map(({ rule }) => rule.layer));
+  const isAllowed = rules.every(({ enforces, rule }) => !enforces.egress || layers.has(rule.layer));
+  return isAllowed && having('deny').length === 0 ? allowing[0] : undefined;
+}
+
+function hasPort({ ports }: CompiledItem, port: number): boolean {
+  return ports.some((set) => entryCovers(set, { protocol: TCP, port, portBits: 16 }));
+}
+
+function isForAll({ peers: { ids } }: CompiledItem, host: string, { peers }: ProxyHost): boolean {
+  const isOutside = peers.length === 0 && /[.:]/.test(host) && host !== 'host.docker.internal';
+  return ids.includes(PEER_ANY) || (isOutside && ids.includes(PEER_WORLD));
+}
+
+function hasHost({ peers: spec }: CompiledItem, host: string, known: ProxyHost): boolean {
+  const address = tryAddress(host);
+  const isIn = (cidr: string): boolean =>
+    [...known.addresses, ...(address === undefined ? [] : [address])].some((each) =>
+      cidrContains(parseCidr(cidr), each),
+    );
+  const named = {
+    id: SOME_CONTAINER,
+    labels: [NAME_LABEL, ...SERVICE_LABELS].map((key) => `${key}=${host}`),
+  };
+  const peers = [...known.peers, host === 'host.docker.internal' ? { id: RESERVED.host, labels: [] } : named];
+  return (
+    (address === undefined && spec.names.some((selector) => selectsName(selector, host))) ||
+    spec.ranges.some(({ cidr, except }) => isIn(cidr) && !except.some(isIn)) ||
+    peers.some((peer) => spec.ids.includes(peer.id) || spec.selectors.some((each) => each.matches(peer)))
+  );
+}
