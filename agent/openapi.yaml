@@ -2130,6 +2130,9 @@ components:
           type: array
           items: { type: string }
           description: For a denial without a rule, the labels and network options that turn on default deny
+        hint:
+          type: string
+          description: The item of a label that was probably meant to allow a denied flow, and its right spelling
         policyLog: { type: string, description: 'The log value of the rule; absent if it has none' }
         encrypted:
           { type: boolean, description: 'True on an encrypted path to another host; absent otherwise' }

@@ -190,6 +190,8 @@ export interface Flow {
   rule: number;
   /** For a denial without a rule, the labels and network options that turn on default deny */
   ruleLabels: string[];
+  /** The item of a label that was probably meant to allow a denied flow, and its right spelling */
+  hint?: string;
   /** The log value of the rule; absent if it has none */
   policyLog?: string;
   /** True on an encrypted path to another host; absent otherwise */

@@ -1,5 +1,6 @@
 /** A flow has two parts: its kind, which has all names and is shared with similar flows, and the few values of its own. */
 import type { api } from '../base/index.ts';
+import { hintOf } from './flow-hint.ts';
 import { summarize } from './summary.ts';
 import { timeText } from './wall-clock.ts';
 
@@ -31,5 +32,7 @@ export function flowOf(kind: FlowKind, { time, sourcePort, path, latencyMs }: Oc
     if (request.kind !== 'tls' && latencyMs !== undefined) request.latencyMs = latencyMs;
   }
   flow.summary = summarize(flow);
+  const hint = hintOf(flow);
+  if (hint !== undefined) flow.hint = hint;
   return flow;
 }

@@ -79,6 +79,7 @@ export {
 } from './requests/server-name.ts';
 export { exampleOf, hostPattern, selectsName } from './resolve/dns-name.ts';
 export { bindingProblem, secretProblem, type SecretUse } from './secret-use.ts';
+export { denialHint } from './declared/denial-hint.ts';
 export { mistakesIn, type RuleMistake, ruleMistake } from './declared/rule-mistake.ts';
 export {
   checkExemptNames,

@@ -61,7 +61,8 @@ function denialOf(flow: api.Flow, summary: string): string[] {
   if (verdict === 'allowed' || verdict === 'forwarded') return ofClient;
   const isKnown = type === 'drop' || summary.includes(`Reason: ${reason}`);
   const rule = ruleOf(flow).map((text) => (type === 'l7' && flow.rule !== 0 ? `no match in ${text}` : text));
-  return [...(isKnown ? [] : [reason]), ...rule, ...ofClient];
+  const hint = flow.hint === undefined ? [] : [`hint: ${flow.hint}`];
+  return [...(isKnown ? [] : [reason]), ...rule, ...ofClient, ...hint];
 }
 
 function detailsOf(flow: api.Flow): string {

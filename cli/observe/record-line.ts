@@ -19,6 +19,7 @@ const FLOW: Shape = {
   ...{ reasonCode: 'number', direction: 'string', protocol: 'string', ctState: 'string' },
   ...{ 'node?': 'string', 'tcpFlags?': 'strings', 'dnsName?': 'string', 'egress?': DECISION },
   'encrypted?': 'boolean',
+  'hint?': 'string',
   'icmp?': { name: 'string' },
   'dns?': { query: 'string', type: 'string', addresses: 'strings' },
   'request?': { kind: 'string' },

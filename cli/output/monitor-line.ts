@@ -97,6 +97,7 @@ function details(flow: api.Flow): string[] {
 
 export function monitorLine(record: api.MonitorRecord, options: LineOptions): string {
   if (record.type === 'lost') return `!! ${record.count} events lost: the reader is too slow\n`;
-  const lines = [body(record, options), ...(options.verbose ? details(record) : [])];
+  const hint = record.hint === undefined ? '' : `; hint: ${record.hint}`;
+  const lines = [body(record, options) + hint, ...(options.verbose ? details(record) : [])];
   return lines.map((line) => `${printable(line)}\n`).join('');
 }

@@ -13,9 +13,12 @@ const LOOSE = new RegExp(
 /** A peer alone, with a protocol or the length of a prefix, or a label. */
 const NO_REQUEST = /^[^\s/]*($|\/(tcp|udp|sctp|icmp|\d+)(\s|$)|:\d+\/[a-z]+$)|^[^\s?]*=/i;
 
+/** Items also come from images, and the time for these patterns grows faster than the length. */
+const MAX_LENGTH = 1000;
+
 /** Returns a valid item, or undefined if the meaning is not clear. */
 export function respellItem(item: string): string | undefined {
-  const parts = NO_REQUEST.test(item) ? undefined : LOOSE.exec(item)?.groups;
+  const parts = item.length > MAX_LENGTH || NO_REQUEST.test(item) ? undefined : LOOSE.exec(item)?.groups;
   const meant = parts && itemOf(parts);
   return meant !== undefined && meant !== item && validItem(meant) !== undefined ? meant : undefined;
 }

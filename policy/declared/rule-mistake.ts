@@ -36,7 +36,7 @@ function misreadPeer(item: string): RuleMistake | undefined {
       message: 'it is read as the name of a container',
       hint: `write HOST:443 GET|${item} in one item`,
     };
-  const meant = /^[^=]*\/[^=]*\?[^=]*=/.test(item) ? respellItem(item) : undefined;
+  const meant = item.includes('?') ? respellItem(item) : undefined;
   return meant === undefined
     ? undefined
     : { message: 'it is read as a label key=value', hint: `write ${meant}` };

@@ -3,6 +3,7 @@ import type { CompiledItem, CompiledPolicy, CompiledRule } from '../resolve/comp
 import { PEER_ANY, PEER_DNS, entryCovers } from '../resolve/entry.ts';
 import { type PolicyContext, classOf, isOtherMachine } from '../resolve/isolation.ts';
 import { SubjectPolicy } from '../resolve/resolve.ts';
+import { hintFor } from './hint.ts';
 import { requestReason } from './request-trace.ts';
 import { formatLabels } from './trace-peers.ts';
 import type { NetworkVerdict, Probe, SideDecision, SideTrace, TraceQuery, TraceResult } from './query.ts';
@@ -21,7 +22,8 @@ export function reasonFor({ verdict, probes, sides }: Outcome): string {
     for (const [at, decision] of side.decisions.entries()) {
       const isDenied = decision.verdict === 'deny' || side.deniedAsInternal;
       if (isDenied !== (verdict === 'denied' || verdict === 'audited')) continue;
-      parts.push(`${side.direction} ${probes[at]?.text}: ${reasonOf(side, decision)}`);
+      const hint = hintFor(side, decision, probes[at]?.port);
+      parts.push(`${side.direction} ${probes[at]?.text}: ${reasonOf(side, decision)}${hint}`);
     }
   }
   return [...new Set(parts)].join('; ');

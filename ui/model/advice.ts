@@ -67,6 +67,7 @@ function notesOn(flow: api.Flow, direction: Direction, item: string | undefined)
     (name) =>
       `The option weir.${direction} of network ${name} must allow it too${item ? `, with ${item}` : ''}. No label or rule opens a network.`,
   );
+  if (flow.hint !== undefined) notes.unshift(`Check the item ${flow.hint}.`);
   if (refusedName(flow) !== undefined)
     notes.push('The DNS query was refused, so the port is not known. Change 443 if it is another one.');
   else if (direction === 'egress' && flow.destination.port === DNS_PORT)

@@ -1,0 +1,21 @@
+/** Explains a denial that the spelling of a label has probably caused. */
+import type { api } from '../base/index.ts';
+import { denialHint } from '../policy/index.ts';
+
+/** Returns undefined for most flows. */
+export function hintOf(flow: api.Flow): string | undefined {
+  const { reasonCode, ruleLabels, request, dnsName, source, destination } = flow;
+  if (reasonCode === 0 || ruleLabels.length === 0) return undefined;
+  return denialHint(ruleLabels, {
+    names: namesOf(flow),
+    port: dnsName === undefined ? destination.port : undefined,
+    request: request?.kind === 'http' ? request : undefined,
+    labels: source.labels,
+  });
+}
+
+function namesOf({ request, dnsName, destination }: api.Flow): string[] {
+  const host = request?.kind === 'http' ? request.host.replace(/\.?(:\d+)?$/, '') : undefined;
+  const name = request?.kind === 'tls' ? request.serverName : (host ?? dnsName);
+  return name ? [name.toLowerCase()] : (destination.dnsNames ?? []);
+}

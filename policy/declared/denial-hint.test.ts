@@ -1,0 +1,57 @@
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import { type Denial, denialHint } from './denial-hint.ts';
+
+function hintFor(egress: string, denial: Partial<Denial>): string | undefined {
+  const all = { names: ['a.io'], port: 443, labels: [], ...denial };
+  return denialHint([`weir:from=weir.egress=${egress}`], all)?.replace(/^.* \((?=write|add)(.*)\)$/, '$1');
+}
+
+const get = (path: string): Partial<Denial> => ({ request: { method: 'GET', path } });
+
+test('a denied request gets the spelling that would have allowed it', () => {
+  for (const [typed, path, meant] of [
+    ['/repos/acme/*', '/repos/acme/x', '/repos/acme/.*'],
+    ['/repos/{owner}/x', '/repos/acme/x?', '/repos/[^/]+/x'],
+    ['/search?q=a', '/search?', String.raw`/search\?q=a`],
+    ['/repos/', '/repos/a', '/repos/.*'],
+    ['/repos', '/repos/a', '/repos(/.*)?'],
+    ['/repos', '/repos/', '/repos/?'],
+    ['/repos/', '/repos', '/repos/?'],
+    ['/repos/.*', '/repos', '/repos(/.*)?'],
+  ] as const)
+    assert.equal(hintFor(`b.io:443, a.io:443 GET ${typed}`, get(path)), `write a.io:443 GET ${meant}`);
+});
+
+test('a denial that no spelling would have changed has no hint', () => {
+  const egress = 'a.io:443 GET /repos/*, a.io:443 GET /ok/.*, @pypi';
+  for (const denial of [
+    get('/admin'),
+    get('/ok/../admin'),
+    { ...get('/repos/a'), port: 80 },
+    { ...get('/repos/a'), names: ['b.io'] },
+    { request: { method: 'POST', path: '/repos/a' } },
+  ])
+    assert.equal(hintFor(egress, denial), undefined);
+});
+
+test('a denied name gets a hint if a listed one differs only in its subdomains', () => {
+  const query = (name: string): Partial<Denial> => ({ names: [name], port: undefined });
+  assert.equal(hintFor('*.a.io:443 GET', query('a.io')), 'add a.io:443 GET');
+  assert.equal(hintFor('*.a.io:443', query('x.y.a.io')), 'write **.a.io:443');
+  assert.equal(hintFor('a.io', query('www.a.io')), 'add www.a.io');
+  assert.equal(hintFor('a.io', query('nota.io')), undefined);
+  assert.equal(hintFor('*.a.io:443, a.io:80', query('a.io')), undefined);
+  assert.equal(hintFor('a.io/s?q=1', query('a.io')), String.raw`write a.io:443 /s\?q=1`);
+});
+
+test('TLS to a port with rules for plain HTTP gets a hint', () => {
+  const request = { method: '', path: '' };
+  assert.match(hintFor('world:443 GET', { request }) ?? '', /^write world:443 for all requests/);
+  assert.equal(hintFor('a.io:8443 GET', { request, port: 8443 }), 'write a.io:8443 for TLS');
+});
+
+test('another port of a name without a port gets a hint only with inspection', () => {
+  assert.equal(hintFor('a.io', { port: 22, labels: ['weir:inspect=all'] }), 'add a.io:22');
+  assert.equal(hintFor('a.io', { port: 22 }), undefined);
+});

@@ -1,0 +1,154 @@
+/** Finds the item of a label that was probably meant to allow what has been denied. */
+import { HTTPS, sharesTcpPort } from '../parse/ports.ts';
+import { automatonOf } from '../requests/automaton.ts';
+import { parsePattern } from '../requests/pattern.ts';
+import { selectorName, selectsName } from '../resolve/dns-name.ts';
+import type { HttpRule, PortRule } from '../rule.ts';
+import { respellItem, validItem } from './item-spelling.ts';
+import { respellPath } from './path-spelling.ts';
+import type { PeerItem } from './peer-text.ts';
+import { splitItems, splitRequest } from './request-text.ts';
+import { mistakeText, type RuleMistake, ruleMistake } from './rule-mistake.ts';
+import { INSPECT_LABEL } from './sandbox-labels.ts';
+
+export interface Denial {
+  /** The DNS names of the server. */
+  names: readonly string[];
+  /** Undefined for a DNS query. */
+  port: number | undefined;
+  /** The method is empty if the request is not HTTP. */
+  request?: { method: string; path: string } | undefined;
+  /** Of the client's identity. */
+  labels: readonly string[];
+}
+
+type Check = (denial: Denial) => RuleMistake | undefined;
+
+const ORIGIN = /^weir:from=(?:network \S+ )?weir\.(?:in|e)gress=(.*)$/s;
+const MAX_CACHED = 256;
+const checksByOrigin = new Map<string, [item: string, check: Check][]>();
+
+/** Returns the item, what it means and its right spelling, as one line. `origins` are the labels of the denying rules. */
+export function denialHint(origins: readonly string[], denial: Denial): string | undefined {
+  for (const [item, check] of origins.flatMap(checksOf)) {
+    const mistake = check(denial);
+    if (mistake !== undefined) return mistakeText(item, mistake);
+  }
+  return undefined;
+}
+
+/** Certain mistakes come first. */
+function checksOf(origin: string): [string, Check][] {
+  const known = checksByOrigin.get(origin);
+  if (known !== undefined) return known;
+  const items = splitItems(ORIGIN.exec(origin)?.[1] ?? '');
+  const listed = items.flatMap((item) => nameOf(validItem(item)) ?? []);
+  const checks = [...new Set([...items.filter((item) => ruleMistake(item) !== undefined), ...items])].flatMap(
+    (item) => checksOfItem(item, listed).map((check): [string, Check] => [item, check]),
+  );
+  if (checksByOrigin.size >= MAX_CACHED) checksByOrigin.clear();
+  checksByOrigin.set(origin, checks);
+  return checks;
+}
+
+function checksOfItem(item: string, listed: readonly string[]): Check[] {
+  const parsed = validItem(item);
+  if (parsed === undefined) return [];
+  const [name, [rule] = []] = [nameOf(parsed), parsed.toPorts];
+  const ofName = name === undefined ? [] : [otherName(item, name, listed)];
+  if (rule?.rules?.http !== undefined) return [ofRequests(item, name, rule), ...ofName];
+  if (name === undefined) return [misreadSite(item)];
+  return rule === undefined ? [...ofName, otherPort(name)] : ofName;
+}
+
+function misreadSite(item: string): Check {
+  const mistake = ruleMistake(item);
+  const meant = mistake && nameOf(validItem(respellItem(item) ?? ''));
+  return ({ names }) => (meant !== undefined && selectsAny(meant, names) ? mistake : undefined);
+}
+
+function ofRequests(item: string, name: string | undefined, rule: PortRule): Check {
+  const fits = ({ names, port }: Denial): boolean =>
+    port !== undefined &&
+    sharesTcpPort(rule.ports, [{ port: String(port), protocol: 'TCP' }]) &&
+    (name === undefined || selectsAny(name, names));
+  const mistake = name === undefined && sharesTcpPort(rule.ports, [HTTPS]) ? ruleMistake(item) : undefined;
+  const check = otherRequest(item, rule.rules?.http?.[0]);
+  return (denial) => (fits(denial) ? (mistake ?? check(denial)) : undefined);
+}
+
+function otherRequest(item: string, { method, path }: HttpRule = {}): Check {
+  const start = item.slice(0, item.length - (path ?? '').length);
+  const matches = matcherOf(path ?? '.*');
+  const candidates = (path === undefined ? [] : pathsMeantBy(path)).map(([meant, message]) => ({
+    matches: matcherOf(meant),
+    mistake: ruleMistake(item) ?? { message, hint: `write ${start}${meant}` },
+  }));
+  return ({ request, port }) => {
+    if (request?.method === '' && String(port).endsWith('443') && port !== 443)
+      return {
+        message: 'on this port, rules expect plain HTTP',
+        hint: `write ${splitRequest(item)[0]} for TLS`,
+      };
+    if (request === undefined || method?.split('|').includes(request.method) === false) return undefined;
+    const [asked = ''] = request.path.split('?', 1);
+    return matches(asked) ? undefined : candidates.find((each) => each.matches(asked))?.mistake;
+  };
+}
+
+/** Returns the patterns that a path may be meant as, each with the reason why it is not. */
+function pathsMeantBy(path: string): [meant: string, message: string][] {
+  const { text, problems } = respellPath(path);
+  if (problems.length > 0) return [[text, '']];
+  if (/[|$]|\\\?/.test(path)) return [];
+  if (path.endsWith('/.*')) return [[`${path.slice(0, -3)}(/.*)?`, 'the path needs the last slash']];
+  const bare = path.replace(/\/$/, '');
+  return [
+    [`${bare}/?`, 'a slash at the end makes another path'],
+    [bare === path ? `${path}(/.*)?` : `${path}.*`, 'the path does not include those below it'],
+  ];
+}
+
+/** Flows have no query, so only the part before it counts. */
+function matcherOf(pattern: string): (path: string) => boolean {
+  try {
+    return automatonOf(parsePattern(pattern.replace(/\\\?.*/, '')));
+  } catch {
+    return () => false;
+  }
+}
+
+function otherName(item: string, selector: string, listed: readonly string[]): Check {
+  const domain = selector.replace(/^\*+\./, '');
+  const itemFor = (name: string): string => name + item.replace(/^[^\s:/]+/, '');
+  return ({ names }) => {
+    if (listed.some((each) => selectsAny(each, names))) return undefined;
+    if (names.includes(domain))
+      return { message: 'the pattern does not include the domain itself', hint: `add ${itemFor(domain)}` };
+    const below = names.find((name) => selectsName(`**.${domain}`, name));
+    if (below === undefined) return undefined;
+    return domain === selector
+      ? { message: 'a name does not include its subdomains', hint: `add ${itemFor(below)}` }
+      : { message: '* stands for one label', hint: `write ${itemFor(`**.${domain}`)}` };
+  };
+}
+
+function otherPort(selector: string): Check {
+  return ({ names, port, labels }) => {
+    const name = names.find((each) => selectsName(selector, each));
+    const isInspected = labels.some((label) => label.startsWith(`${INSPECT_LABEL}=`));
+    if (name === undefined || !isInspected || [undefined, 0, 80, 443].includes(port)) return undefined;
+    return {
+      message: 'with weir.inspect, a name without a port allows only ports 80 and 443',
+      hint: `add ${name}:${port}`,
+    };
+  };
+}
+
+function nameOf(item: PeerItem | undefined): string | undefined {
+  return item?.name && selectorName(item.name);
+}
+
+function selectsAny(selector: string, names: readonly string[]): boolean {
+  return names.some((name) => selectsName(selector, name));
+}
