@@ -5,8 +5,10 @@ import { denialHint } from '../policy/index.ts';
 /** Returns undefined for most flows. */
 export function hintOf(flow: api.Flow): string | undefined {
   const { reasonCode, ruleLabels, request, dnsName, source, destination } = flow;
-  if (reasonCode === 0 || ruleLabels.length === 0) return undefined;
-  return denialHint(ruleLabels, {
+  // no rule decides on a request that is not HTTP
+  const origins = request !== undefined && flow.rule === 0 ? source.labels : ruleLabels;
+  if (reasonCode === 0 || origins.length === 0) return undefined;
+  return denialHint(origins, {
     names: namesOf(flow),
     port: dnsName === undefined ? destination.port : undefined,
     request: request?.kind === 'http' ? request : undefined,

@@ -24,11 +24,11 @@ export interface Denial {
 
 type Check = (denial: Denial) => RuleMistake | undefined;
 
-const ORIGIN = /^weir:from=(?:network \S+ )?weir\.(?:in|e)gress=(.*)$/s;
+const ORIGIN = /^(?:weir:from=(?:network \S+ )?weir\.(?:in|e)|container:weir\.e|weir:image-e)gress=(.*)$/s;
 const MAX_CACHED = 256;
 const checksByOrigin = new Map<string, [item: string, check: Check][]>();
 
-/** Returns the item, what it means and its right spelling, as one line. `origins` are the labels of the denying rules. */
+/** Returns the item, what it means and its right spelling, as one line. `origins` are labels of the denying rules, or of the client. */
 export function denialHint(origins: readonly string[], denial: Denial): string | undefined {
   for (const [item, check] of origins.flatMap(checksOf)) {
     const mistake = check(denial);
@@ -39,9 +39,11 @@ export function denialHint(origins: readonly string[], denial: Denial): string |
 
 /** Certain mistakes come first. */
 function checksOf(origin: string): [string, Check][] {
+  const text = ORIGIN.exec(origin)?.[1];
+  if (text === undefined) return [];
   const known = checksByOrigin.get(origin);
   if (known !== undefined) return known;
-  const items = splitItems(ORIGIN.exec(origin)?.[1] ?? '');
+  const items = splitItems(text);
   const listed = items.flatMap((item) => nameOf(validItem(item)) ?? []);
   const checks = [...new Set([...items.filter((item) => ruleMistake(item) !== undefined), ...items])].flatMap(
     (item) => checksOfItem(item, listed).map((check): [string, Check] => [item, check]),

@@ -152,6 +152,21 @@ export const FEATURES: readonly Feature[] = [
     },
   },
   {
+    name: 'inspection',
+    containers: {
+      box: {
+        host: 1,
+        labels: ['weir.egress=docs.example', 'weir.inspect=all', 'weir.deny-response=icmp'],
+        flags: ['--volume', BUNDLE],
+      },
+    },
+    allows: { 'HTTPS to a name': passes('box', 'https://docs.example/') },
+    denies: {
+      'another host inside TLS': fails('box', 'https://docs.example/', '-f', '-H', 'Host: other.example'),
+      'another port': fails('box', 'http://docs.example:81/'),
+    },
+  },
+  {
     name: 'service',
     allows: { 'a backend on the other host': passes('near', 'http://store:8000/') },
     denies: { 'a client that the backend does not allow': fails('far', 'http://store:8000/') },

@@ -1,0 +1,56 @@
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import { describeError } from '../../base/index.ts';
+import { DeclaredRules } from './declared-rules.ts';
+import { checkExemptNames, checkSandboxLabels, inspectLabels } from './sandbox-labels.ts';
+
+const INSPECT = { 'weir.inspect': 'all' };
+
+function refusalOf(check: () => void): string {
+  try {
+    check();
+    return '';
+  } catch (error) {
+    return describeError(error);
+  }
+}
+
+for (const [labels, refusal] of [
+  [{ 'weir.inspect': 'true' }, /^label weir\.inspect: "true" is not valid \(write weir\.inspect=all, or/],
+  [{ 'weir.deny-response': 'reject' }, /write weir\.deny-response=icmp/],
+  [{ 'weir.inpsect': 'all' }, /is unknown \(write weir\.inspect=all\)/],
+  [{ 'weir-inspection': 'all' }, /is unknown \(write weir\.inspect=all\)/],
+  [{ 'weir.inspect:all': '' }, /is unknown \(write weir\.inspect=all\)/],
+  [{ 'weir.no_inspect': 'a.io' }, /is unknown \(write weir\.no-inspect=NAME\)/],
+  [{ 'weir.policy-deny-response': 'icmp' }, /is unknown \(write weir\.deny-response=icmp\)/],
+  [{ 'weir.no-inspect': 'a.io' }, /add weir\.inspect=all/],
+  [{ ...INSPECT, 'weir.no-inspect': 'a.io, https://b.io:443/' }, /item 2 .* \(write b\.io\)/],
+  [{ ...INSPECT, 'weir.no-inspect': '192.0.2.1' }, /is not a DNS name/],
+  [{ ...INSPECT, 'weir.no-inspect': '', 'weir.ingress': 'none', 'weir.secrets': 'a', inspect: '1' }, /^$/],
+] as const)
+  test(`checks the labels ${JSON.stringify(labels)}`, () => {
+    assert.match(
+      refusalOf(() => checkSandboxLabels(labels)),
+      refusal,
+    );
+  });
+
+test('the identity label does not depend on the order or case of exempt names', () => {
+  assert.deepEqual(inspectLabels({ ...INSPECT, 'weir.no-inspect': 'B.io.\r\n*.a.io, b.io' }), [
+    'weir:inspect=all except *.a.io,b.io',
+  ]);
+});
+
+test('an exempt name must have neither HTTP rules on port 443 nor a secret', () => {
+  const declared = new DeclaredRules({
+    mode: 'on',
+    optionsOf: () => ({}),
+    checksServerNames: true,
+    namesOfSecret: () => ['*.a.io'],
+  });
+  const refusalFor = (label: string): string =>
+    refusalOf(() => checkExemptNames(declared.of([label, 'weir:inspect=all except x.a.io'])));
+  assert.match(refusalFor('container:weir.egress=**.a.io:443 GET'), /exempts x\.a\.io, but its HTTP rules/);
+  assert.match(refusalFor('weir:secret=key'), /but the secret key needs/);
+  assert.equal(refusalFor('container:weir.egress=x.a.io, x.a.io:80 GET, y.a.io:443 GET'), '');
+});
