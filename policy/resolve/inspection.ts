@@ -76,7 +76,7 @@ function interceptedRules(rule: PortRule, names: readonly string[], except: read
   return [
     { ports: https, ...(isNarrower && { serverNames }), rules: { http: [{}] }, inspect: { except } },
     { ports: http, rules: { http: names.map((name) => ({ host: hostPattern(name) })) } },
-    { ...rule, ports: isWide ? [] : without(rule.ports, [...https, ...http]) },
+    { ...rule, ports: isWide ? [] : without(rule.ports, [...HTTPS_PORTS, ...http]) },
   ];
 }
 
@@ -85,7 +85,7 @@ function exemptRules(rule: PortRule, names: string[]): PortRule[] {
   const https = HTTPS_PORTS.filter((port) => sharesTcpPort(rule.ports, [port]));
   return [
     { ports: https, serverNames: commonSelectors(names, rule.serverNames ?? ['*']) },
-    { ...rule, ports: without(rule.ports, https) },
+    { ...rule, ports: without(rule.ports, HTTPS_PORTS) },
   ].filter(({ serverNames }) => serverNames?.length !== 0);
 }
 
