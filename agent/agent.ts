@@ -16,6 +16,7 @@ import { openCluster, withMembership } from './cluster/cluster.ts';
 import { openEncryption, openEncryptionReports } from './cluster/encryption.ts';
 import { openClusterContainers, openOutages } from './cluster/span.ts';
 import { openClusterSync } from './cluster/sync.ts';
+import { openAllows, openAllowTable } from './subsystems/allows.ts';
 import { openAuthority } from './subsystems/authority.ts';
 import { openDatapath } from './subsystems/datapath.ts';
 import { openDockerSocket } from './subsystems/docker-socket.ts';
@@ -161,9 +162,10 @@ export class Agent {
       'monitor',
       openMonitor(environment, { ...state, containers }),
     );
+    const { allowTable } = await this.#add('stored allows', openAllowTable(state));
     const { docker, files, runtime, endpoints, claimants } = await this.#add(
       'endpoints',
-      openEndpoints(environment, { ...state, containers }),
+      openEndpoints(environment, { ...state, containers, allowTable }),
     );
     const { requests } = await this.#add(
       'requests',
@@ -173,7 +175,7 @@ export class Agent {
       ...environment,
       ...state,
       ...{ containers, hosts, questions: new Questions(hosts), monitor, connections, flowLog, requests },
-      ...{ docker, files, runtime, endpoints, claimants, encryption },
+      ...{ docker, files, runtime, endpoints, claimants, encryption, allowTable },
     };
     const { history } = await this.#add('history', openHistory(parts));
     return { ...parts, history };
@@ -189,10 +191,11 @@ export class Agent {
     await this.#add("Hubble's API", openHubble(parts, flowSource));
     await this.#add('traces for other hosts', openRemoteTrace(parts));
     const { metrics } = await this.#add('metrics', openMetrics(parts, this.#checks));
-    const { audit } = await this.#add('records', openRecords(parts));
+    const { allows } = await this.#add('allows', openAllows(parts));
+    const { audit } = await this.#add('records', openRecords(parts, allows));
     await this.#add(
       'API',
-      openApi(parts, this.#options.settings, this.#checks, { flowSource, metrics, audit }),
+      openApi(parts, this.#options.settings, this.#checks, { flowSource, metrics, allows, audit }),
     );
     await this.#add("Docker's API", openDockerSocket(parts, parts));
     await this.#add('plugin', openPlugin(parts, parts, dockerDns.prepare));

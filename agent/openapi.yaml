@@ -605,6 +605,55 @@ paths:
             application/x-ndjson:
               schema: { $ref: '#/components/schemas/MonitorRecord' }
         default: { $ref: '#/components/responses/Error' }
+  /v1/allows:
+    get:
+      operationId: listAllows
+      summary: List the running containers that have allows
+      responses:
+        '200':
+          description: Containers with their allows
+          content:
+            application/json:
+              schema: { type: array, items: { $ref: '#/components/schemas/ContainerAllows' } }
+        default: { $ref: '#/components/responses/Error' }
+  /v1/allows/{id}:
+    get:
+      operationId: getAllows
+      summary: List the allows of a running container
+      parameters:
+        - { name: id, in: path, required: true, description: Name or ID, schema: { type: string } }
+      responses:
+        '200':
+          description: Its allows
+          content: { application/json: { schema: { $ref: '#/components/schemas/ContainerAllows' } } }
+        default: { $ref: '#/components/responses/Error' }
+    post:
+      operationId: addAllows
+      summary: Add to the egress of a running container; refused for a client in a container
+      parameters:
+        - { name: id, in: path, required: true, description: Name or ID, schema: { type: string } }
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: '#/components/schemas/AllowRequest' } } }
+      responses:
+        '200':
+          description: The added allows, which are in effect
+          content: { application/json: { schema: { $ref: '#/components/schemas/ContainerAllows' } } }
+        default: { $ref: '#/components/responses/Error' }
+    delete:
+      operationId: removeAllows
+      summary: Remove allows of a running container; refused for a client in a container
+      parameters:
+        - { name: id, in: path, required: true, description: Name or ID, schema: { type: string } }
+        - name: rule
+          in: query
+          description: 'Default: all'
+          schema: { type: array, items: { type: string } }
+      responses:
+        '200':
+          description: The removed allows
+          content: { application/json: { schema: { $ref: '#/components/schemas/ContainerAllows' } } }
+        default: { $ref: '#/components/responses/Error' }
   /v1/flows:
     post:
       operationId: flows
@@ -1948,6 +1997,30 @@ components:
         direction: { type: string, enum: [ingress, egress, unknown] }
         packets: { type: integer }
         bytes: { type: integer }
+    AllowRequest:
+      type: object
+      additionalProperties: false
+      required: [rules]
+      properties:
+        rules: { type: array, items: { type: string }, description: Items of weir.egress }
+        seconds: { type: integer, minimum: 1, description: 'Default: until the container stops' }
+    Allow:
+      type: object
+      additionalProperties: false
+      required: [rule, addedAt]
+      properties:
+        rule: { type: string }
+        addedAt: { type: string, format: date-time }
+        expiresAt: { type: string, format: date-time }
+    ContainerAllows:
+      type: object
+      additionalProperties: false
+      required: [container, containerId, allows, warnings]
+      properties:
+        container: { type: string }
+        containerId: { type: string }
+        allows: { type: array, items: { $ref: '#/components/schemas/Allow' } }
+        warnings: { type: array, items: { type: string }, description: Only after a change }
     FlowType:
       type: string
       enum: [drop, trace, policy-verdict, l7, dns]

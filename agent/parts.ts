@@ -15,6 +15,7 @@ import type { ClusterContainers } from '../span/index.ts';
 import type { ClusterHosts, Encryption, Questions } from '../span/index.ts';
 import type { Cluster } from '../cluster/index.ts';
 import type { LearnedNames } from '../names/index.ts';
+import type { AllowTable } from './allow/allow-table.ts';
 import type { PolicyRepository } from './policy/repository.ts';
 import type { PolicyRevisions } from './policy/revisions.ts';
 import type { HostPresets } from './presets/host-presets.ts';
@@ -30,6 +31,7 @@ export interface Parts extends Environment {
   networks: Networks;
   policyLabels: PolicyLabels;
   presets: HostPresets;
+  allowTable: AllowTable;
   learnedNames: LearnedNames;
   services: ServiceRegistry;
   serviceCommands: ServiceCommands;

@@ -978,6 +978,24 @@ export interface BpfMetric {
   packets: number;
   bytes: number;
 }
+export interface AllowRequest {
+  /** Items of weir.egress */
+  rules: string[];
+  /** Default: until the container stops */
+  seconds?: number;
+}
+export interface Allow {
+  rule: string;
+  addedAt: string;
+  expiresAt?: string;
+}
+export interface ContainerAllows {
+  container: string;
+  containerId: string;
+  allows: Allow[];
+  /** Only after a change */
+  warnings: string[];
+}
 export interface Lost {
   type: 'lost';
   /** Number of events that this client missed */

@@ -20,6 +20,7 @@ import { addObserve } from './commands/observe.ts';
 import { addTop } from './commands/top.ts';
 import { addUi } from './commands/ui.ts';
 import { addPolicy } from './commands/policy.ts';
+import { addAllow } from './commands/allow.ts';
 import { addSecret } from './commands/secret.ts';
 import { addService } from './commands/service.ts';
 import { addStatus } from './commands/status.ts';
@@ -56,6 +57,7 @@ export function createProgram(context: Context): Command {
   addEndpoint(program, context);
   addIdentity(program, context);
   addPolicy(program, context);
+  addAllow(program, context);
   addSecret(program, context);
   addCa(program, context);
   addKvstore(program, context);

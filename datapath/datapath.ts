@@ -25,6 +25,7 @@ import { HostRouting } from './stack/host-routing.ts';
 import { closesForwarding } from './stack/forwarding.ts';
 import { HOST_DEVICE, HostDevice } from './uplink/host-device.ts';
 import { HostProblems } from './uplink/host-problems.ts';
+import { identitiesOf, writeFormer } from './policy/former-identities.ts';
 import { Ipcache } from './policy/ipcache.ts';
 import { PolicyMap } from './policy/map.ts';
 import { RequestRedirect } from './proxy/request-redirect.ts';
@@ -240,13 +241,15 @@ export class Datapath {
     const before = this.endpoints.get(key)?.owner;
     try {
       this.enforcement.addIdentity(owner.identity, owner.labels);
+      if (owner.former) this.enforcement.addIdentity(owner.former.identity, owner.former.labels);
+      writeFormer(this.object.maps, owner);
       this.updateNetworks();
       this.hostRouting.update();
       this.endpoints.activate(key, owner);
       if (before?.identity === owner.identity && networksOf(before) !== networksOf(owner))
         this.enforcement.refresh();
     } finally {
-      for (const identity of new Set([before?.identity, owner.identity])) this.#release(identity);
+      for (const identity of identitiesOf(before, owner)) this.#release(identity);
     }
     await Promise.all(this.onActivated.emit());
   }
@@ -275,7 +278,7 @@ export class Datapath {
     this.services.unpublish(key);
     const endpoint = this.endpoints.remove(key);
     if (endpoint === undefined) return;
-    this.#release(endpoint.owner?.identity);
+    for (const identity of identitiesOf(endpoint.owner)) this.#release(identity);
     this.#sweeps.soon(endpoint.addresses);
     this.hostRouting.noteRemoved(endpoint.addresses);
   }
@@ -351,9 +354,10 @@ export class Datapath {
     return this.ipcache.sources.cluster.some((range) => cidrContains(parseCidr(range), address));
   }
 
-  #release(identity: number | undefined): void {
-    if (identity === undefined || identity === RESERVED.init) return;
-    if (this.endpoints.countOf(identity) === 0) this.enforcement.removeIdentity(identity);
+  #release(identity: number): void {
+    if (identity === RESERVED.init || this.endpoints.countOf(identity) > 0) return;
+    this.object.maps.former.delete(identity);
+    this.enforcement.removeIdentity(identity);
   }
 
   #updateSoon(): void {

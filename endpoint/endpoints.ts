@@ -21,7 +21,7 @@ import { ContainerRoutes, type FamilyRouting } from './container-routes.ts';
 import type { Networks } from './networks.ts';
 import { portsOn, PublishedPorts } from './published-ports.ts';
 import type { EndpointRequest, JoinRequest, PublishRequest } from './requests.ts';
-import { requireSpace, Sandboxes, sandboxesOf } from './sandboxes.ts';
+import { formerHolder, requireSpace, type SandboxOptions, Sandboxes, sandboxesOf } from './sandboxes.ts';
 import { ServiceMembership } from './service-membership.ts';
 import { allFinished, Steps } from './steps.ts';
 
@@ -40,6 +40,7 @@ export interface EndpointsOptions {
   membership?: Membership;
   /** Whether the name of a container is part of its identity. Default: never. */
   hasName?: (name: string) => boolean;
+  allowIn?: NonNullable<SandboxOptions['allowIn']>;
   /** Called for each address when its container is known. */
   onOwner?: (address: string, container: { id: string; name: string }) => void;
 }
@@ -220,6 +221,11 @@ export class Endpoints {
   async updateNames(names: readonly string[]): Promise<void> {
     const named = this.#table.all().filter(({ container }) => names.includes(container?.name ?? ''));
     for (const sandbox of sandboxesOf(named)) await this.#updateOwners(sandbox);
+  }
+
+  /** Updates the identity of a container after a change of `allowIn`. */
+  updateSandbox(sandbox: string): Promise<void> {
+    return this.#updateOwners(sandbox);
   }
 
   /** Changes the name of a container. */
@@ -417,6 +423,7 @@ export class Endpoints {
     );
     await datapath.removeEndpoint(endpoint.key);
     await identities.release(endpoint.key);
+    if (endpoint.owner?.former) await identities.release(formerHolder(endpoint.key));
     await this.#table.forget(endpoint);
   }
 }

@@ -47,6 +47,8 @@ const NO_PROXY: RequestProxy = { checksServerNames: false, require: () => {} };
 export class PolicyLabels {
   /** Called with names that rules contain for the first time. A listener resolves when the identities contain them. */
   readonly onNames = new Listeners<[names: readonly string[]], Promise<void>>();
+  /** The items of `weir allow`, by the value of the identity label `weir:allow`. */
+  readonly allows = new Map<string, readonly string[]>();
   /** Set while the agent restores the containers that run already. */
   isRestoring = false;
   /** The endpoints of these containers. A mistake in their labels must not remove them from their services. */
@@ -86,6 +88,7 @@ export class PolicyLabels {
       get presets() {
         return presets?.current;
       },
+      allowsOf: (value) => this.allows.get(value),
       optionsOf: (network) => networks.policyOf(network),
       namesOfSecret: (secret) => namesOfSecret?.(secret),
     });

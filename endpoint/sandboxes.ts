@@ -19,6 +19,8 @@ export interface SandboxOptions {
   identities: IdentitySource;
   filter: LabelFilter;
   hasName?: (name: string) => boolean;
+  /** Returns the identity label of a container that has had an allow, and whether it keeps its former identity too. */
+  allowIn?: (sandbox: string) => { label: string; keepsFormer: boolean } | undefined;
 }
 
 function sameOwner(a: Owner | undefined, b: Owner): boolean {
@@ -68,18 +70,32 @@ export class Sandboxes {
     ];
   }
 
+  async #identitiesOf(
+    { key, sandbox = '' }: Endpoint,
+    labels: string[] | undefined,
+  ): Promise<{ identity: { id: number; labels: string[] } } & Pick<Owner, 'former'>> {
+    if (labels === undefined) return { identity: INIT };
+    const { identities, allowIn } = this.#options;
+    const allow = allowIn?.(sandbox);
+    const former =
+      allow?.keepsFormer === true ? await identities.acquire(labels, formerHolder(key)) : undefined;
+    const identity = await identities.acquire(allow === undefined ? labels : [...labels, allow.label], key);
+    return { identity, ...(former && { former: { identity: former.id, labels: former.labels } }) };
+  }
+
   async #updateOne(
     member: Endpoint,
     labels: string[] | undefined,
     shared: Pick<Owner, 'groups' | 'noWorld' | 'isMultihomed'>,
   ): Promise<void> {
     const { identities, datapath, networks } = this.#options;
-    const identity = labels === undefined ? INIT : await identities.acquire(labels, member.key);
+    const { identity, ...former } = await this.#identitiesOf(member, labels);
     const owner: Owner = {
       containerId: member.container?.id ?? '',
       containerName: member.container?.name ?? '',
       identity: identity.id,
       labels: identity.labels,
+      ...former,
       ...shared,
       ...(member.audit === true && { audit: true }),
       ...(rejectsDenied(member.container?.labels ?? {}) && { rejectsDenied: true }),
@@ -96,6 +112,11 @@ export class Sandboxes {
 function ownOf(network: Network, isKnown: boolean): Pick<Owner, 'network' | 'isRouted'> {
   const { group, isClosed = false, isRouted } = network;
   return { network: isKnown && !isClosed ? group : 0, ...(isRouted === true && { isRouted }) };
+}
+
+/** Returns the holder of an endpoint's former identity. */
+export function formerHolder(key: string): string {
+  return `${key} former`;
 }
 
 /** Returns the sandboxes of the endpoints, without duplicates. */

@@ -23,7 +23,12 @@ export { lockFolder } from './host/folder-lock.ts';
 export { holdPort } from './host/held-port.ts';
 export type { HostPort } from './host/port-user.ts';
 export { requireBpffs, requireHost } from './host/host.ts';
-export { endConnections, listeningPorts } from './netlink/connection.ts';
+export {
+  type ConnectionEnd,
+  endConnections,
+  listeningPorts,
+  selectConnections,
+} from './netlink/connection.ts';
 export type { AddressOptions, InterfaceAddress, Scope } from './netlink/interface-address.ts';
 export { mapLayout } from './ebpf/map-layout.ts';
 export type { MapLayout } from './ebpf/map-layout.ts';
@@ -70,4 +75,5 @@ export type { NewRule, Rule } from './netlink/rule.ts';
 export { ensureSysctl, hasIpv6, listSysctls, readSysctl, writeSysctl } from './host/sysctl.ts';
 export * from './ebpf/test-run.ts';
 export { VerifierError } from './ebpf/verifier-error.ts';
+export { isPeerInContainer } from './host/peer-container.ts';
 export { peerCredentials } from './host/peer-credentials.ts';

@@ -10,7 +10,7 @@ export function slotKeysOf(datapath: Datapath): SlotKey[] {
   const { audit } = datapath;
   const modes = new Map<number, Set<number>>([[0, new Set([0])]]);
   for (const { owner } of datapath.endpoints.list())
-    for (const set of owner === undefined ? [] : requests.setsOf(owner.identity))
+    for (const set of [owner, owner?.former].flatMap((each) => (each ? requests.setsOf(each.identity) : [])))
       modes.set(set, (modes.get(set) ?? new Set<number>()).add(Number(audit || owner?.audit === true)));
   const modesOf = (set: number): number[] => [...(modes.get(set) ?? [Number(audit)])];
   return pairs.flatMap((pair) =>

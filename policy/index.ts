@@ -115,3 +115,5 @@ export {
   type ProxyVariable,
   proxyVariablesOf,
 } from './report/proxy-variables.ts';
+export { ALLOW_LABEL, exampleOfItem, mayCover } from './declared/allows.ts';
+export { splitItems } from './declared/request-text.ts';

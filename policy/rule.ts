@@ -189,6 +189,8 @@ export interface Rule {
   layer?: string;
   /** The rule has no effect on endpoints for which another rule allows one of its address ranges by name. As `layer`. */
   isDefault?: true;
+  /** A rule of `weir allow`. `repeats` is the label of the rule whose items it has too. As `layer`. */
+  addition?: { repeats?: string };
   /** A secret of `weir.secrets`, with the patterns of its names. Such a rule has no items. As `layer`. */
   secret?: { name: string; names: string[] };
   /** The label `weir.inspect`. Such a rule has no items, but changes those of the others. As `layer`. */

@@ -59,6 +59,9 @@ const CASES: { method: Method; path: string; url?: string; body?: object; status
     { method: 'get', path: '/v1/secrets' },
     { method: 'put', path: '/v1/secrets/{id}', url: '/v1/secrets/openai', body: { value: 'x' } },
     { method: 'delete', path: '/v1/secrets/{id}', url: '/v1/secrets/openai' },
+    ...['/v1/allows', '/v1/allows/{id}'].map((path) => ({ method: 'get' as const, path })),
+    // a client that is not on a Unix socket counts as a container
+    ...(['post', 'delete'] as const).map((method) => ({ method, path: '/v1/allows/{id}', status: 400 })),
     { method: 'get', path: '/v1/networks' },
     { method: 'get', path: '/v1/ipam' },
     { method: 'get', path: '/v1/nodes' },

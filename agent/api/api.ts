@@ -2,6 +2,7 @@
 import express, { type Express, type Request, type RequestHandler, type Response } from 'express';
 import { labelWithoutCredentials, UserError, type api, type Log } from '../../base/index.ts';
 import { parseIfLarge } from '../policy/large-files.ts';
+import { allowRoutes } from './allows.ts';
 import { authorityRoutes } from './ca.ts';
 import { clusterRoutes, encryptionRoutes } from './cluster.ts';
 import { rejectUnknownPath, respondWithError, badRequest } from './error.ts';
@@ -336,6 +337,7 @@ export function createApi(state: AgentState, { log, audit }: { log: Log; audit?:
   clusterRoutes(app, state);
   encryptionRoutes(app, state);
   kvstoreRoutes(app, state);
+  allowRoutes(app, state.allows);
   authorityRoutes(app, state);
   serviceRoutes(app, state);
   secretRoutes(app, state.secrets);

@@ -63,7 +63,7 @@ export function labelsOf(query: Map<string, string[]>): string[] {
   return labels;
 }
 
-function jsonOf(request: Request): { text: string; value: unknown } {
+export function jsonOf(request: Request): { text: string; value: unknown } {
   const bytes: unknown = request.body;
   if (!Buffer.isBuffer(bytes) || bytes.length === 0) throw badRequest('the body is empty: it must be JSON');
   let text: string;
@@ -82,7 +82,7 @@ function jsonOf(request: Request): { text: string; value: unknown } {
 type Fields = Record<string, unknown>;
 
 /** Returns `value` as an object. Throws if it is none or has fields that are not in `known`. */
-function objectAt(value: unknown, path: string, known: readonly string[]): Fields {
+export function objectAt(value: unknown, path: string, known: readonly string[]): Fields {
   if (typeof value !== 'object' || value === null || Array.isArray(value))
     throw badRequest(`${path} must be an object`);
   const extra = Object.keys(value).find((key) => !known.includes(key));
@@ -91,14 +91,14 @@ function objectAt(value: unknown, path: string, known: readonly string[]): Field
   return value as Fields;
 }
 
-function arrayAt(value: unknown, path: string, most: number): unknown[] {
+export function arrayAt(value: unknown, path: string, most: number): unknown[] {
   if (!Array.isArray(value)) throw badRequest(`${path} must be an array`);
   if (value.length > most)
     throw badRequest(`${path} has ${value.length} items; at most ${most} are possible`);
   return value;
 }
 
-function textAt(value: unknown, path: string, most: number): string {
+export function textAt(value: unknown, path: string, most: number): string {
   if (typeof value !== 'string' || value === '' || value.length > most) {
     throw badRequest(`${path} must be a text of 1 to ${most} characters`);
   }

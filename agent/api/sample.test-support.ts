@@ -158,6 +158,7 @@ const web: api.Service = {
 };
 
 const NO_USERS = { containers: [], rules: [] };
+const ALLOWS: api.ContainerAllows = { container: 'app1', containerId: 'c0ffee', allows: [], warnings: [] };
 const SECRET: api.Secret = {
   name: 'openai',
   kind: 'value',
@@ -170,6 +171,7 @@ const inspect: Omit<
   AgentState,
   'bpf' | 'flows' | 'flowSource' | `${string}Policy` | 'policy' | 'waitRevision'
 > = {
+  allows: { list: () => [ALLOWS], get: () => ALLOWS, add: async () => ALLOWS, remove: async () => ALLOWS },
   secrets: { list: () => [SECRET], set: () => ({ secret: SECRET, warnings: [] }), delete: () => NO_USERS },
   metrics: () => [{ name: 'weir_endpoint', labels: {}, value: 2 }],
   status: () => ({

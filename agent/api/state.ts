@@ -4,6 +4,7 @@ import type { Store } from '../../kvstore/index.ts';
 import type { FlowFilter, FlowSink, FlowSource, FlowSubscription } from '../../observe/index.ts';
 import type { Authority } from '../../secrets/index.ts';
 import type { PolicyFile } from '../policy/large-files.ts';
+import type { AllowCalls } from './allows.ts';
 import type { SecretCalls } from './secrets.ts';
 
 export type ParsedTrace = api.TraceRequest & { dports: api.TracePort[] };
@@ -81,6 +82,7 @@ export interface AgentState {
   updateService(spec: api.ServiceSpec): Awaitable<api.Service[]>;
   /** Idempotent. */
   deleteService(name: string, where: { network?: string; port?: number }): Awaitable<api.Deletion>;
+  allows: AllowCalls;
   secrets: SecretCalls;
   /** The entries of the datapath's maps in the kernel. */
   bpf: {

@@ -49,7 +49,7 @@ type Used = Pick<
   Parts,
   'store' | 'networks' | 'ipam' | 'identities' | 'datapath' | 'services' | 'containers'
 > &
-  Pick<Parts, 'policy' | 'revisions' | 'policyLabels' | 'secrets'>;
+  Pick<Parts, 'policy' | 'revisions' | 'policyLabels' | 'secrets' | 'allowTable'>;
 
 export function openEndpoints({ config, log }: Environment, parts: Used): Subsystem & DockerParts {
   const { store, networks, ipam, identities, datapath, services, containers } = parts;
@@ -73,6 +73,7 @@ export function openEndpoints({ config, log }: Environment, parts: Used): Subsys
     routing: new SandboxRoutes((sandbox) => runtime.namespaceOf(sandbox), datapath.localSegments),
     membership: routers.membership,
     hasName: (name) => policyLabels.hasName(name),
+    allowIn: (sandbox) => parts.allowTable.identityIn(sandbox),
     onOwner: (address, container) => ipam.assign(address, container),
     log: log.child('driver'),
     now: () => monotonicClock.now(),

@@ -3,6 +3,8 @@ import type { RequestHandler } from 'express';
 import { type api, type Subsystem, UserError, WeirError } from '../../base/index.ts';
 import type { Watch } from '../../kvstore/index.ts';
 import { AuditLog, compileFlowFilters, FlowFile, flowOf, parseFilterFlags } from '../../observe/index.ts';
+import type { Allows } from '../allow/allows.ts';
+import { auditAllows } from '../audit/allows.ts';
 import { auditAuditMode } from '../audit/audit-mode.ts';
 import { auditAuthority } from '../audit/authority.ts';
 import { auditClusterCommands, auditMembers } from '../audit/membership.ts';
@@ -15,7 +17,7 @@ import type { Parts } from '../parts.ts';
 const MEGABYTE = 1_000_000;
 
 /** `audit` sees each request of the API before its route does. Throws UserError CONFIG_INVALID for a bad filter. */
-export function openRecords(parts: Parts): Subsystem & { audit: RequestHandler } {
+export function openRecords(parts: Parts, allows: Allows): Subsystem & { audit: RequestHandler } {
   const { stateDir: folder, nodeName: node } = parts.config;
   const flowFile = openFlowFile(parts);
   const log = new AuditLog({ folder, node, log: parts.log.child('records') });
@@ -35,7 +37,7 @@ export function openRecords(parts: Parts): Subsystem & { audit: RequestHandler }
         auditClusterCommands,
         auditSecrets,
       ];
-      topics.push(...all.map((topic) => topic(parts, log)));
+      topics.push(...all.map((topic) => topic(parts, log)), auditAllows(allows, log));
       watches = auditMembers(parts, log);
       void flowFile?.flush(); // shows in the status at once if the file cannot be written
     },

@@ -34,7 +34,7 @@ export function openApi(
   parts: Parts,
   settings: api.Setting[],
   checks: Checks,
-  { audit, ...observers }: Pick<AgentState, 'flowSource' | 'metrics'> & { audit: RequestHandler },
+  { audit, ...observers }: Pick<AgentState, 'flowSource' | 'metrics' | 'allows'> & { audit: RequestHandler },
 ): Subsystem {
   const { config, log } = parts;
   const app = createApi(

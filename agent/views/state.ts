@@ -37,7 +37,7 @@ export function createState(
   parts: Parts,
   settings: api.Setting[],
   checks: Checks = {},
-): Omit<AgentState, 'flowSource' | 'metrics'> {
+): Omit<AgentState, 'flowSource' | 'metrics' | 'allows'> {
   const { policy, monitor, labelsOf } = parts;
   const named = (view: ServiceView): api.Service => namedService(view, parts.config.nodeName);
   const clusterCommands = new ClusterCommands(parts);

@@ -27,6 +27,7 @@ const STATE = [
   'weir_metrics',
   'weir_request',
   'weir_released',
+  'weir_former',
   'weir_checksum',
   'weir_slot',
   'weir_holder',

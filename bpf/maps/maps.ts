@@ -36,7 +36,7 @@ export const MAPS = [
     'weir_subnet',
     'weir_host_tunnel',
   ],
-  ...['weir_request', 'weir_released', 'weir_slot', 'weir_process', 'weir_answers'],
+  ...['weir_request', 'weir_released', 'weir_former', 'weir_slot', 'weir_process', 'weir_answers'],
   ...['weir_claim', 'weir_holder', 'weir_checksum'],
   ...['weir_traffic', 'weir_turn', 'weir_edge_share'],
 ] as const;
@@ -135,6 +135,7 @@ export function openMaps(object: Pick<BpfObject, 'map'>) {
     policy: typed('weir_policy', policyKey, policyEntry),
     request: typed('weir_request', policyKey, requestEntry),
     released: typed('weir_released', number32, number32),
+    former: typed('weir_former', number32, number32),
     slot: typed('weir_slot', slotKey, number32, startEpoch),
     ct: typed('weir_ct', ctKey, ctEntry),
     nat: typed('weir_nat', natKey, natEntry),

@@ -51,6 +51,8 @@ export interface Owner {
   isMultihomed?: true;
   /** Whether packets that its egress policy denies get a TCP reset or an ICMP error. */
   rejectsDenied?: true;
+  /** An identity with narrower rules, whose sets of rules on requests open connections may keep. */
+  former?: Pick<Owner, 'identity' | 'labels'>;
   /** Whether denials of its policy are only logged. */
   audit?: true;
   /** Whether its connections to the world are not masqueraded. */
@@ -170,7 +172,9 @@ export class EndpointTable {
 
   /** Returns the number of endpoints with an identity. */
   countOf(identity: number): number {
-    return this.list().filter((endpoint) => endpoint.owner?.identity === identity).length;
+    return this.list().filter(
+      ({ owner }) => owner?.identity === identity || owner?.former?.identity === identity,
+    ).length;
   }
 
   /**

@@ -5,12 +5,15 @@ import { SOL_SOCKET } from '../netlink/socket-address.ts';
 
 const SO_PEERCRED = 17;
 
+/** Returns -1 if the socket is closed. Node has no public way to the descriptor. */
+export function descriptorOf(socket: Socket): number {
+  return (Reflect.get(socket, '_handle') as { fd?: number } | null | undefined)?.fd ?? -1;
+}
+
 /** Returns undefined if the socket is closed. `pid` is 0 for a process outside of this PID namespace. */
 export function peerCredentials(socket: Socket): { pid: number; uid: number } | undefined {
-  // Node has no public way to the descriptor of a socket.
-  const handle = Reflect.get(socket, '_handle') as { fd?: number } | null | undefined;
   const value = Buffer.alloc(12); // struct ucred
   const size = Buffer.from([value.length, 0, 0, 0]);
-  if (libc().getsockopt(handle?.fd ?? -1, SOL_SOCKET, SO_PEERCRED, value, size) < 0) return undefined;
+  if (libc().getsockopt(descriptorOf(socket), SOL_SOCKET, SO_PEERCRED, value, size) < 0) return undefined;
   return { pid: value.readInt32LE(0), uid: value.readUInt32LE(4) };
 }

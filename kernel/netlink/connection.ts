@@ -1,5 +1,5 @@
 /** Finds listeners and ends connections of other processes, through the kernel's socket diagnostics. */
-import { addressBytes, familyOf } from '../../base/index.ts';
+import { addressBytes, addressFromBytes, familyOf } from '../../base/index.ts';
 import { KernelError } from '../failure.ts';
 import { NetlinkSocket } from './socket.ts';
 
@@ -38,6 +38,33 @@ export function endConnections(address: string, end: 'remote' | 'either' = 'remo
           if (!offsets.some((at) => id.subarray(at, at + wanted.length).equals(wanted))) continue;
           orNone(() => socket.request({ type: REQUEST.destroy, body: encode(family, protocol, id), action }));
         }
+      }
+  } finally {
+    socket.close();
+  }
+}
+
+export interface ConnectionEnd {
+  address: string;
+  port: number;
+}
+
+/** Calls `shouldEnd` for each TCP connection of this network namespace, and ends those as `endConnections` does. */
+export function selectConnections(shouldEnd: (local: ConnectionEnd, remote: ConnectionEnd) => boolean): void {
+  const socket = new NetlinkSocket(NETLINK_SOCK_DIAG);
+  const [[tcp], action] = [PROTOCOLS, 'end connections'];
+  try {
+    for (const family of [AF_INET, AF_INET6])
+      for (const found of orNone(() =>
+        socket.dump({ type: REQUEST.list, body: encode(family, tcp), action }),
+      )) {
+        const id = found.subarray(ID.at, ID.at + ID.size);
+        const endAt = (port: number, at: number): ConnectionEnd => ({
+          address: family === AF_INET ? id.subarray(at, at + 4).join('.') : addressFromBytes(id, at),
+          port: id.readUInt16BE(port),
+        });
+        if (shouldEnd(endAt(0, ID.local), endAt(2, ID.remote)))
+          orNone(() => socket.request({ type: REQUEST.destroy, body: encode(family, tcp, id), action }));
       }
   } finally {
     socket.close();

@@ -10,6 +10,7 @@ import { compile } from '../resolve/compile.ts';
 import type { Direction } from '../resolve/entry.ts';
 import { METADATA } from '../resolve/metadata.ts';
 import type { EgressItem, IngressItem, Rule } from '../rule.ts';
+import { ALLOW_LABEL } from './allows.ts';
 import { isTooLarge, isTooLargeWhenSplit } from './image-limit.ts';
 import { invalidItem } from './invalid-item.ts';
 import { respellItem } from './item-spelling.ts';
@@ -48,6 +49,8 @@ export interface DeclaredSources {
   checksServerNames?: boolean;
   /** Returns the policy options of a network. */
   optionsOf(network: string): PolicyTexts;
+  /** Returns the items of `weir allow` for a value of its identity label. */
+  allowsOf?(value: string): readonly string[] | undefined;
   /** Returns the patterns of the names that a secret is for; undefined if this host does not have it. */
   namesOfSecret?(secret: string): readonly string[] | undefined;
   /** Default: none. */
@@ -139,7 +142,37 @@ export class DeclaredRules {
   of(labels: readonly string[]): Rule[] {
     const metadata = this.#sources.deniesMetadata === true ? DENY_METADATA : [];
     const stack = labels.find((text) => text.startsWith(`${STACK_LABEL}=`))?.slice(STACK_LABEL.length + 1);
-    return [...metadata, ...labels.flatMap((text) => this.#ofLabel(text, stack))];
+    return [
+      ...metadata,
+      ...labels.flatMap((text) => this.#ofLabel(text, stack)),
+      ...this.#ofAllows(labels, stack),
+    ];
+  }
+
+  /** Returns the container's own `weir.egress` with its allows, and the allows alone beside a label of its image. */
+  #ofAllows(labels: readonly string[], stack: string | undefined): Rule[] {
+    const valueOf = (key: string): string | undefined =>
+      labels.find((text) => text.startsWith(`${key}=`))?.slice(key.length + 1);
+    const [value, { mode }] = [valueOf(ALLOW_LABEL), this.#sources];
+    const items = value === undefined ? undefined : this.#sources.allowsOf?.(value);
+    if (value === undefined || items === undefined || mode === 'off') return [];
+    const addition = (layer: string | undefined, own = ''): Rule => {
+      const [repeated, isValid] = [splitItems(own), itemsOrNone(own, 'egress') !== NONE];
+      const text = [...(isValid ? repeated : []), ...items].join('\n') || 'none';
+      const adds = isValid ? { repeats: originOf(POLICY_KEYS.egress, own) } : {};
+      return this.#rule({
+        direction: 'egress',
+        label: ALLOW_LABEL,
+        value,
+        text,
+        layer,
+        stack,
+        addition: adds,
+      });
+    };
+    const ofImage = mode === 'on' && valueOf(IMAGE_LABELS.egress) !== undefined ? [addition('labels')] : [];
+    const own = valueOf(`container:${POLICY_KEYS.egress}`);
+    return [addition(mode === 'narrow' ? 'labels' : undefined, own), ...ofImage];
   }
 
   #ofLabel(text: string, stack: string | undefined): Rule[] {
@@ -216,6 +249,7 @@ interface Declaration extends Scope {
   /** The list of peers. */
   text: string;
   layer: string | undefined;
+  addition?: NonNullable<Rule['addition']>;
 }
 
 /** Whether a rule comes from a label or a network option, so that it cannot be imported. */
@@ -224,7 +258,7 @@ export function isDeclared({ labels = [] }: Rule): boolean {
 }
 
 function ruleOf(declaration: Declaration, checksServerNames: boolean): Rule {
-  const { direction, label, value, text, layer, stack } = declaration;
+  const { direction, label, value, text, layer, stack, addition } = declaration;
   const origin = label === NETWORK_LABEL ? `${layer} ${POLICY_KEYS[direction]}` : POLICY_KEYS[direction];
   const listed = itemsOrNone(text, direction, declaration);
   const isOfImage = label === IMAGE_LABELS[direction];
@@ -235,7 +269,7 @@ function ruleOf(declaration: Declaration, checksServerNames: boolean): Rule {
     return checked === undefined || (isOfImage && isTooLargeWhenSplit(checked)) ? egressOf(list) : checked;
   };
   return {
-    labels: [`${ORIGIN}=${origin}=${/[\r\n]/.test(text) ? splitItems(text).join(', ') : text}`],
+    labels: [originOf(origin, text), ...(addition ? [`${ORIGIN}=weir allow`] : [])],
     endpointSelector: {
       matchLabels: { [label]: value, ...(stack !== undefined && { [STACK_LABEL]: stack }) },
     },
@@ -243,7 +277,12 @@ function ruleOf(declaration: Declaration, checksServerNames: boolean): Rule {
       ? { ingress: items.map(ingressItem) }
       : { egress: [...egress(items), ...containersOf(items).map(egressItem)] }),
     ...(layer !== undefined && { layer }),
+    ...(addition && { addition }),
   };
+}
+
+function originOf(origin: string, text: string): string {
+  return `${ORIGIN}=${origin}=${/[\r\n]/.test(text) ? splitItems(text).join(', ') : text}`;
 }
 
 /** Returns items for containers whose names have dots, like DNS names. Docker resolves such a name to the container. */

@@ -14,6 +14,7 @@ import {
   type PolicyEntry,
   type PortSet,
 } from './entry.ts';
+import { withAdditions } from './additions.ts';
 import { EndpointIndex } from './endpoint-index.ts';
 import { METADATA_DNS, withoutOverridden } from './metadata.ts';
 import { withInspection } from './inspection.ts';
@@ -171,7 +172,7 @@ export class SubjectPolicy {
     this.#peers = peerIndexOf(peers);
     this.#groups = groupsOf(subject, context);
     this.#isOnClosedNetwork = openGroupsOf(subject, context).length < this.#groups.length;
-    const rules = RuleIndex.of(policy.rules).selecting(subject);
+    const rules = withAdditions(RuleIndex.of(policy.rules).selecting(subject), context.mode === 'always');
     this.rules =
       context.mode === 'never' ? rules.filter(isOfSecret) : withInspection(withoutOverridden(rules));
     this.#networks = [...LabelIndex.of(subject.labels).networks];

@@ -87,6 +87,16 @@ static __always_inline __u16 set_keep(__u32 before, __u16 now)
 	return !now && before && bpf_map_lookup_elem(&weir_released, &before) ? before : now;
 }
 
+/* Whether the egress set of the open connection is the one that the former identity of its client has for it. */
+static __always_inline bool set_is_former(const struct context *context, const struct side *initiator,
+					  const struct side *responder)
+{
+	const __u32 *former = bpf_map_lookup_elem(&weir_former, &initiator->identity);
+
+	return former && context->sets.egress == side_set(DIRECTION_EGRESS, *former, responder->identity,
+							  peer_class(initiator, responder, responder));
+}
+
 /*
  * Replaces the sets in the context, which are those of the open connection, by those of the policy in force. Released
  * sets stay while the proxy has a slot for them. Returns whether the connection needs the proxy.
@@ -108,7 +118,8 @@ __noinline int sets_find(void)
 		ingress = side_set(DIRECTION_INGRESS, responder->identity, initiator->identity,
 				   peer_class(initiator, responder, initiator));
 	if (has_sets(&context->sets)) {
-		context->sets.egress = set_keep(context->sets.egress, egress);
+		if (!context->sets.egress || !initiator->endpoint || !set_is_former(context, initiator, responder))
+			context->sets.egress = set_keep(context->sets.egress, egress);
 		context->sets.ingress = set_keep(context->sets.ingress, ingress);
 		if (slot_find())
 			return true;

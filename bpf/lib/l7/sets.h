@@ -31,6 +31,18 @@ struct {
 	__type(value, __u32);
 } weir_released SEC(".maps");
 
+/*
+ * Identity of a container with allows -> the identity that it had before. Connections from that time keep the egress sets
+ * of the former one, which allow no more.
+ */
+struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__uint(max_entries, 4096);
+	__type(key, __u32);
+	__type(value, __u32);
+} weir_former SEC(".maps");
+
 struct slot_key {
 	__u16 egress; /* set of the client */
 	__u16 ingress;

@@ -167,6 +167,18 @@ export const FEATURES: readonly Feature[] = [
     },
   },
   {
+    name: 'weir allow',
+    allows: {
+      'a path passes until its allow is removed': async (site, mark) => {
+        const rule = 'api.example:443 GET /v2/.*';
+        await site.hosts[1].weir('allow', 'bot', rule);
+        await passes('bot', 'https://api.example/v2/')(site, mark);
+        await site.hosts[1].weir('allow', 'bot', '--remove', rule);
+        await getsForbidden('bot', `https://api.example/v2/${DENIED}-`)(site, mark);
+      },
+    },
+  },
+  {
     name: 'service',
     allows: { 'a backend on the other host': passes('near', 'http://store:8000/') },
     denies: { 'a client that the backend does not allow': fails('far', 'http://store:8000/') },

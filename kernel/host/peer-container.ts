@@ -1,0 +1,45 @@
+/** Whether the client of a Unix socket runs in a container. */
+import { closeSync, fstatSync, readFileSync, statSync } from 'node:fs';
+import type { Socket } from 'node:net';
+import { libc } from '../ebpf/libbpf.ts';
+import { descriptorOf, peerCredentials } from './peer-credentials.ts';
+
+const SIOCGSKNS = 0x894c;
+/** Container runtimes put the ID of a container into the path of its control group. */
+const CONTAINER_ID = /[\da-f]{64}/g;
+
+/** Returns true also if that cannot be told. This host may itself be a container. */
+export function isPeerInContainer(socket: Socket): boolean {
+  const pid = peerCredentials(socket)?.pid ?? 0;
+  try {
+    if (pid === 0 || hasOtherNetwork(socket) || depthOf(pid) !== depthOf('self')) return true;
+    const ofHost = new Set([...containersOf('self'), ...containersOf(1)]);
+    return containersOf(pid).some((id) => !ofHost.has(id));
+  } catch {
+    return true; // the process has ended
+  }
+}
+
+/**
+ * An accepted Unix socket belongs to the network namespace of its client. Unlike a process ID, that cannot pass to another
+ * process. The request needs CAP_NET_ADMIN, which every agent has.
+ */
+function hasOtherNetwork(socket: Socket): boolean {
+  const fd = libc().ioctl(descriptorOf(socket), SIOCGSKNS, Buffer.alloc(1));
+  if (fd < 0) return true;
+  try {
+    return fstatSync(fd).ino !== statSync('/proc/self/ns/net').ino;
+  } finally {
+    closeSync(fd);
+  }
+}
+
+/** Returns the number of PID namespaces that a process is in. */
+function depthOf(pid: number | 'self'): number {
+  const [, ids = ''] = /^NSpid:(.*)/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8')) ?? [];
+  return ids.split('\t').length;
+}
+
+function containersOf(pid: number | 'self'): string[] {
+  return readFileSync(`/proc/${pid}/cgroup`, 'utf8').match(CONTAINER_ID) ?? [];
+}

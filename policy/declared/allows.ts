@@ -1,0 +1,49 @@
+/** The items that `weir allow` adds to the egress of one running container. */
+import { HTTPS } from '../parse/ports.ts';
+import { selectorName, selectsName } from '../resolve/dns-name.ts';
+import type { HttpRule } from '../rule.ts';
+import { parseItem, type PeerItem } from './peer-text.ts';
+
+/** Key of the identity label of a container that has had an allow. Only the agent writes it. */
+export const ALLOW_LABEL = 'weir:allow';
+
+/** A connection that an item allows, as a trace takes it. */
+export interface ItemExample {
+  destination: { address: string } | { labels: string[] } | { endpoint: string };
+  port: { port: number; protocol: 'TCP' | 'UDP' | 'SCTP' };
+  request?: { method: string; path: string };
+}
+
+/** Takes a valid item that is no preset. */
+export function exampleOfItem(item: string): ItemExample {
+  const parsed = parseItem(item);
+  const [rule] = parsed.toPorts ?? [];
+  const [first, http] = [rule?.ports[0], rule?.rules?.http?.[0]];
+  const protocol = (first?.protocol ?? 'TCP') as ItemExample['port']['protocol'];
+  const request = http && exampleOfRequest(http);
+  return {
+    destination: exampleOfPeer(item, parsed),
+    port: { port: Number(first?.port) || Number(HTTPS.port), protocol },
+    ...(request && { request }),
+  };
+}
+
+function exampleOfPeer(item: string, { name, cidr, entity }: PeerItem): ItemExample['destination'] {
+  if (name !== undefined) return { labels: [`fqdn:${selectorName(name).replaceAll(/\*+/g, 'x')}`] };
+  if (cidr !== undefined) return { address: cidr };
+  if (entity === undefined) return { endpoint: `container-name:${item.replace(/^weir:name=|[:/].*/g, '')}` };
+  return { labels: [`reserved:${entity === 'host' || entity === 'remote-node' ? entity : 'world'}`] };
+}
+
+/** Returns undefined unless the path is plain text, perhaps with `.*` at its end. */
+function exampleOfRequest({ method = 'GET', path = '/' }: HttpRule): ItemExample['request'] {
+  const start = path.replace(/\.[*+]$/, 'x');
+  if (!/^\/([-\w/~%@:=&.]|\\[.+])*$/.test(start)) return undefined;
+  return { method: method.split('|')[0]!, path: start.replaceAll('\\', '') };
+}
+
+/** Whether an item may allow connections to an address that these names have resolved to. */
+export function mayCover(item: string, names: readonly string[]): boolean {
+  const { name } = parseItem(item);
+  return name === undefined || names.some((each) => selectsName(selectorName(name), each));
+}
