@@ -18,6 +18,7 @@ import {
   STORE_FILE,
 } from './config/config.ts';
 import type { AgentConfig } from './config/config.ts';
+import { USER_SOCKET } from './sandbox/user-socket.ts';
 import { removeDockerSocket } from './subsystems/docker-socket.ts';
 
 /** Error codes of rmdir for a folder that is not empty or is a mount point. */
@@ -48,7 +49,7 @@ export async function cleanUp(config: AgentConfig): Promise<string[]> {
     removeFiles(
       config.runDir,
       (name) =>
-        ['weir.sock', 'hubble.sock', CALLS_FOLDER, PROXY_FOLDER, BUNDLE_FOLDER].includes(name) ||
+        ['weir.sock', 'hubble.sock', USER_SOCKET, CALLS_FOLDER, PROXY_FOLDER, BUNDLE_FOLDER].includes(name) ||
         name.startsWith(NAMES_FILE),
     );
     removeFiles(

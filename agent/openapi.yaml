@@ -364,6 +364,18 @@ paths:
       responses:
         '200': { $ref: '#/components/responses/Encryption' }
         default: { $ref: '#/components/responses/Error' }
+  /v1/sandbox:
+    post:
+      operationId: planSandbox
+      summary: Check the options of weir run, and get what it adds to a container. Changes nothing
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: '#/components/schemas/SandboxSpec' } } }
+      responses:
+        '200':
+          description: What the container needs
+          content: { application/json: { schema: { $ref: '#/components/schemas/SandboxPlan' } } }
+        default: { $ref: '#/components/responses/Error' }
   /v1/ca:
     get:
       operationId: getAuthority
@@ -1801,6 +1813,36 @@ components:
         key: { type: string }
         revision: { type: integer }
         value: {}
+    SandboxSpec:
+      type: object
+      additionalProperties: false
+      properties:
+        allow: { type: array, items: { type: string }, description: Items of weir.egress }
+        ingress: { type: array, items: { type: string }, description: Items of weir.ingress }
+        secrets: { type: array, items: { type: string } }
+        noInspect: { type: array, items: { type: string }, description: 'DNS names and patterns, or all' }
+        network: { type: string, description: 'Default: weir-sandbox' }
+        proxies:
+          type: object
+          additionalProperties: { type: string }
+          description: The container's variables that name a proxy
+    SandboxPlan:
+      type: object
+      additionalProperties: false
+      required: [network, labels, mounts, variables, warnings]
+      properties:
+        network:
+          type: object
+          additionalProperties: false
+          required: [name, driver]
+          properties:
+            name: { type: string }
+            driver: { type: string }
+            id: { type: string, description: Absent if the agent knows no network with this name }
+        labels: { type: object, additionalProperties: { type: string } }
+        mounts: { type: array, items: { type: string }, description: As for docker run --volume }
+        variables: { type: object, additionalProperties: { type: string } }
+        warnings: { type: array, items: { type: string } }
     Authority:
       type: object
       additionalProperties: false

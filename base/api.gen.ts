@@ -831,6 +831,38 @@ export interface StoreEntry {
   revision: number;
   value: unknown;
 }
+export interface SandboxSpec {
+  /** Items of weir.egress */
+  allow?: string[];
+  /** Items of weir.ingress */
+  ingress?: string[];
+  secrets?: string[];
+  /** DNS names and patterns, or all */
+  noInspect?: string[];
+  /** Default: weir-sandbox */
+  network?: string;
+  /** The container's variables that name a proxy */
+  proxies?: {
+    [k: string]: string;
+  };
+}
+export interface SandboxPlan {
+  network: {
+    name: string;
+    driver: string;
+    /** Absent if the agent knows no network with this name */
+    id?: string;
+  };
+  labels: {
+    [k: string]: string;
+  };
+  /** As for docker run --volume */
+  mounts: string[];
+  variables: {
+    [k: string]: string;
+  };
+  warnings: string[];
+}
 export interface Authority {
   /** PEM */
   certificate: string;

@@ -1,5 +1,7 @@
 /** A client of the agent's API: HTTP over a unix socket. */
+import { accessSync, constants } from 'node:fs';
 import type { IncomingMessage, RequestOptions } from 'node:http';
+import { basename, dirname, join } from 'node:path';
 import type { api } from '../base/index.ts';
 import { CommandError, usage } from './command-error.ts';
 import { printable } from './io.ts';
@@ -29,6 +31,21 @@ export function socketOf(host: string): string {
   throw usage(`"${host}" is not a socket address`, `write ${DEFAULT_HOST}`);
 }
 
+/** Users of Docker who cannot open the agent's socket have one beside it, with a part of the API. */
+function permitted(socket: string): string {
+  const shared = join(dirname(socket), 'user.sock');
+  return basename(socket) === 'weir.sock' && !canOpen(socket) && canOpen(shared) ? shared : socket;
+}
+
+function canOpen(socket: string): boolean {
+  try {
+    accessSync(socket, constants.W_OK);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
 /** Returns a path with its query string. */
 export function target(path: string, query: Query = {}): string {
   const parameters = new URLSearchParams();
@@ -44,7 +61,7 @@ export class Client {
   readonly #socketPath: string;
 
   constructor(host: string) {
-    this.#socketPath = socketOf(host);
+    this.#socketPath = permitted(socketOf(host));
   }
 
   get<T>(path: string, query?: Query): Promise<T> {

@@ -21,6 +21,7 @@ import { addTop } from './commands/top.ts';
 import { addUi } from './commands/ui.ts';
 import { addPolicy } from './commands/policy.ts';
 import { addAllow } from './commands/allow.ts';
+import { addRun } from './commands/run.ts';
 import { addSecret } from './commands/secret.ts';
 import { addService } from './commands/service.ts';
 import { addStatus } from './commands/status.ts';
@@ -52,6 +53,7 @@ export function createProgram(context: Context): Command {
     .showHelpAfterError('(add --help for the options)')
     .version(clientVersion(), '-V, --version', 'show the version of this command')
     .option('-H, --host <address>', `socket of the agent (default: $WEIR_SOCK, else ${DEFAULT_HOST})`);
+  addRun(program, context);
   addStatus(program, context);
   addHealth(program, context);
   addEndpoint(program, context);

@@ -5,7 +5,7 @@
  */
 import { UserError } from '../base/index.ts';
 import { NAME_LABEL, networkLabel, RESERVED } from '../identity/index.ts';
-import { imageRuleLabels, inspectLabels, rejectsDenied, secretLabels } from '../policy/index.ts';
+import { imageRuleLabels, inspectLabels, onlyLabels, rejectsDenied, secretLabels } from '../policy/index.ts';
 import { labelledSecrets } from '../secrets/index.ts';
 import type { EndpointDatapath, IdentitySource, LabelFilter, Owner } from './contract.ts';
 import type { Endpoint } from './endpoint.ts';
@@ -66,6 +66,7 @@ export class Sandboxes {
       ...imageRuleLabels(container.imageRules ?? {}),
       ...secretLabels(labelledSecrets(container.labels)),
       ...inspectLabels(container.labels),
+      ...onlyLabels(container.labels),
       ...(hasName(container.name) ? [`${NAME_LABEL}=${container.name}`] : []),
     ];
   }

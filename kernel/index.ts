@@ -33,6 +33,7 @@ export type { AddressOptions, InterfaceAddress, Scope } from './netlink/interfac
 export { mapLayout } from './ebpf/map-layout.ts';
 export type { MapLayout } from './ebpf/map-layout.ts';
 export { isKernelAtLeast } from './host/kernel-version.ts';
+export { isContained } from './host/host-view.ts';
 export type { GsoLimits, Link } from './netlink/link.ts';
 export type { Neighbour } from './netlink/neighbour.ts';
 export * from './netlink/netlink.ts';

@@ -15,7 +15,6 @@ export {
   DeclaredRules,
   doubtsAbout,
   imageRuleLabels,
-  isDeclared,
   isPolicyKey,
   POLICY_KEYS,
   type PolicyLabelsMode,
@@ -87,9 +86,13 @@ export {
   countsFromImage,
   INSPECT_KEY,
   inspectLabels,
+  onlyLabels,
   rejectsDenied,
+  sandboxLabels,
 } from './declared/sandbox-labels.ts';
+export { isDeclared } from './declared/origin.ts';
 export { secretLabels } from './declared/secret-label.ts';
+export { splitItems } from './declared/request-text.ts';
 export type { HttpRequest, KafkaRequest, Request, RequestVerdict } from './requests/request.ts';
 export { defaultDenyOf } from './trace/default-deny.ts';
 export type { ProxyLimits, TracePort, TraceQuery, TraceResult } from './trace/query.ts';
@@ -116,4 +119,3 @@ export {
   proxyVariablesOf,
 } from './report/proxy-variables.ts';
 export { ALLOW_LABEL, exampleOfItem, mayCover } from './declared/allows.ts';
-export { splitItems } from './declared/request-text.ts';

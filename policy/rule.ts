@@ -195,4 +195,6 @@ export interface Rule {
   secret?: { name: string; names: string[] };
   /** The label `weir.inspect`. Such a rule has no items, but changes those of the others. As `layer`. */
   inspect?: Inspection;
+  /** The label `weir.only-labels`. As `layer`. */
+  onlyLabels?: true;
 }

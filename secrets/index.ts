@@ -5,6 +5,7 @@
  * a value or a key.
  */
 export { Authority, AUTHORITY_FILE, BUNDLE_FOLDER } from './authority/authority.ts';
+export { TRUST_TARGET, TRUST_VARIABLES } from './authority/trust.ts';
 export { changedSecret, doubtsAbout } from './change.ts';
 export { checkSecretsLabel, labelledSecrets, SECRETS_KEY, usableSecrets } from './label.ts';
 export { expiryOf } from './pem.ts';

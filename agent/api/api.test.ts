@@ -90,6 +90,8 @@ const CASES: { method: Method; path: string; url?: string; body?: object; status
       return { method: 'post' as const, path: '/v1/cluster/backup', body, status: 400 };
     }),
     ...(['get', 'post'] as const).map((method) => ({ method, path: '/v1/ca' })),
+    { method: 'post', path: '/v1/sandbox', body: { allow: ['@npm'], proxies: { https_proxy: '' } } },
+    { method: 'post', path: '/v1/sandbox', body: { allow: '@npm' }, status: 400 },
     { method: 'get', path: '/v1/kvstore', want: { length: 2 } },
     {
       method: 'get',

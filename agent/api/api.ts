@@ -23,6 +23,7 @@ import {
   traceRequestOf,
 } from './request.ts';
 import { type Handler, pathOf, plain, respond } from './respond.ts';
+import { sandboxRoutes } from './sandbox.ts';
 import { secretRoutes } from './secrets.ts';
 import { selectEndpoint, selectEndpoints, selectIdentity, withLabels } from './select.ts';
 import type { AgentState, Awaitable } from './state.ts';
@@ -339,6 +340,7 @@ export function createApi(state: AgentState, { log, audit }: { log: Log; audit?:
   kvstoreRoutes(app, state);
   allowRoutes(app, state.allows);
   authorityRoutes(app, state);
+  sandboxRoutes(app, state);
   serviceRoutes(app, state);
   secretRoutes(app, state.secrets);
   policyRoutes(app, state);

@@ -241,6 +241,13 @@ const inspect: Omit<
   backUpCluster: () => ({ cluster: 'shop', entries: [{ key: 'policy/rules', value: { revision: 2 } }] }),
   kvstore: () => sampleStore,
   authority: { certificate: () => rootCertificates[0] ?? '', rotate: () => Promise.resolve() },
+  planSandbox: () => ({
+    network: { name: 'n', driver: 'weir' },
+    labels: {},
+    mounts: [],
+    variables: {},
+    warnings: [],
+  }),
   recoverCluster: () => ({ token: 'weir1-abc', address: '192.0.2.2', formerHosts: ['host1'] }),
   createCluster: () => ({ token: 'weir1-abc' }),
   joinCluster: () => ({ name: 'shop' }),

@@ -84,6 +84,8 @@ export interface AgentState {
   deleteService(name: string, where: { network?: string; port?: number }): Awaitable<api.Deletion>;
   allows: AllowCalls;
   secrets: SecretCalls;
+  /** Throws UserError if a container with these options would not be the sandbox that they describe. */
+  planSandbox(spec: api.SandboxSpec): Awaitable<api.SandboxPlan>;
   /** The entries of the datapath's maps in the kernel. */
   bpf: {
     policy(subjectIdentity?: number): Awaitable<api.BpfPolicyEntry[]>;

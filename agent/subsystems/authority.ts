@@ -1,7 +1,8 @@
 /** The certificate authority for rules inside TLS. Its bundle exists before the agent answers Docker. */
+import { join } from 'node:path';
 import { backgroundTasks } from '../../base/index.ts';
 import type { Subsystem } from '../../base/index.ts';
-import { Authority } from '../../secrets/index.ts';
+import { Authority, BUNDLE_FOLDER } from '../../secrets/index.ts';
 import type { Environment } from '../subsystem.ts';
 
 const REFRESH_MS = 10_000;
@@ -17,4 +18,9 @@ export async function openAuthority(environment: Environment): Promise<Subsystem
     status: { ca: () => authority.status() },
     ...backgroundTasks(supervisor, [{ ...refresh, afterMs: REFRESH_MS, everyMs: REFRESH_MS }]),
   };
+}
+
+/** Returns the folder that containers mount, as a path of the host. The managed plugin has the host's /run in /host. */
+export function trustFolderOf({ runDir }: { runDir: string }): string {
+  return join(runDir, BUNDLE_FOLDER).replace(/^\/host(?=\/run\/)/, '');
 }

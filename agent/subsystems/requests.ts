@@ -4,11 +4,11 @@ import type { api, Subsystem } from '../../base/index.ts';
 import { Requests } from '../../l7/index.ts';
 import type { ProxyCheck } from '../../l7/index.ts';
 import type { Rule } from '../../policy/index.ts';
-import { BUNDLE_FOLDER } from '../../secrets/index.ts';
 import { PROXY_FOLDER } from '../config/config.ts';
 import type { Parts } from '../parts.ts';
 import type { Environment } from '../subsystem.ts';
 import { requestPublisher } from '../views/request-events.ts';
+import { trustFolderOf } from './authority.ts';
 
 type Used = Pick<
   Parts,
@@ -40,8 +40,7 @@ export function openRequests(
   const requests = new Requests({
     ...{ datapath, names, secrets, authority, supervisor, log: log.child('requests') },
     folder: join(config.runDir, PROXY_FOLDER),
-    // users mount it from the host, whose /run the managed plugin has in /host
-    bundle: join(config.runDir, BUNDLE_FOLDER, 'bundle.crt').replace(/^\/host(?=\/run\/)/, ''),
+    bundle: join(trustFolderOf(config), 'bundle.crt'),
     http: proxyCheck.engine,
     recordsValues: config.requestValues === 'show',
     ignoresItems: config.policyLabels !== 'on',

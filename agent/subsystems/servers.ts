@@ -17,6 +17,7 @@ import type { AgentState } from '../api/state.ts';
 import { CALLS_FOLDER } from '../config/config.ts';
 import type { AgentConfig } from '../config/config.ts';
 import type { Parts } from '../parts.ts';
+import { openUserSocket } from '../sandbox/user-socket.ts';
 import type { Environment } from '../subsystem.ts';
 import { createState } from '../views/state.ts';
 import { afterPredecessor } from './predecessor.ts';
@@ -41,7 +42,15 @@ export function openApi(
     { ...createState(parts, settings, checks), ...observers },
     { log: log.child('api'), audit },
   );
-  return listening(() => listenOnSocket(app, apiSocket(config)));
+  const sockets = [listening(() => listenOnSocket(app, apiSocket(config))), openUserSocket(parts, app)];
+  return {
+    serve: async () => {
+      for (const socket of sockets) await socket.serve?.();
+    },
+    close: async () => {
+      for (const socket of sockets) await socket.close?.();
+    },
+  };
 }
 
 export function openPlugin(

@@ -28,6 +28,7 @@ import { ClusterCommands } from '../cluster/commands.ts';
 import { encryptionCalls } from '../cluster/encryption.ts';
 import { nodeFacts } from './node.ts';
 import { tracePolicy } from './trace.ts';
+import { planSandbox } from '../sandbox/plan.ts';
 import { BUILD } from '../version.ts';
 
 const AUDIT_SETTING = 'policy-audit-mode';
@@ -40,7 +41,6 @@ export function createState(
 ): Omit<AgentState, 'flowSource' | 'metrics' | 'allows'> {
   const { policy, monitor, labelsOf } = parts;
   const named = (view: ServiceView): api.Service => namedService(view, parts.config.nodeName);
-  const clusterCommands = new ClusterCommands(parts);
   return {
     status: () => statusOf(checks, parts.supervisor),
     version: () => ({ ...BUILD, api: 'v1', node: process.version, kernel: release() }),
@@ -77,20 +77,38 @@ export function createState(
     names: () => nameViews(parts),
     services: () => serviceViews(parts),
     cluster: () => clusterOf(parts),
-    createCluster: (options) => clusterCommands.init(options),
-    recoverCluster: (options) => clusterCommands.recover(options),
-    joinCluster: (request) => clusterCommands.join(request),
-    leaveCluster: (options) => clusterCommands.leave(options),
-    evictMember: (name) => clusterCommands.evict(name),
+    ...clusterCalls(new ClusterCommands(parts)),
     ...encryptionCalls(parts),
-    backUpCluster: () => clusterCommands.backUp(),
     kvstore: ({ local }) => (local ? parts.store : (parts.cluster?.store ?? parts.store)),
-    createToken: (options) => clusterCommands.token(options),
     createService: async (spec) => (await parts.serviceCommands.create(spec)).map(named),
     updateService: async (spec) => (await parts.serviceCommands.update(spec)).map(named),
     deleteService: (name, where) => parts.serviceCommands.delete(name, where),
     ...{ bpf: bpfViews(parts.datapath, labelsOf), authority: parts.authority, secrets: secretCalls(parts) },
+    planSandbox: (spec) => planSandbox(parts, spec),
     flows: (filter, sink) => monitor.subscribe(filter, sink),
+  };
+}
+
+function clusterCalls(
+  commands: ClusterCommands,
+): Pick<
+  AgentState,
+  | 'createCluster'
+  | 'recoverCluster'
+  | 'joinCluster'
+  | 'leaveCluster'
+  | 'evictMember'
+  | 'backUpCluster'
+  | 'createToken'
+> {
+  return {
+    createCluster: (options) => commands.init(options),
+    recoverCluster: (options) => commands.recover(options),
+    joinCluster: (request) => commands.join(request),
+    leaveCluster: (options) => commands.leave(options),
+    evictMember: (name) => commands.evict(name),
+    backUpCluster: () => commands.backUp(),
+    createToken: (options) => commands.token(options),
   };
 }
 
@@ -193,7 +211,9 @@ function poolViews({ ipam, networks }: Parts): api.Pool[] {
 
 /** Returns the rules that containers and networks declare. Those of the agent's own settings and of secrets are not shown. */
 function shownRules({ datapath }: Parts): Rule[] {
-  return datapath.enforcement.declared.filter(({ isDefault, secret }) => isDefault !== true && !secret);
+  return datapath.enforcement.declared.filter(
+    ({ isDefault, secret, inspect, onlyLabels }) => !(isDefault ?? secret ?? inspect ?? onlyLabels),
+  );
 }
 
 function nameViews({ datapath, learnedNames }: Parts): api.ResolvedName[] {

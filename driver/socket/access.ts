@@ -1,4 +1,4 @@
-/** Gives the proxy's socket the owner, group and mode of Docker's. */
+/** Gives a socket the owner, group and mode of Docker's. */
 import { chmodSync, chownSync, realpathSync, type Stats, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 

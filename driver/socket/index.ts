@@ -5,4 +5,5 @@
  * Guarantees: only lists and inspections of containers are changed. All other calls pass as bytes, in both directions. The
  * socket is open to no user who cannot open Docker's.
  */
-export { DockerApiProxy, type DockerApiProxyOptions, isSameSocket } from './proxy.ts';
+export { DockerApiProxy, type DockerApiProxyOptions } from './proxy.ts';
+export { isSameSocket, SharedSocket } from './shared-socket.ts';

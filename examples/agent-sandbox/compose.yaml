@@ -12,7 +12,8 @@ services:
         api.git.example:443 GET /repos/acme/.*
         docs.example:443
       weir.secrets: model
-    volumes: ['/run/weir/ca/bundle.crt:/etc/ssl/certs/ca-certificates.crt:ro']
+    volumes: ['/run/weir/ca:/run/weir/ca:ro']
+    env_file: /run/weir/ca/env
     dns: 198.51.100.2 # the stand-in; remove this line for real sites
 
 networks:

@@ -13,7 +13,6 @@ import { UnopenedAddresses } from './unopened-addresses.ts';
 
 /** Certificates are renewed, and addresses expire. */
 const REVIEW_MS = 60_000;
-const USUAL_BUNDLE = '/etc/ssl/certs/ca-certificates.crt';
 
 export interface Completed {
   slots: Slot[];
@@ -76,7 +75,7 @@ export class Sites {
     const { reason, request } = record;
     if (reason !== UNTRUSTED || request.kind !== 'tls') return this.#hidden.hide(record);
     const hint = this.#signed.has(request.serverName)
-      ? `mount ${this.#sources.bundle} at ${USUAL_BUNDLE}, and for Node.js, Python and Java see docs/https.md#trust`
+      ? `point the program to ${this.#sources.bundle}, as in docs/https.md#trust`
       : 'it needs the authority of the secret in terminatingTLS';
     return this.#hidden.hide({ ...record, reason: `${reason}: ${hint}` });
   }

@@ -4,7 +4,8 @@ import { describeError } from '../../base/index.ts';
 import { compile } from '../resolve/compile.ts';
 import type { PolicyContext } from '../resolve/isolation.ts';
 import { trace } from '../trace/trace.ts';
-import { checkPolicyTexts, DeclaredRules, imageRuleLabels, isDeclared } from './declared-rules.ts';
+import { checkPolicyTexts, DeclaredRules, imageRuleLabels } from './declared-rules.ts';
+import { isDeclared } from './origin.ts';
 
 const BOTH = (port: string, endPort?: number) =>
   ['TCP', 'UDP'].map((protocol) => ({ port, ...(endPort !== undefined && { endPort }), protocol }));

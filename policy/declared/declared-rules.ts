@@ -15,18 +15,23 @@ import { isTooLarge, isTooLargeWhenSplit } from './image-limit.ts';
 import { invalidItem } from './invalid-item.ts';
 import { respellItem } from './item-spelling.ts';
 import { meantDirection } from './misspelt-key.ts';
+import { ORIGIN } from './origin.ts';
 import { doubtAbout, explain, rejectMistake } from './peer-mistakes.ts';
 import { parseItem, type PeerItem, STACK_LABEL } from './peer-text.ts';
 import { isPreset, presetNameOf, Presets, presetsIn } from './presets.ts';
 import { splitItems } from './request-text.ts';
-import { exemptNamesOf, INSPECT_KEY, INSPECT_LABEL } from './sandbox-labels.ts';
+import {
+  exemptNamesOf,
+  INSPECT_KEY,
+  INSPECT_LABEL,
+  ONLY_LABELS,
+  ONLY_LABELS_RULE,
+} from './sandbox-labels.ts';
 import { SECRET_LABEL } from './secret-label.ts';
 import { withSiteNames } from './site-names.ts';
 
 /** Keys of the labels and of the network options. */
 export const POLICY_KEYS = { ingress: 'weir.ingress', egress: 'weir.egress' } as const;
-/** Key of the label that names the origin of a rule. */
-const ORIGIN = 'weir:from';
 
 /** `narrow`: labels only restrict what is allowed without them. */
 export type PolicyLabelsMode = 'off' | 'narrow' | 'on';
@@ -181,6 +186,8 @@ export class DeclaredRules {
     if (label === NETWORK_LABEL) return this.#ofNetwork(value);
     if (label === SECRET_LABEL) return [this.#ofSecret(value)];
     if (label === INSPECT_LABEL) return [this.#ofInspection(value)];
+    // in the other modes, labels cannot stand in for imported rules
+    if (label === ONLY_LABELS) return this.#sources.mode === 'on' ? [ONLY_LABELS_RULE] : [];
     const declared = DIRECTIONS.find((each) => label === `container:${POLICY_KEYS[each]}`);
     const direction = declared ?? DIRECTIONS.find((each) => label === IMAGE_LABELS[each]);
     if (direction === undefined || this.#sources.mode === 'off') return [];
@@ -250,11 +257,6 @@ interface Declaration extends Scope {
   text: string;
   layer: string | undefined;
   addition?: NonNullable<Rule['addition']>;
-}
-
-/** Whether a rule comes from a label or a network option, so that it cannot be imported. */
-export function isDeclared({ labels = [] }: Rule): boolean {
-  return labels.some((label) => label.startsWith(`${ORIGIN}=`));
 }
 
 function ruleOf(declaration: Declaration, checksServerNames: boolean): Rule {

@@ -1,4 +1,4 @@
-/** The labels `weir.inspect`, `weir.no-inspect` and `weir.deny-response`. */
+/** The labels `weir.inspect`, `weir.no-inspect`, `weir.deny-response` and `weir.only-labels`. */
 import { splitList } from '../../base/index.ts';
 import { editDistance } from '../nearest-name.ts';
 import { canonicalName } from '../parse/names.ts';
@@ -7,12 +7,24 @@ import { isHttp } from '../requests/port-rule.ts';
 import { commonSelectors, selectorName } from '../resolve/dns-name.ts';
 import type { Rule } from '../rule.ts';
 import { invalidItem } from './invalid-item.ts';
+import { ORIGIN } from './origin.ts';
 
 export const INSPECT_KEY = 'weir.inspect';
 export const NO_INSPECT_KEY = 'weir.no-inspect';
 export const DENY_RESPONSE_KEY = 'weir.deny-response';
 /** Key of the identity label for the first two. Only the agent writes labels of this source. */
 export const INSPECT_LABEL = 'weir:inspect';
+const ONLY_LABELS_KEY = 'weir.only-labels';
+/** Its identity label. */
+export const ONLY_LABELS = 'weir:only-labels';
+/** Denies both directions by default, so that no ignored rule takes a restriction with it. */
+export const ONLY_LABELS_RULE: Rule = {
+  labels: [`${ORIGIN}=${ONLY_LABELS_KEY}=true`],
+  endpointSelector: { matchLabels: { [ONLY_LABELS]: 'true' } },
+  ingress: [{ fromEntities: ['none'] }],
+  egress: [{ toEntities: ['none'] }],
+  onlyLabels: true,
+};
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -20,6 +32,7 @@ type Labels = Readonly<Record<string, string>>;
 const VALUES = new Map([
   [INSPECT_KEY, 'all'],
   [DENY_RESPONSE_KEY, 'icmp'],
+  [ONLY_LABELS_KEY, 'true'],
 ]);
 const EXCEPT = ' except ';
 const NAME = /^([-a-z\d_*]+\.)+[-a-z\d_*]*[a-z*][-a-z\d_*]*$/;
@@ -40,6 +53,19 @@ export function inspectLabels(labels: Labels): string[] {
   const names = splitList(labels[NO_INSPECT_KEY] ?? '').map(canonicalName);
   const except = [...new Set(names.filter((name) => NAME.test(name)))].toSorted();
   return [`${INSPECT_LABEL}=all${except.length === 0 ? '' : EXCEPT + except.join()}`];
+}
+
+/** Returns the identity label for `weir.only-labels`, if a container has it. */
+export function onlyLabels(labels: Labels): string[] {
+  return labels[ONLY_LABELS_KEY] === 'true' ? [`${ONLY_LABELS}=true`] : [];
+}
+
+/** Returns the labels that make a container a sandbox, beside its rules. `exempt` may be `all`. */
+export function sandboxLabels(exempt: readonly string[]): Record<string, string> {
+  const labels = new Map(VALUES);
+  if (exempt.some((name) => name === 'all' || name === '*')) labels.delete(INSPECT_KEY);
+  else if (exempt.length > 0) labels.set(NO_INSPECT_KEY, exempt.join(', '));
+  return Object.fromEntries(labels);
 }
 
 /** Returns the names that the value of the identity label exempts. */
@@ -81,7 +107,7 @@ function meantKey(key: string): string | undefined {
   const letters = lettersOf(key.replace(/(?<=.{6})[:\s].*/, '')).replace(/^wier/, 'weir');
   if (key.length > 300 || !letters.startsWith('weir')) return undefined;
   const word = letters.replace(/(ion|all)$/, '').replace(/^weirpolicy/, 'weir');
-  const keys = [INSPECT_KEY, NO_INSPECT_KEY, DENY_RESPONSE_KEY];
+  const keys = [INSPECT_KEY, NO_INSPECT_KEY, DENY_RESPONSE_KEY, ONLY_LABELS_KEY];
   const distanceOf = (each: string): number => editDistance(word, lettersOf(each));
   return keys.toSorted((a, b) => distanceOf(a) - distanceOf(b)).find((each) => distanceOf(each) <= 2);
 }

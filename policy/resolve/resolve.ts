@@ -18,6 +18,7 @@ import { withAdditions } from './additions.ts';
 import { EndpointIndex } from './endpoint-index.ts';
 import { METADATA_DNS, withoutOverridden } from './metadata.ts';
 import { withInspection } from './inspection.ts';
+import { withOnlyLabels } from './only-labels.ts';
 import { intersect } from './intersect.ts';
 import {
   type Peer,
@@ -174,7 +175,9 @@ export class SubjectPolicy {
     this.#isOnClosedNetwork = openGroupsOf(subject, context).length < this.#groups.length;
     const rules = withAdditions(RuleIndex.of(policy.rules).selecting(subject), context.mode === 'always');
     this.rules =
-      context.mode === 'never' ? rules.filter(isOfSecret) : withInspection(withoutOverridden(rules));
+      context.mode === 'never'
+        ? rules.filter(isOfSecret)
+        : withInspection(withoutOverridden(withOnlyLabels(rules)));
     this.#networks = [...LabelIndex.of(subject.labels).networks];
     this.isOnSpanned = this.#networks.some((network) => context.isSpanned?.(network));
   }

@@ -1,4 +1,4 @@
-import { isDeclared } from '../declared/declared-rules.ts';
+import { isDeclared } from '../declared/origin.ts';
 import type { CompiledPolicy } from '../resolve/compile.ts';
 import type { Direction } from '../resolve/entry.ts';
 import type { Peer, PolicyContext } from '../resolve/isolation.ts';

@@ -7,6 +7,7 @@ import { writeMountedFile } from './mounted-file.ts';
 import { createRoot, readRoot, textOf } from './root.ts';
 import type { Root } from './root.ts';
 import { SiteCertificates } from './site-certificates.ts';
+import { trustFilesOf } from './trust.ts';
 import { HOST_ROOTS, readHostRoots, readUpstreamRoots, requireRoot, versionOf } from './trusted-roots.ts';
 
 /** In the state folder: the key and the certificates of the authority. */
@@ -34,6 +35,8 @@ export class Authority {
   readonly #problems = new Map<string, string>();
   #current: { root: Root; sites: SiteCertificates; isStored: boolean } | undefined;
   #roots: { host: string; upstream: string; version?: string } = { host: '', upstream: '' };
+  /** The files for containers, and what they were made of. */
+  #trust: { roots: string; own: string; files: Record<string, string | Buffer> } | undefined;
 
   private constructor(options: AuthorityOptions) {
     this.#options = options;
@@ -156,13 +159,14 @@ export class Authority {
     this.#roots = roots;
   }
 
-  /** The authority is last in the bundle, so a rotation changes no byte of the other roots. */
   #writeBundle(): void {
     const folder = join(this.#options.runDir, BUNDLE_FOLDER);
-    const own = this.#current?.root.certificate ?? '';
+    const [roots, own] = [this.roots(), this.#current?.root.certificate ?? ''];
+    if (this.#trust?.roots !== roots || this.#trust.own !== own)
+      this.#trust = { roots, own, files: trustFilesOf(roots, own) };
     try {
-      writeMountedFile(join(folder, 'ca.crt'), own);
-      writeMountedFile(join(folder, 'bundle.crt'), this.roots() + own);
+      for (const [name, content] of Object.entries(this.#trust.files))
+        writeMountedFile(join(folder, name), content);
     } catch (cause) {
       throw new HostError('AUTHORITY_FAILED', `cannot write the certificates in ${folder}`, { cause });
     }

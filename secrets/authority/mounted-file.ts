@@ -6,7 +6,7 @@ import { dirname } from 'node:path';
 const { O_CREAT, O_NOFOLLOW, O_NONBLOCK, O_RDWR } = constants;
 
 /** Gives the file this content and makes it readable by all. Writes nothing if it has the content. */
-export function writeMountedFile(file: string, text: string): void {
+export function writeMountedFile(file: string, text: string | Buffer): void {
   mkdirSync(dirname(file), { recursive: true });
   chmodSync(dirname(file), 0o755);
   // Docker creates a folder if the source of a mount is missing.

@@ -21,6 +21,7 @@ const KNOWN: readonly string[] = [
   'weir.inspect',
   'weir.no-inspect',
   'weir.deny-response',
+  'weir.only-labels',
 ];
 const LIKE_KNOWN = /^weir(\.|[-_:/]?(service|publish)$|.*(in|e)gress)/i;
 

@@ -84,7 +84,7 @@ async function runSteps(host: LabHost, steps: Step[] = []): Promise<void> {
       await host.agent();
       continue;
     }
-    const line = `docker() { ${compose} "\${@:2}"; }; cd ${folder}; { ${command.replace(' exec ', ' exec -T ')}; } 2>&1`; // there is no terminal
+    const line = `docker() { if [ $1 = compose ]; then ${compose} "\${@:2}"; else command docker "$@"; fi; }; cd ${folder}; { ${command.replace(' exec ', ' exec -T ')}; } 2>&1`; // there is no terminal
     const { code, stdout } = await host.attempt(['bash', '-c', line], { env });
     const isShown = output.length === 0 ? code === 0 : output.every((wanted) => hasLine(stdout, wanted));
     assert.ok(isShown, `${command}\n${stdout}`);
@@ -95,11 +95,8 @@ async function runSteps(host: LabHost, steps: Step[] = []): Promise<void> {
 function trust(): string[] {
   const [, block = ''] =
     /```yaml\n(volumes:[^]*?)```/.exec(readFileSync(join(CHECKOUT, 'docs/https.md'), 'utf8')) ?? [];
-  const { volumes, environment } = parse(block) as { volumes: string[]; environment: Record<string, string> };
-  return [
-    ...volumes.flatMap((volume) => ['-v', volume]),
-    ...Object.entries(environment).flatMap(([name, value]) => ['-e', `${name}=${value}`]),
-  ];
+  const { volumes, env_file: file } = parse(block) as { volumes: string[]; env_file: string };
+  return [...volumes.flatMap((volume) => ['-v', volume]), '--env-file', file];
 }
 
 /** Starts a container with the secret and the programs of this machine. */
@@ -136,13 +133,13 @@ const sandbox = lab(
 );
 
 sandbox.test('the commands of the example have the documented output', async (host) => {
-  for (const heading of ['The key', 'Rules inside HTTPS', 'What happened'])
+  for (const heading of ['One command', 'With Compose', 'The key', 'Rules inside HTTPS', 'What happened'])
     await runSteps(host, readme.get(heading));
 });
 
 sandbox.test('curl, Node.js and Python call the API with the documented settings', async (host) => {
   await startClient(host, 'trusting', trust());
-  const bundle = await host.docker('exec', 'trusting', 'cat', '/etc/ssl/certs/ca-certificates.crt');
+  const bundle = await host.docker('exec', 'trusting', 'cat', '/run/weir/ca/bundle.crt');
   const roots = ['/etc/ssl/certs/ca-certificates.crt', '/etc/weir/stand-in.crt', '/run/weir/ca/ca.crt'];
   assert.ok(bundle.replaceAll('\n', '') === (await host.run(['cat', ...roots])).replaceAll('\n', ''));
   await expectAnswers(host);
@@ -181,7 +178,7 @@ sandbox.test('running and new programs work after a rotation and a restart of th
   await request();
   const old = await host.weir('ca', 'print');
   await host.weir('ca', 'rotate');
-  const bundle = await host.docker('exec', 'trusting', 'cat', '/etc/ssl/certs/ca-certificates.crt');
+  const bundle = await host.docker('exec', 'trusting', 'cat', '/run/weir/ca/bundle.crt');
   assert.deepEqual([bundle.includes(old), bundle.includes(await host.weir('ca', 'print'))], [false, true]);
   await request();
   await expectAnswers(host);

@@ -1,0 +1,63 @@
+/** Decides which labels, mounts and variables make a container a sandbox. It refuses what would not hold. */
+import { splitList, UserError } from '../../base/index.ts';
+import type { api } from '../../base/index.ts';
+import { isContained } from '../../kernel/index.ts';
+import { POLICY_KEYS, sandboxLabels } from '../../policy/index.ts';
+import { SECRETS_KEY, TRUST_TARGET, TRUST_VARIABLES, usableSecrets } from '../../secrets/index.ts';
+import type { Parts } from '../parts.ts';
+import { trustFolderOf } from '../subsystems/authority.ts';
+import { placeholdersOf } from './placeholders.ts';
+import { egressOf, ingressOf, rulesOf } from './rules.ts';
+
+const NETWORK = 'weir-sandbox';
+
+export async function planSandbox(parts: Parts, spec: api.SandboxSpec): Promise<api.SandboxPlan> {
+  requireEnforcement(parts);
+  if (spec.allow?.some((text) => text.includes('@'))) await parts.presets.refresh();
+  const names = [...new Set((spec.secrets ?? []).flatMap(splitList))];
+  const secrets = usableSecrets(names, parts.secrets);
+  const labels = {
+    [POLICY_KEYS.ingress]: ingressOf(parts, spec.ingress ?? []),
+    [POLICY_KEYS.egress]: egressOf(parts, spec.allow ?? [], secrets),
+    ...(names.length > 0 && { [SECRETS_KEY]: names.join(',') }),
+    ...sandboxLabels((spec.noInspect ?? []).flatMap(splitList)),
+  };
+  checkInterception(parts, labels);
+  return {
+    network: networkOf(parts, spec.network ?? NETWORK),
+    labels,
+    mounts: [`${trustFolderOf(parts.config)}:${TRUST_TARGET}:ro`],
+    variables: { ...TRUST_VARIABLES, ...placeholdersOf(secrets) },
+    warnings: [],
+  };
+}
+
+function requireEnforcement({ config, datapath }: Parts): void {
+  const refusal = (state: string, hint: string): UserError =>
+    new UserError('SANDBOX_OPEN', `${state}, so a sandbox would restrict nothing`, { hint });
+  if (config.policyLabels === 'off')
+    throw refusal('the agent ignores rules in labels', 'set policy-labels to on or narrow');
+  if (config.policyMode === 'never')
+    throw refusal('the agent enforces no policy', 'set policy-mode to default or always');
+  if (datapath.audit)
+    throw refusal('this host is in audit mode', 'end it with weir config PolicyAuditMode=disable');
+}
+
+/** Docker would refuse the start too, but would name a label that the user has not written. */
+function checkInterception(parts: Parts, labels: Record<string, string>): void {
+  try {
+    parts.policyLabels.checkInspection(labels, rulesOf(parts, labels[POLICY_KEYS.egress] ?? ''));
+  } catch (error) {
+    if (!(error instanceof UserError)) throw error;
+    const { code, message, cause, hint } = error;
+    throw new UserError(code, message.replace('label weir.', '--'), {
+      cause,
+      ...(hint !== undefined && { hint: hint.replace('the label', '--no-inspect') }),
+    });
+  }
+}
+
+function networkOf({ networks }: Parts, name: string): api.SandboxPlan['network'] {
+  const id = networks.list().find((network) => network.name === name)?.id;
+  return { name, driver: isContained() ? 'weir:latest' : 'weir', ...(id !== undefined && { id }) };
+}

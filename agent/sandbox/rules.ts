@@ -1,0 +1,69 @@
+/** The rules of a sandbox, from the options of `weir run`. */
+import { UserError } from '../../base/index.ts';
+import {
+  checkPolicyTexts,
+  type Direction,
+  exampleOf,
+  POLICY_KEYS,
+  type Rule,
+  ruleMistake,
+  selectsName,
+  splitItems,
+} from '../../policy/index.ts';
+import type { Secret } from '../../secrets/index.ts';
+import type { Parts } from '../parts.ts';
+
+const OPTIONS = { ingress: '--ingress', egress: '--allow' };
+
+/** Returns the value of the label. Throws UserError POLICY_LABEL_INVALID. */
+export function ingressOf(parts: Parts, texts: readonly string[]): string {
+  return listOf(itemsOf(parts, texts, 'ingress'));
+}
+
+/** As `ingressOf`. A secret adds its sites only if no rule names one of them, so that it never widens a rule. */
+export function egressOf(parts: Parts, texts: readonly string[], secrets: readonly Secret[]): string {
+  const items = itemsOf(parts, texts, 'egress');
+  const allowed = namesIn(parts, listOf(items));
+  const isRuled = (name: string): boolean =>
+    allowed.some((each) => selectsName(each, exampleOf(name)) || selectsName(name, exampleOf(each)));
+  const sites = secrets.flatMap(({ names = [] }) =>
+    names.some(isRuled) ? [] : names.map((name) => `${name}:443`),
+  );
+  return listOf([...items, ...sites]);
+}
+
+function listOf(items: readonly string[]): string {
+  return [...new Set(items.filter((item) => item !== 'none'))].join(', ') || 'none';
+}
+
+function itemsOf({ presets }: Parts, texts: readonly string[], direction: Direction): string[] {
+  const option = OPTIONS[direction];
+  for (const text of texts) {
+    try {
+      checkPolicyTexts({ [direction]: text }, 'label', presets.current);
+    } catch (error) {
+      if (!(error instanceof UserError)) throw error;
+      const message = error.message.replace(/^label \S+ item \d+/, option);
+      throw new UserError(error.code, message, error.hint === undefined ? {} : { hint: error.hint });
+    }
+  }
+  const items = texts.flatMap(splitItems);
+  for (const item of items) {
+    const { message, hint = '' } = ruleMistake(item) ?? {};
+    if (message !== undefined)
+      throw new UserError('POLICY_LABEL_INVALID', `${option} ${JSON.stringify(item)}: ${message}`, { hint });
+  }
+  return items;
+}
+
+/** Returns the rules for a value of `weir.egress`. */
+export function rulesOf({ policyLabels }: Parts, egress: string): Rule[] {
+  return policyLabels.rulesOf([`container:${POLICY_KEYS.egress}=${egress}`]);
+}
+
+function namesIn(parts: Parts, text: string): string[] {
+  return rulesOf(parts, text)
+    .flatMap(({ egress = [] }) => egress)
+    .flatMap(({ toFQDNs = [] }) => toFQDNs)
+    .flatMap(({ matchName, matchPattern }) => matchName ?? matchPattern ?? []);
+}

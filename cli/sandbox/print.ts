@@ -1,0 +1,106 @@
+/** Shows the container of a sandbox as a command, and as a Compose file. */
+import { stringify } from 'yaml';
+import { argumentsOf, type SandboxContainer } from './container.ts';
+import { type DockerArguments, isOn, valuesOf } from './docker-arguments.ts';
+import { creationOf } from './network.ts';
+
+/** Keys of a Compose service, by the option of `docker run`. */
+const SINGLE: Record<string, string> = {
+  name: 'container_name',
+  workdir: 'working_dir',
+  user: 'user',
+  hostname: 'hostname',
+  memory: 'mem_limit',
+  cpus: 'cpus',
+  platform: 'platform',
+  restart: 'restart',
+  runtime: 'runtime',
+  'shm-size': 'shm_size',
+};
+const LISTS: Record<string, string> = {
+  entrypoint: 'entrypoint',
+  publish: 'ports',
+  'env-file': 'env_file',
+  dns: 'dns',
+  tmpfs: 'tmpfs',
+  'add-host': 'extra_hosts',
+  'cap-add': 'cap_add',
+  'cap-drop': 'cap_drop',
+  'security-opt': 'security_opt',
+};
+const SWITCHES: Record<string, string> = {
+  interactive: 'stdin_open',
+  tty: 'tty',
+  init: 'init',
+  privileged: 'privileged',
+  'read-only': 'read_only',
+};
+/** Merged with what weir adds, or a matter of Compose's command line. */
+const OTHERWISE = ['label', 'env', 'volume', 'rm', 'detach', 'quiet'];
+
+/** Returns a script for a shell. */
+export function asCommand(container: SandboxContainer): string {
+  const { network } = container;
+  const lines = argumentsOf(container, network.name).map((words) => words.map(quoted).join(' '));
+  const create = network.id === undefined ? `docker ${creationOf(network).map(quoted).join(' ')}\n` : '';
+  return `${create}docker run ${lines.join(' \\\n  ')}\n`;
+}
+
+/** `isShared`: the network is the user's own, and Compose must not create one. */
+export function asCompose(container: SandboxContainer, isShared: boolean): string {
+  const { name, driver } = container.network;
+  const named = volumesOf(container).flatMap((volume) => /^(\w[\w.-]*):/.exec(volume)?.[1] ?? []);
+  const file = {
+    services: { sandbox: serviceOf(container) },
+    networks: { default: isShared ? { name, external: true } : { driver, ipam: { driver } } },
+    ...(named.length > 0 && { volumes: Object.fromEntries(named.map((each) => [each, { name: each }])) }),
+  };
+  const known = [...OTHERWISE, ...[SINGLE, LISTS, SWITCHES].flatMap((keys) => Object.keys(keys))];
+  const left = new Set(
+    container.docker.options.map((option) => option.name).filter((each) => !known.includes(each)),
+  );
+  const note = [...left].map((each) => `# add the setting for --${each.replace(/[^\w-]/g, '')} yourself\n`);
+  // Compose 1 reads YAML 1.1, and all versions replace variables
+  return note.join('') + stringify(file, { lineWidth: 0, version: '1.1' }).replaceAll('$', () => '$$');
+}
+
+function serviceOf(container: SandboxContainer): Record<string, unknown> {
+  const { docker, labels, variables } = container;
+  const service = {
+    image: docker.image,
+    command: docker.command,
+    ...keysOf(SINGLE, (option) => valuesOf(docker, option).at(-1)),
+    ...keysOf(LISTS, (option) => valuesOf(docker, option)),
+    ...keysOf(SWITCHES, (option) => isOn(docker, option) || undefined),
+    labels: { ...pairsOf(docker, 'label', ''), ...labels },
+    volumes: volumesOf(container),
+    environment: { ...pairsOf(docker, 'env', null), ...variables },
+  };
+  return Object.fromEntries(
+    Object.entries(service).filter(([, value]) => !Array.isArray(value) || value.length > 0),
+  );
+}
+
+function volumesOf({ docker, mounts }: SandboxContainer): string[] {
+  return [...valuesOf(docker, 'volume'), ...mounts];
+}
+
+function keysOf(keys: Record<string, string>, valueOf: (option: string) => unknown): Record<string, unknown> {
+  return Object.fromEntries(Object.entries(keys).map(([option, key]) => [key, valueOf(option)]));
+}
+
+function pairsOf(
+  docker: DockerArguments,
+  option: string,
+  absent: string | null,
+): Record<string, string | null> {
+  const pairs = valuesOf(docker, option).map((text) => {
+    const [, name = '', value = absent] = /^([^=]*)(?:=(.*))?$/s.exec(text) ?? [];
+    return [name, value] as const;
+  });
+  return Object.fromEntries(pairs);
+}
+
+function quoted(word: string): string {
+  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`;
+}

@@ -1,0 +1,104 @@
+/** A socket that is open to exactly those who can open Docker's. */
+import { existsSync, type FSWatcher, lstatSync, readlinkSync, realpathSync, rmdirSync } from 'node:fs';
+import { statSync, watch } from 'node:fs';
+import type { Server } from 'node:net';
+import { basename, dirname, join, resolve } from 'node:path';
+import { HostError, type Supervisor, type Task } from '../../base/index.ts';
+import { copyAccess } from './access.ts';
+
+/** Interval of the check of both sockets. Changes of Docker's socket are usually noticed at once. */
+const CHECK_MS = 5_000;
+const SOCKET_PATH_BYTES = 107;
+
+export interface SharedSocketOptions {
+  path: string;
+  dockerSocket: string;
+  /** Listens on a socket that only root can open. Rejects if another process listens there. */
+  listen: (server: Server, path: string) => Promise<void>;
+  supervisor: Supervisor;
+}
+
+/** What a socket serves. */
+export interface SocketService {
+  /** Of the background task, as the status shows it. */
+  name: string;
+  /** The remedy if the path cannot be used. */
+  hint: string;
+  createServer(): Server;
+}
+
+/** Follows symbolic links, also those whose target does not exist yet. */
+function resolved(path: string): string {
+  if (statSync(path, { throwIfNoEntry: false }) !== undefined) return realpathSync(path);
+  if (lstatSync(path, { throwIfNoEntry: false }) !== undefined)
+    return resolved(resolve(resolved(dirname(path)), readlinkSync(path)));
+  return join(resolved(dirname(path)), basename(path));
+}
+
+/** Returns whether two paths lead to the same socket, which need not exist. */
+export function isSameSocket(one: string, other: string): boolean {
+  return resolved(one) === resolved(other);
+}
+
+export class SharedSocket {
+  readonly #options: SharedSocketOptions;
+  readonly #service: SocketService;
+  #server: Server | undefined;
+  #watcher: FSWatcher | undefined;
+  #task: Task | undefined;
+
+  constructor(options: SharedSocketOptions, service: SocketService) {
+    this.#options = options;
+    this.#service = service;
+  }
+
+  /** Opens the socket. Never rejects: a background task reports a failure and tries again. */
+  async start(): Promise<void> {
+    const run = (): Promise<void> => this.#maintain();
+    await run().catch(() => {});
+    const { name } = this.#service;
+    this.#task = this.#options.supervisor.start({ name, run, everyMs: CHECK_MS, maxRetryMs: CHECK_MS });
+  }
+
+  /** Removes the socket. Its connections stay open. */
+  async stop(): Promise<void> {
+    await this.#task?.stop();
+    this.#watcher?.close();
+    this.#server?.close();
+  }
+
+  async #maintain(): Promise<void> {
+    const { path, dockerSocket } = this.#options;
+    if (isSameSocket(path, dockerSocket) || !existsSync(path)) {
+      this.#server?.close();
+      this.#server = undefined;
+    }
+    this.#server ??= await this.#listen();
+    copyAccess(dockerSocket, path);
+    if (existsSync(dirname(dockerSocket))) this.#watcher ??= this.#watch();
+  }
+
+  async #listen(): Promise<Server> {
+    const { path, dockerSocket, listen } = this.#options;
+    const refuse = (why: string): HostError =>
+      new HostError('SOCKET_FAILED', `listen on ${path}: ${why}`, { hint: this.#service.hint });
+    if (isSameSocket(path, dockerSocket)) throw refuse("it is Docker's own socket");
+    if (Buffer.byteLength(path) > SOCKET_PATH_BYTES) throw refuse('the path is too long for a socket');
+    // dockerd creates a folder if a container mounts the socket while it does not exist
+    if (lstatSync(path, { throwIfNoEntry: false })?.isDirectory() === true) rmdirSync(path);
+    const server = this.#service.createServer();
+    await listen(server, path);
+    return server;
+  }
+
+  #watch(): FSWatcher | undefined {
+    const { dockerSocket } = this.#options;
+    try {
+      return watch(dirname(dockerSocket), (_event, name) => {
+        if (name === basename(dockerSocket)) this.#task?.wake();
+      }).on('error', () => {});
+    } catch {
+      return undefined; // the host's limit of watches is reached; the periodic check remains
+    }
+  }
+}
