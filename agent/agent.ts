@@ -55,7 +55,7 @@ type StoredParts = Pick<
   'store' | 'cluster' | 'managed' | 'identities' | 'networks' | 'ipam' | 'datapath' | 'labelsOf'
 > &
   Pick<Parts, 'policy' | 'revisions' | 'policyLabels' | 'learnedNames' | 'services' | 'serviceCommands'> &
-  Pick<Parts, 'secrets' | 'authority' | 'presets'>;
+  Pick<Parts, 'secrets' | 'renewals' | 'authority' | 'presets'>;
 
 export class Agent {
   readonly #options: AgentOptions;
@@ -107,7 +107,7 @@ export class Agent {
     const { authority } = await this.#add('certificate authority', openAuthority(this.#options));
     const { cluster, managed } = await this.#add('store of the cluster', openCluster(this.#options, store));
     const environment = withMembership(this.#options, cluster, managed);
-    const { secrets } = await this.#add(
+    const { secrets, renewals } = await this.#add(
       'secrets',
       openSecrets(environment, () => later()),
     );
@@ -142,7 +142,7 @@ export class Agent {
     );
     const state = {
       ...{ store, identities, networks, ipam, datapath, policy, revisions, labelsOf },
-      ...{ services, serviceCommands, cluster, policyLabels, learnedNames, secrets, authority },
+      ...{ services, serviceCommands, cluster, policyLabels, learnedNames, secrets, renewals, authority },
     };
     const parts = await this.#openContainers(environment, { ...state, managed, presets }, proxyCheck);
     await this.#openServers(parts);

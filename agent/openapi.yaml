@@ -1917,7 +1917,14 @@ components:
       properties:
         value: { type: string, description: One line of ASCII. Spaces around it are removed. }
         names:
-          { type: array, items: { type: string }, description: The only DNS names that may get the value }
+          {
+            type: array,
+            items: { type: string },
+            description: 'The only places that may get the value, as NAME[:PORT][/PATH]',
+          }
+        command:
+          { type: string, description: 'In place of value: a shell command that prints it. Only for root.' }
+        everySeconds: { type: number, description: Time after which the command runs again }
         header: { type: string, description: 'Such as "Authorization: Bearer {}"' }
         certificate: { type: string, description: 'PEM, with its chain' }
         key: { type: string, description: PEM }
@@ -1931,7 +1938,8 @@ components:
         kind: { type: string, enum: [value, certificate, ca, certificate+ca] }
         names: { type: array, items: { type: string } }
         header: { type: string, description: Name of the header }
-        setAt: { type: string, description: RFC 3339 }
+        setAt: { type: string, description: 'When it was set or renewed last, as RFC 3339' }
+        everySeconds: { type: number, description: Time after which a command renews the value }
         expires: { type: string, description: 'End of the validity of the certificate, as RFC 3339' }
         containers:
           { type: array, items: { type: string }, description: Running containers with it in their label }

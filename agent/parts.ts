@@ -8,7 +8,7 @@ import type { Ipam } from '../ipam/index.ts';
 import type { Store } from '../kvstore/index.ts';
 import type { Requests } from '../l7/index.ts';
 import type { ConnectionLog, FlowLog, History, Monitor } from '../observe/index.ts';
-import type { Authority, Secrets } from '../secrets/index.ts';
+import type { Authority, Renewals, Secrets } from '../secrets/index.ts';
 import type { ServiceCommands, ServiceRegistry } from '../service/index.ts';
 import type { Environment } from './subsystem.ts';
 import type { ClusterContainers } from '../span/index.ts';
@@ -23,6 +23,7 @@ import type { HostPresets } from './presets/host-presets.ts';
 export interface Parts extends Environment {
   store: Store;
   secrets: Secrets;
+  renewals: Renewals;
   authority: Authority;
   identities: IdentityAllocator;
   ipam: Ipam;

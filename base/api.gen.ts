@@ -913,8 +913,12 @@ export interface Deletion {
 export interface SecretSpec {
   /** One line of ASCII. Spaces around it are removed. */
   value?: string;
-  /** The only DNS names that may get the value */
+  /** The only places that may get the value, as NAME[:PORT][/PATH] */
   names?: string[];
+  /** In place of value: a shell command that prints it. Only for root. */
+  command?: string;
+  /** Time after which the command runs again */
+  everySeconds?: number;
   /** Such as "Authorization: Bearer {}" */
   header?: string;
   /** PEM, with its chain */
@@ -930,8 +934,10 @@ export interface Secret {
   names: string[];
   /** Name of the header */
   header?: string;
-  /** RFC 3339 */
+  /** When it was set or renewed last, as RFC 3339 */
   setAt: string;
+  /** Time after which a command renews the value */
+  everySeconds?: number;
   /** End of the validity of the certificate, as RFC 3339 */
   expires?: string;
   /** Running containers with it in their label */

@@ -1,6 +1,6 @@
 /** The interface between the agent and a proxy that enforces rules on requests. */
 import type { Listeners, Log, Supervisor } from '../base/index.ts';
-import type { Direction, Request, RequestFilter, RequestKind } from '../policy/index.ts';
+import type { Direction, HttpRule, Request, RequestFilter, RequestKind } from '../policy/index.ts';
 
 /** The listener of a slot is on this port plus the slot's number, on 127.0.0.1 and ::1. Same as in bpf/lib/l7/. */
 export const FIRST_PORT = 10_000;
@@ -45,6 +45,8 @@ export interface SecretHeader {
   secret: string;
   name: string;
   value: string;
+  /** The only requests that get it; none with an `AMBIGUOUS_PATH`. Default: all. */
+  paths?: HttpRule[];
 }
 
 /**

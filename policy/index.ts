@@ -91,8 +91,10 @@ export {
   sandboxLabels,
 } from './declared/sandbox-labels.ts';
 export { isDeclared } from './declared/origin.ts';
+export { AMBIGUOUS_PATH, mayShareAPath, SECRET_PORT, secretEgressItems } from './secret-target.ts';
+export { secretNames, secretPaths, type SecretTarget, secretTarget } from './secret-target.ts';
 export { secretLabels } from './declared/secret-label.ts';
-export { splitItems } from './declared/request-text.ts';
+export { parseRequest, splitItems } from './declared/request-text.ts';
 export type { HttpRequest, KafkaRequest, Request, RequestVerdict } from './requests/request.ts';
 export { defaultDenyOf } from './trace/default-deny.ts';
 export type { ProxyLimits, TracePort, TraceQuery, TraceResult } from './trace/query.ts';

@@ -1,12 +1,13 @@
 /** Whether a secret can do what a rule needs it for. No text of this file contains a value. */
 import { selectsName } from './resolve/dns-name.ts';
 import type { SecretName } from './rule.ts';
+import { secretTarget } from './secret-target.ts';
 
 /** The parts of a secret that policy depends on. */
 export interface KnownSecret {
   name: string;
   value?: string;
-  /** Patterns of the only names that may get the value. */
+  /** The only places that may get the value, for `secretTarget`. */
   names?: string[];
   header?: { name: string };
   certificate?: string;
@@ -35,10 +36,18 @@ export function secretProblem(use: SecretUse, name: SecretName, secretOf: Secret
   return partOf(secret) === undefined ? `${subject} has no ${part}` : undefined;
 }
 
+/** Returns the names for which rules may use a secret: those without a port or path. */
+export function namesForRules({ names = [] }: KnownSecret): string[] {
+  return names.filter((each) => secretTarget(each).name === each);
+}
+
 /** Returns a sentence if a value must not go to a server. `verified` is its name, if it gets TLS on port 443. */
 export function bindingProblem(secret: KnownSecret, verified: string | undefined): string | undefined {
   const { name, names } = secret;
-  if (names === undefined || (verified && names.some((each) => selectsName(each, verified))))
+  const whole = namesForRules(secret);
+  if (names === undefined || (verified && whole.some((each) => selectsName(each, verified))))
     return undefined;
-  return `the secret ${name} is only for TLS to port 443 of ${names.join(', ')}`;
+  if (whole.length === 0)
+    return `the secret ${name} is limited to paths or other ports, which only weir.secrets supports`;
+  return `the secret ${name} is only for TLS to port 443 of ${whole.join(', ')}`;
 }

@@ -64,7 +64,18 @@ test('input that is not valid is refused without quoting it', () => {
     [{ value: '-----BEGIN PRIVATE KEY-----\nPLANTED' }, /--cert and --key/],
     [{ names: [' ,'] }, /needs 1 to 64/],
     [{ names: ['a.example.com', 'https://a.example.com/?k=PLANTED'] }, /item 2 of --for is a URL/],
-    [{ names: ['a.example.com:8443'] }, /has a port/],
+    [{ names: ['a.example.com:80'] }, /only in TLS/],
+    [{ names: ['a.example.com:65536'] }, /no valid port/],
+    [{ names: ['a.example.com:443 GET /a'] }, /item 2 of --for is a method/],
+    [{ names: ['a.example.com/'] }, /only a slash/],
+    [{ names: ['a.example.com/v1/*'] }, /without a dot/],
+    [{ names: ['a.example.com/{owner}/a'] }, /placeholder/],
+    [{ names: ['a.example.com/a?k=PLANTED'] }, /has a query/],
+    [{ names: ['a.example.com/a/../b'] }, /gets no secret/],
+    [{ names: ['a.example.com/(PLANTED'] }, /not a valid regular expression/],
+    [{ command: 'PLANTED' }, /needs --every/],
+    [{ everySeconds: 60 }, /needs --from-command/],
+    [{ command: 'PLANTED', everySeconds: 0 }, /between a second and a year/],
     [{ header: `Authorization: Bearer ${VALUE} {}` }, /\{\} once/],
     [{ header: 'Authorization: Bearer PLANTED' }, /\{\} once/],
     [{ header: 'Bearer PLANTED {}' }, /name and a colon/],
@@ -76,6 +87,18 @@ test('input that is not valid is refused without quoting it', () => {
   ];
   for (const [spec, message] of cases) assert.match(refusal({ ...BOUND, ...spec }), message);
   assert.match(refusal({ value: VALUE, header: BOUND.header }), /--header needs --for/);
+});
+
+test('an item of --for has a port and a path, as in a URL or as in a rule', () => {
+  const names = ['A.example.com:5000/v2/Token', 'b.example.com:443 /a/.*, /b{1,2},c.example.com.:443'];
+  assert.deepEqual(make({ ...BOUND, names }).names, [
+    ...['a.example.com:5000/v2/Token', 'b.example.com/a/.*', 'b.example.com/b{1,2}', 'c.example.com'],
+  ]);
+  assert.deepEqual(doubtsAbout(make({ ...BOUND, names })), []);
+  assert.match(
+    doubtsAbout(make({ ...BOUND, names: ['a.example.com/v1/'] })).join(),
+    /write a.example.com.v1.\.\* for/,
+  );
 });
 
 test('names must be DNS names below one domain', () => {

@@ -1,7 +1,9 @@
 /** Turns the input of `weir secret set` into a secret. */
 import type { api } from '../base/index.ts';
+import { secretNames, secretTarget } from '../policy/index.ts';
 import { parseHeader, parseNames } from './binding.ts';
 import { parseCertificates, parseKeyPair } from './pem.ts';
+import { renewalOf } from './renewal-spec.ts';
 import { invalidSecret, PLACEHOLDER, type Secret } from './secret.ts';
 
 /** With the client's other headers, it must fit into the 16 KiB that the proxy and most servers accept. */
@@ -11,12 +13,18 @@ const BLANK = /[\s\u200b-\u200d\u2060]/;
 
 type Content = Omit<Secret, 'name'>;
 
-/** Returns the secret after a change. What `spec` does not contain stays. Throws UserError SECRET_INVALID. */
+/** Returns the secret after a change. What `spec` does not contain stays, except for the command: a value without one
+ * ends the renewal. Throws UserError SECRET_INVALID. */
 export function changedSecret(name: string, spec: api.SecretSpec, present: Secret | undefined): Secret {
   const isTls = [spec.certificate, spec.key, spec.authority].some((text) => text !== undefined);
-  if (isTls && [spec.value, spec.names, spec.header].some((field) => field !== undefined))
+  if (
+    isTls &&
+    [spec.value, spec.names, spec.header, spec.command, spec.everySeconds].some(
+      (field) => field !== undefined,
+    )
+  )
     throw invalidSecret(
-      'a secret with --cert, --key or --ca has no value, --for or --header',
+      'a secret with --cert, --key or --ca has no value, --for, --header or --from-command',
       'set two secrets',
     );
   if (present !== undefined && isTls !== (present.value === undefined))
@@ -24,7 +32,8 @@ export function changedSecret(name: string, spec: api.SecretSpec, present: Secre
       `secret ${name} contains ${isTls ? 'a value, not certificates' : 'certificates, not a value'}`,
       'choose another name, or delete it first',
     );
-  const secret = { ...present, ...(isTls ? tlsOf(spec) : valueOf(spec)), name };
+  const { renewal: _, ...kept }: Content = present ?? {};
+  const secret = { ...kept, ...(isTls ? tlsOf(spec) : valueOf(spec)), name };
   if (secret.header !== undefined && secret.names === undefined)
     throw invalidSecret('--header needs --for', 'add the names that may get it, as in --for api.example.com');
   return secret;
@@ -39,15 +48,19 @@ function tlsOf({ certificate, key, authority }: api.SecretSpec): Content {
   };
 }
 
-function valueOf({ value = '', names, header }: api.SecretSpec): Content {
+function valueOf(spec: api.SecretSpec): Content {
+  const { value = '', names, header } = spec;
+  const renewal = renewalOf(spec);
   return {
+    ...(renewal && { renewal }),
     ...(names !== undefined && { names: parseNames(names) }),
     ...(header !== undefined && { header: parseHeader(header) }),
     value: parseValue(value),
   };
 }
 
-function parseValue(text: string): string {
+/** Throws UserError SECRET_INVALID. */
+export function parseValue(text: string): string {
   const value = trimmed(text);
   if (value === '') throw invalidSecret('the value is empty', 'pass it on standard input, or with --file');
   if (value.includes('-----BEGIN '))
@@ -92,6 +105,9 @@ export function doubtsAbout({ value = '', header, names = [] }: Secret): string[
   return [
     ...checks.filter(([applies]) => applies).map(([, text]) => text),
     ...names
+      .filter((text) => /^[\w/.-]*\/$/.test(secretTarget(text).path ?? ''))
+      .map((text) => `only the path ${text} itself gets the value; write ${text}.* for those below it`),
+    ...secretNames(names)
       .filter((name) => name.includes('*'))
       .map(
         (pattern) =>

@@ -6,7 +6,9 @@
  */
 export { Authority, AUTHORITY_FILE, BUNDLE_FOLDER } from './authority/authority.ts';
 export { TRUST_TARGET, TRUST_VARIABLES } from './authority/trust.ts';
-export { changedSecret, doubtsAbout } from './change.ts';
+export { doubtsAbout } from './change.ts';
+export { commandFailed, type CommandRunner, runCommand } from './command.ts';
+export { Renewals } from './renewals.ts';
 export { checkSecretsLabel, labelledSecrets, SECRETS_KEY, usableSecrets } from './label.ts';
 export { expiryOf } from './pem.ts';
 export { headerValueOf, type Secret, type SecretName, type StoredSecret } from './secret.ts';

@@ -1,6 +1,6 @@
 /** The label `weir.secrets`: the secrets that the proxy adds to the requests of a container. */
 import { splitList, UserError } from '../base/index.ts';
-import { editDistance, exampleOf, selectsName } from '../policy/index.ts';
+import { editDistance, exampleOf, mayShareAPath, secretTarget, selectsName } from '../policy/index.ts';
 import { isSecretName, type Secret } from './secret.ts';
 import type { Secrets } from './secrets.ts';
 
@@ -64,12 +64,15 @@ function requireNoConflict(a: Secret, b: Secret): void {
     'SECRET_UNUSABLE',
     `secrets ${a.name} and ${b.name} both set ${a.header?.name} for ${shared}`,
     {
-      hint: 'use one of them',
+      hint: 'use one of them, or limit them with --for to paths that start or end differently',
     },
   );
 }
 
-/** Whether one pattern includes the other. */
-function overlap(a: string, b: string): boolean {
-  return selectsName(a, exampleOf(b)) || selectsName(b, exampleOf(a));
+/** Whether one pattern of names includes the other, and a request can fit both places. */
+function overlap(one: string, other: string): boolean {
+  const [a, b] = [secretTarget(one), secretTarget(other)];
+  const sharesName = selectsName(a.name, exampleOf(b.name)) || selectsName(b.name, exampleOf(a.name));
+  if (!sharesName || a.port !== b.port) return false;
+  return a.path === undefined || b.path === undefined || mayShareAPath(a.path, b.path);
 }

@@ -2,10 +2,14 @@
 import { chmod, mkdir, readdir, readFile, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { syncFolder, writeDurably } from '../base/index.ts';
+import { secretTarget } from '../policy/index.ts';
+import { isPathPattern } from './path.ts';
 import { parseCertificates, parseKeyPair } from './pem.ts';
+import { renewalOf } from './renewal-spec.ts';
 import type { StoredSecret } from './secret.ts';
 
-const FORMAT = 1;
+/** Format 2 has ports, paths and commands. Secrets without them keep format 1, which earlier versions can read. */
+const FORMAT = 2;
 const SUFFIX = '.json';
 
 export interface FolderContent {
@@ -42,7 +46,11 @@ export async function writeSecret(folder: string, { name, ...secret }: StoredSec
   await mkdir(folder, { recursive: true, mode: 0o700 });
   await chmod(folder, 0o700);
   await syncFolder(dirname(folder));
-  await writeDurably(secretFile(folder, name), `${JSON.stringify({ format: FORMAT, secret })}\n`);
+  const isPlain = secret.renewal === undefined && !secret.names?.some((text) => /[:/]/.test(text));
+  await writeDurably(
+    secretFile(folder, name),
+    `${JSON.stringify({ format: isPlain ? 1 : FORMAT, secret })}\n`,
+  );
 }
 
 export async function removeSecret(folder: string, name: string): Promise<void> {
@@ -59,8 +67,10 @@ function parseSecret(text: string): StoredSecret {
   }
   if (typeof file?.format === 'number' && file.format > FORMAT)
     throw new Error('a newer version of weir has written it');
-  if (file?.format !== FORMAT || !hasShape(file.secret)) throw new Error('it contains no secret');
+  if ((file?.format !== 1 && file?.format !== FORMAT) || !hasShape(file.secret))
+    throw new Error('it contains no secret');
   checkContent(file.secret);
+  checkOptions(file.secret);
   return file.secret;
 }
 
@@ -70,6 +80,14 @@ function checkContent({ value = '', header, certificate, key, authority }: Store
     throw new Error('its value or header is not valid');
   if (certificate !== undefined) parseKeyPair(certificate, key ?? '');
   if (authority !== undefined) parseCertificates(authority, '--ca');
+}
+
+function checkOptions({ names = [], renewal }: StoredSecret): void {
+  for (const { port, path = '/' } of names.map(secretTarget))
+    if (port < 1 || port > 65_535 || !isPathPattern(path))
+      throw new Error('one of its ports or paths is not valid');
+  if (renewal !== undefined && (typeof renewal?.command !== 'string' || !renewalOf(renewal)))
+    throw new Error('its command is not valid');
 }
 
 function hasShape(secret: StoredSecret | undefined): secret is StoredSecret {

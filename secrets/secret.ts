@@ -5,10 +5,15 @@ export interface Secret {
   /** `NAME` or `NAMESPACE/NAME`. */
   name: string;
   value?: string;
-  /** The only DNS names that may get the value: patterns as in `weir.egress`, in lower case and without a final dot. */
+  /**
+   * The only places that may get the value, for `secretTarget`. Their DNS names are patterns as in `weir.egress`, in lower
+   * case and without a final dot.
+   */
   names?: string[];
   /** The header that containers with the secret in their label get. `template` contains `{}` once, for the value. */
   header?: { name: string; template: string };
+  /** The shell command that prints the value, and the time after which it runs again. */
+  renewal?: { command: string; everySeconds: number };
   /** PEM of a certificate and its chain. It comes with `key`. */
   certificate?: string;
   /** PEM. */
@@ -18,7 +23,7 @@ export interface Secret {
 }
 
 export interface StoredSecret extends Secret {
-  /** RFC 3339. */
+  /** When it was set or renewed last, as RFC 3339. */
   setAt: string;
 }
 

@@ -45,6 +45,12 @@ export class Secrets {
     throw notFound(name, `set it here with weir secret set ${name}`);
   }
 
+  /** Returns the secret that `set` would change. Throws as `set` does for a name that it refuses. */
+  changeable(name: string): Secret | undefined {
+    this.#requireIntact(checkedName(name));
+    return this.#secrets.get(name);
+  }
+
   /** Returns all secrets, sorted by name. */
   list(): StoredSecret[] {
     return [...this.#secrets.values()].sort((a, b) => a.name.localeCompare(b.name));
@@ -61,13 +67,13 @@ export class Secrets {
    * SECRET_DAMAGED instead of overwriting a file that cannot be read.
    */
   set(name: string, change: (present: Secret | undefined) => Secret): Promise<StoredSecret> {
+    return this.#changes.run('', async () => this.#store({ ...change(this.changeable(name)), name }));
+  }
+
+  /** Gives a secret of `list` a new value. Does nothing if it was set or deleted in the meantime. */
+  renew(former: Secret, value: string): Promise<void> {
     return this.#changes.run('', async () => {
-      this.#requireIntact(checkedName(name));
-      const secret = { ...change(this.#secrets.get(name)), name, setAt: new Date().toISOString() };
-      await writeSecret(this.#folder, secret).catch(failed(`store secret ${name}`));
-      this.#secrets.set(name, secret);
-      await this.#announce(name);
-      return secret;
+      if (this.#secrets.get(former.name) === former) await this.#store({ ...former, value });
     });
   }
 
@@ -81,6 +87,14 @@ export class Secrets {
       this.#damaged.delete(name);
       await this.#announce(name);
     });
+  }
+
+  async #store(content: Secret): Promise<StoredSecret> {
+    const secret = { ...content, setAt: new Date().toISOString() };
+    await writeSecret(this.#folder, secret).catch(failed(`store secret ${secret.name}`));
+    this.#secrets.set(secret.name, secret);
+    await this.#announce(secret.name);
+    return secret;
   }
 
   async #announce(name: string): Promise<void> {

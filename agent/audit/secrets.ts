@@ -17,8 +17,8 @@ export function auditSecrets(_parts: unknown, log: AuditLog): Topic {
       const secret = decodeURIComponent(path);
       if (method === 'DELETE')
         return log.write(source, { event: 'secret.delete', secret, ...(result as object) });
-      const { kind, names, header } = (result as api.SecretChange).secret;
-      log.write(source, { event: 'secret.set', secret, kind, names, header });
+      const { kind, names, header, everySeconds } = (result as api.SecretChange).secret;
+      log.write(source, { event: 'secret.set', secret, kind, names, header, everySeconds });
     };
   };
 }

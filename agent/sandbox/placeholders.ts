@@ -1,5 +1,5 @@
 /** Many clients refuse to start without a key. They get one without worth, and the proxy replaces it. */
-import { selectsName } from '../../policy/index.ts';
+import { secretNames, selectsName } from '../../policy/index.ts';
 import type { Secret } from '../../secrets/index.ts';
 
 const PLACEHOLDER = 'set-by-weir';
@@ -16,7 +16,8 @@ export function placeholdersOf(secrets: readonly Secret[]): Record<string, strin
   const used = VARIABLES.filter(({ site, header }) =>
     secrets.some(
       (secret) =>
-        secret.header?.name.toLowerCase() === header && secret.names?.some((name) => selectsName(name, site)),
+        secret.header?.name.toLowerCase() === header &&
+        secretNames(secret.names).some((name) => selectsName(name, site)),
     ),
   );
   return Object.fromEntries(used.map(({ name }) => [name, PLACEHOLDER]));

@@ -7,6 +7,8 @@ import {
   POLICY_KEYS,
   type Rule,
   ruleMistake,
+  secretEgressItems,
+  secretNames,
   selectsName,
   splitItems,
 } from '../../policy/index.ts';
@@ -27,7 +29,7 @@ export function egressOf(parts: Parts, texts: readonly string[], secrets: readon
   const isRuled = (name: string): boolean =>
     allowed.some((each) => selectsName(each, exampleOf(name)) || selectsName(name, exampleOf(each)));
   const sites = secrets.flatMap(({ names = [] }) =>
-    names.some(isRuled) ? [] : names.map((name) => `${name}:443`),
+    secretNames(names).some(isRuled) ? [] : secretEgressItems(names),
   );
   return listOf([...items, ...sites]);
 }

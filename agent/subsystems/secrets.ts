@@ -1,18 +1,44 @@
 /** The secrets of `weir secret`. */
 import { join } from 'node:path';
-import type { Subsystem } from '../../base/index.ts';
-import { Secrets } from '../../secrets/index.ts';
+import type { Subsystem, Task } from '../../base/index.ts';
+import { commandFailed, type CommandRunner, Renewals, runCommand, Secrets } from '../../secrets/index.ts';
 import { SECRETS_FOLDER } from '../config/config.ts';
 import type { Parts } from '../parts.ts';
 import type { Environment } from '../subsystem.ts';
 import { secretsStatus } from '../views/secret-status.ts';
 
+/** Timers stand still while the host is suspended, and tokens expire by the clock. */
+const CHECK_MS = 1_000;
+
+const refuseInPlugin: CommandRunner = () =>
+  Promise.reject(
+    commandFailed(
+      "the managed plugin cannot run the host's programs, so it has no --from-command",
+      'pipe the command into weir secret set from a timer of the host, or install the package',
+    ),
+  );
+
 /** Open it after the store, which locks the state folder. */
 export async function openSecrets(
-  { config, log }: Environment,
+  { config, log, supervisor }: Environment,
   later: () => Parts,
-): Promise<Subsystem & Pick<Parts, 'secrets'>> {
+): Promise<Subsystem & Pick<Parts, 'secrets' | 'renewals'>> {
   const secrets = await Secrets.open(join(config.stateDir, SECRETS_FOLDER));
   for (const reason of secrets.problems) log.child('secrets').error('a secret is not available', { reason });
-  return { secrets, status: { secrets: () => secretsStatus(later()) } };
+  const isPlugin = config.runDir.startsWith('/host/run/');
+  const renewals = new Renewals(secrets, isPlugin ? refuseInPlugin : runCommand, log.child('secrets'));
+  let task: Task | undefined;
+  secrets.onChanged.add(() => task?.wake());
+  const run = (): number | undefined => {
+    void renewals.renewDue(); // a slow command must not delay the others
+    return renewals.isNeeded ? CHECK_MS : undefined;
+  };
+  return {
+    ...{ secrets, renewals, status: { secrets: () => secretsStatus(later()) } },
+    serve: () => void (task = supervisor.start({ name: 'renew secrets', run })),
+    close: async () => {
+      await task?.stop();
+      await renewals.close();
+    },
+  };
 }

@@ -1,7 +1,14 @@
 /** What is wrong with secrets, and with the running containers that have them in their label. */
 import { type api, describeError } from '../../base/index.ts';
 import type { Owner } from '../../endpoint/index.ts';
-import { trace } from '../../policy/index.ts';
+import {
+  exampleOf,
+  SECRET_PORT,
+  secretNames,
+  type SecretTarget,
+  secretTarget,
+  trace,
+} from '../../policy/index.ts';
 import {
   expiryOf,
   labelledSecrets,
@@ -12,12 +19,11 @@ import {
 import type { Secret } from '../../secrets/index.ts';
 import type { Parts } from '../parts.ts';
 
-const HTTPS = { port: 443, protocol: 'TCP' } as const;
-
 export function secretsStatus(parts: Parts): api.Component {
   const all = parts.secrets.list();
   const warnings = [
     ...parts.secrets.problems,
+    ...parts.renewals.problems,
     ...all.flatMap(expiryWarning),
     ...all.flatMap(ownerWarnings),
     ...labelWarnings(parts),
@@ -34,7 +40,7 @@ export function expiryWarning({ name, certificate }: Secret): string[] {
 
 /** Such a secret can be older than the entry in the list of public suffixes. */
 function ownerWarnings({ name, names = [] }: Secret): string[] {
-  return names
+  return secretNames(names)
     .filter(matchesOtherOwners)
     .map(
       (each) =>
@@ -67,14 +73,32 @@ function problemsOf(parts: Parts, owner: Owner, names: readonly string[]): strin
     return [`cannot start again: ${describeError(error)}`];
   }
   const { compiled, context } = parts.datapath.enforcement;
-  const source = { source: owner.labels, sourceInternal: owner.noWorld, dports: [HTTPS] };
+  const source = { source: owner.labels, sourceInternal: owner.noWorld };
+  const traced = ({ name, port }: SecretTarget): ReturnType<typeof trace> =>
+    trace(
+      compiled,
+      { ...source, destination: [`fqdn:${exampleOf(name)}`], dports: [{ port, protocol: 'TCP' }] },
+      context,
+    );
   // of a pattern, policy may allow some names
-  const isDenied = (name: string): boolean =>
-    !name.includes('*') &&
-    trace(compiled, { ...source, destination: [`fqdn:${name}`] }, context).verdict === 'denied';
-  return secrets
-    .filter((secret) => secret.names?.every(isDenied))
-    .map(({ name, names: [first] = [] }) => `secret ${name} is for ${first}:443, which no rule allows`);
+  const isDenied = (target: SecretTarget): boolean =>
+    !target.name.includes('*') && traced(target).verdict === 'denied';
+  const isPlain = (target: SecretTarget): boolean =>
+    target.port !== SECRET_PORT &&
+    traced(target).requestRules?.some(({ direction, kind }) => direction === 'egress' && kind !== 'tls') ===
+      true;
+  return secrets.flatMap(({ name, names = [] }) => {
+    const targets = names.map(secretTarget);
+    const start = (target: SecretTarget): string => `secret ${name} is for ${target.name}:${target.port}`;
+    if (targets.every(isDenied))
+      return targets.slice(0, 1).map((first) => `${start(first)}, which no rule allows`);
+    return targets
+      .filter(isPlain)
+      .map(
+        (target) =>
+          `${start(target)}, whose rules on requests allow no TLS: allow that port without a method or path`,
+      );
+  });
 }
 
 function foreignNetworks({ files, networks }: Parts): string[] {

@@ -1,20 +1,23 @@
 /** Secrets as the API shows them: what they are for and who uses them, without values and keys. */
 import type { api } from '../../base/index.ts';
 import type { Rule } from '../../policy/index.ts';
-import { changedSecret, doubtsAbout, expiryOf, labelledSecrets } from '../../secrets/index.ts';
+import { doubtsAbout, expiryOf, labelledSecrets } from '../../secrets/index.ts';
 import type { Secret, SecretName, StoredSecret } from '../../secrets/index.ts';
 import type { SecretCalls } from '../api/secrets.ts';
 import type { Parts } from '../parts.ts';
 import { expiryWarning, labelWarnings } from './secret-status.ts';
 
 export function secretCalls(parts: Parts): SecretCalls {
-  const { secrets, requests } = parts;
+  const { secrets, renewals, requests } = parts;
   return {
     list: () => secrets.list().map((secret) => viewOf(parts, secret)),
     set: async (name, spec) => {
-      const secret = await secrets.set(name, (present) => changedSecret(name, spec, present));
+      const wasRenewed = secrets.get({ name })?.renewal !== undefined;
+      const secret = await renewals.set(name, spec);
       await requests.settled();
       const warnings = [...doubtsAbout(secret), ...expiryWarning(secret), ...labelWarnings(parts, name)];
+      if (wasRenewed && secret.renewal === undefined)
+        warnings.push('this value replaces --from-command, so the secret is no longer renewed');
       return { secret: viewOf(parts, secret), warnings };
     },
     delete: async (name) => {
@@ -27,10 +30,11 @@ export function secretCalls(parts: Parts): SecretCalls {
 }
 
 function viewOf(parts: Parts, secret: StoredSecret): api.Secret {
-  const { name, names = [], header, certificate, setAt } = secret;
+  const { name, names = [], header, renewal, certificate, setAt } = secret;
   return {
     ...{ name, kind: kindOf(secret), names, ...(header && { header: header.name }), setAt },
     ...(certificate !== undefined && { expires: expiryOf(certificate).toISOString() }),
+    ...(renewal && { everySeconds: renewal.everySeconds }),
     ...usersOf(parts, name),
   };
 }

@@ -3,6 +3,7 @@ import type { Command } from 'commander';
 import type { api } from '../../base/index.ts';
 import { usage } from '../command-error.ts';
 import { collect, type Context } from '../context.ts';
+import { durationText, parseDuration } from '../duration.ts';
 import { type Io, printable } from '../io.ts';
 import { show, withOutput, type OutputOptions } from '../output/output.ts';
 import { table } from '../output/table.ts';
@@ -15,6 +16,8 @@ interface SetOptions extends OutputOptions {
   for?: string[];
   header?: string[];
   file?: string;
+  fromCommand?: string;
+  every?: string;
   cert?: string;
   key?: string;
   ca?: string;
@@ -31,20 +34,36 @@ function requireOnlyName(words: readonly string[]): void {
   const option = words.map((word) => /^(--[a-z][a-z-]{0,15}|-[a-z])(=|$)/i.exec(word)?.[1]).find(Boolean);
   if (option !== undefined) throw usage(`unknown option ${option}`, `see --help; ${hint}`);
   if (words.length > 1 || words[0]?.includes('='))
-    throw usage('only the name of the secret is an argument', `${hint}; --header needs quotes, --for commas`);
+    throw usage(
+      'only the name of the secret is an argument',
+      `${hint}; --header and --from-command need quotes, --for commas`,
+    );
 }
 
 async function specOf(io: Io, name: string, options: SetOptions): Promise<api.SecretSpec> {
   const { for: names, header: [header, ...others] = [], file } = options;
   if (others.length > 0) throw usage('a secret has one --header', 'set one secret for each header');
   const pems = await pemsOf(io, options);
-  const hasValue = file !== undefined || Object.keys(pems).length === 0;
+  const renewal = renewalOf(options);
+  const hasValue = file !== undefined || Object.keys({ ...pems, ...renewal }).length === 0;
   return {
     ...pems,
+    ...renewal,
     ...(names && { names }),
     ...(header !== undefined && { header }),
     ...(hasValue && { value: await readValue(io, name, file) }),
   };
+}
+
+function renewalOf({ fromCommand: command, every }: SetOptions): api.SecretSpec {
+  const everySeconds = every === undefined ? undefined : parseDuration(every);
+  if (every !== undefined && everySeconds === undefined)
+    throw usage('--every is not a duration', 'write 90s, 30m or 12h');
+  return { ...(command !== undefined && { command }), ...(everySeconds !== undefined && { everySeconds }) };
+}
+
+function renewalText({ everySeconds }: api.Secret): string {
+  return everySeconds === undefined ? '' : `, renewed every ${durationText(everySeconds)}`;
 }
 
 async function pemsOf(io: Io, { cert, key, ca }: SetOptions): Promise<api.SecretSpec> {
@@ -65,8 +84,9 @@ function readValue(io: Io, name: string, file = '-'): Promise<string> {
   return prompt(io, io.openStdin(), `Value of ${printable(name)} (not shown): `);
 }
 
-function changeText({ secret: { name, kind, names, header } }: api.SecretChange): string {
-  const where = names.length === 0 ? '' : ` for ${names.join(', ')}`;
+function changeText({ secret }: api.SecretChange): string {
+  const { name, kind, names, header } = secret;
+  const where = (names.length === 0 ? '' : ` for ${names.join(', ')}`) + renewalText(secret);
   if (header !== undefined) return `Set secret ${name}: header ${header}${where}\n`;
   const note = kind === 'value' ? '; the label weir.secrets needs --for and --header' : '';
   return `Set secret ${name}${where}. Policy files can use it${note}\n`;
@@ -76,8 +96,10 @@ function list(secrets: api.Secret[]): string {
   const time = (text: string): string => `${text.slice(0, 19)}Z`;
   return table(
     ['NAME', 'KIND', 'FOR', 'HEADER', 'SET', 'CONTAINERS', 'RULES'],
-    secrets.map(({ name, kind, expires, names, header = '', setAt, containers, rules }) => {
-      const what = expires === undefined ? kind : `${kind} until ${expires.slice(0, 10)}`;
+    secrets.map((secret) => {
+      const { name, kind, expires, names, header = '', setAt, containers, rules } = secret;
+      const what =
+        expires === undefined ? kind + renewalText(secret) : `${kind} until ${expires.slice(0, 10)}`;
       return [name, what, names, header, time(setAt), containers, rules];
     }),
   );
@@ -97,13 +119,22 @@ function addSet(group: Command, context: Context): void {
       'store a value from standard input, or certificates; options that are left out stay as they are',
     )
     .argument('<name>', 'name of the secret, as in the label weir.secrets or in rules')
-    .option('--for <names>', 'the only DNS names that may get the value (may be repeated)', collect)
+    .option(
+      '--for <names>',
+      'the only places that may get the value, as NAME[:PORT][/PATH] (may be repeated)',
+      collect,
+    )
     .option(
       '--header <header>',
       "header for containers with the label, as in 'Authorization: Bearer {}'",
       collect,
     )
     .option('--file <path>', 'read the value from this file')
+    .option(
+      '--from-command <command>',
+      'take the value from this shell command, which the agent runs as root',
+    )
+    .option('--every <duration>', 'run that command again after this time, such as 30m')
     .option('--cert <path>', 'PEM certificate and chain, for terminatingTLS or originatingTLS')
     .option('--key <path>', 'PEM key of that certificate')
     .option('--ca <path>', 'PEM authorities of the servers, for originatingTLS')

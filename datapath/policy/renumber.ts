@@ -149,6 +149,7 @@ function largestPart(set: number, moves: readonly Move[], old: RequestFilter | u
  */
 function continues(old: RequestFilter, next: RequestFilter): boolean {
   if (old.kind !== 'tls' || next.kind !== 'tls') return old.kind === next.kind;
+  if (old.secrets && next.secrets && old.secretPort !== next.secretPort) return false;
   const gainsSecret = next.secrets?.some((secret) => old.secrets?.includes(secret) !== true) ?? false;
   return isDeepStrictEqual(labelOf(old), labelOf(next)) && !gainsSecret && !opensMore(old, next);
 }

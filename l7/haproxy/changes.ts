@@ -9,7 +9,7 @@
  * name in hex. The token that adds a header also has `=VALUE`. If a request only gets one header replaced, as with most
  * secrets, the result starts with `SINGLE` and that name, and the request takes a shorter way through the configuration.
  */
-import { headerMatchesOf } from '../../policy/index.ts';
+import { AMBIGUOUS_PATH, headerMatchesOf } from '../../policy/index.ts';
 import type { HeaderMatch, HttpRule } from '../../policy/index.ts';
 import type { SecretHeader } from '../engine.ts';
 import { clausesOf, type Sides } from '../secret-headers.ts';
@@ -44,6 +44,8 @@ export interface ChangeLines {
 interface Action {
   clause: HttpRule;
   match: HeaderMatch;
+  /** It is a secret of the label that is limited to paths. */
+  isOfLabel?: boolean;
 }
 
 /** The rule of a branch is the position of what acts on a request that matches it. */
@@ -63,11 +65,11 @@ export function stepName(at: number): string {
 
 /** `id` is the first line of the key. The lines contain secrets. */
 export function changeLines(id: string, sides: Sides, headers: readonly SecretHeader[] = []): ChangeLines {
-  const fixed = new Map(headers.map((header) => [header.name.toLowerCase(), header]));
-  const choices = actionsOf(sides, new Set(fixed.keys())).map(choicesOf);
-  const always = Array.from(fixed, ([name, { value, secret }]): HeaderMatch => ({
-    ...{ name, value, secret: { name: secret }, mismatch: 'REPLACE' },
-  }));
+  const fixed = new Map(
+    headers.filter(({ paths }) => !paths).map((header) => [header.name.toLowerCase(), header]),
+  );
+  const choices = actionsOf(sides, headers, new Set(fixed.keys())).map(choicesOf);
+  const always = Array.from(fixed.values(), replacement);
   if (choices.length === 0 && always.length === 0) return { lines: [], problems: [], mark: '' };
   const usable = choices.filter((each) => each !== undefined);
   const steps = usable.flatMap(({ patterns }) => patterns).length;
@@ -77,6 +79,10 @@ export function changeLines(id: string, sides: Sides, headers: readonly SecretHe
   if (fits && lines.every(({ length }) => length <= MAX_LINE)) return { lines, problems: [], mark: MARK };
   const problem = `${REFUSALS.rules}, so their requests are denied; they can name ${MAX_HEADERS} headers for one port`;
   return { lines: fixedLines(id, refusal('rules')), problems: [problem], mark: MARK };
+}
+
+function replacement({ name, value, secret }: SecretHeader): HeaderMatch {
+  return { name: name.toLowerCase(), value, secret: { name: secret }, mismatch: 'REPLACE' };
 }
 
 export function refusal(reason: keyof typeof REFUSALS): string {
@@ -110,16 +116,27 @@ function stepLines(id: string, headers: readonly Choices[], always: readonly Hea
   return lines;
 }
 
-/** Returns the actions on each header, the last clause first. Those that only log are apart from the others. */
-function actionsOf(sides: Sides, fixed: ReadonlySet<string>): Action[][] {
+/**
+ * Returns the actions on each header: the secrets of the label, then the last clause first. Those that only log are apart
+ * from the others.
+ */
+function actionsOf(sides: Sides, headers: readonly SecretHeader[], fixed: ReadonlySet<string>): Action[][] {
   const steps = new Map<string, Action[]>();
-  for (const { match: clause } of clausesOf(sides))
-    for (const match of headerMatchesOf(clause)) {
-      const isLog = match.mismatch === 'LOG';
-      if (match.mismatch === undefined || (!isLog && fixed.has(match.name))) continue;
-      const key = `${isLog} ${match.name}`;
-      steps.set(key, [{ clause, match }, ...(steps.get(key) ?? [])]);
-    }
+  const actions: Action[] = [
+    ...clausesOf(sides).flatMap(({ match: clause }) =>
+      headerMatchesOf(clause).map((match) => ({ clause, match })),
+    ),
+    ...headers.flatMap((header) =>
+      (header.paths ?? []).map((clause) => ({ clause, match: replacement(header), isOfLabel: true })),
+    ),
+  ];
+  for (const action of actions) {
+    const { name, mismatch } = action.match;
+    const isLog = mismatch === 'LOG';
+    if (mismatch === undefined || (!isLog && fixed.has(name))) continue;
+    const key = `${isLog} ${name}`;
+    steps.set(key, [action, ...(steps.get(key) ?? [])]);
+  }
   return [...steps.values()];
 }
 
@@ -130,22 +147,33 @@ function choicesOf(actions: readonly Action[]): Choices | undefined {
     const rule = outcomes.push(matches) - 1;
     return clauses.map((match) => httpBranch({ rule, match }, condition));
   };
-  const branches = runsOf(actions).flatMap(({ match, clauses }, at, { length }) => [
-    ...branchesOf(clauses, [match], `(?!${headerCondition(match)})`),
-    // a header that fits this clause is not changed by an earlier one
-    ...(match.mismatch !== 'LOG' && at < length - 1 ? branchesOf(clauses, [], '') : []),
-  ]);
+  const branches = runsOf(actions).flatMap(({ match, clauses, isOfLabel }, at, { length }) =>
+    isOfLabel
+      ? branchesOf(clauses, [match], '').map(unambiguous)
+      : [
+          ...branchesOf(clauses, [match], `(?!${headerCondition(match)})`),
+          // a header that fits this clause is not changed by an earlier one
+          ...(match.mismatch !== 'LOG' && at < length - 1 ? branchesOf(clauses, [], '') : []),
+        ],
+  );
   const { patterns, tooLarge } = combine(branches);
   return tooLarge.length === 0 ? { patterns, outcomes } : undefined;
 }
 
+function unambiguous(branch: Branch): Branch {
+  return { ...branch, tokens: [`(?!${AMBIGUOUS_PATH})`, ...branch.tokens] };
+}
+
 /** Joins neighbours that have the same match. */
-function runsOf(actions: readonly Action[]): { match: HeaderMatch; clauses: HttpRule[] }[] {
+function runsOf(
+  actions: readonly Action[],
+): { match: HeaderMatch; clauses: HttpRule[]; isOfLabel: boolean }[] {
   const runs: ReturnType<typeof runsOf> = [];
-  for (const { clause, match } of actions) {
+  for (const { clause, match, isOfLabel = false } of actions) {
     const last = runs.at(-1);
-    if (last !== undefined && JSON.stringify(last.match) === JSON.stringify(match)) last.clauses.push(clause);
-    else runs.push({ match, clauses: [clause] });
+    if (last?.isOfLabel === isOfLabel && JSON.stringify(last.match) === JSON.stringify(match))
+      last.clauses.push(clause);
+    else runs.push({ match, clauses: [clause], isOfLabel });
   }
   return runs;
 }

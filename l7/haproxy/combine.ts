@@ -7,7 +7,7 @@
 
 export interface Branch {
   rule: number;
-  /** Patterns up to the ruler. Each is a single byte, or ends with a line. */
+  /** Patterns up to the ruler. Each is a single byte, an assertion, or ends with a line. */
   tokens: string[];
   /** Assertions about the lines after the ruler. */
   conditions: string;

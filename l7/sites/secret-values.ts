@@ -1,5 +1,5 @@
 /** Looks up the secrets that rules and labels name. What is missing or not allowed is undefined, and one of `problems`. */
-import { bindingProblem, secretProblem } from '../../policy/index.ts';
+import { bindingProblem, secretPaths, secretProblem } from '../../policy/index.ts';
 import type { HttpFilter, HttpRule, SecretUse } from '../../policy/index.ts';
 import { headerValueOf, type Secret, type SecretName } from '../../secrets/index.ts';
 import type { Origin, SecretHeader } from '../engine.ts';
@@ -15,7 +15,7 @@ export class SecretValues {
     this.#secrets = secrets;
   }
 
-  /** Returns the patterns of the names for which a secret in a label has a header. */
+  /** Returns the places for which a secret in a label has a header. */
   readonly namesOf = (name: string): string[] => {
     const secret = this.#secrets.get({ name });
     if (secret?.value !== undefined && secret.header && secret.names) return secret.names;
@@ -24,11 +24,13 @@ export class SecretValues {
     return [];
   };
 
-  header(name: string): SecretHeader | undefined {
+  /** Returns the header for the requests to a server. Default port: 443. */
+  header(name: string, server: string, port?: number): SecretHeader | undefined {
     const secret = this.#secrets.get({ name });
     const value = secret && headerValueOf(secret);
+    const paths = secretPaths(secret?.names ?? [], server, port);
     return secret?.header && value !== undefined
-      ? { secret: name, name: secret.header.name, value }
+      ? { secret: name, name: secret.header.name, value, ...(paths && { paths }) }
       : undefined;
   }
 

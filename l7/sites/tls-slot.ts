@@ -1,5 +1,12 @@
 /** Gives a slot of the kind `tls` its sites. */
-import { exampleOf, openedPatterns, selectsName, unopenedFilter } from '../../policy/index.ts';
+import {
+  exampleOf,
+  openedPatterns,
+  SECRET_PORT,
+  secretNames,
+  selectsName,
+  unopenedFilter,
+} from '../../policy/index.ts';
 import type { TlsFilter } from '../../policy/index.ts';
 import type { Site, SiteName, Slot, SlotSide } from '../engine.ts';
 import type { SecretValues } from './secret-values.ts';
@@ -22,7 +29,9 @@ function filtersOf({ egress, ingress }: Slot): TlsFilter[] {
 }
 
 function secretPatternsOf({ egress }: Slot, secrets: SecretValues): string[] {
-  return egress?.filter.kind === 'tls' ? (egress.filter.secrets ?? []).flatMap(secrets.namesOf) : [];
+  if (egress?.filter.kind !== 'tls') return [];
+  const { secrets: names = [], secretPort = SECRET_PORT } = egress.filter;
+  return secretNames(names.flatMap(secrets.namesOf), secretPort);
 }
 
 /** Returns the patterns of the DNS names whose TLS a slot may end. */

@@ -74,7 +74,10 @@ function siteOf(
   const origin = originOf(stages, secrets);
   if (origin === undefined) return undefined;
   const verified = origin && stages.first.isHttps ? name : undefined;
-  const headers = (stages.egress.opened?.secrets ?? []).flatMap((secret) => secrets.header(secret) ?? []);
+  const port = slot.egress?.filter.kind === 'tls' ? slot.egress.filter.secretPort : undefined;
+  const headers = (stages.egress.opened?.secrets ?? []).flatMap(
+    (secret) => secrets.header(secret, name, port) ?? [],
+  );
   if (headers.length > 0 && verified === undefined) {
     secrets.problems.add(`${name} is refused, because terminatingTLS would send its secret without TLS`);
     return undefined;
@@ -82,7 +85,13 @@ function siteOf(
   const sideOf = (direction: Direction): Partial<Site> => {
     const [side, { filter }] = [slot[direction], stages[direction]];
     return side && filter?.layers.length
-      ? { [direction]: { ...side, ...limitOf(side, name), filter: secrets.withValues(filter, verified) } }
+      ? {
+          [direction]: {
+            ...side,
+            ...limitOf(side, name),
+            filter: secrets.withValues(filter, port === undefined ? verified : undefined),
+          },
+        }
       : {};
   };
   return { ...sideOf('egress'), ...sideOf('ingress'), headers, ...(origin && { origin }) };

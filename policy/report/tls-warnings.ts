@@ -2,7 +2,7 @@
 import { HTTPS, includesUdpHttps, sharesTcpPort } from '../parse/ports.ts';
 import type { CompiledRule } from '../resolve/compile.ts';
 import type { HeaderMatch } from '../rule.ts';
-import { bindingProblem, type SecretLookup, secretProblem } from '../secret-use.ts';
+import { bindingProblem, namesForRules, type SecretLookup, secretProblem } from '../secret-use.ts';
 import { type Grant, includesName, namesOf, ownerText, portRulesOf, subjectOf } from './grant.ts';
 import { includesPeerOf } from './shared-peer.ts';
 
@@ -64,7 +64,7 @@ function headerWarning(
   if (known === undefined && value !== undefined) return `${problem}, so the value in the rule counts`;
   if (known === undefined || problem !== undefined)
     return `${problem}, so its HTTP rule allows nothing; see \`weir secret set --help\``;
-  const unbound = reaches(grant, known.names ?? []) ? undefined : bindingProblem(known, undefined);
+  const unbound = reaches(grant, namesForRules(known)) ? undefined : bindingProblem(known, undefined);
   return unbound && `${unbound}, so ${subjectOf(grant, grant.ports[0])} allow nothing with it`;
 }
 

@@ -4,7 +4,7 @@ import type { Clause, HttpFilter, NameClause, RequestFilter, TlsFilter } from '.
 import { isHttp, type PortPart } from './port-rule.ts';
 import { hasEffect, hasMismatch } from './server-name.ts';
 
-export type LabelSecrets = Pick<TlsFilter, 'secrets' | 'missing'>;
+export type LabelSecrets = Pick<TlsFilter, 'secrets' | 'secretPort' | 'missing'>;
 
 /** What one item allows on a connection. */
 export interface Grant {

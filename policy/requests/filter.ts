@@ -47,6 +47,8 @@ export type RequestFilter = Limits &
         layers: NameClause[][];
         /** Those of the client's label. They allow nothing, but the proxy opens the TLS of their names. */
         secrets?: string[];
+        /** The port of the connections that get `secrets`. Default: 443. */
+        secretPort?: number;
         /** The other secrets of that label, which this host does not have. */
         missing?: string[];
         /**

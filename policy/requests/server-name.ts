@@ -1,6 +1,7 @@
 /** What a filter of the kind `tls` does with the server name of a handshake. */
 import { exampleOf, selectsName } from '../resolve/dns-name.ts';
 import type { HttpRule, SecretName } from '../rule.ts';
+import { SECRET_PORT, secretNames } from '../secret-target.ts';
 import type { Clause, HttpFilter, NameClause, TlsFilter } from './filter.ts';
 
 /** A name whose TLS the proxy ends. The other fields are as in `Inside`. */
@@ -21,7 +22,7 @@ export interface OpenedName {
 /** `rule` is as in `RequestVerdict`. */
 export type NameTreatment = { action: 'refuse' | 'pass'; rule: number } | OpenedName;
 
-/** Returns the patterns of the names that a secret is for. */
+/** Returns the places that a secret is for. */
 type NamesOf = (secret: string) => readonly string[] | undefined;
 
 /**
@@ -35,7 +36,9 @@ export function treatName(filter: TlsFilter, serverName: string, namesOf?: Names
   if (refusing >= 0) return { action: 'refuse', rule: ruleOf(filter.layers[refusing]) };
   const rule = layers[0]?.find(isPlain)?.rule ?? ruleOf(layers[0]);
   const opening = layers.map(withoutLifted).filter((layer) => !layer.every(isPlain));
-  const secrets = (filter.secrets ?? []).filter((secret) => selects(namesOf?.(secret) ?? [], name));
+  const secrets = (filter.secrets ?? []).filter((secret) =>
+    selects(secretNames(namesOf?.(secret), filter.secretPort ?? SECRET_PORT), name),
+  );
   if (opening.length === 0 && secrets.length === 0) return { action: 'pass', rule };
   return opened(rule, opening, secrets);
 }

@@ -16,6 +16,7 @@ import type {
   NameSelector,
   Rule,
 } from '../rule.ts';
+import { secretNames } from '../secret-target.ts';
 import { hasRequestRules, partsOf, type PortPart } from '../requests/port-rule.ts';
 import { Selector } from './selector.ts';
 
@@ -265,7 +266,7 @@ const ENTITY_RANGES: Partial<Record<Entity, CidrRange[]>> = {
 function namesOf(rules: CompiledRule[]): string[] {
   return rules.flatMap(({ items, rule }) => [
     ...items.egress.flatMap(({ peers }) => peers.names),
-    ...(rule.secret?.names ?? []),
+    ...secretNames(rule.secret?.names),
     ...(rule.inspect?.except ?? []),
   ]);
 }

@@ -1,10 +1,11 @@
 /**
  * Computes the entries of the request map. A request must be allowed by each layer: the rules without a source, and those
  * of each source. Within a layer, allows add up, so one without rules on requests lifts the restriction. The default
- * isolation does not. Secrets belong to no layer: they only join the filter for port 443 of their names.
+ * isolation does not. Secrets belong to no layer: they only join the filter for the ports of their names.
  */
 import { type Grant, intersectionOf, type LabelSecrets, unionOf, withSecrets } from '../requests/combine.ts';
 import type { RequestFilter } from '../requests/filter.ts';
+import { SECRET_PORT, secretNames, secretTarget } from '../secret-target.ts';
 import type { CompiledItem, CompiledRule } from './compile.ts';
 import { type Direction, entryCovers, PEER_ANY, type PortSet, TCP } from './entry.ts';
 import { DISTANCES, lookupOrder, type RequestEntry } from './request-entry.ts';
@@ -16,8 +17,6 @@ interface Subject {
   peersOf(direction: Direction, item: CompiledItem, rule: CompiledRule): Set<number>;
   namedPeersOf(names: readonly string[]): Iterable<number>;
 }
-
-const HTTPS: PortSet = { protocol: TCP, port: 443, portBits: 16 };
 
 /** TCP ports that a rule allows: for all requests, or for those of a port rule. Or the port of the rule's secret. */
 interface Allow extends Grant {
@@ -35,9 +34,7 @@ interface Allow extends Grant {
 export function resolveRequests(direction: Direction, subject: Subject, isShared: boolean): RequestEntry[] {
   const restricted = distinct([
     ...subject.rules.flatMap(({ items }) => items[direction]).flatMap((item) => restrictedPortsOf(item)),
-    ...secretRulesOf(direction, subject)
-      .filter(hasNames)
-      .map(() => HTTPS),
+    ...secretRulesOf(direction, subject).flatMap(secretPortsOf),
   ]);
   if (restricted.length === 0) return [];
   const allows = new Allows(direction, subject, restricted);
@@ -50,6 +47,16 @@ export function resolveRequests(direction: Direction, subject: Subject, isShared
 
 function secretRulesOf(direction: Direction, { rules }: Subject): CompiledRule[] {
   return direction === 'egress' ? rules.filter(({ rule }) => rule.secret !== undefined) : [];
+}
+
+function secretPortsOf({ rule }: CompiledRule): PortSet[] {
+  return distinct(
+    (rule.secret?.names ?? []).map((text) => ({
+      protocol: TCP,
+      port: secretTarget(text).port,
+      portBits: 16,
+    })),
+  );
 }
 
 function hasNames({ rule }: CompiledRule): boolean {
@@ -99,13 +106,14 @@ class Allows {
     }
     const ofSecrets = secretRulesOf(direction, subject);
     this.#secrets = labelSecretsOf(ofSecrets);
-    for (const rule of ofSecrets) {
-      const names = rule.rule.secret?.names ?? [];
-      this.#add(
-        { ...sourceOf(rule), ports: [HTTPS], requests: undefined, names },
-        subject.namedPeersOf(names),
-      );
-    }
+    for (const rule of ofSecrets)
+      for (const set of secretPortsOf(rule)) {
+        const names = secretNames(rule.rule.secret?.names, set.port);
+        this.#add(
+          { ...sourceOf(rule), ports: [set], requests: undefined, names },
+          subject.namedPeersOf(names),
+        );
+      }
   }
 
   get peers(): number[] {
@@ -156,10 +164,10 @@ class Allows {
     const key = [allows, named].map((list) => list.map(({ order }) => order).join()).join(' ');
     if (!this.#filters.has(key)) {
       const filter = filterOf(this.#direction, allows, named);
-      const hasSecrets = [...allows, ...(filter === undefined ? [] : named)].some(
-        (allow) => allow.isOfSecret,
-      );
-      this.#filters.set(key, hasSecrets ? withSecrets(filter, this.#secrets) : filter);
+      const ofSecret = [...allows, ...(filter === undefined ? [] : named)].find((allow) => allow.isOfSecret);
+      const secretPort = ofSecret?.ports[0]?.port ?? SECRET_PORT;
+      const label = { ...this.#secrets, ...(secretPort !== SECRET_PORT && { secretPort }) };
+      this.#filters.set(key, ofSecret === undefined ? filter : withSecrets(filter, label));
     }
     return this.#filters.get(key);
   }

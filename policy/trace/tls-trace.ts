@@ -2,6 +2,7 @@
 import type { TlsFilter } from '../requests/filter.ts';
 import type { HttpRequest, TlsRequest } from '../requests/request.ts';
 import { type OpenedName, openedPatterns, passesOtherProtocols, treatName } from '../requests/server-name.ts';
+import { getsSecret, secretPaths } from '../secret-target.ts';
 import { type SecretLookup, secretProblem } from '../secret-use.ts';
 import { answerHttp } from './http-trace.ts';
 import type { RequestAnswer, RequestDecision } from './query.ts';
@@ -30,7 +31,13 @@ export function decideTls(
       secrets: treatment.secrets,
       problem: contextProblem(treatment, place.secretOf),
     };
-    return { filter, opened, ...(request && { asked: answerOpened(treatment, serverName, request, place) }) };
+    return {
+      filter,
+      opened,
+      ...(request && {
+        asked: answerOpened({ ...treatment, port: filter.secretPort }, serverName, request, place),
+      }),
+    };
   }
   if (request === undefined) return { filter };
   const isNameless = request.kind === 'http' && serverName === '' && place.serverName === undefined;
@@ -54,7 +61,13 @@ function nameIn({ host }: HttpRequest): string {
   return host.toLowerCase().replace(/\.?(:\d+)?$/, '');
 }
 
-function answerOpened(site: OpenedName, name: string, request: Asked, place: TlsPlace): RequestAnswer {
+/** `port` is the filter's `secretPort`. */
+function answerOpened(
+  site: OpenedName & { port: number | undefined },
+  name: string,
+  request: Asked,
+  place: TlsPlace,
+): RequestAnswer {
   const { rule, filter, hasOrigin, secrets } = site;
   const { secretOf } = place;
   const cause = contextProblem(site, secretOf) ?? (site.isResolved ? disagreement(name, request, place) : '');
@@ -64,8 +77,10 @@ function answerOpened(site: OpenedName, name: string, request: Asked, place: Tls
     return { request, rule, isAllowed: false, isFinal: true, cause: 'TLS that is opened has no tunnels' };
   const answer = answerHttp(filter.layers, request, {
     secretOf,
-    verified: site.isHttps ? name : undefined,
-    labelled: secrets.flatMap((each) => secretOf({ name: each }) ?? []),
+    verified: site.isHttps && site.port === undefined ? name : undefined,
+    labelled: secrets
+      .flatMap((each) => secretOf({ name: each }) ?? [])
+      .filter(({ names = [] }) => getsSecret(secretPaths(names, name, site.port), request.path)),
   });
   const plain = answer.isAllowed && !hasOrigin ? ['sends it to the server without TLS'] : [];
   return { ...answer, rule: answer.rule || rule, effects: [...(answer.effects ?? []), ...plain] };

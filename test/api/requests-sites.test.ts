@@ -289,3 +289,43 @@ test('says that the server demands a client certificate', async () => {
   assert.match(`${status} ${body}`, /^50[23] weir: .*client certificate/);
   assert.match((await recordOf('/mutual')).reason ?? '', /client certificate/);
 });
+
+test('secrets with paths replace the header, and are in the record, only for their own paths', async () => {
+  const other = {
+    ...KEY,
+    secret: 'other',
+    value: 'Basic b3RoZXI=',
+    paths: [{ path: '/token', anyQuery: true as const }],
+  };
+  await open({
+    headers: [
+      { ...KEY, paths: [{ path: '/v1/.*' }] },
+      other,
+      { secret: 'all', name: 'X-Api-Key', value: 'k' },
+    ],
+  });
+  const talk = await clients.talk(SLOT, a.name);
+  const cases = [
+    ['/v1/a', KEY.value, ['all', 'key']],
+    ['/token?a', other.value, ['all', 'other']],
+    ['/v2/a', 'own', ['all']],
+    ['/v1/../a', 'own', ['all']],
+    ['/v1//a', 'own', ['all']],
+  ] as const;
+  for (const [path, value, secrets] of cases) {
+    assert.equal(await talk.status(`GET ${path}`, HOST, 'Authorization: own'), 200);
+    assert.deepEqual(valuesOf('authorization').at(-1), [`authorization: ${value}`]);
+    assert.deepEqual((await recordOf(path)).secrets, secrets);
+  }
+  await open({ headers: [other] });
+  for (const path of ['/token', '/other'])
+    await talk.status(`GET ${path}`, HOST, `Authorization: ${other.value}`);
+  assert.deepEqual(
+    [(await recordOf('/token')).secrets, (await recordOf('/other')).secrets],
+    [['other'], undefined],
+  );
+  assert.deepEqual(
+    [await talk.status('TRACE /token', HOST), await talk.status('TRACE /other', HOST)],
+    [403, 200],
+  );
+});
