@@ -117,7 +117,7 @@ export class Agent {
       'networks',
       openNetworks(environment, { store, cluster }, ipamSources(later)),
     );
-    const { presets } = await this.#add('presets', openPresets(environment, later));
+    const { presets } = await this.#add('presets', openPresets(environment, store, later));
     const proxyCheck = new ProxyCheck(environment.config);
     const policyLabels = new PolicyLabels(
       { ...environment.config, presets, namesOfSecret: (name) => secrets.get({ name })?.names },

@@ -438,6 +438,27 @@ paths:
       responses:
         '200': { $ref: '#/components/responses/Names' }
         default: { $ref: '#/components/responses/Error' }
+  /v1/presets:
+    get:
+      operationId: listPresets
+      summary: List the presets of this host for weir.egress
+      responses:
+        '200':
+          description: Presets, sorted by name
+          content:
+            { application/json: { schema: { type: array, items: { $ref: '#/components/schemas/Preset' } } } }
+        default: { $ref: '#/components/responses/Error' }
+  /v1/presets/{id}:
+    get:
+      operationId: getPreset
+      summary: Show a preset
+      parameters:
+        - { name: id, in: path, required: true, description: NAME or @NAME, schema: { type: string } }
+      responses:
+        '200':
+          description: The preset
+          content: { application/json: { schema: { $ref: '#/components/schemas/Preset' } } }
+        default: { $ref: '#/components/responses/Error' }
   /v1/secrets:
     get:
       operationId: listSecrets
@@ -1929,6 +1950,30 @@ components:
         certificate: { type: string, description: 'PEM, with its chain' }
         key: { type: string, description: PEM }
         authority: { type: string, description: PEM of the authorities of servers }
+    Preset:
+      type: object
+      additionalProperties: false
+      required: [name, description, source, path, replacesBuiltIn, version, items, containers]
+      properties:
+        name: { type: string, description: Without the @ }
+        description: { type: string }
+        source: { type: string, enum: [built-in, user] }
+        path: { type: string, description: Its file }
+        replacesBuiltIn: { type: boolean }
+        version: { type: string, description: Checksum of the items }
+        items: { type: array, items: { type: string }, description: Nested presets are expanded }
+        containers: { type: array, items: { type: string }, description: Running containers that name it }
+        problem: { type: string, description: Why it allows nothing }
+        upgrade: { $ref: '#/components/schemas/PresetUpgrade' }
+    PresetUpgrade:
+      type: object
+      description: The last change of the built-in preset on this host
+      additionalProperties: false
+      required: [at, added, removed]
+      properties:
+        at: { type: string, description: RFC 3339 }
+        added: { type: array, items: { type: string } }
+        removed: { type: array, items: { type: string } }
     Secret:
       type: object
       additionalProperties: false

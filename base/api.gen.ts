@@ -928,6 +928,31 @@ export interface SecretSpec {
   /** PEM of the authorities of servers */
   authority?: string;
 }
+export interface Preset {
+  /** Without the @ */
+  name: string;
+  description: string;
+  source: 'built-in' | 'user';
+  /** Its file */
+  path: string;
+  replacesBuiltIn: boolean;
+  /** Checksum of the items */
+  version: string;
+  /** Nested presets are expanded */
+  items: string[];
+  /** Running containers that name it */
+  containers: string[];
+  /** Why it allows nothing */
+  problem?: string;
+  upgrade?: PresetUpgrade;
+}
+/** The last change of the built-in preset on this host */
+export interface PresetUpgrade {
+  /** RFC 3339 */
+  at: string;
+  added: string[];
+  removed: string[];
+}
 export interface Secret {
   name: string;
   kind: 'value' | 'certificate' | 'ca' | 'certificate+ca';

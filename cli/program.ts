@@ -22,6 +22,7 @@ import { addUi } from './commands/ui.ts';
 import { addPolicy } from './commands/policy.ts';
 import { addAllow } from './commands/allow.ts';
 import { addRun } from './commands/run.ts';
+import { addPreset } from './commands/preset.ts';
 import { addSecret } from './commands/secret.ts';
 import { addService } from './commands/service.ts';
 import { addStatus } from './commands/status.ts';
@@ -60,6 +61,7 @@ export function createProgram(context: Context): Command {
   addIdentity(program, context);
   addPolicy(program, context);
   addAllow(program, context);
+  addPreset(program, context);
   addSecret(program, context);
   addCa(program, context);
   addKvstore(program, context);

@@ -115,7 +115,11 @@ export class PolicyLabels {
 
   /** Throws if the proxy cannot enforce the rules for these identity labels. */
   requireProxy(labels: readonly string[]): void {
-    this.#proxy.require(this.rulesOf(labels));
+    this.requireProxyFor(this.rulesOf(labels));
+  }
+
+  requireProxyFor(rules: readonly Rule[]): void {
+    this.#proxy.require(rules);
   }
 
   /** Throws UserError if a container with these labels and rules cannot have the inspection that it asks for. */

@@ -22,7 +22,14 @@ export {
   policyTextsOf,
   ruleOfTexts,
 } from './declared/declared-rules.ts';
-export { type Preset, PRESET_NAME, type PresetFile, Presets, presetsIn } from './declared/presets.ts';
+export {
+  type Preset,
+  PRESET_NAME,
+  type PresetFile,
+  Presets,
+  presetsIn,
+  presetVersion,
+} from './declared/presets.ts';
 export { ENTITIES, isPeerName, PROJECT_LABEL, SERVICE_LABELS, STACK_LABEL } from './declared/peer-text.ts';
 export { type CompiledPolicy, compile, withCidrs, withoutRules, withRules } from './resolve/compile.ts';
 export { authenticationModeOf } from './resolve/authentication.ts';

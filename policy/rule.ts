@@ -156,6 +156,8 @@ export interface IngressItem {
 }
 
 export interface EgressItem {
+  /** Only in rules of labels: the preset that the item is from, for traces. */
+  preset?: string;
   toEndpoints?: LabelSelector[];
   toRequires?: LabelSelector[];
   toCIDR?: string[];
@@ -192,6 +194,9 @@ export interface Rule {
   /** A rule of `weir allow`. `repeats` is the label of the rule whose items it has too. As `layer`. */
   addition?: { repeats?: string };
   /** A secret of `weir.secrets`, with its places for `secretTarget`. Such a rule has no items. As `layer`. */
+  /** The names of the presets in the label or option. As `layer`. */
+  presets?: string[];
+  /** A secret of `weir.secrets`, with the patterns of its names. Such a rule has no items. As `layer`. */
   secret?: { name: string; names: string[] };
   /** The label `weir.inspect`. Such a rule has no items, but changes those of the others. As `layer`. */
   inspect?: Inspection;

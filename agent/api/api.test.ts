@@ -56,6 +56,8 @@ const CASES: { method: Method; path: string; url?: string; body?: object; status
       body: audit,
       status: 404,
     },
+    { method: 'get', path: '/v1/presets' },
+    { method: 'get', path: '/v1/presets/{id}', url: '/v1/presets/npm' },
     { method: 'get', path: '/v1/secrets' },
     { method: 'put', path: '/v1/secrets/{id}', url: '/v1/secrets/openai', body: { value: 'x' } },
     { method: 'delete', path: '/v1/secrets/{id}', url: '/v1/secrets/openai' },

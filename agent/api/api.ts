@@ -9,6 +9,7 @@ import { rejectUnknownPath, respondWithError, badRequest } from './error.ts';
 import { flowRoutes } from './flows.ts';
 import { kvstoreRoutes } from './kvstore.ts';
 import { streamFlows } from './monitor.ts';
+import { presetRoutes } from './presets.ts';
 import {
   flag,
   importRequestOf,
@@ -343,6 +344,7 @@ export function createApi(state: AgentState, { log, audit }: { log: Log; audit?:
   sandboxRoutes(app, state);
   serviceRoutes(app, state);
   secretRoutes(app, state.secrets);
+  presetRoutes(app, state.presets);
   policyRoutes(app, state);
   bpfRoutes(app, state);
   app.use(rejectUnknownPath);

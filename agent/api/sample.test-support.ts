@@ -159,6 +159,11 @@ const web: api.Service = {
 
 const NO_USERS = { containers: [], rules: [] };
 const ALLOWS: api.ContainerAllows = { container: 'app1', containerId: 'c0ffee', allows: [], warnings: [] };
+const PRESET: api.Preset = {
+  ...{ name: 'npm', path: '/npm.txt', source: 'built-in', replacesBuiltIn: false, version: '01234567' },
+  ...{ description: 'Packages', items: ['npm.example:443 GET'], containers: ['web'] },
+  upgrade: { at: '2026-01-02T03:04:05.000Z', added: ['npm.example:443 GET'], removed: ['npm.example:443'] },
+};
 const SECRET: api.Secret = {
   name: 'openai',
   kind: 'value',
@@ -172,6 +177,7 @@ const inspect: Omit<
   'bpf' | 'flows' | 'flowSource' | `${string}Policy` | 'policy' | 'waitRevision'
 > = {
   allows: { list: () => [ALLOWS], get: () => ALLOWS, add: async () => ALLOWS, remove: async () => ALLOWS },
+  presets: { list: () => [PRESET], get: () => PRESET },
   secrets: { list: () => [SECRET], set: () => ({ secret: SECRET, warnings: [] }), delete: () => NO_USERS },
   metrics: () => [{ name: 'weir_endpoint', labels: {}, value: 2 }],
   status: () => ({

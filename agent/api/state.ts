@@ -5,6 +5,7 @@ import type { FlowFilter, FlowSink, FlowSource, FlowSubscription } from '../../o
 import type { Authority } from '../../secrets/index.ts';
 import type { PolicyFile } from '../policy/large-files.ts';
 import type { AllowCalls } from './allows.ts';
+import type { PresetCalls } from './presets.ts';
 import type { SecretCalls } from './secrets.ts';
 
 export type ParsedTrace = api.TraceRequest & { dports: api.TracePort[] };
@@ -86,6 +87,7 @@ export interface AgentState {
   secrets: SecretCalls;
   /** Throws UserError if a container with these options would not be the sandbox that they describe. */
   planSandbox(spec: api.SandboxSpec): Awaitable<api.SandboxPlan>;
+  presets: PresetCalls;
   /** The entries of the datapath's maps in the kernel. */
   bpf: {
     policy(subjectIdentity?: number): Awaitable<api.BpfPolicyEntry[]>;

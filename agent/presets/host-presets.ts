@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { describeError, KeyedLock, Listeners, type Log } from '../../base/index.ts';
 import { type PresetFile, Presets } from '../../policy/index.ts';
 import { EXTENSION, type Folder, readFolder } from './read-folder.ts';
+import type { PresetUpgrades } from './upgrades.ts';
 
 /** An editor empties or removes a file before it writes the new one. That must not end connections. */
 const SETTLE_MS = 100;
@@ -13,12 +14,16 @@ export interface HostPresetsOptions {
   builtIn: readonly PresetFile[];
   /** With the user's files. */
   folder: string;
+  upgrades: PresetUpgrades;
   log: Log;
 }
 
 export class HostPresets {
   /** A listener puts `current` into force. If it throws, the changed presets allow nothing. */
   readonly onChanged = new Listeners();
+  /** Without the user's files. */
+  readonly builtIn: Presets;
+  readonly upgrades: PresetUpgrades;
   readonly #options: HostPresetsOptions;
   readonly #refreshes = new KeyedLock();
   #folder: Folder;
@@ -26,6 +31,8 @@ export class HostPresets {
 
   constructor(options: HostPresetsOptions) {
     this.#options = options;
+    this.builtIn = new Presets(options.builtIn);
+    this.upgrades = options.upgrades;
     this.#folder = readFolder(options.folder);
     this.#current = new Presets(options.builtIn, this.#filesOf(this.#folder));
   }

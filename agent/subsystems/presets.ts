@@ -4,6 +4,7 @@ import { BUILT_IN_PRESETS } from '../built-in-presets.ts';
 import type { Parts } from '../parts.ts';
 import { HostPresets } from '../presets/host-presets.ts';
 import { readFolder } from '../presets/read-folder.ts';
+import { PresetUpgrades } from '../presets/upgrades.ts';
 import type { Environment } from '../subsystem.ts';
 import { presetsStatus } from '../views/presets.ts';
 
@@ -11,10 +12,12 @@ const REFRESH_MS = 2_000;
 
 export function openPresets(
   { config, log, supervisor }: Environment,
+  store: Parts['store'],
   later: () => Parts,
 ): Subsystem & Pick<Parts, 'presets'> {
   const builtIn = readFolder(BUILT_IN_PRESETS).files;
-  const presets = new HostPresets({ builtIn, folder: config.presetDir, log: log.child('presets') });
+  const upgrades = new PresetUpgrades(store);
+  const presets = new HostPresets({ builtIn, folder: config.presetDir, upgrades, log: log.child('presets') });
   presets.onChanged.add(() => {
     const { datapath, policyLabels } = later();
     datapath.enforcement.redeclare();
@@ -24,6 +27,10 @@ export function openPresets(
   return {
     presets,
     status: { presets: () => presetsStatus(later()) },
-    ...backgroundTasks(supervisor, [{ ...refresh, afterMs: REFRESH_MS, everyMs: REFRESH_MS }]),
+    restore: () => upgrades.compare(presets.builtIn.list(), new Date(), log.child('presets')),
+    ...backgroundTasks(supervisor, [
+      { ...refresh, afterMs: REFRESH_MS, everyMs: REFRESH_MS },
+      { name: 'store the built-in presets', run: () => upgrades.save() },
+    ]),
   };
 }

@@ -23,6 +23,7 @@ import { waitForPolicy } from './policy-wait.ts';
 import { secretCalls } from './secrets.ts';
 import { namedService, serviceViews } from './services.ts';
 import { historyCalls } from './history.ts';
+import { presetCalls } from './presets.ts';
 import { statusOf } from './status.ts';
 import { ClusterCommands } from '../cluster/commands.ts';
 import { encryptionCalls } from '../cluster/encryption.ts';
@@ -85,6 +86,7 @@ export function createState(
     deleteService: (name, where) => parts.serviceCommands.delete(name, where),
     ...{ bpf: bpfViews(parts.datapath, labelsOf), authority: parts.authority, secrets: secretCalls(parts) },
     planSandbox: (spec) => planSandbox(parts, spec),
+    presets: presetCalls(parts),
     flows: (filter, sink) => monitor.subscribe(filter, sink),
   };
 }

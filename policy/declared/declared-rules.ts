@@ -263,6 +263,7 @@ function ruleOf(declaration: Declaration, checksServerNames: boolean): Rule {
   const { direction, label, value, text, layer, stack, addition } = declaration;
   const origin = label === NETWORK_LABEL ? `${layer} ${POLICY_KEYS[direction]}` : POLICY_KEYS[direction];
   const listed = itemsOrNone(text, direction, declaration);
+  const presets = presetsIn(text);
   const isOfImage = label === IMAGE_LABELS[direction];
   const items = isOfImage && isTooLarge(listed) ? NONE : listed;
   const egress = (list: readonly PeerItem[]): EgressItem[] => {
@@ -280,6 +281,7 @@ function ruleOf(declaration: Declaration, checksServerNames: boolean): Rule {
       : { egress: [...egress(items), ...containersOf(items).map(egressItem)] }),
     ...(layer !== undefined && { layer }),
     ...(addition && { addition }),
+    ...(presets.length > 0 && { presets }),
   };
 }
 
@@ -378,8 +380,9 @@ function ingressItem({ endpoints, cidr, entity, toPorts }: PeerItem): IngressIte
   };
 }
 
-function egressItem({ endpoints, cidr, entity, name, toPorts }: PeerItem): EgressItem {
+function egressItem({ endpoints, cidr, entity, name, toPorts, preset }: PeerItem): EgressItem {
   return {
+    ...(preset !== undefined && { preset }),
     ...(endpoints && { toEndpoints: endpoints }),
     ...(cidr !== undefined && { toCIDR: [cidr] }),
     ...(entity && { toEntities: [entity] }),

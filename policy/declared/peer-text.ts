@@ -13,6 +13,7 @@ export interface PeerItem {
   entity?: Entity;
   name?: NameSelector;
   toPorts?: PortRule[];
+  preset?: string;
 }
 
 export const ENTITIES: readonly Entity[] = ['world', 'host', 'remote-node', 'cluster', 'all', 'none'];

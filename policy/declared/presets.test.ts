@@ -21,7 +21,7 @@ function rulesFor(presets: Presets): DeclaredRules {
 
 function egressOf(text: string, own?: Texts): Rule['egress'] {
   const [rule] = rulesFor(presetsOf(own)).of([`container:weir.egress=${text}`]);
-  return rule?.egress;
+  return rule?.egress?.map(({ preset: _preset, ...item }) => item);
 }
 
 function refusalOf(labels: Texts, own?: Texts): string {
@@ -70,6 +70,7 @@ test('a mistake in a file is reported with its line', () => {
       '# a\r\n\r\nhttps://a.example/',
       /mine.txt:3: "https:\/\/a.example\/": is a URL \(write a.example:443\)/,
     ],
+    ['a.example:443 GET /a/*', /mine.txt:1: .*\(write a.example:443 GET \/a\/\.\*\)/],
     ['npm', /mine.txt:1: "npm": selects containers/],
     ['@mine', /mine.txt:1: preset @mine contains itself/],
     ['@other', /mine.txt:1: preset @other is not valid: other.txt:1: preset @mine contains itself/],
@@ -109,6 +110,6 @@ test("presets in an image's label only restrict, and their items count for its s
   const ruleOf = (egress: string): Rule | undefined =>
     rulesFor(presetsOf({ large })).of(imageRuleLabels({ egress }))[0];
   assert.equal(ruleOf('@npm')?.layer, 'labels');
-  assert.deepEqual(ruleOf('@npm')?.egress, egressOf('@npm'));
+  assert.match(JSON.stringify(ruleOf('@npm')?.egress), /"preset":"@npm","toFQDNs":.*npm.example/);
   assert.deepEqual(ruleOf('@large')?.egress, egressOf('none'));
 });

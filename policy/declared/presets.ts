@@ -1,11 +1,14 @@
 /** Presets: named lists of items for `weir.egress`, such as `@npm`. Only `Presets.itemsOf` expands them. */
+import { createHash } from 'node:crypto';
 import { describeError, UserError } from '../../base/index.ts';
 import { nearestName } from '../nearest-name.ts';
 import type { Direction } from '../resolve/entry.ts';
 import { invalidItem } from './invalid-item.ts';
+import { respellItem } from './item-spelling.ts';
 import { explain, rejectMistake } from './peer-mistakes.ts';
 import { parseItem, type PeerItem } from './peer-text.ts';
 import { splitItems } from './request-text.ts';
+import { ruleMistake } from './rule-mistake.ts';
 
 /** A file with the syntax of the label, or why it cannot be read. */
 export type PresetFile = { name: string; path: string } & ({ text: string } | { problem: string });
@@ -25,6 +28,11 @@ export interface Preset {
 export const PRESET_NAME = /^[a-z\d][a-z\d_-]{0,62}$/;
 /** With those of nested presets. */
 const MAX_ITEMS = 256;
+
+/** Returns a checksum of what a preset allows. */
+export function presetVersion({ items }: Preset): string {
+  return createHash('sha256').update(items.toSorted().join('\n')).digest('hex').slice(0, 8);
+}
 
 /** Returns the names of the presets in a list, without the `@`. */
 export function presetsIn(text: string): string[] {
@@ -88,7 +96,9 @@ export class Presets {
   /** A preset that is unknown or not valid allows nothing. */
   itemsOf(name: string): PeerItem[] {
     const items = this.find(name)?.items ?? [];
-    return items.length === 0 ? [{ entity: 'none' }] : items.map((item) => parseItem(item));
+    return items.length === 0
+      ? [{ entity: 'none' }]
+      : items.map((item) => ({ ...parseItem(item), preset: `@${name}` }));
   }
 
   #names(): string[] {
@@ -145,6 +155,8 @@ export class Presets {
 function checked(item: string): string {
   try {
     rejectMistake(item);
+    const mistake = ruleMistake(item);
+    if (mistake !== undefined) throw invalidItem(mistake.message, mistake.hint);
     if (parseItem(item).endpoints === undefined) return item;
     throw invalidItem(
       'selects containers, which is possible in the label only',
@@ -153,6 +165,7 @@ function checked(item: string): string {
   } catch (error) {
     if (!(error instanceof UserError)) throw error;
     const { message, hint = '' } = explain(item, []) ?? error;
-    throw invalidItem(`${JSON.stringify(item.slice(0, 200))}: ${message}`, hint);
+    const meant = respellItem(item);
+    throw invalidItem(`${JSON.stringify(item.slice(0, 200))}: ${message}`, meant ? `write ${meant}` : hint);
   }
 }

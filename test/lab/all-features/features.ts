@@ -5,6 +5,7 @@ import { capture } from '../encrypted-lab.ts';
 import type { LabHost } from '../host.ts';
 import { BUNDLE, setSecret } from '../https-lab.ts';
 import { MOCK_BROKER } from '../kafka-mock.ts';
+import { writePreset } from '../preset-lab.ts';
 import { until } from '../run.ts';
 import { fails, getsForbidden, kcatIn, passes, TIMEOUT } from './attempts.ts';
 import type { Feature } from './feature.ts';
@@ -177,6 +178,13 @@ export const FEATURES: readonly Feature[] = [
         await getsForbidden('bot', `https://api.example/v2/${DENIED}-`)(site, mark);
       },
     },
+  },
+  {
+    name: 'presets',
+    prepare: ({ hosts }) => writePreset(hosts[1], 'docs', 'docs.example:443 GET|HEAD'),
+    containers: { reader: { host: 1, labels: ['weir.egress=@docs, @pypi'], flags: ['--volume', BUNDLE] } },
+    allows: { 'a request of a preset': passes('reader', 'https://docs.example/') },
+    denies: { 'another method': fails('reader', 'https://docs.example/', '-d', 'x') },
   },
   {
     name: 'service',
