@@ -133,3 +133,25 @@ https.test('each of many denials in a row fails with its first packet', async (h
   );
   await remove(host, 'box');
 });
+
+https.test('a name of weir allow is intercepted, and an exempt one gets no HTTP rules', async (host) => {
+  await startClient(host, 'box', ...SANDBOX, 'weir.egress=none', 'weir.no-inspect=api.openai.com');
+  for (const item of ['api.example', 'api.openai.com:443']) await host.weir('allow', 'box', item);
+  await check(host, 'box', {
+    'api.example': INTERCEPTED,
+    'api.openai.com': UNTOUCHED,
+    'api.example:22': REFUSED,
+  });
+  await assert.rejects(host.weir('allow', 'box', 'api.openai.com:443 GET'), /exempts api\.openai\.com/);
+  await remove(host, 'box');
+});
+
+https.test('without a proxy that intercepts, a container with weir.inspect does not start', async (host) => {
+  const run = (): Promise<string> =>
+    host.docker('run', '--rm', '--network', NETWORK, '--label', 'weir.inspect=all', IMAGE, 'true');
+  await https.restart('--proxy-engine', 'envoy');
+  await assert.rejects(run(), /label weir\.inspect: .*envoy does not support TLS interception/);
+  await host.run(['sh', '-c', 'mount --bind /dev/null "$(realpath "$(command -v haproxy)")"']);
+  await https.restart();
+  await assert.rejects(run(), /label weir\.inspect: .*need a proxy/);
+});
