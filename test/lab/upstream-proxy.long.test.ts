@@ -9,7 +9,7 @@ import { DRIVERS } from './driver.ts';
 import type { LabHost } from './host.ts';
 import { curl, NETWORK, setSecret, startClient } from './https-lab.ts';
 import { lab } from './lab-test.ts';
-import { pidsOfProxy } from './proxies.ts';
+import { isRunning, pidsOfProxy } from './proxies.ts';
 
 const CREDENTIALS = '/etc/weir/proxy-credentials';
 const THROUGH_PROXY = [
@@ -220,4 +220,15 @@ test('without the setting, the connector and its device are removed', async (hos
   await eventually(async () =>
     assert.notEqual((await host.attempt(['ip', 'link', 'show', 'weirup'])).code, 0),
   );
+});
+
+test('weir cleanup ends the connector, and deletes its copy of the credentials', async (host) => {
+  await restart(host, THROUGH_PROXY);
+  await host.killAgent();
+  const [pid] = pidsOfProxy(host, 'connector');
+  assert.ok(pid !== undefined);
+  await host.weir('cleanup');
+  assert.ok(!isRunning(pid));
+  assert.doesNotMatch(await host.run(['ip', 'link']), /weirup/);
+  assert.notEqual((await host.attempt(['ls', '/run/weir/proxy'])).code, 0);
 });
