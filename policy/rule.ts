@@ -193,10 +193,9 @@ export interface Rule {
   isDefault?: true;
   /** A rule of `weir allow`. `repeats` is the label of the rule whose items it has too. As `layer`. */
   addition?: { repeats?: string };
-  /** A secret of `weir.secrets`, with its places for `secretTarget`. Such a rule has no items. As `layer`. */
   /** The names of the presets in the label or option. As `layer`. */
   presets?: string[];
-  /** A secret of `weir.secrets`, with the patterns of its names. Such a rule has no items. As `layer`. */
+  /** A secret of `weir.secrets`, with its places for `secretTarget`. Such a rule has no items. As `layer`. */
   secret?: { name: string; names: string[] };
   /** The label `weir.inspect`. Such a rule has no items, but changes those of the others. As `layer`. */
   inspect?: Inspection;

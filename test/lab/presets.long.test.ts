@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import type { api } from '../../base/index.ts';
 import { eventually } from '../../base/wait.test-support.ts';
 import { IMAGE, start } from './containers.ts';
-import { DRIVERS } from './driver.ts';
-import type { LabHost } from './host.ts';
+import { DRIVERS, PLUGIN_FOLDER } from './driver.ts';
+import { type LabHost, WEIR } from './host.ts';
 import { BUNDLE, curl, httpsLab, NETWORK, startClient } from './https-lab.ts';
 import { writePreset } from './preset-lab.ts';
 
@@ -12,7 +12,9 @@ const lab = httpsLab('own-presets');
 const UNRESOLVED = 'exit 6';
 
 async function statusOf(host: LabHost): Promise<string> {
-  const { state, message } = (await host.weirJson<api.Status>('status')).components['presets']!;
+  // the command fails while a new agent starts the proxy
+  const { components } = await eventually(() => host.weirJson<api.Status>('status'));
+  const { state, message } = components['presets']!;
   return `${state}: ${message}`;
 }
 
@@ -74,6 +76,21 @@ lab.test('flows, traces and weir preset name the preset of a container', async (
   await host.weir('policy', 'suggest');
 });
 
+lab.test('weir run takes all built-in presets at once, and refuses an unknown one', async (host) => {
+  const presets = (await host.weirJson<api.Preset[]>('preset', 'list')).filter(
+    ({ source }) => source === 'built-in',
+  );
+  const allows = presets.flatMap(({ name }) => ['--allow', `@${name}`]);
+  const script =
+    'for m in GET PUT; do curl -s -o /dev/null -w "%{http_code} " -X $m https://api.github.com/; done';
+  const weirRun = ['env', `DOCKER_HOST=unix://${host.dockerSocket}`, WEIR, 'run'];
+  assert.equal(await host.run([...weirRun, ...allows, '--', IMAGE, 'sh', '-c', script]), '200 403');
+  assert.match(
+    (await host.attempt([...weirRun, '--allow', '@pipy', '--', IMAGE])).stderr,
+    /did you mean @pypi/,
+  );
+});
+
 lab.test("a network's option can have a preset, and an unknown one is refused", async (host) => {
   const create = ['network', 'create', ...DRIVERS, '-o'];
   assert.match(
@@ -97,18 +114,22 @@ lab.test("a network's option can have a preset, and an unknown one is refused", 
   assert.equal(await curl(host, 'bot', 'https://api.example/'), UNRESOLVED);
 });
 
-lab.test('the agent reports a built-in preset that differs from the one it last ran with', async (host) => {
-  const { path } = await host.weirJson<api.Preset>('preset', 'show', 'openai');
-  const script = 'echo api.example:443 >/run/openai.txt && mount --bind /run/openai.txt "$1"';
-  await host.run(['sh', '-c', script, 'sh', path]);
-  await lab.restart();
-  assert.match(host.agentLog(), /an upgrade has changed a preset.*openai/);
-  assert.match(await statusOf(host), /^ok: .*an upgrade has changed @openai: see weir preset show openai$/);
-  assert.match(
-    await host.weir('preset', 'show', 'openai'),
-    /^# \+ api.example:443\n# - api.openai.com:443$/m,
-  );
-  assert.equal(await curl(host, 'bot', 'https://api.example/'), '200 real');
-  await lab.restart();
-  assert.match(await statusOf(host), /an upgrade has changed @openai/);
-});
+lab.test(
+  'the agent reports a built-in preset that differs from the one it last ran with',
+  async (host, context) => {
+    if (PLUGIN_FOLDER !== '') return context.skip('the files of the plugin cannot be replaced');
+    const { path } = await host.weirJson<api.Preset>('preset', 'show', 'openai');
+    const script = 'echo api.example:443 >/run/openai.txt && mount --bind /run/openai.txt "$1"';
+    await host.run(['sh', '-c', script, 'sh', path]);
+    await lab.restart();
+    assert.match(host.agentLog(), /an upgrade has changed a preset.*openai/);
+    assert.match(await statusOf(host), /^ok: .*an upgrade has changed @openai: see weir preset show openai$/);
+    assert.match(
+      await host.weir('preset', 'show', 'openai'),
+      /^# \+ api.example:443\n# - api.openai.com:443$/m,
+    );
+    assert.equal(await curl(host, 'bot', 'https://api.example/'), '200 real');
+    await lab.restart();
+    assert.match(await statusOf(host), /an upgrade has changed @openai/);
+  },
+);
