@@ -26,6 +26,7 @@ import { formatReport, missed } from './report.ts';
 import { publishedPort } from './published-port.ts';
 import { requests } from './requests.ts';
 import { roundTrip } from './round-trip.ts';
+import { sandbox } from './sandbox/sandbox.ts';
 import { service } from './service.ts';
 import { serviceCount } from './service-count.ts';
 import { Testbed } from './testbed.ts';
@@ -55,6 +56,7 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   'dns-rules': { run: dnsRules, rounds: 9 },
   requests: { run: requests, rounds: 15 },
   https: { run: https, rounds: 15 },
+  sandbox: { run: sandbox, rounds: 7 },
   ui: { run: ui, rounds: 5 },
   'policy-import': { run: policyImport, rounds: 15 },
   'policy-size': { run: policySize, rounds: 11 },
@@ -69,6 +71,7 @@ const IPV4_ONLY = new Set([
   ...['cluster-footprint', 'convergence', 'dns-denial', 'dns-rules', 'outside-stream', 'docker-api'],
   'requests',
   'https',
+  'sandbox',
   'encrypted',
   'egress-stream',
   'host-stack',

@@ -1,0 +1,165 @@
+/**
+ * Compares `weir run` with `docker run` on the bridge: the start, and whole runs that install packages from a registry on this
+ * machine. Then it measures the memory for many sandboxes. Containers get this machine's pip and npm.
+ */
+import { readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import {
+  Lan,
+  MACHINE_PROGRAMS,
+  makeCertificate,
+  pidsOfProxy,
+  serveNames,
+  sleep,
+  WEIR,
+} from '../../test/index.ts';
+import { compare, paired } from '../paired.ts';
+import type { FigureRow, RatioRow, Report } from '../report.ts';
+import { spread } from '../spread.ts';
+import { IMAGE, NETWORKS, type Testbed } from '../testbed.ts';
+import { PACKAGES, SITES, writePackages } from './packages.ts';
+
+const OUTSIDE = '192.168.78.2';
+const NS_PER_MS = 1e6;
+const KIB_PER_MB = 1e6 / 1024;
+const SANDBOXES = 50;
+const SETTLE_MS = 5000;
+const TRUST = ['-v', '/run/weir/ca:/run/weir/ca:ro', '--env-file', '/run/weir/ca/env'];
+const INSTALLS = {
+  'pip install': [
+    '@pypi',
+    'python3 -m pip install --disable-pip-version-check --target lib -r requirements.txt',
+  ],
+  'npm ci': ['@npm', 'npm ci --no-audit --no-update-notifier'],
+} as const;
+
+/** `measure` gets a command and returns its time. */
+async function timed(
+  rounds: number,
+  [options, docker]: [string[], string[]],
+  measure: (command: string[]) => Promise<number>,
+): Promise<[number[], { base: number[]; again: number[] }]> {
+  const onBridge = (network: string): string[] => ['docker', 'run', '--rm', '--network', network, ...docker];
+  const { weir, ...against } = await paired(rounds, {
+    base: () => measure(onBridge(NETWORKS.bridge)),
+    weir: () => measure([WEIR, 'run', ...options, '--', '--rm', ...docker]),
+    again: () => measure(onBridge(NETWORKS.again)),
+  });
+  return [weir, against];
+}
+
+async function start({ host }: Testbed, rounds: number): Promise<RatioRow> {
+  const options = ['--allow', '@pypi', '--secret', 'bench'];
+  const times = await timed(rounds, [options, [IMAGE, 'traffic', 'now']], async (command) => {
+    const before = process.hrtime.bigint();
+    return Number(BigInt(await host.run(command)) - before) / NS_PER_MS;
+  });
+  return compare({ what: 'until the command runs', unit: 'ms', bar: { atMost: 1.3 } }, ...times);
+}
+
+async function install(
+  { host }: Testbed,
+  rounds: number,
+  root: string,
+  tool: keyof typeof INSTALLS,
+): Promise<RatioRow> {
+  const [preset, script] = INSTALLS[tool];
+  const flags = [
+    ...MACHINE_PROGRAMS,
+    '-v',
+    `${join(root, 'project')}:/project:ro`,
+    '--dns',
+    OUTSIDE,
+    ...TRUST,
+  ];
+  const settings = ['-e', `PATH=/usr/bin:/bin:${dirname(process.execPath)}`, '-e', 'HOME=/tmp', '-w', '/tmp'];
+  const node = ['-v', `${process.execPath}:${process.execPath}:ro`];
+  const docker = [...flags, ...settings, ...node, IMAGE, 'sh', '-ec', `cp /project/* .; ${script}`];
+  const times = await timed(rounds, [['--allow', preset], docker], async (command) => {
+    const before = performance.now();
+    await host.run(command);
+    return performance.now() - before;
+  });
+  return compare(
+    { what: `a run with ${tool} of ${PACKAGES} packages`, unit: 'ms', bar: { atMost: 1.2 } },
+    ...times,
+  );
+}
+
+function memoryOf({ host, agentPid }: Testbed): number {
+  return [agentPid, ...pidsOfProxy(host, 'haproxy')]
+    .map(
+      (pid) => Number(/^VmRSS:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) / KIB_PER_MB,
+    )
+    .reduce((sum, each) => sum + each);
+}
+
+/** Each sandbox has rules of its own, sends a request, and is followed by its command. */
+async function crowd(testbed: Testbed): Promise<FigureRow> {
+  await sleep(SETTLE_MS);
+  const before = memoryOf(testbed);
+  const script = 'curl -fsS -o /dev/null https://pypi.org/simple/sample0/ && echo ready && exec sleep 1d';
+  for (let at = 0; at < SANDBOXES; at++) {
+    const options = ['--allow', `@pypi, api.github.com:443 GET /repos/team${at}/.*`, '--secret', 'bench'];
+    const child = testbed.host.machine.background([
+      WEIR,
+      'run',
+      ...options,
+      '--',
+      '--dns',
+      OUTSIDE,
+      IMAGE,
+      'sh',
+      '-c',
+      script,
+    ]);
+    child.stderr?.resume();
+    await new Promise((resolve, reject) => {
+      child.stdout?.once('data', resolve);
+      child.once('exit', () => reject(new Error(`sandbox ${at} has ended`)));
+    });
+  }
+  await sleep(SETTLE_MS);
+  const what = `memory that ${SANDBOXES} sandboxes add to agent and proxy`;
+  return { what, unit: 'MB', rounds: 1, value: spread([memoryOf(testbed) - before]), bar: { atMost: 100 } };
+}
+
+export async function sandbox(testbed: Testbed, rounds: number): Promise<Report> {
+  const { host } = testbed;
+  const root = join(host.machine.folder, 'registry');
+  await writePackages(root);
+  const authority = await makeCertificate(root, ['bench-authority']);
+  const { cert, key } = await makeCertificate(root, SITES, authority);
+  await using lan = await Lan.start('bench-sandbox-lan');
+  const outside = await lan.neighbour('bench-sandbox-out', `${OUTSIDE}/24`);
+  await lan.attach(host.machine, 'eth3', '192.168.78.1/24');
+  outside.background([
+    process.execPath,
+    fileURLToPath(new URL('registry.js', import.meta.url)),
+    root,
+    cert,
+    key,
+  ]);
+  using _ = serveNames(outside, OUTSIDE, () => [OUTSIDE]);
+  await testbed.restartAgent(['--upstream-ca', authority.cert]);
+  const secret = [
+    'secret',
+    'set',
+    'bench',
+    '--for',
+    'api.openai.com',
+    '--header',
+    'Authorization: Bearer {}',
+  ];
+  await host.run([WEIR, ...secret], { input: 'bench-key' });
+  const ratios = [await start(testbed, 2 * rounds + 1)];
+  for (const tool of ['pip install', 'npm ci'] as const)
+    ratios.push(await install(testbed, rounds, root, tool));
+  await testbed.restartAgent(['--upstream-ca', authority.cert]);
+  const figures = [await crowd(testbed)];
+  await testbed.clear();
+  await host.weir('secret', 'delete', 'bench');
+  await testbed.restartAgent();
+  return { title: 'weir run', ratios, figures };
+}
