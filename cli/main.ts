@@ -6,37 +6,7 @@
  * Does not: access the kernel or the agent's files. Only `weir run` uses Docker, and has its exit codes.
  * Note: to start fast, load few modules, and from base/ only types.
  */
-import type { Io } from './io.ts';
+import { processIo } from './process-io.ts';
 import { run } from './program.ts';
-import { openScreen } from './screen.ts';
 
-const interrupt = new AbortController();
-
-async function readStdin(): Promise<string> {
-  let text = '';
-  for await (const chunk of process.stdin.setEncoding('utf8')) text += String(chunk);
-  return text;
-}
-
-const io: Io = {
-  out: (text) => void process.stdout.write(text),
-  err: (text) => void process.stderr.write(text),
-  env: process.env,
-  readStdin,
-  openStdin: () => process.stdin,
-  openScreen: () =>
-    process.stdout.isTTY && process.env['TERM'] !== 'dumb'
-      ? openScreen(process.stdin, process.stdout)
-      : undefined,
-  interrupted: interrupt.signal,
-};
-
-// The reader has closed the pipe, as in `weir endpoint list | head -1`. That is not an error.
-process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-  process.exit(error.code === 'EPIPE' ? 0 : 1);
-});
-for (const signal of ['SIGINT', 'SIGTERM'] as const) {
-  process.once(signal, () => interrupt.abort());
-}
-
-process.exitCode = await run(process.argv.slice(2), io);
+process.exitCode = await run(process.argv.slice(2), processIo());

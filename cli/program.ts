@@ -1,17 +1,17 @@
-/** The commands, and the exit codes for their errors. */
-import { Command, CommanderError } from 'commander';
+/** The commands. */
+import type { Command } from 'commander';
 import { addBpf } from './commands/bpf.ts';
 import { addCa } from './commands/ca.ts';
 import { addCluster } from './commands/cluster.ts';
 import { addCompletion } from './commands/completion.ts';
-import { CommandError, FAILED, USAGE, usage } from './command-error.ts';
-import { createContext, type Context } from './context.ts';
-import { DEFAULT_HOST } from './client.ts';
+import { usage } from './command-error.ts';
+import type { Context } from './context.ts';
+import { addHostOption, emptyProgram, execute } from './execute.ts';
 import { addEndpoint } from './commands/endpoint.ts';
 import { addHealth } from './commands/health.ts';
 import { addIdentity } from './commands/identity.ts';
 import { addInventory } from './commands/inventory.ts';
-import { printable, type Io } from './io.ts';
+import type { Io } from './io.ts';
 import { addKvstore } from './commands/kvstore.ts';
 import { addMonitor } from './commands/monitor.ts';
 import { addBugtool } from './commands/bugtool.ts';
@@ -46,14 +46,12 @@ function addAgentCommands(program: Command): void {
 }
 
 export function createProgram(context: Context): Command {
-  const program = new Command('weir')
-    .description('Identity-based networking and security for plain Docker')
-    .exitOverride()
-    .configureOutput({ writeOut: context.io.out, writeErr: context.io.err })
-    .configureHelp({ showGlobalOptions: true })
-    .showHelpAfterError('(add --help for the options)')
-    .version(clientVersion(), '-V, --version', 'show the version of this command')
-    .option('-H, --host <address>', `socket of the agent (default: $WEIR_SOCK, else ${DEFAULT_HOST})`);
+  const program = emptyProgram(context).version(
+    clientVersion(),
+    '-V, --version',
+    'show the version of this command',
+  );
+  addHostOption(program);
   addRun(program, context);
   addStatus(program, context);
   addHealth(program, context);
@@ -81,21 +79,7 @@ export function createProgram(context: Context): Command {
   return program;
 }
 
-/** Returns the exit code of an error that commander has already printed. */
-function exitCodeOf(error: CommanderError): number {
-  return error.exitCode === 0 ? 0 : USAGE;
-}
-
-/** Runs a command line and returns its exit code: 0 success, 1 failure or unhealthy agent, 2 wrong command line. */
-export async function run(argv: string[], io: Io): Promise<number> {
-  const context = createContext(io);
-  try {
-    await createProgram(context).parseAsync(argv, { from: 'user' });
-    return context.exitCode;
-  } catch (error) {
-    if (error instanceof CommanderError) return exitCodeOf(error);
-    const message = error instanceof Error ? error.message : String(error);
-    io.err(`weir: ${printable(message)}\n`);
-    return error instanceof CommandError ? error.exitCode : FAILED;
-  }
+/** Runs a command line and returns its exit code. */
+export function run(argv: string[], io: Io): Promise<number> {
+  return execute(createProgram, argv, io);
 }

@@ -1,12 +1,14 @@
 /** One row for each feature. A new feature adds its row to `FEATURES`. */
 import assert from 'node:assert/strict';
 import { edgesOf } from '../api.ts';
+import { IMAGE } from '../containers.ts';
 import { capture } from '../encrypted-lab.ts';
 import type { LabHost } from '../host.ts';
 import { BUNDLE, setSecret } from '../https-lab.ts';
 import { MOCK_BROKER } from '../kafka-mock.ts';
 import { writePreset } from '../preset-lab.ts';
 import { until } from '../run.ts';
+import { runSandbox } from '../sandbox-lab.ts';
 import { fails, getsForbidden, kcatIn, passes, TIMEOUT } from './attempts.ts';
 import type { Feature } from './feature.ts';
 import { HOSTS, METRICS, OTHER, WORLD } from './site.ts';
@@ -157,14 +159,33 @@ export const FEATURES: readonly Feature[] = [
     containers: {
       box: {
         host: 1,
-        labels: ['weir.egress=docs.example', 'weir.inspect=all', 'weir.deny-response=icmp'],
+        labels: [
+          'weir.egress=docs.example',
+          'weir.inspect=all',
+          'weir.deny-response=icmp',
+          'weir.only-labels=true',
+        ],
         flags: ['--volume', BUNDLE],
       },
     },
+    rules: [{ endpointSelector: { matchLabels: { app: 'box' } }, egress: [{ toCIDR: [`${OTHER}/32`] }] }],
     allows: { 'HTTPS to a name': passes('box', 'https://docs.example/') },
     denies: {
+      'what only an imported rule allows': fails('box', `http://${OTHER}/`),
       'another host inside TLS': fails('box', 'https://docs.example/', '-f', '-H', 'Host: other.example'),
       'another port': fails('box', 'http://docs.example:81/'),
+    },
+  },
+  {
+    name: 'weir run',
+    allows: {
+      'a sandbox sends the key, and reports a denial': async (site, mark) => {
+        const urls = [`https://api.example/v1/${mark}`, `https://api.example/${DENIED}-${mark}`];
+        const options = ['--allow', 'api.example:443 GET /v1/.*', '--secret', 'key'];
+        const { stderr } = await runSandbox(site.hosts[1], options, ['--rm', IMAGE, 'curl', '-4sS', ...urls]);
+        assert.match(stderr, /1 request, secret key\nweir: denied\n.*DENIED/);
+        assert.equal(site.https.seen.find(({ line }) => line.endsWith(mark))?.headers['x-key'], KEY);
+      },
     },
   },
   {

@@ -1,0 +1,32 @@
+/** Connects commands with the streams and signals of this process. */
+import type { Io } from './io.ts';
+import { openScreen } from './screen.ts';
+
+async function readStdin(): Promise<string> {
+  let text = '';
+  for await (const chunk of process.stdin.setEncoding('utf8')) text += String(chunk);
+  return text;
+}
+
+/** Opened at its first use: `weir run` leaves it to Docker. */
+function stdout(): NodeJS.WriteStream {
+  // The reader has closed the pipe, as in `weir endpoint list | head -1`. That is not an error.
+  const end = (error: NodeJS.ErrnoException): void => process.exit(error.code === 'EPIPE' ? 0 : 1);
+  if (process.stdout.listenerCount('error') === 0) process.stdout.on('error', end);
+  return process.stdout;
+}
+
+export function processIo(): Io {
+  const interrupt = new AbortController();
+  for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => interrupt.abort());
+  return {
+    out: (text) => void stdout().write(text),
+    err: (text) => void process.stderr.write(text),
+    env: process.env,
+    readStdin,
+    openStdin: () => process.stdin,
+    openScreen: () =>
+      stdout().isTTY && process.env['TERM'] !== 'dumb' ? openScreen(process.stdin, stdout()) : undefined,
+    interrupted: interrupt.signal,
+  };
+}
