@@ -2,7 +2,7 @@
 import { splitList, UserError } from '../../base/index.ts';
 import type { api } from '../../base/index.ts';
 import { isContained } from '../../kernel/index.ts';
-import { POLICY_KEYS, sandboxLabels } from '../../policy/index.ts';
+import { allowedProxyWarnings, POLICY_KEYS, sandboxLabels } from '../../policy/index.ts';
 import { SECRETS_KEY, TRUST_TARGET, TRUST_VARIABLES, usableSecrets } from '../../secrets/index.ts';
 import type { Parts } from '../parts.ts';
 import { trustFolderOf } from '../subsystems/authority.ts';
@@ -28,7 +28,7 @@ export async function planSandbox(parts: Parts, spec: api.SandboxSpec): Promise<
     labels,
     mounts: [`${trustFolderOf(parts.config)}:${TRUST_TARGET}:ro`],
     variables: { ...TRUST_VARIABLES, ...placeholdersOf(secrets) },
-    warnings: [],
+    warnings: proxyWarnings(labels[POLICY_KEYS.egress], spec.proxies ?? {}),
   };
 }
 
@@ -55,6 +55,18 @@ function checkInterception(parts: Parts, labels: Record<string, string>): void {
       ...(hint !== undefined && { hint: hint.replace('the label', '--no-inspect') }),
     });
   }
+}
+
+function proxyWarnings(egress: string, proxies: Record<string, string>): string[] {
+  const used = Object.entries(proxies).filter(([, value]) => value !== '');
+  const allowed = allowedProxyWarnings(
+    egress,
+    used.map((pair) => pair.join('=')),
+  );
+  if (used.length === 0 || allowed.length > 0) return allowed;
+  return [
+    `${used[0]?.[0]} names a proxy that no rule allows: leave it out, and set upstream-proxy for the agent`,
+  ];
 }
 
 function networkOf({ networks }: Parts, name: string): api.SandboxPlan['network'] {
