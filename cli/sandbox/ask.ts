@@ -96,6 +96,7 @@ async function offer(
   add: (rule: string) => Promise<void>,
 ): Promise<void> {
   io.out(`${inert(container)}: denied ${denialText(denial)}\n`);
+  if (denial.hint !== undefined) io.out(`  hint: ${inert(denial.hint)}\n`);
   if (denial.allow === undefined) return io.out(`  no allow helps: ${inert(denial.reason ?? '')}\n`);
   for (let rule; (rule = await ruleFor(answers, denial.allow)) !== undefined;) {
     try {

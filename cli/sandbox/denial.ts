@@ -15,6 +15,8 @@ export interface Denial {
   allow?: string;
   /** Why no item helps. */
   reason?: string;
+  /** The item of the label that was probably meant to allow it, and its right spelling. */
+  hint?: string;
 }
 
 type Remedy = Pick<Denial, 'allow' | 'reason'>;
@@ -26,6 +28,7 @@ const HTTPS = 443;
 const MAX_NAME = 253;
 const MAX_PATH = 200;
 const MAX_METHOD = 20;
+const MAX_HINT = 500;
 const SITE = /^([a-z\d_][-a-z\d_]*\.)+[a-z][-a-z\d]*$/;
 const METHOD =
   /^(GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS|TRACE|QUERY|PROPFIND|PROPPATCH|MKCOL|COPY|MOVE|LOCK|UNLOCK|REPORT)$/;
@@ -63,6 +66,11 @@ export function nameOf({ request, destination }: api.Flow): string {
 
 /** Returns undefined for a flow that is no denial. */
 export function denialOf(flow: api.Flow): Denial | undefined {
+  const denial = withRemedy(flow);
+  return denial && flow.hint !== undefined ? { ...denial, hint: clip(flow.hint, MAX_HINT) } : denial;
+}
+
+function withRemedy(flow: api.Flow): Denial | undefined {
   const { verdict, reasonCode, ctState, type } = flow;
   if (type === 'l7') return verdict === 'denied' ? requestDenial(flow) : undefined;
   if (verdict !== 'dropped' || !DECISIONS.has(reasonCode) || ctState === 'reply') return undefined;

@@ -17,6 +17,7 @@ function lines(records: api.FlowRecord[]): string {
 async function reportOf(records: api.FlowRecord[]): Promise<Report> {
   let stream: ServerResponse | undefined;
   await using agent = await fakeAgent({
+    'GET /v1/presets': [{ name: 'reads', items: ['api.test:443 GET|HEAD /v1/.*', '*.cdn.test:443'] }],
     'POST /v1/flows': (response: ServerResponse) => {
       if (stream === undefined) return void (stream = response);
       const isFirst = agent.requests.length === 2;
@@ -60,6 +61,18 @@ test('a denial has the narrowest item, or the reason why none helps', async () =
       ['the host of the request is not the server name', 1],
     ],
   );
+});
+
+test('a denial names a preset only if that allows it', async () => {
+  const report = await reportOf([
+    ...[lookup('a.cdn.test'), request(1, { path: '/v1/a' })],
+    ...[request(2, { path: '/v1/a', method: 'PUT' }), request(3, {}), lookup('a.b.cdn.test'), dropped(4, 22)],
+  ]);
+  assert.deepEqual(
+    report.denied.map(({ presets }) => presets?.join() ?? ''),
+    ['@reads', '@reads', '', '', '', ''],
+  );
+  assert.match(formatReport(report), /--allow 'api.test:443 GET \/v1\/a' {2}# or --allow '@reads'\n/);
 });
 
 test('the queries of one lookup are one denial, and a name that only looks like a search is another', async () => {

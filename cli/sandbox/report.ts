@@ -1,8 +1,10 @@
 /** What a sandbox has reached and what was denied, with the option that would allow each denial. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { api } from '../../base/index.ts';
 import type { Client } from '../client.ts';
 import { denialText, inert, shellWord, siteText } from './denial-text.ts';
 import { FlowFollower } from './follow-flows.ts';
+import { presetsFor } from './preset-match.ts';
 import { type Counted, type Reached, Tally, type Totals } from './tally.ts';
 
 export interface Report extends Totals {
@@ -15,6 +17,7 @@ export interface Report extends Totals {
 
 /** The agent reads the proxy's log every 50 ms. It reads the datapath's events before a container's network ends. */
 const PROXY_LOG_MS = 75;
+const PRESETS_MS = 2_000;
 const MAX_LINES = 20;
 
 /** Call it before the container starts, and `finish` after it has ended. Neither waits long, nor rejects. */
@@ -37,9 +40,24 @@ export function watchSandbox(client: Client, containerName: string): Promise<{ f
     const reason =
       gap ?? (totals.omitted > 0 ? `${totals.omitted} flows did not fit in the lists` : undefined);
     const state = reason === undefined ? { isComplete: true } : { isComplete: false, reason };
-    return { container: containerName, ...state, ...totals };
+    return {
+      container: containerName,
+      ...state,
+      ...totals,
+      denied: await withPresets(client, totals.denied),
+    };
   };
   return Promise.resolve({ finish });
+}
+
+/** Each denial has its own item too, so the report does without presets if the agent does not answer. */
+async function withPresets(client: Client, denied: Counted[]): Promise<Counted[]> {
+  if (denied.every(({ allow }) => allow === undefined)) return denied;
+  const all = await client.call<api.Preset[]>('/v1/presets', { timeoutMs: PRESETS_MS }).catch(() => []);
+  return denied.map((denial) => {
+    const presets = presetsFor(denial, all);
+    return presets.length === 0 ? denial : { ...denial, presets };
+  });
 }
 
 function counted(count: number, noun: string): string[] {
@@ -53,12 +71,19 @@ function reachedLine(site: Reached): string {
   return `  ${siteText(site)}  ${details.join(', ')}`.trimEnd();
 }
 
+function remedyOf({ allow, reason = '', presets = [], kind }: Counted): string {
+  if (allow === undefined) return inert(reason);
+  const notes = [
+    ...(kind === 'dns' ? ['if the port is 443'] : []),
+    ...presets.map((preset) => `or --allow ${shellWord(preset)}`),
+  ];
+  return `--allow ${shellWord(allow)}${notes.length > 0 ? `  # ${notes.join('; ')}` : ''}`;
+}
+
 function deniedLine(denial: Counted): string {
-  const { allow, reason = '', count, presets = [], kind } = denial;
-  const options = allow === undefined ? [] : [allow, ...presets].map((item) => `--allow ${shellWord(item)}`);
-  const guess = kind === 'dns' ? '  # if the port is 443' : '';
-  const remedy = allow === undefined ? inert(reason) : `${options.join(' or ')}${guess}`;
-  return `  ${denialText(denial)}${count > 1 ? ` (${count} times)` : ''}\n      ${remedy}`;
+  const { count, hint } = denial;
+  const lines = [remedyOf(denial), ...(hint === undefined ? [] : [`hint: ${inert(hint)}`])];
+  return [`  ${denialText(denial)}${count > 1 ? ` (${count} times)` : ''}`, ...lines].join('\n      ');
 }
 
 function section(title: string, lines: string[]): string[] {

@@ -203,6 +203,7 @@ https.test('the items of a report allow what was denied, and no more', async (ho
   for (const url of [`${BASE}a`, odd, ADDED, 'https://api.example:8443/'])
     await curl(host, 'box', '-4g', url);
   await curl(host, 'box', '-H', 'Host: a.wild.example', `${BASE}a`);
+  await curl(host, 'box', 'https://registry.npmjs.org/');
   const report = await watch.finish();
   const text = formatReport(report);
   assert.equal(report.isComplete, true, text);
@@ -215,7 +216,9 @@ https.test('the items of a report allow what was denied, and no more', async (ho
     'a.wild.example:443',
     'api.example:8443/tcp',
     'the host of the request is not the server name of its connection',
+    'registry.npmjs.org:443',
   ]);
+  assert.deepEqual(report.denied.at(-1)?.presets, ['@npm']);
   await host.weir('allow', 'box', request, 'a.wild.example:443');
   for (const url of [odd, ADDED]) assert.equal(await curl(host, 'box', '-g', url), '200 weir', text);
   assert.equal(await curl(host, 'box', '-g', odd.replace('a.b', 'axb')), '403 weir');
