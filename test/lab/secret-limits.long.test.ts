@@ -12,6 +12,7 @@ import { BUNDLE, HttpsClient, httpsLab, NETWORK, setSecret, startClient } from '
 import { HttpsServer } from './https-sites.ts';
 
 const HEADER = ['--header', 'Authorization: {}'];
+const SOCKET = '/run/weir/weir.sock';
 const limits = httpsLab('secret-limits');
 
 function curl(host: LabHost, url: string, ...flags: string[]): Promise<string> {
@@ -156,3 +157,22 @@ limits.test(
     }
   },
 );
+
+limits.test('only root can set a command, also if the socket is open to others', async (host) => {
+  await host.run(['chmod', '666', SOCKET]);
+  const body = JSON.stringify({ command: 'echo value', everySeconds: 60 });
+  const put = [
+    'curl',
+    '-sS',
+    '--unix-socket',
+    SOCKET,
+    '-X',
+    'PUT',
+    '-d',
+    body,
+    'http://weir/v1/secrets/other',
+  ];
+  const answer = await host.run(['setpriv', '--reuid', '65534', ...put]);
+  await host.run(['chmod', '600', SOCKET]);
+  assert.match(answer, /only root can set/);
+});
