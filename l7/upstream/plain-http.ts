@@ -1,7 +1,8 @@
 /** Gives requests on port 80 to the upstream proxy with their whole URL. Proxies usually refuse CONNECT to that port. */
-import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { pipeline } from 'node:stream';
+import { http } from '../../base/index.ts';
 import { answerProblem, errorProblem, MAX_HEAD_BYTES, type Problem, requestTo } from './proxy-request.ts';
 import type { Target } from './proxy-request.ts';
 import { reset, tunnel } from './tunnel.ts';
@@ -19,10 +20,12 @@ const HOP_BY_HOP = [
 const AUTHORITY = /^http:\/\/[^/?]*/i;
 
 const targets = new WeakMap<object, Target>();
-const server = createServer(
-  { maxHeaderSize: MAX_HEAD_BYTES, requestTimeout: 0, keepAliveTimeout: 0, requireHostHeader: false },
-  (request, response) => orClose(response, () => forward(request, response, targets.get(request.socket)!)),
-).on('upgrade', (request, _, early) => upgrade(request, early, targets.get(request.socket)!));
+const server = http
+  .createServer(
+    { maxHeaderSize: MAX_HEAD_BYTES, requestTimeout: 0, keepAliveTimeout: 0, requireHostHeader: false },
+    (request, response) => orClose(response, () => forward(request, response, targets.get(request.socket)!)),
+  )
+  .on('upgrade', (request, _, early) => upgrade(request, early, targets.get(request.socket)!));
 server.maxHeadersCount = 0;
 // a client may close its sending side, and still want the answer
 Object.assign(server, { httpAllowHalfOpen: true });

@@ -1,6 +1,7 @@
 /** Sends requests to the upstream proxy, and explains its failures. */
-import { type ClientRequest, type IncomingMessage, request, STATUS_CODES } from 'node:http';
+import type { ClientRequest, IncomingMessage } from 'node:http';
 import { connect, isIPv6, type Socket } from 'node:net';
+import { http } from '../../base/index.ts';
 import type { Failure, ProxyAccess } from './control.ts';
 
 const CONNECT_MS = 10_000;
@@ -40,7 +41,7 @@ export function requestTo(
   headers: string[],
 ): ClientRequest {
   const basic = proxy.credentials && `Basic ${Buffer.from(proxy.credentials).toString('base64')}`;
-  const sent = request({
+  const sent = http.request({
     ...{ method, path, maxHeaderSize: MAX_HEAD_BYTES, createConnection: () => connectTo(proxy) },
     headers: basic ? [...headers, 'Proxy-Authorization', basic] : headers,
   });
@@ -63,7 +64,7 @@ export function errorProblem(proxy: ProxyAccess, error: NodeJS.ErrnoException): 
 export function answerProblem({ proxy, name, port }: Target, answer: IncomingMessage): Problem {
   const { statusCode: status = 0, headers } = answer;
   const subject = `the upstream proxy ${addressOf(proxy)}`;
-  const text = `${status} ${STATUS_CODES[status] ?? ''}`.trim();
+  const text = `${status} ${http.STATUS_CODES[status] ?? ''}`.trim();
   // tinyproxy answers a wrong password with 401
   if (status !== 407 && status !== 401)
     return { cause: 'site', reason: `${subject} answers ${text} for ${name}:${port}` };
