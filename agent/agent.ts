@@ -4,7 +4,8 @@
  */
 import type { api, Checks, Subsystem } from '../base/index.ts';
 import type { EarlyLoad } from '../bpf/index.ts';
-import { requireHost } from '../kernel/index.ts';
+import { coverSlowStart } from '../driver/index.ts';
+import { isContained, requireHost } from '../kernel/index.ts';
 import { ProxyCheck } from '../l7/index.ts';
 import { Questions } from '../span/index.ts';
 import { enlargeMap } from './map-size.ts';
@@ -97,8 +98,13 @@ export class Agent {
     const { config } = this.#options;
     requireHost({ bpffs: config.bpffs });
     await checkSockets(config);
-    await this.#open(loading);
-    for (const subsystem of this.#subsystems) await subsystem.restore?.();
+    const endCover = isContained() ? coverSlowStart(config.pluginSocket) : undefined;
+    try {
+      await this.#open(loading);
+      for (const subsystem of this.#subsystems) await subsystem.restore?.();
+    } finally {
+      endCover?.();
+    }
     for (const subsystem of this.#subsystems) await subsystem.serve?.();
   }
 
