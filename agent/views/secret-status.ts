@@ -57,7 +57,7 @@ export function labelWarnings(parts: Parts, secret?: string): string[] {
     const [names, owner] = [labelledSecrets(labels), owners.get(id)];
     const isWanted = secret === undefined ? names.length > 0 : names.includes(secret);
     if (!isWanted || owner === undefined) continue;
-    const problems = ofIdentity.get(owner.identity) ?? problemsOf(parts, owner, names);
+    const problems = ofIdentity.get(owner.identity) ?? problemsOf(parts, owner, labels);
     ofIdentity.set(owner.identity, problems);
     for (const problem of problems)
       affected.set(problem, (affected.get(problem) ?? new Set<string>()).add(name));
@@ -65,10 +65,11 @@ export function labelWarnings(parts: Parts, secret?: string): string[] {
   return [...affected].map(([problem, containers]) => `${[...containers].join(', ')}: ${problem}`);
 }
 
-function problemsOf(parts: Parts, owner: Owner, names: readonly string[]): string[] {
+function problemsOf(parts: Parts, owner: Owner, labels: Record<string, string>): string[] {
   let secrets: Secret[];
   try {
-    secrets = usableSecrets(names, parts.secrets);
+    secrets = usableSecrets(labelledSecrets(labels), parts.secrets);
+    parts.policyLabels.checkInspection(labels, []);
   } catch (error) {
     return [`cannot start again: ${describeError(error)}`];
   }

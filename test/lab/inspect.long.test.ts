@@ -105,6 +105,18 @@ https.test('a container does not start if its inspection is impossible', async (
   assert.match(await refusal('weir.noinspect=a.example'), /is unknown.*weir\.no-inspect=NAME/);
 });
 
+https.test('status warns if a secret is later set for an exempt name', async (host) => {
+  await setSecret(host, 'late', 'a-long-value', '--for', 'api.example', '--header', 'X-Key: {}');
+  const labels = ['weir.secrets=late', 'weir.no-inspect=other.example', 'weir.egress=*.example:443'];
+  await startClient(host, 'box', ...SANDBOX, ...labels);
+  await setSecret(host, 'late', 'a-long-value', '--for', 'other.example');
+  assert.match(
+    await host.weir('status'),
+    /box: cannot start again: .*exempts other\.example, but the secret late/,
+  );
+  await remove(host, 'box');
+});
+
 /** Resolves to the error that a connected UDP socket gets for its first datagram. */
 async function udpError(place: Place, address: string): Promise<unknown> {
   const [type, any] = address.includes(':') ? (['udp6', '::'] as const) : (['udp4', '0.0.0.0'] as const);
