@@ -5,7 +5,7 @@ import { PassThrough } from 'node:stream';
 import type { api } from '../../base/index.ts';
 import { eventually } from '../../base/wait.test-support.ts';
 import { fakeAgent, runWeir } from '../fake-agent.test-support.ts';
-import { dropped, lookup } from '../sandbox/flows.test-support.ts';
+import { dropped, lookup, resolved } from '../sandbox/flows.test-support.ts';
 
 const BOX: api.ContainerAllows = {
   ...{ container: 'box', containerId: 'c0ffee', warnings: [] },
@@ -38,6 +38,7 @@ test('weir allow --ask offers each denial once, and adds only what the user acce
     lookup('a.test'),
     lookup('a.test'),
     lookup('a.test.corp.test', 'corp.test'),
+    resolved(),
     dropped(1, 22),
     dropped(2, 25),
   ];

@@ -30,7 +30,7 @@ class Offers {
 
   add(flow: api.Flow): void {
     this.#lookups.add(flow);
-    const [denial, container] = [denialOf(flow), flow.source.containerName];
+    const [denial, container] = [denialOf(this.#lookups.withOwnNames(flow)), flow.source.containerName];
     if (denial === undefined || container === undefined) return;
     const key = `${container} ${flow.source.endpointId} ${denial.allow ?? JSON.stringify(denial)}`;
     if (this.#offered.has(key)) return;

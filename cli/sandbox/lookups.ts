@@ -1,4 +1,4 @@
-/** Recognizes the DNS queries that a resolver sends besides the one that its program has asked for. */
+/** Knows which names were looked up, and which queries a resolver has added to those of its program. */
 import type { api } from '../../base/index.ts';
 
 const MAX_NAMES = 2_000;
@@ -15,6 +15,14 @@ export class Lookups {
     if (this.#names.size >= MAX_NAMES && !this.#names.has(name)) return;
     this.#names.set(name, searchDomain ?? this.#names.get(name));
     if (searchDomain !== undefined || dns !== undefined) this.#completed.add(name.split('.', 1)[0]!);
+  }
+
+  /** A flow also has the names that other containers have resolved to its address. Returns it without these. */
+  withOwnNames(flow: api.Flow): api.Flow {
+    const { dnsNames } = flow.destination;
+    if (dnsNames === undefined || flow.type === 'l7' || this.#names.size >= MAX_NAMES) return flow;
+    const own = dnsNames.filter((name) => this.#names.has(name));
+    return { ...flow, destination: { ...flow.destination, dnsNames: own } };
   }
 
   /** Whether a denied name only repeats another lookup: with or without a search domain, or for an SRV record. */

@@ -6,7 +6,7 @@ import type { api } from '../../base/index.ts';
 import { eventually } from '../../base/wait.test-support.ts';
 import { Client } from '../client.ts';
 import { fakeAgent } from '../fake-agent.test-support.ts';
-import { connected, dropped, lookup, request } from './flows.test-support.ts';
+import { connected, dropped, lookup, request, resolved } from './flows.test-support.ts';
 import { formatReport, type Report, watchSandbox } from './report.ts';
 
 function lines(records: api.FlowRecord[]): string {
@@ -14,7 +14,8 @@ function lines(records: api.FlowRecord[]): string {
 }
 
 /** The stream gets its records only after `finish` has asked for the last one. */
-async function reportOf(records: api.FlowRecord[]): Promise<Report> {
+async function reportOf(flows: api.FlowRecord[], first = resolved()): Promise<Report> {
+  const records = [first, ...flows];
   let stream: ServerResponse | undefined;
   await using agent = await fakeAgent({
     'GET /v1/presets': [{ name: 'reads', items: ['api.test:443 GET|HEAD /v1/.*', '*.cdn.test:443'] }],
@@ -117,5 +118,13 @@ test('a report is incomplete if flows were lost, or the agent is not running', a
   assert.match(
     formatReport(await watch.finish()),
     /^weir: this report is incomplete: weir agent is not running/,
+  );
+});
+
+test('an address that only other containers have resolved is reported as an address', async () => {
+  const { denied } = await reportOf([dropped(1, 443)], resolved('other.test'));
+  assert.deepEqual(
+    denied.map(({ allow }) => allow),
+    ['192.0.2.1:443/tcp'],
   );
 });

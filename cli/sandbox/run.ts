@@ -67,8 +67,26 @@ async function planContainer(
     isPublished && !ingress
       ? ['a published port is closed without --ingress, as in --ingress host:3000']
       : [];
-  const warnings = [...plan.warnings, ...warningsAbout(docker), ...closed];
+  const warnings = [
+    ...plan.warnings,
+    ...warningsAbout(docker),
+    ...closed,
+    ...fixedNames(docker, plan.labels),
+  ];
   return { ...plan, docker, warnings, variables: addedVariables(plan.variables, own, io.env) };
+}
+
+/** Rules on names apply to what DNS has answered. */
+function fixedNames(docker: DockerArguments, labels: Record<string, string>): string[] {
+  return valuesOf(docker, 'add-host').flatMap((entry) => {
+    const [, name = '', address = ''] = /^([^:=]+)[:=]\[?(.*?)\]?$/.exec(entry) ?? [];
+    const peer = address === 'host-gateway' ? 'host' : address;
+    const isAllowed = (labels['weir.egress'] ?? '').split(/[\s,[]+/).some((item) => item.startsWith(peer));
+    const item = `${peer.includes(':') ? `[${peer}]` : peer}:PORT`;
+    return isAllowed
+      ? []
+      : `with --add-host, rules and secrets for ${name} do not apply: write --allow ${item}`;
+  });
 }
 
 async function print(
@@ -97,7 +115,8 @@ async function start(
   if (io.interrupted.aborted) throw new CommandError('interrupted before the start');
   if (isOn(docker, 'detach') || (options.quiet && write === undefined)) return runDocker(words);
   const report = await runWatched(client, name, words);
-  if (options.quiet === undefined && report.exitCode !== NOT_STARTED) io.err(formatReport(report));
+  const hasRun = report.exitCode !== NOT_STARTED || report.reached.length + report.denied.length > 0;
+  if (options.quiet === undefined && hasRun) io.err(formatReport(report));
   write?.(report);
   return report.exitCode;
 }

@@ -64,8 +64,9 @@ export class Tally {
   /** Whether a connection was allowed, about which the proxy may report more. */
   hasConnected = false;
 
-  add(flow: api.Flow): void {
-    this.#lookups.add(flow);
+  add(seen: api.Flow): void {
+    this.#lookups.add(seen);
+    const flow = this.#lookups.withOwnNames(seen);
     const denial = denialOf(flow);
     if (denial !== undefined) this.#deny(flow, denial);
     else if (flow.type === 'l7') this.#addRequest(flow);

@@ -48,7 +48,8 @@ test('a denied name gets a hint if a listed one differs only in its subdomains',
 test('TLS to a port with rules for plain HTTP gets a hint', () => {
   const request = { method: '', path: '' };
   assert.match(hintFor('world:443 GET', { request }) ?? '', /^write world:443 for all requests/);
-  assert.equal(hintFor('a.io:8443 GET', { request, port: 8443 }), 'write a.io:8443 for TLS');
+  for (const port of [8443, 5000])
+    assert.equal(hintFor(`a.io:${port} GET`, { request, port }), `write a.io:${port} for TLS`);
 });
 
 test('another port of a name without a port gets a hint only with inspection', () => {

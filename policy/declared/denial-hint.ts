@@ -87,7 +87,7 @@ function otherRequest(item: string, { method, path }: HttpRule = {}): Check {
     mistake: ruleMistake(item) ?? { message, hint: `write ${start}${meant}` },
   }));
   return ({ request, port }) => {
-    if (request?.method === '' && String(port).endsWith('443') && port !== 443)
+    if (request?.method === '' && port !== 443 && port !== 80)
       return {
         message: 'on this port, rules expect plain HTTP',
         hint: `write ${splitRequest(item)[0]} for TLS`,

@@ -234,3 +234,16 @@ lab.test.long('a sandbox with a restart policy has its rules, key and trust afte
   assert.equal(await host.docker('exec', 'kept', 'sh', '-c', script), '200\n000');
   assert.equal(lab.outside.server.take()?.headers['authorization'], 'Bearer sk-4711');
 });
+
+lab.test.long(
+  'arguments that bypass the rules get a warning, and exit code 125 keeps its report',
+  async (host) => {
+    const flags = ['--add-host', `api.example:${SITE}`, '-e', 'HTTPS_PROXY=http://proxy.example:3128'];
+    const script = `${STATUS} --noproxy '*' https://api.example; exit 125`;
+    const { code, stderr } = await runSandbox(host, ['--allow', 'api.example:443'], shell(script, ...flags));
+    assert.equal(code, 125);
+    assert.match(stderr, /HTTPS_PROXY names a proxy that no rule allows/);
+    assert.ok(stderr.includes(`for api.example do not apply: write --allow ${SITE}:PORT`), stderr);
+    assert.ok(stderr.includes(`--allow '${SITE}:443/tcp'`), stderr);
+  },
+);
