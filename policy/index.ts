@@ -98,6 +98,7 @@ export {
   sandboxLabels,
 } from './declared/sandbox-labels.ts';
 export { isDeclared } from './declared/origin.ts';
+export { sharesTcpPort } from './parse/ports.ts';
 export { AMBIGUOUS_PATH, mayShareAPath, SECRET_PORT, secretEgressItems } from './secret-target.ts';
 export { secretNames, secretPaths, type SecretTarget, secretTarget } from './secret-target.ts';
 export { secretLabels } from './declared/secret-label.ts';

@@ -105,8 +105,11 @@ export function doubtsAbout({ value = '', header, names = [] }: Secret): string[
   return [
     ...checks.filter(([applies]) => applies).map(([, text]) => text),
     ...names
-      .filter((text) => /^[\w/.-]*\/$/.test(secretTarget(text).path ?? ''))
-      .map((text) => `only the path ${text} itself gets the value; write ${text}.* for those below it`),
+      .filter((text) => /^[\w/.-]*\/(v\d+\w*|api)?$/.test(secretTarget(text).path ?? ''))
+      .map(
+        (text) =>
+          `only the path ${text} itself gets the value; write ${text.replace(/\/?$/, '/')}.* for those below it`,
+      ),
     ...secretNames(names)
       .filter((name) => name.includes('*'))
       .map(

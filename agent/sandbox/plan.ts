@@ -16,9 +16,10 @@ export async function planSandbox(parts: Parts, spec: api.SandboxSpec): Promise<
   if (spec.allow?.some((text) => text.includes('@'))) await parts.presets.refresh();
   const names = [...new Set((spec.secrets ?? []).flatMap(splitList))];
   const secrets = usableSecrets(names, parts.secrets);
+  const { egress, warnings } = egressOf(parts, spec.allow ?? [], secrets);
   const labels = {
     [POLICY_KEYS.ingress]: ingressOf(parts, spec.ingress ?? []),
-    [POLICY_KEYS.egress]: egressOf(parts, spec.allow ?? [], secrets),
+    [POLICY_KEYS.egress]: egress,
     ...(names.length > 0 && { [SECRETS_KEY]: names.join(',') }),
     ...sandboxLabels((spec.noInspect ?? []).flatMap(splitList)),
   };
@@ -28,7 +29,7 @@ export async function planSandbox(parts: Parts, spec: api.SandboxSpec): Promise<
     labels,
     mounts: [`${trustFolderOf(parts.config)}:${TRUST_TARGET}:ro`],
     variables: { ...TRUST_VARIABLES, ...placeholdersOf(secrets) },
-    warnings: proxyWarnings(labels[POLICY_KEYS.egress], spec.proxies ?? {}),
+    warnings: [...warnings, ...proxyWarnings(egress, spec.proxies ?? {})],
   };
 }
 

@@ -8,12 +8,16 @@ import {
   type Rule,
   ruleMistake,
   secretEgressItems,
-  secretNames,
+  type SecretTarget,
+  secretTarget,
   selectsName,
+  sharesTcpPort,
   splitItems,
 } from '../../policy/index.ts';
 import type { Secret } from '../../secrets/index.ts';
 import type { Parts } from '../parts.ts';
+
+type EgressItem = NonNullable<Rule['egress']>[number];
 
 const OPTIONS = { ingress: '--ingress', egress: '--allow' };
 
@@ -22,16 +26,36 @@ export function ingressOf(parts: Parts, texts: readonly string[]): string {
   return listOf(itemsOf(parts, texts, 'ingress'));
 }
 
-/** As `ingressOf`. A secret adds its sites only if no rule names one of them, so that it never widens a rule. */
-export function egressOf(parts: Parts, texts: readonly string[], secrets: readonly Secret[]): string {
+/**
+ * As `ingressOf`. A secret adds its sites only if no rule names one of them, so that it never widens a rule. There is a
+ * warning for each site that stays closed.
+ */
+export function egressOf(
+  parts: Parts,
+  texts: readonly string[],
+  secrets: readonly Secret[],
+): { egress: string; warnings: string[] } {
   const items = itemsOf(parts, texts, 'egress');
-  const allowed = namesIn(parts, listOf(items));
-  const isRuled = (name: string): boolean =>
-    allowed.some((each) => selectsName(each, exampleOf(name)) || selectsName(name, exampleOf(each)));
-  const sites = secrets.flatMap(({ names = [] }) =>
-    secretNames(names).some(isRuled) ? [] : secretEgressItems(names),
+  const allowed = rulesOf(parts, listOf(items)).flatMap(({ egress = [] }) => egress);
+  const isRuled = (site: string): boolean => allowed.some((item) => namesSite(item, secretTarget(site)));
+  const ruled = secrets.filter(({ names = [] }) => names.some(isRuled));
+  const sites = secrets.flatMap((secret) =>
+    ruled.includes(secret) ? [] : secretEgressItems(secret.names ?? []),
   );
-  return listOf([...items, ...sites]);
+  const warnings = ruled.flatMap(({ name, names = [] }) =>
+    secretEgressItems(names.filter((site) => !isRuled(site))).map(
+      (item) => `rules name only some sites of the secret ${name}; for another one, add --allow '${item}'`,
+    ),
+  );
+  return { egress: listOf([...items, ...sites]), warnings };
+}
+
+function namesSite({ toFQDNs = [], toPorts = [] }: EgressItem, { name, port }: SecretTarget): boolean {
+  const own = [{ port: String(port), protocol: 'TCP' as const }];
+  if (toPorts.length > 0 && !toPorts.some(({ ports }) => sharesTcpPort(ports, own))) return false;
+  return toFQDNs
+    .flatMap(({ matchName, matchPattern }) => matchName ?? matchPattern ?? [])
+    .some((each) => selectsName(each, exampleOf(name)) || selectsName(name, exampleOf(each)));
 }
 
 function listOf(items: readonly string[]): string {
@@ -61,11 +85,4 @@ function itemsOf({ presets }: Parts, texts: readonly string[], direction: Direct
 /** Returns the rules for a value of `weir.egress`. */
 export function rulesOf({ policyLabels }: Parts, egress: string): Rule[] {
   return policyLabels.rulesOf([`container:${POLICY_KEYS.egress}=${egress}`]);
-}
-
-function namesIn(parts: Parts, text: string): string[] {
-  return rulesOf(parts, text)
-    .flatMap(({ egress = [] }) => egress)
-    .flatMap(({ toFQDNs = [] }) => toFQDNs)
-    .flatMap(({ matchName, matchPattern }) => matchName ?? matchPattern ?? []);
 }

@@ -2,6 +2,7 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { constants } from 'node:os';
+import { isatty } from 'node:tty';
 import { CommandError } from '../command-error.ts';
 
 const SIGNALS: NodeJS.Signals[] = [
@@ -15,8 +16,16 @@ const SIGNALS: NodeJS.Signals[] = [
   'SIGTSTP',
   'SIGCONT',
 ];
+/** With `-t`, these keys are input instead. */
+const TYPED_SIGNALS = ['SIGINT', 'SIGQUIT', 'SIGTSTP'];
 const BY_SIGNAL = 128;
 const SETPRIV = '/usr/bin/setpriv';
+
+/** The options `-i` and `-t`. */
+interface TerminalUse {
+  interactive: boolean;
+  tty: boolean;
+}
 
 /** Returns the output of a short command. Throws CommandError with Docker's message. */
 export function askDocker(...words: string[]): string {
@@ -30,15 +39,18 @@ export function askDocker(...words: string[]): string {
 /**
  * Runs Docker with this process's input and output, and resolves to its exit code as a shell reports it.
  *
- * Docker gets a session of its own. Else it would get a signal from the terminal twice, directly and from here.
+ * Docker gets a session of its own. Else it would get a signal from the terminal twice, directly and from here. But if it
+ * reads from the terminal, it stays in this job, so that it cannot do so in the background.
  */
-export async function runDocker(words: string[]): Promise<number> {
+export async function runDocker(words: string[], { interactive, tty }: TerminalUse): Promise<number> {
+  const sharesJob = interactive && isatty(0);
+  const isSentByTerminal = (signal: string): boolean => sharesJob && !tty && TYPED_SIGNALS.includes(signal);
   // a SIGKILL cannot be passed on, and Docker's command would keep the caller's pipes open
   const [program = '', ...before] = existsSync(SETPRIV)
     ? [SETPRIV, '--pdeathsig', 'KILL', 'docker']
     : ['docker'];
-  const child = spawn(program, [...before, ...words], { stdio: 'inherit', detached: true });
-  const pass = (signal: NodeJS.Signals): void => void child.kill(signal);
+  const child = spawn(program, [...before, ...words], { stdio: 'inherit', detached: !sharesJob });
+  const pass = (signal: NodeJS.Signals): void => void (isSentByTerminal(signal) || child.kill(signal));
   for (const signal of SIGNALS) process.on(signal, pass);
   try {
     return await new Promise((resolve, reject) => {

@@ -10,6 +10,7 @@ import { findNetwork } from './network.ts';
 import { refuseOpenings, warningsAbout } from './openings.ts';
 import { openReportFile } from './report-file.ts';
 import { formatReport, type Report, watchSandbox } from './report.ts';
+import { surprisesIn } from './surprises.ts';
 import { addedVariables, proxiesIn, variablesOf } from './variables.ts';
 
 export interface RunOptions {
@@ -62,31 +63,8 @@ async function planContainer(
   const own = variablesOf(docker, io.env);
   const body = { allow, ingress, secrets, noInspect, network, proxies: proxiesIn(own) };
   const plan = await client.call<api.SandboxPlan>('/v1/sandbox', { method: 'POST', body });
-  const isPublished = isOn(docker, 'publish-all') || valuesOf(docker, 'publish').length > 0;
-  const closed =
-    isPublished && !ingress
-      ? ['a published port is closed without --ingress, as in --ingress host:3000']
-      : [];
-  const warnings = [
-    ...plan.warnings,
-    ...warningsAbout(docker),
-    ...closed,
-    ...fixedNames(docker, plan.labels),
-  ];
+  const warnings = [...plan.warnings, ...warningsAbout(docker), ...surprisesIn(docker, plan.labels)];
   return { ...plan, docker, warnings, variables: addedVariables(plan.variables, own, io.env) };
-}
-
-/** Rules on names apply to what DNS has answered. */
-function fixedNames(docker: DockerArguments, labels: Record<string, string>): string[] {
-  return valuesOf(docker, 'add-host').flatMap((entry) => {
-    const [, name = '', address = ''] = /^([^:=]+)[:=]\[?(.*?)\]?$/.exec(entry) ?? [];
-    const peer = address === 'host-gateway' ? 'host' : address;
-    const isAllowed = (labels['weir.egress'] ?? '').split(/[\s,[]+/).some((item) => item.startsWith(peer));
-    const item = `${peer.includes(':') ? `[${peer}]` : peer}:PORT`;
-    return isAllowed
-      ? []
-      : `with --add-host, rules and secrets for ${name} do not apply: write --allow ${item}`;
-  });
 }
 
 async function print(
@@ -113,8 +91,10 @@ async function start(
   const { name, flags } = nameOf(docker);
   const words = ['run', ...flags, ...argumentsOf(container, id).flat()];
   if (io.interrupted.aborted) throw new CommandError('interrupted before the start');
-  if (isOn(docker, 'detach') || (options.quiet && write === undefined)) return runDocker(words);
-  const report = await runWatched(client, name, words);
+  const run = (): Promise<number> =>
+    runDocker(words, { interactive: isOn(docker, 'interactive'), tty: isOn(docker, 'tty') });
+  if (isOn(docker, 'detach') || (options.quiet && write === undefined)) return run();
+  const report = await runWatched(client, name, run);
   const hasRun = report.exitCode !== NOT_STARTED || report.reached.length + report.denied.length > 0;
   if (options.quiet === undefined && hasRun) io.err(formatReport(report));
   write?.(report);
@@ -124,10 +104,10 @@ async function start(
 async function runWatched(
   client: Client,
   name: string,
-  words: string[],
+  run: () => Promise<number>,
 ): Promise<Report & { exitCode: number }> {
   const watch = await watchSandbox(client, name);
-  const exitCode = await runDocker(words).catch(async (error: unknown) => {
+  const exitCode = await run().catch(async (error: unknown) => {
     await watch.finish();
     throw error;
   });

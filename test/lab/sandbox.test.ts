@@ -25,6 +25,25 @@ try:
 except (OSError, TypeError): pass
 print(seen.decode(), 'exit', os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))`;
 
+/** Starts the sandbox as a background job, types a line when it is ready, and prints whether the foreground has got it. */
+const BACKGROUND = `import os, pty, subprocess, sys, time
+pid, fd = pty.fork()
+if pid == 0:
+    job = subprocess.Popen(sys.argv[1:], stdout=subprocess.PIPE, process_group=0)
+    job.stdout.readline()
+    print('ready', flush=True)
+    time.sleep(2) # a reader in the background would be first
+    print('foreground:', input(), flush=True)
+    os.killpg(job.pid, 9)
+    os._exit(0)
+seen = b''
+while b'ready' not in seen: seen += os.read(fd, 999)
+os.write(fd, b'first\\n')
+time.sleep(1)
+os.write(fd, b'second\\n')
+while b'foreground:' not in seen or not seen.endswith(b'\\n'): seen += os.read(fd, 999)
+print(seen.decode())`;
+
 function shell(script: string, ...flags: string[]): string[] {
   return ['--rm', ...flags, IMAGE, 'sh', '-c', script];
 }
@@ -113,6 +132,27 @@ lab.test.long('a secret does not widen the rule for its site', async (host) => {
   assert.equal((await runSandbox(host, options, shell(script))).stdout, '200\n403\n');
 });
 
+lab.test.long(
+  'a secret allows its sites beside other ports, and names those that stay closed',
+  async (host) => {
+    await setSecret(
+      host,
+      'two',
+      'a-long-value',
+      '--for',
+      'api.example,other.example',
+      '--header',
+      'X-Key: {}',
+    );
+    const script = shell(`${STATUS} https://api.example`);
+    const beside = await runSandbox(host, ['--secret', 'two', '--allow', 'other.example:22'], script);
+    assert.equal(beside.stdout, '200\n');
+    const ruled = await runSandbox(host, ['--secret', 'two', '--allow', 'other.example:443 GET'], script);
+    assert.equal(ruled.stdout, '000\n');
+    assert.match(ruled.stderr, /warning: .* secret two; .* add --allow 'api.example:443'/);
+  },
+);
+
 lab.test.long('a rule of a policy file for all containers does not open a sandbox', async (host) => {
   const open = [{ labels: ['all'], endpointSelector: {}, egress: [{ toEntities: ['all'] }] }];
   await host.run([WEIR, 'policy', 'import', '-'], { input: JSON.stringify(open) });
@@ -150,11 +190,16 @@ lab.test.long('signals arrive once, from a process and from the terminal', async
     process.kill(Number.parseInt(seen, 10), signal);
     assert.equal(await exitCode(child), 41, signal);
   }
-  for (const flags of [[], ['-it']]) {
+  for (const flags of [[], ['-i'], ['-it']]) {
     const command = sandboxCommand([], shell(`tty; ${counting}`, ...flags));
     const output = await host.run(['python3', '-c', TERMINAL, ...command]);
-    assert.match(output, flags.length > 0 ? /\/dev\/pts[^]*nothing was denied\s+exit 41$/ : /exit 41$/);
+    assert.match(output, flags.includes('-it') ? /\/dev\/pts[^]*nothing was denied\s+exit 41$/ : /exit 41$/);
   }
+});
+
+lab.test.long('a sandbox in the background does not read the terminal', async (host) => {
+  const command = sandboxCommand([], shell('echo started; cat', '-i'));
+  assert.match(await host.run(['python3', '-c', BACKGROUND, ...command]), /foreground: first/);
 });
 
 lab.test.long('the command and the Compose file of --print give the same sandbox', async (host) => {
