@@ -85,7 +85,7 @@ export function isUnreadable(error: unknown): boolean {
 }
 
 /** Repeats a call to etcd until it succeeds. Rejects after a timeout. */
-export async function repeated(call: () => Promise<void>, ms = START_MS): Promise<void> {
+export async function repeated<T>(call: () => Promise<T>, ms = START_MS): Promise<T> {
   for (const end = monotonicClock.now() + ms; ; await sleep(RETRY_MS))
     try {
       return await call();

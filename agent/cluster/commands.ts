@@ -186,12 +186,13 @@ export class ClusterCommands {
     try {
       const member = await this.#findMember(etcd, name);
       if (member !== undefined) await this.#removeMember(etcd, member);
-      const revoked = await revokeCertificates(store, name);
+      // etcd may have to elect a leader first
+      const revoked = await repeated(() => revokeCertificates(store, name));
       // a host from before `recover` has only reserved addresses, and its certificate is refused already
-      const hasJoined = revoked > 0 || (await hasBlock(store, name));
+      const hasJoined = revoked > 0 || (await repeated(() => hasBlock(store, name)));
       // the host may still have the token with which it has joined
-      if (hasJoined) await revokeTokens(store);
-      if (!(await evict(store, name)) && member === undefined && revoked === 0)
+      if (hasJoined) await repeated(() => revokeTokens(store));
+      if (!(await repeated(() => evict(store, name))) && member === undefined && revoked === 0)
         throw new UserError('NODE_NOT_FOUND', `the cluster has no host ${name}`, {
           hint: '`weir node list` and `weir cluster status` show its hosts',
         });

@@ -49,7 +49,7 @@ function isUnsent(error: unknown): boolean {
   const { message } = error as Error;
   return (
     (error instanceof GRPCUnavailableError && message.includes('No connection established')) ||
-    (error instanceof GRPCDeadlineExceededError && message.includes('Waiting for LB pick'))
+    (error instanceof GRPCDeadlineExceededError && /Waiting for (LB pick|name resolution)$/i.test(message))
   );
 }
 
@@ -86,8 +86,13 @@ export function clientOptions({
   };
 }
 
+/** Each attempt gets the whole time. */
 function within(ms: number): { deadline: number } {
-  return { deadline: Date.now() + ms };
+  return {
+    get deadline() {
+      return Date.now() + ms;
+    },
+  };
 }
 
 export class EtcdStore implements Store {
