@@ -1843,6 +1843,7 @@ components:
         secrets: { type: array, items: { type: string } }
         noInspect: { type: array, items: { type: string }, description: 'DNS names and patterns, or all' }
         network: { type: string, description: 'Default: weir-sandbox' }
+        image: { type: string }
         proxies:
           type: object
           additionalProperties: { type: string }
@@ -1861,6 +1862,7 @@ components:
             driver: { type: string }
             id: { type: string, description: Absent if the agent knows no network with this name }
         labels: { type: object, additionalProperties: { type: string } }
+        hasImage: { type: boolean, description: 'If false, pull the image and ask again' }
         mounts: { type: array, items: { type: string }, description: As for docker run --volume }
         variables: { type: object, additionalProperties: { type: string } }
         warnings: { type: array, items: { type: string } }

@@ -841,6 +841,7 @@ export interface SandboxSpec {
   noInspect?: string[];
   /** Default: weir-sandbox */
   network?: string;
+  image?: string;
   /** The container's variables that name a proxy */
   proxies?: {
     [k: string]: string;
@@ -856,6 +857,8 @@ export interface SandboxPlan {
   labels: {
     [k: string]: string;
   };
+  /** If false, pull the image and ask again */
+  hasImage?: boolean;
   /** As for docker run --volume */
   mounts: string[];
   variables: {

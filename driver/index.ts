@@ -15,6 +15,7 @@ export { releaseLostAddresses } from './client/lost-addresses.ts';
 export * from './files/index.ts';
 export { removeInterrupted } from './plugin/interrupted-calls.ts';
 export { hasDescriptorStore, keptSocket, listenForDocker, refuseCalls } from './plugin/plugin-socket.ts';
+export type { DockerImage } from './client/docker-client.ts';
 export { coverSlowStart } from './plugin/slow-start.ts';
 export { createNetworkDriver, type NetworkDriverOptions } from './plugin/network-driver.ts';
 export { createPluginApp, type PluginAppOptions } from './plugin/app.ts';

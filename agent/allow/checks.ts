@@ -1,6 +1,13 @@
 /** Refuses an allow that is wrong, and warns about one that other rules cancel. */
 import { UserError } from '../../base/index.ts';
-import { checkPolicyTexts, exampleOfItem, type Rule, ruleMistake, splitItems } from '../../policy/index.ts';
+import {
+  allowedProxyWarnings,
+  checkPolicyTexts,
+  exampleOfItem,
+  type Rule,
+  ruleMistake,
+  splitItems,
+} from '../../policy/index.ts';
 import type { Parts } from '../parts.ts';
 import { traceHere } from '../views/trace-host.ts';
 import type { RunningContainer } from './running-container.ts';
@@ -68,7 +75,7 @@ export async function requireAddable(
   await policyLabels.use(rules);
 }
 
-/** Returns a line for each item of which an example is still denied. */
+/** Returns a line for each item of which an example is still denied, or that allows the container's proxy. */
 export function warningsAbout(parts: Parts, { containerId }: RunningContainer, items: string[]): string[] {
   const reasonOf = (item: string): string[] => {
     try {
@@ -86,12 +93,13 @@ export function warningsAbout(parts: Parts, { containerId }: RunningContainer, i
       throw error;
     }
   };
+  const proxies = parts.files.proxyVariables().get(containerId) ?? [];
   return items.flatMap((item) => {
     const parted = expanded(parts, [item]);
     const reasons = parted.flatMap(reasonOf);
     const effect = reasons.length < parted.length ? 'only a part of its effect' : 'no effect';
     return reasons.length === 0
-      ? []
+      ? allowedProxyWarnings(parted.join('\n'), proxies)
       : `${JSON.stringify(item)} has ${effect} while other rules deny it: ${reasons[0]}`;
   });
 }

@@ -20,11 +20,11 @@ export function sandboxRoutes(app: Express, state: AgentState): void {
 
 function specOf(request: Request): api.SandboxSpec {
   queryOf(request, []);
-  const spec = objectAt(jsonOf(request).value, '$', [...LISTS, 'network', 'proxies']);
+  const spec = objectAt(jsonOf(request).value, '$', [...LISTS, 'network', 'image', 'proxies']);
   for (const field of LISTS)
     for (const item of arrayAt(spec[field] ?? [], `$.${field}`, MAX_ITEMS))
       textAt(item, `$.${field}`, MAX_TEXT);
-  if ('network' in spec) textAt(spec['network'], '$.network', 256);
+  for (const field of ['network', 'image']) if (field in spec) textAt(spec[field], `$.${field}`, 1024);
   const { proxies = {} } = spec;
   const values = Object.values(objectAt(proxies, '$.proxies', Object.keys(proxies ?? {})));
   if (values.some((value) => typeof value !== 'string')) throw badRequest('$.proxies must have only texts');

@@ -1,22 +1,27 @@
 /** Decides which labels, mounts and variables make a container a sandbox. It refuses what would not hold. */
 import { splitList, UserError } from '../../base/index.ts';
 import type { api } from '../../base/index.ts';
+import type { DockerImage } from '../../driver/index.ts';
 import { isContained } from '../../kernel/index.ts';
-import { allowedProxyWarnings, POLICY_KEYS, sandboxLabels } from '../../policy/index.ts';
+import { POLICY_KEYS, sandboxLabels } from '../../policy/index.ts';
 import { SECRETS_KEY, TRUST_TARGET, TRUST_VARIABLES, usableSecrets } from '../../secrets/index.ts';
 import type { Parts } from '../parts.ts';
 import { trustFolderOf } from '../subsystems/authority.ts';
+import { adaptedTo } from './image.ts';
 import { placeholdersOf } from './placeholders.ts';
+import { proxyPlan } from './proxies.ts';
 import { egressOf, ingressOf, rulesOf } from './rules.ts';
 
 const NETWORK = 'weir-sandbox';
+const IMAGE_MS = 20_000;
 
 export async function planSandbox(parts: Parts, spec: api.SandboxSpec): Promise<api.SandboxPlan> {
   requireEnforcement(parts);
-  if (spec.allow?.some((text) => text.includes('@'))) await parts.presets.refresh();
+  const { allow = [] } = spec;
+  if (allow.some((text) => text.includes('@'))) await parts.presets.refresh();
   const names = [...new Set((spec.secrets ?? []).flatMap(splitList))];
   const secrets = usableSecrets(names, parts.secrets);
-  const { egress, warnings } = egressOf(parts, spec.allow ?? [], secrets);
+  const { egress, warnings } = egressOf(parts, allow, secrets);
   const labels = {
     [POLICY_KEYS.ingress]: ingressOf(parts, spec.ingress ?? []),
     [POLICY_KEYS.egress]: egress,
@@ -24,13 +29,21 @@ export async function planSandbox(parts: Parts, spec: api.SandboxSpec): Promise<
     ...sandboxLabels((spec.noInspect ?? []).flatMap(splitList)),
   };
   checkInterception(parts, labels);
-  return {
+  const image = await imageOf(parts, spec.image);
+  const proxies = proxyPlan(egress, {
+    own: spec.proxies ?? {},
+    ofImage: image?.environment ?? [],
+    hasUpstreamProxy: parts.config.upstreamProxy !== undefined,
+  });
+  const plan = {
     network: networkOf(parts, spec.network ?? NETWORK),
     labels,
     mounts: [`${trustFolderOf(parts.config)}:${TRUST_TARGET}:ro`],
-    variables: { ...TRUST_VARIABLES, ...placeholdersOf(secrets) },
-    warnings: [...warnings, ...proxyWarnings(egress, spec.proxies ?? {})],
+    variables: { ...TRUST_VARIABLES, ...placeholdersOf(secrets), ...proxies.variables },
+    warnings: [...warnings, ...proxies.warnings],
+    hasImage: image !== undefined,
   };
+  return image === undefined ? plan : adaptedTo(image, plan);
 }
 
 function requireEnforcement({ config, datapath }: Parts): void {
@@ -58,16 +71,10 @@ function checkInterception(parts: Parts, labels: Record<string, string>): void {
   }
 }
 
-function proxyWarnings(egress: string, proxies: Record<string, string>): string[] {
-  const used = Object.entries(proxies).filter(([, value]) => value !== '');
-  const allowed = allowedProxyWarnings(
-    egress,
-    used.map((pair) => pair.join('=')),
-  );
-  if (used.length === 0 || allowed.length > 0) return allowed;
-  return [
-    `${used[0]?.[0]} names a proxy that no rule allows: leave it out, and set upstream-proxy for the agent`,
-  ];
+/** Docker reports a wrong name, or that it does not run, when the container is started. */
+async function imageOf({ docker }: Parts, name: string | undefined): Promise<DockerImage | undefined> {
+  if (name === undefined) return undefined;
+  return docker.image(name, AbortSignal.timeout(IMAGE_MS)).catch(() => undefined);
 }
 
 function networkOf({ networks }: Parts, name: string): api.SandboxPlan['network'] {

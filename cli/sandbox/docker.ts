@@ -21,10 +21,12 @@ const TYPED_SIGNALS = ['SIGINT', 'SIGQUIT', 'SIGTSTP'];
 const BY_SIGNAL = 128;
 const SETPRIV = '/usr/bin/setpriv';
 
-/** The options `-i` and `-t`. */
-interface TerminalUse {
-  interactive: boolean;
-  tty: boolean;
+interface Streams {
+  /** The options `-i` and `-t`. */
+  interactive?: boolean;
+  tty?: boolean;
+  /** It gets no input, and its output goes to standard error. */
+  isAside?: boolean;
 }
 
 /** Returns the output of a short command. Throws CommandError with Docker's message. */
@@ -42,14 +44,20 @@ export function askDocker(...words: string[]): string {
  * Docker gets a session of its own. Else it would get a signal from the terminal twice, directly and from here. But if it
  * reads from the terminal, it stays in this job, so that it cannot do so in the background.
  */
-export async function runDocker(words: string[], { interactive, tty }: TerminalUse): Promise<number> {
+export async function runDocker(
+  words: string[],
+  { interactive = false, tty = false, isAside = false }: Streams,
+): Promise<number> {
   const sharesJob = interactive && isatty(0);
   const isSentByTerminal = (signal: string): boolean => sharesJob && !tty && TYPED_SIGNALS.includes(signal);
   // a SIGKILL cannot be passed on, and Docker's command would keep the caller's pipes open
   const [program = '', ...before] = existsSync(SETPRIV)
     ? [SETPRIV, '--pdeathsig', 'KILL', 'docker']
     : ['docker'];
-  const child = spawn(program, [...before, ...words], { stdio: 'inherit', detached: !sharesJob });
+  const child = spawn(program, [...before, ...words], {
+    stdio: isAside ? ['ignore', 2, 2] : 'inherit',
+    detached: !sharesJob,
+  });
   const pass = (signal: NodeJS.Signals): void => void (isSentByTerminal(signal) || child.kill(signal));
   for (const signal of SIGNALS) process.on(signal, pass);
   try {

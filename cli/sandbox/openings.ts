@@ -21,6 +21,7 @@ const KEYS_TO_HOST = [
   '/run/weir/docker.sock',
   '/run/weir/user.sock',
   '/var/lib/weir/secrets',
+  '/var/lib/weir/authority.pem',
 ];
 const CAPABILITIES = /^(CAP_)?(ALL|SYS_ADMIN|SYS_MODULE|SYS_RAWIO|BPF|DAC_READ_SEARCH)$/i;
 

@@ -61,10 +61,23 @@ async function planContainer(
     );
   const { allow, ingress, secret: secrets, noInspect, network } = options;
   const own = variablesOf(docker, io.env);
-  const body = { allow, ingress, secrets, noInspect, network, proxies: proxiesIn(own) };
-  const plan = await client.call<api.SandboxPlan>('/v1/sandbox', { method: 'POST', body });
+  const body = { allow, ingress, secrets, noInspect, network, image: docker.image, proxies: proxiesIn(own) };
+  const ask = (): Promise<api.SandboxPlan> => client.call('/v1/sandbox', { method: 'POST', body });
+  const first = await ask();
+  const plan = options.print === undefined && (await pull(docker, first)) ? await ask() : first;
   const warnings = [...plan.warnings, ...warningsAbout(docker), ...surprisesIn(docker, plan.labels)];
   return { ...plan, docker, warnings, variables: addedVariables(plan.variables, own, io.env) };
+}
+
+/** Pulls the image if `docker run` would, because the plan depends on it. Resolves to whether it has. */
+async function pull(docker: DockerArguments, { hasImage }: api.SandboxPlan): Promise<boolean> {
+  const mode = valuesOf(docker, 'pull').at(-1) ?? 'missing';
+  if (mode !== 'always' && (mode !== 'missing' || hasImage === true)) return false;
+  const platform = valuesOf(docker, 'platform').flatMap((each) => ['--platform', each]);
+  const words = ['pull', ...platform, ...(isOn(docker, 'quiet') ? ['--quiet'] : []), '--', docker.image];
+  if ((await runDocker(words, { isAside: true })) !== 0)
+    throw new CommandError(`cannot pull the image ${docker.image}`);
+  return true;
 }
 
 async function print(

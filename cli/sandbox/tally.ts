@@ -105,16 +105,23 @@ export class Tally {
   #addRequest(flow: api.Flow): void {
     const { request, reason } = flow;
     const http = request?.kind === 'http' ? request : undefined;
-    if (flow.verdict === 'allowed' && reason !== 'L7') {
-      const { kind, name, port = 0 } = requestOf(flow);
-      this.#refuseConnection(flow);
-      return this.#count(this.#failed, { kind, name, port, reason });
-    }
+    if (flow.verdict === 'allowed' && reason !== 'L7') return this.#addFailure(flow);
     const entry = this.#entryOf(siteOf(flow));
     if (entry === undefined) return;
     if (this.#open.delete(socketsOf(flow))) entry.connections++;
     if (request?.kind !== 'tls') entry.requests++;
     entry.secrets = [...new Set([...entry.secrets, ...(http?.secrets ?? [])])];
+  }
+
+  #addFailure(flow: api.Flow): void {
+    const { kind, name, port = 0 } = requestOf(flow);
+    this.#refuseConnection(flow);
+    this.#count(this.#failed, {
+      kind: kind === 'tls' ? 'connection' : kind,
+      name,
+      port,
+      reason: flow.reason,
+    });
   }
 
   #refuseConnection(flow: api.Flow): void {

@@ -80,7 +80,13 @@ interface DetailsResponse {
 
 interface ImageResponse {
   Os?: string;
-  Config?: { Labels?: Record<string, string> | null } | null;
+  Config?: { Labels?: Record<string, string> | null; Env?: string[] | null } | null;
+}
+
+export interface DockerImage {
+  labels: Record<string, string>;
+  /** Entries of the form NAME=VALUE. */
+  environment: string[];
 }
 
 type Query = Record<string, string>;
@@ -309,6 +315,11 @@ export class DockerClient {
    * container.
    */
   async imageLabels(image: string, signal: AbortSignal): Promise<Record<string, string> | undefined> {
+    return (await this.image(image, signal))?.labels;
+  }
+
+  /** As `imageLabels`. `image` is an ID or a name. */
+  async image(image: string, signal: AbortSignal): Promise<DockerImage | undefined> {
     try {
       const response = (await this.#get(
         `/images/${encodeURIComponent(image)}/json`,
@@ -316,7 +327,8 @@ export class DockerClient {
         signal,
       )) as ImageResponse;
       // containerd's store also lists images whose content it does not have
-      return response.Os === '' ? undefined : (response.Config?.Labels ?? {});
+      if (response.Os === '') return undefined;
+      return { labels: response.Config?.Labels ?? {}, environment: response.Config?.Env ?? [] };
     } catch (error) {
       if (isMissing(error)) return undefined;
       throw error;

@@ -70,6 +70,7 @@ export class UpstreamProxy {
       ...{ name: 'update the connector to the upstream proxy', everyMs: CHECK_MS, maxRetryMs: 5_000 },
       run: () => this.#update(),
     });
+    datapath.onRemoving.add(() => this.#task?.wake()); // for the report on a sandbox
     await this.#update().catch(() => undefined);
     await this.#process.start().catch(() => undefined);
   }

@@ -90,7 +90,7 @@ export class Presets {
     const preset = this.find(name);
     if (preset === undefined) throw invalidItem(`preset @${name} is unknown`, this.hintFor(name));
     if (preset.problem === undefined) return preset;
-    throw new UserError('POLICY_LABEL_INVALID', `preset @${name} is not valid: ${preset.problem}`);
+    throw invalidItem(`preset @${name} is not valid: ${preset.problem}`, 'correct that file');
   }
 
   /** A preset that is unknown or not valid allows nothing. */

@@ -24,13 +24,18 @@ const CASES: [egress: string, variable: string, warns: boolean][] = [
 
 test('warns only about an item that allows the host and the port of a proxy variable', () => {
   for (const [egress, variable, warns] of CASES)
-    assert.equal(allowedProxyWarnings(egress, [variable]).length, Number(warns), `${egress} ${variable}`);
+    assert.equal(
+      allowedProxyWarnings(egress, proxyVariablesOf([variable])).length,
+      Number(warns),
+      `${egress} ${variable}`,
+    );
 });
 
 test('a warning names item, variable and remedy, but no credentials', () => {
-  const [warning = ''] = allowedProxyWarnings('a.test:443, proxy.test', [
-    'HTTPS_PROXY=http://me:hu/s@h@proxy.test:3128',
-  ]);
+  const [warning = ''] = allowedProxyWarnings(
+    'a.test:443, proxy.test',
+    proxyVariablesOf(['HTTPS_PROXY=http://me:hu/s@h@proxy.test:3128']),
+  );
   assert.match(
     warning,
     /^the rule proxy\.test allows proxy\.test:3128, the proxy in HTTPS_PROXY, .*upstream-proxy$/,

@@ -43,9 +43,8 @@ export function proxyVariablesOf(environment: readonly string[]): ProxyVariable[
   });
 }
 
-/** Returns a line for each item of a `weir.egress` label that allows a proxy of the environment. Ignores invalid items. */
-export function allowedProxyWarnings(egress: string, environment: readonly string[]): string[] {
-  const variables = proxyVariablesOf(environment);
+/** Returns a line for each item of a `weir.egress` label that allows one of the proxies. Ignores invalid items. */
+export function allowedProxyWarnings(egress: string, variables: readonly ProxyVariable[]): string[] {
   return splitItems(variables.length === 0 ? '' : egress).flatMap((item) => {
     const rules = rulesOfItem(item);
     const found = variables.find((variable) => ruleAllowing(variable, rules) !== undefined);

@@ -292,3 +292,29 @@ lab.test.long(
     assert.ok(stderr.includes(`--allow '${SITE}:443/tcp'`), stderr);
   },
 );
+
+lab.test.long('a sandbox that is saved as an image runs again with the same options', async (host) => {
+  const options = ['--allow', RULE, '--secret', 'openai'];
+  const java = ['--name', 'first', '-e', 'JAVA_TOOL_OPTIONS=-Xmx1g'];
+  await host.run(sandboxCommand(options, [...java, IMAGE, 'true']));
+  await host.docker('commit', '--change', 'ENV https_proxy=http://other.example:3128', 'first', 'saved');
+  lab.outside.server.take();
+  const script = `${STATUS} https://api.openai.com/v1; echo $JAVA_TOOL_OPTIONS; exec sleep $0`;
+  const saved = ['--rm', 'saved', 'sh', '-c', script];
+  const { stdout, stderr } = await runSandbox(host, options, [...saved, '0']);
+  assert.match(stdout, /^200\n-Xmx1g -Djavax\S+\n$/, stderr);
+  assert.equal(lab.outside.server.seen[0]?.headers['authorization'], 'Bearer sk-4711');
+  assert.match(stderr, /the image's https_proxy is ignored/);
+  const leaky = await runSandbox(host, ['--allow', 'other.example:3128'], ['--rm', 'saved', 'true']);
+  assert.match(leaky.stderr, /the proxy in https_proxy, so every site/);
+  const running = ['-d', '--name', 'running', '-e', 'HTTPS_PROXY=other.example:3128', ...saved, '1d'];
+  await host.run(sandboxCommand([], running));
+  assert.match((await host.attemptWeir('allow', 'running', 'other.example:3128')).stderr, /so every site/);
+  await remove(host, 'first', 'running');
+});
+
+lab.test.long('an image that cannot be pulled starts nothing', async (host) => {
+  const { code, stdout, stderr } = await runSandbox(host, [], ['127.0.0.1:1/missing', 'true']);
+  assert.deepEqual([code, stdout], [125, '']);
+  assert.match(stderr, /connection refused[^]*cannot pull the image/);
+});

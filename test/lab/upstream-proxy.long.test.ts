@@ -9,6 +9,7 @@ import { DRIVERS } from './driver.ts';
 import type { LabHost } from './host.ts';
 import { curl, NETWORK, setSecret, startClient } from './https-lab.ts';
 import { lab } from './lab-test.ts';
+import { runSandbox } from './sandbox-lab.ts';
 import { isRunning, pidsOfProxy } from './proxies.ts';
 
 const CREDENTIALS = '/etc/weir/proxy-credentials';
@@ -188,6 +189,13 @@ test('a proxy on the loopback of the host works, and credentials in its URL are 
   assert.match(archive, /upstream-proxy: http:\/\/\[hidden\]@127/);
   const shown = [await host.weir('config'), await statusOf(host), host.agentLog(Infinity), archive];
   for (const text of shown) assert.ok(!text.includes(secret));
+});
+
+test("the report on a sandbox names the proxy's refusal", async (host) => {
+  await restart(host, THROUGH_PROXY);
+  const command = ['--rm', IMAGE, 'curl', '-s', 'https://missing.example'];
+  const { stderr } = await runSandbox(host, ['--allow', 'missing.example:443'], command);
+  assert.match(stderr, /allowed, but failed[^]*connection to missing.example:443\s+.*proxy\.corp\.example/);
 });
 
 test('the proxy is reached after a reboot', async (host) => {
