@@ -55,7 +55,7 @@ for (const [client, host] of [
     writes: [`POST ${host}/${AUDIT}/audits`],
   });
 
-for (const client of ['pip', 'uv pip'])
+for (const client of ['python3 -m pip', 'uv pip'])
   check('@pypi', `${client} installs a wheel`, {
     needs: `${client} --help`,
     pages: registry.pypiPages,
