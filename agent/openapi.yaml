@@ -943,7 +943,7 @@ components:
       additionalProperties: false
       required: [code, message]
       properties:
-        code: { type: string, description: 'An error code of docs/errors.md' }
+        code: { type: string, description: 'An error code of docs/reference/errors.md' }
         message: { type: string, description: One line }
         hint: { type: string, description: What to do }
     Health:
@@ -1204,7 +1204,7 @@ components:
           { type: array, items: { type: string }, description: 'In a cluster, the hosts of its containers' }
     Rule:
       type: object
-      description: A policy rule as docs/policy.md describes it
+      description: A policy rule as docs/reference/policy.md describes it
       additionalProperties: true
     Policy:
       type: object

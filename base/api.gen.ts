@@ -16,7 +16,7 @@ export type MonitorRecord = Flow | Lost;
 export type FlowRecord = Flow | Lost | HostEvent;
 
 export interface Error {
-  /** An error code of docs/errors.md */
+  /** An error code of docs/reference/errors.md */
   code: string;
   /** One line */
   message: string;
@@ -346,7 +346,7 @@ export interface Identity {
   /** In a cluster, the hosts of its containers */
   nodes?: string[];
 }
-/** A policy rule as docs/policy.md describes it */
+/** A policy rule as docs/reference/policy.md describes it */
 export interface Rule {
   [k: string]: unknown;
 }

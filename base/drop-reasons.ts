@@ -1,6 +1,6 @@
 /**
  * The names and texts of all drop reasons. Tests compare the numbers with bpf/lib/drop.h, and scripts/check-docs compares
- * all three with docs/drop-reasons.md.
+ * all three with docs/reference/drop-reasons.md.
  */
 
 /** Reasons with lower numbers are Cilium's, and have Hubble's names. */

@@ -9,7 +9,7 @@ export interface WeirErrorOptions {
   retryable?: boolean;
 }
 
-/** Base class of weir's errors. `code` is an UPPER_SNAKE name with a heading in docs/errors.md. */
+/** Base class of weir's errors. `code` is an UPPER_SNAKE name with a heading in docs/reference/errors.md. */
 export class WeirError extends Error {
   readonly code: string;
   readonly hint: string | undefined;

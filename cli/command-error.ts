@@ -4,7 +4,7 @@ export const USAGE = 2;
 
 export class CommandError extends Error {
   readonly exitCode: number;
-  /** Code of the agent's error, see docs/errors.md. */
+  /** Code of the agent's error, see docs/reference/errors.md. */
   readonly code: string | undefined;
 
   constructor(

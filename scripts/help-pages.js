@@ -1,4 +1,4 @@
-// Reads the --help texts of all commands, for the man page and docs/cli.md. Run scripts/build first.
+// Reads the --help texts of all commands, for the man page and docs/reference/cli.md. Run scripts/build first.
 /* oxlint-disable no-restricted-imports -- reads the compiled files, which no index exports */
 import { syncBuiltinESMExports } from 'node:module';
 import os from 'node:os';

@@ -1,4 +1,4 @@
-# Alert rules for weir. See docs/metrics.md.
+# Alert rules for weir. See docs/reference/metrics.md.
 groups:
   - name: weir
     rules:

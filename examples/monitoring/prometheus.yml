@@ -1,4 +1,4 @@
-# Scrapes weir's agents, which run with --metrics-listen. See docs/metrics.md.
+# Scrapes weir's agents, which run with --metrics-listen. See docs/reference/metrics.md.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

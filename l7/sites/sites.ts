@@ -75,7 +75,7 @@ export class Sites {
     const { reason, request } = record;
     if (reason !== UNTRUSTED || request.kind !== 'tls') return this.#hidden.hide(record);
     const hint = this.#signed.has(request.serverName)
-      ? `point the program to ${this.#sources.bundle}, as in docs/https.md#trust`
+      ? `point the program to ${this.#sources.bundle}, as in docs/guides/https.md#trust`
       : 'it needs the authority of the secret in terminatingTLS';
     return this.#hidden.hide({ ...record, reason: `${reason}: ${hint}` });
   }

@@ -4,17 +4,17 @@ import test from 'node:test';
 import { parsePolicy } from './parse.ts';
 import { suggest } from '../nearest-name.ts';
 
-const GUIDE = readFileSync(new URL('../../../docs/policy.md', import.meta.url), 'utf8');
+const GUIDE = readFileSync(new URL('../../../docs/reference/policy.md', import.meta.url), 'utf8');
 const EXAMPLES = [...GUIDE.matchAll(/```(json|yaml)\n([^]*?)```/g)]
   .map((found) => found[2] ?? '')
   .filter((example) => !example.includes('weir.ingress')); // rules in labels are no policy file
 
-test('the examples in docs/policy.md parse', () => {
-  const counts = EXAMPLES.map((example) => parsePolicy(example, 'docs/policy.md').length);
+test('the examples in docs/reference/policy.md parse', () => {
+  const counts = EXAMPLES.map((example) => parsePolicy(example, 'docs/reference/policy.md').length);
   assert.deepEqual(counts, [1, 1, 1, 1, 1, 1, 1, 1, 2]);
 });
 
-test('docs/policy.md lists every field of a rule', () => {
+test('docs/reference/policy.md lists every field of a rule', () => {
   const message = (() => {
     try {
       parsePolicy('{qqqqqqqqqqqq: 1}', 'f');

@@ -14,7 +14,7 @@ import { ENGINE, requestText, SERVER, SERVER6, until } from '../api/requests-rig
 
 enterOwnNamespace();
 const [WEB, H2, GRPC, RESTARTED] = [1, 2, 3, 512];
-/** docs/envoy.md lists the differences. */
+/** docs/reference/envoy.md lists the differences. */
 const isEnvoy = ENGINE === 'envoy';
 const PUBLIC = { method: 'GET', path: '/public/.*' };
 const rig = await ProxyRig.start([WEB, H2, GRPC, RESTARTED]);

@@ -9,7 +9,7 @@ enterOwnNamespace();
 const WEB = 1;
 const rig = await ProxyRig.start([WEB]);
 after(() => rig[Symbol.asyncDispose]());
-const onlyHaproxy = { skip: ENGINE === 'envoy' && 'docs/envoy.md lists what Envoy refuses' };
+const onlyHaproxy = { skip: ENGINE === 'envoy' && 'docs/reference/envoy.md lists what Envoy refuses' };
 
 /** What has reached the server, which accepts any bytes. */
 let seen = '';

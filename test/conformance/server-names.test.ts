@@ -14,7 +14,7 @@ import { CLIENT, CLIENT6, ENGINE, ProxyRig } from '../api/requests-rig.ts';
 
 enterOwnNamespace();
 const { long } = withLong((name: string, run: () => Promise<void>) => void test(name, run));
-/** docs/envoy.md lists the differences. */
+/** docs/reference/envoy.md lists the differences. */
 const isEnvoy = ENGINE === 'envoy';
 const SLOT = 896;
 const rig = await ProxyRig.start([SLOT]);

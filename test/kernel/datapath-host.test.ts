@@ -325,7 +325,7 @@ async function mapBytes(memory: number): Promise<{ name: string; size: number }[
   return sizes;
 }
 
-// the large table needs more than 1 % between 4 and 5 GB (docs/scale.md)
+// the large table needs more than 1 % between 4 and 5 GB (docs/reference/scale.md)
 for (const gigabytes of [1, 5.5])
   test(
     `maps without connections use at most 32 MB or 1 % of the memory on a host with ${gigabytes} GB`,

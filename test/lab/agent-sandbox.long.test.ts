@@ -1,4 +1,4 @@
-/** Runs the commands of examples/agent-sandbox/README.md, and real clients with the settings of docs/https.md. */
+/** Runs the commands of examples/agent-sandbox/README.md, and real clients with the settings of docs/guides/https.md. */
 import assert from 'node:assert/strict';
 import { cpSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -91,10 +91,10 @@ async function runSteps(host: LabHost, steps: Step[] = []): Promise<void> {
   }
 }
 
-/** Returns the flags of `docker run` for the settings in docs/https.md. */
+/** Returns the flags of `docker run` for the settings in docs/guides/https.md. */
 function trust(): string[] {
   const [, block = ''] =
-    /```yaml\n(volumes:[^]*?)```/.exec(readFileSync(join(CHECKOUT, 'docs/https.md'), 'utf8')) ?? [];
+    /```yaml\n(volumes:[^]*?)```/.exec(readFileSync(join(CHECKOUT, 'docs/guides/https.md'), 'utf8')) ?? [];
   const { volumes, env_file: file } = parse(block) as { volumes: string[]; env_file: string };
   return [...volumes.flatMap((volume) => ['-v', volume]), '--env-file', file];
 }

@@ -1,4 +1,4 @@
-/** A builder in a sandbox, as docs/sandbox.md describes it. It is the BuildKit of this machine's dockerd. */
+/** A builder in a sandbox, as docs/guides/sandbox.md describes it. It is the BuildKit of this machine's dockerd. */
 import assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-/** Tests Docker's options for networks and containers. docs/docker.md lists them all. */
+/** Tests Docker's options for networks and containers. docs/reference/docker.md lists them all. */
 import assert from 'node:assert/strict';
 import type { api } from '../../base/index.ts';
 import { callApi } from './api.ts';

@@ -172,7 +172,7 @@ for (const [network, port] of [
     for (const address of [own, LINK4])
       for (const protocol of ['tcp', 'udp'] as const)
         for (const from of ['outside', 'host'] as const) {
-          // the kernel has chosen the device before a program can change the destination (docs/docker.md)
+          // the kernel has chosen the device before a program can change the destination (docs/reference/docker.md)
           if (network !== 'plain' && address === own && protocol === 'udp' && from === 'host') continue;
           const scoped = address === own ? `${own}%eth0` : address;
           const answer = await replyAddress(host, from, { address: scoped, port, protocol });

@@ -22,7 +22,7 @@ type StackTest = (title: string, body: Body) => void;
 export interface StackTests {
   /** Runs a test that must pass on Docker's bridge and on weir. */
   test: WithLong<StackTest>;
-  /** Runs a test that passes on Docker's bridge but not on weir: a difference that docs/docker.md describes. */
+  /** Runs a test that passes on Docker's bridge but not on weir: a difference that docs/reference/docker.md describes. */
   testBridge: StackTest;
   /** Runs a test that passes on weir but not always on Docker's bridge. */
   testWeir: WithLong<StackTest>;
