@@ -147,8 +147,22 @@ export class Agent {
       openServices(environment, { store, networks, ipam, datapath }),
     );
     const state = {
-      ...{ store, identities, networks, ipam, datapath, policy, revisions, labelsOf },
-      ...{ services, serviceCommands, cluster, policyLabels, learnedNames, secrets, renewals, authority },
+      store,
+      identities,
+      networks,
+      ipam,
+      datapath,
+      policy,
+      revisions,
+      labelsOf,
+      services,
+      serviceCommands,
+      cluster,
+      policyLabels,
+      learnedNames,
+      secrets,
+      renewals,
+      authority,
     };
     const parts = await this.#openContainers(environment, { ...state, managed, presets }, proxyCheck);
     await this.#openServers(parts);
@@ -180,8 +194,20 @@ export class Agent {
     const parts = {
       ...environment,
       ...state,
-      ...{ containers, hosts, questions: new Questions(hosts), monitor, connections, flowLog, requests },
-      ...{ docker, files, runtime, endpoints, claimants, encryption, allowTable },
+      containers,
+      hosts,
+      questions: new Questions(hosts),
+      monitor,
+      connections,
+      flowLog,
+      requests,
+      docker,
+      files,
+      runtime,
+      endpoints,
+      claimants,
+      encryption,
+      allowTable,
     };
     const { history } = await this.#add('history', openHistory(parts));
     return { ...parts, history };

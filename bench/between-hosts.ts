@@ -98,12 +98,19 @@ export async function betweenHosts(testbed: Testbed, rounds: number): Promise<Re
   const own = second.machine.background(['sh', '-c', SERVER.replaceAll('traffic', traffic)]);
   const run: Run = (...command) => first.run(command);
   const trips = await paired(rounds, {
-    ...{ overlay: overlay.trip, again: overlay.trip, weir: weir.trip, native: native.trip },
+    overlay: overlay.trip,
+    again: overlay.trip,
+    weir: weir.trip,
+    native: native.trip,
     hosts: () => roundTrip(run, traffic, ADDRESSES[1]),
   });
   const flows = await paired(rounds, {
-    ...{ overlay: overlay.flow, again: overlay.flow, weir: weir.flow, native: native.flow },
-    ...{ hosts: () => stream(run, ADDRESSES[1]), hostsAgain: () => stream(run, ADDRESSES[1]) },
+    overlay: overlay.flow,
+    again: overlay.flow,
+    weir: weir.flow,
+    native: native.flow,
+    hosts: () => stream(run, ADDRESSES[1]),
+    hostsAgain: () => stream(run, ADDRESSES[1]),
   });
   own.kill('SIGTERM');
   return reportOf(trips, flows);

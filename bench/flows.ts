@@ -55,7 +55,10 @@ async function measure(testbed: Testbed, server: string, ports: number): Promise
 
 function rowsOf(ports: number, results: Round[]): FigureRow[] {
   const row = (what: string, unit: string, bar: Bar, valueOf: (round: Round) => number): FigureRow => ({
-    ...{ what: `${ports} ports: ${what}`, unit, bar, rounds: results.length },
+    what: `${ports} ports: ${what}`,
+    unit,
+    bar,
+    rounds: results.length,
     value: spread(results.map(valueOf)),
   });
   return [

@@ -72,7 +72,8 @@ async function measure(
     again: base.map((value, at) => (value * again[at]!) / plain[at]!),
   });
   const row = (what: string, unit: string, bar?: Bar): Comparison => ({
-    ...{ what: `${engine}, ${what}`, unit },
+    what: `${engine}, ${what}`,
+    unit,
     ...(engine === 'HAProxy' && bar && { bar }),
   });
   return {

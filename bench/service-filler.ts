@@ -43,8 +43,13 @@ export class ServiceFiller implements Disposable {
         weight: 1,
       }));
       this.#balancer.set({
-        ...{ key: String(index), protocol: 'tcp', addresses: [addressOf(240, index)], port: 80 },
-        ...{ hostPorts: [], affinitySeconds: 0, backends },
+        key: String(index),
+        protocol: 'tcp',
+        addresses: [addressOf(240, index)],
+        port: 80,
+        hostPorts: [],
+        affinitySeconds: 0,
+        backends,
       });
     }
     while (this.#count > count) this.#balancer.remove(String(--this.#count));

@@ -62,8 +62,15 @@ function flowLine(number: number, client = `service${(number % 10) >> 2}`): stri
     ...outcome,
     source: peer(project, client),
     destination: peer(project, `service${(number % 10) + 1}`),
-    ...{ direction: 'ingress', protocol: 'TCP', ctState: 'new', rule: 0, ruleLabels: [], policyRevision: 1 },
-    ...{ length: 60, interface: '', summary: '' },
+    direction: 'ingress',
+    protocol: 'TCP',
+    ctState: 'new',
+    rule: 0,
+    ruleLabels: [],
+    policyRevision: 1,
+    length: 60,
+    interface: '',
+    summary: '',
   };
   return `${JSON.stringify(flow)}\n`;
 }

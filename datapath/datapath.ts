@@ -122,7 +122,12 @@ export class Datapath {
     this.#host = new HostDevice({ netlink, subnets, nodeAddresses, problems: this.problems, tunnel });
     this.localSegments = options.localSegments === true && hasLocalSegments();
     this.#devices = new EndpointDevices({
-      ...{ netlink, object, tcx, log, localSegments: this.localSegments, host: this.#host },
+      netlink,
+      object,
+      tcx,
+      log,
+      localSegments: this.localSegments,
+      host: this.#host,
       needsAddresses: () => this.hostRouting.hasRedirects,
       problems: this.problems,
     });
@@ -130,17 +135,7 @@ export class Datapath {
     this.endpoints = new EndpointTable({ devices: this.#devices, maps, mtu, log });
     const limits = (this.connectionLimits = new ConnectionLimits({ object, endpoints: this.endpoints, log }));
     this.#sweeps = new ConnectionSweeps({ conntrack: this.conntrack, limits, supervisor, log });
-    this.services = new Services({
-      map: maps.service,
-      frontends: maps.frontend,
-      ownerOf: (key) => this.#portOwner(key),
-      hold: holdPort,
-      userOf: portUser,
-      serviceOf: this.#options.serviceOf ?? ((key) => `service ${key}`),
-      range: localPorts,
-      hasIpv6: hasIpv6(),
-      log,
-    });
+    this.services = this.#openServices();
     this.balancer = new Balancer({
       maps,
       ipcache,
@@ -151,9 +146,28 @@ export class Datapath {
     this.names = new Names(maps.name);
     this.redirect = new RequestRedirect(object, netlink);
     this.overlay = new Overlay({
-      ...{ netlink, object, ipcache, enforcement: this.enforcement },
+      netlink,
+      object,
+      ipcache,
+      enforcement: this.enforcement,
       onChange: () => this.updateNetworks(),
       onRemove: (address) => this.redirect.endConnectionsOf(address),
+    });
+  }
+
+  #openServices(): Services {
+    const { maps } = this.object;
+    const { log } = this.#options;
+    return new Services({
+      map: maps.service,
+      frontends: maps.frontend,
+      ownerOf: (key) => this.#portOwner(key),
+      hold: holdPort,
+      userOf: portUser,
+      serviceOf: this.#options.serviceOf ?? ((key) => `service ${key}`),
+      range: localPorts,
+      hasIpv6: hasIpv6(),
+      log,
     });
   }
 

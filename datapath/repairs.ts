@@ -35,7 +35,11 @@ export class Repairs {
 
   add(part: Part): Repair {
     const task = this.#supervisor.start({
-      ...{ name: part.name, isVital: true, afterMs: CHECK_MS, everyMs: CHECK_MS, maxRetryMs: MAX_RETRY_MS },
+      name: part.name,
+      isVital: true,
+      afterMs: CHECK_MS,
+      everyMs: CHECK_MS,
+      maxRetryMs: MAX_RETRY_MS,
       run: () => this.#run(part),
     });
     this.#parts.set(part, task);

@@ -129,7 +129,9 @@ export function viewOf(endpoint: Endpoint, networkName: string): EndpointView {
 export function specOf(endpoint: Endpoint, network: EndpointSpec['network']): EndpointSpec {
   const { key, mac, ipv4, ipv6, attachment } = endpoint;
   return {
-    ...{ key, network, mac },
+    key,
+    network,
+    mac,
     ...(ipv4 !== undefined && { ipv4 }),
     ...(ipv6 !== undefined && { ipv6 }),
     ...(attachment !== undefined && { endpointId: attachment.endpointId }),

@@ -23,11 +23,18 @@ export class ServiceMembership {
     const { id: containerId, name: containerName, labels, networks, ignoredLabels, imageRules } = container;
     if (ignoredLabels !== undefined)
       this.#options.log.warn('labels have no effect: the image has the same ones, or was removed', {
-        ...{ container: containerName, labels: ignoredLabels.join() },
+        container: containerName,
+        labels: ignoredLabels.join(),
         hint: 'create the container again, with another spelling such as web:80/tcp for web:80',
       });
     await this.#options.membership?.join({
-      ...{ key, networkId, containerId, containerName, labels, networks, addresses: addressesOf(addresses) },
+      key,
+      networkId,
+      containerId,
+      containerName,
+      labels,
+      networks,
+      addresses: addressesOf(addresses),
       ...(imageRules && { imageRules }),
     });
   }

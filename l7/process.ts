@@ -131,7 +131,10 @@ export class ProxyProcess {
   start(): Promise<void> {
     const { name, supervisor } = this.#options;
     this.#task ??= supervisor.start({
-      ...{ name: `run ${name}`, afterMs: CHECK_MS, everyMs: CHECK_MS, maxRetryMs: 5_000 },
+      name: `run ${name}`,
+      afterMs: CHECK_MS,
+      everyMs: CHECK_MS,
+      maxRetryMs: 5_000,
       run: () => this.#ensure(),
     });
     return this.#ensure();
@@ -226,7 +229,9 @@ export class ProxyProcess {
       files.push(...(inherit?.() ?? []));
       const child = inNetworkNamespace(namespace, () =>
         spawn('setpriv', [...unprivileged(this.#id), '--', ...command], {
-          ...{ detached: true, cwd: this.path(''), env: { PATH: process.env['PATH'] ?? '/usr/bin:/bin' } },
+          detached: true,
+          cwd: this.path(''),
+          env: { PATH: process.env['PATH'] ?? '/usr/bin:/bin' },
           stdio: ['ignore', output, output, ...files],
         }),
       );

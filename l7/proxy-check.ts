@@ -22,7 +22,9 @@ function choiceOf({ proxyEngine: name, envoyPath }: ProxySettings): Choice {
   if (name === 'haproxy')
     return { name, title: 'HAProxy', open: openHaproxy, find: findHaproxy, refusalOf: () => undefined };
   return {
-    ...{ name, title: 'Envoy', open: (options) => openEnvoy(options, envoyPath) },
+    name,
+    title: 'Envoy',
+    open: (options) => openEnvoy(options, envoyPath),
     find: () => findEnvoy(envoyPath),
     refusalOf: (rules) => {
       const what = unsupportedIn(rules);

@@ -96,7 +96,10 @@ export class Requests {
     // they listen on the same ports
     await Promise.all(this.#others.map((folder) => stopProxyProcess(folder)));
     this.#task = supervisor.start({
-      ...{ name: 'update the proxies for requests', afterMs: CHECK_MS, everyMs: CHECK_MS, maxRetryMs: 5_000 },
+      name: 'update the proxies for requests',
+      afterMs: CHECK_MS,
+      everyMs: CHECK_MS,
+      maxRetryMs: 5_000,
       run: () =>
         this.#lock.run('', async () => {
           if (monotonicClock.now() - this.#reviewedAt > REVIEW_MS) this.#repair();

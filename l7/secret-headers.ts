@@ -22,7 +22,9 @@ export function headerUsesOf(slots: readonly Slot[]): HeaderMatch[] {
     ...sites
       .flatMap(({ headers }) => headers)
       .map(({ name, secret }): HeaderMatch => ({
-        ...{ name: name.toLowerCase(), secret: { name: secret }, mismatch: 'REPLACE' },
+        name: name.toLowerCase(),
+        secret: { name: secret },
+        mismatch: 'REPLACE',
       })),
   ];
 }

@@ -109,7 +109,8 @@ export class ServedContainer {
           server: { address: DOCKER_DNS, port: PORT },
           protocol,
         }),
-      ...{ docker: DOCKER_DNS, port: PORT },
+      docker: DOCKER_DNS,
+      port: PORT,
       openDatagrams: () => openDockerDatagrams(path, agentSocket),
       connect: (server) =>
         server === DOCKER_DNS ? connectToDockerDns(path, agentSocket) : connect({ host: server, port: PORT }),

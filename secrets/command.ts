@@ -38,7 +38,9 @@ export async function runCommand(
 ): Promise<string> {
   if (signal.aborted) throw failed('was interrupted');
   const child = spawn('/bin/sh', ['-c', command], {
-    ...{ cwd: '/', env: environment(), detached: true },
+    cwd: '/',
+    env: environment(),
+    detached: true,
     stdio: ['ignore', 'pipe', 'ignore'],
   });
   const output = await outputOf(child, signal, timeoutMs);

@@ -53,18 +53,27 @@ export class ServiceRegistry {
     this.#states = new BackendStates(options.records, options.log);
     this.#writer = new ServiceWriter({
       ...options,
-      ...{ known: this.#known, declared: this.#declared, states: this.#states, isOpen: () => this.#isOpen },
+      known: this.#known,
+      declared: this.#declared,
+      states: this.#states,
+      isOpen: () => this.#isOpen,
     });
     const { members } = this.#declared;
     const { networks } = options;
     this.#hostPorts = new HostPortCheck({ known: this.#known, members, networks, writer: this.#writer });
     this.#removals = new Removals({
-      ...{ known: this.#known, declared: this.#declared, networks: options.networks },
-      ...{ clock: options.clock ?? monotonicClock, isOpen: () => this.#isOpen },
+      known: this.#known,
+      declared: this.#declared,
+      networks: options.networks,
+      clock: options.clock ?? monotonicClock,
+      isOpen: () => this.#isOpen,
       remove: (service) => this.#forget(service),
     });
     this.#store = new ServiceStore({
-      ...{ ...options, known: this.#known, declared: this.#declared, removals: this.#removals },
+      ...options,
+      known: this.#known,
+      declared: this.#declared,
+      removals: this.#removals,
       hasSubnets: (networkId) => this.hasSubnets(networkId),
     });
   }

@@ -88,7 +88,10 @@ export function pingPort(service: KnownService, ports: readonly BalancedPort[]):
   );
   return {
     key: `${keyOf(service)}:0/icmp`,
-    ...{ protocol: 'icmp', port: 0, hostPorts: [], affinitySeconds: 0 },
+    protocol: 'icmp',
+    port: 0,
+    hostPorts: [],
+    affinitySeconds: 0,
     addresses: service.addresses,
     backends: [...backends.values()].map((backend) => ({ ...backend, port: 0, weight: 1 })),
   };
@@ -112,7 +115,9 @@ export function balancedPort(
     affinitySeconds: port.affinitySeconds,
     backends: usable.flatMap(({ addresses, port: target, weight, member }) =>
       addresses.map((address) => ({
-        ...{ address, port: target, weight },
+        address,
+        port: target,
+        weight,
         ...(member?.node !== undefined && { isRemote: true as const }),
         ...(member?.acceptsRelay && { acceptsRelay: true as const }),
       })),

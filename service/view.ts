@@ -64,14 +64,22 @@ export function viewOf(
   const { name, networkId, addresses } = service;
   const isHidden = members.some((member) => isKnownToDocker(member, name));
   return {
-    ...{ id, name, networkId, addresses, network: network?.name ?? networkId.slice(0, 12) },
-    ...{ port: port.port, protocol: port.protocol, affinitySeconds: port.affinitySeconds },
+    id,
+    name,
+    networkId,
+    addresses,
+    network: network?.name ?? networkId.slice(0, 12),
+    port: port.port,
+    protocol: port.protocol,
+    affinitySeconds: port.affinitySeconds,
     hostPorts: port.publish,
     names: addresses.length === 0 ? [] : [`${name}.${DOMAIN}`, ...(isHidden ? [] : [name])],
     origins: port.origins,
     backends: inOrder(port.backends).flatMap(({ addresses, port: target, weight, stateKey, member }) =>
       addresses.map((address) => ({
-        ...{ address, port: target, weight },
+        address,
+        port: target,
+        weight,
         state: weight === 0 ? ('draining' as const) : states.get(stateKey),
         ...(member && { member }),
       })),
@@ -104,18 +112,16 @@ export function viewsOfLabels(
       const key = `${name}:${port}/${protocol}`;
       const backend = { address: member.addresses[0] ?? '', port: targetPort, weight: 1, state, member };
       views.set(key, {
-        ...{
-          id: 0,
-          networkId: '',
-          network,
-          name,
-          port,
-          protocol,
-          addresses: [],
-          names: [],
-          hostPorts: [],
-          affinitySeconds: 0,
-        },
+        id: 0,
+        networkId: '',
+        network,
+        name,
+        port,
+        protocol,
+        addresses: [],
+        names: [],
+        hostPorts: [],
+        affinitySeconds: 0,
         origins: ['labels'],
         backends: [...(views.get(key)?.backends ?? []), backend],
       });

@@ -24,7 +24,8 @@ export function openTraffic(
     options;
   const health = new HostHealth(cluster.node, cluster.nodes);
   const backends = new ClusterBackends({
-    ...{ services, log },
+    services,
+    log,
     networks: () => {
       const used = new Set(
         [...datapath.endpoints.list(), ...services.definitions()].map(({ networkId }) => networkId),
@@ -49,7 +50,14 @@ export function openTraffic(
   const common = { shared: cluster.store, local: store, node: cluster.node, datapath, address, health };
   const hosts = new ClusterHosts({ ...common, routing });
   const containers = new ClusterContainers({
-    ...{ ...common, cluster, backends, backendOf, networks, hasPolicy, onLabels, log },
+    ...common,
+    cluster,
+    backends,
+    backendOf,
+    networks,
+    hasPolicy,
+    onLabels,
+    log,
     isLocal: localAddresses(options),
   });
   networks.onChange.add(() => containers.connect());

@@ -198,7 +198,8 @@ export class Allows implements AllowCalls {
       container: ownersIn(this.#parts, container.sandbox)[0]?.containerName ?? container.containerName,
       containerId: container.containerId,
       allows: allows.map(({ rule, addedAt, expiresAt }) => ({
-        ...{ rule, addedAt: time(addedAt) },
+        rule,
+        addedAt: time(addedAt),
         ...(expiresAt !== undefined && { expiresAt: time(expiresAt) }),
       })),
       warnings: [],

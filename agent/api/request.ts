@@ -137,8 +137,14 @@ export function serviceSpecOf(request: Request): api.ServiceSpec {
     arrayAt(value, path, most).map((item, i) => textAt(item, `${path}[${i}]`, 512));
   const text = (value: unknown, path: string): string => textAt(value, path, 1024);
   const parsers = {
-    ...{ network: text, protocol: text, affinity: text, check: text },
-    ...{ port: numberAt, targetPort: numberAt, selector: texts(64), backends: texts(1000) },
+    network: text,
+    protocol: text,
+    affinity: text,
+    check: text,
+    port: numberAt,
+    targetPort: numberAt,
+    selector: texts(64),
+    backends: texts(1000),
     publish: (value: unknown, path: string) => arrayAt(value, path, 64).map((item) => numberAt(item, path)),
   };
   const { name, ...fields } = objectAt(jsonOf(request).value, '$', ['name', ...Object.keys(parsers)]);

@@ -176,7 +176,9 @@ export async function openCluster(
   const { id, claims, blocks } = await openClaims(withName(environment, node), { local, shared: store });
   const nodes = new Nodes({ store, name: node, id, log: log.child('cluster') });
   const confirmations = new Confirmations({
-    ...{ store, node, put: (key, value) => nodes.put(key, value) },
+    store,
+    node,
+    put: (key, value) => nodes.put(key, value),
     count: () => nodes.list().length,
   });
   if (blocks.list().length === 0) await repeated(() => markFormat(store));

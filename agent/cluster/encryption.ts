@@ -123,7 +123,9 @@ function encryptionOf(parts: Parts): api.Encryption {
   }));
   const hosts = [{ name: node, encryption: ownEncryption, isAbsent: false }, ...others].map(
     ({ name, encryption, isAbsent }): api.HostEncryption => ({
-      ...{ name, local: name === node, implementation: encryption?.implementation ?? '' },
+      name,
+      local: name === node,
+      implementation: encryption?.implementation ?? '',
       publicKey: encryption?.keys.at(-1)?.publicKey ?? '',
       ...progressOf(setting, encryption, isAbsent),
     }),

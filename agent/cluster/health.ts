@@ -21,7 +21,10 @@ export function openProbing(parts: Parts): Subsystem {
   const { hosts, datapath, networks, store: local, supervisor, log } = parts;
   if (hosts === undefined) return {};
   const probing = new Probing({
-    ...{ local, supervisor, health: hosts.health, log: log.child('cluster') },
+    local,
+    supervisor,
+    health: hosts.health,
+    log: log.child('cluster'),
     transport: new Probes(datapath.object.maps),
     ways: () => datapath.hosts.list(),
     hasIpv6: () =>
@@ -77,7 +80,10 @@ async function hostHealth(parts: Parts, findings: Findings, situation: Situation
       ? diagnose({ ...findings, channel }, situation)
       : [...diagnose({ ...findings, channel: undefined, isStopped: false }), ...portProblems(findings, tcp)];
   return {
-    ...{ name, address, state, expectedMtu },
+    name,
+    address,
+    state,
+    expectedMtu,
     ...(latencyMs !== undefined && { latencyMs: Number(latencyMs.toFixed(3)) }),
     ...(pathMtu !== undefined && { pathMtu }),
     ports: [

@@ -95,7 +95,10 @@ function openJoins({ log }: Environment, parts: Parts, { store, urls, nodes }: C
     });
   };
   return serveJoins({
-    ...{ pair, authority: pair.authority, check, log: log.child('cluster') },
+    pair,
+    authority: pair.authority,
+    check,
+    log: log.child('cluster'),
     admit: async (request) => ({
       ...(await admit(store, request, { urls, names: nodes.list().map(({ name }) => name) })),
       isEncrypted: ['starting', 'on', 'rotating'].includes(parts.encryption?.setting.current?.phase ?? 'off'),
@@ -114,7 +117,12 @@ async function openMembers(
   const { node, nodes, urls, access, store } = cluster;
   const etcd = await openEtcdMembership(access);
   const members = new ClusterMembers({
-    ...{ managed, nodes, urls, etcd, restart, log: log.child('cluster') },
+    managed,
+    nodes,
+    urls,
+    etcd,
+    restart,
+    log: log.child('cluster'),
     peers: () => parts.hosts!.peers,
     turn: new Turn(store, nodes, node),
     obstacleOf: (others) =>

@@ -88,7 +88,8 @@ export function withRecoveryHint({ managed }: Parts, error: unknown): unknown {
   const isLost = error instanceof HostError && error.code === 'STORE_UNREACHABLE';
   if (!isLost || managed.membership === undefined) return error;
   return new HostError(error.code, error.message, {
-    ...{ cause: error.cause, retryable: true },
+    cause: error.cause,
+    retryable: true,
     hint: 'start the hosts with etcd; if they are lost for good, run `weir cluster recover`',
   });
 }

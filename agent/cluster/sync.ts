@@ -79,8 +79,10 @@ function startPublishing(
     });
   };
   const task = supervisor.start({
-    ...{ name: 'publish this host in the cluster', run },
-    ...{ everyMs: PUBLISH_MS, maxRetryMs: MAX_RETRY_MS },
+    name: 'publish this host in the cluster',
+    run,
+    everyMs: PUBLISH_MS,
+    maxRetryMs: MAX_RETRY_MS,
   });
   parts.networks.onChange.add(() => task.wake());
   return task;
@@ -94,8 +96,10 @@ function startConfirming({ supervisor }: Environment, { confirmations, nodes }: 
     await confirmations.publish(signal);
   };
   const task = supervisor.start({
-    ...{ name: 'confirm changes of the cluster', run },
-    ...{ everyMs: PUBLISH_MS, maxRetryMs: MAX_RETRY_MS },
+    name: 'confirm changes of the cluster',
+    run,
+    everyMs: PUBLISH_MS,
+    maxRetryMs: MAX_RETRY_MS,
   });
   confirmations.onReport.add(() => task.wake());
   const report = (): void => confirmations.report({ policy: policy.revision });

@@ -20,7 +20,8 @@ export async function openDatapath(
   const early = await loading;
   const open = (): Datapath =>
     new Datapath({
-      ...{ bpffs: config.bpffs, early },
+      bpffs: config.bpffs,
+      early,
       log: log.child('datapath'),
       supervisor,
       uplinks: config.uplink === undefined ? [] : [config.uplink],

@@ -28,7 +28,9 @@ export function openMetrics(
   ];
   const metrics = async (): Promise<api.MetricSample[]> => samplesOf(await read());
   const expiry = {
-    ...{ name: 'delete the metrics of former containers', afterMs: EXPIRE_MS, everyMs: EXPIRE_MS },
+    name: 'delete the metrics of former containers',
+    afterMs: EXPIRE_MS,
+    everyMs: EXPIRE_MS,
     run: () => flows.expire(containerNames(parts), monotonicClock.now()),
   };
   if (!config.metricsListen) return { metrics, ...backgroundTasks(supervisor, [expiry]) };
@@ -36,7 +38,8 @@ export function openMetrics(
   const health = async (): Promise<api.Health> => (await statusOf(checks, supervisor)).state;
   const server = new MetricsServer({ address: config.metricsListen, metrics: read, health });
   const retry = {
-    ...{ name: 'serve metrics', afterMs: RETRY_MS },
+    name: 'serve metrics',
+    afterMs: RETRY_MS,
     run: async () => (server.status().state === 'ok' || (await server.listen()) ? undefined : RETRY_MS),
   };
   const tasks = backgroundTasks(supervisor, [expiry, retry]);

@@ -48,7 +48,9 @@ export function openMonitor(
   const names = namesOf(sources, { containers, resolved, netlink });
   const flowLog = new FlowLog();
   const recorder = new FlowRecorder({
-    ...{ log: flowLog, names, node: config.nodeName },
+    log: flowLog,
+    names,
+    node: config.nodeName,
     revision: () => revisions.revisionOf(Infinity),
     onQuery: ({ client, dns }) => {
       const owner = containers.endpointAt(client.address)?.owner;
@@ -79,11 +81,8 @@ export function openMonitor(
   // from then on, the events that have waited for the agent get names
   const serve = async (): Promise<void> => {
     containers.update();
-    stream = new EventStream(
-      datapath.object.maps.events,
-      publisher(sources, monitor, connections),
-      supervisor,
-    );
+    const publish = publisher(sources, monitor, connections);
+    stream = new EventStream(datapath.object.maps.events, publish, supervisor);
     await tasks.serve?.();
   };
   const close = async (): Promise<void> => {

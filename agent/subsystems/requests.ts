@@ -38,7 +38,12 @@ export function openRequests(
 ): Subsystem & Pick<Parts, 'requests'> {
   const { datapath, monitor, learnedNames: names, secrets, authority } = parts;
   const requests = new Requests({
-    ...{ datapath, names, secrets, authority, supervisor, log: log.child('requests') },
+    datapath,
+    names,
+    secrets,
+    authority,
+    supervisor,
+    log: log.child('requests'),
     folder: join(config.runDir, PROXY_FOLDER),
     bundle: join(trustFolderOf(config), 'bundle.crt'),
     http: proxyCheck.engine,

@@ -34,7 +34,9 @@ export async function openSecrets(
     return renewals.isNeeded ? CHECK_MS : undefined;
   };
   return {
-    ...{ secrets, renewals, status: { secrets: () => secretsStatus(later()) } },
+    secrets,
+    renewals,
+    status: { secrets: () => secretsStatus(later()) },
     serve: () => void (task = supervisor.start({ name: 'renew secrets', run })),
     close: async () => {
       await task?.stop();

@@ -21,7 +21,11 @@ export function openServices(
   };
   const { balancer, names } = datapath;
   const services = new ServiceRegistry({
-    ...{ records: store, networks, addresses, balancer, names },
+    records: store,
+    networks,
+    addresses,
+    balancer,
+    names,
     log: log.child('service'),
   });
   networks.onChange.add(() => services.networksChanged());

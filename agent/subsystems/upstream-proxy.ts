@@ -16,7 +16,12 @@ export function openUpstreamProxy(parts: Parts): Subsystem & { proxiedNames?: Pr
   const folder = join(config.runDir, CONNECTOR_FOLDER);
   if (url === undefined) return { restore: () => removeConnector(folder) };
   const proxy = new UpstreamProxy({
-    ...{ datapath, names, folder, range, supervisor, log: log.child('upstream-proxy') },
+    datapath,
+    names,
+    folder,
+    range,
+    supervisor,
+    log: log.child('upstream-proxy'),
     access: (): ProxyAccess => (file === undefined ? url : { ...url, credentials: readCredentials(file) }),
   });
   proxy.onFailure.add(requestPublisher(parts));

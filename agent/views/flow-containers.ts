@@ -28,7 +28,9 @@ export interface FlowContainerSources {
 function describe({ name, identity, labels }: Omit<Remote, 'host'>, node: string | undefined): FlowContainer {
   const { isService, subject, project } = namedBy(name, labels);
   return {
-    ...{ name, identity, labels: labels.map(labelWithoutCredentials) },
+    name,
+    identity,
+    labels: labels.map(labelWithoutCredentials),
     ...(node !== undefined && { node }),
     ...(project !== undefined && { composeProject: project }),
     ...(isService && { composeService: subject }),

@@ -63,7 +63,8 @@ export async function suggestionsOf(parts: Parts, query: SuggestionQuery): Promi
     all.flatMap(({ checked = [] }) => checked),
   );
   return suggestionsFor(seen, {
-    ...{ network, project: query.project },
+    network,
+    project: query.project,
     running: all.flatMap(({ running }) => running),
     hasEarlierRelease: all.some(({ coverage }) => coverage === undefined),
   });

@@ -32,7 +32,11 @@ export function secretCalls(parts: Parts): SecretCalls {
 function viewOf(parts: Parts, secret: StoredSecret): api.Secret {
   const { name, names = [], header, renewal, certificate, setAt } = secret;
   return {
-    ...{ name, kind: kindOf(secret), names, ...(header && { header: header.name }), setAt },
+    name,
+    kind: kindOf(secret),
+    names,
+    ...(header && { header: header.name }),
+    setAt,
     ...(certificate !== undefined && { expires: expiryOf(certificate).toISOString() }),
     ...(renewal && { everySeconds: renewal.everySeconds }),
     ...usersOf(parts, name),

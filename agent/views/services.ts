@@ -26,12 +26,22 @@ export function publishedPorts({
     const { network, containerId, containerName, project, service, endpointId = 0 } = owner;
     const protocol = name === 'tcp' ? 'TCP' : 'UDP';
     return {
-      ...{ id, name: '', protocol, origin: ['published'] },
+      id,
+      name: '',
+      protocol,
+      origin: ['published'],
       frontend: { address: hostAddress, port: hostPort, protocol },
       backends: [{ address, port, container: containerName, node, state: 'healthy', weight: 1 }],
-      ...{ network, containerId, containerName, project, service },
+      network,
+      containerId,
+      containerName,
+      project,
+      service,
       endpoint: endpointId,
-      ...{ addresses: [hostAddress], names: [], hostPorts: [hostPort], affinitySeconds: 0 },
+      addresses: [hostAddress],
+      names: [],
+      hostPorts: [hostPort],
+      affinitySeconds: 0,
     };
   });
 }
@@ -42,13 +52,22 @@ export function namedService(view: ServiceView, node: string): api.Service {
   const protocol = view.protocol.toUpperCase() as api.ServiceProtocol;
   const labels = view.backends.find(({ member }) => member !== undefined)?.member?.labels ?? {};
   return {
-    ...{ id, name, protocol, network, origin: [...view.origins] },
+    id,
+    name,
+    protocol,
+    network,
+    origin: [...view.origins],
     frontend: { address: addresses[0] ?? '', port, protocol },
     backends: view.backends.map((backend) => backendOf(backend, node)),
-    ...{ containerId: '', containerName: '', endpoint: 0 },
+    containerId: '',
+    containerName: '',
+    endpoint: 0,
     project: labels['com.docker.compose.project'] ?? '',
     service: labels['com.docker.compose.service'] ?? '',
-    ...{ addresses: [...addresses], names, hostPorts: [...hostPorts], affinitySeconds },
+    addresses: [...addresses],
+    names,
+    hostPorts: [...hostPorts],
+    affinitySeconds,
   };
 }
 

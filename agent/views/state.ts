@@ -51,7 +51,8 @@ export function createState(
       return currentSettings(parts, settings);
     },
     endpoints: () => endpointViews(parts),
-    ...{ clusterEndpoints: () => clusterEndpoints(parts), openConnections: () => clusterConnections(parts) },
+    clusterEndpoints: () => clusterEndpoints(parts),
+    openConnections: () => clusterConnections(parts),
     endpointOptions: (keys) => optionsOf(parts.endpoints, keys),
     setEndpointOptions: async (keys, { policyAuditMode }) => {
       await setAudit(parts.endpoints, keys, policyAuditMode === 'enable');
@@ -73,7 +74,8 @@ export function createState(
     waitRevision: (revision, ...limits) => waitForPolicy(parts, revision, ...limits),
     networks: () => networkViews(parts),
     ipam: () => poolViews(parts),
-    ...{ nodes: () => nodeViews(parts), health: () => healthOf(parts) },
+    nodes: () => nodeViews(parts),
+    health: () => healthOf(parts),
     ips: () => withNode(parts, addressViews(parts)),
     names: () => nameViews(parts),
     services: () => serviceViews(parts),
@@ -84,7 +86,9 @@ export function createState(
     createService: async (spec) => (await parts.serviceCommands.create(spec)).map(named),
     updateService: async (spec) => (await parts.serviceCommands.update(spec)).map(named),
     deleteService: (name, where) => parts.serviceCommands.delete(name, where),
-    ...{ bpf: bpfViews(parts.datapath, labelsOf), authority: parts.authority, secrets: secretCalls(parts) },
+    bpf: bpfViews(parts.datapath, labelsOf),
+    authority: parts.authority,
+    secrets: secretCalls(parts),
     planSandbox: (spec) => planSandbox(parts, spec),
     presets: presetCalls(parts),
     flows: (filter, sink) => monitor.subscribe(filter, sink),
@@ -166,7 +170,9 @@ async function nodeViews(parts: Parts): Promise<api.Node[]> {
   const applied = await cluster?.confirmations.read();
   const present = nodes.map(
     ({ isLocal: local, subnets: prefixes, canStore: _canStore, ...node }): api.Node => ({
-      ...{ ...node, prefixes, local },
+      ...node,
+      prefixes,
+      local,
       state: local ? 'ready' : stateOf(node.name),
       revision: local ? policy.revision : (applied?.get(node.name)?.policy ?? 0),
       routing: local ? config.routing : (ways.get(node.name)?.routing ?? 'vxlan'),
@@ -175,7 +181,13 @@ async function nodeViews(parts: Parts): Promise<api.Node[]> {
   const absent = [...ways]
     .filter(([name]) => cluster?.nodes.isPresent(name) === false)
     .map(([name, { address, routing }]): api.Node => ({
-      ...{ name, address, routing, prefixes: [], version: '', revision: 0, local: false },
+      name,
+      address,
+      routing,
+      prefixes: [],
+      version: '',
+      revision: 0,
+      local: false,
       state: stateOf(name),
     }));
   return [...present, ...absent];

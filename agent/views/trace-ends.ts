@@ -91,8 +91,15 @@ function lastKnown({ containers }: Parts, node: string): HostEndpoints {
   const endpoints = published.map(([key, { name, network, identity, labels }]): api.Endpoint => {
     const address = key.slice(node.length + 1);
     return {
-      ...{ id: 0, network, containerId: `${node}/${name}`, containerName: name, endpointId: key },
-      ...{ ipv4: address, ipv6: address, mac: '', interface: '' },
+      id: 0,
+      network,
+      containerId: `${node}/${name}`,
+      containerName: name,
+      endpointId: key,
+      ipv4: address,
+      ipv6: address,
+      mac: '',
+      interface: '',
       identity: { id: identity, labels: [...labels] },
       state: 'ready',
       policy: { ingress: false, egress: false, revision: 0, audit: false },

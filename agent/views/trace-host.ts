@@ -66,7 +66,9 @@ function traceOf(parts: Parts, request: HostQuery): api.TraceResult {
   const asked = requestOf(request.request);
   const serverName = request.request?.serverName;
   const query: TraceQuery = {
-    ...{ source, destination, dports: request.dports },
+    source,
+    destination,
+    dports: request.dports,
     ...(asked !== undefined && { request: asked }),
     ...(serverName !== undefined && { serverName }),
     secretOf: (name) => parts.secrets.get(name),

@@ -115,7 +115,9 @@ export function addBpf(program: Command, context: Context): void {
     human: ipcacheTable,
   });
   addListCommand(list('tunnel', 'the hosts of remote containers'), context, {
-    ...{ path: '/v1/bpf/ipcache', description: 'list all entries', human: tunnelTable },
+    path: '/v1/bpf/ipcache',
+    description: 'list all entries',
+    human: tunnelTable,
   });
   addListCommand(list('endpoint', 'the endpoint table'), context, {
     ...map('endpoint'),

@@ -51,7 +51,10 @@ async function recovered(client: Client): Promise<void> {
 
 function statusText({ name, hosts, message, members }: api.ClusterStatus): string {
   const rows = members.map(({ url, role, version, bytes, message: problem }) => [
-    ...[url, role, version, bytes === 0 ? '' : `${Math.ceil(bytes / 1024)} KiB`],
+    url,
+    role,
+    version,
+    bytes === 0 ? '' : `${Math.ceil(bytes / 1024)} KiB`,
     problem,
   ]);
   return `Cluster ${name}: ${hosts} hosts, ${message}\n\n${table(['ETCD', 'ROLE', 'VERSION', 'SIZE', ''], rows)}`;

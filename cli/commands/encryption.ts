@@ -57,7 +57,11 @@ export async function encryptNewCluster(client: Client): Promise<void> {
 function statusText({ state, hosts }: api.Encryption): string {
   if (state === 'off' && hosts.every(({ ready }) => ready)) return 'Encryption: off\n';
   const rows = hosts.map(({ name, ready, implementation, publicKey, message }) => [
-    ...[name, ready ? 'ready' : 'waiting', implementation, publicKey, message],
+    name,
+    ready ? 'ready' : 'waiting',
+    implementation,
+    publicKey,
+    message,
   ]);
   return `Encryption: ${state}\n\n${table(['HOST', 'STATE', 'WIREGUARD', 'PUBLIC KEY', ''], rows)}`;
 }

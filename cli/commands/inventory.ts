@@ -78,7 +78,12 @@ const nodes: List<api.Node> = {
     table(
       ['NAME', 'ADDRESS', 'STATE', 'ROUTING', 'VERSION', 'POLICY REVISION', ''],
       items.map(({ name, address, state, routing, version, revision, local }) => [
-        ...[name, address, state, routing, version, revision === 0 ? 'unknown' : revision],
+        name,
+        address,
+        state,
+        routing,
+        version,
+        revision === 0 ? 'unknown' : revision,
         local ? 'this host' : '',
       ]),
     ),

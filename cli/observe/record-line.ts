@@ -8,16 +8,32 @@ interface Shape {
 }
 
 const PEER: Shape = {
-  ...{ ip: 'string', identity: 'number', labels: 'strings', 'port?': 'number', 'dnsNames?': 'strings' },
-  ...{ 'containerName?': 'string', 'serviceName?': 'string' },
-  ...{ 'composeProject?': 'string', 'composeService?': 'string' },
+  ip: 'string',
+  identity: 'number',
+  labels: 'strings',
+  'port?': 'number',
+  'dnsNames?': 'strings',
+  'containerName?': 'string',
+  'serviceName?': 'string',
+  'composeProject?': 'string',
+  'composeService?': 'string',
   'process?': { pid: 'number', command: 'string' },
 };
 const DECISION: Shape = { verdict: 'string', reason: 'string', rule: 'number', ruleLabels: 'strings' };
 const FLOW: Shape = {
-  ...{ time: 'string', type: 'string', source: PEER, destination: PEER, ...DECISION },
-  ...{ reasonCode: 'number', direction: 'string', protocol: 'string', ctState: 'string' },
-  ...{ 'node?': 'string', 'tcpFlags?': 'strings', 'dnsName?': 'string', 'egress?': DECISION },
+  time: 'string',
+  type: 'string',
+  source: PEER,
+  destination: PEER,
+  ...DECISION,
+  reasonCode: 'number',
+  direction: 'string',
+  protocol: 'string',
+  ctState: 'string',
+  'node?': 'string',
+  'tcpFlags?': 'strings',
+  'dnsName?': 'string',
+  'egress?': DECISION,
   'encrypted?': 'boolean',
   'hint?': 'string',
   'icmp?': { name: 'string' },

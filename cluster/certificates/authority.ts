@@ -28,8 +28,11 @@ function validFor(days: number): { notBefore: Date; notAfter: Date } {
 export async function createAuthority(cluster: string): Promise<KeyPair> {
   const keys = await newKeys();
   const certificate = await x509.X509CertificateGenerator.createSelfSigned({
-    ...{ name: `CN=weir cluster ${cluster}`, keys, signingAlgorithm: ALGORITHM },
-    ...{ serialNumber: serialNumber(), ...validFor(AUTHORITY_DAYS) },
+    name: `CN=weir cluster ${cluster}`,
+    keys,
+    signingAlgorithm: ALGORITHM,
+    serialNumber: serialNumber(),
+    ...validFor(AUTHORITY_DAYS),
     extensions: [
       new x509.BasicConstraintsExtension(true, 0, true),
       new x509.KeyUsagesExtension(x509.KeyUsageFlags.keyCertSign | x509.KeyUsageFlags.cRLSign, true),
@@ -45,7 +48,9 @@ export async function createRequest(
 ): Promise<{ request: string; key: string }> {
   const keys = present === undefined ? await newKeys() : await pairOf(present);
   const request = await x509.Pkcs10CertificateRequestGenerator.create({
-    ...{ name: `CN=${name}`, keys, signingAlgorithm: ALGORITHM },
+    name: `CN=${name}`,
+    keys,
+    signingAlgorithm: ALGORITHM,
   });
   return { request: request.toString('pem'), key: await keyText(keys.privateKey) };
 }
@@ -57,9 +62,13 @@ export async function signRequest(authority: KeyPair, request: string, subject: 
   const issuer = new x509.X509Certificate(authority.certificate);
   const addresses = ['127.0.0.1', '::1', ...subject.addresses];
   const certificate = await x509.X509CertificateGenerator.create({
-    ...{ subject: `CN=${subject.name}`, issuer: issuer.subject, publicKey: parsed.publicKey },
-    ...{ signingKey: await keyOf(authority.key), signingAlgorithm: ALGORITHM },
-    ...{ serialNumber: serialNumber(), ...validFor(HOST_DAYS) },
+    subject: `CN=${subject.name}`,
+    issuer: issuer.subject,
+    publicKey: parsed.publicKey,
+    signingKey: await keyOf(authority.key),
+    signingAlgorithm: ALGORITHM,
+    serialNumber: serialNumber(),
+    ...validFor(HOST_DAYS),
     // not from now on: if a clock is wrong for a moment, the certificate would not be valid for months
     notBefore: issuer.notBefore,
     extensions: [
@@ -82,8 +91,10 @@ export async function createRevocationList(
   serials: readonly string[],
 ): Promise<Uint8Array> {
   const list = await x509.X509CrlGenerator.create({
-    ...{ issuer: new x509.X509Certificate(certificate).subject, thisUpdate: new Date() },
-    ...{ signingKey: await keyOf(key), signingAlgorithm: ALGORITHM },
+    issuer: new x509.X509Certificate(certificate).subject,
+    thisUpdate: new Date(),
+    signingKey: await keyOf(key),
+    signingAlgorithm: ALGORITHM,
     entries: serials.map((serial) => ({ serialNumber: positive(serial), revocationDate: new Date() })),
   });
   return new Uint8Array(list.rawData);

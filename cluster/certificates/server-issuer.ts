@@ -45,8 +45,11 @@ export class ServerIssuer {
   static async createRoot(name: string, validity: Validity): Promise<KeyPair> {
     const keys = await newKeys();
     const certificate = await x509.X509CertificateGenerator.createSelfSigned({
-      ...{ name: [{ CN: [name] }], keys, signingAlgorithm: ALGORITHM },
-      ...{ serialNumber: serialNumber(), ...validity },
+      name: [{ CN: [name] }],
+      keys,
+      signingAlgorithm: ALGORITHM,
+      serialNumber: serialNumber(),
+      ...validity,
       extensions: await authorityExtensions(keys.publicKey),
     });
     return { certificate: `${certificate.toString('pem')}\n`, key: `${await keyText(keys.privateKey)}\n` };
@@ -85,7 +88,9 @@ export class ServerIssuer {
   async #sign(template: Template): Promise<string> {
     const certificate = await x509.X509CertificateGenerator.create({
       ...template,
-      ...{ issuer: this.#name, signingKey: this.#key, signingAlgorithm: ALGORITHM },
+      issuer: this.#name,
+      signingKey: this.#key,
+      signingAlgorithm: ALGORITHM,
       serialNumber: serialNumber(),
       extensions: [...template.extensions, this.#keyIdentifier],
     });

@@ -137,7 +137,9 @@ export class EtcdProcess {
     const offset = statSync(log).size;
     this.#startedAt = monotonicClock.now();
     const child = spawn('etcd', argumentsOf(this.#folder, membership), {
-      ...{ detached: true, stdio: ['ignore', output, output], cwd: this.#folder },
+      detached: true,
+      stdio: ['ignore', output, output],
+      cwd: this.#folder,
     });
     closeSync(output);
     await new Promise<void>((resolve, reject) => {

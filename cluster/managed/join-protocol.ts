@@ -63,7 +63,9 @@ export interface JoinServerOptions {
 export async function serveJoins(options: JoinServerOptions): Promise<Server> {
   const { pair, log, port = JOIN_PORT } = options;
   const limits = {
-    ...{ handshakeTimeout: ANSWER_MS, headersTimeout: ANSWER_MS, requestTimeout: ANSWER_MS },
+    handshakeTimeout: ANSWER_MS,
+    headersTimeout: ANSWER_MS,
+    requestTimeout: ANSWER_MS,
     connectionsCheckingInterval: 1_000,
   };
   const server = createServer(
@@ -200,7 +202,8 @@ export function endOf(host: string): { host: string; port: number } {
 
 async function call(host: string, options: RequestOptions, body?: string): Promise<string> {
   const outgoing = request({
-    ...{ ...endOf(host), agent: false },
+    ...endOf(host),
+    agent: false,
     // the authority signs only hosts of the cluster, and they may be reached by any name or address
     checkServerIdentity: () => undefined,
     ...SMALL,

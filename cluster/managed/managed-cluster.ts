@@ -176,7 +176,11 @@ export class ManagedCluster {
     const own = await createHostPair(authority, { name: node, addresses: [address] });
     const peers = `${node}=${urlOf(address, PEER_PORT)}`;
     const membership: Membership = {
-      ...{ cluster, node, address, card, urls: [urlOf(address, CLIENT_PORT)] },
+      cluster,
+      node,
+      address,
+      card,
+      urls: [urlOf(address, CLIENT_PORT)],
       etcd: { peers, state: 'new' },
     };
     await this.folder.write(membership, { authority: authority.certificate, ...own });
@@ -344,7 +348,9 @@ export async function createToken(
   const { certificate } = (await store.get(AUTHORITY))!.value as KeyPair;
   await store.put(SECRETS + fingerprintOf(secret), { expires: Date.now() + TOKEN_MS });
   return encodeToken({
-    ...{ cluster, secret, authority: fingerprintOf(certificate) },
+    cluster,
+    secret,
+    authority: fingerprintOf(certificate),
     hosts: hosts.slice(0, MAX_HOSTS).map((host) => new URL(urlOf(host, JOIN_PORT)).host),
   });
 }

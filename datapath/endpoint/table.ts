@@ -101,8 +101,13 @@ export interface EndpointTableOptions {
 
 /** Owner of an endpoint whose container is unknown. All its traffic is dropped. */
 const NO_OWNER: Owner = {
-  ...{ containerId: '', containerName: '', identity: 0, labels: [] },
-  ...{ network: 0, groups: [], noWorld: false },
+  containerId: '',
+  containerName: '',
+  identity: 0,
+  labels: [],
+  network: 0,
+  groups: [],
+  noWorld: false,
 };
 const MAX_ENDPOINTS = 4000;
 const LAST_ID = 0xffff;

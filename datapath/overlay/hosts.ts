@@ -174,7 +174,8 @@ export class Hosts {
     const neighbours = netlink.neighbours();
     this.#tunnel.note(neighbours);
     return {
-      ...{ routing, neighbours },
+      routing,
+      neighbours,
       isDirect: (address, segment) => this.#tunnel.isDirect(address, segment),
       uplinks: this.#uplinks(),
       routeTo: (address) => netlink.routeTo(address),

@@ -128,7 +128,10 @@ export class Ipcache {
     this.#map = map;
     this.#read();
     this.#sources = {
-      ...{ cluster: [], external: [], native: [], host: [] },
+      cluster: [],
+      external: [],
+      native: [],
+      host: [],
       policy: this.#policyRanges(),
       nodes: this.#nodes(),
     };

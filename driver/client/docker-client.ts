@@ -232,8 +232,10 @@ export class DockerClient {
       const path = `/containers/${containerId}/json`;
       const { State = {}, Config = {} } = (await this.#get(path, {}, signal)) as DetailsResponse;
       return {
-        ...{ isRunning: State.Running === true, isPaused: State.Paused === true },
-        ...{ health: State.Health?.Status ?? '', stopSignal: Config.StopSignal ?? '' },
+        isRunning: State.Running === true,
+        isPaused: State.Paused === true,
+        health: State.Health?.Status ?? '',
+        stopSignal: Config.StopSignal ?? '',
         stopSeconds: stopSecondsOf(Config.StopTimeout),
       };
     } catch (error) {

@@ -19,8 +19,14 @@ export class NetworkSpecs {
       ...(Gateway !== undefined && { Gateway: Gateway.replace(/\/.*/, '') }),
     }));
     return {
-      ...{ Name, Driver, EnableIPv6, Internal, Attachable, IPAM: { Driver: IPAM.Driver, Config } },
-      ...{ Options: Options ?? {}, Labels: Labels ?? {} },
+      Name,
+      Driver,
+      EnableIPv6,
+      Internal,
+      Attachable,
+      IPAM: { Driver: IPAM.Driver, Config },
+      Options: Options ?? {},
+      Labels: Labels ?? {},
     };
   }
 

@@ -125,7 +125,8 @@ export class OwnLabels {
     const own = claims.filter((key) => verified.includes(key) || confirmed.includes(key));
     if (own.length < claims.length)
       log.warn('labels cannot be verified: the image of the container was removed', {
-        ...{ container: name, labels: claims.filter((key) => !own.includes(key)).join() },
+        container: name,
+        labels: claims.filter((key) => !own.includes(key)).join(),
         hint: 'create the container again',
       });
     return { own, isIncomplete: true };

@@ -89,7 +89,11 @@ export function decodeAddress(payload: Buffer): InterfaceAddress | undefined {
   // for IPv4 the first flag means a secondary address
   const state = family === 6 ? flags : 0;
   return {
-    ...{ ifindex: payload.readUInt32LE(4), family, address: own, length, scope: scopeFrom(scope) },
+    ifindex: payload.readUInt32LE(4),
+    family,
+    address: own,
+    length,
+    scope: scopeFrom(scope),
     temporary: (state & STATE.temporary) !== 0,
     usable: (state & (STATE.failed | STATE.deprecated | STATE.tentative)) === 0,
   };

@@ -173,7 +173,9 @@ export class EtcdStore implements Store {
 
   async lease(ttlSeconds: number): Promise<Lease> {
     const lease = new EtcdLease(this.#keys, {
-      ...{ ttlSeconds, writes: this.#writes, log: this.#options.log },
+      ttlSeconds,
+      writes: this.#writes,
+      log: this.#options.log,
       onRevoked: () => this.#leases.delete(lease),
     });
     this.#leases.add(lease);
@@ -189,7 +191,10 @@ export class EtcdStore implements Store {
 
   watch(prefix: string, onEvent: (event: WatchEvent) => void, fromRevision?: number): Watch {
     const watch: EtcdWatch = new EtcdWatch({
-      ...{ keys: this.#keys, prefix, onEvent, log: this.#options.log },
+      keys: this.#keys,
+      prefix,
+      onEvent,
+      log: this.#options.log,
       list: () => this.#list(prefix),
       head: () => this.#head(),
       onClose: () => this.#watches.delete(watch),

@@ -38,8 +38,11 @@ export class EtcdMembership {
   async list(): Promise<EtcdMember[]> {
     const { members } = await this.#call('list the members', () => this.#client.cluster.memberList({}));
     return members.map(({ ID: id, name, peerURLs, clientURLs, isLearner }) => ({
-      ...{ id, name, isLearner },
-      ...{ peerUrl: peerURLs[0] ?? '', clientUrl: clientURLs[0] ?? '' },
+      id,
+      name,
+      isLearner,
+      peerUrl: peerURLs[0] ?? '',
+      clientUrl: clientURLs[0] ?? '',
     }));
   }
 

@@ -34,8 +34,10 @@ export class AccessLog {
   constructor(folder: string) {
     const work = workFolder(folder);
     this.#paths = {
-      ...{ log: join(work, LOG_FILE), socket: join(work, SOCKET) },
-      ...{ old: join(folder, 'old.log'), position: join(folder, 'position') },
+      log: join(work, LOG_FILE),
+      socket: join(work, SOCKET),
+      old: join(folder, 'old.log'),
+      position: join(folder, 'position'),
     };
     if (existsSync(this.#paths.position)) {
       const [inode = 0, offset = 0, pid = 0, count = 0] = readFileSync(this.#paths.position, 'utf8')

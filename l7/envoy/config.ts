@@ -64,12 +64,18 @@ function listener(kind: EnvoyKind, filters: object[], { hasIpv6 }: ConfigOptions
     })),
   );
   const port = {
-    ...{ object_key: PORT_STATE, factory_key: 'envoy.string' },
+    object_key: PORT_STATE,
+    factory_key: 'envoy.string',
     format_string: { text_format_source: { inline_string: '%DOWNSTREAM_DIRECT_LOCAL_PORT%' } },
   };
   return {
-    ...{ name: kind, stat_prefix: kind, ...address, additional_addresses: others },
-    ...{ transparent: true, enable_reuse_port: false, tcp_keepalive: KEEPALIVE },
+    name: kind,
+    stat_prefix: kind,
+    ...address,
+    additional_addresses: others,
+    transparent: true,
+    enable_reuse_port: false,
+    tcp_keepalive: KEEPALIVE,
     per_connection_buffer_limit_bytes: BUFFER_SIZE,
     listener_filters: [
       extension('destination', TYPES.originalDestination),
@@ -152,18 +158,21 @@ function httpProxy(): object {
     ],
     upgrade_configs: [{ upgrade_type: 'websocket' }, { upgrade_type: 'CONNECT' }],
     http_protocol_options: {
-      ...{ ...HTTP1, accept_http_10: true, default_host_for_http_10: 'unknown.invalid' },
+      ...HTTP1,
+      accept_http_10: true,
+      default_host_for_http_10: 'unknown.invalid',
       ignore_http_11_upgrade: [otherUpgrades],
     },
     http2_protocol_options: HTTP2,
     common_http_protocol_options: { ...HEADER_LIMIT, idle_timeout: '7200s' },
-    ...{ max_request_headers_kb: 64, request_headers_timeout: '600s', stream_idle_timeout: '0s' },
-    ...{
-      normalize_path: false,
-      path_with_escaped_slashes_action: 'KEEP_UNCHANGED',
-      proxy_100_continue: true,
-    },
-    ...{ generate_request_id: false, server_header_transformation: 'PASS_THROUGH' },
+    max_request_headers_kb: 64,
+    request_headers_timeout: '600s',
+    stream_idle_timeout: '0s',
+    normalize_path: false,
+    path_with_escaped_slashes_action: 'KEEP_UNCHANGED',
+    proxy_100_continue: true,
+    generate_request_id: false,
+    server_header_transformation: 'PASS_THROUGH',
     forward_client_cert_details: 'ALWAYS_FORWARD_ONLY',
     local_reply_config: { mappers: denials() },
     access_log: [accessLog('http', HTTP_EVENTS)],
@@ -188,9 +197,12 @@ function tlsFilters(): object[] {
     { name: DECIDE, config_discovery: { config_source: source('tls'), type_urls } },
     extension('enforce', TYPES.networkRbac, { stat_prefix: 'enforce', ...enforcement('tls') }),
     extension('tcp', TYPES.tcpProxy, {
-      ...{ stat_prefix: 'names', cluster: CLUSTER.tls, idle_timeout: '0s' },
+      stat_prefix: 'names',
+      cluster: CLUSTER.tls,
+      idle_timeout: '0s',
       // The filters decide when the first bytes pass them.
-      ...{ upstream_connect_mode: 'ON_DOWNSTREAM_DATA', max_early_data_bytes: BUFFER_SIZE },
+      upstream_connect_mode: 'ON_DOWNSTREAM_DATA',
+      max_early_data_bytes: BUFFER_SIZE,
       access_log: [accessLog('tls', logType('TcpUpstreamConnected', 'TcpConnectionEnd'))],
       access_log_options: { flush_access_log_on_connected: true },
     }),
@@ -200,8 +212,12 @@ function tlsFilters(): object[] {
 function cluster(name: string): object {
   const limits = ['max_connections', 'max_pending_requests', 'max_requests'].map((key) => [key, 2 ** 30]);
   return {
-    ...{ name, type: 'ORIGINAL_DST', lb_policy: 'CLUSTER_PROVIDED', connect_timeout: '30s' },
-    ...{ cleanup_interval: '300s', per_connection_buffer_limit_bytes: BUFFER_SIZE },
+    name,
+    type: 'ORIGINAL_DST',
+    lb_policy: 'CLUSTER_PROVIDED',
+    connect_timeout: '30s',
+    cleanup_interval: '300s',
+    per_connection_buffer_limit_bytes: BUFFER_SIZE,
     circuit_breakers: { thresholds: [Object.fromEntries(limits)] },
     upstream_connection_options: { tcp_keepalive: KEEPALIVE },
   };

@@ -135,7 +135,9 @@ class Envoy implements Engine {
     const records = new RecordReader(this.#directionOf, this.#options.recordsValues);
     let checkedAt = monotonicClock.now();
     return this.#options.supervisor.start({
-      ...{ name: 'read the requests of the HTTP proxy', everyMs: READ_MS, maxRetryMs: 1_000 },
+      name: 'read the requests of the HTTP proxy',
+      everyMs: READ_MS,
+      maxRetryMs: 1_000,
       run: async () => {
         if (process.pid === undefined) return;
         await this.#log.read(process.pid, (line) => {

@@ -62,7 +62,8 @@ export class RecordReader {
     const direction = this.#directionOf(Number(line.port) - FIRST_PORT);
     const record = {
       time: Math.floor(Number(line.start) * 1000),
-      ...{ client: addressOf(line.client), server: addressOf(line.server) },
+      client: addressOf(line.client),
+      server: addressOf(line.server),
       ...(decided ?? { verdict: 'denied' as const, direction, rule: 0 }),
     };
     return line.kind === 'tls' ? tlsRecord(record, line) : this.#httpRecord(record, line);

@@ -28,7 +28,9 @@ export function parseHandshake(
     time: Number(now) - Math.max(0, Number(total)),
     ...endsOf(ends),
     request: { kind: 'tls', serverName },
-    ...{ verdict: 'denied', direction: directionOf(Number(slot), serverName), rule: 0 },
+    verdict: 'denied',
+    direction: directionOf(Number(slot), serverName),
+    rule: 0,
   };
   // the slot is noted after the handshake, unless the client has too many connections
   if (slot === '-') return error.includes('handshake') ? { ...record, reason: reasonOf(detail) } : undefined;

@@ -164,7 +164,9 @@ class Haproxy implements Engine {
       command: [program.path, '-db', POOLS, '-C', '/', '-f', `${SHARED}/${CONFIG_FILE}`],
       shared: workFolder(this.#options.folder),
       version: `${program.version} ${createHash('sha256').update(config).digest('hex')}`,
-      ...{ stopSignal: 'SIGUSR1', finishMs: FINISH_MS, reason },
+      stopSignal: 'SIGUSR1',
+      finishMs: FINISH_MS,
+      reason,
       socketOf: () => SOCKET,
       beforeReplace: (pid) => this.#followReplaced(process.path(SOCKET), pid),
       isReady: async (pid) => (await processId(process.path(SOCKET))) === pid,
@@ -173,7 +175,9 @@ class Haproxy implements Engine {
     process.write(FAILURES_MAP, FAILURES_TEXT);
     process.onReady.add(() => this.#follow(process.path(SOCKET)));
     this.#limitCheck = this.#options.supervisor.start({
-      ...{ name: 'check the limits of the HTTP proxy', afterMs: LIMIT_CHECK_MS, everyMs: LIMIT_CHECK_MS },
+      name: 'check the limits of the HTTP proxy',
+      afterMs: LIMIT_CHECK_MS,
+      everyMs: LIMIT_CHECK_MS,
       run: async () => {
         // the process reports its own problems
         const limit = await reachedLimit(process.path(SOCKET), maxFiles).catch(() => undefined);
@@ -189,7 +193,9 @@ class Haproxy implements Engine {
     // it may still be connected to a process that was replaced
     void this.#reader?.stop();
     this.#reader = this.#options.supervisor.start({
-      ...{ name: 'read the requests of the HTTP proxy', everyMs: 1_000, maxRetryMs: 1_000 },
+      name: 'read the requests of the HTTP proxy',
+      everyMs: 1_000,
+      maxRetryMs: 1_000,
       run: async (signal, works) => {
         const since = this.#position.time;
         await followRing(socket, RING, signal, (lines) => {

@@ -117,7 +117,8 @@ function stepsOf(
   if (filter.kind === 'tls')
     return filter.layers.map((layer) => ({ ...side, branches: layer.map(serverNameBranch) }));
   return filter.layers.map((layer) => ({
-    ...{ ...side, branches: layer.map((clause) => httpBranch(clause)) },
+    ...side,
+    branches: layer.map((clause) => httpBranch(clause)),
     isOfHosts: layer.every(({ match }) => Object.keys(match).join() === 'host'),
     otherwise: layer.find((clause) => allowsEveryRequest([[clause]]))?.rule,
     suggestFor: direction === 'egress' && !isAudited && !isLimited ? knownHosts(layer) : undefined,

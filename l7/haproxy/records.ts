@@ -48,7 +48,9 @@ export function parseRecord(
   const slash = place.indexOf('/');
   const elapsedMs = Math.max(0, Number(elapsed));
   const { verdict, direction, rule } = cachedDecisionOf(results) ?? {
-    ...{ verdict: 'denied' as const, direction: directionOf(Number.parseInt(place, 10)), rule: 0 },
+    verdict: 'denied' as const,
+    direction: directionOf(Number.parseInt(place, 10)),
+    rule: 0,
   };
   const { client, server } = endsOf(fields.slice(5, 9));
   const request =

@@ -92,7 +92,9 @@ function setupOf({ lists, certificates, origins, spareOrigins }: TlsNeeds): TlsS
     lists: Math.max(MIN_LISTS, 2 * lists.length),
     certificates: certificates.map(({ name }) => name),
     origins: Array.from(all.values(), ({ name, authority, client }) => ({
-      ...{ name, authority: authority.name, ...(client !== undefined && { client: client.name }) },
+      name,
+      authority: authority.name,
+      ...(client !== undefined && { client: client.name }),
     })),
   };
 }

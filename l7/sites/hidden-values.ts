@@ -57,7 +57,10 @@ export class HiddenValues {
       return { ...request, clientID: hide(request.clientID), topics: request.topics.map(hide) };
     const { method, path, host, headers } = request;
     return {
-      ...{ ...request, method: hide(method), path: hide(path), host: hide(host) },
+      ...request,
+      method: hide(method),
+      path: hide(path),
+      host: hide(host),
       headers: headers.map(([name, value]) => [hide(name), hide(value)]),
     };
   }

@@ -64,7 +64,8 @@ export function plainSlot(slot: Slot, secrets: SecretValues): Slot {
     return { filter: filter.kind === 'http' ? secrets.withValues(filter) : filter, isAudited };
   };
   return {
-    ...{ number, kind },
+    number,
+    kind,
     ...(egress && { egress: { ...complete(egress), ...limitOf(egress) } }),
     ...(server && { ingress: complete(server) }),
     ...(origin && { origin }),

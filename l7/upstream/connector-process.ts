@@ -37,10 +37,15 @@ export function connectorProcess(
   const shared = folderWithPackages(script);
   const process: ProxyProcess = new ProxyProcess({
     ...options,
-    ...{ name: 'the connector to the upstream proxy', namespace: '/proc/self/ns/net', shared },
+    name: 'the connector to the upstream proxy',
+    namespace: '/proc/self/ns/net',
+    shared,
     command: [...NODE, ...NODE_FLAGS, join(SHARED, relative(shared, script))],
     version: createHash('sha256').update(readFileSync(script)).digest('hex'),
-    ...{ socketOf: controlSocket, stopSignal: 'SIGTERM', finishMs: FINISH_MS, isOnHost: true },
+    socketOf: controlSocket,
+    stopSignal: 'SIGTERM',
+    finishMs: FINISH_MS,
+    isOnHost: true,
     inherit: () => [device.openListener(), openSync(`/proc/self/fd/${device.namespace}`, 'r')],
     isReady: (pid) => reportOf(process, pid).then((report) => (onReport(report), true)),
   });

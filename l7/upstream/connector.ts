@@ -36,7 +36,9 @@ function targetOf(socket: Socket): Target | undefined {
   if (!clients.includes(client.address)) return undefined;
   const name = readlinkSync(join(NAMES_FOLDER, server.address));
   return {
-    ...{ name, port: server.port, proxy },
+    name,
+    port: server.port,
+    proxy,
     onSuccess: () => outcomes.succeed(name, server.port),
     onFailure: (problem) => outcomes.fail({ time: Date.now(), client, server, name, ...problem }),
   };

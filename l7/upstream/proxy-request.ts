@@ -42,7 +42,10 @@ export function requestTo(
 ): ClientRequest {
   const basic = proxy.credentials && `Basic ${Buffer.from(proxy.credentials).toString('base64')}`;
   const sent = http.request({
-    ...{ method, path, maxHeaderSize: MAX_HEAD_BYTES, createConnection: () => connectTo(proxy) },
+    method,
+    path,
+    maxHeaderSize: MAX_HEAD_BYTES,
+    createConnection: () => connectTo(proxy),
     headers: basic ? [...headers, 'Proxy-Authorization', basic] : headers,
   });
   sent.maxHeadersCount = 0;

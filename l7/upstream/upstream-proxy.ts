@@ -67,7 +67,9 @@ export class UpstreamProxy {
     this.#repair = datapath.repairs.add({ name: 'route to the upstream proxy', faults, repair });
     if (faults().length > 0) this.#repair.request();
     this.#task = supervisor.start({
-      ...{ name: 'update the connector to the upstream proxy', everyMs: CHECK_MS, maxRetryMs: 5_000 },
+      name: 'update the connector to the upstream proxy',
+      everyMs: CHECK_MS,
+      maxRetryMs: 5_000,
       run: () => this.#update(),
     });
     datapath.onRemoving.add(() => this.#task?.wake()); // for the report on a sandbox
@@ -146,8 +148,14 @@ export class UpstreamProxy {
     if (lost > 0) this.onLost.emit(lost);
     for (const { time, client, server, name, reason } of failures)
       this.onFailure.emit({
-        ...{ time, client, server, reason, request: { kind: 'tls', serverName: name } },
-        ...{ verdict: 'allowed', direction: 'egress', rule: 0 },
+        time,
+        client,
+        server,
+        reason,
+        request: { kind: 'tls', serverName: name },
+        verdict: 'allowed',
+        direction: 'egress',
+        rule: 0,
       });
   }
 }

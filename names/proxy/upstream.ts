@@ -144,7 +144,9 @@ export class Upstream {
   #open(openedAt: number): Port {
     const { open, port: serverPort, server } = this.#options;
     const socket = new ServerSocket({
-      ...{ socket: open(), server, port: serverPort },
+      socket: open(),
+      server,
+      port: serverPort,
       onMessage: (response) => orIgnore(() => this.#receive(response, port)),
       onFailure: () => orIgnore(() => this.#fail(port)),
     });

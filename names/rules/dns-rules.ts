@@ -170,8 +170,15 @@ export class DnsRules {
     const { peer, port, published, isAuthenticated } = server;
     const subject = { id: owner.identity, labels: owner.labels };
     const asked = {
-      ...{ server: peer, sameNetwork: isOnNetwork(owner, server), protocol, port, published },
-      ...{ isForeign: !isTrusted, isAuthenticated, isOfDocker, isMixed: endpoints.isMixed(client) },
+      server: peer,
+      sameNetwork: isOnNetwork(owner, server),
+      protocol,
+      port,
+      published,
+      isForeign: !isTrusted,
+      isAuthenticated,
+      isOfDocker,
+      isMixed: endpoints.isMixed(client),
     };
     const verdict = verdictWithoutSecrets(policy, subject, asked, context);
     const isOpen = (verdict === 'forwarded' && !owner.noWorld) || this.#accepts(server, query, isTrusted);

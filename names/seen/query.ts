@@ -3,8 +3,18 @@ import type { api } from '../../base/index.ts';
 import { answerOf, codeOf, isResponse, QUESTION_END, questionOf } from '../proxy/message.ts';
 
 const TYPES: Partial<Record<number, string>> = {
-  ...{ 1: 'A', 2: 'NS', 5: 'CNAME', 6: 'SOA', 12: 'PTR', 15: 'MX', 16: 'TXT' },
-  ...{ 28: 'AAAA', 33: 'SRV', 64: 'SVCB', 65: 'HTTPS', 255: 'ANY' },
+  1: 'A',
+  2: 'NS',
+  5: 'CNAME',
+  6: 'SOA',
+  12: 'PTR',
+  15: 'MX',
+  16: 'TXT',
+  28: 'AAAA',
+  33: 'SRV',
+  64: 'SVCB',
+  65: 'HTTPS',
+  255: 'ANY',
 };
 
 /** Returns undefined if the message is no response to one question. Of a cut message, complete records count. */

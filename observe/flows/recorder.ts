@@ -56,11 +56,13 @@ export class FlowRecorder {
   constructor(options: FlowRecorderOptions) {
     const { names } = (this.#options = options);
     this.#requests = new RecentKinds({
-      ...{ hash: requestHash, isSame: isSameRequestKind },
+      hash: requestHash,
+      isSame: isSameRequestKind,
       describe: (event) => this.#withNode(requestKind(event, names)),
     });
     this.#packets = new RecentKinds({
-      ...{ hash: packetHash, isSame: isSamePacketKind },
+      hash: packetHash,
+      isSame: isSamePacketKind,
       describe: (event, egress) => {
         const kind = this.#withNode(packetKind(event, names));
         if (egress !== undefined) kind.egress = decisionOf(egress, names);

@@ -58,7 +58,10 @@ export async function serverStatus(source: FlowSource): Promise<Message> {
 
 export async function nodeList(source: FlowSource): Promise<Message> {
   const nodes = (await source.hosts('cluster')).map((host) => ({
-    ...{ name: host.node, version: versionOf(host), address: host.address, state: NODE_STATES[host.state] },
+    name: host.node,
+    version: versionOf(host),
+    address: host.address,
+    state: NODE_STATES[host.state],
     ...numbersOf([host]),
   }));
   return { nodes };

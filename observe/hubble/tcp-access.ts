@@ -49,8 +49,14 @@ async function tlsOptions(certPath: string, keyPath: string, caPath: string): Pr
       'name files that belong together',
     );
   return {
-    ...{ cert, key, ca, requestCert: true, rejectUnauthorized: true },
-    ...{ minVersion: 'TLSv1.3', ALPNProtocols: ['h2'], handshakeTimeout: 10_000 },
+    cert,
+    key,
+    ca,
+    requestCert: true,
+    rejectUnauthorized: true,
+    minVersion: 'TLSv1.3',
+    ALPNProtocols: ['h2'],
+    handshakeTimeout: 10_000,
   };
 }
 

@@ -29,7 +29,10 @@ export function callerOf({ uid, pid }: { uid: number; pid: number }, root = ''):
   const loginName = isOther && nameOf(login);
   const sudoUser = /(?:^|\0)SUDO_USER=([^\0]{1,256})/.exec(ofProcess('environ'))?.[1];
   return {
-    ...{ uid, ...(name && { name }), pid, ...(command && { command }) },
+    uid,
+    ...(name && { name }),
+    pid,
+    ...(command && { command }),
     ...(isOther && { loginUid: Number(login) }),
     ...(loginName && { loginName }),
     ...(sudoUser && { sudoUser }),

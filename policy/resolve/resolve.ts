@@ -104,8 +104,13 @@ function deniesEgress({ rule }: CompiledRule): boolean {
 }
 
 const DNS_ENTRY: PolicyEntry = {
-  ...{ direction: 'egress', peer: PEER_DNS, protocol: 0, port: 0, portBits: 0 },
-  ...{ verdict: 'allow', rule: 0 },
+  direction: 'egress',
+  peer: PEER_DNS,
+  protocol: 0,
+  port: 0,
+  portBits: 0,
+  verdict: 'allow',
+  rule: 0,
 };
 
 /** Peers in a form that is the same for every subject. Computed once per list; a caller with many peers keeps the index. */

@@ -41,8 +41,15 @@ export function newDefinition(spec: api.ServiceSpec, networkId: string): Definit
     throw invalid(`service ${spec.name} has no port`, 'add --port, as in --port 80');
   const port = parsePort(spec.port, '--port');
   const plain: Definition = {
-    ...{ networkId, name: parseName(spec.name, 'service'), port, protocol, targetPort: port },
-    ...{ selector: [], backends: [], publish: [], affinitySeconds: 0 },
+    networkId,
+    name: parseName(spec.name, 'service'),
+    port,
+    protocol,
+    targetPort: port,
+    selector: [],
+    backends: [],
+    publish: [],
+    affinitySeconds: 0,
     check: protocol === 'tcp' ? 'tcp' : 'none',
   };
   return changeDefinition(plain, spec);

@@ -34,7 +34,10 @@ export class ClusterContainers {
     const { shared: store, local, node, cluster, health, log } = options;
     const { confirmations } = cluster;
     this.#records = new SharedRecords({
-      ...{ store, local, prefix: PREFIX, node },
+      store,
+      local,
+      prefix: PREFIX,
+      node,
       onChange: (others, changed) => this.#remote.update(others, changed),
       onFollowed: (revision) => {
         if (this.#hasShared()) confirmations.report({ containers: revision });
@@ -48,7 +51,8 @@ export class ClusterContainers {
     });
     cluster.nodes.onPresence.add(() => this.#remote.updateNames());
     this.announcements = new Announcements({
-      ...{ confirmations, log },
+      confirmations,
+      log,
       publish: () => this.publish(),
       followed: (revision, ms) => this.#records.followed(revision, ms),
       hosts: () => this.#hosts(),

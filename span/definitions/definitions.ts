@@ -64,7 +64,12 @@ function openNetworks(options: Options, onRemoved: ClusterNetworksOptions['onRem
   const { slices, store: shared } = cluster;
   const users = new NetworkUsers(cluster.claims, options.claimants);
   const sharedNetworks: ClusterNetworks = new ClusterNetworks({
-    ...{ shared, local: options.store, log, networks, docker: options.networkSpecs, onRemoved },
+    shared,
+    local: options.store,
+    log,
+    networks,
+    docker: options.networkSpecs,
+    onRemoved,
     usersOf: async (network) => {
       // first, so that the last of several hosts that remove a network at the same time sees no user
       await users.update(sharedNetworks.list());

@@ -39,7 +39,10 @@ export function findingsOf(health: HostHealth, ways: ReadonlyMap<string, Way>): 
     const [host, { bytes, ...tunnel }] = [health.of(name), tunnelOf(way)];
     const live = host?.state === 'reachable' ? host : undefined;
     return {
-      ...{ name, address: way.address, state: host?.state ?? 'unknown', ...tunnel },
+      name,
+      address: way.address,
+      state: host?.state ?? 'unknown',
+      ...tunnel,
       ...mtusOf(way, bytes, live),
       latencyMs: live?.reply?.latencyMs,
       channel: host && health.channels.stateOf(host),

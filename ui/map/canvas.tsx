@@ -247,7 +247,9 @@ function partiesOf(props: Props, { drawing, reveal, unfold }: Scene): JSX.Elemen
   return folded.parties.map((party) => (
     <PartyShape
       key={party.id}
-      {...{ party, reveal, size }}
+      party={party}
+      reveal={reveal}
+      size={size}
       at={drawing.nodes.get(party.id)!}
       hasErrors={folded.folds.get(party.id)?.edges.some(({ summary }) => summary.trouble) === true}
       fold={folded.folds.get(party.id)}
@@ -302,7 +304,12 @@ export function Canvas(props: Props): JSX.Element {
       >
         <defs>{ARROWS}</defs>
         <g transform={`translate(${view.x} ${view.y}) scale(${view.scale})`}>
-          <Groups {...{ drawing, reveal }} scale={view.scale} fold={(title) => setFolded([title], true)} />
+          <Groups
+            drawing={drawing}
+            reveal={reveal}
+            scale={view.scale}
+            fold={(title) => setFolded([title], true)}
+          />
           <g>
             {edges.map((each) => (
               <EdgeLine key={each.wire.id} {...each} />
@@ -316,7 +323,7 @@ export function Canvas(props: Props): JSX.Element {
           <g>{partiesOf(props, scene)}</g>
         </g>
       </svg>
-      <Zoom {...{ zoom, fit }} />
+      <Zoom zoom={zoom} fit={fit} />
       {LEGEND}
     </div>
   );

@@ -185,7 +185,9 @@ export function MapView({ live, address }: ViewProps): JSX.Element {
         ) : (
           <Canvas
             key={filters}
-            {...{ graph, folded, select }}
+            graph={graph}
+            folded={folded}
+            select={select}
             recentSeconds={traffic.recentSeconds}
             measure={address.values['show'] ?? ''}
             edge={edge?.id}
