@@ -38,3 +38,4 @@ export { withSecretLabel } from './secret-label.ts';
 export { withSourceLabel } from './source-label.ts';
 export { endpointsStatus } from './status.ts';
 export type { NetworkSettings } from './networks.ts';
+export { selectEndpoint, selectEndpoints, selectIdentity } from './select.ts';

@@ -3,7 +3,7 @@
  * clock.
  *
  * `parsePolicy` accepts a file completely or rejects it with file, line, path and a hint. It never ignores a field.
- * `resolve` computes the map entries of an endpoint, `decide` looks them up as the datapath does, and `trace` uses
+ * `resolve` computes the map entries of an endpoint, `decide` looks them up as the datapath does, and trace/ uses
  * both, so a trace always agrees with the datapath.
  *
  * All allowed traffic has an entry, also what the default isolation allows. An endpoint without entries is denied
@@ -104,10 +104,8 @@ export { secretNames, secretPaths, type SecretTarget, secretTarget } from './sec
 export { secretLabels } from './declared/secret-label.ts';
 export { parseRequest, splitItems } from './declared/request-text.ts';
 export type { HttpRequest, KafkaRequest, Request, RequestVerdict } from './requests/request.ts';
-export { defaultDenyOf } from './trace/default-deny.ts';
-export type { ProxyLimits, TracePort, TraceQuery, TraceResult } from './trace/query.ts';
-export { trace } from './trace/trace.ts';
-export { PolicyComparison, type RequestChange, type VerdictChange } from './trace/verdict-change.ts';
+export { defaultDenyOf } from './declared/default-deny.ts';
+export type { ProxyLimits } from './requests/proxy-limits.ts';
 export { allowsEveryRequest, changesOf, headerMatchesOf } from './requests/http.ts';
 export { ENCODED_SLASH, pathProblem, targetHint, targetOf } from './requests/target.ts';
 export { parsePattern } from './requests/pattern.ts';
@@ -129,3 +127,24 @@ export {
   proxyVariablesOf,
 } from './report/proxy-variables.ts';
 export { ALLOW_LABEL, exampleOfItem, mayCover } from './declared/allows.ts';
+
+// For trace/, which repeats the steps of a decision to explain them.
+export type { Denial } from './declared/denial-hint.ts';
+export { suggest } from './nearest-name.ts';
+export { canonicalName } from './parse/names.ts';
+export type { Inside } from './requests/filter.ts';
+export { decideHttp } from './requests/http.ts';
+export { decideLayers } from './requests/layers.ts';
+export type { TlsRequest } from './requests/request.ts';
+export { allowsOtherProtocols } from './requests/server-name.ts';
+export type { CompiledItem } from './resolve/compile.ts';
+export type { Decision, Query } from './resolve/decide.ts';
+export { entryCovers, type PortSet, type Verdict } from './resolve/entry.ts';
+export { classOf, isOnNetwork, openGroupsOf } from './resolve/isolation.ts';
+export { LabelIndex } from './resolve/label-index.ts';
+export { NameSelectors } from './resolve/name-selectors.ts';
+export { decideFilter } from './resolve/request-entry.ts';
+export { resolve, SubjectPolicy } from './resolve/resolve.ts';
+export type { PortRule } from './rule.ts';
+export { getsSecret } from './secret-target.ts';
+export { type KnownSecret, type SecretLookup, secretText } from './secret-use.ts';

@@ -17,3 +17,13 @@ export type { SpanOptions } from './options.ts';
 export { openOutageExchange } from './outage.ts';
 export { disconnect, openTraffic } from './traffic.ts';
 export { type Question, Questions } from './questions.ts';
+export {
+  askForEndpoints,
+  clusterEndpoints,
+  ENDPOINTS_QUESTION,
+  type EndpointSources,
+  endpointViews,
+  hostEndpoints,
+  type HostEndpoints,
+} from './endpoint-views.ts';
+export { addressOfNode, type AddressSources, hasAddress } from './node-address.ts';

@@ -9,7 +9,7 @@ import {
   splitItems,
 } from '../../policy/index.ts';
 import type { Parts } from '../parts.ts';
-import { traceHere } from '../views/trace-host.ts';
+import { traceHere } from '../../trace/index.ts';
 import type { RunningContainer } from './running-container.ts';
 
 function refused(message: string, hint: string): UserError {

@@ -8,7 +8,7 @@ import type { RequestRecord } from '../../l7/index.ts';
 import { mayCover } from '../../policy/index.ts';
 import type { Parts } from '../parts.ts';
 import { cachedForBatch } from '../views/flow-names.ts';
-import { traceHere } from '../views/trace-host.ts';
+import { traceHere } from '../../trace/index.ts';
 import type { AllowRecord } from './allow-table.ts';
 import { ownersIn } from './running-container.ts';
 

@@ -26,7 +26,8 @@ import {
 import { type Handler, pathOf, plain, respond } from './respond.ts';
 import { sandboxRoutes } from './sandbox.ts';
 import { secretRoutes } from './secrets.ts';
-import { selectEndpoint, selectEndpoints, selectIdentity, withLabels } from './select.ts';
+import { selectEndpoint, selectEndpoints, selectIdentity } from '../../endpoint/index.ts';
+import { withLabels } from './select.ts';
 import type { AgentState, Awaitable } from './state.ts';
 
 const DEFAULT_WAIT_MS = 360_000;

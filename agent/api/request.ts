@@ -3,7 +3,7 @@ import express, { type Request, type RequestHandler } from 'express';
 import { type api, UserError } from '../../base/index.ts';
 import { BACKED_UP, formatProblem } from '../../cluster/index.ts';
 import { badRequest } from './error.ts';
-import type { ParsedTrace } from './state.ts';
+import type { ParsedTrace } from '../../trace/index.ts';
 
 const SMALL_BODY = 64 * 1024;
 const POLICY_BODY = 16 * 1024 * 1024;

@@ -3,12 +3,11 @@ import type { api } from '../../base/index.ts';
 import type { Store } from '../../kvstore/index.ts';
 import type { FlowFilter, FlowSink, FlowSource, FlowSubscription } from '../../observe/index.ts';
 import type { Authority } from '../../secrets/index.ts';
+import type { ParsedTrace } from '../../trace/index.ts';
 import type { PolicyFile } from '../policy/large-files.ts';
 import type { AllowCalls } from './allows.ts';
 import type { PresetCalls } from './presets.ts';
 import type { SecretCalls } from './secrets.ts';
-
-export type ParsedTrace = api.TraceRequest & { dports: api.TracePort[] };
 
 export type Awaitable<T> = T | Promise<T>;
 

@@ -20,11 +20,11 @@ import type { EtcdMember, EtcdMembership, Store } from '../../kvstore/index.ts';
 import { hostAndPort } from '../config/value.ts';
 import type { Parts } from '../parts.ts';
 import { requireCluster } from '../views/cluster.ts';
-import { addressOfNode, hasAddress, mdnsAddresses } from '../views/node.ts';
+import { addressOfNode, hasAddress, removeStaleCopies } from '../../span/index.ts';
+import { mdnsAddresses } from '../views/node.ts';
 import { choosePlace } from './place.ts';
 import { remainsOf, requireLost, withRecoveryHint } from './recovery.ts';
 import { isUnreadable, openShared, prefixOf, prepare, repeated, SERVER_NAME } from './cluster.ts';
-import { removeStaleCopies } from '../../span/index.ts';
 
 /** Delay before the agent restarts, so that the client gets the response. */
 const RESTART_MS = 100;

@@ -7,7 +7,8 @@ import { admit, answerCheck, isRevoked, serveJoins } from '../../cluster/index.t
 import { openEtcdMembership } from '../../kvstore/index.ts';
 import type { Parts } from '../parts.ts';
 import type { Environment } from '../subsystem.ts';
-import { addressOfNode, mdnsAddresses, missingPlace } from '../views/node.ts';
+import { addressOfNode } from '../../span/index.ts';
+import { mdnsAddresses, missingPlace } from '../views/node.ts';
 import { openCertificates } from './certificates.ts';
 import { requireCurrent } from './recovery.ts';
 import type { Cluster } from '../../cluster/index.ts';

@@ -2,7 +2,7 @@
 import { HostError, parseAddress, UserError } from '../../base/index.ts';
 import type { Place } from '../../cluster/index.ts';
 import type { Parts } from '../parts.ts';
-import { addressOfNode, hasAddress } from '../views/node.ts';
+import { addressOfNode, hasAddress } from '../../span/index.ts';
 
 type Used = Pick<Parts, 'config' | 'datapath'>;
 

@@ -1,12 +1,17 @@
 /** Opens the subsystems of span/ if this host belongs to a cluster. */
 import type { Subsystem } from '../../base/index.ts';
 import type { Cluster } from '../../cluster/index.ts';
-import { disconnect, openOutageExchange, openTraffic } from '../../span/index.ts';
-import type { Question, SpanOptions } from '../../span/index.ts';
+import {
+  addressOfNode,
+  disconnect,
+  openOutageExchange,
+  openTraffic,
+  type Question,
+  type SpanOptions,
+} from '../../span/index.ts';
 import type { Parts } from '../parts.ts';
 import type { Environment } from '../subsystem.ts';
-import { addressOfNode } from '../views/node.ts';
-import { type ObservationQuery, observationsOf } from '../views/observations.ts';
+import { type ObservationQuery, observationsOf } from '../../suggest/index.ts';
 
 type Used = Pick<Parts, 'store' | 'datapath' | 'networks' | 'ipam' | 'services'>;
 

@@ -3,7 +3,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { describeError } from '../../base/index.ts';
 import type { api, Checks } from '../../base/index.ts';
 import type { Parts } from '../parts.ts';
-import { addressOfNode, missingPlace } from '../views/node.ts';
+import { addressOfNode } from '../../span/index.ts';
+import { missingPlace } from '../views/node.ts';
 
 /** Timeout for etcd's answer. */
 const PING_MS = 1_000;

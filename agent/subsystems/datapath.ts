@@ -4,7 +4,8 @@ import type { EarlyLoad } from '../../bpf/index.ts';
 import { Datapath, datapathChecks } from '../../datapath/index.ts';
 import type { Parts } from '../parts.ts';
 import type { Environment } from '../subsystem.ts';
-import { addressOfNode, tunnelSources } from '../views/node.ts';
+import { addressOfNode } from '../../span/index.ts';
+import { tunnelSources } from '../views/node.ts';
 import { clusterRanges } from '../cluster/prefixes.ts';
 import { afterPredecessor } from './predecessor.ts';
 

@@ -5,7 +5,7 @@ import type { TrafficCount } from '../../datapath/index.ts';
 import { History, HISTORY_FOLDER } from '../../observe/index.ts';
 import type { Parts } from '../parts.ts';
 import { HISTORY_QUESTION } from '../views/history.ts';
-import { namesNow, openConnections } from '../views/observations.ts';
+import { namesNow, openConnections } from '../../suggest/index.ts';
 
 const MEGABYTE = 1_000_000;
 /** Containers that have ended keep their names a little longer. */

@@ -2,8 +2,7 @@
 import type { Owner } from '../../datapath/index.ts';
 import { isEndpointIdentity } from '../../identity/index.ts';
 import type { Parts } from '../parts.ts';
-import { answerEntry, isOutsideAnswer } from '../views/suggested-lookups.ts';
-import { namedBy } from '../views/suggestions.ts';
+import { answerEntry, isOutsideAnswer, namedBy } from '../../suggest/index.ts';
 
 /** A container's answers are noted no more often. */
 const NOTE_MS = 1_000;

@@ -21,8 +21,7 @@ import type { Environment } from '../subsystem.ts';
 import { lostEvents } from '../views/bpf.ts';
 import { FlowContainers } from '../views/flow-containers.ts';
 import { cachedForBatch, flowNames } from '../views/flow-names.ts';
-import { endNamesOf } from '../views/observations.ts';
-import { endsOf, endsOfRequest } from '../views/suggestions.ts';
+import { endNamesOf, endsOf, endsOfRequest } from '../../suggest/index.ts';
 
 /** Interval at which lost events are counted, and containers that have ended are forgotten. */
 const TICK_MS = 1_000;

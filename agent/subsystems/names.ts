@@ -13,8 +13,7 @@ import { NAMES_FILE } from '../config/config.ts';
 import type { Parts } from '../parts.ts';
 import type { Environment } from '../subsystem.ts';
 import { cachedForBatch } from '../views/flow-names.ts';
-import { endNamesOf } from '../views/observations.ts';
-import { endsOfQuery } from '../views/suggestions.ts';
+import { endNamesOf, endsOfQuery } from '../../suggest/index.ts';
 import { followLookups } from './lookups.ts';
 
 export function openNames(

@@ -2,7 +2,7 @@
 import { labelWithoutCredentials } from '../../base/index.ts';
 import type { Datapath, Endpoint } from '../../datapath/index.ts';
 import type { FlowContainer } from '../../observe/index.ts';
-import { namedBy } from './suggestions.ts';
+import { namedBy } from '../../suggest/index.ts';
 
 /** A container is forgotten after it has been missing in so many calls of `tick`. */
 const KEPT_TICKS = 5;

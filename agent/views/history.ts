@@ -4,7 +4,7 @@ import { type HostHistory, mergeEdges } from '../../observe/index.ts';
 import type { AgentState } from '../api/state.ts';
 import type { Parts } from '../parts.ts';
 import { containerNames } from './container-names.ts';
-import { observedTimesOf, suggestionsOf } from './observations.ts';
+import { observedTimesOf, suggestionsOf } from '../../suggest/index.ts';
 
 export const HISTORY_QUESTION = 'history';
 const ANSWER_MS = 10_000;

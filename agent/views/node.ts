@@ -6,28 +6,10 @@ import { hasIpv6 } from '../../kernel/index.ts';
 import { uniqueLocalAddress } from '../config/unique-local.ts';
 import type { Parts } from '../parts.ts';
 import { VERSION } from '../version.ts';
+import { addressOfNode, hasAddress } from '../../span/index.ts';
 
 /** The settings, with the address that this host has in a cluster that weir manages. */
 export type NodeConfig = Parts['config'] & { joined?: Pick<Membership, 'address' | 'card'> };
-
-/** Whether a network card of this host has an address. */
-export function hasAddress({ datapath: { uplinks } }: Pick<Parts, 'datapath'>, address: string): boolean {
-  const isFirst = uplinks.current.some(({ ipv4, ipv6 }) => address === ipv4 || address === ipv6);
-  return isFirst || uplinks.addresses().includes(address);
-}
-
-/**
- * Returns the address of this host: the configured one, the one with which it has joined, or that of an uplink. Undefined
- * if it has none.
- */
-export function addressOfNode(parts: Pick<Parts, 'config' | 'datapath'>): string | undefined {
-  const { nodeAddress, joined }: NodeConfig = parts.config;
-  if (nodeAddress !== undefined) return nodeAddress;
-  if (joined !== undefined && hasAddress(parts, joined.address)) return joined.address;
-  const { current } = parts.datapath.uplinks;
-  const uplink = current.find(({ name }) => name === joined?.card) ?? current[0];
-  return uplink?.ipv4 ?? uplink?.ipv6;
-}
 
 /** Returns the address and the card with which this host has joined its cluster, if it lacks that address now. */
 export function missingPlace(parts: Pick<Parts, 'config' | 'datapath'>): NodeConfig['joined'] {

@@ -9,7 +9,7 @@ import { decideRequest, parsePolicy, pathProblem, ruleOfTexts } from '../../poli
 import type { Request, RequestFilter, Rule } from '../../policy/index.ts';
 import { partsOf } from '../parts.test-support.ts';
 import { requestPublisher } from './request-events.ts';
-import { endsOfRequest, suggestionsFor, withAllNames } from './suggestions.ts';
+import { endsOfRequest, suggestionsFor, withAllNames } from '../../suggest/index.ts';
 
 const [CLIENT, WEB, REMOTE, OUTSIDE] = ['10.0.0.1', '10.0.0.2', '10.0.1.1', '198.51.100.1'];
 

@@ -1,14 +1,8 @@
 /** What is wrong with secrets, and with the running containers that have them in their label. */
 import { type api, describeError } from '../../base/index.ts';
 import type { Owner } from '../../endpoint/index.ts';
-import {
-  exampleOf,
-  SECRET_PORT,
-  secretNames,
-  type SecretTarget,
-  secretTarget,
-  trace,
-} from '../../policy/index.ts';
+import { exampleOf, SECRET_PORT, secretNames, type SecretTarget, secretTarget } from '../../policy/index.ts';
+import { trace } from '../../trace/index.ts';
 import {
   expiryOf,
   labelledSecrets,

@@ -9,7 +9,6 @@ import { decide } from './decide.ts';
 import { selectsName } from './dns-name.ts';
 import { PEER_DNS } from './entry.ts';
 import type { Peer, PolicyContext } from './isolation.ts';
-import { trace } from '../trace/trace.ts';
 import { resolve } from './resolve.ts';
 
 const SUBJECT: Peer = { id: 300, labels: ['container:app=web'] };
@@ -99,23 +98,6 @@ test('names are resolvable if a rule of each enforcing source allows them', () =
   );
   const allowed = ['a', 'b', 'c'].filter((name) => isResolvable(lists, `${name}.example`));
   assert.deepEqual(allowed, ['b']);
-});
-
-test('a trace to a DNS name uses the rules that select it', () => {
-  const ports = [{ port: '443', protocol: 'TCP' }];
-  const policy = compile(rule([{ toFQDNs: [{ matchName: 'api.example' }], toPorts: [{ ports }] }]));
-  const verdictOf = (name: string): string => {
-    const dports = [{ port: 443, protocol: 'TCP' as const }];
-    return trace(policy, { source: ['app=web'], destination: [`fqdn:${name}`], dports }, CONTEXT).verdict;
-  };
-  assert.deepEqual(['API.example', 'www.example'].map(verdictOf), ['allowed', 'denied']);
-  const dns = {
-    source: ['app=web'],
-    destination: ['reserved:world'],
-    dports: [{ port: 53, protocol: 'UDP' as const }],
-  };
-  const { verdict, reason } = trace(policy, dns, CONTEXT);
-  assert.deepEqual([verdict, /the agent forwards DNS queries/.test(reason)], ['redirected', true]);
 });
 
 test('DNS rules open no port, and a deny rule for the server refuses every name', () => {

@@ -1,17 +1,13 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import * as fc from 'fast-check';
-import { DeclaredRules, imageRuleLabels } from '../declared/declared-rules.ts';
-import { secretLabels } from '../declared/secret-label.ts';
 import { parsePolicy } from '../parse/parse.ts';
 import type { RequestFilter, TlsFilter } from '../requests/filter.ts';
 import { filterContent } from '../requests/filter-text.ts';
 import { requestKindsOf } from '../requests/kinds.ts';
 import { decideRequest } from '../requests/match.ts';
-import type { HttpRequest } from '../requests/request.ts';
 import { type OpenedName, treatName, unopenedFilter } from '../requests/server-name.ts';
 import type { Rule } from '../rule.ts';
-import { trace } from '../trace/trace.ts';
 import { compile } from './compile.ts';
 import { decide } from './decide.ts';
 import { selectsName } from './dns-name.ts';
@@ -19,16 +15,9 @@ import { contextOf } from './identities.test-support.ts';
 import type { Peer } from './isolation.ts';
 import { decideFilter } from './request-entry.ts';
 import { resolve, resolver } from './resolve.ts';
+import { allow, declare, get, item, list, NAMES } from './egress-lists.test-support.ts';
 
 const CONTEXT = contextOf({ mode: 'default' });
-const NAMES = ['api.a.io', 'www.a.io', 'b.io'];
-/** The names that each peer of a label stands for. */
-const PEERS: Record<string, string[]> = {
-  ...Object.fromEntries(NAMES.map((name) => [name, [name]])),
-  '*.a.io': ['api.a.io', 'www.a.io'],
-  world: NAMES,
-};
-
 /** Looks up connections to an address to which all of `names` have resolved. */
 function connect(rules: Rule[], names: string[], labels = ['weir:network=front'], sharesFilters = false) {
   const policy = compile(rules);
@@ -41,45 +30,6 @@ function connect(rules: Rule[], names: string[], labels = ['weir:network=front']
   };
 }
 
-function get(host: string, path: string): HttpRequest {
-  return { kind: 'http', method: 'GET', host, path, headers: [] };
-}
-
-const item = fc
-  .record({
-    peer: fc.constantFrom(...Object.keys(PEERS)),
-    ports: fc.constantFrom('', ':443', ':443', ':440-450', ':80'),
-    path: fc.constantFrom(undefined, '/x', '/y'),
-  })
-  .map((each) => (each.peer === 'world' || each.ports === '' ? { ...each, path: undefined } : each));
-const list = fc.option(fc.array(item, { minLength: 1, maxLength: 4 }), { nil: undefined, freq: 3 });
-type List = typeof list extends fc.Arbitrary<infer Items> ? Items : never;
-
-function textOf(items: NonNullable<List>): string {
-  return items.map(({ peer, ports, path }) => `${peer}${ports}${path ? ` GET ${path}` : ''}`).join(', ');
-}
-
-/** The meaning of lists: each of them has an item for the name, port 443 and the path. */
-function allow(lists: List[], name: string, wanted: string): boolean {
-  const fits = ({ peer, ports, path }: NonNullable<List>[number]): boolean =>
-    PEERS[peer]!.includes(name) && ports !== ':80' && (path ?? wanted) === wanted;
-  return lists.every((items) => items?.some(fits) ?? true);
-}
-
-function declare([own, image, network]: List[]): { labels: string[]; rules: Rule[] } {
-  const labels = [
-    ...(own ? [`container:weir.egress=${textOf(own)}`] : []),
-    ...imageRuleLabels(image ? { egress: textOf(image) } : {}),
-    ...secretLabels(['key']),
-    'weir:network=front',
-  ];
-  const declared = new DeclaredRules({
-    ...{ mode: 'on', checksServerNames: true, namesOfSecret: () => ['api.a.io'] },
-    optionsOf: () => (network ? { egress: textOf(network) } : {}),
-  });
-  return { labels, rules: declared.of(labels) };
-}
-
 test('a request needs an item for its own name in each list, whichever names share the address', () => {
   const seen = new Set<string>();
   const property = fc.property(fc.tuple(list, list, list), fc.subarray(NAMES), (lists, names) => {
@@ -90,9 +40,6 @@ test('a request needs an item for its own name in each list, whichever names sha
       const passes = (path: string): boolean =>
         isAllowed && (filter === undefined || decideRequest(filter, get(name, path)).isAllowed);
       assert.deepEqual(['/x', '/y', '/z'].map(passes), expected, name);
-      const dports = [{ port: 443, protocol: 'TCP' as const }];
-      const query = { source: labels, destination: [`fqdn:${name}`], dports, request: get(name, '/x') };
-      assert.equal(trace(compile(rules), query, CONTEXT).verdict !== 'denied', expected[0], `trace ${name}`);
       if (!expected.includes(true)) continue;
       const { action } =
         filter?.kind === 'tls' ? treatName(filter, name, () => ['api.a.io']) : { action: 'pass' };

@@ -2,8 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { api } from '../../base/index.ts';
-import { checkPolicyLabels, compile, DeclaredRules, parsePolicy, trace } from '../../policy/index.ts';
-import type { Request, Rule, TracePort } from '../../policy/index.ts';
+import { checkPolicyLabels, compile, DeclaredRules, parsePolicy } from '../../policy/index.ts';
+import { trace, type TracePort } from '../../trace/index.ts';
+import type { Request, Rule } from '../../policy/index.ts';
 import { adviceFor } from './advice.ts';
 import { allowanceOf } from './allowance.ts';
 import { detailOf } from './flow-text.ts';

@@ -1,0 +1,22 @@
+import { NAME_LABEL, NETWORK_LABEL } from '../identity/index.ts';
+import type { Named } from '../observe/index.ts';
+import { PROJECT_LABEL, SERVICE_LABELS, STACK_LABEL } from '../policy/index.ts';
+
+/** Returns how rules name a container: as its service, if it has one. */
+export function namedBy(containerName: string, labels: readonly string[]): Named {
+  const valuesOf = (key: string): string[] =>
+    labels
+      .filter((label) => label[key.length] === '=' && label.startsWith(key))
+      .map((label) => label.slice(key.length + 1));
+  const networks = valuesOf(NETWORK_LABEL);
+  for (const [serviceKey, projectKey] of [
+    [SERVICE_LABELS[0], PROJECT_LABEL],
+    [SERVICE_LABELS[1], STACK_LABEL],
+  ] as const) {
+    const [[subject], [project]] = [valuesOf(serviceKey), valuesOf(projectKey)];
+    if (subject === undefined) continue;
+    const selector = { [serviceKey]: subject, ...(project !== undefined && { [projectKey]: project }) };
+    return { subject, isService: true, selector, networks, ...(project !== undefined && { project }) };
+  }
+  return { subject: containerName, isService: false, selector: { [NAME_LABEL]: containerName }, networks };
+}

@@ -1,0 +1,58 @@
+/** Writes a container as a peer in suggested rules. */
+import { NETWORK_LABEL } from '../identity/index.ts';
+import type { Named } from '../observe/index.ts';
+import { SERVICE_LABELS, STACK_LABEL } from '../policy/index.ts';
+
+/** Is the same for the containers of one service. */
+export function keyOf({ isService, project, subject }: Named): string {
+  return `${isService} ${project} ${subject}`;
+}
+
+function sharesNetwork(a: Named, b: Named): boolean {
+  return a.networks.some((network) => b.networks.includes(network));
+}
+
+function isElsewhere(peer: Named, own: Named): boolean {
+  return peer.networks.length > 0 && !sharesNetwork(peer, own);
+}
+
+function asLabel({ subject, selector }: Named): string {
+  return `${Object.keys(selector)[0]}=${subject}`;
+}
+
+/**
+ * Returns the name, which other projects may have too, or the whole network if it is another one. A name that would be
+ * read as an entity, address or DNS name becomes a label. All releases understand these forms.
+ */
+export function shortPeer(peer: Named, own: Named): string {
+  if (isElsewhere(peer, own)) return `${NETWORK_LABEL}=${peer.networks[0]}`;
+  return /\.|^(\d+|world|host|remote-node|cluster|all|none)$/.test(peer.subject)
+    ? asLabel(peer)
+    : peer.subject;
+}
+
+/** Returns a text that selects only this container or service. */
+export function exactPeer(peer: Named, own: Named): string {
+  const { subject, project = '', selector } = peer;
+  const hasProject =
+    SERVICE_LABELS[0] in selector && [subject, project].every((each) => /^[-\w.]+$/.test(each));
+  const name = hasProject ? `${subject}@${project}` : asLabel(peer);
+  return isElsewhere(peer, own) ? `${NETWORK_LABEL}=${peer.networks[0]}+${name}` : name;
+}
+
+/** Returns a function for the short text where that selects no other of the known containers, else the exact one. */
+export function clearPeers(known: readonly Named[]): (peer: Named, own: Named) => string {
+  const byName = new Map<string, Map<string, Named>>();
+  for (const each of known)
+    for (const name of [each.subject, each.containerName ?? each.subject]) {
+      const same = byName.get(name) ?? new Map<string, Named>();
+      byName.set(name, same.set(`${keyOf(each)} ${each.networks.join()}`, each));
+    }
+  return (peer, own) => {
+    const names = [peer.subject, ...(STACK_LABEL in own.selector ? [`${own.project}_${peer.subject}`] : [])];
+    const isAmbiguous = names
+      .flatMap((name) => [...(byName.get(name)?.values() ?? [])])
+      .some((other) => keyOf(other) !== keyOf(peer) && sharesNetwork(other, own));
+    return isAmbiguous || isElsewhere(peer, own) ? exactPeer(peer, own) : shortPeer(peer, own);
+  };
+}
