@@ -1,7 +1,7 @@
 /** Chooses the engine for HTTP and server names, and says what this host cannot do with it, or without it. */
 import { UserError } from '../base/index.ts';
 import { requestKindsOf, type Rule } from '../policy/index.ts';
-import { findEnvoy, openEnvoy, refusalText, unsupportedIn } from './envoy/index.ts';
+import { ENVOY_LIMITS, findEnvoy, openEnvoy, refusalText, unsupportedIn } from './envoy/index.ts';
 import type { Program } from './find-program.ts';
 import { findHaproxy, openHaproxy } from './haproxy/index.ts';
 import type { HttpEngine } from './requests.ts';
@@ -26,6 +26,7 @@ function choiceOf({ proxyEngine: name, envoyPath }: ProxySettings): Choice {
     title: 'Envoy',
     open: (options) => openEnvoy(options, envoyPath),
     find: () => findEnvoy(envoyPath),
+    limits: ENVOY_LIMITS,
     refusalOf: (rules) => {
       const what = unsupportedIn(rules);
       return what && refusalText(what);

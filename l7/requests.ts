@@ -6,7 +6,6 @@ import type { api, Log, Supervisor, Task } from '../base/index.ts';
 import type { Datapath } from '../datapath/index.ts';
 import type { ProxyLimits, RequestKind } from '../policy/index.ts';
 import { type Engine, type EngineOptions, type RequestRecord, type Slot, SLOTS } from './engine.ts';
-import { ENVOY_LIMITS } from './envoy/index.ts';
 import { faultsOf, lacksSlot, type UsedProxy, withoutListeners } from './faults.ts';
 import type { Program } from './find-program.ts';
 import { openHaproxy } from './haproxy/index.ts';
@@ -38,6 +37,8 @@ export interface HttpEngine {
   name: (typeof HTTP_ENGINES)[number];
   open: (options: EngineOptions) => Engine;
   find?(): Program;
+  /** What the engine cannot enforce, for traces. Default: it enforces every rule. */
+  limits?: ProxyLimits;
 }
 
 export interface RequestsOptions extends SiteSources {
@@ -159,7 +160,7 @@ export class Requests {
 
   /** Returns what the proxies cannot do at present. */
   limits(): ProxyLimits {
-    const own = this.#options.http?.name === 'envoy' ? ENVOY_LIMITS : undefined;
+    const own = this.#options.http?.limits;
     const failures = new Map<EngineName, string | undefined>();
     return {
       ofFilter: (filter) => {
