@@ -69,8 +69,23 @@ export const DROP_REASONS: Readonly<Record<number, readonly [name: string, text:
   241: ['LEFT_PROXY', 'Connection no longer passes the proxy'],
 };
 
+/** No rule allows it. */
+export const DROP_POLICY_DENIED = 133;
+/** A deny rule matches. */
+export const DROP_POLICY_DENY = 181;
+export const DROP_AUTH_REQUIRED = 189;
+export const DROP_INTERNAL_NETWORK = 211;
+export const DROP_DNS_NAME = 222;
+/** Only the agent reports it: a limit keeps an address of a DNS name from being allowed. */
+export const DROP_NAME_LIMIT = 223;
+
 /** The reasons for which a server is not there or not ready, as while a stack starts. No rule has denied the packet. */
 export const ABSENCE_DROP_REASONS: ReadonlySet<number> = new Set([151, 158, 169, 210, 221, 224, 241]);
 
 /** The reasons that are verdicts of the policy. */
-export const POLICY_DROP_REASONS: ReadonlySet<number> = new Set([133, 181, 189, 222]);
+export const POLICY_DROP_REASONS: ReadonlySet<number> = new Set([
+  DROP_POLICY_DENIED,
+  DROP_POLICY_DENY,
+  DROP_AUTH_REQUIRED,
+  DROP_DNS_NAME,
+]);

@@ -80,6 +80,3 @@ export const DIRECTIONS: Record<number, api.Flow['direction']> = {
   [PolicyDirection.DIRECTION_INGRESS]: 'ingress',
   [PolicyDirection.DIRECTION_EGRESS]: 'egress',
 };
-
-/** A drop reason that only the agent reports: a limit keeps an address of a DNS name from being allowed. */
-export const DROP_NAME_LIMIT = 223;

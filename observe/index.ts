@@ -9,7 +9,7 @@
  */
 export { ConnectionLog } from './connections.ts';
 export type { ConnectionEnds, Named, SeenConnection, WithNames } from './seen-connection.ts';
-export { DROP_NAME_LIMIT, type DnsEvent, type FlowEvent, type RequestEvent } from './event.ts';
+export type { DnsEvent, FlowEvent, RequestEvent } from './event.ts';
 export type { FlowFilter } from './monitor/filter.ts';
 export type { FlowContainer, FlowNames } from './flow.ts';
 export { isGeneratedName } from './generated-names.ts';

@@ -1,4 +1,13 @@
 /** Turns a denied flow into the narrowest item of `weir.egress` that allows it. A container chooses most of these texts. */
+// oxlint-disable-next-line no-restricted-imports -- loading the index would delay `weir run`
+import {
+  DROP_DNS_NAME,
+  DROP_INTERNAL_NETWORK,
+  DROP_NAME_LIMIT,
+  DROP_POLICY_DENIED,
+  DROP_POLICY_DENY,
+  POLICY_DROP_REASONS,
+} from '../../base/drop-reasons.ts';
 import type { api } from '../../base/index.ts';
 
 export interface Denial {
@@ -21,9 +30,8 @@ export interface Denial {
 
 type Remedy = Pick<Denial, 'allow' | 'reason'>;
 
-const [POLICY, DENY_RULE, DNS_NAME] = [133, 181, 222];
 /** Other drops are no decisions, or the client's next packet passes. */
-const DECISIONS = new Set([POLICY, DENY_RULE, DNS_NAME, 189, 211, 223]);
+const DECISIONS = new Set([...POLICY_DROP_REASONS, DROP_INTERNAL_NETWORK, DROP_NAME_LIMIT]);
 const HTTPS = 443;
 const MAX_NAME = 253;
 const MAX_PATH = 200;
@@ -87,8 +95,10 @@ function withRemedy(flow: api.Flow): Denial | undefined {
 
 /** Returns what denies a flow whatever the container's own rules say. */
 function obstacleOf({ type, reason, reasonCode, direction, ruleLabels }: api.Flow): Remedy | undefined {
-  if (reasonCode === DENY_RULE) return { reason: `a deny rule matches ${ruleLabels.join(', ')}`.trim() };
-  const lacksRule = type === 'l7' ? LACKS_RULE.test(reason) : [POLICY, DNS_NAME].includes(reasonCode);
+  if (reasonCode === DROP_POLICY_DENY)
+    return { reason: `a deny rule matches ${ruleLabels.join(', ')}`.trim() };
+  const lacksRule =
+    type === 'l7' ? LACKS_RULE.test(reason) : [DROP_POLICY_DENIED, DROP_DNS_NAME].includes(reasonCode);
   if (!lacksRule) return { reason };
   return direction === 'ingress' ? { reason: 'the ingress rules of the destination deny it' } : undefined;
 }

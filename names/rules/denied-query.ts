@@ -1,8 +1,9 @@
 /** Reports DNS queries that are not allowed like packets that the datapath drops, or only audits. */
+import { DROP_NAME_LIMIT } from '../../base/index.ts';
 import { DropReason, EventType, PolicyDirection } from '../../bpf/index.ts';
 import type { Endpoint } from '../../datapath/index.ts';
 import { RESERVED } from '../../identity/index.ts';
-import { DROP_NAME_LIMIT, type FlowEvent } from '../../observe/index.ts';
+import type { FlowEvent } from '../../observe/index.ts';
 import type { ClientPort } from '../proxy/name-rules.ts';
 
 export interface DeniedQuery {

@@ -1,13 +1,18 @@
 /** Explains the decision on a flow, and what would allow a denied one. */
+// oxlint-disable-next-line no-restricted-imports -- the index needs Node.js
+import {
+  DROP_AUTH_REQUIRED,
+  DROP_DNS_NAME,
+  DROP_POLICY_DENIED,
+  DROP_POLICY_DENY,
+} from '../../base/drop-reasons.ts';
 import type { api } from '../../base/index.ts';
 import { allowanceOf, crossesNetworks, type Direction } from './allowance.ts';
 import { DNS_PORT, hasProxyReason, outcomeOf, portOf, requestOf, ruleName } from './flow-text.ts';
 import { partiesOf, refusedName, selectorOf, titleOf, valuesOf } from './party.ts';
 
 /** Drop reasons. */
-const NO_RULE_ALLOWS = new Set([133, 222]);
-const DENY_RULE = 181;
-const AUTHENTICATION_REQUIRED = 189;
+const NO_RULE_ALLOWS = new Set([DROP_POLICY_DENIED, DROP_DNS_NAME]);
 
 export interface Decision {
   text: string;
@@ -25,8 +30,8 @@ export interface Advice {
 
 function denialText(flow: api.Flow, side: string): string {
   const mode = outcomeOf(flow) === 'audited' ? ' Audit mode let it pass.' : '';
-  if (flow.reasonCode === DENY_RULE) return `A deny rule for the ${side} matches.${mode}`;
-  if (flow.reasonCode === AUTHENTICATION_REQUIRED)
+  if (flow.reasonCode === DROP_POLICY_DENY) return `A deny rule for the ${side} matches.${mode}`;
+  if (flow.reasonCode === DROP_AUTH_REQUIRED)
     return `A rule for the ${side} requires authentication, which the peer does not have.${mode}`;
   if (hasProxyReason(flow)) return `Refused: ${flow.reason}.${mode}`;
   if (NO_RULE_ALLOWS.has(flow.reasonCode)) return `No rule for the ${side} allows it.${mode}`;
@@ -92,9 +97,9 @@ function ruleLabel(flow: api.Flow, direction: Direction): string {
 
 function obstacleOf(flow: api.Flow): string | undefined {
   const { reasonCode } = flow;
-  if (reasonCode === DENY_RULE)
+  if (reasonCode === DROP_POLICY_DENY)
     return 'A deny rule wins over every label and allow rule. Change or delete it: weir policy get shows it.';
-  if (reasonCode === AUTHENTICATION_REQUIRED)
+  if (reasonCode === DROP_AUTH_REQUIRED)
     return 'Only peers on the same host or on an encrypted path are authenticated. For containers of other hosts, run weir cluster encryption on. For other peers, change the rule.';
   return NO_RULE_ALLOWS.has(reasonCode) && !hasProxyReason(flow)
     ? undefined
