@@ -2,7 +2,15 @@
  * Rules in the labels of containers and the options of networks. Checks them when a container starts, and includes the
  * names of containers in identities as soon as a rule contains them.
  */
-import { describeError, KeyedLock, Listeners, UserError } from '../base/index.ts';
+import {
+  CONTAINER_LABELS,
+  describeError,
+  isUnknownLabel,
+  KeyedLock,
+  knownKeys,
+  Listeners,
+  UserError,
+} from '../base/index.ts';
 import type { Log } from '../base/index.ts';
 import type { Member, Membership } from './contract.ts';
 import { LabelMistakes } from './label-mistakes.ts';
@@ -10,6 +18,7 @@ import type { Networks } from './networks.ts';
 import { formatLabel, networkLabel } from '../identity/index.ts';
 import {
   checkExemptNames,
+  checkOtherKeys,
   checkPolicyLabels,
   checkSandboxLabels,
   containerNamesIn,
@@ -174,10 +183,12 @@ export class PolicyLabels {
         if (this.#mode !== 'off') this.#check(member);
         const rules = this.#rulesOfMember(member);
         if (!this.#restored.has(member.key)) {
+          checkOtherKeys(member.labels);
           this.checkInspection(member.labels, rules);
           this.#proxy.require(rules);
         }
         await this.use(rules);
+        this.#warnAboutUnknown(member);
         await next.join(member);
         if (this.#mode !== 'off') this.#noteMistakes(member);
       },
@@ -205,6 +216,13 @@ export class PolicyLabels {
     }
     for (const reason of doubtsAbout(labels))
       this.#log.warn('a label may have a mistake', { container, reason });
+  }
+
+  #warnAboutUnknown({ labels, containerName: container }: Member): void {
+    const unknown = Object.keys(labels).filter(isUnknownLabel).join(', ');
+    const hint = knownKeys(CONTAINER_LABELS);
+    if (unknown !== '')
+      this.#log.warn('a container has unknown labels', { container, labels: unknown, hint });
   }
 
   #noteMistakes({ key, containerName, labels, imageRules = {}, networkId }: Member): void {

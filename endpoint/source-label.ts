@@ -1,11 +1,11 @@
 /** The label `weir.sources`: further addresses with which a container may send. */
 import { addressBits, cidrContains, describeError, parseCidr, UserError } from '../base/index.ts';
-import type { Cidr, Log } from '../base/index.ts';
+import type { Cidr, LabelKey, Log } from '../base/index.ts';
 import type { Claims } from '../datapath/index.ts';
 import type { Member, Membership } from './contract.ts';
 import type { Networks } from './networks.ts';
 
-const LABEL = 'weir.sources';
+const LABEL = 'weir.sources' satisfies LabelKey;
 const MAX_ITEMS = 64;
 const FORM = 'write addresses and CIDRs with commas between them, as in 10.0.0.100,10.244.1.0/24';
 

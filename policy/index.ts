@@ -65,7 +65,6 @@ export { allowsDns, decide } from './resolve/decide.ts';
 export { acceptsQuery, isResolvable, resolvableNames, verdictWithoutSecrets } from './resolve/decide-name.ts';
 export { METADATA } from './resolve/metadata.ts';
 export { deleteRules, mergeRules, selectRules } from './merge.ts';
-export { editDistance } from './nearest-name.ts';
 export { FRAMING } from './parse/header-match.ts';
 export { parsePolicy } from './parse/parse.ts';
 export { PeerIndex, type Resolution, resolver } from './resolve/resolve.ts';
@@ -85,12 +84,12 @@ export {
 } from './requests/server-name.ts';
 export { exampleOf, hostPattern, selectsName } from './resolve/dns-name.ts';
 export { bindingProblem, secretProblem, type SecretUse } from './secret-use.ts';
+export { checkOtherKeys } from './declared/label-keys.ts';
 export { denialHint } from './declared/denial-hint.ts';
 export { mistakesIn, type RuleMistake, ruleMistake } from './declared/rule-mistake.ts';
 export {
   checkExemptNames,
   checkSandboxLabels,
-  countsFromImage,
   INSPECT_KEY,
   inspectLabels,
   onlyLabels,

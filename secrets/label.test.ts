@@ -27,17 +27,6 @@ test('an item that is no name is refused without quoting it', () => {
   });
 });
 
-test('a misspelt key is refused; keys of other tools are not', () => {
-  const keys =
-    'weir.secret weir.Secrets WEIR_SECRETS wier.secrets weir.secerts weir.secrets:a weir.secrets.a';
-  for (const key of keys.split(' '))
-    assert.throws(() => checkSecretsLabel({ [key]: 'a' }), { code: 'POLICY_LABEL_INVALID' }, key);
-  for (const key of 'secrets weir.service weir.sources weir.egress com.example.secrets weird.secrets'.split(
-    ' ',
-  ))
-    checkSecretsLabel({ [key]: 'a' });
-});
-
 test('a secret without a header cannot be used by the label', () => {
   assert.throws(() => use({ name: 'a', value: 'v', names: ['a.example'] }), /a has no header/);
 });

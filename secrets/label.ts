@@ -1,10 +1,10 @@
 /** The label `weir.secrets`: the secrets that the proxy adds to the requests of a container. */
-import { splitList, UserError } from '../base/index.ts';
-import { editDistance, exampleOf, mayShareAPath, secretTarget, selectsName } from '../policy/index.ts';
+import { type LabelKey, splitList, UserError } from '../base/index.ts';
+import { exampleOf, mayShareAPath, secretTarget, selectsName } from '../policy/index.ts';
 import { isSecretName, type Secret } from './secret.ts';
 import type { Secrets } from './secrets.ts';
 
-export const SECRETS_KEY = 'weir.secrets';
+export const SECRETS_KEY = 'weir.secrets' satisfies LabelKey;
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -13,13 +13,8 @@ export function labelledSecrets(labels: Labels): string[] {
   return [...new Set(splitList(labels[SECRETS_KEY] ?? '').filter(isSecretName))];
 }
 
-/** Throws UserError POLICY_LABEL_INVALID for a misspelt key or an item that is no name. An empty label is valid. */
+/** Throws UserError POLICY_LABEL_INVALID for an item that is no name. An empty label is valid. */
 export function checkSecretsLabel(labels: Labels): void {
-  const misspelt = Object.keys(labels).find(isMisspelt);
-  if (misspelt !== undefined)
-    throw new UserError('POLICY_LABEL_INVALID', `label ${misspelt} is unknown`, {
-      hint: `write ${SECRETS_KEY}=NAME`,
-    });
   const at = splitList(labels[SECRETS_KEY] ?? '').findIndex((item) => !isSecretName(item));
   if (at >= 0)
     throw new UserError(
@@ -29,14 +24,6 @@ export function checkSecretsLabel(labels: Labels): void {
         hint: 'write names of weir secret list, separated by commas; a value belongs in weir secret set',
       },
     );
-}
-
-function isMisspelt(key: string): boolean {
-  if (key === SECRETS_KEY || key.length > 300) return false;
-  const text = key.toLowerCase().replace(/^wier/, 'weir');
-  // `-l weir.secrets:openai` has all of it in the key
-  if (/^weir[-_.:/ ]?secrets?($|[^a-z\d])/.test(text)) return true;
-  return text.startsWith('weir.') && editDistance(text, SECRETS_KEY) <= 2;
 }
 
 /** Returns the secrets of a label. Throws UserError if one is missing, has no header, or conflicts with another. */

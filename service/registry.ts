@@ -7,7 +7,7 @@ import { checkKey, type FixedCheck } from './sources/definition-source.ts';
 import type { Definition } from './sources/definition.ts';
 import { HostPortCheck } from './host-port-check.ts';
 import { isVirtual, KnownServices } from './known-services.ts';
-import { PUBLISH_LABEL, warnAboutLabels } from './sources/labels.ts';
+import { PUBLISH_LABEL } from './sources/labels.ts';
 import { requireContainers } from './service-port.ts';
 import { ServiceStore } from './service-store.ts';
 import { ServiceWriter } from './service-writer.ts';
@@ -119,7 +119,6 @@ export class ServiceRegistry {
       const isRestart = others.some(({ networkId }) => networkId === member.networkId);
       const isStart = before === undefined && (others.length === 0 || isRestart);
       this.#declared.add(member);
-      if (before === undefined) warnAboutLabels(member, this.#options.log);
       if (!this.#isOpen) return; // `open` writes all services at once
       const services = this.#declared.servicesOf(member);
       if ((isStart || !isBackend) && services.length > 0) this.#states.set(member.containerId, 'starting');

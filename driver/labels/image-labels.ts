@@ -1,5 +1,6 @@
 /** Which labels of a container count, given which are its own and not those of its image. */
-import { countsFromImage, isPolicyKey, policyTextsOf } from '../../policy/index.ts';
+import { countsFromImage } from '../../base/index.ts';
+import { isPolicyKey, policyTextsOf } from '../../policy/index.ts';
 import type { Container } from '../../endpoint/index.ts';
 
 export type Labels = Record<string, string>;

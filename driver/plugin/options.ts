@@ -3,7 +3,16 @@
  * drivers are accepted, as Docker's bridge does: those with an equivalent in weir take effect, the others are reported
  * as ignored.
  */
-import { type Family, familyOf, IPV6_MTU, tryAddress, UserError } from '../../base/index.ts';
+import {
+  type Family,
+  familyOf,
+  IPV6_MTU,
+  knownKeys,
+  NETWORK_OPTIONS,
+  type NetworkOptionKey,
+  tryAddress,
+  UserError,
+} from '../../base/index.ts';
 import type { NetworkOptions } from '../../endpoint/index.ts';
 import { checkPolicyTexts, type PolicyTexts } from '../../policy/index.ts';
 
@@ -89,18 +98,19 @@ function setTrustedDevices(options: NetworkOptions, value: string, name: string)
 
 type Setter = (options: NetworkOptions, value: string, name: string) => void;
 
+const OWN_SETTERS: Record<NetworkOptionKey, Setter> = {
+  'weir.isolation': (options, value, name) => (options.isolation = oneOf(name, value, ['network', 'none'])),
+  'weir.mtu': setMtu,
+  'weir.span': (options, value, name) => {
+    if (oneOf(name, value, ['host', 'cluster']) === 'cluster') options.isSpanned = true;
+  },
+  'weir.ingress': setPolicy('ingress'),
+  'weir.egress': setPolicy('egress'),
+  'weir.ports': (options, value, name) => (options.ports = oneOf(name, value, ['publish', 'ignore'])),
+};
+
 const SETTERS: ReadonlyMap<string, Setter> = new Map<string, Setter>([
-  ['weir.isolation', (options, value, name) => (options.isolation = oneOf(name, value, ['network', 'none']))],
-  ['weir.mtu', setMtu],
-  [
-    'weir.span',
-    (options, value, name) => {
-      if (oneOf(name, value, ['host', 'cluster']) === 'cluster') options.isSpanned = true;
-    },
-  ],
-  ['weir.ingress', setPolicy('ingress')],
-  ['weir.egress', setPolicy('egress')],
-  ['weir.ports', (options, value, name) => (options.ports = oneOf(name, value, ['publish', 'ignore']))],
+  ...Object.entries(OWN_SETTERS),
   ['com.docker.network.driver.mtu', setDockerMtu],
   ['com.docker.network.bridge.host_binding_ipv4', setHostBinding],
   ['com.docker.network.host_ipv4', setHostAddress(4)],
@@ -122,8 +132,6 @@ const SETTERS: ReadonlyMap<string, Setter> = new Map<string, Setter>([
   ],
 ]);
 
-const OWN_OPTIONS = [...SETTERS.keys()].filter(isOwn);
-
 function isOwn(name: string): boolean {
   return name.toLowerCase().startsWith('weir.');
 }
@@ -139,7 +147,7 @@ export function parseNetworkOptions(given: Record<string, unknown>): NetworkOpti
     if (typeof value !== 'string') throw invalidOption(name, value, 'use a string');
     const set = SETTERS.get(name);
     if (set !== undefined) set(options, value, name);
-    else if (isOwn(name)) throw unknownOption('network', name, `weir knows ${OWN_OPTIONS.join(', ')}`);
+    else if (isOwn(name)) throw unknownOption('network', name, knownKeys(NETWORK_OPTIONS));
     else (options.ignored ??= []).push(`${name}=${value}`);
   }
   if (options.isClosed && options.isolation === 'none') {

@@ -14,7 +14,7 @@ import { ALLOW_LABEL } from './allows.ts';
 import { isTooLarge, isTooLargeWhenSplit } from './image-limit.ts';
 import { invalidItem } from './invalid-item.ts';
 import { respellItem } from './item-spelling.ts';
-import { meantDirection } from './misspelt-key.ts';
+import { checkRuleKeys } from './label-keys.ts';
 import { ORIGIN } from './origin.ts';
 import { doubtAbout, explain, rejectMistake } from './peer-mistakes.ts';
 import { parseItem, type PeerItem, STACK_LABEL } from './peer-text.ts';
@@ -91,10 +91,7 @@ export function policyTextsOf(labels: Readonly<Record<string, string>>): PolicyT
 
 /** Checks the labels of a container. A misspelt key is an error too, because the container would have no rules. */
 export function checkPolicyLabels(labels: Readonly<Record<string, string>>, presets?: Presets): void {
-  for (const [key, value] of Object.entries(labels)) {
-    const meant = isPolicyKey(key) ? undefined : meantDirection(key, value);
-    if (meant !== undefined) throw invalidItem(`label ${key} is unknown`, `write ${POLICY_KEYS[meant]}`);
-  }
+  checkRuleKeys(labels);
   checkPolicyTexts(policyTextsOf(labels), 'label', presets);
 }
 

@@ -18,11 +18,6 @@ function refusalOf(check: () => void): string {
 for (const [labels, refusal] of [
   [{ 'weir.inspect': 'true' }, /^label weir\.inspect: "true" is not valid \(write weir\.inspect=all, or/],
   [{ 'weir.deny-response': 'reject' }, /write weir\.deny-response=icmp/],
-  [{ 'weir.inpsect': 'all' }, /is unknown \(write weir\.inspect=all\)/],
-  [{ 'weir-inspection': 'all' }, /is unknown \(write weir\.inspect=all\)/],
-  [{ 'weir.inspect:all': '' }, /is unknown \(write weir\.inspect=all\)/],
-  [{ 'weir.no_inspect': 'a.io' }, /is unknown \(write weir\.no-inspect=NAME\)/],
-  [{ 'weir.policy-deny-response': 'icmp' }, /is unknown \(write weir\.deny-response=icmp\)/],
   [{ 'weir.no-inspect': 'a.io' }, /add weir\.inspect=all/],
   [{ ...INSPECT, 'weir.no-inspect': 'a.io, https://b.io:443/' }, /item 2 .* \(write b\.io\)/],
   [{ ...INSPECT, 'weir.no-inspect': '192.0.2.1' }, /is not a DNS name/],

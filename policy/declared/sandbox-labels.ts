@@ -1,6 +1,5 @@
 /** The labels `weir.inspect`, `weir.no-inspect`, `weir.deny-response` and `weir.only-labels`. */
-import { splitList } from '../../base/index.ts';
-import { editDistance } from '../nearest-name.ts';
+import { type LabelKey, splitList } from '../../base/index.ts';
 import { canonicalName } from '../parse/names.ts';
 import { HTTPS, sharesTcpPort } from '../parse/ports.ts';
 import { isHttp } from '../requests/port-rule.ts';
@@ -9,12 +8,12 @@ import type { Rule } from '../rule.ts';
 import { invalidItem } from './invalid-item.ts';
 import { ORIGIN } from './origin.ts';
 
-export const INSPECT_KEY = 'weir.inspect';
-export const NO_INSPECT_KEY = 'weir.no-inspect';
-export const DENY_RESPONSE_KEY = 'weir.deny-response';
+export const INSPECT_KEY = 'weir.inspect' satisfies LabelKey;
+export const NO_INSPECT_KEY = 'weir.no-inspect' satisfies LabelKey;
+export const DENY_RESPONSE_KEY = 'weir.deny-response' satisfies LabelKey;
 /** Key of the identity label for the first two. Only the agent writes labels of this source. */
 export const INSPECT_LABEL = 'weir:inspect';
-const ONLY_LABELS_KEY = 'weir.only-labels';
+const ONLY_LABELS_KEY = 'weir.only-labels' satisfies LabelKey;
 /** Its identity label. */
 export const ONLY_LABELS = 'weir:only-labels';
 /** Denies both directions by default, so that no ignored rule takes a restriction with it. */
@@ -29,7 +28,7 @@ export const ONLY_LABELS_RULE: Rule = {
 type Labels = Readonly<Record<string, string>>;
 
 /** The one value that each of these labels can have. */
-const VALUES = new Map([
+const VALUES = new Map<string, string>([
   [INSPECT_KEY, 'all'],
   [DENY_RESPONSE_KEY, 'icmp'],
   [ONLY_LABELS_KEY, 'true'],
@@ -37,14 +36,9 @@ const VALUES = new Map([
 const EXCEPT = ' except ';
 const NAME = /^([-a-z\d_*]+\.)+[-a-z\d_*]*[a-z*][-a-z\d_*]*$/;
 
-/** Whether a label allows nothing, so that it counts also if the image has it. Otherwise an image could cancel it. */
-export function countsFromImage(key: string, value: string): boolean {
-  return VALUES.get(key) === value;
-}
-
 /** Whether denied egress of a container with these labels fails at once. */
 export function rejectsDenied(labels: Labels): boolean {
-  return countsFromImage(DENY_RESPONSE_KEY, labels[DENY_RESPONSE_KEY] ?? '');
+  return labels[DENY_RESPONSE_KEY] === VALUES.get(DENY_RESPONSE_KEY);
 }
 
 /** Returns the identity label for the labels of a container, if they turn on inspection. */
@@ -73,16 +67,13 @@ export function exemptNamesOf(value: string): string[] {
   return value.split(EXCEPT)[1]?.split(',') ?? [];
 }
 
-/** Throws UserError POLICY_LABEL_INVALID for a misspelt key or a wrong value. */
+/** Throws UserError POLICY_LABEL_INVALID for a wrong value. */
 export function checkSandboxLabels(labels: Labels): void {
   for (const [key, value] of Object.entries(labels)) {
-    const meant = meantKey(key);
-    const right = `write ${meant}=${VALUES.get(meant ?? '') ?? 'NAME'}`;
-    if (meant !== undefined && meant !== key) throw invalidItem(`label ${key} is unknown`, right);
     if (VALUES.has(key) && VALUES.get(key) !== value)
       throw invalidItem(
         `label ${key}: ${JSON.stringify(value)} is not valid`,
-        `${right}, or remove the label`,
+        `write ${key}=${VALUES.get(key)}, or remove the label`,
       );
   }
   const names = splitList(labels[NO_INSPECT_KEY] ?? '');
@@ -98,18 +89,6 @@ function checkName(text: string, at: number): void {
     `label ${NO_INSPECT_KEY}, item ${at + 1} ${JSON.stringify(text)}: is not a DNS name`,
     `write ${NAME.test(name) ? name : 'names such as api.example.com or *.example.com, separated by commas'}`,
   );
-}
-
-/** Returns the key that a label is meant to have. It may differ in case, punctuation, an ending or two letters. */
-function meantKey(key: string): string | undefined {
-  const lettersOf = (text: string): string => text.toLowerCase().replaceAll(/[^a-z\d]/g, '');
-  // `-l weir.inspect:all` has all of it in the key
-  const letters = lettersOf(key.replace(/(?<=.{6})[:\s].*/, '')).replace(/^wier/, 'weir');
-  if (key.length > 300 || !letters.startsWith('weir')) return undefined;
-  const word = letters.replace(/(ion|all)$/, '').replace(/^weirpolicy/, 'weir');
-  const keys = [INSPECT_KEY, NO_INSPECT_KEY, DENY_RESPONSE_KEY, ONLY_LABELS_KEY];
-  const distanceOf = (each: string): number => editDistance(word, lettersOf(each));
-  return keys.toSorted((a, b) => distanceOf(a) - distanceOf(b)).find((each) => distanceOf(each) <= 2);
 }
 
 /** Throws UserError POLICY_LABEL_INVALID if the rules of a container need to intercept a name that it exempts. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { describeError } from '../../base/index.ts';
-import { parseLabels, unknownLabels } from './labels.ts';
+import { parseLabels } from './labels.ts';
 
 test('parses ports with target port, protocol and published ports', () => {
   const labels = {
@@ -14,12 +14,6 @@ test('parses ports with target port, protocol and published ports', () => {
     { name: 'web', port: 443, targetPort: 443, protocol: 'tcp', publish: [] },
   ]);
   assert.deepEqual(parseLabels({ other: 'web' }), []);
-});
-
-test('finds labels that weir does not know', () => {
-  assert.deepEqual(unknownLabels({ 'weir.service': '', 'weir.publish': '', 'weir.services': '', weir: '' }), [
-    'weir.services',
-  ]);
 });
 
 for (const [service, publish, message] of [

@@ -4,26 +4,12 @@
  *     weir.service=web:80,metrics:9100:9101/udp   NAME:PORT[:TARGETPORT][/PROTOCOL], separated by commas or lines
  *     weir.publish=8080:80                        HOSTPORT:PORT[/PROTOCOL], a port of one of these services
  */
-import { type Log, splitList } from '../../base/index.ts';
+import { type LabelKey, splitList } from '../../base/index.ts';
 import type { Member, Protocol } from '../contract.ts';
 import { invalid, parseName, parsePort, parseProtocol, requireSamePort } from '../port.ts';
 
-export const SERVICE_LABEL = 'weir.service';
-export const PUBLISH_LABEL = 'weir.publish';
-/** With those of `policy/declared` and `endpoint`. */
-const KNOWN: readonly string[] = [
-  SERVICE_LABEL,
-  PUBLISH_LABEL,
-  'weir.ingress',
-  'weir.egress',
-  'weir.sources',
-  'weir.secrets',
-  'weir.inspect',
-  'weir.no-inspect',
-  'weir.deny-response',
-  'weir.only-labels',
-];
-const LIKE_KNOWN = /^weir(\.|[-_:/]?(service|publish)$|.*(in|e)gress)/i;
+export const SERVICE_LABEL = 'weir.service' satisfies LabelKey;
+export const PUBLISH_LABEL = 'weir.publish' satisfies LabelKey;
 
 /** A port of a service, and the port of the container behind it. */
 export interface LabelledPort {
@@ -43,18 +29,6 @@ export function parseLabels(labels: Member['labels']): LabelledPort[] {
     throw invalid(`label ${SERVICE_LABEL}: ${textOf(repeated)} is declared twice`, 'declare each port once');
   for (const { text, where } of itemsOf(labels, PUBLISH_LABEL)) publish(ports, text, where);
   return ports;
-}
-
-/** Warns about labels that look like those of weir but have no meaning: usually typing errors. */
-export function warnAboutLabels({ labels, containerName: container }: Member, log: Log): void {
-  const unknown = unknownLabels(labels).join(', ');
-  const hint = `weir knows ${KNOWN.join(', ')}`;
-  if (unknown !== '') log.warn('a container has unknown labels', { container, labels: unknown, hint });
-}
-
-/** Returns labels that look like those of weir but have no meaning. */
-export function unknownLabels(labels: Member['labels']): string[] {
-  return Object.keys(labels).filter((key) => LIKE_KNOWN.test(key) && !KNOWN.includes(key));
 }
 
 /** Returns the items of a label, and how errors refer to them. */

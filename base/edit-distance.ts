@@ -1,0 +1,13 @@
+/** Returns the Levenshtein distance. */
+export function editDistance(a: string, b: string): number {
+  let row = Array.from({ length: b.length + 1 }, (_, at) => at);
+  for (let at = 0; at < a.length; at++) {
+    const next = [at + 1];
+    for (let to = 0; to < b.length; to++) {
+      const replace = (row[to] ?? 0) + (b[to] === a[at] ? 0 : 1);
+      next.push(Math.min(replace, (next[to] ?? 0) + 1, (row[to + 1] ?? 0) + 1));
+    }
+    row = next;
+  }
+  return row[b.length] ?? 0;
+}

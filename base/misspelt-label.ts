@@ -1,0 +1,83 @@
+/** Detects container labels that are meant as one of weir's, without claiming those of other tools. */
+import { editDistance } from './edit-distance.ts';
+import { CONTAINER_LABELS, type Typos, type WeirLabel } from './weir-labels.ts';
+
+const PREFIX = 'weir.';
+const MAX_KEY = 300;
+
+/** A label whose key is not in the registry. */
+interface Unknown {
+  /** In lower case. */
+  key: string;
+  hasRule: () => boolean;
+}
+
+/** Whether an unknown label is refused as a misspelling of `weir.NAME`. */
+const IS_MEANT: Record<Typos, (label: Unknown, name: string) => boolean> = {
+  warn: () => false,
+  // weir.inpsect, weir-inspection, weir.no_inspect
+  similar: ({ key }, name) => stemOf(key).startsWith('weir') && distanceOf(key, name) <= 2,
+  // weir.egres and weir_egress; com.example.weir.egress only if its value is a rule
+  rule: ({ key, hasRule }, name) => {
+    const words = wordsOf(key.replace('wier', 'weir'));
+    const edits = editDistance(words.join(''), `weir${name}`);
+    if (edits === 0 || isTypo(key, name, Math.floor((key.length - PREFIX.length) / 3))) return true;
+    return (edits === 1 || (words.includes('weir') && words.includes(name))) && hasRule();
+  },
+  // weir.secerts, weir_secret, weir.secrets.a
+  prefixed: ({ key }, name) => {
+    const text = key.replace(/^wier/, 'weir');
+    return isTypo(text, name) || new RegExp(`^weir[-_.:/ ]?${name}?($|[^a-z\\d])`).test(text);
+  },
+};
+
+/**
+ * Returns the labels for which a container with this one is refused, the most similar first. `isRule` tells whether a
+ * text looks like the value of `weir.ingress` or `weir.egress`.
+ */
+export function meantLabels(given: string, value: string, isRule: (text: string) => boolean): WeirLabel[] {
+  if (isKnown(given) || given.length > MAX_KEY) return [];
+  const key = given.toLowerCase();
+  // `-l weir.egress:none` has all of it in the key
+  const hasRule = (): boolean => isRule(value === '' ? given.replace(/^[^:\s]*[:\s]/, '') : value);
+  return CONTAINER_LABELS.filter((row) =>
+    IS_MEANT[row.typos ?? 'warn']({ key, hasRule }, nameOf(row)),
+  ).toSorted((a, b) => distanceOf(key, nameOf(a)) - distanceOf(key, nameOf(b)));
+}
+
+/** Whether a key looks like one of weir's, but has no meaning. That deserves a warning. */
+export function isUnknownLabel(key: string): boolean {
+  const [, name] = /^weir[-_:/]?(.*)$/i.exec(key.toLowerCase()) ?? [];
+  const isOwn = /^weir(\.|.*(in|e)gress)/i.test(key) || CONTAINER_LABELS.some((row) => nameOf(row) === name);
+  return isOwn && !isKnown(key);
+}
+
+function isKnown(key: string): boolean {
+  return CONTAINER_LABELS.some((row) => row.key === key);
+}
+
+function nameOf({ key }: WeirLabel): string {
+  return key.slice(PREFIX.length);
+}
+
+function wordsOf(text: string): string[] {
+  return text.match(/[a-z\d]+/g) ?? [];
+}
+
+/** Whether a key is `weir.` and a name with up to two wrong letters, or `edits` if that is more. */
+function isTypo(key: string, name: string, edits = 0): boolean {
+  return key.startsWith(PREFIX) && editDistance(key, PREFIX + name) <= Math.max(2, edits);
+}
+
+/** Returns the letters of a key, without a value after a colon and without words that users tend to add. */
+function stemOf(key: string): string {
+  return wordsOf(key.replace(/(?<=.{6})[:\s].*/, ''))
+    .join('')
+    .replace(/^wier/, 'weir')
+    .replace(/(ion|all)$/, '')
+    .replace(/^weirpolicy/, 'weir');
+}
+
+function distanceOf(key: string, name: string): number {
+  return editDistance(stemOf(key), `weir${wordsOf(name).join('')}`);
+}

@@ -1,0 +1,186 @@
+/**
+ * The registry of weir's container labels and network options. The detector of typos, the lists in messages and
+ * docs/reference/labels.md come from it. The feature of a label parses its value.
+ */
+
+export type Place = 'container' | 'network';
+
+/**
+ * Which misspelt keys keep a container from starting; see misspelt-label.ts. Choose `warn` or `similar` for a new label.
+ * Do not widen that of a released one: containers that start today would be refused.
+ */
+export type Typos = 'warn' | 'similar' | 'rule' | 'prefixed';
+
+export interface WeirLabel {
+  key: `weir.${string}`;
+  places: readonly Place[];
+  /** The form of the value. */
+  syntax: string;
+  summary: string;
+  example: string;
+  /**
+   * What the label does if it comes from the image. Default: nothing. Only a label that allows nothing may count, and only
+   * with the one value in `syntax`.
+   */
+  ofImage?: 'counts' | 'restricts';
+  /** Default: `warn`. */
+  typos?: Typos;
+  /** In docs/. */
+  page: string;
+}
+
+const ROWS = [
+  {
+    key: 'weir.isolation',
+    places: ['network'],
+    syntax: 'network|none',
+    summary:
+      'With `none`, containers reach those of all other networks that have it too. The default is `network`.',
+    example: 'none',
+    page: 'reference/isolation.md',
+  },
+  {
+    key: 'weir.mtu',
+    places: ['network'],
+    syntax: 'BYTES',
+    summary:
+      "Sets the MTU of the containers' interfaces. The default is that of the uplink, or 1500 without one.",
+    example: '1400',
+    page: 'reference/docker.md',
+  },
+  {
+    key: 'weir.span',
+    places: ['network'],
+    syntax: 'host|cluster',
+    summary: 'With `cluster`, the network is cluster-wide: it exists on all hosts. The default is `host`.',
+    example: 'cluster',
+    page: 'guides/cluster.md',
+  },
+  {
+    key: 'weir.ingress',
+    places: ['container', 'network'],
+    syntax: 'PEER[:PORT][/PROTOCOL] [REQUEST], …',
+    summary: 'Allows these clients to connect, and denies all others.',
+    example: 'web:5432, host',
+    ofImage: 'restricts',
+    typos: 'rule',
+    page: 'guides/rules.md',
+  },
+  {
+    key: 'weir.egress',
+    places: ['container', 'network'],
+    syntax: 'PEER[:PORT][/PROTOCOL] [REQUEST], @PRESET, …',
+    summary: 'Allows connections to these containers, domains and addresses, and denies all others.',
+    example: 'db:5432, api.example.com:443, @npm',
+    ofImage: 'restricts',
+    typos: 'rule',
+    page: 'guides/egress.md',
+  },
+  {
+    key: 'weir.ports',
+    places: ['network'],
+    syntax: 'publish|ignore',
+    summary:
+      'With `ignore`, published ports (`-p`) have no effect on this network. The default is `publish`.',
+    example: 'ignore',
+    page: 'reference/docker.md',
+  },
+  {
+    key: 'weir.service',
+    places: ['container'],
+    syntax: 'NAME:PORT[:CONTAINERPORT][/PROTOCOL], …',
+    summary: 'Makes the container a backend of a service, which is a load balancer with a virtual IP.',
+    example: 'web:80:8080',
+    page: 'reference/services.md',
+  },
+  {
+    key: 'weir.publish',
+    places: ['container'],
+    syntax: 'HOSTPORT:PORT[/PROTOCOL], …',
+    summary: 'Publishes a port of `weir.service` on the host.',
+    example: '8080:80',
+    page: 'guides/ports.md',
+  },
+  {
+    key: 'weir.sources',
+    places: ['container'],
+    syntax: 'ADDRESS|CIDR, …',
+    summary: 'Lets a router, or the holder of a virtual IP, send from these addresses besides its own.',
+    example: '10.244.1.0/24',
+    page: 'guides/routers.md',
+  },
+  {
+    key: 'weir.secrets',
+    places: ['container'],
+    syntax: 'NAME, …',
+    summary: "Has the proxy add these secrets to the container's HTTPS requests.",
+    example: 'openai',
+    typos: 'prefixed',
+    page: 'reference/secrets.md',
+  },
+  {
+    key: 'weir.inspect',
+    places: ['container'],
+    syntax: 'all',
+    summary: 'Intercepts TLS to each DNS name that the container may reach.',
+    example: 'all',
+    ofImage: 'counts',
+    typos: 'similar',
+    page: 'guides/https.md',
+  },
+  {
+    key: 'weir.no-inspect',
+    places: ['container'],
+    syntax: 'NAME, …',
+    summary: 'Exempts these DNS names and patterns from `weir.inspect`.',
+    example: 'updates.example.com',
+    typos: 'similar',
+    page: 'guides/https.md',
+  },
+  {
+    key: 'weir.deny-response',
+    places: ['container'],
+    syntax: 'icmp',
+    summary:
+      'Makes denied egress fail at once instead of timing out: TCP gets a reset, the rest an ICMP error.',
+    example: 'icmp',
+    ofImage: 'counts',
+    typos: 'similar',
+    page: 'reference/policy.md',
+  },
+  {
+    key: 'weir.only-labels',
+    places: ['container'],
+    syntax: 'true',
+    summary: 'Imported policy files allow nothing for this container; their deny rules still apply.',
+    example: 'true',
+    ofImage: 'counts',
+    typos: 'similar',
+    page: 'guides/sandbox.md',
+  },
+] as const satisfies readonly WeirLabel[];
+
+type Row = (typeof ROWS)[number];
+type KeyAt<Where extends Place, Each = Row> = Each extends Row
+  ? Where extends Each['places'][number]
+    ? Each['key']
+    : never
+  : never;
+
+export type LabelKey = KeyAt<'container'>;
+export type NetworkOptionKey = KeyAt<'network'>;
+
+const ALL: readonly WeirLabel[] = ROWS;
+
+export const CONTAINER_LABELS = ALL.filter(({ places }) => places.includes('container'));
+export const NETWORK_OPTIONS = ALL.filter(({ places }) => places.includes('network'));
+
+/** Returns the hint for an unknown key. */
+export function knownKeys(rows: readonly WeirLabel[]): string {
+  return `weir knows ${rows.map(({ key }) => key).join(', ')}`;
+}
+
+/** Whether a label counts also if the image has it. Otherwise an image could cancel a restriction by having it too. */
+export function countsFromImage(key: string, value: string): boolean {
+  return CONTAINER_LABELS.some((row) => row.key === key && row.ofImage === 'counts' && row.syntax === value);
+}

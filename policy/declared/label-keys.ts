@@ -1,0 +1,40 @@
+/** Refuses misspelt keys of weir's labels: the container would run without the rules or restrictions that it asks for. */
+import { meantLabels, type WeirLabel } from '../../base/index.ts';
+import { invalidItem } from './invalid-item.ts';
+import { parseItem } from './peer-text.ts';
+import { presetsIn } from './presets.ts';
+import { splitItems } from './request-text.ts';
+
+type Labels = Readonly<Record<string, string>>;
+
+/** Throws UserError POLICY_LABEL_INVALID for a key that is meant as `weir.ingress` or `weir.egress`. */
+export function checkRuleKeys(labels: Labels): void {
+  for (const [key, value] of Object.entries(labels)) {
+    const meant = meantLabels(key, value, looksLikeRule).find(hasRules);
+    if (meant !== undefined) throw invalidItem(`label ${key} is unknown`, `write ${meant.key}`);
+  }
+}
+
+/** The same for all other labels, which also apply while the setting `policy-labels` is off. */
+export function checkOtherKeys(labels: Labels): void {
+  for (const [key, value] of Object.entries(labels)) {
+    const meant = meantLabels(key, value, looksLikeRule).find((label) => !hasRules(label));
+    if (meant !== undefined)
+      throw invalidItem(`label ${key} is unknown`, `write ${meant.key}=${meant.syntax.replace(', …', '')}`);
+  }
+}
+
+function hasRules({ typos }: WeirLabel): boolean {
+  return typos === 'rule';
+}
+
+/** A single word is a valid peer too, but so is the value of almost any label. */
+function looksLikeRule(text: string): boolean {
+  if (presetsIn(text).length > 0) return true;
+  try {
+    const items = splitItems(text).map((item) => parseItem(item));
+    return items.some(({ entity, cidr, toPorts }) => (entity ?? cidr ?? toPorts) !== undefined);
+  } catch {
+    return false;
+  }
+}
