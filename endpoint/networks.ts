@@ -49,6 +49,8 @@ type NetworkRecord = Omit<Network, 'group'> & { space: number };
 const PREFIX = 'networks/';
 const COMMON_GROUP = 1;
 const LAST_GROUP = 0xffff;
+/** @limit containers | networks | The network is not created (NETWORKS_EXHAUSTED). */
+const MAX_NETWORKS = LAST_GROUP - COMMON_GROUP;
 
 /** A new network, with the driver options as the user has written them. */
 export interface NetworkSettings extends Pick<NetworkRequest, 'pools' | 'internal'> {
@@ -278,9 +280,6 @@ export class Networks {
   #freeGroup(): number {
     const taken = new Set(this.list().map((network) => network.group));
     for (let group = COMMON_GROUP + 1; group <= LAST_GROUP; group++) if (!taken.has(group)) return group;
-    throw new HostError(
-      'NETWORKS_EXHAUSTED',
-      `this host already has ${LAST_GROUP - COMMON_GROUP} weir networks`,
-    );
+    throw new HostError('NETWORKS_EXHAUSTED', `this host already has ${MAX_NETWORKS} weir networks`);
   }
 }

@@ -11,6 +11,7 @@ import type { EndpointDatapath, IdentitySource, LabelFilter, Owner } from './con
 import type { Endpoint } from './endpoint.ts';
 import type { Network, Networks } from './networks.ts';
 
+/** @limit containers | weir networks of one container | It cannot join another one (TOO_MANY_NETWORKS). */
 const MAX_NETWORKS = 8;
 
 export interface SandboxOptions {

@@ -6,6 +6,7 @@ import type { Member, Membership } from './contract.ts';
 import type { Networks } from './networks.ts';
 
 const LABEL = 'weir.sources' satisfies LabelKey;
+/** @limit containers | entries of `weir.sources` | The container does not start (SOURCES_INVALID). */
 const MAX_ITEMS = 64;
 const FORM = 'write addresses and CIDRs with commas between them, as in 10.0.0.100,10.244.1.0/24';
 

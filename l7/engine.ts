@@ -7,8 +7,11 @@ export const FIRST_PORT = 10_000;
 
 /** The numbers of the slots of each kind. */
 export const SLOTS: Record<RequestKind, { first: number; count: number }> = {
+  /** @limit L7 | combinations of client and server rules for HTTP | Connections of further ones are dropped. */
   http: { first: 1, count: 512 },
+  /** @limit L7 | combinations of client and server rules for SNI | Connections of further ones are dropped. */
   tls: { first: 513, count: 384 },
+  /** @limit L7 | combinations of client and server rules for Kafka | Connections of further ones are dropped. */
   kafka: { first: 897, count: 127 },
 };
 

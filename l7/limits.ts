@@ -5,7 +5,10 @@ import { SLOTS } from './engine.ts';
 /** How long a client of a TLS slot may take for its first message. */
 export const HELLO_MS = 10_000;
 
-/** Of a request or an answer. */
+/**
+ * Of a request or an answer.
+ * @limit L7 | headers of an HTTP request or response | The proxy refuses it.
+ */
 export const MAX_HEADERS = 2_048;
 
 /** Returns how many connections the proxy accepts: in all, in one slot, and from one address. */

@@ -6,7 +6,8 @@ import os from 'node:os';
 // The agent's help contains this machine's host name as a default. Replace it.
 os.hostname = () => 'host name';
 syncBuiltinESMExports();
-const { run } = await import('../dist/cli/program.js');
+const { createContext } = await import('../dist/cli/context.js');
+const { createProgram, run } = await import('../dist/cli/program.js');
 const { loadConfig } = await import('../dist/agent/config/config.js');
 
 async function helpOf(words) {
@@ -21,7 +22,7 @@ function parse(help) {
   const page = { usage: '', paragraphs: [], lists: {} };
   for (const block of help.trim().split(/\n\n+/)) {
     const [first, ...lines] = block.split('\n');
-    const heading = /^([A-Z][\w ]*):$/.exec(first)?.[1];
+    const heading = /^([A-Z].*):$/.exec(first)?.[1];
     if (first.startsWith('Usage: ')) page.usage = first.slice('Usage: '.length);
     else if (heading === undefined) page.paragraphs.push(block.replaceAll('\n', ' '));
     else page.lists[heading] = entries(lines);
@@ -42,19 +43,29 @@ function entries(lines) {
 
 const isHelp = ([term]) => /^(help|-h, --help)\b/.test(term);
 
-/** Returns the pages of the commands below `words` that have no subcommands themselves. */
-async function pagesOf(words) {
+const USUAL_LISTS = new Set(['Arguments', 'Options', 'Global Options', 'Commands']);
+
+/** Returns the pages of a command and of those below it. A command that only groups others has none. */
+async function pagesOf(command, words) {
   const { usage, paragraphs, lists } = parse(await helpOf(words));
-  const below = (lists.Commands ?? []).filter((item) => !isHelp(item)).map(([term]) => term.split(/[ |]/)[0]);
   const terms = [...(lists.Arguments ?? []), ...lists.Options.filter((item) => !isHelp(item))];
-  if (below.length === 0) return [{ words, usage, paragraphs, terms }];
-  return (await Promise.all(below.map((name) => pagesOf([...words, name])))).flat();
+  const groups = Object.entries(lists).filter(([heading]) => !USUAL_LISTS.has(heading));
+  // commander has no public way to tell whether a command has an action
+  const own = command['_actionHandler'] === null ? [] : [{ words, usage, paragraphs, terms, groups }];
+  const below = command
+    .createHelp()
+    .visibleCommands(command)
+    .filter((each) => each.name() !== 'help');
+  return [...own, ...(await Promise.all(below.map((each) => pagesOf(each, [...words, each.name()])))).flat()];
 }
 
 /** The help of `weir` itself. */
 export const top = parse(await helpOf([]));
 
-/** A page for each command. `terms` are its arguments and options as [term, description]. */
-export const pages = await pagesOf([]);
+/**
+ * A page for each command. `terms` are its arguments and options as [term, description], `groups` further lists of
+ * options as [heading, terms].
+ */
+export const pages = await pagesOf(createProgram(createContext({ env: {} })), []);
 
 export const sentence = (text) => text[0].toUpperCase() + text.slice(1) + (text.endsWith('.') ? '' : '.');

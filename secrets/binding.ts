@@ -5,6 +5,7 @@ import { exampleOf, FRAMING, isPeerName, SECRET_PORT } from '../policy/index.ts'
 import { parsePath } from './path.ts';
 import { invalidSecret, PLACEHOLDER, type Secret } from './secret.ts';
 
+/** @limit secrets | entries of `--for` | `weir secret set` fails. */
 const MAX_NAMES = 64;
 const MAX_HEADER = 1024;
 /** A comma in `\,`, `[,]` or `{1,2}` is part of a pattern. */

@@ -6,7 +6,10 @@ import { parseCertificates, parseKeyPair } from './pem.ts';
 import { renewalOf } from './renewal-spec.ts';
 import { invalidSecret, PLACEHOLDER, type Secret } from './secret.ts';
 
-/** With the client's other headers, it must fit into the 16 KiB that the proxy and most servers accept. */
+/**
+ * With the client's other headers, it must fit into the 16 KiB that the proxy and most servers accept.
+ * @limit secrets | characters of a value | `weir secret set` fails.
+ */
 const MAX_VALUE = 8192;
 /** Spaces, and invisible characters that editors and web pages add. */
 const BLANK = /[\s\u200b-\u200d\u2060]/;

@@ -4,7 +4,10 @@ import { homedir } from 'node:os';
 import { UserError } from '../base/index.ts';
 import { parseValue } from './change.ts';
 
-/** Less than a client of the API waits. */
+/**
+ * Less than a client of the API waits.
+ * @limit secrets | time for `--from-command` | The former value stays (SECRET_COMMAND_FAILED).
+ */
 const TIMEOUT_MS = 30_000;
 const MAX_BYTES = 64 * 1024;
 /** A program that the command has left running can keep its output open. */

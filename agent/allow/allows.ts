@@ -14,6 +14,7 @@ import { checkedItems, expanded, itemsIn, requireAddable, warningsAbout } from '
 import { OpenRequests } from './open-requests.ts';
 import { ownersIn, type RunningContainer, runningContainer } from './running-container.ts';
 
+/** @limit policy | entries of `weir allow` for one container | The command fails (ALLOW_REFUSED). */
 const MAX_ALLOWS = 200;
 
 export class Allows implements AllowCalls {

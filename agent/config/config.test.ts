@@ -272,7 +272,7 @@ for (const { name, given, says } of [
 }
 
 for (const flag of UNSUPPORTED)
-  test(`rejects --${flag} as not supported yet`, () => {
+  test(`rejects --${flag} with NOT_SUPPORTED_YET`, () => {
     assert.throws(() => load({ argv: [`--${flag}`, 'other'] }), { code: 'NOT_SUPPORTED_YET' });
     assert.throws(() => load(fromFile(`${flag}: other`)), { code: 'NOT_SUPPORTED_YET' });
   });

@@ -141,8 +141,8 @@ function rejectUnsupported(lookup: Lookup): void {
   for (const flag of UNSUPPORTED) {
     const found = lookup(flag);
     if (found === undefined || found.text === '') continue;
-    const hint = 'remove it';
-    throw new UserError('NOT_SUPPORTED_YET', `${found.place} "${found.text}" is not supported yet`, { hint });
+    const hint = 'remove the setting, and run weir ui';
+    throw new UserError('NOT_SUPPORTED_YET', `${found.place}: the agent serves no web page`, { hint });
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * Defines every setting of the agent. Flags, environment variables and keys of the configuration file come from this
- * table.
+ * Defines every setting of the agent. Flags, environment variables, keys of the configuration file and
+ * docs/reference/settings.md come from these tables.
  */
 import { hostname } from 'node:os';
 import { LabelFilter } from '../../identity/index.ts';
@@ -52,18 +52,17 @@ const labelSpec: Reader<string> = (text) => {
   return text;
 };
 
-/** Keys are names in `AgentConfig`; `flagOf` returns the flag. */
-export const SETTINGS = {
-  clusterCidr: setting('<cidr>', 'addresses of all containers', '10.210.0.0/16', cidr4),
+const HOST = {
+  clusterCidr: setting('<cidr>', 'IPv4 range from which networks get their subnets', '10.210.0.0/16', cidr4),
   clusterCidr6: setting(
     '<cidr>',
-    'IPv6 addresses of all containers; each host uses a /64',
+    'IPv6 range from which each network gets a /64',
     () => uniqueLocalPrefix(CLUSTER_NAME),
     cidr6,
   ),
   nodePrefixLength: setting(
     '<bits>',
-    'length of the subnets that networks get from --cluster-cidr',
+    'prefix length of the subnets that networks get from --cluster-cidr',
     '24',
     integerIn(8, 30),
   ),
@@ -71,10 +70,13 @@ export const SETTINGS = {
   nodeAddress: setting('<ip>', 'address of this host (default: that of the uplink)', '', optional(address)),
   uplink: setting(
     '<device>',
-    'network device to the outside (default: every device with an address, that of the default route first)',
+    'network interface to the outside (default: every interface with an address, that of the default route first)',
     '',
     optional(interfaceName),
   ),
+};
+
+const CLUSTER = {
   kvstore: setting(
     '<embedded|etcd>',
     'where the policy is stored: on this host, or in etcd for several hosts',
@@ -111,9 +113,12 @@ export const SETTINGS = {
     'false',
     oneOf('true', 'false'),
   ),
+};
+
+const ROUTING = {
   routing: setting(
     '<vxlan|native>',
-    'how packets of containers reach other hosts: in a tunnel, or unchanged on a common Ethernet segment',
+    'how packets of containers reach other hosts: in a VXLAN tunnel, or unchanged on a common Ethernet segment',
     'vxlan',
     oneOf('vxlan', 'native'),
   ),
@@ -126,8 +131,8 @@ export const SETTINGS = {
   ),
   hostRouting: setting(
     '<auto|kernel|direct>',
-    "how packets pass between containers and the world; auto and kernel: through the host's network stack and " +
-      'firewall; direct: past them, which is a little faster',
+    "how packets pass between containers and the internet; auto and kernel: through the host's network stack " +
+      '(netfilter); direct: bypassing it and the firewall, which is a little faster',
     'auto',
     oneOf('auto', 'kernel', 'direct'),
   ),
@@ -145,10 +150,13 @@ export const SETTINGS = {
   ),
   localSegments: setting(
     '<on|off>',
-    'larger TCP segments between containers of this host',
+    'use larger TCP segments between containers of this host',
     'on',
     oneOf('on', 'off'),
   ),
+};
+
+const SYSTEM = {
   stateDir: setting('<path>', 'folder for state that is kept across reboots', '/var/lib/weir', directory),
   runDir: setting(
     '<path>',
@@ -178,10 +186,13 @@ export const SETTINGS = {
   ),
   scope: setting(
     '<scope>',
-    'scope of Docker networks: local to this host, or global in a swarm',
+    'scope of Docker networks: local to this host, or global for Swarm',
     'local',
     oneOf('local', 'global'),
   ),
+};
+
+const POLICY = {
   policyMode: setting(
     '<mode>',
     'policy enforcement: default (only for endpoints that a rule selects), always or never',
@@ -218,15 +229,18 @@ export const SETTINGS = {
     'disable',
     oneOf('enable', 'disable'),
   ),
+};
+
+const PROXY = {
   proxyEngine: setting(
     '<haproxy|envoy>',
-    'proxy for rules on HTTP, gRPC and server names; Envoy does not open TLS',
+    'proxy for HTTP, gRPC and SNI rules; Envoy has no TLS interception and no secrets',
     'haproxy',
     oneOf('haproxy', 'envoy'),
   ),
   envoyPath: setting(
     '<path>',
-    'program for --proxy-engine envoy, if it is not in PATH',
+    'path of Envoy for --proxy-engine, if it is not in PATH',
     '',
     optional(directory),
   ),
@@ -238,10 +252,13 @@ export const SETTINGS = {
   ),
   upstreamCa: setting(
     '<path>',
-    "file with authorities that rules inside TLS accept for servers, besides the host's trusted roots",
+    "file with CA certificates that TLS interception trusts for servers, besides the host's trusted roots",
     '',
     optional(directory),
   ),
+};
+
+const UPSTREAM_PROXY = {
   upstreamProxy: setting(
     '<url>',
     'proxy through which containers reach the DNS names that rules allow, such as "http://proxy.corp.example:3128"',
@@ -266,6 +283,9 @@ export const SETTINGS = {
     '198.18.0.0/16',
     syntheticRange,
   ),
+};
+
+const IDENTITIES = {
   labels: setting(
     '<spec>',
     'label filter: container labels that are part of the identity, such as "team app !build"',
@@ -279,6 +299,9 @@ export const SETTINGS = {
     'count',
     oneOf('count', 'ignore'),
   ),
+};
+
+const OBSERVATION = {
   metricsListen: setting(
     '<address:port>',
     'where to serve /metrics for Prometheus, and /healthz (default: nowhere)',
@@ -291,11 +314,11 @@ export const SETTINGS = {
     '',
     optional(listenAddress),
   ),
-  hubbleTlsCert: setting('<path>', 'certificate for --hubble-listen', '', optional(directory)),
-  hubbleTlsKey: setting('<path>', 'its private key', '', optional(directory)),
+  hubbleTlsCert: setting('<path>', 'TLS certificate for --hubble-listen', '', optional(directory)),
+  hubbleTlsKey: setting('<path>', 'private key of --hubble-tls-cert', '', optional(directory)),
   hubbleTlsClientCa: setting(
     '<path>',
-    'authority of the certificates that clients of --hubble-listen must have',
+    'CA that must have signed the certificates of the clients of --hubble-listen',
     '',
     optional(directory),
   ),
@@ -317,15 +340,51 @@ export const SETTINGS = {
     '',
     (text) => text,
   ),
-  historyDays: setting('<days>', 'time for which totals of connections are kept', '30', integerIn(1, 366)),
-  historySize: setting('<MB>', 'size limit of these totals', '100', integerIn(1, 10_000)),
-  logLevel: setting('<level>', 'debug, info, warn or error', 'info', oneOf('debug', 'info', 'warn', 'error')),
-  logFormat: setting('<format>', 'text or json', 'text', oneOf('text', 'json')),
+  historyDays: setting(
+    '<days>',
+    'days for which the history keeps totals of connections',
+    '30',
+    integerIn(1, 366),
+  ),
+  historySize: setting('<MB>', 'size limit of the history', '100', integerIn(1, 10_000)),
+  logLevel: setting(
+    '<level>',
+    'level of the log: debug, info, warn or error',
+    'info',
+    oneOf('debug', 'info', 'warn', 'error'),
+  ),
+  logFormat: setting('<format>', 'format of the log: text or json', 'text', oneOf('text', 'json')),
+};
+
+/** Keys are names in `AgentConfig`; `flagOf` returns the flag. */
+export const SETTINGS = {
+  ...HOST,
+  ...CLUSTER,
+  ...ROUTING,
+  ...SYSTEM,
+  ...POLICY,
+  ...PROXY,
+  ...UPSTREAM_PROXY,
+  ...IDENTITIES,
+  ...OBSERVATION,
 } as const;
+
+/** The sections of the reference. */
+export const TOPICS = {
+  'Addresses and this host': HOST,
+  Cluster: CLUSTER,
+  Routing: ROUTING,
+  'Files, Docker and BPF maps': SYSTEM,
+  Policy: POLICY,
+  'L7 proxy': PROXY,
+  'Upstream proxy': UPSTREAM_PROXY,
+  Identities: IDENTITIES,
+  'Metrics, flows and log': OBSERVATION,
+};
 
 export type SettingName = keyof typeof SETTINGS;
 
-/** Settings that are not supported yet. */
+/** Keys that are refused, because `weir ui` serves the web page. */
 export const UNSUPPORTED = ['ui-listen'];
 
 /**

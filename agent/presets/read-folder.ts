@@ -5,7 +5,9 @@ import { describeError } from '../../base/index.ts';
 import { PRESET_NAME, type PresetFile } from '../../policy/index.ts';
 
 export const EXTENSION = '.txt';
+/** @limit presets | size of a file | The preset allows nothing, and `weir status` warns. */
 const MAX_BYTES = 64 * 1024;
+/** @limit presets | files in `preset-dir` | All presets allow nothing, and `weir status` warns. */
 const MAX_FILES = 256;
 /** Hidden files, documents, and the copies that editors and package managers leave. */
 const UNRELATED = /^[.#]|^readme|~$|\.(md|bak|old|orig|swp|tmp|(dpkg|ucf)-\w+|rpm\w+)$/i;

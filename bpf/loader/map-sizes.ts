@@ -14,8 +14,16 @@ export interface HostSize {
 }
 
 const GB = 2 ** 30;
-/** Linux's defaults: the larger one above 4 GB, and at most the smaller one otherwise. */
-const [SMALL_HOST, LARGE_HOST] = [1 << 16, 1 << 18];
+/**
+ * Linux's default is at most this.
+ * @limit connections | open connections, with up to 4 GB of memory | New ones are dropped. | bpf-map-size: ct=N
+ */
+const SMALL_HOST = 1 << 16;
+/**
+ * As Linux's default.
+ * @limit connections | open connections, with more than 4 GB | New ones are dropped. | bpf-map-size: ct=N
+ */
+const LARGE_HOST = 1 << 18;
 /** Bytes of the host's memory for each connection that `nf_conntrack_max` may ask for. */
 const MEMORY_PER_CONNECTION = 8192;
 const MOST = 1 << 23;

@@ -85,7 +85,7 @@ export function addAllow(program: Command, context: Context): void {
   withOutput(program.command('allow'))
     .description('let a running container reach more, until it stops')
     .argument('[container]', 'name or ID of the container')
-    .argument('[rules...]', "items of weir.egress, such as @pypi or 'api.github.com:443 GET /repos/.*'")
+    .argument('[rules...]', "entries of weir.egress, such as @pypi or 'api.github.com:443 GET /repos/.*'")
     .option('--for <time>', 'end the allow after this time, such as 10m or 1h', secondsOf)
     .addOption(
       new Option('--list', 'list the allows of the container, or of all').conflicts(['for', 'remove']),

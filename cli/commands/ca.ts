@@ -16,15 +16,15 @@ function rotatedText({ fingerprint }: api.Authority): string {
 export function addCa(program: Command, context: Context): void {
   const group = program
     .command('ca')
-    .description("show or replace this host's authority for rules inside TLS");
+    .description("show or replace this host's CA (certificate authority) for TLS interception");
   withOutput(group.command('print'))
-    .description('print the certificate of the authority, as PEM')
+    .description('print the CA certificate, as PEM')
     .action(async (options: OutputOptions, command: Command) => {
       const authority = await context.client(command).get<api.Authority>(PATH);
       await show(context.io, options, authority, ({ certificate }) => certificate);
     });
   withOutput(group.command('rotate'))
-    .description('replace the authority and its key')
+    .description('replace the CA and its key')
     .action(async (options: OutputOptions, command: Command) => {
       const call = { method: 'POST', outcomeHint: '`weir ca print` shows the authority' } as const;
       await show(

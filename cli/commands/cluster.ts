@@ -119,7 +119,7 @@ ${formerHosts.length > 0 ? reserved : ''}`;
 function addRecover(group: Command, context: Context): void {
   group
     .command('recover')
-    .description('continue the cluster with this host after the hosts with its data are lost')
+    .description('continue the cluster with this host after etcd has lost its quorum for good')
     .option(ADDRESS, 'address at which other hosts reach this one (default: the present one)')
     .action(async ({ address }: AddressOption, command: Command) => {
       const client = context.client(command);
@@ -149,7 +149,7 @@ function addToken(group: Command, context: Context): void {
 
 function addStatus(group: Command, context: Context): void {
   withOutput(group.command('status'))
-    .description('show whether the data of the cluster is safe')
+    .description('show the etcd members of the cluster, and whether they have a quorum')
     .action(async (options: OutputOptions, command: Command) => {
       const status = await context.client(command).get<api.ClusterStatus>(PATH);
       await show(context.io, options, status, statusText);
@@ -230,7 +230,7 @@ export function addCluster(program: Command, context: Context): void {
   group
     .command('leave')
     .description('leave the cluster; containers keep running')
-    .option('--force', 'leave although the cluster does not answer, or has its data on this host only')
+    .option('--force', 'leave although the cluster does not answer, or this host is its only etcd member')
     .action(async ({ force }: { force?: true }, command: Command) => {
       const client = context.client(command);
       const query = { force: force && 'true' };

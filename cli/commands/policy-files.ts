@@ -7,7 +7,10 @@ import type { Io } from '../io.ts';
 
 const POLICY_FILE = /^[^.].*\.(json|ya?ml)$/i;
 const MIB = 1024 * 1024;
-/** The agent's limit for a request. */
+/**
+ * The agent's limit for a request.
+ * @limit policy | size of the files of one import | The import is refused.
+ */
 const MAX_BYTES = 16 * MIB;
 
 function requireSize(bytes: number, what: string): void {

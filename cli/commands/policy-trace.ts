@@ -204,7 +204,7 @@ export function addTrace(group: Command, context: Context): void {
     .option('--path <path>', 'path of an HTTP request, with its query (default: /)')
     .option('--http-host <name>', 'host of an HTTP request')
     .option('--header <header>', 'header of an HTTP request, as in "X-Token: 123" (may be repeated)', collect)
-    .option('--server-name <name>', 'server name of a TLS handshake')
+    .option('--server-name <name>', 'SNI of a TLS handshake')
     .option('--kafka-api-key <key>', 'kind of a Kafka request, such as produce or fetch')
     .option('--kafka-api-version <number>', 'version of a Kafka request (default: 0)', versionOf)
     .option('--kafka-topic <topic>', 'topic of a Kafka request (may be repeated)', collect)

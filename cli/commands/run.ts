@@ -17,19 +17,19 @@ function listed(flags: string, description: string): Option {
 export function addRun(program: Command, context: Context): void {
   program
     .command('run')
-    .description('start a container that reaches only the given sites, and never holds its keys')
+    .description('start a container that reaches only the given domains, and never holds its API keys')
     .usage('[options] -- [options of docker run] IMAGE [COMMAND...]')
     .argument('[arguments...]', 'the arguments of docker run, after --')
     .addOption(
       listed(
         '--allow <rule>',
-        "allow a site, a request or a preset: pypi.org:443, 'a.com:443 GET /v1/.*', @npm",
+        "allow a domain, a request or a preset: pypi.org:443, 'a.com:443 GET /v1/.*', @npm",
       ),
     )
     .addOption(
       listed(
         '--secret <name>',
-        'add this key to requests; allows its sites unless --allow names one of them',
+        'add this secret to requests; allows its domains unless --allow names one of them',
       ),
     )
     .option('--inspect', 'intercept TLS to each allowed name; this is the default')

@@ -4,6 +4,7 @@ import { addAbortSignal, type Readable } from 'node:stream';
 import { CommandError } from '../command-error.ts';
 import type { Io } from '../io.ts';
 
+/** @limit secrets | size of a file of `--cert`, `--key` or `--ca` | `weir secret set` fails. */
 const MAX_BYTES = 1024 * 1024;
 const REASONS: Record<string, string> = {
   ENOENT: 'no such file; the option takes a path, not the content',

@@ -137,7 +137,7 @@ function addSet(group: Command, context: Context): void {
     .option('--every <duration>', 'run that command again after this time, such as 30m')
     .option('--cert <path>', 'PEM certificate and chain, for terminatingTLS or originatingTLS')
     .option('--key <path>', 'PEM key of that certificate')
-    .option('--ca <path>', 'PEM authorities of the servers, for originatingTLS')
+    .option('--ca <path>', 'PEM CA certificates of the servers, for originatingTLS')
     .allowExcessArguments()
     .allowUnknownOption()
     .action(async (name: string, options: SetOptions, command: Command) => {

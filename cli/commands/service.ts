@@ -175,7 +175,9 @@ function addChanges(group: Command, context: Context): void {
 }
 
 export function addService(program: Command, context: Context): void {
-  const group = program.command('service').description('manage services, and show published ports');
+  const group = program
+    .command('service')
+    .description('manage services (load balancers with a virtual IP), and show published ports');
   withOutput(group.command('list'))
     .description('list the services and published ports of this host')
     .option('--project <name>', 'only those of this Compose project')

@@ -29,6 +29,7 @@ export interface Totals {
   omitted: number;
 }
 
+/** @limit flows | entries of each list in the report of `weir run` | Further ones are only counted. */
 const MAX_ENTRIES = 500;
 /** So that a flood of one kind, or of paths of one site, leaves room for the others. */
 const MAX_IN_GROUP = 100;

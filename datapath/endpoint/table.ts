@@ -109,6 +109,10 @@ const NO_OWNER: Owner = {
   groups: [],
   noWorld: false,
 };
+/**
+ * @limit containers | endpoints: a container has one on each network | The container does not start
+ * (TOO_MANY_ENDPOINTS).
+ */
 const MAX_ENDPOINTS = 4000;
 const LAST_ID = 0xffff;
 const NO_ADDRESS = { 4: '0.0.0.0', 6: '::' } as const;

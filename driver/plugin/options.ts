@@ -19,7 +19,10 @@ import { checkPolicyTexts, type PolicyTexts } from '../../policy/index.ts';
 const MIN_MTU = 576;
 const MAX_MTU = 65535;
 const GATEWAY_MODES = ['nat', 'nat-unprotected', 'routed', 'isolated'] as const;
-/** TRUSTED_MAX of the datapath. */
+/**
+ * TRUSTED_MAX of the datapath.
+ * @limit containers | `trusted_host_interfaces` of a network | The network is not created (OPTION_INVALID).
+ */
 const MAX_TRUSTED = 8;
 const DEVICE_NAME = /^[^\s/]{1,15}$/;
 

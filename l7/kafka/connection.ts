@@ -7,7 +7,10 @@ import { planRequest, planUnreadable } from './plan.ts';
 import type { Expected, Outcome, Plan } from './plan.ts';
 import type { Quota } from './quota.ts';
 
-/** The default of a broker's `socket.request.max.bytes`. */
+/**
+ * The default of a broker's `socket.request.max.bytes`.
+ * @limit L7 | size of a Kafka request | The proxy cannot read it, so no Kafka rule allows it.
+ */
 export const MAX_FRAME = 100 << 20;
 /** How long a large frame may count against a quota. */
 const LARGE_FRAME_MS = 120_000;

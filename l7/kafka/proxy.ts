@@ -11,7 +11,9 @@ import { Peer, SOCKET_OPTIONS } from './peer.ts';
 import { Quota } from './quota.ts';
 import { NO_REQUEST } from './request.ts';
 
+/** @limit L7 | Kafka connections of one client | New ones are refused. */
 export const CONNECTIONS_PER_CLIENT = 256;
+/** @limit L7 | Kafka connections of all clients | New ones are refused. */
 const CONNECTIONS = 8192;
 const LARGE_FRAME_BYTES = { perClient: MAX_FRAME, total: 8 * MAX_FRAME };
 

@@ -1,6 +1,10 @@
 /** Chooses the resolved names that get a certificate. A container can resolve any number of names under a wildcard. */
 import { selectsName } from '../../policy/index.ts';
 
+/**
+ * @limit L7 | intercepted names, each with its certificate, for one wildcard | A further name replaces one that was
+ * idle for a minute; otherwise its handshakes are refused.
+ */
 export const MAX_NAMES = 256;
 /** A name makes room for another only after this time without use. That also limits the rate of signing. */
 export const IDLE_MS = 60_000;

@@ -12,7 +12,10 @@ import type { Target } from './proxy-request.ts';
 import { reset, tunnel } from './tunnel.ts';
 
 const HTTP_PORT = 80;
-/** One container must not use up the descriptors. */
+/**
+ * One container must not use up the descriptors.
+ * @limit connections | connections of one container through the upstream proxy | New ones are reset.
+ */
 const MAX_PER_CLIENT = 4_096;
 const BACKLOG = 4_096;
 

@@ -15,7 +15,10 @@ import { type RefusedName, RefusedNames } from './refused-names.ts';
 const GRACE_MS = 600_000;
 const COLLECT_MS = 60_000;
 const LONGEST_TTL_SECONDS = 86_400;
-/** Addresses that one container can add, so that it cannot fill the ipcache, which all containers share. */
+/**
+ * Addresses that one container can add, so that it cannot fill the ipcache, which all containers share.
+ * @limit DNS | unexpired addresses of allowed names, for one container | Further addresses are not allowed.
+ */
 const MAX_PER_CONTAINER = 8192;
 /** Share of a limit from which on addresses may soon have to make room. */
 const CROWDED = 3 / 4;

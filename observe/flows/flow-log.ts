@@ -4,6 +4,7 @@ import { type FlowKind, flowOf, type Occurrence } from '../occurrence.ts';
 import { timeText } from '../wall-clock.ts';
 import { TextSlots } from './text-slots.ts';
 
+/** @limit flows | flows that `weir observe` can show | The oldest one is overwritten. */
 const CAPACITY = 16_384;
 
 /**

@@ -7,6 +7,7 @@ import { OTHER } from './series.ts';
 const CONTAINER_MS = 60_000;
 /** A DNS name lasts this long without flows. */
 const NAME_MS = 3_600_000;
+/** @limit flows | DNS names in metrics | Further ones count as `world`. */
 export const MAX_NAMES = 200;
 const VALID = /^[\w./-]{1,253}$/;
 const RESERVED_PEERS = new Map<number, string>([

@@ -4,6 +4,10 @@ import { portSetsOf } from '../resolve/item-ports.ts';
 import type { EgressItem } from '../rule.ts';
 import type { PeerItem } from './peer-text.ts';
 
+/**
+ * @limit policy | entries of the policy map for an image's `weir.ingress` or `weir.egress` | The label counts as
+ * `none`.
+ */
 const MAX_ENTRIES = 256;
 /** The check of server names splits a name without a port into about 60 entries. */
 const MAX_SPLIT_ENTRIES = 2560;

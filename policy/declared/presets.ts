@@ -26,7 +26,10 @@ export interface Preset {
 }
 
 export const PRESET_NAME = /^[a-z\d][a-z\d_-]{0,62}$/;
-/** With those of nested presets. */
+/**
+ * With those of nested presets.
+ * @limit presets | entries of a preset | The preset allows nothing, and `weir status` warns.
+ */
 const MAX_ITEMS = 256;
 
 /** Returns a checksum of what a preset allows. */

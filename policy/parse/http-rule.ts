@@ -7,6 +7,7 @@ import { parseHeader, parseHeaderMatch } from './header-match.ts';
 import { parsePatternText } from './pattern-text.ts';
 import { members } from './shape.ts';
 
+/** @limit L7 | headers in one HTTP rule | The import is refused. */
 const MAX_HEADERS = 16;
 /** Of all patterns and values of a rule for PCRE. The proxy takes a rule as one line of at most 16 KB. */
 const MAX_WRITTEN = 6000;

@@ -15,6 +15,7 @@ import { members } from './shape.ts';
 const UNSUPPORTED = { listener: 'listeners are' };
 const UNSUPPORTED_RULES = { l7: 'rules on other protocols are', l7proto: 'rules on other protocols are' };
 const DNS_PORTS = ['53', 'domain'];
+/** @limit L7 | HTTP rules, Kafka rules or `serverNames` in one list | The import is refused. */
 const MAX_CLAUSES = 2000;
 
 /** What a port rule needs to know about its item. */

@@ -12,6 +12,7 @@ export type Pattern =
   /** Matches the empty text: anchors are accepted only where they change nothing. */
   | { kind: 'start' | 'end' };
 
+/** @limit L7 | characters of a pattern | The rule is refused. */
 const MAX_LENGTH = 1024;
 const MAX_REPEAT = 1000;
 const MAX_DEPTH = 20;

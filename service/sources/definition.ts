@@ -26,6 +26,7 @@ export interface Definition extends ServiceRef {
   check: Check;
 }
 
+/** @limit services | weight of a backend | The command fails (SERVICE_INVALID). */
 const MAX_WEIGHT = 100;
 /** Unspecified, loopback, multicast and reserved addresses, and IPv6 link-local ones, which need an interface. */
 const NO_BACKENDS = [

@@ -32,6 +32,7 @@ struct node_mac {
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
+	/* @limit cluster | other hosts | Further hosts are not reachable. */
 	__uint(max_entries, 8192);
 	__type(key, struct addr);
 	__type(value, struct node);

@@ -45,6 +45,10 @@ struct ipcache_entry {
 struct {
 	__uint(type, BPF_MAP_TYPE_LPM_TRIE);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
+	/*
+	 * @limit policy | CIDRs of rules, addresses of DNS names, and containers of other hosts | The change is refused
+	 * (MAP_FULL). | bpf-map-size: ipcache=N
+	 */
 	__uint(max_entries, 65536);
 	__type(key, struct ipcache_key);
 	__type(value, struct ipcache_entry);

@@ -46,6 +46,10 @@ static __always_inline __u32 service_nearest_slots(const struct service *service
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
+	/*
+	 * @limit services | ports of services and published ports, for IPv4 and IPv6 each | The port is refused
+	 * (MAP_FULL). | bpf-map-size: service=N
+	 */
 	__uint(max_entries, 32768);
 	__type(key, struct service_key);
 	__type(value, struct service);
@@ -82,6 +86,9 @@ struct backend {
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
+	/*
+	 * @limit services | backends of these ports | The change is refused (MAP_FULL). | bpf-map-size: backend=N
+	 */
 	__uint(max_entries, 32768);
 	__type(key, struct backend_key);
 	__type(value, struct backend);
