@@ -1,7 +1,9 @@
 /** The presets of this host: the built-in ones, and the user's files, whose changes it follows. */
+import { existsSync, lstatSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { describeError, KeyedLock, Listeners, type Log } from '../../base/index.ts';
+import { isContained } from '../../kernel/index.ts';
 import { type PresetFile, Presets } from '../../policy/index.ts';
 import { EXTENSION, type Folder, readFolder } from './read-folder.ts';
 import type { PresetUpgrades } from './upgrades.ts';
@@ -45,6 +47,10 @@ export class HostPresets {
   get problems(): string[] {
     const { ignored, problem } = this.#folder;
     if (problem !== undefined) return [`${problem}, so presets allow nothing`];
+    if (isHiddenFromPlugin(this.#options.folder))
+      return [
+        `the managed plugin cannot read ${this.#options.folder}: move the presets to /etc/weir/presets`,
+      ];
     const hint = `name it NAME${EXTENSION}, with a-z, 0-9, - and _ in NAME`;
     return [
       ...this.#current
@@ -96,6 +102,12 @@ export class HostPresets {
     this.#current = new Presets(this.#options.builtIn, files);
     this.onChanged.emit();
   }
+}
+
+/** The plugin sees only /etc/weir of the host. Another folder, or a link to one, would look as if it had no presets. */
+function isHiddenFromPlugin(folder: string): boolean {
+  if (!isContained() || existsSync(folder)) return false;
+  return !folder.startsWith('/etc/weir/') || lstatSync(folder, { throwIfNoEntry: false }) !== undefined;
 }
 
 function changedNames(before: Presets, after: Presets): string[] {

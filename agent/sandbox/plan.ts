@@ -17,6 +17,7 @@ const IMAGE_MS = 20_000;
 
 export async function planSandbox(parts: Parts, spec: api.SandboxSpec): Promise<api.SandboxPlan> {
   requireEnforcement(parts);
+  if (spec.network === undefined) requireOwnNetwork(parts);
   const { allow = [] } = spec;
   if (allow.some((text) => text.includes('@'))) await parts.presets.refresh();
   const names = [...new Set((spec.secrets ?? []).flatMap(splitList))];
@@ -55,6 +56,14 @@ function requireEnforcement({ config, datapath }: Parts): void {
     throw refusal('the agent enforces no policy', 'set policy-mode to default or always');
   if (datapath.audit)
     throw refusal('this host is in audit mode', 'end it with weir config PolicyAuditMode=disable');
+}
+
+/** With the global scope, Docker would create a Swarm network, which this host does not know before it has a container. */
+function requireOwnNetwork({ config, networks }: Parts): void {
+  if (config.scope === 'local' || networks.list().some(({ name }) => name === NETWORK)) return;
+  throw new UserError('SANDBOX_OPEN', 'weir run cannot create its network in Swarm (scope: global)', {
+    hint: 'give --network with an attachable network that has a container on this node',
+  });
 }
 
 /** Docker would refuse the start too, but would name a label that the user has not written. */

@@ -26,6 +26,10 @@ export async function findNetwork(client: Client, network: Network, mayCreate: b
   const hint = `create it with docker ${creationOf(network).join(' ')}`;
   if (id === undefined) throw new CommandError(`Docker has no network ${network.name}`, { hint });
   if ((await client.get<api.Network[]>('/v1/networks')).some((each) => each.id === id)) return id;
+  if (askDocker('network', 'inspect', '--format', '{{.Scope}}', id) === 'swarm')
+    throw new CommandError(`weir run cannot use the Swarm network ${network.name}`, {
+      hint: 'it must be an attachable network of weir that has a container on this node',
+    });
   throw new CommandError(
     `the network ${network.name} is not one of this weir agent, and would restrict nothing`,
     {

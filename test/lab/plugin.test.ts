@@ -5,12 +5,13 @@ import { join } from 'node:path';
 import type { api } from '../../base/index.ts';
 import { eventually } from '../../base/wait.test-support.ts';
 import { callApi, setPolicy } from './api.ts';
-import { addressOf, importLabImage, reachable, remove, start } from './containers.ts';
+import { addressOf, IMAGE, importLabImage, reachable, remove, start } from './containers.ts';
 import { driversOf, PLUGIN } from './driver.ts';
 import { CHECKOUT, LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 import { disablePlugin, enablePlugin, pidOfPlugin, placeState, setPlugin } from './managed-plugin.ts';
 import { run, until } from './run.ts';
+import { runSandbox } from './sandbox-lab.ts';
 import { addressesInUse, answers, endService, serve } from './swarm-service.ts';
 
 const DRIVERS = driversOf(PLUGIN);
@@ -203,6 +204,26 @@ plugin.test.long(
     await until('all addresses are free', async () => (await addressesInUse(host)) === 0);
   },
 );
+
+plugin.test.long('weir run refuses Swarm networks without a container on this node', async (host) => {
+  const refusal = async (...options: string[]): Promise<string> =>
+    (await runSandbox(host, options, ['--rm', IMAGE, 'true'])).stderr;
+  assert.match(await refusal(), /^weir: weir run cannot create its network in Swarm .*\n$/);
+  await host.docker('network', 'create', ...DRIVERS, '--subnet', '10.89.0.0/24', '--attachable', 'unused');
+  assert.match(
+    await refusal('--network', 'unused'),
+    /^weir: weir run cannot use the Swarm network unused .*\n$/,
+  );
+  await host.docker('network', 'rm', 'unused');
+});
+
+plugin.test.long('the status warns about a preset-dir that the plugin cannot read', async (host) => {
+  await disablePlugin(host);
+  await setPlugin(host, 'WEIR_PRESET_DIR=/srv/presets');
+  await enablePlugin(host);
+  const { stdout } = await host.attemptWeir('status');
+  assert.match(stdout, /presets: +Warning .*the managed plugin cannot read \/srv\/presets/);
+});
 
 plugin.test('the removed plugin leaves nothing behind', async (host) => {
   await remove(host);
