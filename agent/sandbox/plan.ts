@@ -17,7 +17,7 @@ const IMAGE_MS = 20_000;
 
 export async function planSandbox(parts: Parts, spec: api.SandboxSpec): Promise<api.SandboxPlan> {
   requireEnforcement(parts);
-  if (spec.network === undefined) requireOwnNetwork(parts);
+  requireNetwork(parts, spec);
   const { allow = [] } = spec;
   if (allow.some((text) => text.includes('@'))) await parts.presets.refresh();
   const names = [...new Set((spec.secrets ?? []).flatMap(splitList))];
@@ -59,8 +59,9 @@ function requireEnforcement({ config, datapath }: Parts): void {
 }
 
 /** With the global scope, Docker would create a Swarm network, which this host does not know before it has a container. */
-function requireOwnNetwork({ config, networks }: Parts): void {
-  if (config.scope === 'local' || networks.list().some(({ name }) => name === NETWORK)) return;
+function requireNetwork({ config, networks }: Parts, { network }: api.SandboxSpec): void {
+  if (config.scope === 'local' || network !== undefined) return;
+  if (networks.list().some(({ name }) => name === NETWORK)) return;
   throw new UserError('SANDBOX_OPEN', 'weir run cannot create its network in Swarm (scope: global)', {
     hint: 'give --network with an attachable network that has a container on this node',
   });

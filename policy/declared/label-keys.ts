@@ -10,8 +10,9 @@ type Labels = Readonly<Record<string, string>>;
 /** Throws UserError POLICY_LABEL_INVALID for a key that is meant as `weir.ingress` or `weir.egress`. */
 export function checkRuleKeys(labels: Labels): void {
   for (const [key, value] of Object.entries(labels)) {
-    const meant = meantLabels(key, value, looksLikeRule).find(hasRules);
-    if (meant !== undefined) throw invalidItem(`label ${key} is unknown`, `write ${meant.key}`);
+    const [meant] = meantLabels(key, value, looksLikeRule);
+    if (meant !== undefined && hasRules(meant))
+      throw invalidItem(`label ${key} is unknown`, `write ${meant.key}`);
   }
 }
 
