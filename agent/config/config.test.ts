@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { describeError, WeirError } from '../../base/index.ts';
-import { UNSUPPORTED, SETTINGS, flagOf, type SettingName } from './settings.ts';
+import { UNSUPPORTED, SETTINGS, flagOf, type SettingName, TOPICS } from './settings.ts';
 import { loadConfig, type AgentConfig, type Loaded } from './config.ts';
 
 interface Given {
@@ -323,4 +323,11 @@ test('--no-mdns needs no value, and --join takes names and addresses', () => {
   const { noMdns, join } = load({ argv: ['--no-mdns', '--join', 'host1, 192.0.2.7:99,fd00::7'] }).config;
   assert.deepEqual([noMdns, join], ['true', ['host1', '192.0.2.7:99', '[fd00::7]']]);
   assert.throws(() => load({ argv: ['--join', 'https://host1'] }), /is not a host/);
+});
+
+test('each setting is in one section of the reference', () => {
+  assert.deepEqual(
+    Object.values(TOPICS).flatMap((settings) => Object.keys(settings)),
+    Object.keys(SETTINGS),
+  );
 });
