@@ -66,7 +66,7 @@ function networkMethods(options: NetworkDriverOptions): Methods {
       await checkPresets(request.options.policy, options);
       if (request.options.isSpanned === true && !isClustered)
         throw new UserError('NO_CLUSTER', 'weir.span=cluster: this host belongs to no cluster', {
-          hint: 'start the agent with --kvstore etcd, see docs/reference/cluster.md',
+          hint: 'run `weir cluster init` or `weir cluster join`, see docs/guides/cluster.md',
         });
       if (request.options.isSpanned === true && scope === 'local' && !request.pools.every(hasPool))
         throw new UserError(
