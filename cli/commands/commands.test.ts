@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { api } from '../../base/index.ts';
-import { clientCommit } from '../client-version.ts';
+import { clientCommit, clientVersion } from '../client-version.ts';
 import { type Answers, fakeAgent, refuse } from '../fake-agent.test-support.ts';
 import { prints, printsJson } from '../golden.test-support.ts';
 import { status } from '../sample.test-support.ts';
@@ -48,7 +48,7 @@ policy-mode   always   file`,
   {
     line: 'version',
     out: `
-Client:   0.1.0 (node ${process.versions.node}, commit ${clientCommit()})
+Client:   ${clientVersion()} (node ${process.versions.node}, commit ${clientCommit()})
 Daemon:   0.1.0 (API v1, node 20.20.2, kernel 6.6.1, commit 0123456789ab)`,
   },
 ]);
@@ -57,7 +57,10 @@ printsJson(ANSWERS, [
   { line: 'status', want: status },
   {
     line: 'version',
-    want: { client: { version: '0.1.0', commit: clientCommit(), node: process.versions.node }, daemon },
+    want: {
+      client: { version: clientVersion(), commit: clientCommit(), node: process.versions.node },
+      daemon,
+    },
   },
 ]);
 
