@@ -32,7 +32,7 @@ function throughStack(
   if (problem !== undefined)
     return {
       state: 'failure',
-      message: `${PASSES}, which may drop it: ${problem}; a kernel without nf_tables needs --host-routing direct (docs/reference/host.md)`,
+      message: `${PASSES}, which may drop it: ${problem}; a kernel without nf_tables needs --host-routing direct (docs/reference/host.md#direct-host-routing)`,
     };
   if (unforwarded.length > 0)
     return {
@@ -42,7 +42,7 @@ function throughStack(
   if (lacksFirewalldZone(chains))
     return {
       state: 'warning',
-      message: `${PASSES}, where firewalld rejects it without the zone weir and the policy weir-forwarding: run \`firewall-cmd --reload\`, or create them (docs/reference/host.md)`,
+      message: `${PASSES}, where firewalld rejects it without the zone weir and the policy weir-forwarding: run \`firewall-cmd --reload\`, or create them (docs/reference/host.md#firewalld)`,
     };
   if (most > 0 && tracked >= most * NEARLY_FULL)
     return {
@@ -55,7 +55,7 @@ function throughStack(
       message: `${PASSES}, but IPv6 clients do not reach containers without IPv6: install the kernel modules nft_dup_ipv4 and nft_dup_ipv6`,
     };
   const notes = closedChains(chains).map(
-    (chain) => `; ${chain} drops by default and has no rule for "weir*" (docs/reference/host.md)`,
+    (chain) => `; ${chain} drops by default and has no rule for "weir*" (docs/guides/firewalls.md#nftables)`,
   );
   return { state: 'ok', message: `${PASSES}${notes.join('')}` };
 }
