@@ -1,4 +1,4 @@
-# Three rules on requests between unchanged applications. README.md has the commands to try them.
+# Three L7 rules between unchanged applications. README.md has the commands to try them.
 x-client: &client
   entrypoint: [sleep, 365d]
   stop_signal: SIGKILL
