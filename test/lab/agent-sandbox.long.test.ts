@@ -3,16 +3,11 @@ import assert from 'node:assert/strict';
 import { cpSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parse } from 'yaml';
+import { codeBlocksOf, runStep, type Step, stepsOf } from './document-steps.ts';
 import { DRIVER, DRIVERS } from './driver.ts';
 import { CHECKOUT, LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 import { until } from './run.ts';
-
-interface Step {
-  command: string;
-  /** Lines that the output must have; "…" stands for any text. */
-  output: string[];
-}
 
 const EXAMPLE = join(CHECKOUT, 'examples/agent-sandbox');
 const RESTART = 'systemctl restart weir';
@@ -43,21 +38,9 @@ function python(program: string): string[] {
 /** Returns the commands of the README by their heading. */
 function sections(): Map<string, Step[]> {
   const parts = readFileSync(join(EXAMPLE, 'README.md'), 'utf8').split(/^## /m).slice(1);
-  return new Map(parts.map((part) => [part.slice(0, part.indexOf('\n')), stepsOf(part)]));
-}
-
-function stepsOf(text: string): Step[] {
-  return [...text.matchAll(/^```(sh|console)\n([^]*?)\n```/gm)].flatMap(([, kind, block = '']) =>
-    (kind === 'sh' ? block.split('\n') : block.split(/^# /m).slice(1)).map((step) => {
-      const [command = '', ...output] = step.trim().split('\n');
-      return { command, output };
-    }),
+  return new Map(
+    parts.map((part) => [part.slice(0, part.indexOf('\n')), codeBlocksOf(part).flatMap(stepsOf)]),
   );
-}
-
-function hasLine(output: string, line: string): boolean {
-  const parts = line.split('…').map((part) => part.replaceAll(/[^\w ]/g, String.raw`\$&`));
-  return new RegExp(`^${parts.join('.*')}$`, 'm').test(output);
 }
 
 /** Copies the example for the driver's name. */
@@ -72,22 +55,11 @@ function copyExample(host: LabHost): void {
 async function runSteps(host: LabHost, steps: Step[] = []): Promise<void> {
   assert.notEqual(steps.length, 0);
   const folder = join(host.machine.folder, 'agent-sandbox');
-  const compose =
-    host.machine.dockerd === '' ? 'docker-compose' : '/usr/libexec/docker/cli-plugins/docker-compose';
-  const env = {
-    PATH: `${join(CHECKOUT, 'bin')}:${process.env['PATH']}`,
-    DOCKER_HOST: `unix://${host.dockerSocket}`,
-  };
-  for (const { command, output } of steps) {
-    if (command === RESTART) {
+  for (const step of steps) {
+    if (step.command === RESTART) {
       await host.killAgent();
       await host.agent();
-      continue;
-    }
-    const line = `docker() { if [ $1 = compose ]; then ${compose} "\${@:2}"; else command docker "$@"; fi; }; cd ${folder}; { ${command.replace(' exec ', ' exec -T ')}; } 2>&1`; // there is no terminal
-    const { code, stdout } = await host.attempt(['bash', '-c', line], { env });
-    const isShown = output.length === 0 ? code === 0 : output.every((wanted) => hasLine(stdout, wanted));
-    assert.ok(isShown, `${command}\n${stdout}`);
+    } else await runStep(host, folder, step);
   }
 }
 
@@ -133,7 +105,7 @@ const sandbox = lab(
 );
 
 sandbox.test('the commands of the example have the documented output', async (host) => {
-  for (const heading of ['One command', 'With Compose', 'The key', 'Rules inside HTTPS', 'What happened'])
+  for (const heading of ['One command', 'With Compose', 'The key', 'HTTPS rules', 'What happened'])
     await runSteps(host, readme.get(heading));
 });
 
