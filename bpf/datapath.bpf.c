@@ -35,17 +35,17 @@ int from_container(struct __sk_buff *skb)
 		return drop(skb, DIRECTION_EGRESS, DROP_NO_CONFIGURATION);
 	reason = container_frame(skb, context);
 	if (!reason)
-		return context->action;
-	if (is_policy_drop(reason) && context->direction == DIRECTION_EGRESS && is_dns(&context->packet))
+		return context->outcome.action;
+	if (is_policy_drop(reason) && context->outcome.direction == DIRECTION_EGRESS && is_dns(&context->packet))
 		query_copy(skb);
-	drop(skb, context->direction, reason);
-	if ((reason == DROP_NO_BACKEND || context->is_refused) &&
+	drop(skb, context->outcome.direction, reason);
+	if ((reason == DROP_NO_BACKEND || context->outcome.is_refused) &&
 	    (tcp_reset_fits(&context->packet, reason == DROP_LEFT_PROXY) ||
 	     (is_policy_drop(reason) && tcp_reset_fits(&context->packet, true))))
 		tcp_reset_reply(skb);
 	else
 		icmp_error_reply(skb, reason);
-	return context->action ? context->action : TC_ACT_SHOT;
+	return context->outcome.action ? context->outcome.action : TC_ACT_SHOT;
 }
 
 /*
@@ -102,7 +102,8 @@ static __always_inline int host_frame(struct __sk_buff *skb, struct context *con
 	fragment_store(packet, &packet->destination, packet->tuple.destination_port);
 	trace_forward(context, TRACE_TO_ENDPOINT);
 	answer_observe(skb, context);
-	if (context->translated && context->reply && (context->backend || context->source.identity == IDENTITY_HOST))
+	if (context->service.translated && context->ct.reply &&
+	    (context->service.backend || context->source.identity == IDENTITY_HOST))
 		return frontend_rewrite_source(skb, context);
 	return is_loopback ? loopback_masquerade(skb) : 0;
 }
@@ -119,8 +120,8 @@ int to_container(struct __sk_buff *skb)
 	context = context_begin(skb, DIRECTION_INGRESS);
 	reason = context ? host_frame(skb, context) : DROP_NO_CONFIGURATION;
 	if (reason || !context)
-		return drop(skb, context ? context->direction : DIRECTION_INGRESS, reason);
-	return context->to_proxy ? deliver_proxy(skb, context) : TC_ACT_OK;
+		return drop(skb, context ? context->outcome.direction : DIRECTION_INGRESS, reason);
+	return context->l7.to_proxy ? deliver_proxy(skb, context) : TC_ACT_OK;
 }
 
 /* Ingress of the device to the proxy for requests. */
@@ -138,10 +139,10 @@ int from_l7(struct __sk_buff *skb)
 		return TC_ACT_SHOT;
 	reason = proxy_send(skb, context);
 	if (!reason)
-		return context->action;
-	drop(skb, context->direction, reason);
+		return context->outcome.action;
+	drop(skb, context->outcome.direction, reason);
 	icmp_error_reply(skb, reason);
-	return context->action ? context->action : TC_ACT_SHOT;
+	return context->outcome.action ? context->outcome.action : TC_ACT_SHOT;
 }
 
 /* Ingress of its peer, in the proxy's namespace. */
@@ -204,7 +205,7 @@ int to_overlay(struct __sk_buff *skb)
 	reason = context ? parse(skb) : DROP_NO_CONFIGURATION;
 	if (!reason)
 		reason = is_for_relay(skb, context) ? forwarded_relay(skb, context) : tunnel_send_own(skb);
-	return reason ? drop(skb, DIRECTION_EGRESS, reason) : context->action;
+	return reason ? drop(skb, DIRECTION_EGRESS, reason) : context->outcome.action;
 }
 
 /* Ingress of a WireGuard device of weir: packets from other hosts and their containers. */
@@ -221,7 +222,7 @@ int from_overlay(struct __sk_buff *skb)
 	struct context *context = context_begin(skb, DIRECTION_INGRESS);
 	int reason = context ? device_receive(skb, context) : DROP_NO_CONFIGURATION;
 
-	return reason ? drop(skb, DIRECTION_INGRESS, reason) : context->action;
+	return reason ? drop(skb, DIRECTION_INGRESS, reason) : context->outcome.action;
 }
 
 /* Ingress of the veth pair in which the kernel completes checksums. */
@@ -249,7 +250,7 @@ int from_proxy(struct __sk_buff *skb)
 	if (!context || parse(skb) || context->packet.tuple.source_port != bpf_htons(DNS_PORT))
 		return TC_ACT_SHOT;
 	reason = proxy_reply(skb, context);
-	return reason ? drop(skb, DIRECTION_INGRESS, reason) : context->action;
+	return reason ? drop(skb, DIRECTION_INGRESS, reason) : context->outcome.action;
 }
 
 /* Egress of the loopback device. */

@@ -94,16 +94,16 @@ static __always_inline int container_translate(struct __sk_buff *skb, struct con
 
 	if (addr_is_loopback4(&context->packet.destination))
 		return rewrite_destination(skb, context, outside, outside_port);
-	if (!context->translated)
+	if (!context->service.translated)
 		return 0;
 	if (becomes_ipv4(&context->packet))
 		return family_to_ipv4(skb);
-	if (!context->reply)
+	if (!context->ct.reply)
 		/* its kernel would drop a packet from its own address as spoofed */
-		return context->hairpin ? frontend_masquerade(skb, context, &context->frontend)
-					: rewrite_destination(skb, context, outside, outside_port);
+		return context->delivery.hairpin ? frontend_masquerade(skb, context, &context->service.frontend)
+						 : rewrite_destination(skb, context, outside, outside_port);
 	reason = frontend_rewrite_source(skb, context);
-	if (!reason && context->hairpin)
+	if (!reason && context->delivery.hairpin)
 		reason = rewrite_destination(skb, context, outside, outside_port);
 	return reason;
 }
@@ -140,7 +140,7 @@ static __always_inline int container_decide(struct context *context, const struc
 	endpoint = side_resolve(&packet->destination, destination);
 	/* the proxy uses the addresses that the server is to see, so there is nothing to translate */
 	if (!endpoint && leg_is_upstream(context))
-		return context->from_proxy && (destination->ipcache_flags & IPCACHE_UNROUTABLE)
+		return context->l7.from_proxy && (destination->ipcache_flags & IPCACHE_UNROUTABLE)
 			       ? DROP_STALE_OR_UNROUTABLE
 			       : flow_verdict(false);
 	/* only the host can have the gateway's address, or an IPv6 client that is translated to it */
@@ -155,28 +155,28 @@ static __always_inline int container_decide(struct context *context, const struc
 		return DROP_NO_BACKEND;
 	/* the backend of a service may be outside */
 	if ((destination->ipcache_flags & IPCACHE_UNROUTABLE) ||
-	    (found && !endpoint && !context->backend && !becomes_ipv6(packet) &&
+	    (found && !endpoint && !context->service.backend && !becomes_ipv6(packet) &&
 	     !addr_is_loopback4(&packet->destination) && !addr_is_link_local6(&packet->destination))) {
 		destination->identity = IDENTITY_UNKNOWN;
 		return DROP_STALE_OR_UNROUTABLE;
 	}
-	context->on_link = endpoint && !found && is_on_link(context, device);
+	context->delivery.on_link = endpoint && !found && is_on_link(context, device);
 	reason = flow_verdict(mapping != 0);
-	if (is_policy_drop(reason) && context->direction == DIRECTION_EGRESS && !context->reply &&
+	if (is_policy_drop(reason) && context->outcome.direction == DIRECTION_EGRESS && !context->ct.reply &&
 	    (context->source.flags & ENDPOINT_REJECTS)) {
-		context->flags |= CONFIG_DENY_ICMP;
-		context->is_refused = true;
+		context->config.flags |= CONFIG_DENY_ICMP;
+		context->outcome.is_refused = true;
 	}
 	/* the reset comes from the address that the client has used */
-	if (context->is_refused && context->translated)
+	if (context->outcome.is_refused && context->service.translated)
 		frontend_undo(context);
 	if (reason)
 		return reason;
 	if (mapping)
-		mapping->expires = context->expires;
+		mapping->expires = context->ct.expires;
 	balance_track(context);
 	multihome_track(context);
-	context->to_ipv6 = found && becomes_ipv6(packet);
+	context->service.to_ipv6 = found && becomes_ipv6(packet);
 	return 0;
 }
 
@@ -200,22 +200,22 @@ static __always_inline int container_send(struct __sk_buff *skb, struct context 
 	if (reason)
 		return reason;
 	fragment_store(&context->packet, &outside, outside_port);
-	if (context->to_ipv6)
+	if (context->service.to_ipv6)
 		return family_reply(skb);
 	if (is_relayed(context))
 		return relay_reply(skb);
 	if (!destination->end.ifindex && needs_relay(context))
 		return relay_forward_own(skb);
-	if (!destination->end.ifindex && destination->identity != IDENTITY_HOST && !context->link)
+	if (!destination->end.ifindex && destination->identity != IDENTITY_HOST && !context->delivery.link)
 		return is_for_overlay(context) ? overlay_send(skb) : deliver_world(skb);
-	context->hairpin =
-		context->link || (destination->end.ifindex && destination->container == context->source.container);
+	context->delivery.hairpin = context->delivery.link ||
+				    (destination->end.ifindex && destination->container == context->source.container);
 	reason = container_translate(skb, context, &outside, outside_port);
 	if (reason)
 		return reason;
 	if (destination->end.ifindex)
 		return deliver_local(skb, context);
-	return context->link ? deliver_link(skb, context) : deliver_host(context);
+	return context->delivery.link ? deliver_link(skb, context) : deliver_host(context);
 }
 
 /* Sends a packet of the proxy for requests, as the container for which it stands would. Returns 0 or a drop reason. */
@@ -227,8 +227,8 @@ static __always_inline int proxy_send(struct __sk_buff *skb, struct context *con
 		owner = bpf_map_lookup_elem(&weir_endpoint, &context->packet.destination);
 	if (!owner)
 		return DROP_STALE_OR_UNROUTABLE;
-	context->from_proxy = true;
-	context->owner = owner->ifindex;
+	context->l7.from_proxy = true;
+	context->l7.owner = owner->ifindex;
 	return container_send(skb, context, 0);
 }
 
@@ -279,7 +279,7 @@ static __always_inline int container_frame(struct __sk_buff *skb, struct context
 	if (!device)
 		return DROP_NO_CONFIGURATION;
 	side_of_endpoint(&device->endpoint, &context->source);
-	context->socket = bpf_get_socket_cookie(skb);
+	context->frame.socket = bpf_get_socket_cookie(skb);
 	if (skb->protocol == bpf_htons(ETH_P_ARP))
 		return arp_send(skb, context, device);
 	reason = parse(skb);

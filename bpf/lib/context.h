@@ -58,75 +58,171 @@ struct arrival {
 	__u16 unused;
 };
 
-struct context {
-	struct packet packet;
-	struct side source; /* in the direction of this packet */
-	struct side destination;
-	struct policy_result verdict; /* of the last policy lookup */
-	struct rewrite rewrite;
-	struct ct_key key;    /* of the connection */
-	struct addr frontend; /* with its port: the published address, if `translated` is set */
-	struct addr nat_address;
-	struct addr relay; /* with is_relayed: the host that relays the connection from its published port */
-	__u64 time;	   /* from context_time(), 0 = not read yet */
-	__u64 socket;	   /* cookie of the socket of a container that has sent the packet, 0 = none */
-	__u32 ifindex;	   /* of the packet */
-	__u32 input;	   /* device on which the packet has reached the host */
-	__u32 length;
-	__u32 generation; /* read once, so that a packet never uses two policy revisions */
-	__u32 epoch;	  /* read before any endpoint, so that a later change is detected */
+/*
+ * A copy of struct config, so that a packet never uses two policy revisions.
+ * Writer: `context_reset`; container.h adds CONFIG_DENY_ICMP for one packet. Readers: all features.
+ */
+struct context_config {
+	__u32 generation;
+	__u32 epoch; /* read before any endpoint, so that a later change is detected */
 	__u32 trace_level;
-	__u32 flags;	  /* enum config_flag */
-	__u32 expires;	  /* of the connection, in ticks */
-	__u32 link;	  /* device of a client with a link-local address, which is valid only there; else 0 */
-	__u32 nat_device; /* struct ct_entry */
-	__u32 action;	  /* return value of the entry program; 0 if the packet is dropped without a response */
-	__u16 mtu;	  /* of the route, if the packet is too large for it; 0 = unknown */
-	__be16 nat_port;  /* masquerade port of the connection, with nat_address; 0 = none */
-	__be16 frontend_port;
-	__u8 ct_state;	 /* enum ct_state */
-	__u8 high;	 /* the packet's source is the second end in `key` */
-	__u8 reply;	 /* the packet is from the responder to the initiator */
-	__u8 changed;	 /* the packet changed the state of its connection */
-	__u8 audited;	 /* enum ct_flag: sides whose policy denies the packet in audit mode */
+	__u32 flags; /* enum config_flag */
+	__u32 proxy; /* device to the L7 proxy */
+};
+
+/*
+ * The part of the host's network stack in the connection.
+ * Writers: `context_reset`, stack/forwarded.h and stack/input.h; verdict.h loads `way` from the entry.
+ * Readers: verdict.h; `way` also deliver.h, uplink.h, relay.h and handover.h.
+ */
+struct context_stack {
+	__u8 way;	       /* enum ct_way */
+	__u8 host_masqueraded; /* forwarded and masqueraded by the host */
+	__u8 is_unwanted;      /* only weir's own rule in the host's firewall has accepted the packet */
+};
+
+/*
+ * Properties of the packet that are not in its headers.
+ * Writers: `context_begin` (fast.h and listener.h in its place) and `context_time`; container.h sets `socket`, and stack/
+ * corrects `input`. Readers: all features.
+ */
+struct context_frame {
+	__u64 time;    /* from context_time(), 0 = not read yet */
+	__u64 socket;  /* cookie of the socket of a container that has sent the packet, 0 = none */
+	__u32 ifindex; /* of the packet */
+	__u32 input;   /* device on which the packet has reached the host */
+	__u32 length;
+};
+
+/*
+ * What the entry program does with the packet at its end.
+ * Writers: the function that delivers, answers or refuses the packet. Readers: entry programs, event.h and icmp-error.h.
+ */
+struct context_outcome {
+	__u32 action;	 /* return value of the entry program; 0 if the packet is dropped without a response */
+	__u16 mtu;	 /* of the route, if the packet is too large for it; 0 = unknown */
 	__u8 direction;	 /* enum policy_direction: of the program, or of the policy that denied the packet */
+	__u8 is_refused; /* a dropped segment gets a reset */
+};
+
+/*
+ * The decision of policy. It is empty if the connection's entry has admitted the packet.
+ * Writers: decision.h and authentication.h. Readers: these, verdict.h and event.h.
+ */
+struct context_policy {
+	struct policy_result verdict; /* of the last policy lookup */
+	__u8 audited;		      /* enum ct_flag: sides whose policy denies the packet in audit mode */
+	__u8 needs_encryption;	      /* CT_NEEDS_ENCRYPTION or 0 */
+};
+
+/*
+ * The packet's connection.
+ * Writers: `flow_verdict` (verdict.h, state.h, traffic.h), or fast.h in its place; balance.h sets `stamped` too.
+ * Readers: all features, during the verdict and after it.
+ */
+struct context_ct {
+	struct ct_key key;
+	__u32 expires; /* in ticks */
+	__u8 state;    /* enum ct_state */
+	__u8 high;     /* the packet's source is the second end in `key` */
+	__u8 reply;    /* the packet is from the responder to the initiator */
+	__u8 is_open;  /* the connection had an entry before this packet */
+	__u8 changed;  /* the packet changed the state of its connection */
+	__u8 stamped;  /* the packet has extended the timeout of its connection */
+	__u8 replied;  /* the connection has had a reply */
+	__u8 answered; /* struct ct_entry */
+	__u8 counted;  /* enum edge_change: what the packet adds to `scratch.edge` */
+};
+
+/*
+ * The masquerading that the connection had before this packet.
+ * Writer: verdict.h, from the entry. Readers: nat.h, deliver.h, portless.h, family.h and overlay.h.
+ */
+struct context_nat {
+	struct addr address;
+	__u32 device; /* `nat_device` of struct ct_entry */
+	__be16 port;  /* 0 = none */
+};
+
+/*
+ * The published port or service that the connection uses.
+ * Writers: service/ and stack/, for a packet to a frontend; verdict.h, from the entry of a known connection; deliver.h
+ * chooses a missing `frontend`, and container.h sets `to_ipv6`. Readers: all features that decide or deliver.
+ */
+struct context_service {
+	struct addr frontend; /* with its port: the published address, if `translated` is set */
+	struct addr relay;    /* with is_relayed: the host that relays the connection from its published port */
+	__u32 affinity;	      /* time for which the client keeps the backend, in ticks; 0 = none */
+	__be16 frontend_port;
+	__u16 backend;	 /* number of the service's backend, 0 = not balanced */
 	__u8 translated; /* the connection uses a published port */
+	__u8 is_virtual; /* the frontend is a service's own address, not one of the host */
+	__u8 is_relayed; /* struct ct_entry */
+	__u8 to_ipv6;	 /* an IPv4 reply to an IPv6 client */
+};
+
+/*
+ * The connection's way through the L7 proxy.
+ * Writers: legs.h and verdict.h; `proxy_send` and fast.h, for packets of the proxy.
+ * Readers: these, state.h, traffic.h, event.h, router.h, `to_container`, `source_device` and `destination_device`.
+ */
+struct context_l7 {
+	struct slot_key sets;
+	__u32 owner; /* with from_proxy or to_proxy: device of a container of the connection */
+	__u8 from_proxy;
+	__u8 to_proxy;
+	__u8 upstream; /* struct ct_key */
+};
+
+/*
+ * How the packet reaches its destination.
+ * Writers: the code that resolves the destination: container.h, uplink.h, overlay.h, relay.h, router.h and multicast.h;
+ * verdict.h loads `link` from the entry. Readers: container.h, uplink.h, deliver.h, frontend.h and `flow_verdict`.
+ */
+struct context_delivery {
+	__u32 link;	/* device of a client with a link-local address, which is valid only there; else 0 */
+	__u8 on_link;	/* from a container to another one on the same network, not through a published port */
+	__u8 by_router; /* routed via a neighbour, or from or to a secondary address (router.h) */
+	__u8 is_copy;	/* of a broadcast or multicast: has no connection */
 	/*
 	 * The container connects to itself through a published port, or replies to a client with a link-local address:
 	 * both ends of the connection are translated. This is a field and not a local variable: the
 	 * verifier of Linux 6.1 may treat a variable that is kept across a call as a constant and skip a branch.
 	 */
 	__u8 hairpin;
-	__u8 host_masqueraded; /* forwarded and masqueraded by the host */
-	__u8 on_link;	       /* from a container to another one on the same network, not through a published port */
-	__u8 by_router;	       /* routed via a neighbour, or from or to a further address (router.h) */
-	__u8 is_virtual;       /* the frontend is a service's own address, not one of the host */
-	__u8 stamped;	       /* the packet has extended the timeout of its connection */
-	__u8 answered;	       /* struct ct_entry */
-	__u8 replied;	       /* the connection has had a reply */
-	__u8 is_relayed;       /* struct ct_entry */
-	__u8 is_open;	       /* the connection had an entry before this packet */
-	__u8 is_refused;       /* a dropped segment gets a reset */
-	__u8 to_ipv6;	       /* an IPv4 reply to an IPv6 client */
-	__u8 is_copy;	       /* of a broadcast or multicast: has no connection */
-	__u8 from_proxy;       /* sent by the proxy for requests */
-	__u8 to_proxy;
-	__u8 needs_encryption; /* CT_NEEDS_ENCRYPTION or 0 */
-	__u8 upstream;	       /* struct ct_key */
-	__u8 way;	       /* enum ct_way */
-	__u8 is_unwanted;      /* only weir's own rule in the host's firewall has accepted the packet */
-	__u8 counted;	       /* enum edge_change */
-	struct slot_key sets;
-	__u32 proxy;		 /* struct config */
-	__u32 owner;		 /* with from_proxy or to_proxy: device of a container of the connection */
-	__u16 backend;		 /* number of the service's backend, 0 = not balanced */
-	__u32 affinity;		 /* time for which the client keeps the backend, in ticks; 0 = none */
-	struct ct_entry entry;	 /* scratch space for a decision on a connection, not initialized */
-	struct ticket ticket;	 /* scratch space for a new connection */
-	struct edge_key edge;	 /* with `counted`, else not initialized */
-	struct edge_count count; /* scratch space for a new edge */
-	struct l4_fields fields; /* scratch space for a translation */
-	struct arrival arrival;	 /* of a packet from the tunnel, else not initialized */
+};
+
+/* Values that would otherwise be on the stack. Each has the data of an earlier packet until its user fills it. */
+struct context_scratch {
+	struct ct_entry entry;	 /* verdict.h, with table.h and traffic.h: a decision on a connection */
+	struct ticket ticket;	 /* table.h: of a new connection */
+	struct edge_key edge;	 /* traffic.h and fast.h */
+	struct edge_count count; /* traffic.h: of a new edge */
+	struct l4_fields fields; /* rewrite.h and family.h */
+};
+
+/* No pinned map and no code of the agent depends on this layout. */
+struct context {
+	/* Writers: `parse` or fast.h. The lookup of a frontend or of a masquerade port replaces the destination. */
+	struct packet packet;
+	/* In the direction of this packet. Writers: the `side_` functions below, whose callers may correct the identity. */
+	struct side source;
+	struct side destination;
+	struct rewrite rewrite; /* the argument of `rewrite_apply`: its caller writes it */
+	struct context_config config;
+	struct context_stack stack;
+	struct context_frame frame;
+	struct context_outcome outcome;
+	struct context_policy policy;
+	struct context_ct ct;
+	struct context_nat nat;
+	struct context_service service;
+	struct context_l7 l7;
+	struct context_delivery delivery;
+	/* `context_reset` clears all members above this line, with one instruction for every 8 bytes, and none below. */
+	struct context_scratch scratch;
+	/* Writers: arrival.h, before `context_reset`, and overlay.h. Readers: overlay/ and relay.h. */
+	struct arrival arrival;
 };
 
 struct {
@@ -152,14 +248,14 @@ static __always_inline struct context *context_reset(enum policy_direction direc
 
 	if (!context || !config || !epoch)
 		return 0;
-	__builtin_memset(context, 0, offsetof(struct context, entry));
-	context->generation = config->generation;
-	context->epoch = *epoch;
-	context->trace_level = config->trace_level;
-	context->flags = config->flags;
-	context->way = config->flags & CONFIG_HOST_STACK ? WAY_NETFILTER : WAY_DIRECT;
-	context->proxy = config->proxy;
-	context->direction = direction;
+	__builtin_memset(context, 0, offsetof(struct context, scratch));
+	context->config.generation = config->generation;
+	context->config.epoch = *epoch;
+	context->config.trace_level = config->trace_level;
+	context->config.flags = config->flags;
+	context->stack.way = config->flags & CONFIG_HOST_STACK ? WAY_NETFILTER : WAY_DIRECT;
+	context->config.proxy = config->proxy;
+	context->outcome.direction = direction;
 	return context;
 }
 
@@ -170,29 +266,29 @@ static __always_inline struct context *context_begin(struct __sk_buff *skb, enum
 
 	if (!context)
 		return 0;
-	context->input = context->ifindex = skb->ifindex;
-	context->length = skb->len;
+	context->frame.input = context->frame.ifindex = skb->ifindex;
+	context->frame.length = skb->len;
 	return context;
 }
 
 /* Returns the device of the container that has sent the packet, or for which the proxy has sent it. */
 static __always_inline __u32 source_device(const struct context *context)
 {
-	return context->from_proxy ? context->owner : context->ifindex;
+	return context->l7.from_proxy ? context->l7.owner : context->frame.ifindex;
 }
 
 /* Returns the device of the packet's destination, also if the proxy takes its place. */
 static __always_inline __u32 destination_device(const struct context *context)
 {
-	return context->to_proxy ? context->owner : context->destination.end.ifindex;
+	return context->l7.to_proxy ? context->l7.owner : context->destination.end.ifindex;
 }
 
 /* Returns the time in ns. The clock is read once for each packet. */
 static __always_inline __u64 context_time(struct context *context)
 {
-	if (!context->time)
-		context->time = bpf_ktime_get_ns();
-	return context->time;
+	if (!context->frame.time)
+		context->frame.time = bpf_ktime_get_ns();
+	return context->frame.time;
 }
 
 /* The same in ticks. */
@@ -248,7 +344,7 @@ static __always_inline bool is_container(const struct side *side)
  */
 static __always_inline bool is_beside_tunnel(const struct context *context)
 {
-	return context->source.identity == IDENTITY_REMOTE_NODE && !context->translated &&
+	return context->source.identity == IDENTITY_REMOTE_NODE && !context->service.translated &&
 	       (context->destination.flags & ENDPOINT_SPANNED);
 }
 

@@ -15,7 +15,7 @@
 static __always_inline int deliver_local(struct __sk_buff *skb, struct context *context)
 {
 	const struct ct_end *end = &context->destination.end;
-	int reason = context->on_link ? 0 : ttl_decrement(skb, context->packet.is6);
+	int reason = context->delivery.on_link ? 0 : ttl_decrement(skb, context->packet.is6);
 	struct ethhdr *eth;
 
 	if (reason)
@@ -27,7 +27,7 @@ static __always_inline int deliver_local(struct __sk_buff *skb, struct context *
 	mac_copy(eth->h_source, end->gateway_mac);
 	trace_forward(context, TRACE_TO_ENDPOINT);
 	answer_observe(skb, context);
-	context->action = bpf_redirect_peer(end->ifindex, 0);
+	context->outcome.action = bpf_redirect_peer(end->ifindex, 0);
 	return 0;
 }
 
@@ -58,7 +58,7 @@ static __always_inline __u16 packet_length(struct __sk_buff *skb, const struct p
 /* Whether the packet is from a client to a backend of a service. */
 static __always_inline bool is_balanced_request(const struct context *context)
 {
-	return context->backend && !context->reply;
+	return context->service.backend && !context->ct.reply;
 }
 
 /* The way to a destination outside the host. */
@@ -80,7 +80,7 @@ static __always_inline void route_store(struct route *route, const struct bpf_fi
 static __always_inline void route_send(struct context *context, struct route *route)
 {
 	trace_forward(context, TRACE_TO_NETWORK);
-	context->action = bpf_redirect_neigh(route->ifindex, &route->next_hop, sizeof(route->next_hop), 0);
+	context->outcome.action = bpf_redirect_neigh(route->ifindex, &route->next_hop, sizeof(route->next_hop), 0);
 }
 
 /*
@@ -92,8 +92,9 @@ static __always_inline int route_find(struct __sk_buff *skb, struct context *con
 	const struct packet *packet = &context->packet;
 	const bool is6 = growth || packet->is6;
 	/* replies from a published port have the host's address as source */
-	const struct addr *source =
-		context->translated && !is_balanced_request(context) ? &context->frontend : &packet->source;
+	const struct addr *source = context->service.translated && !is_balanced_request(context)
+					    ? &context->service.frontend
+					    : &packet->source;
 	const __u32 input = route->input ? route->input : skb->ifindex;
 	struct bpf_fib_lookup fib = { .family = is6 ? FAMILY_IPV6 : FAMILY_IPV4, .ifindex = input };
 	__u16 length = packet_length(skb, packet, growth);
@@ -112,8 +113,8 @@ static __always_inline int route_find(struct __sk_buff *skb, struct context *con
 		fib.ipv4_dst = packet->destination.word[3];
 	}
 	/* the kernel finds no routes to link-local addresses for BPF */
-	if (context->link) {
-		route_store(route, &fib, context->link);
+	if (context->delivery.link) {
+		route_store(route, &fib, context->delivery.link);
 		return 0;
 	}
 	switch (bpf_fib_lookup(skb, &fib, sizeof(fib), 0)) {
@@ -130,7 +131,7 @@ static __always_inline int route_find(struct __sk_buff *skb, struct context *con
 	case BPF_FIB_LKUP_RET_FRAG_NEEDED:
 		/* before 5.12 the result has no MTU */
 		if (fib.mtu_result < length)
-			context->mtu = fib.mtu_result - growth;
+			context->outcome.mtu = fib.mtu_result - growth;
 		/* only the result for a packet that fits has the device */
 		fib.tot_len = 1;
 		bpf_fib_lookup(skb, &fib, sizeof(fib), 0);
@@ -188,7 +189,7 @@ static __always_inline bool nat_confirm(struct __sk_buff *skb, const struct cont
 	const struct tuple *tuple = &context->packet.tuple;
 	struct nat_key key = {};
 
-	if (rewrite->new_port == context->nat_port || !nat_is_shared(skb))
+	if (rewrite->new_port == context->nat.port || !nat_is_shared(skb))
 		return true;
 	key.remote = tuple->destination;
 	key.local = rewrite->new_address;
@@ -227,7 +228,7 @@ static __always_inline int masquerade_choose(struct __sk_buff *skb, struct conte
 		return reason;
 	if (!nat_confirm(skb, context) && (!nat_search(true, NAT_FREE) || !nat_confirm(skb, context)))
 		return DROP_NO_MASQUERADE_PORT;
-	if (rewrite->new_port != context->nat_port || !addr_equal(&rewrite->new_address, &context->nat_address))
+	if (rewrite->new_port != context->nat.port || !addr_equal(&rewrite->new_address, &context->nat.address))
 		nat_store(context, &rewrite->new_address, rewrite->new_port);
 	return 0;
 }
@@ -256,10 +257,10 @@ static __always_inline const struct addr *masquerade_address(const struct contex
 {
 	const struct addr *preferred = preferred_address(&context->packet, route, uplink);
 
-	if (!context->nat_port || addr_equal(&context->nat_address, preferred) ||
-	    nat_has_moved(context, route->ifindex) || !is_host(&context->nat_address))
+	if (!context->nat.port || addr_equal(&context->nat.address, preferred) ||
+	    nat_has_moved(context, route->ifindex) || !is_host(&context->nat.address))
 		return preferred;
-	return &context->nat_address;
+	return &context->nat.address;
 }
 
 /* Masquerades the packet: replaces its source by an address of the host. Returns 0 or a drop reason. */
@@ -277,8 +278,8 @@ static __always_inline int frontend_rewrite_source(struct __sk_buff *skb, struct
 
 	rewrite->old_address = context->packet.tuple.source;
 	rewrite->old_port = context->packet.tuple.source_port;
-	rewrite->new_address = context->frontend;
-	rewrite->new_port = context->frontend_port;
+	rewrite->new_address = context->service.frontend;
+	rewrite->new_port = context->service.frontend_port;
 	rewrite->is_source = true;
 	return rewrite_apply(skb);
 }
@@ -300,10 +301,11 @@ static __always_inline int rewrite_destination(struct __sk_buff *skb, struct con
 /* Whether the published address is not chosen yet, or the container has sent first and that address no longer fits. */
 static __always_inline bool frontend_needs_address(const struct context *context, const struct route *route)
 {
-	if (addr_is_none(&context->frontend))
+	if (addr_is_none(&context->service.frontend))
 		return true;
-	return !context->reply && !context->backend &&
-	       (!is_host(&context->frontend) || (nat_has_moved(context, route->ifindex) && frontend_is_everywhere()));
+	return !context->ct.reply && !context->service.backend &&
+	       (!is_host(&context->service.frontend) ||
+		(nat_has_moved(context, route->ifindex) && frontend_is_everywhere()));
 }
 
 /* Stores the published address of the context in the connection entry. */
@@ -318,14 +320,14 @@ __noinline int frontend_store(void)
 	ct_key_of(&context->packet.tuple, &key);
 	entry = bpf_map_lookup_elem(&weir_ct, &key);
 	if (entry)
-		entry->frontend = context->frontend;
+		entry->frontend = context->service.frontend;
 	return 0;
 }
 
 /* Replies keep the address that the client connected to, and so do packets to native CIDRs. */
 static __always_inline bool world_is_opened(const struct context *context)
 {
-	return !context->reply && !(context->destination.ipcache_flags & IPCACHE_NATIVE);
+	return !context->ct.reply && !(context->destination.ipcache_flags & IPCACHE_NATIVE);
 }
 
 /*
@@ -337,10 +339,10 @@ static __always_inline int world_translate(struct __sk_buff *skb, struct context
 {
 	int reason = 0;
 
-	if (context->translated && !is_balanced_request(context)) {
+	if (context->service.translated && !is_balanced_request(context)) {
 		if (frontend_needs_address(context, route)) {
-			context->frontend = *preferred_address(&context->packet, route, uplink);
-			if (addr_is_none(&context->frontend))
+			context->service.frontend = *preferred_address(&context->packet, route, uplink);
+			if (addr_is_none(&context->service.frontend))
 				return DROP_NAT_NO_MAPPING;
 			frontend_store();
 		}
@@ -348,7 +350,7 @@ static __always_inline int world_translate(struct __sk_buff *skb, struct context
 	} else if (world_is_opened(context) && !source_is_routed(context)) {
 		reason = masquerade(skb, context, masquerade_address(context, route, uplink));
 	}
-	if (!reason && !context->reply && context->nat_device != route->ifindex)
+	if (!reason && !context->ct.reply && context->nat.device != route->ifindex)
 		return nat_store_device(route->ifindex);
 	return reason;
 }
@@ -356,7 +358,7 @@ static __always_inline int world_translate(struct __sk_buff *skb, struct context
 /* Leaves a reply to the stack. Returns 0 or a drop reason. */
 static __always_inline int stack_reply(struct __sk_buff *skb, struct context *context, bool is_foreign)
 {
-	const bool translates = context->way == WAY_INPUT;
+	const bool translates = context->stack.way == WAY_INPUT;
 	const int reason = translates ? frontend_rewrite_source(skb, context) : 0;
 
 	return reason ? reason : deliver_forward(skb, context, is_foreign || translates);
@@ -366,15 +368,15 @@ static __always_inline int stack_reply(struct __sk_buff *skb, struct context *co
 static __always_inline int stack_send(struct __sk_buff *skb, struct context *context)
 {
 	/* a container on several networks may send with the address of another interface */
-	const bool is_foreign = context->source.end.ifindex != context->ifindex;
+	const bool is_foreign = context->source.end.ifindex != context->frame.ifindex;
 	int reason = 0;
 
-	if (context->reply)
+	if (context->ct.reply)
 		return stack_reply(skb, context, is_foreign);
 	if (is_portless(context->packet.tuple.protocol) && world_is_opened(context) && !source_is_routed(context))
 		reason = portless_check(context);
 	if (!reason && is_balanced_request(context))
-		reason = rewrite_destination(skb, context, &context->frontend, context->frontend_port);
+		reason = rewrite_destination(skb, context, &context->service.frontend, context->service.frontend_port);
 	return reason ? reason : deliver_forward(skb, context, is_foreign);
 }
 
@@ -385,7 +387,7 @@ static __always_inline int direct_send(struct __sk_buff *skb, struct context *co
 	bool is_fragmented;
 
 	/* the firewall of virtual machines decides about connections to them */
-	if (uplink && uplink_is_bridge(uplink) && world_is_opened(context) && !context->nat_port)
+	if (uplink && uplink_is_bridge(uplink) && world_is_opened(context) && !context->nat.port)
 		return stack_send(skb, context);
 	is_fragmented = stack_fragments(skb, reason == DROP_FRAGMENTATION_NEEDED);
 	if (reason && !is_fragmented)
@@ -396,7 +398,7 @@ static __always_inline int direct_send(struct __sk_buff *skb, struct context *co
 	if (!reason)
 		reason = world_translate(skb, context, route, uplink);
 	if (!reason && is_balanced_request(context))
-		reason = rewrite_destination(skb, context, &context->frontend, context->frontend_port);
+		reason = rewrite_destination(skb, context, &context->service.frontend, context->service.frontend_port);
 	if (reason)
 		return reason;
 	if (is_fragmented)
@@ -426,7 +428,7 @@ static __noinline int deliver_world(struct __sk_buff *skb)
 
 	if (!context)
 		return DROP_NO_CONFIGURATION;
-	if (context->way == WAY_DIRECT || !context->replied) {
+	if (context->stack.way == WAY_DIRECT || !context->ct.replied) {
 		reason = route_find(skb, context, &route, 0);
 		if (!reason && is_to_connector(&route))
 			return stack_send(skb, context);
@@ -434,5 +436,5 @@ static __noinline int deliver_world(struct __sk_buff *skb)
 		    !is_exit(context, route.ifindex, &context->packet.destination))
 			return DROP_NO_UPLINK;
 	}
-	return context->way == WAY_DIRECT ? direct_send(skb, context, &route, reason) : stack_send(skb, context);
+	return context->stack.way == WAY_DIRECT ? direct_send(skb, context, &route, reason) : stack_send(skb, context);
 }

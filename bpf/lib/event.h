@@ -101,37 +101,37 @@ __noinline int event_send(__u32 word)
 	event->type = word >> 16;
 	event->reason = word >> 8;
 	event->direction = word;
-	event->match = context->verdict.match;
-	event->ifindex = context->ifindex;
-	event->length = context->length;
+	event->match = context->policy.verdict.match;
+	event->ifindex = context->frame.ifindex;
+	event->length = context->frame.length;
 	event->source_identity = context->source.identity;
 	event->destination_identity = context->destination.identity;
 	event->source_endpoint = context->source.endpoint;
 	event->destination_endpoint = context->destination.endpoint;
-	event->generation = context->generation;
-	event->rule = context->verdict.rule;
+	event->generation = context->config.generation;
+	event->rule = context->policy.verdict.rule;
 	event->source = packet->source;
 	event->destination = packet->destination;
 	event->service = (struct addr){};
-	if (context->is_virtual)
-		event->service = context->frontend;
+	if (context->service.is_virtual)
+		event->service = context->service.frontend;
 	event->source_port = packet->tuple.source_port;
 	event->destination_port = packet->tuple.destination_port;
 	event->protocol = packet->protocol;
 	event->tcp_flags = packet->tcp_flags;
-	event->ct_state = context->ct_state;
+	event->ct_state = context->ct.state;
 	/* a new decision on an open connection */
-	if ((word >> 16) == EVENT_POLICY_VERDICT && context->is_open && context->ct_state == CT_NEW)
+	if ((word >> 16) == EVENT_POLICY_VERDICT && context->ct.is_open && context->ct.state == CT_NEW)
 		event->ct_state = CT_ESTABLISHED;
 	event->icmp_type = packet->icmp_type;
 	event->icmp_code = packet->icmp_code;
-	event->audit = (word >> 16) == EVENT_POLICY_VERDICT && context->verdict.audit;
+	event->audit = (word >> 16) == EVENT_POLICY_VERDICT && context->policy.verdict.audit;
 	/* a packet that is dropped before policy decides may have arrived in the clear */
 	event->encrypted = ((word >> 16) != EVENT_DROP || is_policy_drop((__u8)(word >> 8))) && flow_is_encrypted();
 	event->unused = 0;
 	event->pid = 0;
 	__builtin_memset(event->command, 0, sizeof(event->command));
-	process = process_find(context->socket);
+	process = process_find(context->frame.socket);
 	if (process) {
 		event->pid = process->pid;
 		__builtin_memcpy(event->command, process->command, sizeof(event->command));
@@ -144,15 +144,15 @@ __noinline int event_send(__u32 word)
 static __always_inline void trace_send(const struct context *context, enum observation_point point)
 {
 	/* the client's leg stands for the connection */
-	const bool is_news = context->changed && !context->upstream;
+	const bool is_news = context->ct.changed && !context->l7.upstream;
 
-	if (context->trace_level >= TRACE_MAX || (context->trace_level == TRACE_MEDIUM && is_news))
-		event_send(EVENT_WORD(EVENT_TRACE, point, context->direction));
+	if (context->config.trace_level >= TRACE_MAX || (context->config.trace_level == TRACE_MEDIUM && is_news))
+		event_send(EVENT_WORD(EVENT_TRACE, point, context->outcome.direction));
 }
 
 static __always_inline void trace_forward(const struct context *context, enum observation_point point)
 {
-	metric_count(0, context->direction, context->length);
+	metric_count(0, context->outcome.direction, context->frame.length);
 	trace_send(context, point);
 }
 
@@ -165,10 +165,10 @@ static __always_inline int drop(struct __sk_buff *skb, enum policy_direction dir
 	/* else clang merges both loads into one, which Linux 6.1 and older refuse */
 	barrier();
 	if (context)
-		length = context->length;
+		length = context->frame.length;
 	metric_count(reason, direction, length);
 	/* every interface sends multicast when it comes up */
-	if (reason != DROP_MULTICAST || (context && context->trace_level >= TRACE_MAX))
+	if (reason != DROP_MULTICAST || (context && context->config.trace_level >= TRACE_MAX))
 		event_send(EVENT_WORD(EVENT_DROP, reason, direction));
 	return TC_ACT_SHOT;
 }

@@ -24,12 +24,12 @@ static __always_inline int unmasquerade(struct __sk_buff *skb, struct context *c
 	if (reason)
 		return reason;
 	fragment_store(packet, &outside, context->rewrite.old_port);
-	if (nat->expires != context->expires)
-		nat->expires = context->expires;
+	if (nat->expires != context->ct.expires)
+		nat->expires = context->ct.expires;
 	balance_track(context);
 	reason = rewrite_apply(skb);
 	/* the backend of a service */
-	if (!reason && context->translated)
+	if (!reason && context->service.translated)
 		reason = frontend_rewrite_source(skb, context);
 	return reason ? reason : deliver_local(skb, context);
 }

@@ -54,28 +54,29 @@ static __always_inline int receive_request(struct __sk_buff *skb, struct context
 		return DROP_STALE_OR_UNROUTABLE;
 	if (is_beside_tunnel(context))
 		return DROP_INVALID_SOURCE_IP;
-	if (context->translated && addr_is_link_local6(&packet->source))
-		context->link = context->input;
+	if (context->service.translated && addr_is_link_local6(&packet->source))
+		context->delivery.link = context->frame.input;
 	reason = flow_verdict(false);
 	if (reason)
 		return reason;
-	if (!context->translated) {
+	if (!context->service.translated) {
 		fragment_store(packet, &packet->destination, packet->tuple.destination_port);
 		return deliver_local(skb, context);
 	}
 	balance_track(context);
 	multihome_track(context);
-	fragment_store(packet, &context->frontend, context->frontend_port);
+	fragment_store(packet, &context->service.frontend, context->service.frontend_port);
 	if (needs_relay(context))
 		return relay_forward(skb, context, false);
-	if (context->reply && context->backend) /* the backend is outside, and the container is not masqueraded */
+	if (context->ct.reply &&
+	    context->service.backend) /* the backend is outside, and the container is not masqueraded */
 		reason = frontend_rewrite_source(skb, context);
 	else if (becomes_ipv4(packet))
 		reason = family_to_ipv4(skb);
-	else if (context->link)
+	else if (context->delivery.link)
 		reason = link_masquerade(skb);
 	else
-		reason = rewrite_destination(skb, context, &context->frontend, context->frontend_port);
+		reason = rewrite_destination(skb, context, &context->service.frontend, context->service.frontend_port);
 	return reason ? reason : deliver_local(skb, context);
 }
 
@@ -99,7 +100,7 @@ static __always_inline bool is_for_frontend(struct context *context)
 
 	if (entry && (!may_open || entry->expires >= context_tick(context)))
 		return entry->way == WAY_DIRECT;
-	return may_open && context->way == WAY_DIRECT;
+	return may_open && context->stack.way == WAY_DIRECT;
 }
 
 /* Whether a packet from outside is for a published port of the host or for a container that is not masqueraded. */
@@ -107,14 +108,14 @@ static __always_inline bool is_for_container(struct __sk_buff *skb, struct conte
 {
 	if (frontend_resolve(context, false)) {
 		/* link-local packets are not forwarded, so one with the device's MAC is for the host */
-		bool is_local = addr_is_link_local6(&context->frontend) ? skb->pkt_type == PACKET_HOST
-									: is_host(&context->frontend);
+		bool is_local = addr_is_link_local6(&context->service.frontend) ? skb->pkt_type == PACKET_HOST
+										: is_host(&context->service.frontend);
 
 		if (is_local && is_for_frontend(context))
 			return true;
 		frontend_undo(context);
 	}
-	return context->way == WAY_DIRECT && is_for_routed();
+	return context->stack.way == WAY_DIRECT && is_for_routed();
 }
 
 /* Whether packets on uplinks are all for the stack. That is so unless the host has the direct way or a cluster. */
@@ -145,7 +146,7 @@ static __always_inline int uplink_receive(struct __sk_buff *skb)
 		return TC_ACT_UNSPEC;
 	if (is_native(&context->packet))
 		reason = native_receive(skb);
-	else if (context->flags & CONFIG_HANDED_OVER)
+	else if (context->config.flags & CONFIG_HANDED_OVER)
 		return TC_ACT_UNSPEC;
 	else if (!portless_is_reserved(&context->packet.tuple) && (nat = nat_find(&context->packet.tuple)))
 		reason = receive_reply(skb, context, nat);
@@ -153,7 +154,7 @@ static __always_inline int uplink_receive(struct __sk_buff *skb)
 		reason = receive_request(skb, context);
 	else
 		return TC_ACT_UNSPEC;
-	return reason ? drop(skb, context->direction, reason) : context->action;
+	return reason ? drop(skb, context->outcome.direction, reason) : context->outcome.action;
 }
 
 /*

@@ -16,16 +16,17 @@ enum flow_kind {
 static __always_inline bool ct_frontend_matches(const struct ct_entry *entry, const struct context *context)
 {
 	if (!(entry->flags & CT_SERVICE))
-		return !context->translated;
+		return !context->service.translated;
 	/* if a container has opened the connection from its own published port, only replies are sent there */
-	if (!context->translated)
+	if (!context->service.translated)
 		return entry->source_endpoint && !entry->destination_endpoint && !entry->backend;
-	if (context->is_relayed)
-		return entry->is_relayed && addr_equal(&entry->node, &context->relay);
+	if (context->service.is_relayed)
+		return entry->is_relayed && addr_equal(&entry->node, &context->service.relay);
 	/* netfilter has translated the packet, and tells such connections apart itself */
-	if (!context->frontend_port && addr_is_none(&context->frontend))
+	if (!context->service.frontend_port && addr_is_none(&context->service.frontend))
 		return !entry->is_virtual && !entry->is_relayed;
-	return entry->frontend_port == context->frontend_port && addr_equal(&entry->frontend, &context->frontend);
+	return entry->frontend_port == context->service.frontend_port &&
+	       addr_equal(&entry->frontend, &context->service.frontend);
 }
 
 /* Classifies a SYN without ACK. */
@@ -33,7 +34,7 @@ static __always_inline enum flow_kind syn_classify(const struct ct_entry *entry,
 						   bool from_responder)
 {
 	if (from_responder) {
-		const bool is_direct = !context->translated && !(entry->flags & CT_SERVICE) &&
+		const bool is_direct = !context->service.translated && !(entry->flags & CT_SERVICE) &&
 				       is_container(&context->source) && is_container(&context->destination);
 
 		return is_direct && entry->answered ? FLOW_REVERSING : FLOW_NEW;
@@ -53,9 +54,9 @@ static __always_inline enum flow_kind flow_classify(const struct ct_entry *entry
 
 	if (is_syn && !(packet->tcp_flags & TCP_FLAG_ACK_BIT))
 		return syn_classify(entry, context, from_responder);
-	if (is_syn && (entry->path & CT_REVERSING) && !from_responder && !context->translated)
+	if (is_syn && (entry->path & CT_REVERSING) && !from_responder && !context->service.translated)
 		return FLOW_REVERSED;
-	if ((from_responder && !context->translated) || ct_frontend_matches(entry, context))
+	if ((from_responder && !context->service.translated) || ct_frontend_matches(entry, context))
 		return FLOW_KNOWN;
 	/* the responder sends to a published port of the initiator */
 	return from_responder && packet->tuple.protocol != IPPROTO_TCP ? FLOW_NEW : FLOW_CLASH;

@@ -214,7 +214,7 @@ static __noinline int fast_count(const struct fast *fast, __u32 length)
 	context = context_get();
 	if (!context)
 		return 0;
-	context->edge = key;
+	context->scratch.edge = key;
 	return traffic_add(change, length);
 }
 
@@ -279,17 +279,17 @@ static __always_inline bool fast_advance(struct __sk_buff *skb, const struct fas
 
 	if (!context || !fast->tcp_flags || !fast->to->ifindex || !fast_begin())
 		return false;
-	context->ifindex = skb->ifindex;
-	context->length = skb->len;
+	context->frame.ifindex = skb->ifindex;
+	context->frame.length = skb->len;
 	context->packet.tuple = fast->tuple;
 	context->packet.source = fast->tuple.source;
 	context->packet.destination = fast->tuple.destination;
 	context->packet.protocol = IPPROTO_TCP;
 	context->packet.tcp_flags = fast->tcp_flags;
-	context->upstream = fast->upstream;
-	context->from_proxy = context->ifindex == context->proxy;
-	context->reply = fast->reply;
-	context->ct_state = fast->reply ? CT_REPLY : CT_ESTABLISHED;
+	context->l7.upstream = fast->upstream;
+	context->l7.from_proxy = context->frame.ifindex == context->config.proxy;
+	context->ct.reply = fast->reply;
+	context->ct.state = fast->reply ? CT_REPLY : CT_ESTABLISHED;
 	initiator_of(context)->identity = entry->source_identity;
 	initiator_of(context)->endpoint = entry->source_endpoint;
 	responder_of(context)->identity = entry->destination_identity;

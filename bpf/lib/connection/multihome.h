@@ -50,7 +50,7 @@ __noinline int multihome_store(void)
 /* Call this for each admitted packet to a container. */
 static __always_inline void multihome_track(const struct context *context)
 {
-	if ((context->destination.flags & ENDPOINT_MULTIHOMED) && context->ct_state == CT_NEW &&
+	if ((context->destination.flags & ENDPOINT_MULTIHOMED) && context->ct.state == CT_NEW &&
 	    context->packet.tuple.protocol == IPPROTO_UDP)
 		multihome_store();
 }

@@ -50,11 +50,11 @@ __noinline int nat_claim(__u32 port, __u32 slack)
 	key.remote_port = tuple->destination_port;
 	key.local_port = context->rewrite.new_port;
 	key.protocol = tuple->protocol;
-	if (key.local_port != context->nat_port && nat_is_published(&key, &tuple->source))
+	if (key.local_port != context->nat.port && nat_is_published(&key, &tuple->source))
 		return false;
 	wanted.address = tuple->source;
 	wanted.port = tuple->source_port;
-	wanted.expires = context->expires;
+	wanted.expires = context->ct.expires;
 	entry = bpf_map_lookup_elem(&weir_nat, &key);
 	if (!entry)
 		return bpf_map_update_elem(&weir_nat, &key, &wanted, BPF_NOEXIST) == 0;
@@ -124,7 +124,7 @@ static __always_inline bool nat_keep(const struct context *context)
  */
 static __always_inline int nat_choose_port(const struct context *context)
 {
-	if (context->nat_port && nat_claim(bpf_ntohs(context->nat_port), NAT_FREE))
+	if (context->nat.port && nat_claim(bpf_ntohs(context->nat.port), NAT_FREE))
 		return 0;
 	if (nat_keep(context) || nat_search(false, NAT_FREE) || nat_search(true, NAT_FREE) ||
 	    nat_search(true, context->packet.tuple.protocol == IPPROTO_TCP ? NAT_UNANSWERED : NAT_CLOSING))
@@ -144,7 +144,7 @@ static __always_inline struct nat_entry *nat_find(const struct tuple *tuple)
 /* Stores the masquerade address and port in the connection entry, and releases those that it had. */
 static __always_inline void nat_store(const struct context *context, const struct addr *address, __be16 port)
 {
-	struct ct_entry *entry = bpf_map_lookup_elem(&weir_ct, &context->key);
+	struct ct_entry *entry = bpf_map_lookup_elem(&weir_ct, &context->ct.key);
 
 	if (!entry)
 		return;
@@ -158,7 +158,7 @@ static __always_inline void nat_store(const struct context *context, const struc
 /* Whether the connection now leaves by another device. An ICMP error may have another route than its connection. */
 static __always_inline bool nat_has_moved(const struct context *context, __u32 ifindex)
 {
-	return context->nat_device && context->nat_device != ifindex && !context->packet.is_error;
+	return context->nat.device && context->nat.device != ifindex && !context->packet.is_error;
 }
 
 /* Stores the device by which the connection leaves in its entry. */
@@ -169,7 +169,7 @@ __noinline int nat_store_device(__u32 ifindex)
 
 	if (!context || context->packet.is_error)
 		return 0;
-	entry = bpf_map_lookup_elem(&weir_ct, &context->key);
+	entry = bpf_map_lookup_elem(&weir_ct, &context->ct.key);
 	if (entry)
 		entry->nat_device = ifindex;
 	return 0;

@@ -22,7 +22,7 @@ static __always_inline __u32 ct_lifetime(__u8 protocol, const struct ct_entry *e
 /* Whether the initiator is a TCP client outside, whose address may be spoofed. */
 static __always_inline bool ct_needs_proof(const struct ct_entry *entry, const struct context *context)
 {
-	return context->packet.tuple.protocol == IPPROTO_TCP && !entry->source_endpoint && !context->upstream &&
+	return context->packet.tuple.protocol == IPPROTO_TCP && !entry->source_endpoint && !context->l7.upstream &&
 	       ((entry->flags & CT_SERVICE) || identity_is_world(entry->source_identity));
 }
 
@@ -38,8 +38,8 @@ static __always_inline bool ct_is_answer(const struct ct_entry *entry, const str
 	if (!(entry->flags & CT_REPLIED) || (packet->tcp_flags & (TCP_FLAG_SYN_BIT | TCP_FLAG_RST_BIT)))
 		return false;
 	if (!ct_needs_proof(entry, context))
-		return !context->reply || !fresh || packet->tuple.protocol == IPPROTO_TCP;
-	if (context->reply)
+		return !context->ct.reply || !fresh || packet->tuple.protocol == IPPROTO_TCP;
+	if (context->ct.reply)
 		return packet->tcp_flags & (TCP_FLAG_PSH_BIT | TCP_FLAG_FIN_BIT);
 	return entry->handshake && packet->acknowledged == entry->handshake;
 }
@@ -52,7 +52,7 @@ static __always_inline bool ct_is_forged(const struct ct_entry *entry, const str
 {
 	const struct packet *packet = &context->packet;
 
-	if (!(packet->tcp_flags & TCP_FLAG_RST_BIT) || context->source.endpoint || context->from_proxy ||
+	if (!(packet->tcp_flags & TCP_FLAG_RST_BIT) || context->source.endpoint || context->l7.from_proxy ||
 	    (is_container(&context->source) && !context->destination.endpoint))
 		return false;
 	return entry->expected ? packet->sequence - entry->expected > CT_RESET_WINDOW : entry->answered;
@@ -63,7 +63,7 @@ static __always_inline void ct_number(struct ct_entry *entry, const struct conte
 {
 	const struct packet *packet = &context->packet;
 
-	if (context->reply && (packet->tcp_flags & TCP_FLAG_SYN_BIT) && ct_needs_proof(entry, context))
+	if (context->ct.reply && (packet->tcp_flags & TCP_FLAG_SYN_BIT) && ct_needs_proof(entry, context))
 		entry->handshake = packet->sequence + 1;
 	if ((packet->tcp_flags & TCP_FLAG_ACK_BIT) && !context->destination.endpoint &&
 	    is_container(&context->source) && entry->expected != packet->acknowledged)
@@ -77,9 +77,9 @@ static __always_inline void ct_number(struct ct_entry *entry, const struct conte
 static __always_inline bool ct_transition(struct ct_entry *entry, struct context *context, bool fresh)
 {
 	const __u8 tcp_flags = context->packet.tcp_flags;
-	const __u8 flags = (context->reply ? CT_REPLIED : 0) | (tcp_flags & TCP_FLAG_RST_BIT ? CT_RESET : 0);
+	const __u8 flags = (context->ct.reply ? CT_REPLIED : 0) | (tcp_flags & TCP_FLAG_RST_BIT ? CT_RESET : 0);
 	const bool answers = !entry->answered && ct_is_answer(entry, context, fresh);
-	__u8 *closed = context->reply ? &entry->responder_closed : &entry->initiator_closed;
+	__u8 *closed = context->ct.reply ? &entry->responder_closed : &entry->initiator_closed;
 
 	if (ct_is_forged(entry, context))
 		return false;
@@ -88,11 +88,11 @@ static __always_inline bool ct_transition(struct ct_entry *entry, struct context
 		entry->answered = true;
 	if (flags & ~entry->flags) {
 		entry->flags |= flags;
-		context->changed = true;
+		context->ct.changed = true;
 	}
 	if ((tcp_flags & TCP_FLAG_FIN_BIT) && !*closed)
-		*closed = context->changed = true;
-	return answers || context->changed || ct_is_finished(entry);
+		*closed = context->ct.changed = true;
+	return answers || context->ct.changed || ct_is_finished(entry);
 }
 
 /* Whether policy has not decided on the replies of a connection whose first packet was no SYN. */
@@ -108,7 +108,7 @@ static __always_inline bool ct_is_stacked(const struct ct_entry *entry, const st
 
 	return entry->way == WAY_NETFILTER && identity_is_world(far->identity) && !far->end.ifindex &&
 	       !(entry->nat_port | entry->backend | entry->is_relayed | entry->egress_set | entry->ingress_set |
-		 context->upstream);
+		 context->l7.upstream);
 }
 
 /*
@@ -120,11 +120,11 @@ static __always_inline void ct_stamp_entry(struct ct_entry *entry, struct contex
 	const __u8 was = entry->path;
 	const bool is_stacked = ct_is_stacked(entry, context);
 	const __u8 path = (was & ~(CT_ON_LINK | CT_AWAY | CT_REVERSING | CT_STACK)) |
-			  (context->on_link ? CT_ON_LINK : 0) | (is_stacked ? CT_STACK : 0);
-	const bool high = context->high;
+			  (context->delivery.on_link ? CT_ON_LINK : 0) | (is_stacked ? CT_STACK : 0);
+	const bool high = context->ct.high;
 
 	/* without ends the fast path skips the entry: it translates no address, and asks neither policy nor claims */
-	if (context->by_router) {
+	if (context->delivery.by_router) {
 		entry->low.ifindex = entry->high.ifindex = 0;
 	} else if ((is_stacked || !(entry->flags & CT_SERVICE)) && !(entry->flags & CT_AUDITED) &&
 		   !ct_is_one_way(entry)) {
@@ -136,22 +136,22 @@ static __always_inline void ct_stamp_entry(struct ct_entry *entry, struct contex
 	}
 	entry->expires = context_tick(context) + ct_lifetime(context->packet.tuple.protocol, entry);
 	barrier();
-	entry->epoch = context->epoch;
+	entry->epoch = context->config.epoch;
 	entry->stamp = ct_stamp();
-	context->stamped = true;
+	context->ct.stamped = true;
 }
 
 /* Updates the entry for an admitted packet of the slow path. ICMP errors change neither state nor timeout. */
 static __always_inline void ct_advance(struct ct_entry *entry, struct context *context, bool fresh)
 {
 	if (!context->packet.is_error &&
-	    (ct_transition(entry, context, fresh) || !fresh || entry->epoch != context->epoch))
+	    (ct_transition(entry, context, fresh) || !fresh || entry->epoch != context->config.epoch))
 		ct_stamp_entry(entry, context);
-	if (context->translated && context->reply && context->packet.protocol != IPPROTO_TCP)
+	if (context->service.translated && context->ct.reply && context->packet.protocol != IPPROTO_TCP)
 		entry->replied_at = context_tick(context);
-	context->replied = entry->flags & CT_REPLIED;
-	context->answered = entry->answered;
-	context->expires = entry->expires;
+	context->ct.replied = entry->flags & CT_REPLIED;
+	context->ct.answered = entry->answered;
+	context->ct.expires = entry->expires;
 }
 
 /*

@@ -142,14 +142,14 @@ __noinline int ticket_issue(__u32 share, __u32 serial)
 
 	if (!context || !total)
 		return 0;
-	context->ticket = (struct ticket){ .key = context->key, .serial = serial, .share = share };
-	if (!bpf_map_push_elem(&weir_young, &context->ticket, 0))
+	context->scratch.ticket = (struct ticket){ .key = context->ct.key, .serial = serial, .share = share };
+	if (!bpf_map_push_elem(&weir_young, &context->scratch.ticket, 0))
 		return serial;
 	now = context_tick(context);
 	in_use = ticket_review(false, now) + ticket_review(false, now);
 	/* the faster the hand, the fewer tickets of connections that have ended are counted */
 	table_turn(in_use * (total->open > table_size() >> 2 ? 8 : 2), now);
-	return bpf_map_push_elem(&weir_young, &context->ticket, 0) ? 0 : serial;
+	return bpf_map_push_elem(&weir_young, &context->scratch.ticket, 0) ? 0 : serial;
 }
 
 static __always_inline __u32 serial_new(void)
@@ -161,17 +161,17 @@ static __always_inline __u32 serial_new(void)
 __noinline int table_release(__u32 is_replaced)
 {
 	const struct context *context = context_get();
-	const struct ct_entry *entry = context ? bpf_map_lookup_elem(&weir_ct, &context->key) : 0;
+	const struct ct_entry *entry = context ? bpf_map_lookup_elem(&weir_ct, &context->ct.key) : 0;
 
 	if (context && entry)
-		translations_delete(&context->key, entry, is_replaced);
+		translations_delete(&context->ct.key, entry, is_replaced);
 	return 0;
 }
 
 /* Stores the context's entry as a new connection, if there is room. Returns 0 or a drop reason. */
 static __always_inline int table_insert(struct context *context, bool replaces)
 {
-	struct ct_entry *entry = &context->entry;
+	struct ct_entry *entry = &context->scratch.entry;
 
 	if (!share_has_room(share_of(entry), true)) {
 		table_turn(TABLE_STEPS, context_tick(context));
@@ -181,13 +181,13 @@ static __always_inline int table_insert(struct context *context, bool replaces)
 	if (replaces)
 		table_release(true);
 	entry->serial = serial_new();
-	if (bpf_map_update_elem(&weir_ct, &context->key, entry, BPF_ANY) < 0) {
+	if (bpf_map_update_elem(&weir_ct, &context->ct.key, entry, BPF_ANY) < 0) {
 		table_turn(TABLE_STEPS, context_tick(context));
 		return DROP_CT_INSERT_FAILED;
 	}
 	if (ticket_issue(share_of(entry), entry->serial))
 		return 0;
 	/* without a ticket, it would stay for ever */
-	bpf_map_delete_elem(&weir_ct, &context->key);
+	bpf_map_delete_elem(&weir_ct, &context->ct.key);
 	return DROP_CT_INSERT_FAILED;
 }

@@ -75,7 +75,7 @@ __noinline int edge_reserve(__u32 turn)
 
 	if (!context)
 		return false;
-	share = edge_share_get(edge_client(&context->edge), turn);
+	share = edge_share_get(edge_client(&context->scratch.edge), turn);
 	total = edge_share_get(TRAFFIC_CLIENTS, turn);
 	if (!share || !total || share->edges + total->edges >= TRAFFIC_ROOM)
 		return false;
@@ -86,9 +86,9 @@ __noinline int edge_reserve(__u32 turn)
 
 static __always_inline struct edge_count *edge_insert(struct context *context)
 {
-	context->count = (struct edge_count){};
-	bpf_map_update_elem(&weir_traffic, &context->edge, &context->count, BPF_NOEXIST);
-	return bpf_map_lookup_elem(&weir_traffic, &context->edge);
+	context->scratch.count = (struct edge_count){};
+	bpf_map_update_elem(&weir_traffic, &context->scratch.edge, &context->scratch.count, BPF_NOEXIST);
+	return bpf_map_lookup_elem(&weir_traffic, &context->scratch.edge);
 }
 
 /* Counts a packet for which there is no room. */
@@ -99,8 +99,8 @@ __noinline int traffic_miss(__u32 turn)
 
 	if (!context)
 		return 0;
-	context->edge = (struct edge_key){ .flags = EDGE_MISSED | (turn & EDGE_ODD) };
-	count = bpf_map_lookup_elem(&weir_traffic, &context->edge);
+	context->scratch.edge = (struct edge_key){ .flags = EDGE_MISSED | (turn & EDGE_ODD) };
+	count = bpf_map_lookup_elem(&weir_traffic, &context->scratch.edge);
 	if (!count)
 		count = edge_insert(context);
 	if (count)
@@ -131,8 +131,8 @@ __noinline int traffic_add(__u32 change, __u32 length)
 
 	if (!context)
 		return 0;
-	context->edge.flags = (context->edge.flags & ~EDGE_ODD) | (turn & EDGE_ODD);
-	count = bpf_map_lookup_elem(&weir_traffic, &context->edge);
+	context->scratch.edge.flags = (context->scratch.edge.flags & ~EDGE_ODD) | (turn & EDGE_ODD);
+	count = bpf_map_lookup_elem(&weir_traffic, &context->scratch.edge);
 	if (!count && edge_reserve(turn))
 		count = edge_insert(context);
 	if (!count)
@@ -149,13 +149,14 @@ static __always_inline void traffic_note(struct context *context, struct ct_entr
 {
 	const struct packet *packet = &context->packet;
 
-	if (context->upstream || !edge_counts(entry))
+	if (context->l7.upstream || !edge_counts(entry))
 		return;
-	edge_key_of(&packet->tuple, entry, context->reply, &context->edge);
+	edge_key_of(&packet->tuple, entry, context->ct.reply, &context->scratch.edge);
 	if (packet->is_error)
-		context->counted |= context->reply ? edge_error(entry, packet) : 0;
+		context->ct.counted |= context->ct.reply ? edge_error(entry, packet) : 0;
 	else
-		context->counted |= context->reply ? EDGE_RECEIVED | edge_answer(entry, packet->tcp_flags) : EDGE_SENT;
+		context->ct.counted |=
+			context->ct.reply ? EDGE_RECEIVED | edge_answer(entry, packet->tcp_flags) : EDGE_SENT;
 }
 
 /* The same for the context's entry, before it is stored. */
@@ -165,10 +166,10 @@ __noinline int traffic_note_decided(__u32 is_new)
 
 	if (!context)
 		return 0;
-	if (is_new && !context->upstream && edge_counts(&context->entry)) {
-		context->entry.attempt = ATTEMPT_WAITING;
-		context->counted = EDGE_OPENED;
+	if (is_new && !context->l7.upstream && edge_counts(&context->scratch.entry)) {
+		context->scratch.entry.attempt = ATTEMPT_WAITING;
+		context->ct.counted = EDGE_OPENED;
 	}
-	traffic_note(context, &context->entry);
+	traffic_note(context, &context->scratch.entry);
 	return 0;
 }

@@ -62,7 +62,7 @@ __noinline int answer_send(__u32 length)
 	tuple = &context->packet.tuple;
 	record->answer.time = context_time(context);
 	/* if the datapath answers, the context describes the query */
-	if (context->reply) {
+	if (context->ct.reply) {
 		record->answer.client = tuple->destination;
 		record->answer.server = tuple->source;
 		record->answer.client_port = tuple->destination_port;
@@ -124,9 +124,9 @@ __noinline int answer_is_due(void)
 {
 	const struct context *context = context_get();
 
-	return context && context->reply && context->packet.fragment != FRAGMENT_LATER &&
+	return context && context->ct.reply && context->packet.fragment != FRAGMENT_LATER &&
 	       (context->packet.tuple.source_port == bpf_htons(DNS_PORT) ||
-		(context->translated && context->frontend_port == bpf_htons(DNS_PORT)));
+		(context->service.translated && context->service.frontend_port == bpf_htons(DNS_PORT)));
 }
 
 /* Copies an admitted packet to a container if it is an answer. */

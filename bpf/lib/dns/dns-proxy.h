@@ -171,7 +171,7 @@ static __always_inline bool proxy_is_required(const struct context *context)
 {
 	const struct policy_key key = {
 		.prefix_length = POLICY_PREFIX_FULL,
-		.generation = context->generation,
+		.generation = context->config.generation,
 		.subject = context->source.identity,
 		.peer = PEER_DNS,
 		.direction = DIRECTION_EGRESS,
@@ -242,7 +242,7 @@ static __always_inline int proxy_deliver(struct __sk_buff *skb, struct context *
 		return DROP_INVALID;
 	mac_copy(eth->h_dest, proxy->mac);
 	metric_count(0, DIRECTION_EGRESS, skb->len);
-	context->action = bpf_redirect_peer(proxy->ifindex, 0);
+	context->outcome.action = bpf_redirect_peer(proxy->ifindex, 0);
 	return 0;
 }
 
@@ -257,6 +257,6 @@ static __always_inline int proxy_reply(struct __sk_buff *skb, struct context *co
 	mac_copy(eth->h_dest, endpoint->mac);
 	mac_copy(eth->h_source, endpoint->gateway_mac);
 	metric_count(0, DIRECTION_INGRESS, skb->len);
-	context->action = bpf_redirect_peer(endpoint->ifindex, 0);
+	context->outcome.action = bpf_redirect_peer(endpoint->ifindex, 0);
 	return 0;
 }

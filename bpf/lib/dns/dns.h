@@ -353,7 +353,7 @@ static __always_inline int dns_respond(struct __sk_buff *skb, struct context *co
 	if (reason)
 		return reason;
 	answer_copy(skb, l4);
-	context->action = bpf_redirect_peer(skb->ifindex, 0);
+	context->outcome.action = bpf_redirect_peer(skb->ifindex, 0);
 	return 0;
 }
 

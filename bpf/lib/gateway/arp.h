@@ -60,7 +60,7 @@ static __noinline int arp_send(struct __sk_buff *skb, struct context *context, c
 	if (reason)
 		return reason;
 	if (frame.operation == bpf_htons(ARPOP_REPLY) || frame.sender_ip == frame.target_ip) {
-		context->action = is_claimed ? TC_ACT_SHOT : TC_ACT_OK;
+		context->outcome.action = is_claimed ? TC_ACT_SHOT : TC_ACT_OK;
 		return 0;
 	}
 	target_ip = frame.target_ip;
@@ -82,6 +82,6 @@ static __noinline int arp_send(struct __sk_buff *skb, struct context *context, c
 	frame.operation = bpf_htons(ARPOP_REPLY);
 	if (bpf_skb_store_bytes(skb, 0, &frame, sizeof(frame), 0) < 0)
 		return DROP_WRITE_ERROR;
-	context->action = bpf_redirect(skb->ifindex, 0);
+	context->outcome.action = bpf_redirect(skb->ifindex, 0);
 	return 0;
 }

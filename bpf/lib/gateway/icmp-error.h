@@ -55,7 +55,7 @@ static __always_inline void icmp_error_send4(struct __sk_buff *skb, struct conte
 		.header = { .ip_source = device->gateway4.word[3], .ip_destination = context->packet.source.word[3] },
 		.type = type,
 		.code = code,
-		.mtu = bpf_htons(context->mtu),
+		.mtu = bpf_htons(context->outcome.mtu),
 	};
 
 	if (!frame.header.ip_source || bpf_skb_load_bytes(skb, L3_OFFSET, frame.quoted, sizeof(frame.quoted)) < 0)
@@ -73,7 +73,7 @@ static __always_inline void icmp_error_send6(struct __sk_buff *skb, struct conte
 	struct icmp_error6 frame __attribute__((aligned(8))) = {
 		.type = type,
 		.code = code,
-		.mtu = bpf_htonl(context->mtu),
+		.mtu = bpf_htonl(context->outcome.mtu),
 	};
 
 	if (addr_is_none(&device->gateway6) ||
@@ -114,10 +114,10 @@ static __noinline int icmp_error_reply(struct __sk_buff *skb, __u32 reason)
 	} else if (reason == DROP_NO_BACKEND) {
 		code4 = ICMP_PORT_UNREACHABLE;
 		code6 = ICMP6_PORT_UNREACHABLE;
-	} else if (reason == DROP_FRAGMENTATION_NEEDED && context->mtu) {
+	} else if (reason == DROP_FRAGMENTATION_NEEDED && context->outcome.mtu) {
 		code4 = ICMP_FRAGMENTATION_NEEDED;
 		type6 = ICMP6_PACKET_TOO_BIG;
-	} else if (is_policy_drop(reason) && (context->flags & CONFIG_DENY_ICMP)) {
+	} else if (is_policy_drop(reason) && (context->config.flags & CONFIG_DENY_ICMP)) {
 		code4 = ICMP_PROHIBITED;
 		code6 = ICMP6_PROHIBITED;
 	} else if (reason != DROP_INTERNAL_NETWORK && reason != DROP_NO_UPLINK) {

@@ -120,8 +120,8 @@ static __noinline int multicast_send(struct __sk_buff *skb)
 	}
 	*sender = 0;
 	/* the receivers have used the context, too */
-	context->direction = DIRECTION_EGRESS;
-	context->action = TC_ACT_SHOT;
+	context->outcome.direction = DIRECTION_EGRESS;
+	context->outcome.action = TC_ACT_SHOT;
 	return 0;
 }
 
@@ -142,7 +142,7 @@ __noinline int multicast_receive(__u32 otherwise)
 		return otherwise;
 	ifindex = *sender & ~MULTICAST_WRAPPED;
 	from = bpf_map_lookup_elem(&weir_device, &ifindex);
-	ifindex = context->ifindex;
+	ifindex = context->frame.ifindex;
 	to = bpf_map_lookup_elem(&weir_device, &ifindex);
 	if (!from || !to)
 		return DROP_NO_CONFIGURATION;
@@ -152,8 +152,8 @@ __noinline int multicast_receive(__u32 otherwise)
 	/* the container does not have this address family */
 	if (addr_is_none(&packet->destination))
 		return DROP_MULTICAST;
-	context->on_link = true;
-	context->is_copy = true;
+	context->delivery.on_link = true;
+	context->delivery.is_copy = true;
 	reason = flow_decide();
 	if (!reason)
 		trace_forward(context, TRACE_TO_ENDPOINT);

@@ -85,7 +85,7 @@ static __always_inline int nd_answer(struct __sk_buff *skb, struct context *cont
 		return DROP_WRITE_ERROR;
 	if (bpf_skb_store_bytes(skb, 0, frame, sizeof(*frame), 0) < 0)
 		return DROP_WRITE_ERROR;
-	context->action = bpf_redirect(skb->ifindex, 0);
+	context->outcome.action = bpf_redirect(skb->ifindex, 0);
 	return 0;
 }
 

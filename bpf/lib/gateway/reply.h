@@ -57,7 +57,7 @@ static __always_inline __s64 pseudo_sum(__u32 length, __u8 protocol)
 static __always_inline void frame_replace(struct __sk_buff *skb, struct context *context, const void *frame, __u32 size)
 {
 	if (!bpf_skb_change_tail(skb, size, 0) && !bpf_skb_store_bytes(skb, 0, frame, size, 0))
-		context->action = bpf_redirect_peer(skb->ifindex, 0);
+		context->outcome.action = bpf_redirect_peer(skb->ifindex, 0);
 }
 
 /* Fills the header of a message with `length` bytes after the IP header. */

@@ -35,18 +35,18 @@ __noinline int leg_find(void)
 	if (!context)
 		return false;
 	if (!context->packet.is_error && !ct_is_resumed(&context->packet))
-		return context->from_proxy;
+		return context->l7.from_proxy;
 	high = ct_key_of(&context->packet.tuple, &key);
 	key.upstream = true;
 	entry = bpf_map_lookup_elem(&weir_ct, &key);
 	if (!entry || (ct_is_closed(entry) && entry->expires < context_tick(context)))
 		return false;
-	return context->from_proxy == (high == (entry->flags & CT_INITIATOR_HIGH));
+	return context->l7.from_proxy == (high == (entry->flags & CT_INITIATOR_HIGH));
 }
 
 static __always_inline bool leg_is_upstream(const struct context *context)
 {
-	return context->proxy && context->packet.tuple.protocol == IPPROTO_TCP && leg_find();
+	return context->config.proxy && context->packet.tuple.protocol == IPPROTO_TCP && leg_find();
 }
 
 static __always_inline bool has_sets(const struct slot_key *sets)
@@ -62,9 +62,9 @@ __noinline int side_set(__u32 direction, __u32 subject, __u32 peer, __u32 class)
 
 	if (!context)
 		return 0;
-	key.generation = context->generation;
+	key.generation = context->config.generation;
 	key.protocol = IPPROTO_TCP;
-	key.port = policy_port(&context->packet.tuple, context->reply);
+	key.port = policy_port(&context->packet.tuple, context->ct.reply);
 	return set_find(&key, peer, class);
 }
 
@@ -74,11 +74,11 @@ __noinline int slot_find(void)
 	struct context *context = context_get();
 	const __u32 *slot;
 
-	if (!context || !context->proxy)
+	if (!context || !context->config.proxy)
 		return 0;
-	context->sets.egress_audited = context->sets.egress && is_audited(context, initiator_of(context));
-	context->sets.ingress_audited = context->sets.ingress && is_audited(context, responder_of(context));
-	slot = bpf_map_lookup_elem(&weir_slot, &context->sets);
+	context->l7.sets.egress_audited = context->l7.sets.egress && is_audited(context, initiator_of(context));
+	context->l7.sets.ingress_audited = context->l7.sets.ingress && is_audited(context, responder_of(context));
+	slot = bpf_map_lookup_elem(&weir_slot, &context->l7.sets);
 	return slot ? *slot : 0;
 }
 
@@ -93,8 +93,8 @@ static __always_inline bool set_is_former(const struct context *context, const s
 {
 	const __u32 *former = bpf_map_lookup_elem(&weir_former, &initiator->identity);
 
-	return former && context->sets.egress == side_set(DIRECTION_EGRESS, *former, responder->identity,
-							  peer_class(initiator, responder, responder));
+	return former && context->l7.sets.egress == side_set(DIRECTION_EGRESS, *former, responder->identity,
+							     peer_class(initiator, responder, responder));
 }
 
 /*
@@ -117,15 +117,15 @@ __noinline int sets_find(void)
 	if (responder->endpoint)
 		ingress = side_set(DIRECTION_INGRESS, responder->identity, initiator->identity,
 				   peer_class(initiator, responder, initiator));
-	if (has_sets(&context->sets)) {
-		if (!context->sets.egress || !initiator->endpoint || !set_is_former(context, initiator, responder))
-			context->sets.egress = set_keep(context->sets.egress, egress);
-		context->sets.ingress = set_keep(context->sets.ingress, ingress);
+	if (has_sets(&context->l7.sets)) {
+		if (!context->l7.sets.egress || !initiator->endpoint || !set_is_former(context, initiator, responder))
+			context->l7.sets.egress = set_keep(context->l7.sets.egress, egress);
+		context->l7.sets.ingress = set_keep(context->l7.sets.ingress, ingress);
 		if (slot_find())
 			return true;
 	}
-	context->sets.egress = egress;
-	context->sets.ingress = ingress;
+	context->l7.sets.egress = egress;
+	context->l7.sets.ingress = ingress;
 	return egress || ingress;
 }
 
@@ -135,7 +135,7 @@ __noinline int sets_find(void)
  */
 static __always_inline bool leg_is_orphaned(const struct ct_entry *entry, struct context *context)
 {
-	return entry->egress_set && !has_sets(&context->sets) && !responder_of(context)->endpoint &&
+	return entry->egress_set && !has_sets(&context->l7.sets) && !responder_of(context)->endpoint &&
 	       ct_is_resumed(&context->packet);
 }
 
@@ -148,21 +148,21 @@ __noinline int proxy_place(void)
 
 	if (!context)
 		return DROP_NO_CONFIGURATION;
-	if (!context->upstream) {
-		if (context->from_proxy && !context->reply)
+	if (!context->l7.upstream) {
+		if (context->l7.from_proxy && !context->ct.reply)
 			return DROP_NO_CONNECTION;
 		/* the proxy still answers on a connection that has no rules any more, until the server resets it */
-		if (!has_sets(&context->sets))
+		if (!has_sets(&context->l7.sets))
 			return 0;
 		slot = slot_find();
 		if (!slot)
 			return DROP_NO_REQUEST_PROXY;
 	}
-	context->to_proxy = context->upstream == context->reply;
-	end = context->to_proxy ? &context->destination.end : &context->source.end;
-	if (context->to_proxy)
-		context->owner = end->ifindex;
-	end->ifindex = context->proxy;
+	context->l7.to_proxy = context->l7.upstream == context->ct.reply;
+	end = context->l7.to_proxy ? &context->destination.end : &context->source.end;
+	if (context->l7.to_proxy)
+		context->l7.owner = end->ifindex;
+	end->ifindex = context->config.proxy;
 	proxy_mac(end->mac, PROXY_ITSELF);
 	proxy_mac(end->gateway_mac, slot);
 	return 0;
@@ -171,5 +171,5 @@ __noinline int proxy_place(void)
 /* The same for any packet. */
 static __always_inline int leg_place(const struct context *context)
 {
-	return context->upstream || context->from_proxy || has_sets(&context->sets) ? proxy_place() : 0;
+	return context->l7.upstream || context->l7.from_proxy || has_sets(&context->l7.sets) ? proxy_place() : 0;
 }

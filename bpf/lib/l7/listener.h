@@ -73,7 +73,7 @@ static __always_inline int listener_assign(struct __sk_buff *skb, struct context
 	if (!listener) {
 		side_resolve(&context->packet.source, &context->source);
 		side_resolve(&context->packet.destination, &context->destination);
-		context->ifindex = context->proxy;
+		context->frame.ifindex = context->config.proxy;
 		return drop(skb, DIRECTION_INGRESS, DROP_NO_REQUEST_PROXY);
 	}
 	skb->mark = slot;

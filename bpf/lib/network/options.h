@@ -95,12 +95,12 @@ __noinline int is_for_routed(void)
 	const struct context *context = context_get();
 	const struct endpoint *endpoint;
 
-	if (!context ||
-	    ((context->flags & CONFIG_NAMED_UPLINKS) && !bpf_map_lookup_elem(&weir_uplink, &context->input)))
+	if (!context || ((context->config.flags & CONFIG_NAMED_UPLINKS) &&
+			 !bpf_map_lookup_elem(&weir_uplink, &context->frame.input)))
 		return false;
 	endpoint = bpf_map_lookup_elem(&weir_endpoint, &context->packet.destination);
 	return endpoint && ((endpoint->flags & ENDPOINT_ROUTED) ||
-			    subnet_is_reachable(&context->packet.destination, context->input));
+			    subnet_is_reachable(&context->packet.destination, context->frame.input));
 }
 
 /*
@@ -111,11 +111,11 @@ __noinline int is_for_routed(void)
 static __always_inline bool flow_is_direct(const struct context *context)
 {
 	const struct tuple *tuple = &context->packet.tuple;
-	const bool reply = context->reply;
+	const bool reply = context->ct.reply;
 	const struct subnet_options *options;
 	struct service_key key = {};
 
-	if (context->translated || ((context->source.flags | context->destination.flags) & ENDPOINT_NO_WORLD))
+	if (context->service.translated || ((context->source.flags | context->destination.flags) & ENDPOINT_NO_WORLD))
 		return false;
 	key.address = reply ? tuple->source : tuple->destination;
 	key.port = reply ? tuple->source_port : tuple->destination_port;
@@ -125,7 +125,7 @@ static __always_inline bool flow_is_direct(const struct context *context)
 		return false;
 	if (options->mode != GATEWAY_ROUTED) {
 		if (is_container(reply ? &context->destination : &context->source) ||
-		    !(reply || subnet_is_reachable(&key.address, context->input)))
+		    !(reply || subnet_is_reachable(&key.address, context->frame.input)))
 			return false;
 		return options->mode == GATEWAY_UNPROTECTED || bpf_map_lookup_elem(&weir_service, &key);
 	}
@@ -143,7 +143,7 @@ __noinline int flow_is_isolated(void)
 
 	if (!context)
 		return true;
-	uses_host = context->translated && !context->is_virtual;
+	uses_host = context->service.translated && !context->service.is_virtual;
 	if ((uses_host || !is_container(&context->destination)) &&
 	    has_gateway_mode(&context->packet.tuple.source, GATEWAY_ISOLATED))
 		return true;

@@ -42,7 +42,7 @@ static __always_inline int portless_claim(const struct context *context)
 		return reason;
 	if (!nat_claim(0, NAT_FREE))
 		return DROP_TUNNEL_IN_USE;
-	if (!addr_equal(&context->rewrite.new_address, &context->nat_address))
+	if (!addr_equal(&context->rewrite.new_address, &context->nat.address))
 		nat_store(context, &context->rewrite.new_address, 0);
 	return 0;
 }

@@ -109,7 +109,7 @@ static __always_inline int arrival_deliver(struct __sk_buff *skb)
 	struct context *context = context_begin(skb, DIRECTION_INGRESS);
 	int reason = context ? tunnel_deliver(skb) : DROP_NO_CONFIGURATION;
 
-	return reason ? drop(skb, DIRECTION_INGRESS, reason) : context->action;
+	return reason ? drop(skb, DIRECTION_INGRESS, reason) : context->outcome.action;
 }
 
 /* Delivers a packet from a WireGuard device. Returns the tc action. */

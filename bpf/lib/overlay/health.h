@@ -145,11 +145,11 @@ static __noinline int health_receive(struct __sk_buff *skb)
 
 	if (!health || !context)
 		return DROP_NO_CONFIGURATION;
-	context->action = TC_ACT_SHOT;
+	context->outcome.action = TC_ACT_SHOT;
 	node = health_sender(&context->arrival.sender);
 	if (!node || bpf_skb_load_bytes(skb, HEALTH_OFFSET, &probe, sizeof(probe)) < 0) {
 		/* no event: a host that is joining or was evicted would fill the flows */
-		metric_count(DROP_FOREIGN_PROBE, DIRECTION_INGRESS, context->length);
+		metric_count(DROP_FOREIGN_PROBE, DIRECTION_INGRESS, context->frame.length);
 		return 0;
 	}
 	probed = health->probed; /* before the clock, because another CPU may change it */
@@ -164,6 +164,6 @@ static __noinline int health_receive(struct __sk_buff *skb)
 	probe.kind = HEALTH_REPLY;
 	probe.boot = health->boot;
 	probe.idle = (now - probed) / HEALTH_NS_PER_SECOND;
-	context->action = health_transmit(skb, node, &probe);
+	context->outcome.action = health_transmit(skb, node, &probe);
 	return 0;
 }

@@ -26,9 +26,9 @@ static __always_inline void away_store(const struct context *context, const stru
 	const struct ipcache_entry *away;
 	struct ct_entry *entry;
 
-	if (!context->stamped || context->nat_port)
+	if (!context->ct.stamped || context->nat.port)
 		return;
-	entry = bpf_map_lookup_elem(&weir_ct, &context->key);
+	entry = bpf_map_lookup_elem(&weir_ct, &context->ct.key);
 	away = ipcache_lookup(remote);
 	if (!entry || !away || !(away->flags & IPCACHE_REMOTE))
 		return;
@@ -57,10 +57,10 @@ static __noinline int overlay_check_size(struct __sk_buff *skb, const struct nod
 
 	if (!context)
 		return DROP_NO_CONFIGURATION;
-	context->mtu = context->packet.is6 && node->mtu < MTU_MIN6 ? MTU_MIN6 : node->mtu;
+	context->outcome.mtu = context->packet.is6 && node->mtu < MTU_MIN6 ? MTU_MIN6 : node->mtu;
 	if (!is_unfragmentable(skb, &context->packet))
 		return 0;
-	device = bpf_map_lookup_elem(&weir_device, &context->ifindex);
+	device = bpf_map_lookup_elem(&weir_device, &context->frame.ifindex);
 	if (!can_fragment || !(context->packet.is6 || (device && !addr_is_none(&device->ip6))))
 		return DROP_FRAGMENTATION_NEEDED;
 	return packet_length(skb, &context->packet, 0) > MTU_MIN6 ? DROP_FRAGMENTATION_NEEDED : 0;
@@ -114,7 +114,7 @@ static __noinline int tunnel_send_own(struct __sk_buff *skb)
 		action = tunnel_address(skb, &entry->tunnel, IDENTITY_REMOTE_NODE) < 0 ? -1 : TC_ACT_OK;
 	if (action < 0)
 		return DROP_WRITE_ERROR;
-	context->action = action;
+	context->outcome.action = action;
 	return 0;
 }
 
@@ -136,7 +136,7 @@ static __always_inline bool is_for_overlay(const struct context *context)
 	const struct side *destination = &context->destination;
 
 	return (destination->ipcache_flags & IPCACHE_REMOTE) ||
-	       (destination->identity == IDENTITY_REMOTE_NODE && context->reply && !context->translated &&
+	       (destination->identity == IDENTITY_REMOTE_NODE && context->ct.reply && !context->service.translated &&
 		(context->source.flags & ENDPOINT_SPANNED));
 }
 
@@ -173,7 +173,7 @@ static __noinline int overlay_send(struct __sk_buff *skb)
 	if (context->source.network != context->destination.network)
 		reason = ttl_decrement(skb, context->packet.is6);
 	if (!reason && is_balanced_request(context))
-		reason = rewrite_destination(skb, context, &context->frontend, context->frontend_port);
+		reason = rewrite_destination(skb, context, &context->service.frontend, context->service.frontend_port);
 	if (reason)
 		return reason;
 	trace_forward(context, !uses_device && (node->flags & NODE_NATIVE) ? TRACE_TO_NETWORK : TRACE_TO_OVERLAY);
@@ -182,7 +182,7 @@ static __noinline int overlay_send(struct __sk_buff *skb)
 			     : node_send(skb, node, context->source.identity);
 	if (action < 0)
 		return DROP_WRITE_ERROR;
-	context->action = action;
+	context->outcome.action = action;
 	return 0;
 }
 
@@ -297,10 +297,10 @@ static __always_inline int overlay_deliver(struct __sk_buff *skb, struct context
 	multihome_track(context);
 	fragment_store(packet, &packet->destination, packet->tuple.destination_port);
 	/* the backend of a service */
-	if (context->translated && context->reply)
+	if (context->service.translated && context->ct.reply)
 		reason = frontend_rewrite_source(skb, context);
 	/* the sender's host has decremented the TTL */
-	context->on_link = true;
+	context->delivery.on_link = true;
 	return reason ? reason : deliver_local(skb, context);
 }
 
@@ -334,7 +334,7 @@ static __always_inline int device_receive(struct __sk_buff *skb, struct context 
 	/* not from the network: `wireguard_receive` has admitted it for the host */
 	if (skb->mark == WIREGUARD_ADMITTED && !tunnel_is_addressed(skb)) {
 		skb->mark = 0;
-		context->action = TC_ACT_OK;
+		context->outcome.action = TC_ACT_OK;
 		return 0;
 	}
 	if (encryption_is_required()) {

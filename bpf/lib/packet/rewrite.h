@@ -224,6 +224,6 @@ static __noinline int rewrite_apply(struct __sk_buff *skb)
 	if (!context)
 		return DROP_NO_CONFIGURATION;
 	if (context->packet.is_error)
-		return rewrite_error(skb, &context->packet, &context->rewrite, &context->fields);
-	return rewrite_packet(skb, &context->packet, &context->rewrite, &context->fields);
+		return rewrite_error(skb, &context->packet, &context->rewrite, &context->scratch.fields);
+	return rewrite_packet(skb, &context->packet, &context->rewrite, &context->scratch.fields);
 }

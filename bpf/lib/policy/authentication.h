@@ -9,12 +9,12 @@
 
 static __always_inline struct side *initiator_of(struct context *context)
 {
-	return context->reply ? &context->destination : &context->source;
+	return context->ct.reply ? &context->destination : &context->source;
 }
 
 static __always_inline struct side *responder_of(struct context *context)
 {
-	return context->reply ? &context->source : &context->destination;
+	return context->ct.reply ? &context->source : &context->destination;
 }
 
 static __always_inline bool is_local(const struct side *side)
@@ -39,7 +39,7 @@ __noinline int flow_is_encrypted(void)
 	if (!is_local(here) || is_local(away))
 		return false;
 	if (!(away->ipcache_flags & IPCACHE_REMOTE) &&
-	    (away->identity != IDENTITY_REMOTE_NODE || away != initiator_of(context) || context->translated ||
+	    (away->identity != IDENTITY_REMOTE_NODE || away != initiator_of(context) || context->service.translated ||
 	     !(here->flags & ENDPOINT_SPANNED)))
 		return false;
 	node = bpf_map_lookup_elem(&weir_node, &away->host);
@@ -54,12 +54,12 @@ __noinline int authentication_check(void)
 
 	if (!context)
 		return 0;
-	verdict = &context->verdict;
+	verdict = &context->policy.verdict;
 	if ((verdict->authentication & AUTHENTICATION_MODE) == AUTHENTICATION_REQUIRED) {
 		if (is_local(&context->source) && is_local(&context->destination))
 			return 0;
 		if (flow_is_encrypted()) {
-			context->needs_encryption = CT_NEEDS_ENCRYPTION;
+			context->policy.needs_encryption = CT_NEEDS_ENCRYPTION;
 			return 0;
 		}
 	}

@@ -8,7 +8,7 @@
 /* Whether policy denials of this side are only logged (audit mode). */
 static __always_inline bool is_audited(const struct context *context, const struct side *side)
 {
-	return (context->flags & CONFIG_AUDIT) || (side->flags & ENDPOINT_AUDIT);
+	return (context->config.flags & CONFIG_AUDIT) || (side->flags & ENDPOINT_AUDIT);
 }
 
 /*
@@ -47,10 +47,11 @@ __noinline int side_lookup(__u32 direction, __u32 subject, __u32 peer, __u32 cla
 
 	if (!context)
 		return 0;
-	key.generation = context->generation;
+	key.generation = context->config.generation;
 	key.protocol = context->packet.tuple.protocol;
-	policy_decide(&key, class, (context->translated && !context->is_virtual) || flow_is_direct(context),
-		      &context->verdict);
+	policy_decide(&key, class,
+		      (context->service.translated && !context->service.is_virtual) || flow_is_direct(context),
+		      &context->policy.verdict);
 	return 0;
 }
 
@@ -70,20 +71,21 @@ __noinline int side_decide(__u32 direction)
 	subject = direction == DIRECTION_EGRESS ? initiator : responder;
 	peer = direction == DIRECTION_EGRESS ? responder : initiator;
 	side_lookup(direction, subject->identity, peer->identity, peer_class(initiator, responder, peer),
-		    policy_port(&context->packet.tuple, context->reply));
-	if (!context->verdict.reason && (context->verdict.authentication & AUTHENTICATION_REQUIRED))
+		    policy_port(&context->packet.tuple, context->ct.reply));
+	if (!context->policy.verdict.reason && (context->policy.verdict.authentication & AUTHENTICATION_REQUIRED))
 		authentication_check();
-	context->verdict.audit = context->verdict.reason && is_audited(context, subject);
+	context->policy.verdict.audit = context->policy.verdict.reason && is_audited(context, subject);
 	/* each copy is decided again, so only denials are reported */
-	if (context->verdict.reason || !context->is_copy)
-		event_send(EVENT_WORD(EVENT_POLICY_VERDICT, context->verdict.reason, direction));
-	if (context->verdict.audit) {
-		context->audited |= direction == DIRECTION_EGRESS ? CT_AUDIT_SOURCE : CT_AUDIT_DESTINATION;
+	if (context->policy.verdict.reason || !context->delivery.is_copy)
+		event_send(EVENT_WORD(EVENT_POLICY_VERDICT, context->policy.verdict.reason, direction));
+	if (context->policy.verdict.audit) {
+		context->policy.audited |= direction == DIRECTION_EGRESS ? CT_AUDIT_SOURCE : CT_AUDIT_DESTINATION;
 		return 0;
 	}
-	if (context->verdict.reason)
-		context->direction = direction; /* count the drop in the direction of the policy that denied it */
-	return context->verdict.reason;
+	/* count the drop in the direction of the policy that denied it */
+	if (context->policy.verdict.reason)
+		context->outcome.direction = direction;
+	return context->policy.verdict.reason;
 }
 
 /*
@@ -101,7 +103,7 @@ static __always_inline bool is_internal(const struct side *initiator, const stru
 /* Evaluates the initiator's egress rules for an address behind the responder (router.h). Returns 0 or a drop reason. */
 static __always_inline int behind_decide(struct context *context)
 {
-	struct side *responder = context->reply ? &context->source : &context->destination;
+	struct side *responder = context->ct.reply ? &context->source : &context->destination;
 	const __u32 identity = responder->identity;
 	int reason;
 

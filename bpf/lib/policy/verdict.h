@@ -23,8 +23,8 @@ static __always_inline void client_resolve(struct context *context)
 
 	if (client->identity == IDENTITY_HOST && is_relayed(context))
 		client->identity = relayed_host_identity(context);
-	if (client->identity == IDENTITY_REMOTE_NODE && context->translated &&
-	    is_masquerade_port(context->reply ? tuple->destination_port : tuple->source_port))
+	if (client->identity == IDENTITY_REMOTE_NODE && context->service.translated &&
+	    is_masquerade_port(context->ct.reply ? tuple->destination_port : tuple->source_port))
 		client->identity = client->range ? client->range : IDENTITY_WORLD;
 }
 
@@ -33,14 +33,14 @@ static __always_inline int flow_permit(struct context *context)
 {
 	int reason = 0;
 
-	if (context->upstream)
+	if (context->l7.upstream)
 		return leg_place(context);
-	if (context->from_proxy && !context->reply)
+	if (context->l7.from_proxy && !context->ct.reply)
 		return DROP_NO_CONNECTION;
-	if (context->entry.path & CT_BOTH_WAYS) {
-		context->reply ^= true;
+	if (context->scratch.entry.path & CT_BOTH_WAYS) {
+		context->ct.reply ^= true;
 		reason = flow_decide();
-		context->reply ^= true;
+		context->ct.reply ^= true;
 	}
 	if (!reason)
 		reason = flow_decide();
@@ -58,19 +58,19 @@ __noinline int flow_record(void)
 
 	if (!context)
 		return 0;
-	entry = &context->entry;
-	entry->generation = context->generation;
+	entry = &context->scratch.entry;
+	entry->generation = context->config.generation;
 	entry->source_identity = initiator_of(context)->identity;
 	entry->source_endpoint = initiator_of(context)->endpoint;
 	entry->destination_identity = responder_of(context)->identity;
 	entry->destination_endpoint = responder_of(context)->endpoint;
-	entry->egress_set = context->sets.egress;
-	entry->ingress_set = context->sets.ingress;
-	entry->flags = (entry->flags & ~CT_AUDITED) | context->audited;
-	entry->path = (entry->path & ~CT_NEEDS_ENCRYPTION) | context->needs_encryption;
+	entry->egress_set = context->l7.sets.egress;
+	entry->ingress_set = context->l7.sets.ingress;
+	entry->flags = (entry->flags & ~CT_AUDITED) | context->policy.audited;
+	entry->path = (entry->path & ~CT_NEEDS_ENCRYPTION) | context->policy.needs_encryption;
 	entry->low.ifindex = entry->high.ifindex = 0;
-	entry->epoch = ~context->epoch; /* so that it is stamped */
-	context->changed = true;
+	entry->epoch = ~context->config.epoch; /* so that it is stamped */
+	context->ct.changed = true;
 	ct_advance(entry, context, true);
 	return 0;
 }
@@ -78,19 +78,19 @@ __noinline int flow_record(void)
 /* Fills the context's entry for a new connection. */
 static __always_inline void entry_begin(struct context *context, enum flow_kind kind)
 {
-	struct ct_entry *entry = &context->entry;
+	struct ct_entry *entry = &context->scratch.entry;
 
 	__builtin_memset(entry, 0, sizeof(*entry));
-	entry->flags =
-		(context->translated ? CT_SERVICE : 0) | (context->reply != context->high ? CT_INITIATOR_HIGH : 0);
-	entry->frontend = context->frontend;
-	entry->frontend_port = context->frontend_port;
-	entry->is_virtual = context->is_virtual;
-	entry->is_relayed = context->is_relayed;
-	entry->node = context->relay;
-	entry->backend = context->backend;
-	entry->link = context->link;
-	entry->way = context->way;
+	entry->flags = (context->service.translated ? CT_SERVICE : 0) |
+		       (context->ct.reply != context->ct.high ? CT_INITIATOR_HIGH : 0);
+	entry->frontend = context->service.frontend;
+	entry->frontend_port = context->service.frontend_port;
+	entry->is_virtual = context->service.is_virtual;
+	entry->is_relayed = context->service.is_relayed;
+	entry->node = context->service.relay;
+	entry->backend = context->service.backend;
+	entry->link = context->delivery.link;
+	entry->way = context->stack.way;
 	if (kind == FLOW_NEW && ct_is_resumed(&context->packet))
 		entry->path = CT_MIDSTREAM;
 	/* the SYN may be spoofed, so it does not shorten the timeout */
@@ -107,11 +107,11 @@ static __always_inline int flow_open(struct context *context, enum flow_kind kin
 
 	if (context->packet.is_error || context->packet.tuple.is_reply)
 		return DROP_NO_CONNECTION;
-	if (context->host_masqueraded)
+	if (context->stack.host_masqueraded)
 		return DROP_HOST_MASQUERADED;
-	if (context->is_unwanted && !is_for_routed())
+	if (context->stack.is_unwanted && !is_for_routed())
 		return DROP_NOT_FORWARDED;
-	if (!context->upstream && context->way == WAY_DIRECT)
+	if (!context->l7.upstream && context->stack.way == WAY_DIRECT)
 		frontend_adopt();
 	client_resolve(context);
 	entry_begin(context, kind);
@@ -135,7 +135,7 @@ static __always_inline bool ct_is_valid(const struct ct_entry *entry, struct con
 {
 	const struct side *initiator = initiator_of(context), *responder = responder_of(context);
 
-	return entry->generation == context->generation && entry->source_identity == initiator->identity &&
+	return entry->generation == context->config.generation && entry->source_identity == initiator->identity &&
 	       entry->destination_identity == responder->identity && entry->source_endpoint == initiator->endpoint &&
 	       entry->destination_endpoint == responder->endpoint && !is_internal(initiator, responder) &&
 	       ct_is_audited(entry, context, initiator, responder) &&
@@ -151,24 +151,24 @@ static __always_inline bool ct_stays_direct(const struct ct_entry *entry, __u32 
 /* Copies what the delivery needs to know about a connection into the context. */
 static __always_inline void flow_load(struct context *context, const struct ct_entry *entry)
 {
-	context->is_open = true;
-	if (entry->way != WAY_DIRECT || ct_stays_direct(entry, context->flags))
-		context->way = entry->way;
-	context->nat_port = entry->nat_port;
-	context->nat_address = entry->nat_address;
-	context->nat_device = entry->nat_device;
-	context->sets.egress = entry->egress_set;
-	context->sets.ingress = entry->ingress_set;
+	context->ct.is_open = true;
+	if (entry->way != WAY_DIRECT || ct_stays_direct(entry, context->config.flags))
+		context->stack.way = entry->way;
+	context->nat.port = entry->nat_port;
+	context->nat.address = entry->nat_address;
+	context->nat.device = entry->nat_device;
+	context->l7.sets.egress = entry->egress_set;
+	context->l7.sets.ingress = entry->ingress_set;
 	if (!(entry->flags & CT_SERVICE))
 		return;
-	context->translated = true;
-	context->frontend = entry->frontend;
-	context->frontend_port = entry->frontend_port;
-	context->is_virtual = entry->is_virtual;
-	context->is_relayed = entry->is_relayed;
-	context->relay = entry->node;
-	context->backend = entry->backend;
-	context->link = entry->link;
+	context->service.translated = true;
+	context->service.frontend = entry->frontend;
+	context->service.frontend_port = entry->frontend_port;
+	context->service.is_virtual = entry->is_virtual;
+	context->service.is_relayed = entry->is_relayed;
+	context->service.relay = entry->node;
+	context->service.backend = entry->backend;
+	context->delivery.link = entry->link;
 }
 
 /*
@@ -178,8 +178,8 @@ static __always_inline void flow_load(struct context *context, const struct ct_e
  */
 static __always_inline bool needs_both_ways(const struct ct_entry *entry, const struct context *context)
 {
-	return ct_is_one_way(entry) && context->reply && !context->packet.is_error &&
-	       !(context->packet.tcp_flags & TCP_FLAG_RST_BIT) && (!entry->nat_port || context->translated);
+	return ct_is_one_way(entry) && context->ct.reply && !context->packet.is_error &&
+	       !(context->packet.tcp_flags & TCP_FLAG_RST_BIT) && (!entry->nat_port || context->service.translated);
 }
 
 /* Decides on a packet of a known connection. Returns 0 or a drop reason. */
@@ -190,8 +190,8 @@ static __always_inline int flow_continue(struct context *context, struct ct_entr
 	flow_load(context, entry);
 	client_resolve(context);
 	if (ct_is_valid(entry, context) && !needs_both_ways(entry, context) && !leg_place(context)) {
-		if (context->ct_state == CT_NEW)
-			context->ct_state = CT_ESTABLISHED;
+		if (context->ct.state == CT_NEW)
+			context->ct.state = CT_ESTABLISHED;
 		ct_advance(entry, context, fresh);
 		traffic_note(context, entry);
 		/* it was copied from the maps of another version */
@@ -200,22 +200,24 @@ static __always_inline int flow_continue(struct context *context, struct ct_entr
 		return 0;
 	}
 	/* other CPUs see either the former decision or the new one */
-	context->entry = *entry;
+	context->scratch.entry = *entry;
 	if (needs_both_ways(entry, context))
-		context->entry.path |= CT_BOTH_WAYS;
+		context->scratch.entry.path |= CT_BOTH_WAYS;
 	reason = flow_permit(context);
 	if (reason) {
-		ct_deny(entry, context->packet.tuple.protocol, context->reply);
+		ct_deny(entry, context->packet.tuple.protocol, context->ct.reply);
 		return reason;
 	}
 	/* the entry stays invalid, so that the client's next segment gets the reset also after one of the proxy */
 	if (leg_is_orphaned(entry, context)) {
-		context->is_refused = !context->reply;
-		return context->reply ? 0 : DROP_LEFT_PROXY;
+		context->outcome.is_refused = !context->ct.reply;
+		return context->ct.reply ? 0 : DROP_LEFT_PROXY;
 	}
 	flow_record();
 	traffic_note_decided(false);
-	return bpf_map_update_elem(&weir_ct, &context->key, &context->entry, BPF_EXIST) ? DROP_CT_INSERT_FAILED : 0;
+	return bpf_map_update_elem(&weir_ct, &context->ct.key, &context->scratch.entry, BPF_EXIST)
+		       ? DROP_CT_INSERT_FAILED
+		       : 0;
 }
 
 /*
@@ -231,7 +233,7 @@ static __always_inline int flow_reverse(struct context *context, struct ct_entry
 		return reason;
 	if (sets_find())
 		return DROP_PORT_CLASH;
-	entry->path |= CT_REVERSING | CT_BOTH_WAYS | context->needs_encryption;
+	entry->path |= CT_REVERSING | CT_BOTH_WAYS | context->policy.needs_encryption;
 	entry->stamp = 0; /* the answer takes the slow path */
 	return 0;
 }
@@ -239,7 +241,7 @@ static __always_inline int flow_reverse(struct context *context, struct ct_entry
 /* Drops the packet. Only a repeated SYN is refused, because a short connection ends before the next attempt. */
 static __always_inline int flow_clash(struct context *context, struct ct_entry *entry)
 {
-	context->is_refused = entry->path & CT_CLASHED;
+	context->outcome.is_refused = entry->path & CT_CLASHED;
 	entry->path |= CT_CLASHED;
 	return DROP_PORT_CLASH;
 }
@@ -249,7 +251,7 @@ static __always_inline bool flow_is_live(struct context *context, struct ct_entr
 {
 	if (fresh || entry->expires >= context_tick(context))
 		return true;
-	if (context->host_masqueraded || !ct_is_resumed(&context->packet))
+	if (context->stack.host_masqueraded || !ct_is_resumed(&context->packet))
 		return false;
 	/* a reset was spoofed, else no more packets would follow */
 	entry->flags &= ~CT_RESET;
@@ -262,19 +264,19 @@ static __always_inline int flow_admit(struct context *context, __u32 is_reply)
 	enum flow_kind kind = FLOW_NEW;
 	struct ct_entry *entry;
 
-	context->high = ct_key_of(&context->packet.tuple, &context->key);
-	context->key.upstream = context->upstream = leg_is_upstream(context);
-	entry = bpf_map_lookup_elem(&weir_ct, &context->key);
+	context->ct.high = ct_key_of(&context->packet.tuple, &context->ct.key);
+	context->ct.key.upstream = context->l7.upstream = leg_is_upstream(context);
+	entry = bpf_map_lookup_elem(&weir_ct, &context->ct.key);
 	if (entry) {
 		fresh = entry->stamp == ct_stamp();
-		from_responder = context->high != (entry->flags & CT_INITIATOR_HIGH);
+		from_responder = context->ct.high != (entry->flags & CT_INITIATOR_HIGH);
 		if (flow_is_live(context, entry, fresh))
 			kind = flow_classify(entry, context, from_responder);
 	}
-	context->reply = kind == FLOW_KNOWN ? from_responder : kind == FLOW_REVERSED;
-	if (is_reply && !context->reply)
+	context->ct.reply = kind == FLOW_KNOWN ? from_responder : kind == FLOW_REVERSED;
+	if (is_reply && !context->ct.reply)
 		return DROP_NO_CONNECTION;
-	context->ct_state = context->packet.is_error ? CT_RELATED : context->reply ? CT_REPLY : CT_NEW;
+	context->ct.state = context->packet.is_error ? CT_RELATED : context->ct.reply ? CT_REPLY : CT_NEW;
 	if (entry && kind == FLOW_KNOWN)
 		return flow_continue(context, entry, fresh);
 	if (entry && kind == FLOW_REVERSING)
@@ -296,7 +298,7 @@ __noinline int flow_verdict(__u32 is_reply)
 	if (!context)
 		return DROP_NO_CONFIGURATION;
 	reason = flow_admit(context, is_reply);
-	if (!reason && context->counted)
-		traffic_add(context->counted, context->length);
+	if (!reason && context->ct.counted)
+		traffic_add(context->ct.counted, context->frame.length);
 	return reason;
 }

@@ -50,7 +50,7 @@ static __always_inline const struct device *neighbour_find(const struct device *
 __noinline int router_source(void)
 {
 	struct context *context = context_get();
-	const struct device *device = context ? bpf_map_lookup_elem(&weir_device, &context->ifindex) : 0;
+	const struct device *device = context ? bpf_map_lookup_elem(&weir_device, &context->frame.ifindex) : 0;
 	int reason;
 
 	if (!context || !device)
@@ -68,7 +68,7 @@ __noinline int router_source(void)
 __noinline int router_destination(__u32 kind, __u32 word)
 {
 	struct context *context = context_get();
-	const struct device *device = context ? bpf_map_lookup_elem(&weir_device, &context->ifindex) : 0;
+	const struct device *device = context ? bpf_map_lookup_elem(&weir_device, &context->frame.ifindex) : 0;
 	const struct device *neighbour;
 	const struct addr *destination;
 	struct addr next;
@@ -97,8 +97,9 @@ static __always_inline bool router_needs_proxy(struct context *context)
 {
 	const struct side *initiator = initiator_of(context), *responder = responder_of(context);
 
-	return context->to_proxy || (responder->range && context->packet.tuple.protocol == IPPROTO_TCP &&
-				     side_set(DIRECTION_EGRESS, initiator->identity, responder->range, IDENTITY_WORLD));
+	return context->l7.to_proxy ||
+	       (responder->range && context->packet.tuple.protocol == IPPROTO_TCP &&
+		side_set(DIRECTION_EGRESS, initiator->identity, responder->range, IDENTITY_WORLD));
 }
 
 /* Decides on a packet whose source is checked, with the parts of its next hop. Returns 0 or a drop reason. */
@@ -112,11 +113,11 @@ __noinline int router_admit(__u32 kind, __u32 word)
 	/* the agent, which enforces DNS rules, would ask the server without the neighbour */
 	if ((is_dns(&context->packet) || is_dns_stream(&context->packet)) && proxy_is_required(context))
 		return DROP_NOT_ROUTABLE;
-	context->on_link = context->by_router = true;
+	context->delivery.on_link = context->delivery.by_router = true;
 	reason = flow_verdict(false);
 	if (reason)
 		return reason;
-	return context->translated || router_needs_proxy(context) ? DROP_NOT_ROUTABLE : 0;
+	return context->service.translated || router_needs_proxy(context) ? DROP_NOT_ROUTABLE : 0;
 }
 
 /* Whether a packet with a checked source and this next hop is for `router_admit`. */

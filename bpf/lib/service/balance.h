@@ -43,8 +43,8 @@ static __always_inline enum fit balance_fit(const struct context *context, const
 	entry = bpf_map_lookup_elem(&weir_ct, &key);
 	if (!entry || entry->expires < tick_now())
 		return FIT_NEW;
-	if (!(entry->flags & CT_SERVICE) || entry->frontend_port != context->frontend_port ||
-	    !addr_equal(&entry->frontend, &context->frontend))
+	if (!(entry->flags & CT_SERVICE) || entry->frontend_port != context->service.frontend_port ||
+	    !addr_equal(&entry->frontend, &context->service.frontend))
 		return FIT_CLASH;
 	/* without TCP, a new connection is not visible, so a client leaves a backend that has stopped to reply */
 	return tuple.protocol == IPPROTO_TCP || (__s32)(tick_now() - entry->replied_at) <= BALANCE_TICKS_SILENT
@@ -66,7 +66,7 @@ static __always_inline void balance_use(struct context *context, const struct ad
 {
 	struct packet *packet = &context->packet;
 
-	context->backend = number;
+	context->service.backend = number;
 	packet->destination = packet->tuple.destination = *address;
 	if (port)
 		packet->tuple.destination_port = port;
@@ -132,7 +132,7 @@ __noinline int balance_try(__u32 service, __u32 slot, __u32 is_required)
 	    (fit == FIT_CLASH || context->packet.is_error || ct_is_resumed(&context->packet)))
 		return FIT_CLASH;
 	balance_use(context, &backend->address, backend->port, backend->number);
-	context->stamped = true; /* so that the choice is stored again */
+	context->ct.stamped = true; /* so that the choice is stored again */
 	return FIT_CONNECTED;
 }
 
@@ -166,27 +166,27 @@ __noinline int balance_store(void)
 	struct nat_key key = {};
 
 	if (!context || context->packet.is_error ||
-	    !(context->replied || (context->affinity && context->source.endpoint)))
+	    !(context->ct.replied || (context->service.affinity && context->source.endpoint)))
 		return 0;
 	tuple = &context->packet.tuple;
 	key.protocol = tuple->protocol;
-	key.remote = context->reply ? tuple->destination : tuple->source;
-	key.remote_port = context->reply ? tuple->destination_port : tuple->source_port;
-	key.local = context->frontend;
-	key.local_port = context->frontend_port;
-	entry.address = context->reply ? tuple->source : tuple->destination;
-	entry.port = context->reply ? tuple->source_port : tuple->destination_port;
-	entry.backend = context->backend;
-	entry.expires = context->expires;
+	key.remote = context->ct.reply ? tuple->destination : tuple->source;
+	key.remote_port = context->ct.reply ? tuple->destination_port : tuple->source_port;
+	key.local = context->service.frontend;
+	key.local_port = context->service.frontend_port;
+	entry.address = context->ct.reply ? tuple->source : tuple->destination;
+	entry.port = context->ct.reply ? tuple->source_port : tuple->destination_port;
+	entry.backend = context->service.backend;
+	entry.expires = context->ct.expires;
 	stored = bpf_map_lookup_elem(&weir_balance, &key);
 	if (stored && stored->backend == entry.backend && stored->port == entry.port &&
 	    addr_equal(&stored->address, &entry.address))
 		stored->expires = entry.expires;
 	else
 		bpf_map_update_elem(&weir_balance, &key, &entry, BPF_ANY);
-	if (context->affinity && (context->answered || context->source.endpoint)) {
+	if (context->service.affinity && (context->ct.answered || context->source.endpoint)) {
 		key.remote_port = 0;
-		entry.expires = tick_now() + context->affinity;
+		entry.expires = tick_now() + context->service.affinity;
 		bpf_map_update_elem(&weir_affinity, &key, &entry, BPF_ANY);
 	}
 	return 0;
@@ -195,6 +195,6 @@ __noinline int balance_store(void)
 /* Call this for each admitted packet. */
 static __always_inline void balance_track(const struct context *context)
 {
-	if (context->backend && context->stamped)
+	if (context->service.backend && context->ct.stamped)
 		balance_store();
 }

@@ -95,7 +95,7 @@ static __always_inline void quote_reply(struct __sk_buff *skb, const struct cont
 	/* includes the TCP sequence number, which the container's kernel checks */
 	bpf_skb_load_bytes(skb, packet->inner_l4, &quoted.l4, sizeof(quoted.l4));
 	quoted.l4.source = packet->tuple.destination_port;
-	quoted.l4.destination = context->nat_port;
+	quoted.l4.destination = context->nat.port;
 	quoted.ip.tot_len = frame->mtu;
 	quoted.ip.protocol = packet->tuple.protocol;
 	quoted.ip.saddr = frame->header.ip_destination;
@@ -167,17 +167,17 @@ static __noinline int family_to_ipv4(struct __sk_buff *skb)
 	if (!reason)
 		reason = header_to_ipv4(skb, packet, &rewrite->new_address);
 	if (!reason)
-		reason = l4_fields_of(packet->protocol, L4_OFFSET4, &context->fields);
+		reason = l4_fields_of(packet->protocol, L4_OFFSET4, &context->scratch.fields);
 	if (!reason)
-		reason = rewrite_transport(skb, &context->fields, rewrite);
+		reason = rewrite_transport(skb, &context->scratch.fields, rewrite);
 	if (reason)
 		return reason;
-	rewrite->old_address = context->frontend;
-	rewrite->old_port = context->frontend_port;
+	rewrite->old_address = context->service.frontend;
+	rewrite->old_port = context->service.frontend_port;
 	rewrite->new_address = packet->destination;
 	rewrite->new_port = packet->tuple.destination_port;
 	rewrite->is_source = false;
-	return rewrite_transport(skb, &context->fields, rewrite);
+	return rewrite_transport(skb, &context->scratch.fields, rewrite);
 }
 
 /* Translates a container's IPv4 reply to IPv6, with the published address as its source. Returns 0 or a drop reason. */
@@ -194,23 +194,23 @@ static __noinline int family_to_ipv6(struct __sk_buff *skb)
 	rewrite = &context->rewrite;
 	if (!is_translatable(skb, packet))
 		return DROP_NOT_TRANSLATED;
-	reason = header_to_ipv6(skb, packet, &context->frontend);
+	reason = header_to_ipv6(skb, packet, &context->service.frontend);
 	/* old_address and old_port were set when the mapping was found */
 	rewrite->new_address = packet->destination;
 	rewrite->new_port = packet->tuple.destination_port;
 	rewrite->is_source = false;
 	if (!reason)
-		reason = l4_fields_of(packet->protocol, L4_OFFSET6, &context->fields);
+		reason = l4_fields_of(packet->protocol, L4_OFFSET6, &context->scratch.fields);
 	if (!reason)
-		reason = rewrite_transport(skb, &context->fields, rewrite);
+		reason = rewrite_transport(skb, &context->scratch.fields, rewrite);
 	if (reason)
 		return reason;
 	rewrite->old_address = packet->source;
 	rewrite->old_port = packet->tuple.source_port;
-	rewrite->new_address = context->frontend;
-	rewrite->new_port = context->frontend_port;
+	rewrite->new_address = context->service.frontend;
+	rewrite->new_port = context->service.frontend_port;
 	rewrite->is_source = true;
-	return rewrite_transport(skb, &context->fields, rewrite);
+	return rewrite_transport(skb, &context->scratch.fields, rewrite);
 }
 
 /* Sends a reply to an IPv6 client outside the host. Returns 0 or a drop reason. */
@@ -219,7 +219,8 @@ static __always_inline int family_send(struct __sk_buff *skb, struct context *co
 	struct route route = {};
 	int reason = route_find(skb, context, &route, FAMILY_GROWTH);
 
-	if (!reason && (context->flags & CONFIG_NAMED_UPLINKS) && !bpf_map_lookup_elem(&weir_uplink, &route.ifindex))
+	if (!reason && (context->config.flags & CONFIG_NAMED_UPLINKS) &&
+	    !bpf_map_lookup_elem(&weir_uplink, &route.ifindex))
 		reason = DROP_NO_UPLINK;
 	if (!reason)
 		reason = family_to_ipv6(skb);
@@ -242,7 +243,7 @@ static __always_inline int deliver_loopback(struct __sk_buff *skb, struct contex
 	__builtin_memset(eth->h_dest, 0, sizeof(eth->h_dest));
 	__builtin_memset(eth->h_source, 0, sizeof(eth->h_source));
 	trace_forward(context, TRACE_TO_STACK);
-	context->action = bpf_redirect(LOOPBACK_IFINDEX, BPF_F_INGRESS);
+	context->outcome.action = bpf_redirect(LOOPBACK_IFINDEX, BPF_F_INGRESS);
 	return 0;
 }
 

@@ -12,7 +12,7 @@
 static __always_inline __u32 frontend_slots(const struct context *context, const struct service *service)
 {
 	/* without a relay, other hosts drop packets with a source address that they do not know */
-	if (context->is_virtual)
+	if (context->service.is_virtual)
 		return context->source.flags & ENDPOINT_SPANNED ? service->slots : service_near_slots(service);
 	return addr_is_link_local6(&context->packet.source) ? service_near_slots(service)
 							    : service_nearest_slots(service);
@@ -31,18 +31,19 @@ static __always_inline bool frontend_resolve(struct context *context, bool is_vi
 
 	if (!service)
 		return false;
-	context->frontend = packet->destination;
-	context->frontend_port = tuple->destination_port;
-	context->is_virtual = is_virtual;
-	context->affinity = service->affinity;
+	context->service.frontend = packet->destination;
+	context->service.frontend_port = tuple->destination_port;
+	context->service.is_virtual = is_virtual;
+	context->service.affinity = service->affinity;
 	if (service->flags & SERVICE_BALANCED) {
 		const bool has_affinity = service->affinity;
 
-		context->translated = balance_continue(has_affinity) ||
-				      balance_choose(service->id, frontend_slots(context, service), has_affinity);
-		return context->translated;
+		context->service.translated =
+			balance_continue(has_affinity) ||
+			balance_choose(service->id, frontend_slots(context, service), has_affinity);
+		return context->service.translated;
 	}
-	context->translated = true;
+	context->service.translated = true;
 	packet->destination = tuple->destination = service->address;
 	tuple->destination_port = service->port;
 	return true;
@@ -53,12 +54,12 @@ static __always_inline void frontend_undo(struct context *context)
 {
 	struct packet *packet = &context->packet;
 
-	packet->destination = packet->tuple.destination = context->frontend;
-	packet->tuple.destination_port = context->frontend_port;
-	context->translated = false;
-	context->backend = 0;
-	context->frontend.half[0] = context->frontend.half[1] = 0;
-	context->frontend_port = 0;
+	packet->destination = packet->tuple.destination = context->service.frontend;
+	packet->tuple.destination_port = context->service.frontend_port;
+	context->service.translated = false;
+	context->service.backend = 0;
+	context->service.frontend.half[0] = context->service.frontend.half[1] = 0;
+	context->service.frontend_port = 0;
 }
 
 /*
@@ -70,7 +71,8 @@ static __always_inline int frontend_masquerade(struct __sk_buff *skb, struct con
 {
 	int reason = masquerade(skb, context, address);
 
-	return reason ? reason : rewrite_destination(skb, context, &context->frontend, context->frontend_port);
+	return reason ? reason
+		      : rewrite_destination(skb, context, &context->service.frontend, context->service.frontend_port);
 }
 
 /*
@@ -99,6 +101,6 @@ static __always_inline int deliver_link(struct __sk_buff *skb, struct context *c
 		return reason;
 	stack_show(skb, context);
 	trace_forward(context, TRACE_TO_NETWORK);
-	context->action = bpf_redirect_neigh(context->link, 0, 0, 0);
+	context->outcome.action = bpf_redirect_neigh(context->delivery.link, 0, 0, 0);
 	return 0;
 }

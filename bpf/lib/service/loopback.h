@@ -60,5 +60,5 @@ static __always_inline int loopback_receive(struct __sk_buff *skb)
 	if (!context || parse(skb) || !frontend_resolve(context, false) || !becomes_ipv4(&context->packet))
 		return TC_ACT_UNSPEC;
 	reason = loopback_enter(skb, context);
-	return reason ? drop(skb, context->direction, reason) : context->action;
+	return reason ? drop(skb, context->outcome.direction, reason) : context->outcome.action;
 }

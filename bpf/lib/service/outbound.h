@@ -45,7 +45,7 @@ __noinline int frontend_adopt(void)
 	struct service_key key = {};
 
 	/* without masquerading, connections keep the container's address */
-	if (!context || context->translated || !context->source.endpoint || context->destination.endpoint ||
+	if (!context || context->service.translated || !context->source.endpoint || context->destination.endpoint ||
 	    (context->source.flags & ENDPOINT_ROUTED) ||
 	    (context->destination.ipcache_flags & (IPCACHE_REMOTE | IPCACHE_NATIVE)) ||
 	    context->destination.identity == IDENTITY_HOST || becomes_ipv6(&context->packet))
@@ -56,8 +56,8 @@ __noinline int frontend_adopt(void)
 	frontend = bpf_map_lookup_elem(&weir_frontend, &key);
 	if (!frontend || !is_default_source(&frontend->address))
 		return 0;
-	context->translated = true;
-	context->frontend = frontend->address;
-	context->frontend_port = frontend->port;
+	context->service.translated = true;
+	context->service.frontend = frontend->address;
+	context->service.frontend_port = frontend->port;
 	return 0;
 }

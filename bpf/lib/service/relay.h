@@ -26,7 +26,7 @@ struct {
 /* Whether the packet is from a client of a published port of this host to a backend on another host. */
 static __always_inline bool needs_relay(const struct context *context)
 {
-	return is_balanced_request(context) && !context->is_virtual &&
+	return is_balanced_request(context) && !context->service.is_virtual &&
 	       (context->destination.ipcache_flags & IPCACHE_REMOTE);
 }
 
@@ -51,7 +51,7 @@ static __noinline int relay_fit(struct __sk_buff *skb, __u32 mtu)
 	if (context->packet.protocol != IPPROTO_TCP)
 		return 0;
 	if (context->source.endpoint && packet_length(skb, &context->packet, 0) > mtu) {
-		context->mtu = mtu;
+		context->outcome.mtu = mtu;
 		return DROP_FRAGMENTATION_NEEDED;
 	}
 	mss_clamp(skb, &context->packet, mtu);
@@ -69,7 +69,7 @@ static __always_inline int relay_send(struct __sk_buff *skb, struct context *con
 	if (action < 0)
 		return DROP_WRITE_ERROR;
 	trace_forward(context, TRACE_TO_OVERLAY);
-	context->action = action;
+	context->outcome.action = action;
 	return 0;
 }
 
@@ -110,7 +110,7 @@ static __always_inline int relay_forward(struct __sk_buff *skb, struct context *
 	if (!reason && is_container && !(context->source.flags & ENDPOINT_SPANNED))
 		reason = relay_masquerade(skb, context, node);
 	if (!reason)
-		reason = rewrite_destination(skb, context, &context->frontend, context->frontend_port);
+		reason = rewrite_destination(skb, context, &context->service.frontend, context->service.frontend_port);
 	return reason ? reason : relay_send(skb, context, &backend->tunnel, RELAY_IDENTITY);
 }
 
@@ -153,8 +153,8 @@ __noinline int relay_accept(void)
 	key.protocol = tuple->protocol;
 	if (!(context->destination.flags & ENDPOINT_SPANNED) || !bpf_map_lookup_elem(&weir_relayed, &key))
 		return DROP_NOT_PUBLISHED;
-	context->translated = context->is_relayed = true;
-	context->relay = relay->tunnel;
+	context->service.translated = context->service.is_relayed = true;
+	context->service.relay = relay->tunnel;
 	return 0;
 }
 
@@ -171,7 +171,7 @@ static __always_inline int relay_receive(struct __sk_buff *skb, struct context *
 	multihome_track(context);
 	fragment_store(packet, &packet->destination, packet->tuple.destination_port);
 	/* the relay has decremented the TTL */
-	context->on_link = true;
+	context->delivery.on_link = true;
 	return deliver_local(skb, context);
 }
 
@@ -179,13 +179,13 @@ static __always_inline int relay_receive(struct __sk_buff *skb, struct context *
 static __noinline int relay_reply(struct __sk_buff *skb)
 {
 	struct context *context = context_get();
-	const struct node *node = context ? bpf_map_lookup_elem(&weir_node, &context->relay) : 0;
+	const struct node *node = context ? bpf_map_lookup_elem(&weir_node, &context->service.relay) : 0;
 	int reason;
 
 	if (!context || !node)
 		return DROP_NO_UPLINK;
 	reason = wireguard_is_missing(node) ? DROP_NO_KEY : relay_fit(skb, relay_mtu(node));
-	return reason ? reason : relay_send(skb, context, &context->relay, context->source.identity);
+	return reason ? reason : relay_send(skb, context, &context->service.relay, context->source.identity);
 }
 
 /* On the relay: whether a client outside has a connection with the packet's source as its backend. */
@@ -216,7 +216,7 @@ static __noinline int relay_return(struct __sk_buff *skb)
 	route.input = config->overlay; /* the lookup needs a device that forwards, which those of WireGuard do not */
 	balance_track(context);
 	fragment_store(&context->packet, &context->packet.destination, context->packet.tuple.destination_port);
-	if (context->way != WAY_DIRECT)
+	if (context->stack.way != WAY_DIRECT)
 		return stack_reply(skb, context, false);
 	reason = route_find(skb, context, &route, 0);
 	if (!reason && !bpf_map_lookup_elem(&weir_uplink, &route.ifindex))

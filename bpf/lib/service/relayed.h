@@ -6,7 +6,7 @@
 
 static __always_inline bool is_relayed(const struct context *context)
 {
-	return context->is_relayed;
+	return context->service.is_relayed;
 }
 
 /*
@@ -16,9 +16,9 @@ static __always_inline bool is_relayed(const struct context *context)
 static __always_inline __u32 relayed_host_identity(const struct context *context)
 {
 	const struct tuple *tuple = &context->packet.tuple;
-	const struct node *node = bpf_map_lookup_elem(&weir_node, &context->relay);
+	const struct node *node = bpf_map_lookup_elem(&weir_node, &context->service.relay);
 
-	return node && addr_equal(&node->own_address, context->reply ? &tuple->destination : &tuple->source)
+	return node && addr_equal(&node->own_address, context->ct.reply ? &tuple->destination : &tuple->source)
 		       ? IDENTITY_REMOTE_NODE
 		       : IDENTITY_WORLD;
 }

@@ -20,8 +20,8 @@ static __always_inline bool is_from_container(const struct __sk_buff *skb)
 /* The frontend stays empty: only netfilter knows it. */
 static __always_inline void published_accept(struct context *context)
 {
-	context->translated = true;
-	context->way = WAY_NETFILTER;
+	context->service.translated = true;
+	context->stack.way = WAY_NETFILTER;
 }
 
 /*
@@ -41,13 +41,13 @@ __noinline int host_admit(__u32 input, __u32 priority, __u32 mark)
 		if (!is_host && context->packet.is_error)
 			stack_recall();
 	} else {
-		context->input = input;
+		context->frame.input = input;
 		if (priority == STACK_PUBLISHED)
 			published_accept(context);
 		else if (mark & STACK_UNWANTED)
-			context->is_unwanted = true;
+			context->stack.is_unwanted = true;
 		/* sent by a container on another Docker network, or by a machine behind this host */
-		context->host_masqueraded = is_host;
+		context->stack.host_masqueraded = is_host;
 	}
 	/* beside the tunnel, another host only uses published ports and replies to masqueraded connections */
 	is_beside = is_beside_tunnel(context);

@@ -25,7 +25,7 @@ enum stack_tag {
 static __always_inline int deliver_host(struct context *context)
 {
 	trace_forward(context, TRACE_TO_STACK);
-	context->action = TC_ACT_OK;
+	context->outcome.action = TC_ACT_OK;
 	return 0;
 }
 
@@ -41,11 +41,11 @@ static __always_inline int deliver_forward(struct __sk_buff *skb, struct context
 	if (!eth || !config)
 		return DROP_INVALID;
 	trace_forward(context, TRACE_TO_NETWORK);
-	context->action = TC_ACT_OK;
+	context->outcome.action = TC_ACT_OK;
 	if (!is_foreign || context->packet.is6)
 		return 0;
 	mac_copy(eth->h_dest, config->host_mac);
-	context->action = bpf_redirect(config->host, BPF_F_INGRESS);
+	context->outcome.action = bpf_redirect(config->host, BPF_F_INGRESS);
 	return 0;
 }
 
@@ -55,7 +55,7 @@ static __always_inline bool is_exit(const struct context *context, __u32 ifindex
 	const struct uplink *uplink = bpf_map_lookup_elem(&weir_uplink, &ifindex);
 
 	if (!uplink)
-		return !(context->flags & CONFIG_NAMED_UPLINKS);
+		return !(context->config.flags & CONFIG_NAMED_UPLINKS);
 	return !uplink_is_bridge(uplink) || source_find(ifindex, peer);
 }
 
@@ -67,7 +67,7 @@ static __always_inline void stack_show(struct __sk_buff *skb, const struct conte
 {
 	struct ethhdr *eth = HEADER_AT(skb, 0, struct ethhdr);
 
-	if (!eth || context->way == WAY_DIRECT)
+	if (!eth || context->stack.way == WAY_DIRECT)
 		return;
 	__builtin_memset(eth->h_dest, 0, sizeof(eth->h_dest));
 	skb->priority = STACK_COPY;
@@ -123,10 +123,10 @@ __noinline int stack_recall(void)
 	entry = bpf_map_lookup_elem(&weir_ct, &key);
 	if (!entry || !(entry->flags & CT_SERVICE) || entry->is_relayed)
 		return 0;
-	context->translated = true;
-	context->frontend = entry->frontend;
-	context->frontend_port = entry->frontend_port;
-	context->is_virtual = entry->is_virtual;
-	context->backend = entry->backend;
+	context->service.translated = true;
+	context->service.frontend = entry->frontend;
+	context->service.frontend_port = entry->frontend_port;
+	context->service.is_virtual = entry->is_virtual;
+	context->service.backend = entry->backend;
 	return 0;
 }

@@ -30,8 +30,8 @@ static __always_inline int input_receive(struct __sk_buff *skb)
 	if (!context || parse(skb) || !frontend_resolve(context, false) ||
 	    (context->packet.is_error && !connection_find(context)))
 		return TC_ACT_SHOT;
-	context->input = skb->mark;
-	context->way = WAY_INPUT;
+	context->frame.input = skb->mark;
+	context->stack.way = WAY_INPUT;
 	/* these replies leave past netfilter, which alone could undo the redirect */
 	if (skb->priority == STACK_REDIRECTED &&
 	    (becomes_ipv4(&context->packet) || addr_is_link_local6(&context->packet.source)))
@@ -41,5 +41,5 @@ static __always_inline int input_receive(struct __sk_buff *skb)
 	skb->priority = skb->mark = 0;
 	if (!reason)
 		reason = receive_request(skb, context);
-	return reason ? drop(skb, context->direction, reason) : context->action;
+	return reason ? drop(skb, context->outcome.direction, reason) : context->outcome.action;
 }
