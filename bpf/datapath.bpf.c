@@ -236,7 +236,7 @@ int from_checksum(struct __sk_buff *skb)
 SEC("tc")
 int reclaim(struct __sk_buff *skb)
 {
-	return table_turn(TABLE_STEPS, tick_now());
+	return table_turn(tick_now());
 }
 
 /* Ingress of the device to the agent's DNS proxy. */

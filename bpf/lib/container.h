@@ -51,12 +51,6 @@ static __always_inline bool is_gateway(const struct device *device, const struct
 	return addr_equal(address, &device->gateway4) || nd_is_gateway(device, address);
 }
 
-/* Not inlined, so that its key is not on the stack during the verdict, whose calls need most of the 512 bytes. */
-static __noinline struct nat_entry *mapping_find(const struct packet *packet)
-{
-	return nat_find(&packet->tuple);
-}
-
 /*
  * Resolves a destination that is an address of the host or of a service: a frontend, or the reply to a client whose
  * address was translated (a hairpin connection, an IPv6 client). Sets `found` and the flow's real destination in both
@@ -67,7 +61,7 @@ static __always_inline const struct endpoint *host_port_find(struct context *con
 {
 	struct packet *packet = &context->packet;
 	const bool is_virtual = context->destination.ipcache_flags & IPCACHE_SERVICE;
-	struct nat_entry *nat = mapping_find(packet);
+	struct nat_entry *nat = nat_find(&packet->tuple);
 	const struct endpoint *endpoint;
 
 	*mapping = nat;
@@ -145,7 +139,7 @@ static __always_inline int container_decide(struct context *context, const struc
 			       : flow_verdict(false);
 	/* only the host can have the gateway's address, or an IPv6 client that is translated to it */
 	if (is_gateway(device, &packet->destination) && !endpoint && destination->identity != IDENTITY_HOST) {
-		if (!mapping_find(packet))
+		if (!nat_find(&packet->tuple))
 			return DROP_UNKNOWN_L3_TARGET;
 		destination->identity = IDENTITY_HOST;
 	}

@@ -112,6 +112,7 @@ struct context_outcome {
 struct context_policy {
 	struct policy_result verdict; /* of the last policy lookup */
 	__u8 audited;		      /* enum ct_flag: sides whose policy denies the packet in audit mode */
+	__u8 is_published;	      /* policy treats the flow as one to a published port */
 	__u8 needs_encryption;	      /* CT_NEEDS_ENCRYPTION or 0 */
 };
 

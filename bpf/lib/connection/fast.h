@@ -270,9 +270,9 @@ __noinline int fast_begin(void)
 
 /*
  * Updates the entry of a TCP connection that opens or closes, and emits the event. Both sides are taken from the entry.
- * Returns false if the packet needs the slow path.
+ * Returns false if the packet needs the slow path. Not inlined, so that its variables are not on the stack during the delivery.
  */
-static __always_inline bool fast_advance(struct __sk_buff *skb, const struct fast *fast)
+static __noinline bool fast_advance(struct __sk_buff *skb, const struct fast *fast)
 {
 	struct context *context = context_get();
 	struct ct_entry *entry = fast->entry;
@@ -315,9 +315,9 @@ static __always_inline int fast_send(struct __sk_buff *skb, struct ethhdr *eth, 
 /* Returns the tc action, or FAST_MISS if the packet needs the slow path. The packet is unchanged then. */
 static __noinline int fast_forward(struct __sk_buff *skb)
 {
-	const __u32 length = skb->len;
 	struct ethhdr *eth;
 	struct fast fast;
+	__u32 length;
 	int action;
 
 	if (!fast_parse(skb, &fast) || !fast_find_local(skb, &fast))
@@ -327,6 +327,7 @@ static __noinline int fast_forward(struct __sk_buff *skb)
 		return FAST_MISS;
 	if (fast_changes(&fast) && !fast_advance(skb, &fast))
 		return FAST_MISS;
+	length = skb->len;
 	action = fast_send(skb, eth, &fast);
 	if (action != FAST_MISS)
 		fast_count(&fast, length);

@@ -132,8 +132,8 @@ static __always_inline int nat_choose_port(const struct context *context)
 	return DROP_NO_MASQUERADE_PORT;
 }
 
-/* Returns the active mapping for a reply from outside, or NULL. */
-static __always_inline struct nat_entry *nat_find(const struct tuple *tuple)
+/* Returns the active mapping for a reply, or NULL. Not inlined, so that its key is not on the stack during the verdict. */
+static __noinline struct nat_entry *nat_find(const struct tuple *tuple)
 {
 	struct nat_key key = nat_key_of(tuple);
 	struct nat_entry *entry = bpf_map_lookup_elem(&weir_nat, &key);

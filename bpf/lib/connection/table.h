@@ -67,7 +67,7 @@ static __always_inline __s64 table_size(void)
  * Whether a share may grow. Open connections have 3/4 of the table, and brief ones 1/8. The limit of a share depends on
  * the room that is left, so that it leaves some to others: 1/5 for open connections, and half for brief ones.
  */
-__noinline int share_has_room(__u32 index, __u32 is_open)
+static __always_inline bool share_has_room(__u32 index, bool is_open)
 {
 	const struct share *share = share_get(index), *total = share_get(0);
 	const __s64 size = table_size();
@@ -79,15 +79,20 @@ __noinline int share_has_room(__u32 index, __u32 is_open)
 	return share->open < 3 * size - 4 * (__s64)total->open || share->open < size >> 8;
 }
 
-__noinline int share_count(__u32 index, __u32 is_open, __u32 change)
+/* Whether a share has room for a new connection. Global, so that it is verified once. */
+__noinline int share_admits(__u32 index)
+{
+	return share_has_room(index, true);
+}
+
+static __always_inline void share_count(__u32 index, bool is_open, __u32 change)
 {
 	struct share *share = share_get(index), *total = share_get(0);
 
 	if (!share || !total)
-		return 0;
+		return;
 	__sync_fetch_and_add(is_open ? &share->open : &share->brief, change);
 	__sync_fetch_and_add(is_open ? &total->open : &total->brief, change);
-	return 0;
 }
 
 /*
@@ -123,13 +128,11 @@ __noinline int ticket_review(__u32 is_old, __u32 now)
 }
 
 /* Reviews the oldest tickets of weir_old. */
-__noinline int table_turn(__u32 steps, __u32 now)
+__noinline int table_turn(__u32 now)
 {
 #pragma unroll
-	for (int step = 0; step < TABLE_STEPS; step++) {
-		if (step < steps)
-			ticket_review(true, now);
-	}
+	for (int step = 0; step < TABLE_STEPS; step++)
+		ticket_review(true, now);
 	return 0;
 }
 
@@ -138,7 +141,7 @@ __noinline int ticket_issue(__u32 share, __u32 serial)
 {
 	struct context *context = context_get();
 	const struct share *total = share_get(0);
-	__u32 now, in_use;
+	__u32 now, in_use, steps;
 
 	if (!context || !total)
 		return 0;
@@ -148,7 +151,13 @@ __noinline int ticket_issue(__u32 share, __u32 serial)
 	now = context_tick(context);
 	in_use = ticket_review(false, now) + ticket_review(false, now);
 	/* the faster the hand, the fewer tickets of connections that have ended are counted */
-	table_turn(in_use * (total->open > table_size() >> 2 ? 8 : 2), now);
+	steps = in_use * (total->open > table_size() >> 2 ? 8 : 2);
+	/* not `table_turn`, which would be one more frame on the stack */
+#pragma unroll
+	for (int step = 0; step < 2 * 8; step++) {
+		if (step < steps)
+			ticket_review(true, now);
+	}
 	return bpf_map_push_elem(&weir_young, &context->scratch.ticket, 0) ? 0 : serial;
 }
 
@@ -173,16 +182,16 @@ static __always_inline int table_insert(struct context *context, bool replaces)
 {
 	struct ct_entry *entry = &context->scratch.entry;
 
-	if (!share_has_room(share_of(entry), true)) {
-		table_turn(TABLE_STEPS, context_tick(context));
-		if (!share_has_room(share_of(entry), true))
+	if (!share_admits(share_of(entry))) {
+		table_turn(context_tick(context));
+		if (!share_admits(share_of(entry)))
 			return DROP_SHARE_FULL;
 	}
 	if (replaces)
 		table_release(true);
 	entry->serial = serial_new();
 	if (bpf_map_update_elem(&weir_ct, &context->ct.key, entry, BPF_ANY) < 0) {
-		table_turn(TABLE_STEPS, context_tick(context));
+		table_turn(context_tick(context));
 		return DROP_CT_INSERT_FAILED;
 	}
 	if (ticket_issue(share_of(entry), entry->serial))

@@ -68,15 +68,11 @@ static __always_inline __u32 edge_client(const struct edge_key *key)
 }
 
 /* Takes room for the context's edge. A client gets half of what the others leave. Returns whether there was some. */
-__noinline int edge_reserve(__u32 turn)
+static __always_inline bool edge_reserve(const struct context *context, __u32 turn)
 {
-	const struct context *context = context_get();
-	struct edge_share *share, *total;
+	struct edge_share *share = edge_share_get(edge_client(&context->scratch.edge), turn);
+	struct edge_share *total = edge_share_get(TRAFFIC_CLIENTS, turn);
 
-	if (!context)
-		return false;
-	share = edge_share_get(edge_client(&context->scratch.edge), turn);
-	total = edge_share_get(TRAFFIC_CLIENTS, turn);
 	if (!share || !total || share->edges + total->edges >= TRAFFIC_ROOM)
 		return false;
 	__sync_fetch_and_add(&share->edges, 1);
@@ -92,13 +88,10 @@ static __always_inline struct edge_count *edge_insert(struct context *context)
 }
 
 /* Counts a packet for which there is no room. */
-__noinline int traffic_miss(__u32 turn)
+static __always_inline int traffic_miss(struct context *context, __u32 turn)
 {
-	struct context *context = context_get();
 	struct edge_count *count;
 
-	if (!context)
-		return 0;
 	context->scratch.edge = (struct edge_key){ .flags = EDGE_MISSED | (turn & EDGE_ODD) };
 	count = bpf_map_lookup_elem(&weir_traffic, &context->scratch.edge);
 	if (!count)
@@ -133,10 +126,10 @@ __noinline int traffic_add(__u32 change, __u32 length)
 		return 0;
 	context->scratch.edge.flags = (context->scratch.edge.flags & ~EDGE_ODD) | (turn & EDGE_ODD);
 	count = bpf_map_lookup_elem(&weir_traffic, &context->scratch.edge);
-	if (!count && edge_reserve(turn))
+	if (!count && edge_reserve(context, turn))
 		count = edge_insert(context);
 	if (!count)
-		return traffic_miss(turn);
+		return traffic_miss(context, turn);
 	edge_add(count, change, length);
 	return 0;
 }

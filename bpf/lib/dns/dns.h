@@ -157,11 +157,14 @@ static __always_inline bool dns_key_fill(struct __sk_buff *skb, __u32 at, struct
 	/* 1 is the root; Linux 5.10 does not conclude from a comparison with 0 that the length is positive */
 	if (length <= 1 || bpf_skb_load_bytes(skb, at, key->name, length) < 0)
 		return false;
+#pragma unroll
 	for (int i = 0; i < sizeof(*key) / sizeof(*words); i++) {
 		__u64 low = words[i] & 0x7f * every;
 		__u64 from_a = low + (0x80 - 'A') * every, after_z = low + (0x7f - 'Z') * every;
 
 		words[i] |= (from_a & ~after_z & ~words[i] & 0x80 * every) >> 2;
+		/* else clang works on all words at once, and keeps 170 bytes of intermediate results on the stack */
+		barrier();
 	}
 	return true;
 }

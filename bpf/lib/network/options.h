@@ -106,17 +106,22 @@ __noinline int is_for_routed(void)
 /*
  * Whether the flow goes to a container's own address, and its network opens the port there. Policy treats it as a
  * connection to a published port. Such a port is in weir_service with the container's address. A reply does not show
- * the device of the client, which was checked for the first packet.
+ * the device of the client, which was checked for the first packet. Not inlined, so that its keys are not on the
+ * stack during the policy lookup.
  */
-static __always_inline bool flow_is_direct(const struct context *context)
+__noinline int flow_is_direct(void)
 {
-	const struct tuple *tuple = &context->packet.tuple;
-	const bool reply = context->ct.reply;
+	const struct context *context = context_get();
 	const struct subnet_options *options;
 	struct service_key key = {};
+	const struct tuple *tuple;
+	bool reply;
 
-	if (context->service.translated || ((context->source.flags | context->destination.flags) & ENDPOINT_NO_WORLD))
+	if (!context || context->service.translated ||
+	    ((context->source.flags | context->destination.flags) & ENDPOINT_NO_WORLD))
 		return false;
+	tuple = &context->packet.tuple;
+	reply = context->ct.reply;
 	key.address = reply ? tuple->source : tuple->destination;
 	key.port = reply ? tuple->source_port : tuple->destination_port;
 	key.protocol = tuple->protocol;

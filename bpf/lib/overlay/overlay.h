@@ -322,12 +322,22 @@ static __noinline int tunnel_deliver(struct __sk_buff *skb)
 	return reason ? reason : overlay_deliver(skb, context);
 }
 
+/* Reads sender and identity of a packet from the VXLAN device. Not inlined, so that the key is not on the stack later. */
+static __noinline void device_arrival_read(struct __sk_buff *skb, struct arrival *arrival)
+{
+	struct bpf_tunnel_key key = {};
+
+	arrival->sender = (struct addr){};
+	if (!bpf_skb_get_tunnel_key(skb, &key, TUNNEL_KEY_SIZE, 0))
+		arrival->sender = addr_from4(bpf_htonl(key.remote_ipv4));
+	else if (!bpf_skb_get_tunnel_key(skb, &key, TUNNEL_KEY_SIZE, BPF_F_TUNINFO_IPV6))
+		__builtin_memcpy(&arrival->sender, key.remote_ipv6, sizeof(arrival->sender));
+	arrival->identity = key.tunnel_id;
+}
+
 /* Delivers a packet that has passed the VXLAN device. Returns 0 or a drop reason. */
 static __always_inline int device_receive(struct __sk_buff *skb, struct context *context)
 {
-	struct arrival *arrival = &context->arrival;
-	struct bpf_tunnel_key key = {};
-
 	/* the frame has another MAC address than the device; before Linux 6.15, containers ignore such packets */
 	if (skb->pkt_type != PACKET_HOST)
 		bpf_skb_change_type(skb, PACKET_HOST);
@@ -341,12 +351,7 @@ static __always_inline int device_receive(struct __sk_buff *skb, struct context 
 		parse(skb); /* for the event */
 		return DROP_UNENCRYPTED;
 	}
-	arrival->sender = (struct addr){};
-	if (!bpf_skb_get_tunnel_key(skb, &key, TUNNEL_KEY_SIZE, 0))
-		arrival->sender = addr_from4(bpf_htonl(key.remote_ipv4));
-	else if (!bpf_skb_get_tunnel_key(skb, &key, TUNNEL_KEY_SIZE, BPF_F_TUNINFO_IPV6))
-		__builtin_memcpy(&arrival->sender, key.remote_ipv6, sizeof(arrival->sender));
-	arrival->identity = key.tunnel_id;
+	device_arrival_read(skb, &context->arrival);
 	return tunnel_deliver(skb);
 }
 

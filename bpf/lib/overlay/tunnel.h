@@ -134,8 +134,11 @@ static __always_inline int tunnel_pop(struct __sk_buff *skb, __be16 protocol)
 	return bpf_skb_store_bytes(skb, offsetof(struct ethhdr, h_proto), &protocol, sizeof(protocol), 0);
 }
 
-/* Sets the host to which the VXLAN device sends a packet, and the identity of its sender. Returns 0 or a negative error. */
-static __always_inline int tunnel_address(struct __sk_buff *skb, const struct addr *host, __u32 identity)
+/*
+ * Sets the host to which the VXLAN device sends a packet, and the identity of its sender. Returns 0 or a negative error.
+ * Not inlined, so that its key is not on the stack during `wireguard_send`.
+ */
+static __noinline int tunnel_address(struct __sk_buff *skb, const struct addr *host, __u32 identity)
 {
 	struct bpf_tunnel_key key = { .tunnel_id = identity, .tunnel_ttl = TUNNEL_TTL };
 	__u64 flags = BPF_F_ZERO_CSUM_TX;

@@ -49,9 +49,7 @@ __noinline int side_lookup(__u32 direction, __u32 subject, __u32 peer, __u32 cla
 		return 0;
 	key.generation = context->config.generation;
 	key.protocol = context->packet.tuple.protocol;
-	policy_decide(&key, class,
-		      (context->service.translated && !context->service.is_virtual) || flow_is_direct(context),
-		      &context->policy.verdict);
+	policy_decide(&key, class, context->policy.is_published, &context->policy.verdict);
 	return 0;
 }
 
@@ -70,6 +68,8 @@ __noinline int side_decide(__u32 direction)
 	responder = responder_of(context);
 	subject = direction == DIRECTION_EGRESS ? initiator : responder;
 	peer = direction == DIRECTION_EGRESS ? responder : initiator;
+	context->policy.is_published =
+		(context->service.translated && !context->service.is_virtual) || flow_is_direct();
 	side_lookup(direction, subject->identity, peer->identity, peer_class(initiator, responder, peer),
 		    policy_port(&context->packet.tuple, context->ct.reply));
 	if (!context->policy.verdict.reason && (context->policy.verdict.authentication & AUTHENTICATION_REQUIRED))

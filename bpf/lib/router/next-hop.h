@@ -61,9 +61,10 @@ static __always_inline bool hop_accept(struct __sk_buff *skb, const struct ethhd
 
 /*
  * Readdresses a frame for a neighbour to the gateway, as all later steps expect. Returns the next hop: HOP_DIRECT if it
- * is the packet's destination, and 0 if the frame is not for a neighbour.
+ * is the packet's destination, and 0 if the frame is not for a neighbour. Not inlined, to keep the frame of
+ * `from_container` small.
  */
-static __always_inline __u64 hop_take(struct __sk_buff *skb, const struct device *device, const struct packet *packet)
+static __noinline __u64 hop_take(struct __sk_buff *skb, const struct device *device, const struct packet *packet)
 {
 	struct ethhdr *eth = HEADER_AT(skb, 0, struct ethhdr);
 	__be32 word;

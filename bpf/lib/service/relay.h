@@ -214,8 +214,6 @@ static __noinline int relay_return(struct __sk_buff *skb)
 	if (!context || !config)
 		return DROP_NO_CONFIGURATION;
 	route.input = config->overlay; /* the lookup needs a device that forwards, which those of WireGuard do not */
-	balance_track(context);
-	fragment_store(&context->packet, &context->packet.destination, context->packet.tuple.destination_port);
 	if (context->stack.way != WAY_DIRECT)
 		return stack_reply(skb, context, false);
 	reason = route_find(skb, context, &route, 0);
@@ -242,9 +240,13 @@ static __always_inline int relay_deliver(struct __sk_buff *skb, struct context *
 	if (!is_container(&context->source))
 		return DROP_STALE_OR_UNROUTABLE;
 	if (context->destination.identity != IDENTITY_HOST) {
-		/* not in relay_return: one more frame below the verdict would exceed the stack of a program */
+		/* not in relay_return, whose large frame would be on the stack during these calls */
 		reason = relay_is_open() ? flow_verdict(true) : DROP_STALE_OR_UNROUTABLE;
-		return reason ? reason : relay_return(skb);
+		if (reason)
+			return reason;
+		balance_track(context);
+		fragment_store(&context->packet, &context->packet.destination, context->packet.tuple.destination_port);
+		return relay_return(skb);
 	}
 	nat = nat_find(&context->packet.tuple);
 	return nat ? unmasquerade(skb, context, nat) : deliver_host(context);
