@@ -1,5 +1,5 @@
 /**
- * Translates clauses into patterns for the key that config.ts builds. After its tag, the key has these lines:
+ * Translates clauses into patterns for the keys that rules-config.ts and config.ts build. After its tag, the key has these lines:
  * target, method, host, the ruler and the headers; or server name and the ruler.
  */
 import { ENCODED_SLASH, headerMatchesOf, lineToPcre, literalToPcre } from '../../policy/index.ts';

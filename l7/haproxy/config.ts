@@ -1,4 +1,7 @@
-/** HAProxy's configuration. It does not depend on rules: a reload would close connections. */
+/**
+ * HAProxy's configuration; see docs/design/haproxy.md and example/haproxy.cfg. Another text needs a new process, which
+ * closes idle connections. So rules are lines of maps, and reach this text only as `changedNames` and `tls`.
+ */
 import { FIRST_PORT, SLOTS } from '../engine.ts';
 import { connectionLimits, HELLO_MS, MAX_HEADERS } from '../limits.ts';
 import { SHARED } from '../process.ts';
