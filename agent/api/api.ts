@@ -28,7 +28,8 @@ import { sandboxRoutes } from './sandbox.ts';
 import { secretRoutes } from './secrets.ts';
 import { selectEndpoint, selectEndpoints, selectIdentity } from '../../endpoint/index.ts';
 import { withLabels } from './select.ts';
-import type { AgentState, Awaitable } from './state.ts';
+import type { Awaitable } from './respond.ts';
+import type { AgentState } from './state.ts';
 
 const DEFAULT_WAIT_MS = 360_000;
 const MAX_WAIT_MS = 3_600_000;

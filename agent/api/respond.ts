@@ -1,7 +1,8 @@
 /** Turns functions into handlers of routes. */
 import type { Request, Response } from 'express';
 import { queryOf } from './request.ts';
-import type { Awaitable } from './state.ts';
+
+export type Awaitable<T> = T | Promise<T>;
 
 export type Handler<T> = (request: Request, response: Response) => Awaitable<T>;
 

@@ -7,9 +7,8 @@ import type { ParsedTrace } from '../../trace/index.ts';
 import type { PolicyFile } from '../policy/large-files.ts';
 import type { AllowCalls } from './allows.ts';
 import type { PresetCalls } from './presets.ts';
+import type { Awaitable } from './respond.ts';
 import type { SecretCalls } from './secrets.ts';
-
-export type Awaitable<T> = T | Promise<T>;
 
 /**
  * The agent's state as the API serves it. Errors reach the client as one line: UserError with status 400, or 404 if the

@@ -8,11 +8,12 @@ import { type api, describeError, KeyedLock, type Log } from '../../base/index.t
 import type { ConnectionLog, SavedConnections } from '../connections.ts';
 import type { Coverage, WithNames } from '../seen-connection.ts';
 import { EdgeCounter, type EdgeCounterOptions, type Traffic } from './edge-counter.ts';
-import { Column, type Row } from './edge-table.ts';
+import { Column } from './edge-table.ts';
 import { readHistoryFile, SUFFIX, writeHistoryFile } from './history-file.ts';
+import type { HostHistory } from './host-history.ts';
 import type { Span } from './period-files.ts';
 import { Periods } from './periods.ts';
-import { type Patterns, patternsOf } from './request-patterns.ts';
+import { patternsOf } from './request-patterns.ts';
 import { type CoveredTime, type SavedTimeline, Timeline } from './timeline.ts';
 
 export const HISTORY_FOLDER = 'history';
@@ -40,13 +41,6 @@ export interface HistoryOptions extends EdgeCounterOptions {
   takeTraffic: () => readonly Traffic[];
   now: () => number;
   log: Log;
-}
-
-/** The answer of one host. */
-export interface HostHistory {
-  rows: Row[];
-  patterns: Patterns[];
-  coverage: CoveredTime;
 }
 
 export class History {

@@ -1,2 +1,3 @@
-export { History, HISTORY_FOLDER, type HostHistory } from './history.ts';
+export { History, HISTORY_FOLDER } from './history.ts';
+export type { HostHistory } from './host-history.ts';
 export { mergeEdges } from './merge-edges.ts';

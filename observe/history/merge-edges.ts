@@ -3,7 +3,7 @@ import type { api } from '../../base/index.ts';
 import { isGeneratedName } from '../generated-names.ts';
 import { type EdgeKey, endText, parseEnd, parseKey, TAB } from './edge-key.ts';
 import { addTotals, Column, noTotals } from './edge-table.ts';
-import type { HostHistory } from './history.ts';
+import type { HostHistory } from './host-history.ts';
 
 const MAX_FLOWS = 12;
 const MAX_PATTERNS = 20;

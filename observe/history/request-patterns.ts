@@ -1,9 +1,8 @@
 /** Finds the edges of the requests that are kept for suggestions. */
 import type { SeenConnection } from '../seen-connection.ts';
 import { endOfNamed, endText, outside } from './edge-key.ts';
+import type { Patterns } from './host-history.ts';
 import { linkKey } from './merge-edges.ts';
-
-export type Patterns = [link: string, patterns: string[]];
 
 function peerEnd({ other, peer, serverName }: SeenConnection, node: string): string {
   if (other !== undefined) return endOfNamed(other);

@@ -2,13 +2,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { PLUGIN, PLUGIN_FOLDER } from './driver.ts';
-import type { LabHost } from './host.ts';
 import {
   createPlugin,
   disablePlugin,
   enablePlugin,
   pidOfPlugin,
   pluginAnswers,
+  type PluginHost,
   setPlugin,
 } from './managed-plugin.ts';
 import { until } from './run.ts';
@@ -23,12 +23,12 @@ function settingsOf(flags: string[]): string[] {
 const CHECK_MS = 3000;
 
 export class AgentPlugin {
-  readonly #host: LabHost;
+  readonly #host: PluginHost;
   #settings: string[] | undefined;
   #pid = 0;
   #startedAt = 0;
 
-  constructor(host: LabHost) {
+  constructor(host: PluginHost) {
     this.#host = host;
   }
 

@@ -1,13 +1,17 @@
 /** Calls the agent's API from outside of the lab host, which is faster than a CLI process per request. */
 import { request } from 'node:http';
 import type { api } from '../../base/index.ts';
-import type { LabHost } from './host.ts';
+import type { LabNamespace } from './namespace.ts';
 import { until } from './run.ts';
+
+interface AgentHost {
+  machine: LabNamespace;
+}
 
 /**
  * Sends a request to the agent's API. The caller defines the type of the response. Rejects on any status except 200.
  */
-export function callApi<T>(host: LabHost, path: string, body?: unknown, method?: string): Promise<T> {
+export function callApi<T>(host: AgentHost, path: string, body?: unknown, method?: string): Promise<T> {
   const socketPath = `/proc/${host.machine.pid}/root/run/weir/weir.sock`;
   const headers = { 'content-type': 'application/json' };
   return new Promise((resolve, reject) => {
@@ -28,7 +32,7 @@ export function callApi<T>(host: LabHost, path: string, body?: unknown, method?:
 }
 
 /** Replaces the whole policy and waits until it is enforced. */
-export async function setPolicy(host: LabHost, rules: unknown[]): Promise<number> {
+export async function setPolicy(host: AgentHost, rules: unknown[]): Promise<number> {
   if (rules.length === 0) {
     return (await callApi<{ revision: number }>(host, '/v1/policy?all=true', undefined, 'DELETE')).revision;
   }
@@ -46,7 +50,7 @@ export async function setPolicy(host: LabHost, rules: unknown[]): Promise<number
 /**
  * Waits until all endpoints have their labels. They can be late if Docker does not answer within the 200 ms of Join.
  */
-export async function identified(host: LabHost): Promise<void> {
+export async function identified(host: AgentHost): Promise<void> {
   await until('every endpoint has its labels', async () => {
     // the agent may be starting again, in a cluster that grows
     const endpoints = await callApi<api.Endpoint[]>(host, '/v1/endpoints').catch(() => undefined);
@@ -54,12 +58,12 @@ export async function identified(host: LabHost): Promise<void> {
   });
 }
 
-export function statusOf(host: LabHost): Promise<api.Status> {
+export function statusOf(host: AgentHost): Promise<api.Status> {
   return callApi<api.Status>(host, '/v1/status');
 }
 
 /** Returns the edges of a client in the history of all hosts, without those of DNS. */
-export async function edgesOf(host: LabHost, client: string): Promise<api.Edge[]> {
+export async function edgesOf(host: AgentHost, client: string): Promise<api.Edge[]> {
   const { edges } = await callApi<api.History>(host, '/v1/history');
   return edges.filter((edge) => edge.client.name === client && edge.port !== 53);
 }

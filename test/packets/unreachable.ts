@@ -1,9 +1,9 @@
 /** Replies of the gateway to undeliverable packets of containers: ICMP errors and TCP resets. */
 import { addressFromBytes } from '../../base/index.ts';
+import type { ProgramName } from '../../bpf/index.ts';
 import { GATEWAY, ROLES } from '../support/cast.ts';
 import type { Role } from '../support/cast.ts';
 import { is6, Packet } from '../support/packet.ts';
-import type { Case } from './case.ts';
 import { readDatagram, TCP } from './datagram.ts';
 
 /** Returns an ICMP error of the gateway for a packet that a container has sent. */
@@ -47,7 +47,7 @@ export function isUnreachable(frame: Buffer): boolean {
 }
 
 /** Type and code of the error for IPv4 and for IPv6. */
-const ERRORS: Partial<Record<Case['verdict'], [[number, number], [number, number]]>> = {
+const ERRORS: Partial<Record<string, [[number, number], [number, number]]>> = {
   DROP_STALE_OR_UNROUTABLE: [
     [3, 1],
     [1, 3],
@@ -70,8 +70,15 @@ const ERRORS: Partial<Record<Case['verdict'], [[number, number], [number, number
   ],
 };
 
+interface Dropped {
+  where: { program: ProgramName; device: string };
+  packet: Packet | Buffer;
+  verdict: string;
+  hasReply?: boolean;
+}
+
 /** Returns the reply to a dropped packet if its destination is unreachable or its TTL expired, else undefined. */
-export function unreachable({ where, packet, verdict, hasReply = true }: Case): Packet | undefined {
+export function unreachable({ where, packet, verdict, hasReply = true }: Dropped): Packet | undefined {
   const role = ROLES.find(({ name }) => name === where.device);
   const errors = ERRORS[verdict];
   if (errors === undefined || role === undefined || !(packet instanceof Packet)) return undefined;

@@ -1,7 +1,7 @@
 /** The clients with which features try their allows and denies. */
 import assert from 'node:assert/strict';
 import type { Result } from '../run.ts';
-import type { Attempt } from './feature.ts';
+import type { Attempt } from './site.ts';
 import type { Site } from './site.ts';
 
 /** Seconds. An allowed client has time for a slow machine. A denied one is silently dropped, and gives up early. */

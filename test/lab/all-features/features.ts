@@ -10,7 +10,7 @@ import { writePreset } from '../preset-lab.ts';
 import { until } from '../run.ts';
 import { runSandbox } from '../sandbox-lab.ts';
 import { fails, getsForbidden, kcatIn, passes, TIMEOUT } from './attempts.ts';
-import type { Feature } from './feature.ts';
+import type { Feature } from './site.ts';
 import { HOSTS, METRICS, OTHER, WORLD } from './site.ts';
 
 /** The mark of each deny starts with it. */

@@ -8,8 +8,26 @@ import { HttpsServer, makeCertificate, serveNames } from '../https-sites.ts';
 import { importKafkaImage } from '../kafka-mock.ts';
 import type { LabNamespace } from '../namespace.ts';
 import { createOnAll } from '../network-tests.ts';
-import type { Feature } from './feature.ts';
-import { NETWORK, Workload } from './workload.ts';
+import { type Container, NETWORK, Workload } from './workload.ts';
+
+/** Rejects if weir does not keep a promise. `mark` is a word that no other attempt has. */
+export type Attempt = (site: Site, mark: string) => Promise<void>;
+
+export interface Feature {
+  name: string;
+  /** Runs on each host at each boot, before the agent starts. */
+  onBoot?: (host: LabHost) => Promise<unknown>;
+  /** Runs once, before the containers start. */
+  prepare?: (site: Site) => Promise<unknown>;
+  /** By name. All are on one network, and restart with dockerd. */
+  containers?: Record<string, Container>;
+  /** The rules of all features are imported as one file. */
+  rules?: object[];
+  /** Each is tried once when the status is Ok, and has to work. */
+  allows: Record<string, Attempt>;
+  /** These are also tried while the hosts recover. No server may see their `mark`. */
+  denies?: Record<string, Attempt>;
+}
 
 export const HOSTS = ['192.168.80.1', '192.168.80.2'] as const;
 export const WORLD = '192.168.80.50';

@@ -5,7 +5,19 @@ import { IMAGE } from '../containers.ts';
 import type { LabHost } from '../host.ts';
 import { attempt, type Result, type RunOptions, until } from '../run.ts';
 import { Mirror, type Place } from '../sockets.ts';
-import type { Container } from './feature.ts';
+
+export interface Container {
+  /** Index of its host. */
+  host: 0 | 1;
+  /** Besides `app=NAME`. */
+  labels?: string[];
+  /** Further flags of `docker run`. */
+  flags?: string[];
+  /** Default: it sleeps, and the test serves HTTP on its ports 80 and 81. */
+  command?: string[];
+  /** For a container with a command: the TCP port on which it listens when it is ready. */
+  port?: number;
+}
 
 export const NETWORK = 'shop';
 const PORTS = [80, 81];
