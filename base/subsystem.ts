@@ -1,7 +1,4 @@
-/**
- * A part of the agent with a life cycle. An `open…` function creates it; then each step runs for all subsystems in
- * order.
- */
+/** A part of the agent with a life cycle. Each step runs for all subsystems before the next one begins. */
 import type { Component } from './api.gen.ts';
 import type { Supervisor, Task, TaskOptions } from './supervisor.ts';
 

@@ -25,8 +25,6 @@ export interface Cluster {
   blocks: IdentityBlocks;
   /** Its parts of the subnets that several hosts use. */
   slices: Slices;
-  /** Returns why networks of the cluster differ on this host. */
-  problems: () => string[];
 }
 
 export type Certificates = NonNullable<EtcdOptions['certificates']>;

@@ -43,3 +43,4 @@ export type { HostEncryption, HostFacts, HostKey, Routing, Way } from './overlay
 export { datapathChecks } from './status.ts';
 export type { RequestSets } from './policy/request-map.ts';
 export type { SetPair } from './policy/set-pairs.ts';
+export { protectEgressRules } from './protect-egress-rules.ts';

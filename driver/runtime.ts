@@ -15,7 +15,7 @@ const BUSY_MS = 5_000;
 export interface DockerRuntimeOptions {
   docker: Pick<DockerClient, 'identify' | 'isWatching'>;
   /** Without them, only the API is asked. */
-  files?: Pick<DockerFiles, 'containerIn' | 'dnsServers'>;
+  files?: Pick<DockerFiles, 'aliasesOf' | 'containerIn' | 'dnsServers'>;
   /** The folder in which the agent sees Docker's network namespaces. */
   namespaces: string;
   /** Timeout for Docker's API in milliseconds while dockerd starts. Default: 200. */
@@ -49,6 +49,10 @@ export class DockerRuntime implements Runtime {
 
   dnsServersOf(containerId: string): readonly string[] {
     return this.#options.files?.dnsServers.of(containerId) ?? [];
+  }
+
+  aliasesOf(containerId: string, network: { id: string; name: string }): string[] | undefined {
+    return this.#options.files?.aliasesOf(containerId, network);
   }
 
   searchDomainsOf(containerId: string): readonly string[] {

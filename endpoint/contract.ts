@@ -114,4 +114,6 @@ export interface Runtime {
   /** Returns the addresses of the DNS servers with which a container is configured. */
   dnsServersOf(containerId: string): readonly string[];
   searchDomainsOf(containerId: string): readonly string[];
+  /** Returns the other DNS names of a container on a network; undefined if they are not known yet. */
+  aliasesOf(containerId: string, network: { id: string; name: string }): string[] | undefined;
 }

@@ -18,6 +18,7 @@ export type {
   Records,
   ServiceName,
 } from './contract.ts';
+export { describeService } from './describe-service.ts';
 export { findNetwork } from './find-network.ts';
 export { checkBackends } from './health-check.ts';
 export { type Declaration, labelsOf } from './declarations.ts';

@@ -22,6 +22,8 @@ export interface RegistryOptions {
   addresses: Addresses;
   balancer: Balancer;
   names: Names;
+  /** Whether this host has a part of a network's subnets. Only on networks of the cluster it may have none. Default: true. */
+  hasSubnets?: (networkId: string) => boolean;
   log: Log;
   clock?: Clock;
 }
@@ -31,8 +33,6 @@ export class ServiceRegistry {
   readonly onNewBackends = new Listeners<[containerIds: readonly string[]], Promise<void>>();
   /** Called after a definition or the state of a container of this host has changed. */
   readonly onChange = new Listeners();
-  /** Whether this host has a part of a network's subnets. Only on networks of the cluster it may have none. */
-  hasSubnets: (networkId: string) => boolean = () => true;
   readonly #options: RegistryOptions;
   readonly #declared: Declarations;
   readonly #known: KnownServices;
@@ -74,7 +74,7 @@ export class ServiceRegistry {
       known: this.#known,
       declared: this.#declared,
       removals: this.#removals,
-      hasSubnets: (networkId) => this.hasSubnets(networkId),
+      hasSubnets: options.hasSubnets ?? (() => true),
     });
   }
 
@@ -205,11 +205,6 @@ export class ServiceRegistry {
   /** Returns the name of the service that has an address. */
   serviceAt(address: string): string | undefined {
     return this.#known.at(address)?.name;
-  }
-
-  /** Returns "service web on network shop" for the key of a port. */
-  textOf(portOfService: string): string {
-    return this.#writer.textOf(portOfService);
   }
 
   /** Returns the networks with running tasks of Docker Swarm whose services have not been reported yet. */

@@ -15,6 +15,7 @@ import {
 } from './service-port.ts';
 import { keyOf, type ServiceRef } from './sources/source.ts';
 import { namesOf, type ServiceView, viewOf } from './view.ts';
+import { describeService } from './describe-service.ts';
 
 export interface ServiceWriterOptions {
   known: KnownServices;
@@ -124,8 +125,7 @@ export class ServiceWriter {
 
   /** Returns "service web on network shop" for the key of a port. */
   textOf(portOfService: string): string {
-    const [networkId = '', name = ''] = serviceKeyOf(portOfService).split('/');
-    return `service ${name} on network ${this.#options.networks.find(networkId)?.name ?? networkId.slice(0, 12)}`;
+    return describeService(portOfService, this.#options.networks);
   }
 
   /** Returns one item for each port of each service. */

@@ -15,7 +15,8 @@ export type { Command as EncryptionCommand, Setting as EncryptionSetting } from 
 export type { ClusterHosts } from './hosts.ts';
 export type { SpanOptions } from './options.ts';
 export { openOutageExchange } from './outage.ts';
-export { disconnect, openTraffic } from './traffic.ts';
+export { HostHealth } from './health/host-health.ts';
+export { disconnect, hasSubnets, openTraffic } from './traffic.ts';
 export { type Question, Questions } from './questions.ts';
 export {
   askForEndpoints,

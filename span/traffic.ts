@@ -1,16 +1,19 @@
 /** Connects containers of this host with those of other hosts. */
 import type { Subsystem } from '../base/index.ts';
 import type { Datapath, Routing } from '../datapath/index.ts';
+import type { Runtime } from '../endpoint/index.ts';
 import type { SpanOptions } from './options.ts';
 import { ClusterBackends } from './containers/backends.ts';
 import type { SharedBackend } from './containers/shared-container.ts';
 import { ClusterContainers } from './containers/containers.ts';
-import { HostHealth } from './health/host-health.ts';
+import type { HostHealth } from './health/host-health.ts';
 import { ClusterHosts } from './hosts.ts';
 import { localAddresses } from './containers/local-addresses.ts';
 
 interface Options extends SpanOptions {
   routing: Routing;
+  health: HostHealth;
+  aliasesOf: Runtime['aliasesOf'];
   /** Whether the present policy of the cluster is in force. */
   hasPolicy: () => boolean;
   /** Called with the labels of containers of other hosts. */
@@ -22,7 +25,7 @@ export function openTraffic(
 ): Subsystem & { containers: ClusterContainers; hosts: ClusterHosts } {
   const { cluster, store, datapath, networks, services, address, routing, hasPolicy, onLabels, log } =
     options;
-  const health = new HostHealth(cluster.node, cluster.nodes);
+  const { health, aliasesOf } = options;
   const backends = new ClusterBackends({
     services,
     log,
@@ -37,10 +40,6 @@ export function openTraffic(
     },
     isLost: (node, boot) => health.isLost(node, boot) || health.isStopped(node),
   });
-  services.hasSubnets = (id) => {
-    const { isSpanned, isOfSwarm, pools = [] } = networks.find(id) ?? {};
-    return !isSpanned || isOfSwarm === true || pools.every((subnet) => cluster.slices.of(subnet).length > 0);
-  };
   const backendOf = (containerId: string, endpoint: string): { backend?: SharedBackend } => {
     const [declared, state] = [services.declarationOf(containerId), services.containerState(containerId)];
     return declared === undefined || state === undefined
@@ -54,6 +53,7 @@ export function openTraffic(
     cluster,
     backends,
     backendOf,
+    aliasesOf,
     networks,
     hasPolicy,
     onLabels,
@@ -76,6 +76,15 @@ export function openTraffic(
     containers.close();
   };
   return { containers, hosts, restore, serve, close };
+}
+
+/** Whether this host has addresses in all subnets of a network. Only on a cluster-wide network it may have none. */
+export function hasSubnets(
+  { cluster, networks }: Pick<SpanOptions, 'cluster' | 'networks'>,
+  networkId: string,
+): boolean {
+  const { isSpanned, isOfSwarm, pools = [] } = networks.find(networkId) ?? {};
+  return !isSpanned || isOfSwarm === true || pools.every((subnet) => cluster.slices.of(subnet).length > 0);
 }
 
 /** Removes the hosts and containers of a former cluster from the datapath. */

@@ -6,9 +6,18 @@
  * A set that other containers have too cannot change: connections from before keep it by the former identity.
  */
 import { type api, describeError, KeyedLock, Listeners, UserError } from '../../base/index.ts';
-import type { Owner } from '../../datapath/index.ts';
+import type { Owner, Datapath } from '../../datapath/index.ts';
 import type { AllowCalls } from '../api/allows.ts';
-import type { Parts } from '../parts.ts';
+import type { DockerFiles } from '../../driver/index.ts';
+import type { Endpoints, PolicyLabels, Runtime, Networks } from '../../endpoint/index.ts';
+import type { Requests } from '../../l7/index.ts';
+import type { LearnedNames } from '../../names/index.ts';
+import type { Secrets } from '../../secrets/index.ts';
+import type { ServiceRegistry } from '../../service/index.ts';
+import type { ClusterContainers, Questions } from '../../span/index.ts';
+import type { AgentConfig } from '../config/config.ts';
+import type { PolicyRepository } from '../policy/repository.ts';
+import type { HostPresets } from '../presets/host-presets.ts';
 import { type Allow, type AllowRecord, type AllowTable, isExpired, labelValueOf } from './allow-table.ts';
 import { checkedItems, expanded, itemsIn, requireAddable, warningsAbout } from './checks.ts';
 import { OpenRequests } from './open-requests.ts';
@@ -17,17 +26,36 @@ import { ownersIn, type RunningContainer, runningContainer } from './running-con
 /** @limit policy | entries of `weir allow` for one container | The command fails (ALLOW_REFUSED). */
 const MAX_ALLOWS = 200;
 
+interface Sources {
+  config: AgentConfig;
+  secrets: Secrets;
+  datapath: Datapath;
+  policy: PolicyRepository;
+  policyLabels: PolicyLabels;
+  presets: HostPresets;
+  learnedNames: LearnedNames;
+  networks: Networks;
+  questions: Questions;
+  services: ServiceRegistry;
+  endpoints: Endpoints;
+  runtime: Runtime;
+  files: DockerFiles;
+  requests: Requests;
+  labelsOf: (identity: number) => string[];
+  containers: ClusterContainers | undefined;
+}
+
 export class Allows implements AllowCalls {
   /** Called with the allows that have ended without a request. */
   readonly onEnded = new Listeners<[cause: 'expire' | 'end', ended: api.ContainerAllows]>();
-  readonly #parts: Parts;
+  readonly #parts: Sources;
   readonly #table: AllowTable;
   readonly #open: OpenRequests;
   readonly #lock = new KeyedLock();
   /** Those whose last removal is in force, but not stored. */
   readonly #unsaved = new Set<AllowRecord>();
 
-  constructor(parts: Parts, table: AllowTable) {
+  constructor(parts: Sources, table: AllowTable) {
     this.#parts = parts;
     this.#table = table;
     this.#open = new OpenRequests(

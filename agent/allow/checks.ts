@@ -8,9 +8,37 @@ import {
   ruleMistake,
   splitItems,
 } from '../../policy/index.ts';
-import type { Parts } from '../parts.ts';
+import type { Datapath } from '../../datapath/index.ts';
+import type { DockerFiles } from '../../driver/index.ts';
+import type { Endpoints, PolicyLabels, Networks } from '../../endpoint/index.ts';
+import type { Requests } from '../../l7/index.ts';
+import type { LearnedNames } from '../../names/index.ts';
+import type { Secrets } from '../../secrets/index.ts';
+import type { ServiceRegistry } from '../../service/index.ts';
+import type { ClusterContainers, Questions } from '../../span/index.ts';
+import type { AgentConfig } from '../config/config.ts';
+import type { PolicyRepository } from '../policy/repository.ts';
+import type { HostPresets } from '../presets/host-presets.ts';
 import { traceHere } from '../../trace/index.ts';
 import type { RunningContainer } from './running-container.ts';
+
+interface Sources {
+  config: AgentConfig;
+  secrets: Secrets;
+  datapath: Datapath;
+  policy: PolicyRepository;
+  policyLabels: PolicyLabels;
+  presets: HostPresets;
+  learnedNames: LearnedNames;
+  networks: Networks;
+  questions: Questions;
+  services: ServiceRegistry;
+  endpoints: Endpoints;
+  files: DockerFiles;
+  requests: Requests;
+  labelsOf: (identity: number) => string[];
+  containers: ClusterContainers | undefined;
+}
 
 function refused(message: string, hint: string): UserError {
   return new UserError('ALLOW_REFUSED', message, { hint });
@@ -22,7 +50,7 @@ export function itemsIn(texts: readonly string[]): string[] {
 }
 
 /** Returns the items with those of presets in their place. */
-export function expanded({ presets }: Pick<Parts, 'presets'>, items: readonly string[]): string[] {
+export function expanded({ presets }: Pick<Sources, 'presets'>, items: readonly string[]): string[] {
   return items.flatMap((item) =>
     item.startsWith('@') ? (presets.current.find(item.slice(1))?.items ?? []) : item,
   );
@@ -30,14 +58,14 @@ export function expanded({ presets }: Pick<Parts, 'presets'>, items: readonly st
 
 /** Returns the rules that a label with these items would declare. */
 export function rulesOfItems(
-  { policyLabels }: Pick<Parts, 'policyLabels'>,
+  { policyLabels }: Pick<Sources, 'policyLabels'>,
   items: readonly string[],
 ): Rule[] {
   return policyLabels.rulesOf([`container:weir.egress=${items.join('\n')}`]);
 }
 
 /** Throws UserError POLICY_LABEL_INVALID or ALLOW_REFUSED. */
-export async function checkedItems({ presets }: Parts, texts: readonly string[]): Promise<string[]> {
+export async function checkedItems({ presets }: Sources, texts: readonly string[]): Promise<string[]> {
   if (texts.some((text) => text.includes('@'))) await presets.refresh();
   for (const egress of texts) checkPolicyTexts({ egress }, 'rule for', presets.current);
   const items = itemsIn(texts);
@@ -53,7 +81,7 @@ export async function checkedItems({ presets }: Parts, texts: readonly string[])
 
 /** Throws UserError if the container could not have the items in its label, or has no use for any. */
 export async function requireAddable(
-  parts: Parts,
+  parts: Sources,
   container: RunningContainer,
   items: string[],
 ): Promise<void> {
@@ -76,7 +104,7 @@ export async function requireAddable(
 }
 
 /** Returns a line for each item of which an example is still denied, or that allows the container's proxy. */
-export function warningsAbout(parts: Parts, { containerId }: RunningContainer, items: string[]): string[] {
+export function warningsAbout(parts: Sources, { containerId }: RunningContainer, items: string[]): string[] {
   const reasonOf = (item: string): string[] => {
     try {
       const { destination, port, request } = exampleOfItem(item);

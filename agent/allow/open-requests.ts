@@ -4,9 +4,16 @@
  */
 import { type api, UserError } from '../../base/index.ts';
 import { type ConnectionEnd as End, inNetworkNamespace, selectConnections } from '../../kernel/index.ts';
-import type { RequestRecord } from '../../l7/index.ts';
+import type { RequestRecord, Requests } from '../../l7/index.ts';
 import { mayCover } from '../../policy/index.ts';
-import type { Parts } from '../parts.ts';
+import type { Datapath } from '../../datapath/index.ts';
+import type { Endpoints, Runtime, Networks } from '../../endpoint/index.ts';
+import type { LearnedNames } from '../../names/index.ts';
+import type { Secrets } from '../../secrets/index.ts';
+import type { ServiceRegistry } from '../../service/index.ts';
+import type { ClusterContainers, Questions } from '../../span/index.ts';
+import type { AgentConfig } from '../config/config.ts';
+import type { PolicyRepository } from '../policy/repository.ts';
 import { cachedForBatch } from '../views/flow-names.ts';
 import { traceHere } from '../../trace/index.ts';
 import type { AllowRecord } from './allow-table.ts';
@@ -15,6 +22,22 @@ import { ownersIn } from './running-container.ts';
 const MAX_CONNECTIONS = 10_000;
 /** Of one HTTP/2 connection, any of which may still be in progress. */
 const MAX_REQUESTS = 32;
+
+interface Sources {
+  config: AgentConfig;
+  secrets: Secrets;
+  datapath: Datapath;
+  policy: PolicyRepository;
+  learnedNames: LearnedNames;
+  networks: Networks;
+  questions: Questions;
+  services: ServiceRegistry;
+  endpoints: Endpoints;
+  runtime: Runtime;
+  requests: Requests;
+  labelsOf: (identity: number) => string[];
+  containers: ClusterContainers | undefined;
+}
 
 /** What a connection may be busy with. Undefined if that is not known. */
 type Activity = readonly RequestRecord[] | undefined;
@@ -40,13 +63,13 @@ function tracedOf({ request, serverName }: RequestRecord): api.TracedRequest | u
 }
 
 export class OpenRequests {
-  readonly #parts: Parts;
+  readonly #parts: Sources;
   /** By connection of a container with allows. */
   readonly #activities = new Map<string, Activity>();
   /** The connections of any container that are idle after a 403. */
   readonly #refused = new Map<string, true>();
 
-  constructor(parts: Parts, hasAllows: (address: string) => boolean) {
+  constructor(parts: Sources, hasAllows: (address: string) => boolean) {
     this.#parts = parts;
     const isWatched = cachedForBatch(hasAllows);
     parts.requests.onRequest.add((record) => {

@@ -1,7 +1,6 @@
 /** Finds the running containers of this host. */
 import { UserError } from '../../base/index.ts';
-import type { EndpointView } from '../../endpoint/index.ts';
-import type { Parts } from '../parts.ts';
+import type { EndpointView, Endpoints } from '../../endpoint/index.ts';
 
 export interface RunningContainer {
   containerId: string;
@@ -10,7 +9,9 @@ export interface RunningContainer {
   identity: number;
 }
 
-type Sources = Pick<Parts, 'endpoints'>;
+interface Sources {
+  endpoints: Endpoints;
+}
 
 const SHORTEST_ID = 4;
 

@@ -1,15 +1,18 @@
 /** Logs changes of audit mode, of the host and of containers. */
 import type { api } from '../../base/index.ts';
 import type { AuditLog } from '../../observe/index.ts';
-import type { Parts } from '../parts.ts';
+import type { Datapath } from '../../datapath/index.ts';
+import type { Endpoints } from '../../endpoint/index.ts';
 import type { Finish, Topic } from './topic.ts';
 
 const EVENT = 'audit-mode.change';
 
-export function auditAuditMode(
-  { datapath, endpoints }: Pick<Parts, 'datapath' | 'endpoints'>,
-  log: AuditLog,
-): Topic {
+interface Sources {
+  datapath: Datapath;
+  endpoints: Endpoints;
+}
+
+export function auditAuditMode({ datapath, endpoints }: Sources, log: AuditLog): Topic {
   const ofHost = (): Finish => {
     const before = datapath.audit;
     return (source, result) => {

@@ -1,15 +1,19 @@
 /** Logs which hosts join and leave the cluster, and the commands for that. Tokens and backups are never logged. */
 import type { Request } from 'express';
 import type { api } from '../../base/index.ts';
-import { watchEviction, watchHosts } from '../../cluster/index.ts';
+import { watchEviction, watchHosts, type Cluster, type ManagedCluster } from '../../cluster/index.ts';
 import type { Watch } from '../../kvstore/index.ts';
 import type { AuditChange, AuditLog } from '../../observe/index.ts';
-import type { Parts } from '../parts.ts';
 import type { Topic } from './topic.ts';
+
+interface Sources {
+  cluster: Cluster | undefined;
+  managed: ManagedCluster;
+}
 
 type Describe = (request: Request, result: api.JoinedCluster) => AuditChange;
 
-export function auditClusterCommands({ managed }: Pick<Parts, 'managed'>, log: AuditLog): Topic {
+export function auditClusterCommands({ managed }: Pick<Sources, 'managed'>, log: AuditLog): Topic {
   const commands: Record<string, Describe> = {
     'POST /v1/cluster': () => ({ event: 'cluster.init', cluster: managed.membership?.cluster }),
     'POST /v1/cluster/backup': () => ({ event: 'cluster.restore', cluster: managed.membership?.cluster }),
@@ -43,7 +47,7 @@ export function auditClusterCommands({ managed }: Pick<Parts, 'managed'>, log: A
 }
 
 /** A host that is only switched off stays a member. */
-export function auditMembers({ cluster }: Pick<Parts, 'cluster'>, log: AuditLog): Watch[] {
+export function auditMembers({ cluster }: Pick<Sources, 'cluster'>, log: AuditLog): Watch[] {
   if (cluster === undefined) return [];
   const write = (event: string, host: string): void =>
     log.write({ origin: 'cluster' }, { event, cluster: cluster.name, host });

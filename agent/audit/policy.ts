@@ -1,7 +1,8 @@
 /** Logs each revision of the policy. The response to a request tells which revision is its own. */
 import type { api } from '../../base/index.ts';
 import { type AuditLog, policyDifference } from '../../observe/index.ts';
-import type { Parts } from '../parts.ts';
+import type { Cluster } from '../../cluster/index.ts';
+import type { PolicyRepository } from '../policy/repository.ts';
 import type { Topic } from './topic.ts';
 
 const EVENTS: Record<string, string> = {
@@ -9,8 +10,13 @@ const EVENTS: Record<string, string> = {
   'DELETE /v1/policy': 'policy.delete',
 };
 
-/** Call it after the stored policy is loaded. */
-export function auditPolicy({ policy, cluster }: Pick<Parts, 'policy' | 'cluster'>, log: AuditLog): Topic {
+interface Sources {
+  policy: PolicyRepository;
+  cluster: Cluster | undefined;
+}
+
+/** Logs the changes from the policy that is loaded now. */
+export function auditPolicy({ policy, cluster }: Sources, log: AuditLog): Topic {
   let { rules, revision } = policy;
   let running = 0;
   /** Revisions that may belong to a running request. */

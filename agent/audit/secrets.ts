@@ -1,12 +1,18 @@
 /** Writes changes of secrets, and their use by containers, to the audit log. */
-import { type api, backgroundTasks } from '../../base/index.ts';
-import type { AuditLog } from '../../observe/index.ts';
-import type { Parts } from '../parts.ts';
+import { type api, backgroundTasks, type Supervisor } from '../../base/index.ts';
+import type { AuditLog, Monitor } from '../../observe/index.ts';
+import type { Requests } from '../../l7/index.ts';
 import { cachedForBatch } from '../views/flow-names.ts';
 import { type SecretUse, SecretUses } from './secret-uses.ts';
 import type { Topic } from './topic.ts';
 
 const FLUSH_MS = 5 * 60_000;
+
+interface Sources {
+  supervisor: Supervisor;
+  requests: Requests;
+  monitor: Monitor;
+}
 
 export function auditSecrets(_parts: unknown, log: AuditLog): Topic {
   return (route) => {
@@ -23,7 +29,7 @@ export function auditSecrets(_parts: unknown, log: AuditLog): Topic {
   };
 }
 
-export function auditSecretUses(parts: Parts, log: AuditLog): ReturnType<typeof backgroundTasks> {
+export function auditSecretUses(parts: Sources, log: AuditLog): ReturnType<typeof backgroundTasks> {
   const uses = new SecretUses((change) => log.write({ origin: 'agent' }, change));
   const clientOf = cachedForBatch((address: string) => clientAt(parts, address));
   parts.requests.onRequest.add(({ secrets, client, request, time }) => {
@@ -48,7 +54,7 @@ export function auditSecretUses(parts: Parts, log: AuditLog): ReturnType<typeof 
 }
 
 /** The record of a container's last request can arrive after the container has ended. */
-function clientAt({ monitor: { names } }: Parts, address: string): SecretUse['client'] {
+function clientAt({ monitor: { names } }: Sources, address: string): SecretUse['client'] {
   const { endpoint, identity } = names.partyAt(address);
   const found = names.container(endpoint, address, identity) ?? names.lastContainer(address);
   return found === undefined ? { address } : { container: found.name };

@@ -2,14 +2,19 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { api } from '../../base/index.ts';
 import type { AuditLog, AuditSource } from '../../observe/index.ts';
-import type { Definition } from '../../service/index.ts';
-import type { Parts } from '../parts.ts';
+import type { Definition, ServiceRegistry } from '../../service/index.ts';
+import type { Cluster } from '../../cluster/index.ts';
+import type { Networks } from '../../endpoint/index.ts';
 import type { Topic } from './topic.ts';
 
-type Sources = Pick<Parts, 'services' | 'networks' | 'cluster'>;
+interface Sources {
+  networks: Networks;
+  services: ServiceRegistry;
+  cluster: Cluster | undefined;
+}
 type Port = Definition & { network: string };
 
-/** Call it after the stored services are loaded. */
+/** Logs the changes from the services that are loaded now. */
 export function auditServices(parts: Sources, log: AuditLog): Topic {
   const logged = portsOf(parts);
   let running = 0;

@@ -1,9 +1,8 @@
 /** Background tasks for the certificates of a cluster that weir manages itself. */
 import { backgroundTasks } from '../../base/index.ts';
 import type { Subsystem, Task } from '../../base/index.ts';
-import { recordCertificate, watchRevoked } from '../../cluster/index.ts';
+import { recordCertificate, watchRevoked, type ManagedCluster } from '../../cluster/index.ts';
 import type { Store, Watch } from '../../kvstore/index.ts';
-import type { Parts } from '../parts.ts';
 import type { Environment } from '../subsystem.ts';
 
 const RENEW_MS = 3_600_000;
@@ -16,7 +15,7 @@ const EVICTION_CHECK_MS = 5_000;
 const REVOCATION_CHECK_MS = 60_000;
 
 export interface CertificateOptions {
-  managed: Parts['managed'];
+  managed: ManagedCluster;
   store: Store;
   restart: () => void;
   onEvicted: () => Promise<void>;

@@ -2,12 +2,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLog } from '../../base/index.ts';
 import type { Entry } from '../../kvstore/index.ts';
-import { partsOf } from '../parts.test-support.ts';
+import { sketchOf } from '../../base/sketch.test-support.ts';
+import type { AgentConfig } from '../config/config.ts';
 import { openClaims } from './cluster.ts';
 import { memoryStore } from '../../kvstore/memory-store.test-support.ts';
 
 function open(nodeName: string, disk: Map<string, Entry>): ReturnType<typeof openClaims> {
-  const { config } = partsOf({ config: { nodeName } });
+  const config = sketchOf<AgentConfig>({ nodeName });
   return openClaims({ config, log: silentLog }, { local: memoryStore(disk), shared: memoryStore() });
 }
 

@@ -22,7 +22,7 @@ import { openEtcdStore } from '../../kvstore/index.ts';
 import type { Store } from '../../kvstore/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import type { Environment } from '../subsystem.ts';
-import type { NodeConfig } from '../views/node.ts';
+import type { NodeConfig } from './node.ts';
 
 /** Prefix of the keys in the host's own store that belong to its cluster. */
 const LOCAL = 'cluster/';
@@ -203,7 +203,6 @@ export async function openCluster(
     claims,
     blocks,
     slices: new Slices(claims, store),
-    problems: () => [],
   };
   return { cluster, managed, close };
 }

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { KeyedLock, silentLog, UserError } from '../../base/index.ts';
-import { partsOf } from '../parts.test-support.ts';
+import { sketchOf } from '../../base/sketch.test-support.ts';
 import { ClusterCommands } from './commands.ts';
 
 for (const force of [false, true])
   test(`a copy of a host does not remove the original from the cluster${force ? ', also with force' : ''}`, async () => {
     const done: string[] = [];
     const records = { withdraw: async () => void done.push('withdraw'), resume: () => {} };
-    const parts = partsOf({
+    const parts = sketchOf<ConstructorParameters<typeof ClusterCommands>[0]>({
       config: { nodeAddress: '192.0.2.2' },
       log: silentLog,
       datapath: { uplinks: { current: [] } },

@@ -1,6 +1,14 @@
 /** Creates, joins and leaves a cluster that weir manages itself. The agent restarts after each change. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type api, cidrContains, describeError, HostError, parseCidr, UserError } from '../../base/index.ts';
+import {
+  type api,
+  cidrContains,
+  describeError,
+  HostError,
+  parseCidr,
+  UserError,
+  type Log,
+} from '../../base/index.ts';
 import {
   BACKED_UP,
   checkPaths,
@@ -14,14 +22,26 @@ import {
   revokeTokens,
   takeReserved,
 } from '../../cluster/index.ts';
-import type { Admitted, Membership, Place } from '../../cluster/index.ts';
+import type { Admitted, Membership, Place, Cluster, ManagedCluster } from '../../cluster/index.ts';
 import { openEtcdMembership } from '../../kvstore/index.ts';
 import type { EtcdMember, EtcdMembership, Store } from '../../kvstore/index.ts';
 import { hostAndPort } from '../config/value.ts';
-import type { Parts } from '../parts.ts';
-import { requireCluster } from '../views/cluster.ts';
-import { addressOfNode, hasAddress, removeStaleCopies } from '../../span/index.ts';
-import { mdnsAddresses } from '../views/node.ts';
+import type { Datapath } from '../../datapath/index.ts';
+import type { DockerClient } from '../../driver/index.ts';
+import type { Networks } from '../../endpoint/index.ts';
+import type { ServiceRegistry } from '../../service/index.ts';
+import type { AgentConfig } from '../config/config.ts';
+import type { PolicyRepository } from '../policy/repository.ts';
+import { requireCluster } from './cluster-view.ts';
+import {
+  addressOfNode,
+  hasAddress,
+  removeStaleCopies,
+  type ClusterContainers,
+  type ClusterHosts,
+  type Encryption,
+} from '../../span/index.ts';
+import { mdnsAddresses } from './node.ts';
 import { choosePlace } from './place.ts';
 import { remainsOf, requireLost, withRecoveryHint } from './recovery.ts';
 import { isUnreadable, openShared, prefixOf, prepare, repeated, SERVER_NAME } from './cluster.ts';
@@ -35,10 +55,27 @@ const LEAVE_MS = 5_000;
 const LEAVE = 'leave it first with `weir cluster leave`';
 const RESTORE = `restore its policy with \`weir policy import --replace-all BACKUP\`, or ${LEAVE}`;
 
-export class ClusterCommands {
-  readonly #parts: Parts;
+interface Sources {
+  config: AgentConfig;
+  log: Log;
+  restart?: () => void;
+  store: Store;
+  datapath: Datapath;
+  policy: PolicyRepository;
+  networks: Networks;
+  services: ServiceRegistry;
+  docker: DockerClient;
+  cluster: Cluster | undefined;
+  managed: ManagedCluster;
+  containers: ClusterContainers | undefined;
+  hosts: ClusterHosts | undefined;
+  encryption: Encryption | undefined;
+}
 
-  constructor(parts: Parts) {
+export class ClusterCommands {
+  readonly #parts: Sources;
+
+  constructor(parts: Sources) {
     this.#parts = parts;
   }
 

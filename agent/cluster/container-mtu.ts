@@ -1,12 +1,19 @@
 /** Lowers the MTU of running containers on networks of the cluster when encryption needs more of each packet. */
 import type { TaskOptions } from '../../base/index.ts';
-import { SandboxRoutes, usableMtu } from '../../datapath/index.ts';
-import type { Parts } from '../parts.ts';
+import { SandboxRoutes, usableMtu, type Datapath } from '../../datapath/index.ts';
+import type { Endpoints, Networks, Runtime } from '../../endpoint/index.ts';
 
 const CHECK_MS = 500;
 
+interface Sources {
+  datapath: Datapath;
+  networks: Networks;
+  endpoints: Endpoints;
+  runtime: Runtime;
+}
+
 /** A network that has an MTU of its own keeps it. Its containers learn the smaller one from ICMP messages. */
-export function containerMtuTask({ datapath, networks, endpoints, runtime }: Parts): TaskOptions {
+export function containerMtuTask({ datapath, networks, endpoints, runtime }: Sources): TaskOptions {
   const sandboxes = new SandboxRoutes((sandbox) => runtime.namespaceOf(sandbox));
   /** The limit that each endpoint has got from this process. */
   const limits = new WeakMap<object, number>();

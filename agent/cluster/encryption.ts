@@ -1,18 +1,22 @@
-/** Opens the encryption between hosts, and has its commands and its status. */
-import { join } from 'node:path';
+/** The commands and the status of the encryption between hosts. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { backgroundTasks, describeError, HostError } from '../../base/index.ts';
-import type { api, Subsystem } from '../../base/index.ts';
-import type { HostEncryption } from '../../datapath/index.ts';
+import type { api, Subsystem, Supervisor } from '../../base/index.ts';
+import type { HostEncryption, Datapath } from '../../datapath/index.ts';
 import { rulesNeedingEncryption } from '../../policy/index.ts';
-import { Encryption, removeEncryption } from '../../span/index.ts';
-import type { EncryptionCommand, EncryptionSetting } from '../../span/index.ts';
+import type {
+  Encryption,
+  EncryptionCommand,
+  EncryptionSetting,
+  ClusterHosts,
+  Questions,
+} from '../../span/index.ts';
 import type { AgentState } from '../api/state.ts';
-import { KEY_FOLDER } from '../config/config.ts';
-import type { Parts } from '../parts.ts';
-import type { Environment } from '../subsystem.ts';
-import { requireCluster } from '../views/cluster.ts';
-import { missingPlace } from '../views/node.ts';
+import { type AgentConfig } from '../config/config.ts';
+import type { Cluster } from '../../cluster/index.ts';
+import type { Endpoints, Networks, Runtime } from '../../endpoint/index.ts';
+import { requireCluster } from './cluster-view.ts';
+import { missingPlace } from './node.ts';
 import { containerMtuTask } from './container-mtu.ts';
 
 const QUESTION = 'wireguard';
@@ -20,34 +24,21 @@ const ANSWER_MS = 10_000;
 const POLL_MS = 100;
 const MAX_REASONS = 3;
 
-/** Without a cluster, removes the devices and keys of a former one. */
-export function openEncryption(
-  { config, supervisor, log }: Environment,
-  { cluster, store, datapath }: Pick<Parts, 'cluster' | 'store' | 'datapath'>,
-  isDown: (host: string) => boolean,
-): Subsystem & Pick<Parts, 'encryption'> {
-  const folder = join(config.stateDir, KEY_FOLDER);
-  if (cluster === undefined)
-    return { encryption: undefined, restore: () => removeEncryption(datapath, folder) };
-  const encryption = new Encryption({
-    cluster,
-    store,
-    datapath,
-    folder,
-    isDown,
-    supervisor,
-    log: log.child('cluster'),
-  });
-  return {
-    encryption,
-    restore: () => encryption.restore(),
-    serve: () => encryption.serve(),
-    close: () => encryption.close(),
-  };
+interface Sources {
+  config: AgentConfig;
+  supervisor: Supervisor;
+  datapath: Datapath;
+  networks: Networks;
+  endpoints: Endpoints;
+  runtime: Runtime;
+  questions: Questions;
+  cluster: Cluster | undefined;
+  hosts: ClusterHosts | undefined;
+  encryption: Encryption | undefined;
 }
 
 /** Answers whether this host can use WireGuard, has the line of `weir status`, and adapts running containers. */
-export function openEncryptionReports(parts: Parts): Subsystem {
+export function openEncryptionReports(parts: Sources): Subsystem {
   const { encryption, questions } = parts;
   if (encryption === undefined) return {};
   questions.handle(QUESTION, () => canEncrypt(encryption));
@@ -58,7 +49,7 @@ export function openEncryptionReports(parts: Parts): Subsystem {
 }
 
 /** Returns the calls of the API. */
-export function encryptionCalls(parts: Parts): Pick<AgentState, 'encryption' | 'changeEncryption'> {
+export function encryptionCalls(parts: Sources): Pick<AgentState, 'encryption' | 'changeEncryption'> {
   return {
     encryption: () => encryptionOf(parts),
     changeEncryption: (command) => changeEncryption(parts, command),
@@ -76,7 +67,7 @@ async function canEncrypt(encryption: Encryption): Promise<true> {
 }
 
 /** Begins a change, which the hosts complete in the background. Rejects with HostError NO_WIREGUARD if one cannot. */
-async function changeEncryption(parts: Parts, command: EncryptionCommand): Promise<api.Encryption> {
+async function changeEncryption(parts: Sources, command: EncryptionCommand): Promise<api.Encryption> {
   requireCluster(parts);
   const { setting } = parts.encryption!;
   if (command === 'on' && (setting.current?.phase ?? 'off') === 'off') await requireAllHosts(parts);
@@ -85,12 +76,12 @@ async function changeEncryption(parts: Parts, command: EncryptionCommand): Promi
 }
 
 /** A host publishes its key for questions shortly after it has joined. */
-async function keysOfNewHosts({ hosts }: Parts): Promise<void> {
+async function keysOfNewHosts({ hosts }: Sources): Promise<void> {
   const isMissing = (): boolean => [...hosts!.peers.values()].some(({ publicKey }) => publicKey === '');
   for (let waited = 0; waited < ANSWER_MS && isMissing(); waited += POLL_MS) await sleep(POLL_MS);
 }
 
-async function requireAllHosts(parts: Parts): Promise<void> {
+async function requireAllHosts(parts: Sources): Promise<void> {
   const { encryption, questions, config } = parts;
   await keysOfNewHosts(parts);
   const names = [config.nodeName, ...questions.others];
@@ -112,7 +103,7 @@ function summaryOf(reasons: readonly string[]): string {
   return [...reasons.slice(0, MAX_REASONS), ...(more > 0 ? [`${more} more hosts`] : [])].join('; ');
 }
 
-function encryptionOf(parts: Parts): api.Encryption {
+function encryptionOf(parts: Sources): api.Encryption {
   const { node, nodes } = requireCluster(parts);
   const { facts = [], ownEncryption } = parts.datapath.hosts;
   const setting = parts.encryption!.setting.current;
@@ -151,7 +142,7 @@ function progressOf(
 }
 
 /** Warns about rules that require authentication while the encryption is off. */
-function deniedPeers({ encryption, datapath, hosts }: Parts): api.Component | undefined {
+function deniedPeers({ encryption, datapath, hosts }: Sources): api.Component | undefined {
   if (encryption?.setting.current?.phase !== 'off' || !hosts?.peers.size) return undefined;
   const rules = rulesNeedingEncryption(datapath.enforcement.compiled).map((number) => `rule ${number}`);
   if (rules.length === 0) return undefined;
@@ -163,7 +154,7 @@ function deniedPeers({ encryption, datapath, hosts }: Parts): api.Component | un
 }
 
 /** Whether another line of the status explains why hosts cannot be reached. */
-function hasOtherCause(parts: Parts): boolean {
+function hasOtherCause(parts: Sources): boolean {
   return missingPlace(parts) !== undefined || (parts.hosts?.health.inOtherCluster.size ?? 0) > 0;
 }
 

@@ -1,18 +1,46 @@
 /** Leaves the cluster, or claims its addresses again, after another host has evicted this one. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { api } from '../../base/index.ts';
+import type { api, Log } from '../../base/index.ts';
 import { isEvicted, readmit, watchEviction } from '../../cluster/index.ts';
 import type { Store, Watch } from '../../kvstore/index.ts';
-import type { Parts } from '../parts.ts';
+import type { Datapath } from '../../datapath/index.ts';
+import type { DockerClient } from '../../driver/index.ts';
+import type { Endpoints, Networks } from '../../endpoint/index.ts';
+import type { ServiceRegistry } from '../../service/index.ts';
+import type { AgentConfig } from '../config/config.ts';
+import type { PolicyRepository } from '../policy/repository.ts';
 import type { Environment } from '../subsystem.ts';
-import { confirmClaims } from '../../span/index.ts';
+import {
+  confirmClaims,
+  type ClusterContainers,
+  type ClusterHosts,
+  type Encryption,
+} from '../../span/index.ts';
 import { ClusterCommands } from './commands.ts';
-import type { Cluster } from '../../cluster/index.ts';
+import type { Cluster, ManagedCluster } from '../../cluster/index.ts';
 
 /** Timeout for reading whether this host was evicted, before it publishes anything. */
 const EVICTION_MS = 1_000;
 /** Key in the host's own store: the name of the cluster that has evicted it, until it belongs to one again. */
 const EVICTED_FROM = 'node/evicted-from';
+
+interface Sources {
+  config: AgentConfig;
+  log: Log;
+  restart?: () => void;
+  store: Store;
+  datapath: Datapath;
+  policy: PolicyRepository;
+  networks: Networks;
+  services: ServiceRegistry;
+  endpoints: Endpoints;
+  docker: DockerClient;
+  cluster: Cluster | undefined;
+  managed: ManagedCluster;
+  containers: ClusterContainers | undefined;
+  hosts: ClusterHosts | undefined;
+  encryption: Encryption | undefined;
+}
 
 /** Returns false if the store does not answer in time. Then the watch reports an eviction later. */
 export async function wasEvicted({ config }: Environment, shared: Store): Promise<boolean> {
@@ -34,7 +62,7 @@ export function followEviction(
 /** Returns a function that handles an eviction. Callers that notice it at the same time share one run. */
 export function evictionHandler(
   environment: Environment,
-  parts: Parts,
+  parts: Sources,
   cluster: Cluster,
 ): () => Promise<void> {
   let handling: Promise<void> | undefined;
@@ -46,7 +74,7 @@ export function evictionHandler(
  * Handles an eviction of this host. Other hosts may have claimed its addresses. It leaves a cluster that weir manages.
  * With your own etcd, it stays and claims everything again that is still free.
  */
-async function handleEviction(environment: Environment, parts: Parts, cluster: Cluster): Promise<void> {
+async function handleEviction(environment: Environment, parts: Sources, cluster: Cluster): Promise<void> {
   const { log, config } = environment;
   log.warn('this host was evicted from the cluster');
   if (parts.managed.membership !== undefined) {
@@ -60,13 +88,13 @@ async function handleEviction(environment: Environment, parts: Parts, cluster: C
 }
 
 /** Forgets an earlier eviction, when this host belongs to a cluster again. */
-export async function forgetEviction({ store }: Parts): Promise<void> {
+export async function forgetEviction({ store }: Sources): Promise<void> {
   if ((await store.get(EVICTED_FROM)) !== undefined) await store.delete(EVICTED_FROM).catch(() => {});
 }
 
 /** Replaces a good status with a warning while containers run on networks of a cluster that has evicted this host. */
 export async function withEviction(
-  { store, networks, endpoints }: Parts,
+  { store, networks, endpoints }: Sources,
   status: api.Component,
 ): Promise<api.Component> {
   const cluster = status.state === 'ok' ? (await store.get(EVICTED_FROM))?.value : undefined;

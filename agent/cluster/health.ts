@@ -1,5 +1,5 @@
 /** Probes of other hosts: their subsystem, the line of `weir status`, and the data of `weir health`. */
-import type { api, Subsystem } from '../../base/index.ts';
+import type { api, Subsystem, Log, Supervisor } from '../../base/index.ts';
 import {
   addressIn,
   probePort,
@@ -7,17 +7,31 @@ import {
   JOIN_PORT,
   PEER_CHANNEL_PORT,
   PEER_PORT,
+  type ManagedCluster,
 } from '../../cluster/index.ts';
-import { Probes } from '../../datapath/index.ts';
+import { Probes, type Datapath } from '../../datapath/index.ts';
 import { diagnose, findingsOf, lacksMajority, Probing } from '../../span/index.ts';
-import type { Findings, Situation } from '../../span/index.ts';
-import type { Parts } from '../parts.ts';
-import { missingPlace } from '../views/node.ts';
+import type { Findings, Situation, ClusterHosts } from '../../span/index.ts';
+import type { Networks } from '../../endpoint/index.ts';
+import type { Store } from '../../kvstore/index.ts';
+import type { AgentConfig } from '../config/config.ts';
+import { missingPlace } from './node.ts';
 
 /** Problems in the line of `weir status`. */
 const SHOWN = 3;
 
-export function openProbing(parts: Parts): Subsystem {
+interface Sources {
+  config: AgentConfig;
+  log: Log;
+  supervisor: Supervisor;
+  store: Store;
+  datapath: Datapath;
+  networks: Networks;
+  managed: ManagedCluster;
+  hosts: ClusterHosts | undefined;
+}
+
+export function openProbing(parts: Sources): Subsystem {
   const { hosts, datapath, networks, store: local, supervisor, log } = parts;
   if (hosts === undefined) return {};
   const probing = new Probing({
@@ -35,16 +49,16 @@ export function openProbing(parts: Parts): Subsystem {
 }
 
 /** Returns what the background checks have found about each other host. */
-export function hostFindings({ hosts, datapath }: Pick<Parts, 'hosts' | 'datapath'>): Findings[] {
+export function hostFindings({ hosts, datapath }: Pick<Sources, 'hosts' | 'datapath'>): Findings[] {
   return hosts === undefined ? [] : findingsOf(hosts.health, datapath.hosts.list());
 }
 
-function situationOf(parts: Parts, all: readonly Findings[]): Situation {
+function situationOf(parts: Sources, all: readonly Findings[]): Situation {
   const members = parts.managed.membership?.urls.map(addressIn) ?? [];
   return { missingAddress: missingPlace(parts)?.address, isStoreLost: lacksMajority(members, all) };
 }
 
-function statusOf(parts: Parts): api.Component {
+function statusOf(parts: Sources): api.Component {
   const all = hostFindings(parts);
   const situation = situationOf(parts, all);
   const problems = all.flatMap((findings) => diagnose(findings, situation));
@@ -57,14 +71,14 @@ function statusOf(parts: Parts): api.Component {
 }
 
 /** Checks the TCP ports of all hosts now, which takes up to two seconds. */
-export async function healthOf(parts: Parts): Promise<api.ClusterHealth> {
+export async function healthOf(parts: Sources): Promise<api.ClusterHealth> {
   const all = hostFindings(parts);
   const situation = situationOf(parts, all);
   const hosts = await Promise.all(all.map((findings) => hostHealth(parts, findings, situation)));
   return { healthy: hosts.every(({ problems }) => problems.length === 0), hosts };
 }
 
-async function hostHealth(parts: Parts, findings: Findings, situation: Situation): Promise<api.HostHealth> {
+async function hostHealth(parts: Sources, findings: Findings, situation: Situation): Promise<api.HostHealth> {
   const { name, address, state, latencyMs, pathMtu, expectedMtu, tunnelPort } = findings;
   const tcp = await Promise.all(
     tcpPorts(parts, address).map(async ([port, purpose]): Promise<api.HostPort> => {
@@ -95,7 +109,7 @@ async function hostHealth(parts: Parts, findings: Findings, situation: Situation
 }
 
 /** Returns the ports on which a host has to listen, that of the agent first. */
-function tcpPorts({ managed }: Parts, address: string): [number, api.HostPort['purpose']][] {
+function tcpPorts({ managed }: Sources, address: string): [number, api.HostPort['purpose']][] {
   const { membership } = managed;
   const ports: [number, api.HostPort['purpose']][] = [[PEER_CHANNEL_PORT, 'agent']];
   if (membership !== undefined) ports.push([JOIN_PORT, 'join']);

@@ -4,14 +4,17 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { backgroundTasks } from '../../base/index.ts';
 import type { Subsystem } from '../../base/index.ts';
 import { admit, answerCheck, isRevoked, serveJoins } from '../../cluster/index.ts';
-import { openEtcdMembership } from '../../kvstore/index.ts';
-import type { Parts } from '../parts.ts';
+import { openEtcdMembership, type Store } from '../../kvstore/index.ts';
+import type { Datapath } from '../../datapath/index.ts';
+import type { Networks } from '../../endpoint/index.ts';
+import type { AgentConfig } from '../config/config.ts';
+import type { PolicyRepository } from '../policy/repository.ts';
 import type { Environment } from '../subsystem.ts';
-import { addressOfNode } from '../../span/index.ts';
-import { mdnsAddresses, missingPlace } from '../views/node.ts';
+import { addressOfNode, type ClusterHosts, type Encryption } from '../../span/index.ts';
+import { mdnsAddresses, missingPlace } from './node.ts';
 import { openCertificates } from './certificates.ts';
 import { requireCurrent } from './recovery.ts';
-import type { Cluster } from '../../cluster/index.ts';
+import type { Cluster, ManagedCluster } from '../../cluster/index.ts';
 import {
   addressIn,
   CLIENT_PORT,
@@ -34,12 +37,24 @@ const MAX_RETRY_MS = 5_000;
 const PORTS = { afterMs: 2_000, everyMs: 3_000, maxRetryMs: 3_000 };
 const ANSWER_MS = 1_000;
 
+interface Sources {
+  config: AgentConfig;
+  store: Store;
+  datapath: Datapath;
+  policy: PolicyRepository;
+  networks: Networks;
+  cluster: Cluster | undefined;
+  managed: ManagedCluster;
+  hosts: ClusterHosts | undefined;
+  encryption: Encryption | undefined;
+}
+
 type Tasks = Required<Pick<Subsystem, 'serve' | 'close'>>;
 
 /** Does nothing if the user manages the etcd of the cluster. */
 export function openManagedCluster(
   environment: Environment,
-  parts: Parts,
+  parts: Sources,
   { cluster, onEvicted }: { cluster: Cluster; onEvicted: () => Promise<void> },
 ): Tasks & { members: () => ClusterMembers | undefined } {
   const { managed } = parts;
@@ -81,7 +96,7 @@ export function openManagedCluster(
 }
 
 /** Starts the server that admits other hosts. */
-function openJoins({ log }: Environment, parts: Parts, { store, urls, nodes }: Cluster): Promise<Server> {
+function openJoins({ log }: Environment, parts: Sources, { store, urls, nodes }: Cluster): Promise<Server> {
   const { managed, datapath } = parts;
   const pair = managed.ownPair();
   const check = (request: unknown): Promise<unknown> => {
@@ -111,7 +126,7 @@ function openJoins({ log }: Environment, parts: Parts, { store, urls, nodes }: C
 /** Adds and removes members of etcd when hosts join and leave. */
 async function openMembers(
   { log, supervisor }: Environment,
-  parts: Parts,
+  parts: Sources,
   { cluster, restart }: { cluster: Cluster; restart: () => void },
 ): Promise<Tasks & { members: ClusterMembers }> {
   const { managed, config, datapath } = parts;
@@ -149,7 +164,7 @@ async function openMembers(
 }
 
 /** Rejects if a port of etcd is blocked. Hosts without a member check only while etcd does not answer. */
-async function requirePorts(parts: Parts, { known }: ClusterMembers): Promise<void> {
+async function requirePorts(parts: Sources, { known }: ClusterMembers): Promise<void> {
   const { managed, cluster, hosts } = parts;
   const { membership } = managed;
   if (membership === undefined || managed.isLeaving || missingPlace(parts) !== undefined) return;

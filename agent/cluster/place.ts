@@ -1,10 +1,14 @@
 /** Chooses the address with which this host creates or joins a cluster. */
 import { HostError, parseAddress, UserError } from '../../base/index.ts';
 import type { Place } from '../../cluster/index.ts';
-import type { Parts } from '../parts.ts';
+import type { Datapath } from '../../datapath/index.ts';
+import type { AgentConfig } from '../config/config.ts';
 import { addressOfNode, hasAddress } from '../../span/index.ts';
 
-type Used = Pick<Parts, 'config' | 'datapath'>;
+interface Sources {
+  config: AgentConfig;
+  datapath: Datapath;
+}
 
 interface Wishes {
   /** The address that the user has given. */
@@ -14,7 +18,7 @@ interface Wishes {
 }
 
 /** Throws NO_ADDRESS if this host has none, or not the given one. */
-export function choosePlace(parts: Used, { address: given, source }: Wishes): Place {
+export function choosePlace(parts: Sources, { address: given, source }: Wishes): Place {
   const leading = source !== undefined && hasAddress(parts, source) ? source : undefined;
   const address =
     given === undefined
@@ -26,7 +30,7 @@ export function choosePlace(parts: Used, { address: given, source }: Wishes): Pl
   });
 }
 
-function checked(parts: Used, address: string): string {
+function checked(parts: Sources, address: string): string {
   const { nodeAddress } = parts.config;
   if (nodeAddress !== undefined && nodeAddress !== address)
     throw new UserError('NO_ADDRESS', `the setting node-address is ${nodeAddress}, not ${address}`, {

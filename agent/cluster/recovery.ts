@@ -1,9 +1,27 @@
 /** Collects what remains of a cluster whose etcd is lost, for `weir cluster recover`. */
 import { type api, HostError, UserError } from '../../base/index.ts';
-import { hostInOtherCluster, hostWithData, reservationsOf } from '../../cluster/index.ts';
-import { otherClusterAdvice, REJOIN } from '../../span/index.ts';
-import type { Parts } from '../parts.ts';
+import {
+  hostInOtherCluster,
+  hostWithData,
+  reservationsOf,
+  type Cluster,
+  type ManagedCluster,
+} from '../../cluster/index.ts';
+import { otherClusterAdvice, REJOIN, type ClusterHosts, type Encryption } from '../../span/index.ts';
+import type { Networks } from '../../endpoint/index.ts';
+import type { Store } from '../../kvstore/index.ts';
+import type { PolicyRepository } from '../policy/repository.ts';
 import { repeated } from './cluster.ts';
+
+interface Sources {
+  store: Store;
+  policy: PolicyRepository;
+  networks: Networks;
+  cluster: Cluster | undefined;
+  managed: ManagedCluster;
+  hosts: ClusterHosts | undefined;
+  encryption: Encryption | undefined;
+}
 
 type Entries = api.ClusterBackup['entries'];
 
@@ -15,7 +33,7 @@ const ENCRYPTION = 'encryption/setting';
 const ASKED = 3;
 
 /** Rejects with UserError CLUSTER_WORKS if this or another host can use etcd, or if another host has recovered the cluster. */
-export async function requireLost({ cluster, hosts, managed }: Parts): Promise<void> {
+export async function requireLost({ cluster, hosts, managed }: Sources): Promise<void> {
   const pair = managed.ownPair();
   const isConnected = repeated(() => cluster!.store.probe(), ELECTION_MS).then(
     () => true,
@@ -39,7 +57,7 @@ export async function requireLost({ cluster, hosts, managed }: Parts): Promise<v
 }
 
 /** Rejects if a missing or unreachable host belongs to another cluster now, as after it has recovered this one. */
-export async function requireCurrent({ cluster, hosts, managed }: Parts): Promise<void> {
+export async function requireCurrent({ cluster, hosts, managed }: Sources): Promise<void> {
   if (managed.membership === undefined || managed.isLeaving) return;
   const { peers, health } = hosts!;
   const { inOtherCluster } = health;
@@ -66,7 +84,7 @@ export async function requireCurrent({ cluster, hosts, managed }: Parts): Promis
  * policy, networks and services that are missing there, and claims its addresses again.
  */
 export async function remainsOf(
-  { store, networks, policy, encryption }: Parts,
+  { store, networks, policy, encryption }: Sources,
   copy: Entries,
 ): Promise<{ entries: Entries; formerHosts: string[] }> {
   const subnets = networks.list().flatMap(({ isSpanned, pools }) => (isSpanned === true ? pools : []));
@@ -84,7 +102,7 @@ export async function remainsOf(
 }
 
 /** Adds the way to recover to an error that says that etcd does not answer. */
-export function withRecoveryHint({ managed }: Parts, error: unknown): unknown {
+export function withRecoveryHint({ managed }: Sources, error: unknown): unknown {
   const isLost = error instanceof HostError && error.code === 'STORE_UNREACHABLE';
   if (!isLost || managed.membership === undefined) return error;
   return new HostError(error.code, error.message, {

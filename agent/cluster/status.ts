@@ -2,19 +2,32 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describeError } from '../../base/index.ts';
 import type { api, Checks } from '../../base/index.ts';
-import type { Parts } from '../parts.ts';
-import { addressOfNode } from '../../span/index.ts';
-import { missingPlace } from '../views/node.ts';
+import type { Cluster, ManagedCluster } from '../../cluster/index.ts';
+import type { Datapath } from '../../datapath/index.ts';
+import type { Store } from '../../kvstore/index.ts';
+import type { AgentConfig } from '../config/config.ts';
+import { addressOfNode, type ClusterContainers } from '../../span/index.ts';
+import { missingPlace } from './node.ts';
 
 /** Timeout for etcd's answer. */
 const PING_MS = 1_000;
 
-export function clusterChecks(parts: Parts): Checks {
-  return { node: () => node(parts), kvstore: () => kvstore(parts) };
+interface Sources {
+  config: AgentConfig;
+  store: Store;
+  datapath: Datapath;
+  cluster: Cluster | undefined;
+  managed: ManagedCluster;
+  containers: ClusterContainers | undefined;
+}
+
+/** `problems` returns what differs on this host from the cluster's definitions. */
+export function clusterChecks(parts: Sources, problems: () => string[] = () => []): Checks {
+  return { node: () => node(parts), kvstore: () => kvstore(parts, problems) };
 }
 
 /** Hosts with different settings, or on different segments, use the tunnel. */
-function node(parts: Parts): api.Component {
+function node(parts: Sources): api.Component {
   const { nodeName, routing } = parts.config;
   const missing = missingPlace(parts);
   if (missing !== undefined) {
@@ -37,7 +50,7 @@ function node(parts: Parts): api.Component {
 }
 
 /** While the disk cannot be written, traffic and policy enforcement continue, but changes are rejected. */
-async function kvstore(parts: Parts): Promise<api.Component> {
+async function kvstore(parts: Sources, problemsOf: () => string[]): Promise<api.Component> {
   const { store, cluster, containers } = parts;
   try {
     await store.probe();
@@ -53,7 +66,7 @@ async function kvstore(parts: Parts): Promise<api.Component> {
       isLate,
     ]);
     if (answers === true) throw new Error('etcd does not answer');
-    const problems = [...cluster.problems(), ...answers[0]];
+    const problems = [...problemsOf(), ...answers[0]];
     return {
       state: problems.length > 0 ? 'warning' : 'ok',
       message: [`etcd at ${cluster.urls.join(', ')}`, hosts, ...problems].join(', '),

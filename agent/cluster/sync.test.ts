@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { silentLog } from '../../base/index.ts';
-import { partsOf } from '../parts.test-support.ts';
+import { sketchOf } from '../../base/sketch.test-support.ts';
+import type { Environment } from '../subsystem.ts';
 import { openClusterSync } from './sync.ts';
 
 test('a task that waits for a lost etcd does not keep the others running when the agent stops', async () => {
@@ -16,7 +17,7 @@ test('a task that waits for a lost etcd does not keep the others running when th
   };
   const store = { get: async () => undefined, list: async () => [], watch: () => ({ close: () => {} }) };
   const event = { add: () => () => {} };
-  const parts = partsOf({
+  const parts = sketchOf<Environment & Parameters<typeof openClusterSync>[1]>({
     ...{ config: { nodeName: 'host1' }, log: silentLog, supervisor: { start }, store, docker: {}, hosts: {} },
     cluster: { store, nodes: { open: () => {} }, confirmations: { onReport: event, report: () => {} } },
     containers: { beforeStart: [] },

@@ -1,15 +1,28 @@
 /** Watches the other hosts of the cluster, and publishes this one: its addresses, containers and networks. */
 import { backgroundTasks } from '../../base/index.ts';
-import type { Subsystem, Task, TaskOptions } from '../../base/index.ts';
-import type { Watch } from '../../kvstore/index.ts';
-import type { Parts } from '../parts.ts';
+import type { Subsystem, Task, TaskOptions, Log } from '../../base/index.ts';
+import type { Watch, Store } from '../../kvstore/index.ts';
+import type { Datapath } from '../../datapath/index.ts';
+import type { AddressClaimants, DockerClient } from '../../driver/index.ts';
+import type { Endpoints, Networks } from '../../endpoint/index.ts';
+import type { IdentityAllocator } from '../../identity/index.ts';
+import type { Ipam } from '../../ipam/index.ts';
+import type { ServiceCommands, ServiceRegistry } from '../../service/index.ts';
+import type { AgentConfig } from '../config/config.ts';
+import type { PolicyRepository } from '../policy/repository.ts';
 import type { Environment } from '../subsystem.ts';
-import { addressOfNode, openDefinitions } from '../../span/index.ts';
-import { nodeFacts } from '../views/node.ts';
-import type { Cluster } from '../../cluster/index.ts';
+import {
+  addressOfNode,
+  openDefinitions,
+  type ClusterContainers,
+  type ClusterHosts,
+  type Encryption,
+} from '../../span/index.ts';
+import { nodeFacts } from './node.ts';
+import type { Cluster, ManagedCluster } from '../../cluster/index.ts';
 import { evictionHandler, followEviction, forgetEviction, wasEvicted, withEviction } from './eviction.ts';
 import { openManagedCluster } from './managed.ts';
-import { spanOptions } from './span.ts';
+import { spanOptions } from './span-options.ts';
 import { clusterChecks } from './status.ts';
 
 const PUBLISH_MS = 1_000;
@@ -17,15 +30,38 @@ const PUBLISH_MS = 1_000;
 const REPAIR_MS = 5_000;
 const MAX_RETRY_MS = 250;
 
-export function openClusterSync(environment: Environment, parts: Parts): Subsystem {
+interface Sources {
+  config: AgentConfig;
+  log: Log;
+  restart?: () => void;
+  store: Store;
+  identities: IdentityAllocator;
+  ipam: Ipam;
+  datapath: Datapath;
+  policy: PolicyRepository;
+  networks: Networks;
+  services: ServiceRegistry;
+  serviceCommands: ServiceCommands;
+  endpoints: Endpoints;
+  docker: DockerClient;
+  claimants: AddressClaimants;
+  cluster: Cluster | undefined;
+  managed: ManagedCluster;
+  containers: ClusterContainers | undefined;
+  hosts: ClusterHosts | undefined;
+  encryption: Encryption | undefined;
+}
+
+export function openClusterSync(environment: Environment, parts: Sources): Subsystem {
   const { cluster, containers, hosts, policy } = parts;
-  const status = clusterChecks(parts);
-  if (cluster === undefined || containers === undefined || hosts === undefined)
+  if (cluster === undefined || containers === undefined || hosts === undefined) {
+    const status = clusterChecks(parts);
     return { status: { ...status, kvstore: async () => withEviction(parts, await status.kvstore!()) } };
+  }
   const { nodes, store } = cluster;
   const span = { ...parts, ...spanOptions(environment, parts, cluster), containers };
   const definitions = openDefinitions({ ...span, networkSpecs: parts.docker.networkSpecs });
-  cluster.problems = () => [
+  const problems = (): string[] => [
     ...definitions.problems(),
     ...containers.announcements.problems,
     ...parts.managed.problems,
@@ -38,7 +74,7 @@ export function openClusterSync(environment: Environment, parts: Parts): Subsyst
   let eviction: Watch | undefined;
   let publishing: Task[] = [];
   return {
-    status,
+    status: clusterChecks(parts, problems),
     restore: () => void policy.share(store),
     serve: async () => {
       if (await wasEvicted(environment, store)) {
@@ -68,7 +104,7 @@ export function openClusterSync(environment: Environment, parts: Parts): Subsyst
 /** Publishes this host. Others have to know a new subnet at once, or they choose the same one. */
 function startPublishing(
   { supervisor }: Environment,
-  parts: Parts,
+  parts: Sources,
   obstacleOf: () => string | undefined,
 ): Task {
   const run = (): Promise<void> => {
@@ -89,7 +125,11 @@ function startPublishing(
 }
 
 /** Publishes which changes are in force on this host, as soon as they are. */
-function startConfirming({ supervisor }: Environment, { confirmations, nodes }: Cluster, parts: Parts): Task {
+function startConfirming(
+  { supervisor }: Environment,
+  { confirmations, nodes }: Cluster,
+  parts: Sources,
+): Task {
   const { policy } = parts;
   const run = async (signal: AbortSignal): Promise<void> => {
     await nodes.requireUnique(addressOfNode(parts));
@@ -109,7 +149,7 @@ function startConfirming({ supervisor }: Environment, { confirmations, nodes }: 
 }
 
 /** Returns the tasks that keep this host and the shared store in step. */
-function tasksOf(parts: Parts, { nodes }: Cluster): TaskOptions[] {
+function tasksOf(parts: Sources, { nodes }: Cluster): TaskOptions[] {
   const { policy } = parts;
   const [containers, hosts] = [parts.containers!, parts.hosts!];
   const retry = { everyMs: PUBLISH_MS, maxRetryMs: MAX_RETRY_MS };

@@ -25,8 +25,6 @@ export interface PolicyTarget {
   check(rules: Rule[]): void;
   /** Throws if this host lacks something that imported rules need. */
   accept?(rules: Rule[]): void;
-  /** Resolves when the proxies have the rules of the last `apply` too. Never rejects. */
-  settled?(): Promise<void>;
 }
 
 /** The current rules with their revision, and the rules after an import of `imported`. */
@@ -71,6 +69,8 @@ export class PolicyRepository {
   #meaning: number | undefined;
   /** Whether this process has received the policy of the cluster. */
   isCaughtUp = false;
+  /** Called when the target has new rules. The change waits for the listeners, which never reject. */
+  readonly onApplied = new Listeners<[], Promise<void>>();
   /** Called when another revision is in force. */
   readonly onChange = new Listeners();
 
@@ -213,7 +213,7 @@ export class PolicyRepository {
       this.#target.apply(this.#state.rules, this.#state.revision);
       throw error;
     }
-    await this.#target.settled?.();
+    await Promise.all(this.onApplied.emit());
     this.#install(next);
     return { revision: next.revision, count };
   }
@@ -228,7 +228,7 @@ export class PolicyRepository {
     if (!(await this.#replace(shared, next, found?.revision ?? 0))) return this.#changeShared(shared, plan);
     this.#followed = Math.max(this.#followed, found?.revision ?? 0);
     this.#target.apply(rules, next.revision);
-    await this.#target.settled?.();
+    await Promise.all(this.onApplied.emit());
     this.#install(next);
     await this.#keepCopy(next);
     return { revision: next.revision, count };
@@ -304,7 +304,7 @@ export class PolicyRepository {
         revision: state.revision,
         rules: state.rules.length,
       });
-      await this.#target.settled?.();
+      await Promise.all(this.onApplied.emit());
     }
     this.#followed = entry.revision;
     this.#install(state);

@@ -1,9 +1,25 @@
 import type { api } from '../../base/index.ts';
-import type { Parts } from '../parts.ts';
-import { allowedProxies } from '../views/allowed-proxies.ts';
-import { excludedLabels } from '../views/excluded-labels.ts';
+import type { Datapath } from '../../datapath/index.ts';
+import type { DockerFiles } from '../../driver/index.ts';
+import type { Endpoints, Networks, PolicyLabels } from '../../endpoint/index.ts';
+import type { LearnedNames } from '../../names/index.ts';
+import type { AgentConfig } from '../config/config.ts';
+import type { PolicyRepository } from './repository.ts';
+import { allowedProxies } from './allowed-proxies.ts';
+import { excludedLabels } from './excluded-labels.ts';
 
-export function policyStatus(parts: Parts): api.Component {
+interface Sources {
+  config: AgentConfig;
+  datapath: Datapath;
+  policy: PolicyRepository;
+  networks: Networks;
+  policyLabels: PolicyLabels;
+  learnedNames: LearnedNames;
+  endpoints: Endpoints;
+  files: DockerFiles;
+}
+
+export function policyStatus(parts: Sources): api.Component {
   const { policy, config } = parts;
   const message = `revision ${policy.revision}, ${policy.rules.length} rules, mode ${config.policyMode}`;
   const excluded = excludedLabels(policy.rules, config.labels);
@@ -20,7 +36,7 @@ export function policyStatus(parts: Parts): api.Component {
 }
 
 /** Warns about rules in labels of containers that can bypass them through another network. */
-function unprotected({ files, networks, config }: Parts): string | undefined {
+function unprotected({ files, networks, config }: Sources): string | undefined {
   if (config.policyLabels === 'off') return undefined;
   const names = files.unprotected((id) => networks.find(id) !== undefined);
   if (names.length === 0) return undefined;
@@ -28,7 +44,7 @@ function unprotected({ files, networks, config }: Parts): string | undefined {
 }
 
 /** Warns about addresses of allowed DNS names that a limit keeps unreachable. */
-function refusedNames({ learnedNames, endpoints }: Parts): string | undefined {
+function refusedNames({ learnedNames, endpoints }: Sources): string | undefined {
   const refused = learnedNames.refused();
   const last = refused.at(-1);
   if (last === undefined) return undefined;

@@ -1,12 +1,21 @@
 /** Decides which labels, mounts and variables make a container a sandbox. It refuses what would not hold. */
 import { splitList, UserError } from '../../base/index.ts';
 import type { api } from '../../base/index.ts';
-import type { DockerImage } from '../../driver/index.ts';
+import type { DockerImage, DockerClient } from '../../driver/index.ts';
 import { isContained } from '../../kernel/index.ts';
 import { POLICY_KEYS, sandboxLabels } from '../../policy/index.ts';
-import { SECRETS_KEY, TRUST_TARGET, TRUST_VARIABLES, usableSecrets } from '../../secrets/index.ts';
-import type { Parts } from '../parts.ts';
-import { trustFolderOf } from '../subsystems/authority.ts';
+import {
+  SECRETS_KEY,
+  TRUST_TARGET,
+  TRUST_VARIABLES,
+  usableSecrets,
+  type Secrets,
+} from '../../secrets/index.ts';
+import type { Datapath } from '../../datapath/index.ts';
+import type { Networks, PolicyLabels } from '../../endpoint/index.ts';
+import type { AgentConfig } from '../config/config.ts';
+import type { HostPresets } from '../presets/host-presets.ts';
+import { trustFolderOf } from '../config/trust-folder.ts';
 import { adaptedTo } from './image.ts';
 import { placeholdersOf } from './placeholders.ts';
 import { proxyPlan } from './proxies.ts';
@@ -15,7 +24,17 @@ import { egressOf, ingressOf, rulesOf } from './rules.ts';
 const NETWORK = 'weir-sandbox';
 const IMAGE_MS = 20_000;
 
-export async function planSandbox(parts: Parts, spec: api.SandboxSpec): Promise<api.SandboxPlan> {
+interface Sources {
+  config: AgentConfig;
+  secrets: Secrets;
+  datapath: Datapath;
+  networks: Networks;
+  policyLabels: PolicyLabels;
+  presets: HostPresets;
+  docker: DockerClient;
+}
+
+export async function planSandbox(parts: Sources, spec: api.SandboxSpec): Promise<api.SandboxPlan> {
   requireEnforcement(parts);
   requireNetwork(parts, spec);
   const { allow = [] } = spec;
@@ -47,7 +66,7 @@ export async function planSandbox(parts: Parts, spec: api.SandboxSpec): Promise<
   return image === undefined ? plan : adaptedTo(image, plan);
 }
 
-function requireEnforcement({ config, datapath }: Parts): void {
+function requireEnforcement({ config, datapath }: Sources): void {
   const refusal = (state: string, hint: string): UserError =>
     new UserError('SANDBOX_OPEN', `${state}, so a sandbox would restrict nothing`, { hint });
   if (config.policyLabels === 'off')
@@ -59,7 +78,7 @@ function requireEnforcement({ config, datapath }: Parts): void {
 }
 
 /** With the global scope, Docker would create a Swarm network, which this host does not know before it has a container. */
-function requireNetwork({ config, networks }: Parts, { network }: api.SandboxSpec): void {
+function requireNetwork({ config, networks }: Sources, { network }: api.SandboxSpec): void {
   if (config.scope === 'local' || network !== undefined) return;
   if (networks.list().some(({ name }) => name === NETWORK)) return;
   throw new UserError('SANDBOX_OPEN', 'weir run cannot create its network in Swarm (scope: global)', {
@@ -68,7 +87,7 @@ function requireNetwork({ config, networks }: Parts, { network }: api.SandboxSpe
 }
 
 /** Docker would refuse the start too, but would name a label that the user has not written. */
-function checkInterception(parts: Parts, labels: Record<string, string>): void {
+function checkInterception(parts: Sources, labels: Record<string, string>): void {
   try {
     parts.policyLabels.checkInspection(labels, rulesOf(parts, labels[POLICY_KEYS.egress] ?? ''));
   } catch (error) {
@@ -82,12 +101,12 @@ function checkInterception(parts: Parts, labels: Record<string, string>): void {
 }
 
 /** Docker reports a wrong name, or that it does not run, when the container is started. */
-async function imageOf({ docker }: Parts, name: string | undefined): Promise<DockerImage | undefined> {
+async function imageOf({ docker }: Sources, name: string | undefined): Promise<DockerImage | undefined> {
   if (name === undefined) return undefined;
   return docker.image(name, AbortSignal.timeout(IMAGE_MS)).catch(() => undefined);
 }
 
-function networkOf({ networks }: Parts, name: string): api.SandboxPlan['network'] {
+function networkOf({ networks }: Sources, name: string): api.SandboxPlan['network'] {
   const id = networks.list().find((network) => network.name === name)?.id;
   return { name, driver: isContained() ? 'weir:latest' : 'weir', ...(id !== undefined && { id }) };
 }

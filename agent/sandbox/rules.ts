@@ -15,14 +15,20 @@ import {
   splitItems,
 } from '../../policy/index.ts';
 import type { Secret } from '../../secrets/index.ts';
-import type { Parts } from '../parts.ts';
+import type { PolicyLabels } from '../../endpoint/index.ts';
+import type { HostPresets } from '../presets/host-presets.ts';
+
+interface Sources {
+  policyLabels: PolicyLabels;
+  presets: HostPresets;
+}
 
 type EgressItem = NonNullable<Rule['egress']>[number];
 
 const OPTIONS = { ingress: '--ingress', egress: '--allow' };
 
 /** Returns the value of the label. Throws UserError POLICY_LABEL_INVALID. */
-export function ingressOf(parts: Parts, texts: readonly string[]): string {
+export function ingressOf(parts: Sources, texts: readonly string[]): string {
   return listOf(itemsOf(parts, texts, 'ingress'));
 }
 
@@ -31,7 +37,7 @@ export function ingressOf(parts: Parts, texts: readonly string[]): string {
  * warning for each site that stays closed.
  */
 export function egressOf(
-  parts: Parts,
+  parts: Sources,
   texts: readonly string[],
   secrets: readonly Secret[],
 ): { egress: string; warnings: string[] } {
@@ -62,7 +68,7 @@ function listOf(items: readonly string[]): string {
   return [...new Set(items.filter((item) => item !== 'none'))].join(', ') || 'none';
 }
 
-function itemsOf({ presets }: Parts, texts: readonly string[], direction: Direction): string[] {
+function itemsOf({ presets }: Sources, texts: readonly string[], direction: Direction): string[] {
   const option = OPTIONS[direction];
   for (const text of texts) {
     try {
@@ -83,6 +89,6 @@ function itemsOf({ presets }: Parts, texts: readonly string[], direction: Direct
 }
 
 /** Returns the rules for a value of `weir.egress`. */
-export function rulesOf({ policyLabels }: Parts, egress: string): Rule[] {
+export function rulesOf({ policyLabels }: Sources, egress: string): Rule[] {
   return policyLabels.rulesOf([`container:${POLICY_KEYS.egress}=${egress}`]);
 }

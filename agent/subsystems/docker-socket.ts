@@ -5,23 +5,26 @@ import { isListening, listenOn } from '../../base/index.ts';
 import type { Subsystem } from '../../base/index.ts';
 import { DockerApiProxy, isSameSocket } from '../../driver/index.ts';
 import type { AgentConfig } from '../config/config.ts';
-import type { Parts } from '../parts.ts';
-import type { Environment } from '../subsystem.ts';
+import { defineSubsystem } from '../subsystem.ts';
+import { endpointsSubsystem } from './endpoints.ts';
+import { networksSubsystem } from './networks.ts';
 
-export function openDockerSocket(
-  { config, supervisor }: Environment,
-  { endpoints, networks }: Pick<Parts, 'endpoints' | 'networks'>,
-): Subsystem {
-  if (config.dockerApiProxy === 'off') return {};
-  const proxy = new DockerApiProxy({
-    path: socketOf(config),
-    dockerSocket: config.dockerSocket,
-    endpoints: () => endpoints.list().filter(({ networkId }) => networks.find(networkId)?.internal === false),
-    listen: listenOn,
-    supervisor,
-  });
-  return { serve: () => proxy.start(), close: () => proxy.stop() };
-}
+export const dockerSocketSubsystem = defineSubsystem({
+  name: "Docker's API",
+  needs: [networksSubsystem, endpointsSubsystem],
+  open: ({ config, supervisor, endpoints, networks }): Subsystem => {
+    if (config.dockerApiProxy === 'off') return {};
+    const proxy = new DockerApiProxy({
+      path: socketOf(config),
+      dockerSocket: config.dockerSocket,
+      endpoints: () =>
+        endpoints.list().filter(({ networkId }) => networks.find(networkId)?.internal === false),
+      listen: listenOn,
+      supervisor,
+    });
+    return { serve: () => proxy.start(), close: () => proxy.stop() };
+  },
+});
 
 /** Removes the socket of an agent that was killed, or the empty folder that dockerd has created for a mount of it. */
 export async function removeDockerSocket(config: AgentConfig): Promise<void> {

@@ -1,61 +1,90 @@
 /** Counts flows and requests, and serves all metrics to the API and, if it is configured, to Prometheus. */
 import { backgroundTasks, monotonicClock } from '../../base/index.ts';
-import type { api, Checks, Subsystem } from '../../base/index.ts';
+import type { api, Subsystem } from '../../base/index.ts';
 import { counter, FlowMetrics, MetricsServer, ProxyMetrics, samplesOf } from '../../observe/index.ts';
 import type { Metric } from '../../observe/index.ts';
-import type { Parts } from '../parts.ts';
 import { lostEvents } from '../views/bpf.ts';
 import { containerNames } from '../views/container-names.ts';
 import { agentMetrics } from '../views/metrics.ts';
 import { statusOf } from '../views/status.ts';
+import { defineSubsystem, type InputsOf } from '../subsystem.ts';
+import { clusterSubsystem } from './cluster.ts';
+import { datapathSubsystem } from './datapath.ts';
+import { endpointsSubsystem } from './endpoints.ts';
+import { identitiesSubsystem } from './identities.ts';
+import { identityLabelsSubsystem } from './identity-labels.ts';
+import { learnedNamesSubsystem } from './learned-names.ts';
+import { monitorSubsystem } from './monitor.ts';
+import { networksSubsystem } from './networks.ts';
+import { policySubsystem } from './policy.ts';
+import { requestsSubsystem } from './requests.ts';
+import { spanSubsystem } from './span.ts';
+import { storeSubsystem } from './store.ts';
 
 const EXPIRE_MS = 5_000;
 const RETRY_MS = 2_000;
 
-export function openMetrics(
-  parts: Parts,
-  checks: Checks,
-): Subsystem & { metrics: () => Promise<api.MetricSample[]> } {
-  const { config, supervisor, log } = parts;
-  const flows = new FlowMetrics();
-  parts.flowLog.onFlow.add((kind, { latencyMs }) => flows.add(kind, latencyMs));
-  parts.datapath.traffic.onCounts.add((counts) => flows.addTraffic(counts, parts.monitor.names));
-  const events = countEvents(parts);
-  const read = async (): Promise<Metric[]> => [
-    ...(await agentMetrics(parts, checks)),
-    ...events(),
-    ...flows.read(),
-  ];
-  const metrics = async (): Promise<api.MetricSample[]> => samplesOf(await read());
-  const expiry = {
-    name: 'delete the metrics of former containers',
-    afterMs: EXPIRE_MS,
-    everyMs: EXPIRE_MS,
-    run: () => flows.expire(containerNames(parts), monotonicClock.now()),
-  };
-  if (!config.metricsListen) return { metrics, ...backgroundTasks(supervisor, [expiry]) };
+const NEEDS = [
+  storeSubsystem,
+  clusterSubsystem,
+  identitiesSubsystem,
+  networksSubsystem,
+  datapathSubsystem,
+  learnedNamesSubsystem,
+  policySubsystem,
+  identityLabelsSubsystem,
+  spanSubsystem,
+  endpointsSubsystem,
+  monitorSubsystem,
+  requestsSubsystem,
+] as const;
+type Inputs = InputsOf<typeof NEEDS>;
 
-  const health = async (): Promise<api.Health> => (await statusOf(checks, supervisor)).state;
-  const server = new MetricsServer({ address: config.metricsListen, metrics: read, health });
-  const retry = {
-    name: 'serve metrics',
-    afterMs: RETRY_MS,
-    run: async () => (server.status().state === 'ok' || (await server.listen()) ? undefined : RETRY_MS),
-  };
-  const tasks = backgroundTasks(supervisor, [expiry, retry]);
-  const serve = async (): Promise<void> => {
-    if (!(await server.listen())) log.warn(`metrics: ${server.status().message}`);
-    await tasks.serve();
-  };
-  const close = async (): Promise<void> => {
-    await tasks.close();
-    await server.close();
-  };
-  return { metrics, serve, close, status: { metrics: () => server.status() } };
-}
+export const metricsSubsystem = defineSubsystem({
+  name: 'metrics',
+  needs: NEEDS,
+  open: (inputs): Subsystem & { metrics: () => Promise<api.MetricSample[]> } => {
+    const { config, supervisor, log, checks } = inputs;
+    const flows = new FlowMetrics();
+    inputs.flowLog.onFlow.add((kind, { latencyMs }) => flows.add(kind, latencyMs));
+    inputs.datapath.traffic.onCounts.add((counts) => flows.addTraffic(counts, inputs.monitor.names));
+    const events = countEvents(inputs);
+    const read = async (): Promise<Metric[]> => [
+      ...(await agentMetrics(inputs, checks)),
+      ...events(),
+      ...flows.read(),
+    ];
+    const metrics = async (): Promise<api.MetricSample[]> => samplesOf(await read());
+    const expiry = {
+      name: 'delete the metrics of former containers',
+      afterMs: EXPIRE_MS,
+      everyMs: EXPIRE_MS,
+      run: () => flows.expire(containerNames(inputs), monotonicClock.now()),
+    };
+    if (!config.metricsListen) return { metrics, ...backgroundTasks(supervisor, [expiry]) };
+
+    const health = async (): Promise<api.Health> => (await statusOf(checks, supervisor)).state;
+    const server = new MetricsServer({ address: config.metricsListen, metrics: read, health });
+    const retry = {
+      name: 'serve metrics',
+      afterMs: RETRY_MS,
+      run: async () => (server.status().state === 'ok' || (await server.listen()) ? undefined : RETRY_MS),
+    };
+    const tasks = backgroundTasks(supervisor, [expiry, retry]);
+    const serve = async (): Promise<void> => {
+      if (!(await server.listen())) log.warn(`metrics: ${server.status().message}`);
+      await tasks.serve();
+    };
+    const close = async (): Promise<void> => {
+      await tasks.close();
+      await server.close();
+    };
+    return { metrics, serve, close, status: { metrics: () => server.status() } };
+  },
+});
 
 /** Starts to count requests, lost events and changes of the policy. Returns a function that reads the counters. */
-function countEvents({ requests, policy, datapath }: Parts): () => Metric[] {
+function countEvents({ requests, policy, datapath }: Inputs): () => Metric[] {
   const proxies = new ProxyMetrics();
   let [lostRequests, changes] = [0, 0];
   requests.onRequest.add((record) => proxies.add(record));

@@ -1,6 +1,6 @@
 /** Reads the datapath's events: for the log of flows, for suggested rules, and for `weir monitor`. */
 import { backgroundTasks } from '../../base/index.ts';
-import type { Checks, Subsystem } from '../../base/index.ts';
+import type { Checks } from '../../base/index.ts';
 import { EventStream, EventType } from '../../bpf/index.ts';
 import type { Event, RawEvent } from '../../bpf/index.ts';
 import { isEncryptedPath } from '../../datapath/index.ts';
@@ -16,12 +16,20 @@ import {
 } from '../../observe/index.ts';
 import type { FlowEvent, FlowNames } from '../../observe/index.ts';
 import { defaultDenyOf } from '../../policy/index.ts';
-import type { Parts } from '../parts.ts';
-import type { Environment } from '../subsystem.ts';
 import { lostEvents } from '../views/bpf.ts';
 import { FlowContainers } from '../views/flow-containers.ts';
 import { cachedForBatch, flowNames } from '../views/flow-names.ts';
 import { endNamesOf, endsOf, endsOfRequest } from '../../suggest/index.ts';
+import { defineSubsystem, type InputsOf } from '../subsystem.ts';
+import { clusterSubsystem } from './cluster.ts';
+import { datapathSubsystem } from './datapath.ts';
+import { identityLabelsSubsystem } from './identity-labels.ts';
+import { learnedNamesSubsystem } from './learned-names.ts';
+import { networksSubsystem } from './networks.ts';
+import { policySubsystem } from './policy.ts';
+import { runtimeSubsystem } from './runtime.ts';
+import { servicesSubsystem } from './services.ts';
+import { spanSubsystem } from './span.ts';
 
 /** Interval at which lost events are counted, and containers that have ended are forgotten. */
 const TICK_MS = 1_000;
@@ -31,74 +39,85 @@ const ANSWERS_MS = 200;
 const CONNECTIONS_PER_MB = 200;
 const MAX_CONNECTIONS = 100_000;
 
-type Sources = Pick<
-  Parts,
-  'datapath' | 'learnedNames' | 'ipam' | 'revisions' | 'labelsOf' | 'services' | 'containers' | 'cluster'
->;
+const NEEDS = [
+  clusterSubsystem,
+  networksSubsystem,
+  datapathSubsystem,
+  learnedNamesSubsystem,
+  policySubsystem,
+  identityLabelsSubsystem,
+  servicesSubsystem,
+  runtimeSubsystem,
+  spanSubsystem, // the events that have waited get the names of containers on other hosts
+] as const;
+type Inputs = InputsOf<typeof NEEDS>;
 
-export function openMonitor(
-  { supervisor, config }: Environment,
-  sources: Sources,
-): Subsystem & Pick<Parts, 'monitor' | 'connections' | 'flowLog'> {
-  const { datapath, revisions } = sources;
-  const netlink = Netlink.open();
-  const containers = containersOf(sources, config.nodeName);
-  const resolved = new ResolvedNames();
-  const names = namesOf(sources, { containers, resolved, netlink });
-  const flowLog = new FlowLog();
-  const recorder = new FlowRecorder({
-    log: flowLog,
-    names,
-    node: config.nodeName,
-    revision: () => revisions.revisionOf(Infinity),
-    onQuery: ({ client, dns }) => {
-      const owner = containers.endpointAt(client.address)?.owner;
-      if (owner !== undefined) resolved.add(owner.containerId, dns.query, dns.addresses);
-    },
-  });
-  const monitor = new Monitor(names, recorder);
-  const connections = connectionsOf(sources, { resolved, containers }, config.historySize);
-  const lostBefore = lostEvents(datapath);
-  let lost = lostBefore;
-  const countLost = (): void => {
-    const before = lost;
-    lost = lostEvents(datapath);
-    monitor.lost(lost - before);
-    if (lost > before) connections.onMissed.emit();
-  };
-  const tick = (): void => {
-    countLost();
-    recorder.tick();
-    containers.tick();
-  };
-  const tasks = backgroundTasks(supervisor, [
-    { name: 'count lost events', everyMs: TICK_MS, run: tick },
-    { name: 'follow new connections', everyMs: ANSWERS_MS, run: () => connections.checkAnswers() },
-  ]);
-  let stream: EventStream | undefined;
-  const readNow = readBeforeRemovals(datapath, connections, () => (stream?.read(), countLost()));
-  // from then on, the events that have waited for the agent get names
-  const serve = async (): Promise<void> => {
-    containers.update();
-    const publish = publisher(sources, monitor, connections);
-    stream = new EventStream(datapath.object.maps.events, publish, supervisor);
-    await tasks.serve?.();
-  };
-  const close = async (): Promise<void> => {
-    await tasks.close();
-    readNow();
-    const stopped = stream?.stop();
-    stream = undefined;
-    await stopped;
-    netlink.close();
-  };
-  const status: Checks = { monitor: () => (countLost(), monitorStatus(monitor, lostBefore + flowLog.lost)) };
-  return { monitor, connections, flowLog, status, serve, close };
-}
+export const monitorSubsystem = defineSubsystem({
+  name: 'monitor',
+  needs: NEEDS,
+  open: (inputs) => {
+    const { config, supervisor, datapath, revisions } = inputs;
+    const netlink = Netlink.open();
+    const containers = containersOf(inputs, config.nodeName);
+    const resolved = new ResolvedNames();
+    const names = namesOf(inputs, { containers, resolved, netlink });
+    const flowLog = new FlowLog();
+    const recorder = new FlowRecorder({
+      log: flowLog,
+      names,
+      node: config.nodeName,
+      revision: () => revisions.revisionOf(Infinity),
+      onQuery: ({ client, dns }) => {
+        const owner = containers.endpointAt(client.address)?.owner;
+        if (owner !== undefined) resolved.add(owner.containerId, dns.query, dns.addresses);
+      },
+    });
+    const monitor = new Monitor(names, recorder, searchDomains(inputs));
+    const connections = connectionsOf(inputs, { resolved, containers }, config.historySize);
+    const lostBefore = lostEvents(datapath);
+    let lost = lostBefore;
+    const countLost = (): void => {
+      const before = lost;
+      lost = lostEvents(datapath);
+      monitor.lost(lost - before);
+      if (lost > before) connections.onMissed.emit();
+    };
+    const tick = (): void => {
+      countLost();
+      recorder.tick();
+      containers.tick();
+    };
+    const tasks = backgroundTasks(supervisor, [
+      { name: 'count lost events', everyMs: TICK_MS, run: tick },
+      { name: 'follow new connections', everyMs: ANSWERS_MS, run: () => connections.checkAnswers() },
+    ]);
+    let stream: EventStream | undefined;
+    const readNow = readBeforeRemovals(datapath, connections, () => (stream?.read(), countLost()));
+    // from then on, the events that have waited for the agent get names
+    const serve = async (): Promise<void> => {
+      containers.update();
+      const publish = publisher(inputs, monitor, connections);
+      stream = new EventStream(datapath.object.maps.events, publish, supervisor);
+      await tasks.serve?.();
+    };
+    const close = async (): Promise<void> => {
+      await tasks.close();
+      readNow();
+      const stopped = stream?.stop();
+      stream = undefined;
+      await stopped;
+      netlink.close();
+    };
+    const status: Checks = {
+      monitor: () => (countLost(), monitorStatus(monitor, lostBefore + flowLog.lost)),
+    };
+    return { monitor, connections, flowLog, status, serve, close };
+  },
+});
 
 /** The last connections of a short job would be read after it has gone. Returns the function that reads them. */
 function readBeforeRemovals(
-  datapath: Sources['datapath'],
+  datapath: Inputs['datapath'],
   connections: ConnectionLog,
   read: () => unknown,
 ): () => void {
@@ -115,7 +134,15 @@ function readBeforeRemovals(
   return readNow;
 }
 
-function containersOf({ datapath, cluster }: Sources, node: string): FlowContainers {
+function searchDomains({ datapath, runtime }: Inputs): (event: FlowEvent) => readonly string[] {
+  const ofEndpoint = cachedForBatch((id: number) => {
+    const owner = datapath.endpoints.list().find(({ endpointId }) => endpointId === id)?.owner;
+    return owner === undefined ? [] : runtime.searchDomainsOf(owner.containerId);
+  });
+  return ({ sourceEndpoint }) => ofEndpoint(sourceEndpoint);
+}
+
+function containersOf({ datapath, cluster }: Inputs, node: string): FlowContainers {
   const containers = new FlowContainers({
     endpoints: datapath.endpoints,
     remotes: () => datapath.overlay.list(),
@@ -127,7 +154,7 @@ function containersOf({ datapath, cluster }: Sources, node: string): FlowContain
 }
 
 function namesOf(
-  { datapath, labelsOf, ipam, services, revisions }: Sources,
+  { datapath, labelsOf, ipam, services, revisions }: Inputs,
   { netlink, ...known }: { containers: FlowContainers; resolved: ResolvedNames; netlink: Netlink },
 ): FlowNames {
   return flowNames(
@@ -153,18 +180,18 @@ function namesOf(
 }
 
 function connectionsOf(
-  sources: Sources,
+  inputs: Inputs,
   { resolved, containers }: { resolved: ResolvedNames; containers: FlowContainers },
   megabytes: number,
 ): ConnectionLog {
-  const ends = endNamesOf({ ...sources, connections: { resolved } });
+  const ends = endNamesOf({ ...inputs, connections: { resolved } });
   // the proxy reports a request after its answer
   const withEnded = { ...ends, endpoints: () => [...ends.endpoints(), ...containers.ended()] };
   return new ConnectionLog(
     {
       describe: (event, direction) => endsOf(ends, event, direction),
       describeRequest: (event) => endsOfRequest(withEnded, event),
-      answerOf: (sockets) => sources.datapath.conntrack.answerOf(sockets),
+      answerOf: (sockets) => inputs.datapath.conntrack.answerOf(sockets),
       now: Date.now,
       capacity: Math.min(megabytes * CONNECTIONS_PER_MB, MAX_CONNECTIONS),
     },
@@ -173,7 +200,7 @@ function connectionsOf(
 }
 
 function publisher(
-  { revisions }: Sources,
+  { revisions }: Inputs,
   monitor: Monitor,
   connections: ConnectionLog,
 ): (raw: RawEvent) => void {

@@ -1,53 +1,58 @@
 /** Docker networks that use weir, with their subnets and addresses. */
-import { monotonicClock } from '../../base/index.ts';
-import type { Subsystem } from '../../base/index.ts';
-import { withinMs } from '../../driver/index.ts';
+import { Listeners, monotonicClock } from '../../base/index.ts';
 import { Networks } from '../../endpoint/index.ts';
-import type { Ipam, IpamOptions } from '../../ipam/index.ts';
+import type { ClaimsSource, IpamOptions } from '../../ipam/index.ts';
 import { ipamStatus } from '../../ipam/index.ts';
 import { Netlink } from '../../kernel/index.ts';
-import type { Parts } from '../parts.ts';
-import type { Environment } from '../subsystem.ts';
 import type { Cluster } from '../../cluster/index.ts';
 import { clusterRanges, hostRoutes, openIpam } from '../cluster/prefixes.ts';
+import { defineSubsystem } from '../subsystem.ts';
+import { clusterSubsystem } from './cluster.ts';
+import { storeSubsystem } from './store.ts';
 
-const VERSION_MS = 5_000;
-
-type IpamSources = Pick<IpamOptions, 'claims' | 'dockerVersion' | 'reclaim'>;
-
-/** Returns what IPAM asks Docker and the services. `later` returns these parts, which are opened after it. */
-export function ipamSources(later: () => Pick<Parts, 'claimants' | 'docker' | 'services'>): IpamSources {
-  return {
-    claims: (subnet, containerName) => later().claimants.find(subnet, containerName),
-    dockerVersion: () => withinMs(VERSION_MS, (signal) => later().docker.majorVersion(signal)),
-    reclaim: (subnet) => later().services.reclaim(subnet),
-  };
+/** What IPAM asks the subsystems that use it. The first listener answers. */
+export class AddressEvents {
+  /** Called when an address is requested. A listener finds the container, and the addresses that others have. */
+  readonly onRequest = new Listeners<Parameters<ClaimsSource>, ReturnType<ClaimsSource>>();
+  /** Called when a subnet is full. A listener resolves to whether it has released an address. */
+  readonly onFull = new Listeners<[subnet: string], Promise<boolean>>();
+  /** Called when a subnet is requested by its size. A listener resolves to the major version of dockerd. */
+  readonly onSizedSubnet = new Listeners<[], Promise<number>>();
 }
 
-export async function openNetworks(
-  { config, log }: Environment,
-  { store, cluster }: Pick<Parts, 'store' | 'cluster'>,
-  sources: IpamSources = {},
-): Promise<Subsystem & { networks: Networks; ipam: Ipam }> {
-  const networks = new Networks({ records: store, now: () => monotonicClock.now() });
-  await networks.load();
-  const netlink = Netlink.open();
-  try {
-    const ipam = await openIpam({
-      store,
-      clusters: clusterRanges(config),
-      hostRoutes: () => hostRoutes(netlink),
-      legacySubnets: networks.legacySubnets(),
-      log: log.child('ipam'),
-      ...sources,
-      ...(cluster && sharedSubnets(cluster, networks)),
-    });
-    return { networks, ipam, status: { ipam: () => ipamStatus(ipam) }, close: () => netlink.close() };
-  } catch (error) {
-    netlink.close();
-    throw error;
-  }
-}
+export const networksSubsystem = defineSubsystem({
+  name: 'networks',
+  needs: [storeSubsystem, clusterSubsystem],
+  open: async ({ config, log, store, cluster }) => {
+    const addressEvents = new AddressEvents();
+    const networks = new Networks({ records: store, now: () => monotonicClock.now() });
+    await networks.load();
+    const netlink = Netlink.open();
+    try {
+      const ipam = await openIpam({
+        store,
+        clusters: clusterRanges(config),
+        hostRoutes: () => hostRoutes(netlink),
+        legacySubnets: networks.legacySubnets(),
+        log: log.child('ipam'),
+        claims: async (subnet, container) => addressEvents.onRequest.emit(subnet, container)[0],
+        reclaim: async (subnet) => addressEvents.onFull.emit(subnet)[0] ?? false,
+        dockerVersion: async () => addressEvents.onSizedSubnet.emit()[0] ?? 0,
+        ...(cluster && sharedSubnets(cluster, networks)),
+      });
+      return {
+        networks,
+        ipam,
+        addressEvents,
+        status: { ipam: () => ipamStatus(ipam) },
+        close: () => netlink.close(),
+      };
+    } catch (error) {
+      netlink.close();
+      throw error;
+    }
+  },
+});
 
 /**
  * On networks that span several hosts, containers get addresses of this host's slices. The managers of a swarm allocate those

@@ -1,9 +1,7 @@
 /** What the agent writes down for later: the audit log, and flows if --flow-file is set. */
-import type { RequestHandler } from 'express';
-import { type api, type Subsystem, UserError, WeirError } from '../../base/index.ts';
+import { type api, UserError, WeirError } from '../../base/index.ts';
 import type { Watch } from '../../kvstore/index.ts';
 import { AuditLog, compileFlowFilters, FlowFile, flowOf, parseFilterFlags } from '../../observe/index.ts';
-import type { Allows } from '../allow/allows.ts';
 import { auditAllows } from '../audit/allows.ts';
 import { auditAuditMode } from '../audit/audit-mode.ts';
 import { auditAuthority } from '../audit/authority.ts';
@@ -12,45 +10,72 @@ import { auditPolicy } from '../audit/policy.ts';
 import { auditSecrets, auditSecretUses } from '../audit/secrets.ts';
 import { auditServices } from '../audit/services.ts';
 import { auditRequests, type Topic } from '../audit/topic.ts';
-import type { Parts } from '../parts.ts';
+import { defineSubsystem, type InputsOf } from '../subsystem.ts';
+import { allowsSubsystem } from './allows.ts';
+import { authoritySubsystem } from './authority.ts';
+import { clusterSubsystem } from './cluster.ts';
+import { datapathSubsystem } from './datapath.ts';
+import { endpointsSubsystem } from './endpoints.ts';
+import { monitorSubsystem } from './monitor.ts';
+import { networksSubsystem } from './networks.ts';
+import { policySubsystem } from './policy.ts';
+import { requestsSubsystem } from './requests.ts';
+import { servicesSubsystem } from './services.ts';
 
 const MEGABYTE = 1_000_000;
 
-/** `audit` sees each request of the API before its route does. Throws UserError CONFIG_INVALID for a bad filter. */
-export function openRecords(parts: Parts, allows: Allows): Subsystem & { audit: RequestHandler } {
-  const { stateDir: folder, nodeName: node } = parts.config;
-  const flowFile = openFlowFile(parts);
-  const log = new AuditLog({ folder, node, log: parts.log.child('records') });
-  const topics: Topic[] = [];
-  const uses = auditSecretUses(parts, log);
-  let watches: Watch[] = [];
-  return {
-    audit: auditRequests(topics),
-    status: { 'audit-log': () => log.status(), ...(flowFile && { 'flow-file': () => flowFile.status() }) },
-    // The stored state is loaded now, and the cluster has not changed it yet.
-    restore: () => {
-      const all = [
-        auditPolicy,
-        auditServices,
-        auditAuditMode,
-        auditAuthority,
-        auditClusterCommands,
-        auditSecrets,
-      ];
-      topics.push(...all.map((topic) => topic(parts, log)), auditAllows(allows, log));
-      watches = auditMembers(parts, log);
-      void flowFile?.flush(); // shows in the status at once if the file cannot be written
-    },
-    serve: uses.serve,
-    close: async () => {
-      await uses.close();
-      for (const watch of watches) watch.close();
-      await flowFile?.close();
-    },
-  };
-}
+const NEEDS = [
+  authoritySubsystem,
+  clusterSubsystem,
+  networksSubsystem,
+  datapathSubsystem,
+  policySubsystem,
+  servicesSubsystem,
+  endpointsSubsystem,
+  monitorSubsystem,
+  requestsSubsystem,
+  allowsSubsystem,
+] as const;
+type Inputs = InputsOf<typeof NEEDS>;
 
-function openFlowFile({ config, flowLog, log }: Parts): FlowFile | undefined {
+/** `audit` sees each request of the API before its route does. Throws UserError CONFIG_INVALID for a bad filter. */
+export const recordsSubsystem = defineSubsystem({
+  name: 'records',
+  needs: NEEDS,
+  open: (inputs) => {
+    const { stateDir: folder, nodeName: node } = inputs.config;
+    const flowFile = openFlowFile(inputs);
+    const log = new AuditLog({ folder, node, log: inputs.log.child('records') });
+    const topics: Topic[] = [];
+    const uses = auditSecretUses(inputs, log);
+    let watches: Watch[] = [];
+    return {
+      audit: auditRequests(topics),
+      status: { 'audit-log': () => log.status(), ...(flowFile && { 'flow-file': () => flowFile.status() }) },
+      restore: () => {
+        const all = [
+          auditPolicy,
+          auditServices,
+          auditAuditMode,
+          auditAuthority,
+          auditClusterCommands,
+          auditSecrets,
+        ];
+        topics.push(...all.map((topic) => topic(inputs, log)), auditAllows(inputs.allows, log));
+        watches = auditMembers(inputs, log);
+        void flowFile?.flush(); // shows in the status at once if the file cannot be written
+      },
+      serve: uses.serve,
+      close: async () => {
+        await uses.close();
+        for (const watch of watches) watch.close();
+        await flowFile?.close();
+      },
+    };
+  },
+});
+
+function openFlowFile({ config, flowLog, log }: Inputs): FlowFile | undefined {
   const isWanted = filterOf(config.flowFileFilter);
   if (config.flowFile === undefined) return undefined;
   const file = new FlowFile({

@@ -1,11 +1,10 @@
 /** The secrets of `weir secret`. */
 import { join } from 'node:path';
-import type { Subsystem, Task } from '../../base/index.ts';
+import type { Task } from '../../base/index.ts';
 import { commandFailed, type CommandRunner, Renewals, runCommand, Secrets } from '../../secrets/index.ts';
 import { SECRETS_FOLDER } from '../config/config.ts';
-import type { Parts } from '../parts.ts';
-import type { Environment } from '../subsystem.ts';
-import { secretsStatus } from '../views/secret-status.ts';
+import { defineSubsystem } from '../subsystem.ts';
+import { storeSubsystem } from './store.ts';
 
 /** Timers stand still while the host is suspended, and tokens expire by the clock. */
 const CHECK_MS = 1_000;
@@ -18,29 +17,31 @@ const refuseInPlugin: CommandRunner = () =>
     ),
   );
 
-/** Open it after the store, which locks the state folder. */
-export async function openSecrets(
-  { config, log, supervisor }: Environment,
-  later: () => Parts,
-): Promise<Subsystem & Pick<Parts, 'secrets' | 'renewals'>> {
-  const secrets = await Secrets.open(join(config.stateDir, SECRETS_FOLDER));
-  for (const reason of secrets.problems) log.child('secrets').error('a secret is not available', { reason });
-  const isPlugin = config.runDir.startsWith('/host/run/');
-  const renewals = new Renewals(secrets, isPlugin ? refuseInPlugin : runCommand, log.child('secrets'));
-  let task: Task | undefined;
-  secrets.onChanged.add(() => task?.wake());
-  const run = (): number | undefined => {
-    void renewals.renewDue(); // a slow command must not delay the others
-    return renewals.isNeeded ? CHECK_MS : undefined;
-  };
-  return {
-    secrets,
-    renewals,
-    status: { secrets: () => secretsStatus(later()) },
-    serve: () => void (task = supervisor.start({ name: 'renew secrets', run })),
-    close: async () => {
-      await task?.stop();
-      await renewals.close();
-    },
-  };
-}
+export const secretsSubsystem = defineSubsystem({
+  name: 'secrets',
+  needs: [
+    storeSubsystem, // locks the state folder
+  ],
+  open: async ({ config, log, supervisor }) => {
+    const secrets = await Secrets.open(join(config.stateDir, SECRETS_FOLDER));
+    for (const reason of secrets.problems)
+      log.child('secrets').error('a secret is not available', { reason });
+    const isPlugin = config.runDir.startsWith('/host/run/');
+    const renewals = new Renewals(secrets, isPlugin ? refuseInPlugin : runCommand, log.child('secrets'));
+    let task: Task | undefined;
+    secrets.onChanged.add(() => task?.wake());
+    const run = (): number | undefined => {
+      void renewals.renewDue(); // a slow command must not delay the others
+      return renewals.isNeeded ? CHECK_MS : undefined;
+    };
+    return {
+      secrets,
+      renewals,
+      serve: () => void (task = supervisor.start({ name: 'renew secrets', run })),
+      close: async () => {
+        await task?.stop();
+        await renewals.close();
+      },
+    };
+  },
+});

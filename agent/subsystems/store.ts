@@ -2,32 +2,34 @@
 import { chmodSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { HostError } from '../../base/index.ts';
-import type { Subsystem } from '../../base/index.ts';
 import { lockFolder } from '../../kernel/index.ts';
 import { openEmbeddedStore } from '../../kvstore/index.ts';
-import type { Store } from '../../kvstore/index.ts';
 import { STORE_FILE } from '../config/config.ts';
-import type { Environment } from '../subsystem.ts';
 import { afterPredecessor } from './predecessor.ts';
+import { defineSubsystem } from '../subsystem.ts';
 
 /** Throws HostError STORE_LOCKED if another agent uses the state folder. */
-export async function openStore({ config, log }: Environment): Promise<Subsystem & { store: Store }> {
-  mkdirSync(config.stateDir, { recursive: true });
-  chmodSync(config.stateDir, 0o700);
-  const lock = await afterPredecessor(() => lockState(config.stateDir));
-  try {
-    const file = join(config.stateDir, STORE_FILE);
-    const store = await openEmbeddedStore({ file, log: log.child('kvstore') });
-    const close = async (): Promise<void> => {
-      await store.close();
+export const storeSubsystem = defineSubsystem({
+  name: 'store',
+  needs: [],
+  open: async ({ config, log }) => {
+    mkdirSync(config.stateDir, { recursive: true });
+    chmodSync(config.stateDir, 0o700);
+    const lock = await afterPredecessor(() => lockState(config.stateDir));
+    try {
+      const file = join(config.stateDir, STORE_FILE);
+      const store = await openEmbeddedStore({ file, log: log.child('kvstore') });
+      const close = async (): Promise<void> => {
+        await store.close();
+        lock[Symbol.dispose]();
+      };
+      return { store, close };
+    } catch (error) {
       lock[Symbol.dispose]();
-    };
-    return { store, close };
-  } catch (error) {
-    lock[Symbol.dispose]();
-    throw error;
-  }
-}
+      throw error;
+    }
+  },
+});
 
 /** Locks the folder in the kernel: this needs no disk space, and the lock is released when the process ends. */
 function lockState(folder: string): Disposable {

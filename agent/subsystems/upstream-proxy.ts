@@ -6,37 +6,57 @@ import { type ProxyAccess, removeConnector, UpstreamProxy } from '../../l7/index
 import { ProxiedNames } from '../../names/index.ts';
 import { CONNECTOR_FOLDER } from '../config/config.ts';
 import { parseCredentials } from '../config/upstream-proxy.ts';
-import type { Parts } from '../parts.ts';
 import { requestPublisher } from '../views/request-events.ts';
+import { defineSubsystem, type InputsOf } from '../subsystem.ts';
+import { datapathSubsystem } from './datapath.ts';
+import { enforcementSubsystem } from './enforcement.ts';
+import { learnedNamesSubsystem } from './learned-names.ts';
+import { monitorSubsystem } from './monitor.ts';
+import { networksSubsystem } from './networks.ts';
+import { policySubsystem } from './policy.ts';
+
+const NEEDS = [
+  networksSubsystem,
+  datapathSubsystem,
+  learnedNamesSubsystem,
+  policySubsystem,
+  enforcementSubsystem,
+  monitorSubsystem,
+] as const;
+type Inputs = InputsOf<typeof NEEDS>;
 
 /** Throws UserError CONFIG_INVALID for a bad file of credentials. */
-export function openUpstreamProxy(parts: Parts): Subsystem & { proxiedNames?: ProxiedNames } {
-  const { config, datapath, learnedNames: names, log, monitor, supervisor } = parts;
-  const { upstreamProxy: url, upstreamProxyCredentials: file, upstreamProxyRange: range } = config;
-  const folder = join(config.runDir, CONNECTOR_FOLDER);
-  if (url === undefined) return { restore: () => removeConnector(folder) };
-  const proxy = new UpstreamProxy({
-    datapath,
-    names,
-    folder,
-    range,
-    supervisor,
-    log: log.child('upstream-proxy'),
-    access: (): ProxyAccess => (file === undefined ? url : { ...url, credentials: readCredentials(file) }),
-  });
-  proxy.onFailure.add(requestPublisher(parts));
-  proxy.onLost.add((count) => monitor.lost(count));
-  return {
-    proxiedNames: new ProxiedNames({
-      exceptions: config.upstreamProxyExceptions,
-      isInside: (address) => isInside(parts, address),
-      addressOf: (name) => proxy.addressOf(name),
-    }),
-    status: { 'upstream-proxy': () => proxy.status() },
-    restore: () => proxy.start(),
-    close: () => proxy.close(),
-  };
-}
+export const upstreamProxySubsystem = defineSubsystem({
+  name: 'upstream proxy',
+  needs: NEEDS,
+  open: (inputs): Subsystem & { proxiedNames?: ProxiedNames } => {
+    const { config, datapath, learnedNames: names, log, monitor, supervisor } = inputs;
+    const { upstreamProxy: url, upstreamProxyCredentials: file, upstreamProxyRange: range } = config;
+    const folder = join(config.runDir, CONNECTOR_FOLDER);
+    if (url === undefined) return { restore: () => removeConnector(folder) };
+    const proxy = new UpstreamProxy({
+      datapath,
+      names,
+      folder,
+      range,
+      supervisor,
+      log: log.child('upstream-proxy'),
+      access: (): ProxyAccess => (file === undefined ? url : { ...url, credentials: readCredentials(file) }),
+    });
+    proxy.onFailure.add(requestPublisher(inputs));
+    proxy.onLost.add((count) => monitor.lost(count));
+    return {
+      proxiedNames: new ProxiedNames({
+        exceptions: config.upstreamProxyExceptions,
+        isInside: (address) => isInside(inputs, address),
+        addressOf: (name) => proxy.addressOf(name),
+      }),
+      status: { 'upstream-proxy': () => proxy.status() },
+      restore: () => proxy.start(),
+      close: () => proxy.close(),
+    };
+  },
+});
 
 function readCredentials(file: string): string {
   let text: string;
@@ -48,7 +68,7 @@ function readCredentials(file: string): string {
   return parseCredentials(text, file);
 }
 
-function isInside({ config, datapath, networks }: Parts, address: string): boolean {
+function isInside({ config, datapath, networks }: Inputs, address: string): boolean {
   const { host, nodes } = datapath.ipcache.sources;
   const subnets = [config.clusterCidr, config.clusterCidr6, ...networks.subnets().map(({ cidr }) => cidr)];
   return (

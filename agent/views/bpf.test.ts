@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { Datapath } from '../../datapath/index.ts';
-import { partsOf } from '../parts.test-support.ts';
+import { sketchOf } from '../../base/sketch.test-support.ts';
 import { bpfViews, lostEvents } from './bpf.ts';
 import { schemaErrors, schemaOf } from '../api/schema.test-support.ts';
 
@@ -12,14 +12,7 @@ function datapathWith(maps: Record<string, unknown>, more: object = {}): Datapat
   const typed = Object.entries(maps).map(([name, entries]) => [name, { entries: () => entries }]);
   const none = { entries: () => [] };
   const object = { maps: { policy: none, ipcache: none, endpoint: none, ...Object.fromEntries(typed) } };
-  return partsOf({
-    datapath: {
-      object,
-      policyMap: { generation: 5 },
-      endpoints: { list: () => [] },
-      ...more,
-    },
-  }).datapath;
+  return sketchOf<Datapath>({ object, policyMap: { generation: 5 }, endpoints: { list: () => [] }, ...more });
 }
 
 const labelsOf = (id: number): string[] => [`label-${id}`];

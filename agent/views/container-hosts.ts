@@ -1,15 +1,23 @@
 /** Adds the hosts of containers to the lists of a cluster. Asks no other host. */
 import type { api } from '../../base/index.ts';
-import type { Parts } from '../parts.ts';
+import type { Endpoints } from '../../endpoint/index.ts';
+import type { ClusterContainers } from '../../span/index.ts';
+import type { AgentConfig } from '../config/config.ts';
 
-function remoteContainers({ containers }: Parts): { node: string; address: string; identity: number }[] {
+interface Sources {
+  config: AgentConfig;
+  endpoints: Endpoints;
+  containers: ClusterContainers | undefined;
+}
+
+function remoteContainers({ containers }: Sources): { node: string; address: string; identity: number }[] {
   return [...(containers?.others ?? [])].map(([key, { identity }]) => {
     const [node = '', address = ''] = key.split('/');
     return { node, address, identity };
   });
 }
 
-export function withNode(parts: Parts, addresses: api.Address[]): api.Address[] {
+export function withNode(parts: Sources, addresses: api.Address[]): api.Address[] {
   if (parts.containers === undefined) return addresses;
   const nodes = new Map(remoteContainers(parts).map(({ address, node }) => [address, node]));
   return addresses.map((item) => {
@@ -19,7 +27,7 @@ export function withNode(parts: Parts, addresses: api.Address[]): api.Address[] 
   });
 }
 
-export function withNodes(parts: Parts, identities: api.Identity[]): api.Identity[] {
+export function withNodes(parts: Sources, identities: api.Identity[]): api.Identity[] {
   if (parts.containers === undefined) return identities;
   const own = parts.endpoints.list().map(({ identity }) => ({ identity, node: parts.config.nodeName }));
   const nodes = new Map<number, Set<string>>();

@@ -1,15 +1,32 @@
 /** Joins the histories of all hosts. */
 import { type api, describeError } from '../../base/index.ts';
-import { type HostHistory, mergeEdges } from '../../observe/index.ts';
+import { type HostHistory, mergeEdges, type ConnectionLog, type History } from '../../observe/index.ts';
 import type { AgentState } from '../api/state.ts';
-import type { Parts } from '../parts.ts';
+import type { Cluster } from '../../cluster/index.ts';
+import type { Datapath } from '../../datapath/index.ts';
+import type { Networks } from '../../endpoint/index.ts';
+import type { LearnedNames } from '../../names/index.ts';
+import type { ClusterHosts, Questions } from '../../span/index.ts';
+import type { AgentConfig } from '../config/config.ts';
 import { containerNames } from './container-names.ts';
 import { observedTimesOf, suggestionsOf } from '../../suggest/index.ts';
 
 export const HISTORY_QUESTION = 'history';
 const ANSWER_MS = 10_000;
 
-export function historyCalls(parts: Parts): Pick<AgentState, 'history' | 'suggestions' | 'observedTimes'> {
+interface Sources {
+  config: AgentConfig;
+  datapath: Datapath;
+  networks: Networks;
+  learnedNames: LearnedNames;
+  questions: Questions;
+  connections: ConnectionLog;
+  history: History;
+  cluster: Cluster | undefined;
+  hosts: ClusterHosts | undefined;
+}
+
+export function historyCalls(parts: Sources): Pick<AgentState, 'history' | 'suggestions' | 'observedTimes'> {
   return {
     history: (seconds) => clusterHistory(parts, seconds),
     suggestions: (query) => suggestionsOf(parts, query),
@@ -17,7 +34,7 @@ export function historyCalls(parts: Parts): Pick<AgentState, 'history' | 'sugges
   };
 }
 
-async function clusterHistory(parts: Parts, seconds: number): Promise<api.History> {
+async function clusterHistory(parts: Sources, seconds: number): Promise<api.History> {
   const { questions, config, history } = parts;
   const own = history.totals(seconds).then((found) => ({ node: config.nodeName, found }));
   const others = questions.others.toSorted().map((node) =>

@@ -1,12 +1,18 @@
 /** Reads the metrics that describe the current state of the agent. Where Cilium has the same one, it has that name. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { api, Checks } from '../../base/index.ts';
+import type { api, Checks, Supervisor } from '../../base/index.ts';
 import { dropReason, DropReason } from '../../bpf/index.ts';
 import type { Store } from '../../kvstore/index.ts';
 import { counter, gauge, type Metric } from '../../observe/index.ts';
-import type { Findings } from '../../span/index.ts';
+import type { Findings, ClusterHosts } from '../../span/index.ts';
 import { hostFindings } from '../cluster/health.ts';
-import type { Parts } from '../parts.ts';
+import type { Cluster } from '../../cluster/index.ts';
+import type { Datapath } from '../../datapath/index.ts';
+import type { Endpoints } from '../../endpoint/index.ts';
+import type { IdentityAllocator } from '../../identity/index.ts';
+import type { Ipam } from '../../ipam/index.ts';
+import type { LearnedNames } from '../../names/index.ts';
+import type { PolicyRepository } from '../policy/repository.ts';
 import { BUILD } from '../version.ts';
 import { bpfViews } from './bpf.ts';
 import { statusOf } from './status.ts';
@@ -22,9 +28,23 @@ const STATES: api.EndpointState[] = [
 ];
 const ENFORCEMENTS = ['none', 'ingress', 'egress', 'both'];
 
+interface Sources {
+  supervisor: Supervisor;
+  store: Store;
+  identities: IdentityAllocator;
+  ipam: Ipam;
+  datapath: Datapath;
+  policy: PolicyRepository;
+  learnedNames: LearnedNames;
+  endpoints: Endpoints;
+  labelsOf: (identity: number) => string[];
+  cluster: Cluster | undefined;
+  hosts: ClusterHosts | undefined;
+}
+
 type Rows = [Record<string, string>, number][];
 
-export async function agentMetrics(parts: Parts, checks: Checks): Promise<Metric[]> {
+export async function agentMetrics(parts: Sources, checks: Checks): Promise<Metric[]> {
   const [status, stores] = await Promise.all([statusOf(checks, parts.supervisor), storeMetrics(parts)]);
   return [
     ...processMetrics(parts),
@@ -45,7 +65,7 @@ function tally(label: string, values: readonly string[], known: readonly string[
   return [...counts].map(([value, count]) => [{ [label]: value }, count]);
 }
 
-function processMetrics({ supervisor }: Parts): Metric[] {
+function processMetrics({ supervisor }: Sources): Metric[] {
   const { user, system } = process.cpuUsage();
   return [
     gauge('weir_version', 'Version of the agent', [[{ version: BUILD.version, revision: BUILD.commit }, 1]]),
@@ -77,7 +97,7 @@ function statusMetrics({ components }: api.Status): Metric[] {
 }
 
 /** Returns the datapath's counters. The common ones start at 0, so that `rate` sees their first packets. */
-function countersOf({ datapath, labelsOf }: Parts): api.BpfMetric[] {
+function countersOf({ datapath, labelsOf }: Sources): api.BpfMetric[] {
   const counted = bpfViews(datapath, labelsOf).metrics();
   const common = [0, DropReason.DROP_POLICY].flatMap((reasonCode) =>
     (['ingress', 'egress'] as const)
@@ -87,7 +107,7 @@ function countersOf({ datapath, labelsOf }: Parts): api.BpfMetric[] {
   return [...counted, ...common];
 }
 
-function packetMetrics(parts: Parts): Metric[] {
+function packetMetrics(parts: Sources): Metric[] {
   const counters = countersOf(parts);
   const rows = (isDrop: boolean, unit: 'packets' | 'bytes'): Rows =>
     counters
@@ -104,7 +124,7 @@ function packetMetrics(parts: Parts): Metric[] {
   ];
 }
 
-function endpointMetrics({ endpoints, datapath, identities }: Parts): Metric[] {
+function endpointMetrics({ endpoints, datapath, identities }: Sources): Metric[] {
   const all = endpoints.list();
   const states = all.map(({ state }) => state);
   const enforcements = all.map(({ identity, audit }) => {
@@ -124,7 +144,7 @@ function endpointMetrics({ endpoints, datapath, identities }: Parts): Metric[] {
   ];
 }
 
-function policyMetrics({ policy, datapath, learnedNames }: Parts): Metric[] {
+function policyMetrics({ policy, datapath, learnedNames }: Sources): Metric[] {
   const declared = datapath.enforcement.declared.filter(
     ({ isDefault, secret }) => isDefault !== true && !secret,
   );
@@ -138,7 +158,7 @@ function policyMetrics({ policy, datapath, learnedNames }: Parts): Metric[] {
   ];
 }
 
-function addressMetrics({ ipam }: Parts): Metric[] {
+function addressMetrics({ ipam }: Sources): Metric[] {
   const pools = ipam.list();
   const rows = (field: 'allocated' | 'capacity'): Rows =>
     pools.map((pool) => [
@@ -151,7 +171,7 @@ function addressMetrics({ ipam }: Parts): Metric[] {
   ];
 }
 
-function clusterMetrics(parts: Parts): Metric[] {
+function clusterMetrics(parts: Sources): Metric[] {
   const { cluster, datapath, hosts } = parts;
   const present = cluster?.nodes.list().length ?? 1;
   const absent = [...datapath.hosts.list().keys()].filter((name) => cluster?.nodes.isPresent(name) === false);
@@ -195,7 +215,7 @@ function isUp(store: Store): Promise<boolean> {
   return Promise.race([answer, sleep(PROBE_MS, false, { ref: false })]);
 }
 
-async function storeMetrics({ store, cluster }: Parts): Promise<Metric[]> {
+async function storeMetrics({ store, cluster }: Sources): Promise<Metric[]> {
   const rows: Rows = [[{ scope: 'local' }, Number(await isUp(store))]];
   if (cluster !== undefined) rows.push([{ scope: 'cluster' }, Number(await isUp(cluster.store))]);
   return [gauge('weir_kvstore_up', 'Whether the store works', rows)];

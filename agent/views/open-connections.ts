@@ -1,6 +1,8 @@
 /** Reduces the connection tables of all hosts to what the map of `weir ui` draws. */
 import { type api, describeError } from '../../base/index.ts';
-import type { Parts } from '../parts.ts';
+import type { Datapath } from '../../datapath/index.ts';
+import type { Questions } from '../../span/index.ts';
+import type { AgentConfig } from '../config/config.ts';
 import { bpfViews } from './bpf.ts';
 
 export const OPEN_QUESTION = 'open-connections';
@@ -19,6 +21,13 @@ const ENTITIES = new Map([
 ]);
 const FIRST_CIDR_IDENTITY = 2 ** 24;
 const WITH_PORTS = new Set(['TCP', 'UDP', 'SCTP']);
+
+interface Sources {
+  config: AgentConfig;
+  datapath: Datapath;
+  questions: Questions;
+  labelsOf: (identity: number) => string[];
+}
 
 function endOf(ip: string, identity: number): api.OpenEnd {
   const entity = identity >= FIRST_CIDR_IDENTITY ? WORLD : ENTITIES.get(identity);
@@ -42,12 +51,12 @@ export function openConnections(table: readonly api.BpfConnection[]): api.OpenCo
   return [...found.values()].toSorted((a, b) => isOutbound(a) - isOutbound(b)).slice(0, MAX_CONNECTIONS);
 }
 
-export async function hostConnections({ datapath, labelsOf }: Parts): Promise<api.OpenConnection[]> {
+export async function hostConnections({ datapath, labelsOf }: Sources): Promise<api.OpenConnection[]> {
   return openConnections(await bpfViews(datapath, labelsOf).ct());
 }
 
 /** Returns those of this host, then those of the others. */
-export async function clusterConnections(parts: Parts): Promise<api.OpenConnections> {
+export async function clusterConnections(parts: Sources): Promise<api.OpenConnections> {
   const { questions, config } = parts;
   const own = hostConnections(parts).then((connections) => ({ node: config.nodeName, connections }));
   const others = questions.others.toSorted().map((node) =>

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { partsOf } from '../parts.test-support.ts';
+import { sketchOf } from '../../base/sketch.test-support.ts';
 import { waitForPolicy } from './policy-wait.ts';
 
 test('waits for the policy on unreachable hosts too, and names them', async () => {
-  const parts = partsOf({
+  const parts = sketchOf<Parameters<typeof waitForPolicy>[0]>({
     config: { nodeName: 'own' },
     policy: { revision: 3, wait: async () => ({ reached: true }) },
     hosts: { peers: new Map(['slow', 'away'].map((name) => [name, { address: '192.0.2.1' }])) },

@@ -4,10 +4,20 @@
  */
 import { monotonicClock } from '../../base/index.ts';
 import type { api } from '../../base/index.ts';
-import type { Parts } from '../parts.ts';
+import type { Cluster } from '../../cluster/index.ts';
+import type { ClusterHosts } from '../../span/index.ts';
+import type { AgentConfig } from '../config/config.ts';
+import type { PolicyRepository } from '../policy/repository.ts';
+
+interface Sources {
+  config: AgentConfig;
+  policy: PolicyRepository;
+  cluster: Cluster | undefined;
+  hosts: ClusterHosts | undefined;
+}
 
 export async function waitForPolicy(
-  { policy, cluster, config, hosts }: Pick<Parts, 'policy' | 'cluster' | 'config' | 'hosts'>,
+  { policy, cluster, config, hosts }: Sources,
   revision: number,
   timeoutMs: number,
   signal: AbortSignal,

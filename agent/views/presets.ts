@@ -2,16 +2,26 @@
 import { type api, describeError, UserError } from '../../base/index.ts';
 import { type Preset, presetVersion } from '../../policy/index.ts';
 import type { PresetCalls } from '../api/presets.ts';
-import type { Parts } from '../parts.ts';
+import type { Datapath } from '../../datapath/index.ts';
+import type { PolicyLabels } from '../../endpoint/index.ts';
+import type { AgentConfig } from '../config/config.ts';
+import type { HostPresets } from '../presets/host-presets.ts';
 
 /** For how long the status mentions an upgrade. */
 const RECENT_MS = 7 * 24 * 3_600_000;
 const MAX_NAMED = 5;
 
+interface Sources {
+  config: AgentConfig;
+  datapath: Datapath;
+  policyLabels: PolicyLabels;
+  presets: HostPresets;
+}
+
 /** Containers, by the name of a preset in their label, in that of their image or in an option of their network. */
 type Users = Map<string, Set<string>>;
 
-function usersOf({ datapath, policyLabels }: Parts): Users {
+function usersOf({ datapath, policyLabels }: Sources): Users {
   const users: Users = new Map();
   for (const { owner } of datapath.endpoints.list()) {
     if (owner === undefined) continue;
@@ -21,7 +31,7 @@ function usersOf({ datapath, policyLabels }: Parts): Users {
   return users;
 }
 
-function viewOf({ presets }: Parts, preset: Preset, users: Users): api.Preset {
+function viewOf({ presets }: Sources, preset: Preset, users: Users): api.Preset {
   const upgrade = presets.upgrades.of(preset.name);
   return {
     ...preset,
@@ -32,7 +42,7 @@ function viewOf({ presets }: Parts, preset: Preset, users: Users): api.Preset {
   };
 }
 
-export function presetCalls(parts: Parts): PresetCalls {
+export function presetCalls(parts: Sources): PresetCalls {
   const { presets } = parts;
   return {
     list: async () => {
@@ -50,7 +60,7 @@ export function presetCalls(parts: Parts): PresetCalls {
   };
 }
 
-export function presetsStatus(parts: Parts, now = Date.now()): api.Component {
+export function presetsStatus(parts: Sources, now = Date.now()): api.Component {
   const { current, problems, upgrades } = parts.presets;
   const warnings = [...problems, ...missing(parts), ...unsupported(parts)];
   const names = current.list().map(({ name }) => name);
@@ -61,7 +71,7 @@ export function presetsStatus(parts: Parts, now = Date.now()): api.Component {
   return { state: warnings.length > 0 ? 'warning' : 'ok', message };
 }
 
-function missing(parts: Parts): string[] {
+function missing(parts: Sources): string[] {
   return [...usersOf(parts)]
     .filter(([name]) => parts.presets.current.find(name) === undefined)
     .map(([name, users]) => {
@@ -72,7 +82,7 @@ function missing(parts: Parts): string[] {
 }
 
 /** A container does not start with rules that the engine lacks, but a preset can get them later. */
-function unsupported({ config, datapath, policyLabels }: Parts): string[] {
+function unsupported({ config, datapath, policyLabels }: Sources): string[] {
   if (config.proxyEngine !== 'envoy') return [];
   return datapath.enforcement.declared.flatMap((rule) => {
     try {

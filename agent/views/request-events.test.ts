@@ -7,7 +7,7 @@ import type { RequestRecord } from '../../l7/index.ts';
 import { ConnectionLog, type RequestEvent } from '../../observe/index.ts';
 import { decideRequest, parsePolicy, pathProblem, ruleOfTexts } from '../../policy/index.ts';
 import type { Request, RequestFilter, Rule } from '../../policy/index.ts';
-import { partsOf } from '../parts.test-support.ts';
+import { sketchOf } from '../../base/sketch.test-support.ts';
 import { requestPublisher } from './request-events.ts';
 import { endsOfRequest, suggestionsFor, withAllNames } from '../../suggest/index.ts';
 
@@ -41,7 +41,7 @@ function open(filters: RequestFilter[] = []) {
     };
   };
   const publish = requestPublisher({
-    ...partsOf({
+    ...sketchOf<Parameters<typeof requestPublisher>[0]>({
       monitor: { names: { partyAt }, publish: (event) => void events.push(event as RequestEvent) },
       policy: { revision: 7 },
     }),

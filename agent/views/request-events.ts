@@ -1,10 +1,14 @@
 /** Publishes the requests that the proxies have decided on, and records them for suggestions. */
 import { pathWithoutTokens } from '../../base/index.ts';
 import type { RequestRecord } from '../../l7/index.ts';
-import type { RequestEvent } from '../../observe/index.ts';
-import type { Parts } from '../parts.ts';
+import type { RequestEvent, ConnectionLog, Monitor } from '../../observe/index.ts';
+import type { PolicyRepository } from '../policy/repository.ts';
 
-type Sources = Pick<Parts, 'monitor' | 'connections' | 'policy'>;
+interface Sources {
+  policy: PolicyRepository;
+  monitor: Monitor;
+  connections: ConnectionLog;
+}
 
 function withoutTokens(request: RequestRecord['request']): RequestRecord['request'] {
   if (request.kind !== 'http') return request;

@@ -1,6 +1,6 @@
 /** What is wrong with secrets, and with the running containers that have them in their label. */
 import { type api, describeError } from '../../base/index.ts';
-import type { Owner } from '../../endpoint/index.ts';
+import type { Owner, Endpoints, Networks, PolicyLabels } from '../../endpoint/index.ts';
 import { exampleOf, SECRET_PORT, secretNames, type SecretTarget, secretTarget } from '../../policy/index.ts';
 import { trace } from '../../trace/index.ts';
 import {
@@ -10,10 +10,21 @@ import {
   SECRETS_KEY,
   usableSecrets,
 } from '../../secrets/index.ts';
-import type { Secret } from '../../secrets/index.ts';
-import type { Parts } from '../parts.ts';
+import type { Secret, Renewals, Secrets } from '../../secrets/index.ts';
+import type { Datapath } from '../../datapath/index.ts';
+import type { DockerFiles } from '../../driver/index.ts';
 
-export function secretsStatus(parts: Parts): api.Component {
+interface Sources {
+  secrets: Secrets;
+  renewals: Renewals;
+  datapath: Datapath;
+  networks: Networks;
+  policyLabels: PolicyLabels;
+  endpoints: Endpoints;
+  files: DockerFiles;
+}
+
+export function secretsStatus(parts: Sources): api.Component {
   const all = parts.secrets.list();
   const warnings = [
     ...parts.secrets.problems,
@@ -43,7 +54,7 @@ function ownerWarnings({ name, names = [] }: Secret): string[] {
 }
 
 /** Returns one line for each problem, with its containers. `secret` selects the containers that have it. */
-export function labelWarnings(parts: Parts, secret?: string): string[] {
+export function labelWarnings(parts: Sources, secret?: string): string[] {
   const affected = new Map<string, Set<string>>();
   const owners = new Map(parts.datapath.endpoints.list().map(({ owner }) => [owner?.containerId, owner]));
   const ofIdentity = new Map<number, string[]>(); // a trace is slow with many rules, and replicas have the same one
@@ -59,7 +70,7 @@ export function labelWarnings(parts: Parts, secret?: string): string[] {
   return [...affected].map(([problem, containers]) => `${[...containers].join(', ')}: ${problem}`);
 }
 
-function problemsOf(parts: Parts, owner: Owner, labels: Record<string, string>): string[] {
+function problemsOf(parts: Sources, owner: Owner, labels: Record<string, string>): string[] {
   let secrets: Secret[];
   try {
     secrets = usableSecrets(labelledSecrets(labels), parts.secrets);
@@ -96,7 +107,7 @@ function problemsOf(parts: Parts, owner: Owner, labels: Record<string, string>):
   });
 }
 
-function foreignNetworks({ files, networks }: Parts): string[] {
+function foreignNetworks({ files, networks }: Sources): string[] {
   const names = files.unprotected(
     (id) => networks.find(id) !== undefined,
     (key) => key === SECRETS_KEY,

@@ -2,12 +2,28 @@
 import type { api } from '../../base/index.ts';
 import type { Rule } from '../../policy/index.ts';
 import { doubtsAbout, expiryOf, labelledSecrets } from '../../secrets/index.ts';
-import type { Secret, SecretName, StoredSecret } from '../../secrets/index.ts';
+import type { Secret, SecretName, StoredSecret, Renewals, Secrets } from '../../secrets/index.ts';
 import type { SecretCalls } from '../api/secrets.ts';
-import type { Parts } from '../parts.ts';
+import type { Datapath } from '../../datapath/index.ts';
+import type { DockerFiles } from '../../driver/index.ts';
+import type { Endpoints, Networks, PolicyLabels } from '../../endpoint/index.ts';
+import type { Requests } from '../../l7/index.ts';
+import type { PolicyRepository } from '../policy/repository.ts';
 import { expiryWarning, labelWarnings } from './secret-status.ts';
 
-export function secretCalls(parts: Parts): SecretCalls {
+interface Sources {
+  secrets: Secrets;
+  renewals: Renewals;
+  datapath: Datapath;
+  policy: PolicyRepository;
+  networks: Networks;
+  policyLabels: PolicyLabels;
+  endpoints: Endpoints;
+  files: DockerFiles;
+  requests: Requests;
+}
+
+export function secretCalls(parts: Sources): SecretCalls {
   const { secrets, renewals, requests } = parts;
   return {
     list: () => secrets.list().map((secret) => viewOf(parts, secret)),
@@ -29,7 +45,7 @@ export function secretCalls(parts: Parts): SecretCalls {
   };
 }
 
-function viewOf(parts: Parts, secret: StoredSecret): api.Secret {
+function viewOf(parts: Sources, secret: StoredSecret): api.Secret {
   const { name, names = [], header, renewal, certificate, setAt } = secret;
   return {
     name,
@@ -49,7 +65,7 @@ function kindOf({ value, certificate, authority }: Secret): api.Secret['kind'] {
   return authority === undefined ? 'certificate' : 'certificate+ca';
 }
 
-function usersOf({ endpoints, policy, secrets }: Parts, name: string): api.SecretUsers {
+function usersOf({ endpoints, policy, secrets }: Sources, name: string): api.SecretUsers {
   const containers = endpoints.containers().filter(({ labels }) => labelledSecrets(labels).includes(name));
   const rules = policy.select([]).flatMap((rule, at) => {
     if (!secretsOf(rule).some((each) => secrets.get(each)?.name === name)) return [];

@@ -1,12 +1,23 @@
 /** Services and published ports in the format of the API. */
 import type { api } from '../../base/index.ts';
-import type { BackendView, ServiceView } from '../../service/index.ts';
-import type { Parts } from '../parts.ts';
+import type { BackendView, ServiceView, ServiceRegistry } from '../../service/index.ts';
+import type { Datapath } from '../../datapath/index.ts';
+import type { Endpoints } from '../../endpoint/index.ts';
+import type { ClusterContainers } from '../../span/index.ts';
+import type { AgentConfig } from '../config/config.ts';
 
 const NO_OWNER = { network: '', containerId: '', containerName: '', project: '', service: '', endpointId: 0 };
 
+interface Sources {
+  config: AgentConfig;
+  datapath: Datapath;
+  services: ServiceRegistry;
+  endpoints: Endpoints;
+  containers: ClusterContainers | undefined;
+}
+
 /** Returns the published ports of containers, then the services. */
-export function serviceViews(parts: Parts): api.Service[] {
+export function serviceViews(parts: Sources): api.Service[] {
   const own = parts.services.list();
   const others = parts.containers?.servicesElsewhere() ?? [];
   return [
@@ -19,7 +30,7 @@ export function publishedPorts({
   config: { nodeName: node },
   endpoints,
   datapath,
-}: Pick<Parts, 'config' | 'endpoints' | 'datapath'>): api.Service[] {
+}: Pick<Sources, 'config' | 'endpoints' | 'datapath'>): api.Service[] {
   const owners = new Map(endpoints.list().map((endpoint) => [endpoint.key, endpoint]));
   return datapath.services.list().map(({ id, protocol: name, hostAddress, hostPort, address, port, key }) => {
     const owner = owners.get(key) ?? NO_OWNER;

@@ -4,10 +4,10 @@ import type { api } from '../../base/index.ts';
 import type { EndpointView, Network } from '../../endpoint/index.ts';
 import { compile, parsePolicy } from '../../policy/index.ts';
 import type { ServiceView } from '../../service/index.ts';
-import { partsOf } from '../parts.test-support.ts';
-import type { Parts } from '../parts.ts';
+import { sketchOf } from '../../base/sketch.test-support.ts';
+import { labelsOfIdentity } from '../subsystems/identity-labels.ts';
 import { schemaErrors, schemaOf } from '../api/schema.test-support.ts';
-import { createState, labelsOfIdentity } from './state.ts';
+import { createState } from './state.ts';
 
 const RANGE = 0x1000001;
 const LABELS = new Map([
@@ -54,7 +54,9 @@ const service: ServiceView = {
   ],
 };
 
-const parts: Parts = partsOf({
+type Sources = Parameters<typeof createState>[0];
+
+const parts: Sources = sketchOf<Sources>({
   learnedNames: { all: () => [], refused: () => [] },
   config: { nodeName: 'host1' },
   identities: { get: (id: number) => ({ labels: LABELS.get(id) }), list: () => [] },
@@ -210,7 +212,7 @@ test('shows audit mode of one endpoint or of all in endpoints and traces', async
   assert.equal((await audited.endpoints())[0]?.policy.audit, true);
   assert.deepEqual(await audited.endpointOptions([view.key]), { policyAuditMode: 'disable' });
   assert.deepEqual(await audited.setConfig({ policyAuditMode: 'disable' }), settings);
-  const own = { ...parts, ...partsOf({ endpoints: { list: () => [{ ...view, audit: true }] } }) };
+  const own = { ...parts, ...sketchOf<Sources>({ endpoints: { list: () => [{ ...view, audit: true }] } }) };
   const one = createState(own, settings);
   assert.deepEqual(await one.endpointOptions([view.key]), { policyAuditMode: 'enable' });
   for (const source of [{ endpoint: 'web' }, { address: view.ipv4 }])

@@ -1,21 +1,39 @@
 /** Implements the state that the API serves, in the format of openapi.yaml. */
 import { release } from 'node:os';
 import { addressBits, familyOf } from '../../base/index.ts';
-import type { api, Checks } from '../../base/index.ts';
-import { usableMtu } from '../../datapath/index.ts';
-import { isCidrIdentity } from '../../identity/index.ts';
+import type { api, Checks, Log, Supervisor } from '../../base/index.ts';
+import { usableMtu, type Datapath } from '../../datapath/index.ts';
+import { type IdentityAllocator } from '../../identity/index.ts';
 import { compile, selectRules } from '../../policy/index.ts';
 import type { Rule } from '../../policy/index.ts';
-import type { ServiceView } from '../../service/index.ts';
+import type { ServiceView, ServiceCommands, ServiceRegistry } from '../../service/index.ts';
 import type { AgentState } from '../api/state.ts';
 import { bpfViews } from './bpf.ts';
 import { healthOf } from '../cluster/health.ts';
 import { withNode, withNodes } from './container-hosts.ts';
-import { clusterOf } from './cluster.ts';
-import { clusterEndpoints, endpointViews } from '../../span/index.ts';
+import { clusterOf } from '../cluster/cluster-view.ts';
+import {
+  clusterEndpoints,
+  endpointViews,
+  type ClusterContainers,
+  type ClusterHosts,
+  type Encryption,
+  type Questions,
+} from '../../span/index.ts';
 import { clusterConnections } from './open-connections.ts';
 import { optionsOf, setAudit } from './endpoint-options.ts';
-import type { Parts } from '../parts.ts';
+import type { Cluster, ManagedCluster } from '../../cluster/index.ts';
+import type { DockerClient, DockerFiles } from '../../driver/index.ts';
+import type { Endpoints, Networks, PolicyLabels, Runtime } from '../../endpoint/index.ts';
+import type { Ipam } from '../../ipam/index.ts';
+import type { Store } from '../../kvstore/index.ts';
+import type { Requests } from '../../l7/index.ts';
+import type { LearnedNames } from '../../names/index.ts';
+import type { ConnectionLog, History, Monitor } from '../../observe/index.ts';
+import type { Authority, Renewals, Secrets } from '../../secrets/index.ts';
+import type { AgentConfig } from '../config/config.ts';
+import type { PolicyRepository } from '../policy/repository.ts';
+import type { HostPresets } from '../presets/host-presets.ts';
 import type { PolicyFile } from '../policy/large-files.ts';
 import { previewOf, reportInSteps, tracePolicy } from '../../trace/index.ts';
 import { waitForPolicy } from './policy-wait.ts';
@@ -26,15 +44,51 @@ import { presetCalls } from './presets.ts';
 import { statusOf } from './status.ts';
 import { ClusterCommands } from '../cluster/commands.ts';
 import { encryptionCalls } from '../cluster/encryption.ts';
-import { nodeFacts } from './node.ts';
+import { nodeFacts } from '../cluster/node.ts';
 import { planSandbox } from '../sandbox/plan.ts';
 import { BUILD } from '../version.ts';
 
 const AUDIT_SETTING = 'policy-audit-mode';
 
+interface Sources {
+  config: AgentConfig;
+  log: Log;
+  supervisor: Supervisor;
+  restart?: () => void;
+  store: Store;
+  secrets: Secrets;
+  renewals: Renewals;
+  authority: Authority;
+  identities: IdentityAllocator;
+  ipam: Ipam;
+  datapath: Datapath;
+  policy: PolicyRepository;
+  networks: Networks;
+  policyLabels: PolicyLabels;
+  presets: HostPresets;
+  learnedNames: LearnedNames;
+  services: ServiceRegistry;
+  serviceCommands: ServiceCommands;
+  endpoints: Endpoints;
+  runtime: Runtime;
+  docker: DockerClient;
+  files: DockerFiles;
+  requests: Requests;
+  questions: Questions;
+  monitor: Monitor;
+  connections: ConnectionLog;
+  history: History;
+  labelsOf: (identity: number) => string[];
+  cluster: Cluster | undefined;
+  managed: ManagedCluster;
+  containers: ClusterContainers | undefined;
+  hosts: ClusterHosts | undefined;
+  encryption: Encryption | undefined;
+}
+
 /** Returns the API's view of a running agent. Every call reads the current state. */
 export function createState(
-  parts: Parts,
+  parts: Sources,
   settings: api.Setting[],
   checks: Checks = {},
 ): Omit<AgentState, 'flowSource' | 'metrics' | 'allows'> {
@@ -116,7 +170,7 @@ function clusterCalls(
   };
 }
 
-async function importPolicy(parts: Parts, ...request: Parameters<AgentState['importPolicy']>) {
+async function importPolicy(parts: Sources, ...request: Parameters<AgentState['importPolicy']>) {
   const { revision, imported } = await parts.policy.import(...request);
   await parts.policyLabels.follow(imported); // the report needs the identities with container names
   return {
@@ -126,13 +180,13 @@ async function importPolicy(parts: Parts, ...request: Parameters<AgentState['imp
   };
 }
 
-async function validatePolicy(parts: Parts, files: PolicyFile[]): Promise<api.Validation> {
+async function validatePolicy(parts: Sources, files: PolicyFile[]): Promise<api.Validation> {
   const { after, imported } = parts.policy.plan(files, { replaceAll: false });
   return { valid: true, count: imported.length, rules: await reportInSteps(parts, compile(after), imported) };
 }
 
 /** Returns the settings as loaded at the start, with later changes at run time. */
-function currentSettings({ datapath }: Parts, settings: api.Setting[]): api.Setting[] {
+function currentSettings({ datapath }: Sources, settings: api.Setting[]): api.Setting[] {
   const value = modeOf(datapath.audit);
   return settings.map((setting) =>
     setting.name === AUDIT_SETTING && setting.value !== value
@@ -145,7 +199,7 @@ function modeOf(audit: boolean): api.Options['policyAuditMode'] {
   return audit ? 'enable' : 'disable';
 }
 
-function networkViews({ networks, endpoints, datapath }: Parts): api.Network[] {
+function networkViews({ networks, endpoints, datapath }: Sources): api.Network[] {
   return networks.list().map((network) => ({
     id: network.id,
     name: network.name ?? '',
@@ -159,7 +213,7 @@ function networkViews({ networks, endpoints, datapath }: Parts): api.Network[] {
   }));
 }
 
-async function nodeViews(parts: Parts): Promise<api.Node[]> {
+async function nodeViews(parts: Sources): Promise<api.Node[]> {
   const { cluster, config, datapath, hosts, policy } = parts;
   const stateOf = (name: string): api.Node['state'] =>
     hosts?.health.isReady(name) ? 'ready' : 'unreachable';
@@ -192,7 +246,7 @@ async function nodeViews(parts: Parts): Promise<api.Node[]> {
 }
 
 /** Returns the identities of this host, and those of containers on other hosts. */
-function identityViews({ identities, datapath }: Parts): ReturnType<Parts['identities']['list']> {
+function identityViews({ identities, datapath }: Sources): ReturnType<IdentityAllocator['list']> {
   const remote = new Map<number, { labels: string[]; endpoints: Set<string> }>();
   for (const { identity, labels, name, network, host } of datapath.overlay.list().values()) {
     const found = remote.get(identity) ?? { labels: [...labels], endpoints: new Set() };
@@ -205,7 +259,7 @@ function identityViews({ identities, datapath }: Parts): ReturnType<Parts['ident
   return [...all.values()].toSorted((a, b) => a.id - b.id);
 }
 
-function poolViews({ ipam, networks }: Parts): api.Pool[] {
+function poolViews({ ipam, networks }: Sources): api.Pool[] {
   return ipam.list().map((pool) => ({
     id: pool.id,
     cidr: pool.cidr,
@@ -222,13 +276,13 @@ function poolViews({ ipam, networks }: Parts): api.Pool[] {
 }
 
 /** Returns the rules that containers and networks declare. Those of the agent's own settings and of secrets are not shown. */
-function shownRules({ datapath }: Parts): Rule[] {
+function shownRules({ datapath }: Sources): Rule[] {
   return datapath.enforcement.declared.filter(
     ({ isDefault, secret, inspect, onlyLabels }) => !(isDefault ?? secret ?? inspect ?? onlyLabels),
   );
 }
 
-function nameViews({ datapath, learnedNames }: Parts): api.ResolvedName[] {
+function nameViews({ datapath, learnedNames }: Sources): api.ResolvedName[] {
   return learnedNames.list().map((entry) => ({
     ...entry,
     expires: new Date(entry.expires).toISOString(),
@@ -236,7 +290,7 @@ function nameViews({ datapath, learnedNames }: Parts): api.ResolvedName[] {
   }));
 }
 
-function addressViews({ datapath, labelsOf }: Parts): api.Address[] {
+function addressViews({ datapath, labelsOf }: Sources): api.Address[] {
   const local = datapath.endpoints.list().flatMap(({ addresses, owner, endpointId }) =>
     addresses.map((address) => ({
       cidr: `${address}/${addressBits(familyOf(address))}`,
@@ -256,16 +310,4 @@ function addressViews({ datapath, labelsOf }: Parts): api.Address[] {
       endpoint: 0,
     }));
   return [...local, ...others];
-}
-
-/** Returns the labels of an identity; for a CIDR identity, a `cidr:` label. Empty if it is unknown. */
-export function labelsOfIdentity(parts: Pick<Parts, 'identities' | 'datapath'>, identity: number): string[] {
-  if (!isCidrIdentity(identity)) {
-    const own = parts.identities.get(identity)?.labels;
-    return own ?? [...(parts.datapath.overlay.labelsOf(identity) ?? [])];
-  }
-  const named = parts.datapath.enforcement.labelsOfNamed(identity);
-  if (named !== undefined) return [...named];
-  const range = parts.datapath.ipcache.rangeOf(identity);
-  return range === undefined ? [] : [`cidr:${range}`];
 }

@@ -6,8 +6,7 @@ import { SIZABLE } from '../../bpf/index.ts';
 import type { SizableMap } from '../../bpf/index.ts';
 import type { Routing, Way } from '../../datapath/index.ts';
 import type { EndpointState } from '../../endpoint/index.ts';
-import { partsOf } from '../parts.test-support.ts';
-import type { Parts } from '../parts.ts';
+import { sketchOf } from '../../base/sketch.test-support.ts';
 import { dockerStatus } from '../../driver/index.ts';
 import { datapathChecks } from '../../datapath/index.ts';
 import { endpointsStatus } from '../../endpoint/index.ts';
@@ -16,10 +15,14 @@ import { monitorStatus } from '../../observe/index.ts';
 import { servicesStatus } from '../../service/index.ts';
 import { clusterChecks } from '../cluster/status.ts';
 import { policyStatus } from '../policy/status.ts';
+import type { Environment } from '../subsystem.ts';
 import { lostEvents } from './bpf.ts';
+import type { createState } from './state.ts';
 import { statusOf as collect } from './status.ts';
 
-function statusOf(all: Parts) {
+type Sources = Parameters<typeof createState>[0] & Pick<Environment, 'enlargedMaps'>;
+
+function statusOf(all: Sources) {
   const checks = {
     ...clusterChecks(all),
     ...datapathChecks(all.datapath, all.enlargedMaps),
@@ -48,7 +51,7 @@ function fakeMaps(used: number): object {
 }
 
 /** Returns a healthy agent with some changes. */
-function parts(change: Record<string, unknown> = {}): Parts {
+function parts(change: Record<string, unknown> = {}): Sources {
   const healthy = {
     uplinks: [UPLINK],
     policy: { generation: 7, size: 100, capacity: 1000 },
@@ -74,7 +77,7 @@ function parts(change: Record<string, unknown> = {}): Parts {
     refused: [] as { name: string; container: string; reason: string }[],
     ...change,
   };
-  return partsOf({
+  return sketchOf<Sources>({
     config: {
       dockerSocket: '/run/docker.sock',
       policyMode: 'default',

@@ -3,10 +3,11 @@ import { describeError } from '../../base/index.ts';
 import type { api, Checks, Supervisor } from '../../base/index.ts';
 
 /** Order of the lines of `weir status`. Other components follow. */
-const ORDER =
-  'node kvstore health docker datapath maps uplink firewall services ipam endpoints policy requests monitor'.split(
-    ' ',
-  );
+const ORDER = `
+  node kvstore health docker datapath maps uplink firewall services ipam endpoints policy requests monitor
+  ca secrets presets history upstream-proxy metrics audit-log flow-file encryption`
+  .trim()
+  .split(/\s+/);
 const RANK = { ok: 0, warning: 1, failure: 2 } as const;
 /** So many failed runs in a row are no accident, such as a device that disappears during a repair. */
 const LASTING = 3;

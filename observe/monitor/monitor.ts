@@ -31,15 +31,20 @@ function isDroppedQuery({ type, reason, protocol, destinationPort }: FlowEvent):
 export class Monitor {
   /** Called before events of the datapath are published: earlier DNS answers give their addresses names. */
   readonly onBatch = new Listeners();
-  /** Returns the name in a DNS query that the datapath has dropped, if it is known. */
-  droppedName: (event: FlowEvent) => string | undefined = () => undefined;
-  /** Returns the search domains of the container that has sent a query. */
-  searchDomainsOf: (event: FlowEvent) => readonly string[] = () => [];
+  /** Called with a DNS query that the datapath has dropped. A listener returns the name in it, if it knows it. */
+  readonly onDroppedQuery = new Listeners<[event: FlowEvent], string | undefined>();
   readonly names: FlowNames;
   readonly #recorder: FlowRecorder | undefined;
   readonly #clients = new Set<Client>();
+  readonly #searchDomainsOf: (event: FlowEvent) => readonly string[];
 
-  constructor(names: FlowNames, recorder?: FlowRecorder) {
+  /** `searchDomainsOf` returns the search domains of the container that has sent a query. */
+  constructor(
+    names: FlowNames,
+    recorder?: FlowRecorder,
+    searchDomainsOf: (event: FlowEvent) => readonly string[] = () => [],
+  ) {
+    this.#searchDomainsOf = searchDomainsOf;
     this.names = names;
     this.#recorder = recorder;
   }
@@ -66,10 +71,14 @@ export class Monitor {
   }
 
   #nameQuery(event: FlowEvent): void {
-    const name = event.dnsName ?? (isDroppedQuery(event) ? this.droppedName(event) : undefined);
+    const name =
+      event.dnsName ??
+      (isDroppedQuery(event)
+        ? this.onDroppedQuery.emit(event).find((each) => each !== undefined)
+        : undefined);
     if (name === undefined) return;
     event.dnsName = name;
-    event.searchDomain = this.searchDomainsOf(event).find((domain) => name.endsWith(`.${domain}`));
+    event.searchDomain = this.#searchDomainsOf(event).find((domain) => name.endsWith(`.${domain}`));
   }
 
   /**

@@ -1,7 +1,7 @@
 import type { Log } from '../../base/index.ts';
 import type { Cluster } from '../../cluster/index.ts';
 import type { Datapath } from '../../datapath/index.ts';
-import type { Networks } from '../../endpoint/index.ts';
+import type { Networks, Runtime } from '../../endpoint/index.ts';
 import type { Store } from '../../kvstore/index.ts';
 import type { HostHealth } from '../health/host-health.ts';
 import type { ClusterBackends } from './backends.ts';
@@ -15,6 +15,7 @@ export interface ClusterContainersOptions {
   networks: Networks;
   /** Returns how a container of this host declares services. */
   backendOf: (containerId: string, endpoint: string) => Pick<SharedContainer, 'backend'>;
+  aliasesOf: Runtime['aliasesOf'];
   backends: ClusterBackends;
   health: HostHealth;
   /** Called with the labels of each container of another host: they may contain rules. */

@@ -5,8 +5,6 @@ import type { ClusterContainersOptions } from './options.ts';
 import type { SharedContainer } from './shared-container.ts';
 
 export class OwnContainers {
-  /** Returns the aliases of a container; undefined if they are not known yet. */
-  aliasesOf: (containerId: string, network: { id: string; name: string }) => string[] | undefined = () => [];
   readonly #options: ClusterContainersOptions;
   readonly #aliases = new WeakMap<Endpoint, string[] | undefined>();
 
@@ -52,7 +50,7 @@ export class OwnContainers {
 
   /** Returns this host's containers by address. Omits those with an address or identity that it has not claimed. */
   records(): Map<string, SharedContainer> {
-    const { datapath, networks, address, backendOf } = this.#options;
+    const { datapath, networks, address, aliasesOf, backendOf } = this.#options;
     const host = address();
     const own = new Map<string, SharedContainer>();
     if (host === undefined) return own;
@@ -63,8 +61,7 @@ export class OwnContainers {
       if (network === undefined || owner === undefined || !this.isShared(networkId)) continue;
       const { containerName: name, identity, labels, containerId } = owner;
       if (!blocks.has(identity, labels)) continue;
-      const aliases =
-        this.#aliases.get(endpoint) ?? this.aliasesOf(containerId, { id: networkId, name: network });
+      const aliases = this.#aliases.get(endpoint) ?? aliasesOf(containerId, { id: networkId, name: network });
       this.#aliases.set(endpoint, aliases);
       const record = {
         name,

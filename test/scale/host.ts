@@ -2,21 +2,31 @@
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { silentLog, Supervisor } from '../../base/index.ts';
-import type { Subsystem } from '../../base/index.ts';
+import { sketchOf } from '../../base/sketch.test-support.ts';
+import { repeated } from '../../agent/cluster/cluster.ts';
 import { loadConfig } from '../../agent/config/config.ts';
-import { partsOf } from '../../agent/parts.test-support.ts';
-import type { Parts } from '../../agent/parts.ts';
-import type { Environment } from '../../agent/subsystem.ts';
-import { openCluster, repeated } from '../../agent/cluster/cluster.ts';
-import { openClusterSync } from '../../agent/cluster/sync.ts';
-import { openClusterContainers } from '../../agent/cluster/span.ts';
-import { openIdentities } from '../../agent/subsystems/identities.ts';
-import { openNetworks } from '../../agent/subsystems/networks.ts';
-import { openPolicy } from '../../agent/policy/policy.ts';
-import { ProxyCheck } from '../../l7/index.ts';
-import { PolicyLabels, type EndpointDatapath } from '../../endpoint/index.ts';
-import { openServices } from '../../agent/subsystems/services.ts';
-import { openStore } from '../../agent/subsystems/store.ts';
+import { Lifecycle } from '../../agent/lifecycle.ts';
+import type { Environment, InputsOf, SubsystemDefinition } from '../../agent/subsystem.ts';
+import { authoritySubsystem } from '../../agent/subsystems/authority.ts';
+import { clusterSyncSubsystem, probesSubsystem } from '../../agent/subsystems/cluster-tasks.ts';
+import { datapathSubsystem } from '../../agent/subsystems/datapath.ts';
+import { dockerSubsystem } from '../../agent/subsystems/docker.ts';
+import { dockerAddressesSubsystem } from '../../agent/subsystems/docker-addresses.ts';
+import { dockerPluginSubsystem } from '../../agent/subsystems/docker-plugin.ts';
+import { endpointsSubsystem } from '../../agent/subsystems/endpoints.ts';
+import { identitiesSubsystem } from '../../agent/subsystems/identities.ts';
+import { learnedNamesSubsystem } from '../../agent/subsystems/learned-names.ts';
+import { networksSubsystem } from '../../agent/subsystems/networks.ts';
+import { peerChannelSubsystem } from '../../agent/subsystems/peer-channel.ts';
+import { policySubsystem } from '../../agent/subsystems/policy.ts';
+import { encryptionSubsystem } from '../../agent/subsystems/encryption.ts';
+import { presetsSubsystem } from '../../agent/subsystems/presets.ts';
+import { recordsSubsystem } from '../../agent/subsystems/records.ts';
+import { runtimeSubsystem } from '../../agent/subsystems/runtime.ts';
+import { secretsSubsystem } from '../../agent/subsystems/secrets.ts';
+import { spanSubsystem } from '../../agent/subsystems/span.ts';
+import type { DockerClient, DockerFiles } from '../../driver/index.ts';
+import type { EndpointDatapath, Runtime } from '../../endpoint/index.ts';
 import { networkLabel } from '../../identity/index.ts';
 import { simulateDatapath } from './datapath.ts';
 import { NETWORK, SimulatedNetworks, spanned } from './networks.ts';
@@ -31,74 +41,54 @@ export interface HostOptions {
   onChange: (what: string) => void;
 }
 
+type State = Pick<
+  InputsOf<[typeof identitiesSubsystem, typeof networksSubsystem, typeof policySubsystem]>,
+  'identities' | 'networks' | 'ipam' | 'policy'
+>;
+
 export class SimulatedHost {
-  readonly #parts: Parts;
+  readonly #parts: State;
   readonly #specs: SimulatedNetworks;
   readonly #datapath: EndpointDatapath;
   readonly #addresses = new Map<string, string>();
 
-  private constructor(parts: Parts, specs: SimulatedNetworks) {
+  private constructor(parts: State, specs: SimulatedNetworks, datapath: EndpointDatapath) {
     this.#parts = parts;
     this.#specs = specs;
-    this.#datapath = parts.containers!.publishing(parts.datapath);
+    this.#datapath = datapath;
   }
 
-  /** Opens the subsystems in the order of agent/agent.ts. */
+  /** Starts the subsystems that keep a host in step with its cluster. */
   static async start(options: HostOptions): Promise<SimulatedHost> {
-    const environment = environmentOf(options);
-    const subsystems: Subsystem[] = [];
-    const add = async <T extends Subsystem>(opening: T | Promise<T>): Promise<T> => {
-      const subsystem = await opening;
-      subsystems.push(subsystem);
-      return subsystem;
-    };
-    const { store } = await add(openStore(environment));
-    const { cluster, managed } = await add(openCluster(environment, store));
-    const { identities } = await add(openIdentities(environment, { store, cluster }));
-    const { networks, ipam } = await add(openNetworks(environment, { store, cluster }));
+    const common = { ...environmentOf(options), settings: [] };
+    const lifecycle = new Lifecycle(common.log);
+    leaveOutTheHost(lifecycle);
+    const { identities } = await lifecycle.open(identitiesSubsystem, common);
+    const { networks, ipam } = await lifecycle.open(networksSubsystem, common);
     const datapath = simulateDatapath({
-      ...{ address: options.address, supervisor: environment.supervisor, onRemote: options.onChange },
+      address: options.address,
+      supervisor: common.supervisor,
+      onRemote: options.onChange,
       context: { mode: 'default', groupOf: (name) => networks.groupOf(name) ?? 0 },
     });
-    const policyLabels = new PolicyLabels(environment.config, networks, environment.log);
-    const { policy, revisions } = await add(
-      openPolicy(
-        environment,
-        { store, datapath, policyLabels, proxyCheck: new ProxyCheck({ proxyEngine: 'haproxy' }) },
-        (): Parts => parts,
-      ),
-    );
+    const specs = new SimulatedNetworks(networks, ipam);
+    lifecycle.replace(datapathSubsystem, { datapath });
+    lifecycle.replace(dockerSubsystem, {
+      docker: sketchOf<DockerClient>({ networkSpecs: specs }),
+      files: sketchOf<DockerFiles>({}),
+    });
+    const { policy, revisions } = await lifecycle.open(policySubsystem, common);
     const addRevision = revisions.add.bind(revisions);
     revisions.add = (generation, revision, rules) => {
       addRevision(generation, revision, rules);
       options.onChange(`policy ${revision}`);
     };
-    const { services, serviceCommands } = await add(
-      openServices(environment, { store, networks, ipam, datapath }),
-    );
-    const specs = new SimulatedNetworks(networks, ipam);
-    const { containers, hosts } = await add(
-      openClusterContainers(environment, {
-        cluster,
-        store,
-        datapath,
-        networks,
-        ipam,
-        services,
-        policy,
-        policyLabels,
-      }),
-    );
-    const parts = {
-      ...partsOf({ docker: { networkSpecs: specs }, requests: { settled: async () => {} } }),
-      ...{ ...environment, store, cluster, managed, identities, networks, ipam, datapath, policy, revisions },
-      ...{ services, serviceCommands, containers, hosts },
-    };
-    await add(openClusterSync(environment, parts));
-    for (const subsystem of subsystems) await subsystem.restore?.();
+    const { containers } = await lifecycle.open(spanSubsystem, common);
+    await lifecycle.open(clusterSyncSubsystem, common);
+    await lifecycle.restore();
     datapath.enforcement.commit();
-    for (const subsystem of subsystems) await subsystem.serve?.();
-    return new SimulatedHost(parts, specs);
+    await lifecycle.serve();
+    return new SimulatedHost({ identities, networks, ipam, policy }, specs, containers!.publishing(datapath));
   }
 
   /** Creates the network of the cluster, for all hosts. */
@@ -147,6 +137,25 @@ export class SimulatedHost {
     const files = [{ name: 'policy.json', text: JSON.stringify(rules) }];
     return (await this.#parts.policy.import(files, { replaceAll: true })).revision;
   }
+}
+
+/** Replaces the subsystems that use Docker, the kernel or files of the host. */
+function leaveOutTheHost(lifecycle: Lifecycle): void {
+  const unused: SubsystemDefinition[] = [
+    authoritySubsystem,
+    secretsSubsystem,
+    presetsSubsystem,
+    learnedNamesSubsystem,
+    encryptionSubsystem,
+    endpointsSubsystem,
+    recordsSubsystem,
+    dockerAddressesSubsystem,
+    dockerPluginSubsystem,
+    peerChannelSubsystem,
+    probesSubsystem,
+  ];
+  for (const subsystem of unused) lifecycle.replace(subsystem, {});
+  lifecycle.replace(runtimeSubsystem, { runtime: sketchOf<Runtime>({ aliasesOf: () => [] }) });
 }
 
 function environmentOf({ name, address, etcd, folder }: HostOptions): Environment {

@@ -3,13 +3,18 @@ import { UserError } from '../../base/index.ts';
 import type { api } from '../../base/index.ts';
 import { openEtcdMembership } from '../../kvstore/index.ts';
 import type { EtcdMembership } from '../../kvstore/index.ts';
-import type { Parts } from '../parts.ts';
+import type { Cluster, ManagedCluster } from '../../cluster/index.ts';
 
 /** Minimum number of members with which a single one can fail. */
 const ENOUGH = 3;
 
+interface Sources {
+  cluster: Cluster | undefined;
+  managed: ManagedCluster;
+}
+
 /** Throws UserError CLUSTER_NOT_FOUND. */
-export function requireCluster({ cluster }: Pick<Parts, 'cluster'>): NonNullable<Parts['cluster']> {
+export function requireCluster({ cluster }: Pick<Sources, 'cluster'>): Cluster {
   if (cluster !== undefined) return cluster;
   throw new UserError('CLUSTER_NOT_FOUND', 'this host belongs to no cluster', {
     hint: 'create one with `weir cluster init`, or join one with `weir cluster join`',
@@ -50,7 +55,7 @@ function judge(
   return { state: 'ok', message: `${counts}, none can be lost${advice}` };
 }
 
-export async function clusterOf(parts: Parts): Promise<api.ClusterStatus> {
+export async function clusterOf(parts: Sources): Promise<api.ClusterStatus> {
   const { name, nodes, urls: known, access } = requireCluster(parts);
   const managed = parts.managed.membership !== undefined;
   const etcd = await openEtcdMembership(access);

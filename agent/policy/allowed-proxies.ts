@@ -1,10 +1,15 @@
 /** Warns about containers whose rules allow the proxy in their own variables. */
-import type { Owner } from '../../datapath/index.ts';
+import type { Owner, Datapath } from '../../datapath/index.ts';
 import { RESERVED } from '../../identity/index.ts';
 import { allowedProxyWarning, type ProxyHost, RuleIndex, SERVICE_LABELS } from '../../policy/index.ts';
-import type { Parts } from '../parts.ts';
+import type { DockerFiles } from '../../driver/index.ts';
+import type { LearnedNames } from '../../names/index.ts';
 
-type Sources = Pick<Parts, 'datapath' | 'files' | 'learnedNames'>;
+interface Sources {
+  datapath: Datapath;
+  learnedNames: LearnedNames;
+  files: DockerFiles;
+}
 
 /** Returns one line for each mistake, with all containers that have it. */
 export function allowedProxies(parts: Sources): string[] {

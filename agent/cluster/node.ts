@@ -1,18 +1,25 @@
 /** The data that this host publishes for others. */
 import { hasEtcd } from '../../cluster/index.ts';
 import type { Membership, NodeFacts } from '../../cluster/index.ts';
-import type { DatapathOptions } from '../../datapath/index.ts';
+import type { DatapathOptions, Datapath } from '../../datapath/index.ts';
 import { hasIpv6 } from '../../kernel/index.ts';
 import { uniqueLocalAddress } from '../config/unique-local.ts';
-import type { Parts } from '../parts.ts';
+import type { Networks } from '../../endpoint/index.ts';
+import type { AgentConfig } from '../config/config.ts';
 import { VERSION } from '../version.ts';
 import { addressOfNode, hasAddress } from '../../span/index.ts';
 
+interface Sources {
+  config: AgentConfig;
+  datapath: Datapath;
+  networks: Networks;
+}
+
 /** The settings, with the address that this host has in a cluster that weir manages. */
-export type NodeConfig = Parts['config'] & { joined?: Pick<Membership, 'address' | 'card'> };
+export type NodeConfig = AgentConfig & { joined?: Pick<Membership, 'address' | 'card'> };
 
 /** Returns the address and the card with which this host has joined its cluster, if it lacks that address now. */
-export function missingPlace(parts: Pick<Parts, 'config' | 'datapath'>): NodeConfig['joined'] {
+export function missingPlace(parts: Pick<Sources, 'config' | 'datapath'>): NodeConfig['joined'] {
   const { nodeAddress, joined }: NodeConfig = parts.config;
   if (joined === undefined || hasAddress(parts, joined.address)) return undefined;
   if (nodeAddress === undefined) return joined;
@@ -24,18 +31,18 @@ export function missingPlace(parts: Pick<Parts, 'config' | 'datapath'>): NodeCon
 }
 
 /** Returns this host's IPv4 address on each of its networks. */
-function addressesOfNetworks({ datapath }: Pick<Parts, 'datapath'>): string[] {
+function addressesOfNetworks({ datapath }: Pick<Sources, 'datapath'>): string[] {
   return datapath.uplinks.current.flatMap(({ ipv4 }) => ipv4 ?? []);
 }
 
 /** Returns the addresses from which this host uses mDNS. */
-export function mdnsAddresses(parts: Pick<Parts, 'config' | 'datapath'>): string[] {
+export function mdnsAddresses(parts: Pick<Sources, 'config' | 'datapath'>): string[] {
   return parts.config.noMdns === 'true' ? [] : addressesOfNetworks(parts);
 }
 
 /** Returns the source addresses of this host's connections to containers on other hosts. */
 export function tunnelSources(
-  parts: Pick<Parts, 'config' | 'datapath'>,
+  parts: Pick<Sources, 'config' | 'datapath'>,
   hostId: string,
 ): ReturnType<NonNullable<DatapathOptions['tunnelSources']>> {
   const candidates = addressesOfNetworks(parts);
@@ -43,7 +50,7 @@ export function tunnelSources(
   return { ...(ipv4 !== undefined && { ipv4 }), ...(hasIpv6() && { ipv6: uniqueLocalAddress(hostId) }) };
 }
 
-export function nodeFacts(parts: Pick<Parts, 'config' | 'datapath' | 'networks'>): NodeFacts {
+export function nodeFacts(parts: Sources): NodeFacts {
   return {
     address: addressOfNode(parts) ?? '',
     version: VERSION,

@@ -1,9 +1,10 @@
 /** Applies the checksum guard to the containers that have egress rules, as containers and policy change. */
-import { changeEach } from '../../datapath/index.ts';
-import type { ContainerInterfaces, Datapath, Endpoint } from '../../datapath/index.ts';
+import type { Datapath } from './datapath.ts';
+import type { Endpoint } from './endpoint/table.ts';
+import { changeEach, type ContainerInterfaces } from './policy/container-interfaces.ts';
 
-/** Call it after the datapath's commit. */
-export function startChecksumGuard(datapath: Datapath, interfaces: ContainerInterfaces): void {
+/** Protects egress rules against raw sockets. The datapath must be committed. */
+export function protectEgressRules(datapath: Datapath, interfaces: ContainerInterfaces): void {
   const { checksumGuard, endpoints, enforcement, problems, repairs } = datapath;
   const restricted = (): Endpoint[] =>
     endpoints.list().filter(({ owner }) => owner !== undefined && enforcement.isRestricted(owner.identity));

@@ -1,0 +1,20 @@
+import type { SubsystemDefinition } from '../subsystem.ts';
+import { answersSubsystem } from './answers.ts';
+import { clusterSyncSubsystem, encryptionReportsSubsystem } from './cluster-tasks.ts';
+import { dockerEventsSubsystem } from './docker-events.ts';
+import { dockerLookupsSubsystem } from './docker-lookups.ts';
+import { readySubsystem } from './ready.ts';
+import { ruleStatusSubsystem } from './rule-status.ts';
+import { serviceTasksSubsystem } from './service-tasks.ts';
+
+/** The agent runs these, and all that they need. A subsystem that must follow another one has it in its `needs`. */
+export const SUBSYSTEMS: readonly SubsystemDefinition[] = [
+  readySubsystem,
+  ruleStatusSubsystem,
+  answersSubsystem,
+  dockerEventsSubsystem,
+  dockerLookupsSubsystem,
+  serviceTasksSubsystem,
+  clusterSyncSubsystem,
+  encryptionReportsSubsystem,
+];

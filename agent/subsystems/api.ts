@@ -1,0 +1,81 @@
+/** Serves the API for `weir` and scripts, and a part of it for users of Docker. */
+import { listenOnSocket } from '../../base/index.ts';
+import { createApi } from '../api/api.ts';
+import { openUserSocket } from '../sandbox/user-socket.ts';
+import { createState } from '../views/state.ts';
+import { apiSocket, listening } from './sockets.ts';
+import { defineSubsystem } from '../subsystem.ts';
+import { allowsSubsystem } from './allows.ts';
+import { authoritySubsystem } from './authority.ts';
+import { clusterSubsystem } from './cluster.ts';
+import { datapathSubsystem } from './datapath.ts';
+import { dockerDnsSubsystem } from './docker-dns.ts';
+import { dockerSubsystem } from './docker.ts';
+import { encryptionSubsystem } from './encryption.ts';
+import { endpointsSubsystem } from './endpoints.ts';
+import { flowQueriesSubsystem } from './flow-queries.ts';
+import { historySubsystem } from './history.ts';
+import { identitiesSubsystem } from './identities.ts';
+import { identityLabelsSubsystem } from './identity-labels.ts';
+import { learnedNamesSubsystem } from './learned-names.ts';
+import { metricsSubsystem } from './metrics.ts';
+import { monitorSubsystem } from './monitor.ts';
+import { networksSubsystem } from './networks.ts';
+import { policyLabelsSubsystem } from './policy-labels.ts';
+import { policySubsystem } from './policy.ts';
+import { presetsSubsystem } from './presets.ts';
+import { recordsSubsystem } from './records.ts';
+import { requestsSubsystem } from './requests.ts';
+import { runtimeSubsystem } from './runtime.ts';
+import { secretsSubsystem } from './secrets.ts';
+import { servicesSubsystem } from './services.ts';
+import { spanSubsystem } from './span.ts';
+import { storeSubsystem } from './store.ts';
+
+export const apiSubsystem = defineSubsystem({
+  name: 'API',
+  needs: [
+    storeSubsystem,
+    authoritySubsystem,
+    clusterSubsystem,
+    secretsSubsystem,
+    identitiesSubsystem,
+    networksSubsystem,
+    presetsSubsystem,
+    policyLabelsSubsystem,
+    datapathSubsystem,
+    learnedNamesSubsystem,
+    policySubsystem,
+    identityLabelsSubsystem,
+    servicesSubsystem,
+    encryptionSubsystem,
+    spanSubsystem,
+    dockerSubsystem,
+    runtimeSubsystem,
+    endpointsSubsystem,
+    monitorSubsystem,
+    requestsSubsystem,
+    historySubsystem,
+    dockerDnsSubsystem, // clients take an answer as the sign that the agent works
+    flowQueriesSubsystem,
+    metricsSubsystem,
+    allowsSubsystem,
+    recordsSubsystem,
+  ],
+  open: (inputs) => {
+    const { config, log, settings, checks, flowSource, metrics, allows, audit } = inputs;
+    const app = createApi(
+      { ...createState(inputs, settings, checks), flowSource, metrics, allows },
+      { log: log.child('api'), audit },
+    );
+    const sockets = [listening(() => listenOnSocket(app, apiSocket(config))), openUserSocket(inputs, app)];
+    return {
+      serve: async () => {
+        for (const socket of sockets) await socket.serve?.();
+      },
+      close: async () => {
+        for (const socket of sockets) await socket.close?.();
+      },
+    };
+  },
+});

@@ -1,0 +1,58 @@
+/** Watches Docker for container names, missing labels, and endpoints that were removed without a call to the driver. */
+import { backgroundTasks } from '../../base/index.ts';
+import { checkDockerFiles, LabelSync, Reconciler, releaseLostAddresses } from '../../driver/index.ts';
+import { defineSubsystem } from '../subsystem.ts';
+import { dockerAddressesSubsystem } from './docker-addresses.ts';
+import { dockerLabelsSubsystem } from './docker-labels.ts';
+import { dockerServicesSubsystem } from './docker-services.ts';
+import { dockerSubsystem } from './docker.ts';
+import { endpointsSubsystem } from './endpoints.ts';
+import { networksSubsystem } from './networks.ts';
+import { readySubsystem } from './ready.ts';
+
+export const dockerEventsSubsystem = defineSubsystem({
+  name: 'Docker events',
+  needs: [
+    networksSubsystem,
+    dockerSubsystem,
+    endpointsSubsystem,
+    dockerLabelsSubsystem,
+    dockerAddressesSubsystem,
+    dockerServicesSubsystem,
+    readySubsystem, // it starts and removes endpoints as the plugin does
+  ],
+  open: ({ log, supervisor, docker, files, claimants, networks, endpoints, ipam, states }) => {
+    const labels = new LabelSync({ docker, labels: docker.labels, supervisor, log: log.child('driver') });
+    const reconciler = new Reconciler({
+      docker,
+      networks,
+      endpoints,
+      onConnect: () => {
+        states.handleConnect();
+        labels.handleConnect();
+      },
+      onContainerEvent: (event) => {
+        states.handleEvent(event);
+        claimants.handleEvent(event);
+        void labels.handleEvent(event);
+      },
+      onEndpointLost: ({ ipv4, ipv6 }) => ipam.releaseLost([ipv4, ipv6]),
+      log: log.child('driver'),
+      supervisor,
+    });
+    const tasks = backgroundTasks(supervisor, [
+      checkDockerFiles({ docker, files }),
+      releaseLostAddresses({ docker, ipam, endpoints, log: log.child('ipam') }),
+    ]);
+    const serve = (): void => {
+      reconciler.start();
+      void tasks.serve();
+    };
+    const close = async (): Promise<void> => {
+      await tasks.close();
+      await reconciler.stop();
+      await labels.stop();
+    };
+    return { serve, close };
+  },
+});

@@ -1,0 +1,38 @@
+/** Gives services what Docker knows: the states of their containers, and the virtual addresses of a swarm. */
+import { backgroundTasks } from '../../base/index.ts';
+import { ContainerStates, readSwarmServices } from '../../driver/index.ts';
+import { defineSubsystem } from '../subsystem.ts';
+import { dockerPluginSubsystem } from './docker-plugin.ts';
+import { dockerSubsystem } from './docker.ts';
+import { servicesSubsystem } from './services.ts';
+
+export const dockerServicesSubsystem = defineSubsystem({
+  name: 'states of services',
+  needs: [
+    dockerSubsystem,
+    servicesSubsystem,
+    dockerPluginSubsystem, // dockerd answers only after the plugin has answered its calls
+  ],
+  open: ({ config, supervisor, docker, files, services }) => {
+    const states = new ContainerStates({
+      docker,
+      isUsable: (id) => files.isUsable(id),
+      hasEnded: (id) => files.hasEnded(id),
+      containers: () => services.containers(),
+      stateOf: (id) => services.containerState(id),
+      onState: (id, state) => services.setContainerState(id, state),
+    });
+    services.onNewBackends.add((ids) => states.refresh(ids));
+    const tasks = [states.task()];
+    // Docker has virtual addresses only on networks whose driver has global scope.
+    if (config.scope === 'global')
+      tasks.push(
+        readSwarmServices({
+          docker,
+          networks: () => services.unreportedNetworks(),
+          onServices: (networkId, found) => services.setVirtualServices(networkId, found),
+        }),
+      );
+    return { states, restore: () => states.excludeEnded(), ...backgroundTasks(supervisor, tasks) };
+  },
+});

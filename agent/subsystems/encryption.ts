@@ -1,0 +1,36 @@
+/** The encryption between hosts. Without a cluster, removes the devices and keys of a former one. */
+import { join } from 'node:path';
+import type { Subsystem } from '../../base/index.ts';
+import { Encryption, removeEncryption } from '../../span/index.ts';
+import { KEY_FOLDER } from '../config/config.ts';
+import { defineSubsystem } from '../subsystem.ts';
+import { clusterSubsystem } from './cluster.ts';
+import { datapathSubsystem } from './datapath.ts';
+import { hostHealthSubsystem } from './host-health.ts';
+import { storeSubsystem } from './store.ts';
+
+export const encryptionSubsystem = defineSubsystem({
+  name: 'encryption',
+  needs: [storeSubsystem, clusterSubsystem, datapathSubsystem, hostHealthSubsystem],
+  open: (inputs): Subsystem & { encryption: Encryption | undefined } => {
+    const { config, supervisor, log, cluster, store, datapath, health } = inputs;
+    const folder = join(config.stateDir, KEY_FOLDER);
+    if (cluster === undefined || health === undefined)
+      return { encryption: undefined, restore: () => removeEncryption(datapath, folder) };
+    const encryption = new Encryption({
+      cluster,
+      store,
+      datapath,
+      folder,
+      isDown: (host) => health.isUnreachable(host),
+      supervisor,
+      log: log.child('cluster'),
+    });
+    return {
+      encryption,
+      restore: () => encryption.restore(),
+      serve: () => encryption.serve(),
+      close: () => encryption.close(),
+    };
+  },
+});

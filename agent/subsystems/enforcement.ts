@@ -1,0 +1,52 @@
+/**
+ * Puts the restored state into force. Any other entry in the datapath is leaked and is removed, so this subsystem needs
+ * all that restore entries.
+ */
+import { changeEach, ContainerInterfaces, protectEgressRules } from '../../datapath/index.ts';
+import type { Datapath } from '../../datapath/index.ts';
+import { defineSubsystem } from '../subsystem.ts';
+import { datapathSubsystem } from './datapath.ts';
+import { endpointsSubsystem } from './endpoints.ts';
+import { learnedNamesSubsystem } from './learned-names.ts';
+import { policyLabelsSubsystem } from './policy-labels.ts';
+import { policySubsystem } from './policy.ts';
+import { runtimeSubsystem } from './runtime.ts';
+import { servicesSubsystem } from './services.ts';
+import { spanSubsystem } from './span.ts';
+
+export const enforcementSubsystem = defineSubsystem({
+  name: 'enforcement',
+  needs: [
+    policyLabelsSubsystem,
+    datapathSubsystem,
+    learnedNamesSubsystem,
+    policySubsystem,
+    servicesSubsystem,
+    spanSubsystem,
+    runtimeSubsystem,
+    endpointsSubsystem,
+  ],
+  open: ({ policyLabels, datapath, policy, revisions, services, runtime, endpoints, sourceClaims }) => {
+    const restore = async (): Promise<void> => {
+      await services.open();
+      sourceClaims.commit();
+      await datapath.commit();
+      const interfaces = new ContainerInterfaces(({ addresses: [address = ''] }) => {
+        const sandbox = endpoints.sandboxOf(address);
+        return sandbox === undefined ? undefined : runtime.namespaceOf(sandbox);
+      });
+      protectEgressRules(datapath, interfaces);
+      renewNeighbours(datapath, interfaces);
+      revisions.add(datapath.policyMap.generation, policy.revision, datapath.enforcement.rules);
+      policyLabels.onNames.add((names) => endpoints.updateNames(names));
+    };
+    return { restore };
+  },
+});
+
+function renewNeighbours({ endpoints, problems }: Datapath, interfaces: ContainerInterfaces): void {
+  problems.attempt('renew the neighbours of containers', () => {
+    const active = endpoints.list().filter(({ owner }) => owner !== undefined);
+    changeEach(active, (endpoint) => interfaces.forgetFormerNeighbours(endpoint));
+  });
+}

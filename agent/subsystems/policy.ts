@@ -1,0 +1,49 @@
+/** The policy of this host: stores it and applies it to the datapath. */
+import { excludedLabels } from '../policy/excluded-labels.ts';
+import { PolicyRepository } from '../policy/repository.ts';
+import { PolicyRevisions } from '../policy/revisions.ts';
+import { defineSubsystem } from '../subsystem.ts';
+import { datapathSubsystem } from './datapath.ts';
+import { learnedNamesSubsystem } from './learned-names.ts';
+import { policyLabelsSubsystem } from './policy-labels.ts';
+import { storeSubsystem } from './store.ts';
+
+export const policySubsystem = defineSubsystem({
+  name: 'policy',
+  needs: [
+    storeSubsystem,
+    policyLabelsSubsystem,
+    datapathSubsystem,
+    learnedNamesSubsystem, // rules on DNS names come with their stored addresses
+  ],
+  open: ({ config, log, store, datapath, policyLabels, proxyCheck }) => {
+    const revisions = new PolicyRevisions();
+    const policy = new PolicyRepository({
+      records: store,
+      log: log.child('policy'),
+      target: {
+        accept: (rules) => proxyCheck.require(rules),
+        check: (rules) => datapath.enforcement.check(rules),
+        apply: (rules, revision) => {
+          datapath.enforcement.apply(rules);
+          revisions.add(datapath.policyMap.generation, revision, datapath.enforcement.rules);
+          void policyLabels.follow(rules);
+        },
+      },
+    });
+    datapath.enforcement.onDeclared.add(() =>
+      revisions.add(datapath.policyMap.generation, policy.revision, datapath.enforcement.rules),
+    );
+    const restore = async (): Promise<void> => {
+      policyLabels.isRestoring = true;
+      await policy.load();
+      if (policy.problem !== undefined) log.warn(policy.problem);
+      const excluded = excludedLabels(policy.rules, config.labels);
+      if (excluded !== undefined) log.warn(excluded);
+    };
+    const serve = (): void => {
+      policyLabels.isRestoring = false;
+    };
+    return { policy, revisions, restore, serve };
+  },
+});

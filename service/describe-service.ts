@@ -1,0 +1,8 @@
+import type { Networks } from './contract.ts';
+import { serviceKeyOf } from './service-port.ts';
+
+/** Returns "service web on network shop" for the key of a port. */
+export function describeService(portOfService: string, networks: Pick<Networks, 'find'>): string {
+  const [networkId = '', name = ''] = serviceKeyOf(portOfService).split('/');
+  return `service ${name} on network ${networks.find(networkId)?.name ?? networkId.slice(0, 12)}`;
+}
