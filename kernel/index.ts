@@ -60,7 +60,7 @@ export { rawSocketProtocols } from './host/raw-sockets.ts';
 export { hasChecksumOffload, setChecksumOffload } from './host/offload.ts';
 export { pipeWith } from './host/pipe.ts';
 export { portUser } from './host/port-user.ts';
-export { createNetworkNamespace, inNetworkNamespace } from './host/namespace.ts';
+export { createNetworkNamespace, inNetworkNamespace } from './namespace.ts';
 export * from './host/inet-socket.ts';
 export { processFolder } from './host/process-folder.ts';
 export type { ProcessFolder } from './host/process-folder.ts';

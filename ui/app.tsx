@@ -8,7 +8,7 @@ import { ContainersView } from './views/containers.tsx';
 import { FlowsView } from './views/flows.tsx';
 import { HostsView } from './views/hosts.tsx';
 import { MapView } from './views/map.tsx';
-import { Badge } from './views/parts.tsx';
+import { Badge } from './parts.tsx';
 import { PolicyView } from './views/policy.tsx';
 
 const VIEWS = [

@@ -11,7 +11,7 @@ import type { Log } from '../../base/index.ts';
 import type { Store } from '../../kvstore/index.ts';
 import type { KeyPair } from '../certificates/authority.ts';
 import { recordCertificate } from '../certificates/revocations.ts';
-import type { Found, Hints } from '../discovery/find-host.ts';
+import type { Found, Hints } from './find-host.ts';
 import { readmit } from '../nodes/eviction.ts';
 import { hasBlock } from '../slots/identity-blocks.ts';
 import { CLIENT_PORT, EtcdProcess, PEER_PORT, urlOf } from './etcd-process.ts';
@@ -202,7 +202,7 @@ export class ManagedCluster {
   async find(text: string, hints: Hints): Promise<Contact> {
     this.#requireNone();
     const token = decodeToken(text);
-    const { findHost } = await import('../discovery/find-host.ts');
+    const { findHost } = await import('./find-host.ts');
     return { ...(await findHost(token, hints, this.#options.log)), token };
   }
 

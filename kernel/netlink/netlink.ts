@@ -6,7 +6,7 @@ import type { AddressOptions, InterfaceAddress } from './interface-address.ts';
 import { decodeLink, encodeLink, encodeNoLinkLocal, encodeVeth, encodeVxlan, RTM_LINK } from './link.ts';
 import type { GsoLimits, Link, LinkFields } from './link.ts';
 import { withoutUndefined } from './attribute.ts';
-import { inNetworkNamespace } from '../host/namespace.ts';
+import { inNetworkNamespace } from '../namespace.ts';
 import {
   decodeNeighbour,
   encodeNeighbour,

@@ -4,7 +4,7 @@ import type { Duplex } from 'node:stream';
 import { type handleUnaryCall, Server, ServerCredentials, status } from '@grpc/grpc-js';
 import type { ServerWritableStream, ServiceDefinition } from '@grpc/grpc-js';
 import { describeError, UserError } from '../../base/index.ts';
-import type { FlowSource } from '../query/source.ts';
+import type { FlowSource } from '../flow-source.ts';
 import type { Message } from './flow.ts';
 import { loadServices } from './protocol.ts';
 import { type FlowsRequest, queryOf, refusal } from './request.ts';

@@ -1,6 +1,6 @@
 /** Builds the answers of Hubble's API, in the form that the encoder takes. */
 import type { api } from '../../base/index.ts';
-import type { FlowSource } from '../query/source.ts';
+import type { FlowSource } from '../flow-source.ts';
 import { type Message, namespaceOf, toHubbleFlow } from './flow.ts';
 import type { Timestamp } from './request.ts';
 

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { createServer, type Server, type Socket } from 'node:net';
 import { describeError, listenOn, type Log } from '../../base/index.ts';
-import type { FlowSource } from '../query/source.ts';
+import type { FlowSource } from '../flow-source.ts';
 import type { GrpcServer } from './grpc-server.ts';
 import type { TcpAccess } from './tcp-access.ts';
 

@@ -6,7 +6,7 @@ import { type HostReader, reasonOf } from './cursor.ts';
 import { compileFlowQuery } from './filter.ts';
 import { mergeHosts } from './merge.ts';
 import { FlowPages, type OlderDenials, type Page, type PageRequest } from './pages.ts';
-import type { FlowSource } from './source.ts';
+import type { FlowSource } from '../flow-source.ts';
 
 const ANSWER_MS = 2_000;
 const LOCAL_POLL_MS = 50;

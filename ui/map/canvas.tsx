@@ -6,7 +6,7 @@ import type { Fold, Folded, Wire } from '../model/fold.ts';
 import type { Graph } from '../model/graph.ts';
 import { type Reading, readingOf } from '../model/measure.ts';
 import { type Party, titleOf } from '../model/party.ts';
-import { MARKS } from '../views/parts.tsx';
+import { MARKS } from '../parts.tsx';
 import { type Camera, useCamera } from './camera.ts';
 import { type Drawing, Layout, pathOf, type Route, type Size } from './layout.ts';
 import type { Point } from './router.ts';

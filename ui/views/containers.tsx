@@ -7,7 +7,7 @@ import { counted, ruleName } from '../model/flow-text.ts';
 import { byContainer, endpointParty } from '../model/graph.ts';
 import { titleOf } from '../model/party.ts';
 import { selects } from '../model/selects.ts';
-import { Head, NoContainers, TextField, type ViewProps } from './parts.tsx';
+import { Head, NoContainers, TextField, type ViewProps } from '../parts.tsx';
 
 type Endpoint = api.Endpoint;
 

@@ -6,7 +6,7 @@ import { bytesText, detailOf, latencyText, momentOf, portOf, rateText } from '..
 import { titleOf } from '../model/party.ts';
 import { type Totals, troubleOf } from '../model/totals.ts';
 import { Explanation } from './explanation.tsx';
-import { Head } from './parts.tsx';
+import { Head } from '../parts.tsx';
 
 const MAX_PATTERNS = 20;
 const COUNTS = [

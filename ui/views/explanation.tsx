@@ -5,7 +5,7 @@ import { adviceFor, decisionsOf } from '../model/advice.ts';
 import { outcomeOf, portOf, requestOf } from '../model/flow-text.ts';
 import { partiesOf, titleOf } from '../model/party.ts';
 import { labelFlags, rulesText, serviceLines } from '../model/quote.ts';
-import { Badge, Snippet } from './parts.tsx';
+import { Badge, Snippet } from '../parts.tsx';
 
 function Remedy({ flow }: { flow: api.Flow }): JSX.Element {
   const [from, to] = partiesOf(flow);

@@ -6,7 +6,7 @@ import { titleOf } from '../model/party.ts';
 import { rowFilter } from '../model/row-filter.ts';
 import type { Row } from '../model/edge.ts';
 import { Explanation } from './explanation.tsx';
-import { Badge, Choice, Empty, Head, Panel, Snippet, TextField, type ViewProps } from './parts.tsx';
+import { Badge, Choice, Empty, Head, Panel, Snippet, TextField, type ViewProps } from '../parts.tsx';
 
 /** As in style.css. */
 const ROW_HEIGHT = 34;

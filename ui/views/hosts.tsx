@@ -1,7 +1,7 @@
 /** The hosts of the cluster, and the health of this one. */
 import type { JSX } from 'preact';
 import type { api } from '../../base/index.ts';
-import { Badge, Empty, Head, type ViewProps } from './parts.tsx';
+import { Badge, Empty, Head, type ViewProps } from '../parts.tsx';
 
 const COLUMNS = [
   'Host',

@@ -21,7 +21,7 @@ import {
   sentences,
   TextField,
   type ViewProps,
-} from './parts.tsx';
+} from '../parts.tsx';
 
 const VERDICTS = [
   ['', 'all'],

@@ -4,7 +4,7 @@ import { useEffect, useState } from 'preact/hooks';
 import type { api } from '../../base/index.ts';
 import { get, messageOf } from '../live.ts';
 import { forShell, labelFlags, nameFor, serviceLines } from '../model/quote.ts';
-import { Choice, Empty, PERIODS, secondsOf, sentences, Snippet, type ViewProps } from './parts.tsx';
+import { Choice, Empty, PERIODS, secondsOf, sentences, Snippet, type ViewProps } from '../parts.tsx';
 
 const FORMS = [
   ['', 'labels'],

@@ -1,9 +1,9 @@
 /** Finds a host that can admit this one. Addresses are only hints: the host has to prove that it belongs to the cluster. */
 import { HostError } from '../../base/index.ts';
 import type { Log } from '../../base/index.ts';
-import { fetchAuthority, JOIN_PORT, sourceTo } from '../managed/join-protocol.ts';
-import type { Token } from '../managed/token.ts';
-import { discover } from './discovery.ts';
+import { fetchAuthority, JOIN_PORT, sourceTo } from './join-protocol.ts';
+import type { Token } from './token.ts';
+import { discover } from '../discovery/discovery.ts';
 
 /** Time to discover hosts. They answer within a tenth of it. */
 const DISCOVERY_MS = 2_000;

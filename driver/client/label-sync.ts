@@ -3,9 +3,9 @@
  * may be gone when it starts or joins a weir network.
  */
 import { describeError, type Log, type Supervisor, type Task } from '../../base/index.ts';
-import type { DockerClient, DockerEvent } from '../client/docker-client.ts';
-import { withinMs } from '../client/time-limit.ts';
-import type { OwnLabels } from './own-labels.ts';
+import type { DockerClient, DockerEvent } from './docker-client.ts';
+import { withinMs } from './time-limit.ts';
+import type { OwnLabels } from '../labels/own-labels.ts';
 
 const REQUEST_MS = 10_000;
 const PERIOD_MS = 60_000;

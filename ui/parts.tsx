@@ -1,9 +1,9 @@
 /** Small parts that several views use. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { Address } from '../address.ts';
-import type { Live } from '../live.ts';
-import type { Outcome } from '../model/flow-text.ts';
+import type { Address } from './address.ts';
+import type { Live } from './live.ts';
+import type { Outcome } from './model/flow-text.ts';
 
 export interface ViewProps {
   live: Live;

@@ -1,7 +1,7 @@
 /** Runs functions in other network namespaces. */
 import { closeSync, openSync } from 'node:fs';
-import { KernelError } from '../failure.ts';
-import { lastErrno, libc } from '../ebpf/libbpf.ts';
+import { KernelError } from './failure.ts';
+import { lastErrno, libc } from './ebpf/libbpf.ts';
 
 const CLONE_NEWNET = 0x40000000;
 
