@@ -64,6 +64,19 @@ for (const { name, record, numeric = false, verbose = false, want } of [
     want: 'Policy verdict flow to endpoint 12, identity 261->264 (app3->app1), ingress, action audit, Policy denied: s',
   },
   {
+    name: 'a request that its rule allows, to a server that is not trusted',
+    record: {
+      ...drop,
+      type: 'l7',
+      verdict: 'denied',
+      reason: 'not trusted',
+      request: { kind: 'tls', serverName: '' },
+      summary: 's',
+      rule: 2,
+    },
+    want: 'xx Request tls to endpoint 12, identity 261->264 (app3->app1), ingress, action deny, not trusted: s, rule 2',
+  },
+  {
     name: 'a denied request',
     record: {
       ...drop,

@@ -2,6 +2,7 @@
 import type { api } from '../../base/index.ts';
 import { hostPort } from '../output/table.ts';
 import { summaryOf, toHubbleFlow } from './shared.ts';
+import { isUnmatched } from '../output/unmatched.ts';
 
 export interface Style {
   numeric: boolean;
@@ -60,7 +61,7 @@ function denialOf(flow: api.Flow, summary: string): string[] {
   const ofClient = egress?.verdict === 'audited' ? ['egress AUDITED', ...ruleOf(egress)] : [];
   if (verdict === 'allowed' || verdict === 'forwarded') return ofClient;
   const isKnown = type === 'drop' || summary.includes(`Reason: ${reason}`);
-  const rule = ruleOf(flow).map((text) => (type === 'l7' && flow.rule !== 0 ? `no match in ${text}` : text));
+  const rule = ruleOf(flow).map((text) => (isUnmatched(flow) ? `no match in ${text}` : text));
   const hint = flow.hint === undefined ? [] : [`hint: ${flow.hint}`];
   return [...(isKnown ? [] : [reason]), ...rule, ...ofClient, ...hint];
 }

@@ -1,6 +1,7 @@
 /** Formats a flow as one line, like Cilium's monitor. */
 import type { api } from '../../base/index.ts';
 import { printable } from '../io.ts';
+import { isUnmatched } from './unmatched.ts';
 
 export interface LineOptions {
   /** Omits names. */
@@ -59,10 +60,11 @@ function duration(seconds: number): string {
 }
 
 function requestLine(flow: api.Flow, peers: string): string {
-  const { verdict, request, rule } = flow;
+  const { verdict, request } = flow;
   const start = `${verdict === 'denied' ? 'xx' : '->'} Request ${request?.kind} ${endpointOf(flow)}, ${peers}`;
   const decision = verdict === 'allowed' ? 'allow' : action(flow);
-  const by = verdict === 'allowed' || rule === 0 ? ruleOf(flow) : `, no match in${ruleOf(flow).slice(1)}`;
+  const by =
+    verdict === 'allowed' || !isUnmatched(flow) ? ruleOf(flow) : `, no match in${ruleOf(flow).slice(1)}`;
   return `${start}, ${flow.direction}, action ${decision}: ${flow.summary}${by}`;
 }
 
