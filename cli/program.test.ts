@@ -62,7 +62,7 @@ test('without an agent, prints how to start it and exits with 1', async () => {
 test('version works without an agent', async () => {
   const { code, out } = await runWeir(['version', '--host', '/nowhere/weir.sock']);
   assert.equal(code, 0);
-  assert.match(out, /^Client: +0\.1\.0 .*\nDaemon: +not running\n$/);
+  assert.match(out, /^Client: +\d+\.\d+\.\d+ .*\nDaemon: +not running\n$/);
 });
 
 test('-H works before and after the command and overrides WEIR_SOCK; both may be a path or a URL', async () => {

@@ -7,10 +7,14 @@ const modules = readdirSync(here, { recursive: true, encoding: 'utf8' }).filter(
   (name) => name.endsWith('.js') && !/\.test(-support)?\.js$/.test(name),
 );
 
-test('commands load only types from base/, and load rarely used modules on demand', () => {
+test('commands load only types and drop reasons from base/, and load rarely used modules on demand', () => {
   assert.ok(modules.includes('main.js') && modules.includes('commands/monitor.js'));
   for (const name of modules) {
     const text = readFileSync(new URL(name, here), 'utf8');
-    assert.doesNotMatch(text, /^import .* from '((\.\.\/)+base\/|node:http|jsonpath-plus)/m, name);
+    assert.doesNotMatch(
+      text,
+      /^import .* from '((\.\.\/)+base\/(?!drop-reasons\.)|node:http|jsonpath-plus)/m,
+      name,
+    );
   }
 });
