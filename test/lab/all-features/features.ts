@@ -11,6 +11,7 @@ import { until } from '../run.ts';
 import { runSandbox } from '../sandbox-lab.ts';
 import { fails, getsForbidden, kcatIn, passes, TIMEOUT } from './attempts.ts';
 import type { Feature } from './site.ts';
+import { PATIENT_RESOLVER } from './workload.ts';
 import { HOSTS, METRICS, OTHER, WORLD } from './site.ts';
 
 /** The mark of each deny starts with it. */
@@ -182,7 +183,14 @@ export const FEATURES: readonly Feature[] = [
       'a sandbox sends the key, and reports a denial': async (site, mark) => {
         const urls = [`https://api.example/v1/${mark}`, `https://api.example/${DENIED}-${mark}`];
         const options = ['--allow', 'api.example:443 GET /v1/.*', '--secret', 'key'];
-        const { stderr } = await runSandbox(site.hosts[1], options, ['--rm', IMAGE, 'curl', '-4sS', ...urls]);
+        const flags = ['--rm', '--env', PATIENT_RESOLVER];
+        const { stderr } = await runSandbox(site.hosts[1], options, [
+          ...flags,
+          IMAGE,
+          'curl',
+          '-4sS',
+          ...urls,
+        ]);
         assert.match(stderr, /1 request, secret key\nweir: denied\n.*DENIED/);
         assert.equal(site.https.seen.find(({ line }) => line.endsWith(mark))?.headers['x-key'], KEY);
       },

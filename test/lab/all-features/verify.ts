@@ -1,6 +1,5 @@
 /** Tries the allows and denies of all features, and compares the result with `weir status`. */
 import assert from 'node:assert/strict';
-import { setImmediate } from 'node:timers/promises';
 import { statusOf } from '../api.ts';
 import type { LabHost } from '../host.ts';
 import { sleep } from '../run.ts';
@@ -15,14 +14,15 @@ let attempts = 0;
 
 /** Tries all allows or denies at once. Returns a line for each that has failed. */
 async function tryAll(site: Site, kind: 'allows' | 'denies'): Promise<string[]> {
-  const results = [];
-  for (const feature of site.features)
-    for (const [title, attempt] of Object.entries(feature[kind] ?? {})) {
+  const results = site.features.flatMap((feature) =>
+    Object.entries(feature[kind] ?? {}).map(async ([title, attempt]) => {
       const words = `${kind === 'denies' ? DENIED : 'allowed'} ${feature.name} ${title} ${++attempts} x`;
-      const failure = (error: unknown): string[] => [`${feature.name}: ${title}: ${String(error)}`];
-      results.push(attempt(site, words.replaceAll(/\W+/g, '-')).then(() => [], failure));
-      await setImmediate(); // starting a client blocks this process, which is also the DNS server of the earlier ones
-    }
+      return attempt(site, words.replaceAll(/\W+/g, '-')).then(
+        () => [],
+        (error: unknown) => [`${feature.name}: ${title}: ${String(error)}`],
+      );
+    }),
+  );
   return (await Promise.all(results)).flat();
 }
 

@@ -20,6 +20,8 @@ export interface Container {
 }
 
 export const NETWORK = 'shop';
+/** An answer waits until the proxy has the name's certificate. A slow machine needs more than a resolver's ten seconds. */
+export const PATIENT_RESOLVER = 'RES_OPTIONS=attempts:5';
 const PORTS = [80, 81];
 const FACTS = `{{.Name}} {{.State.Pid}} {{(index .NetworkSettings.Networks "${NETWORK}").IPAddress}}`;
 
@@ -90,7 +92,19 @@ export class Workload implements Disposable {
   attempt(name: string, command: string[], options?: RunOptions): Promise<Result> {
     const pid = String(this.#running.get(name)!.pid);
     return attempt(
-      ['nsenter', '-t', pid, '--net', '--mount', '--', '/bin/env', '-i', 'PATH=/bin', ...command],
+      [
+        'nsenter',
+        '-t',
+        pid,
+        '--net',
+        '--mount',
+        '--',
+        '/bin/env',
+        '-i',
+        'PATH=/bin',
+        PATIENT_RESOLVER,
+        ...command,
+      ],
       options,
     );
   }
