@@ -1,0 +1,2 @@
+/** The firewall of the host: rules on its ports, whichever process or container has them. */
+export {};
