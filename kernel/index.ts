@@ -59,6 +59,9 @@ export { closeFd, openPinnedLink, openPinnedProgram, pinObject, unpin } from './
 export { rawSocketProtocols } from './host/raw-sockets.ts';
 export { hasChecksumOffload, setChecksumOffload } from './host/offload.ts';
 export { pipeWith } from './host/pipe.ts';
+export { type SocketOwner, socketOwners } from './host/socket-owners.ts';
+export { listeningSockets, type Transport } from './host/socket-table.ts';
+export * from './host/ssh-connections.ts';
 export { portUser } from './host/port-user.ts';
 export { createNetworkNamespace, inNetworkNamespace } from './namespace.ts';
 export * from './host/inet-socket.ts';

@@ -1,6 +1,7 @@
 /** Finds listeners and ends connections of other processes, through the kernel's socket diagnostics. */
 import { addressBytes, addressFromBytes, familyOf } from '../../base/index.ts';
 import { KernelError } from '../failure.ts';
+import { decodeAttributes } from './attribute.ts';
 import { NetlinkSocket } from './socket.ts';
 
 const NETLINK_SOCK_DIAG = 4;
@@ -13,6 +14,9 @@ const CONNECTED = 0x6;
 const LISTENING = 0x400;
 /** Offset and size of struct inet_diag_sockid in struct inet_diag_msg, and offsets of the addresses in it. */
 const ID = { at: 4, size: 48, local: 4, remote: 20 } as const;
+/** Offset of the inode in struct inet_diag_msg, and its size. */
+const MESSAGE = { inode: 68, size: 72 } as const;
+const SKV6ONLY = 11; // INET_DIAG_SKV6ONLY
 
 /** Encodes struct inet_diag_req_v2. Without `id`, it selects all connections. */
 function encode(family: number, protocol: number, id: Buffer = Buffer.alloc(ID.size)): Buffer {
@@ -59,13 +63,51 @@ export function selectConnections(shouldEnd: (local: ConnectionEnd, remote: Conn
         socket.dump({ type: REQUEST.list, body: encode(family, tcp), action }),
       )) {
         const id = found.subarray(ID.at, ID.at + ID.size);
-        const endAt = (port: number, at: number): ConnectionEnd => ({
-          address: family === AF_INET ? id.subarray(at, at + 4).join('.') : addressFromBytes(id, at),
-          port: id.readUInt16BE(port),
-        });
-        if (shouldEnd(endAt(0, ID.local), endAt(2, ID.remote)))
+        if (shouldEnd(...endsOf(family, id)))
           orNone(() => socket.request({ type: REQUEST.destroy, body: encode(family, tcp, id), action }));
       }
+  } finally {
+    socket.close();
+  }
+}
+
+/** Returns the local and the remote end in struct inet_diag_sockid. */
+function endsOf(family: number, id: Buffer): [ConnectionEnd, ConnectionEnd] {
+  const endAt = (port: number, at: number): ConnectionEnd => ({
+    address: family === AF_INET ? id.subarray(at, at + 4).join('.') : addressFromBytes(id, at),
+    port: id.readUInt16BE(port),
+  });
+  return [endAt(0, ID.local), endAt(2, ID.remote)];
+}
+
+export interface InetSocket {
+  local: ConnectionEnd;
+  remote: ConnectionEnd;
+  inode: number;
+  /** Whether a socket that is bound to :: gets no IPv4 traffic. */
+  isIpv6Only: boolean;
+}
+
+/** Returns the sockets of both families in one state. Throws KernelError if the kernel lacks socket diagnostics. */
+export function diagnoseSockets(
+  protocol: number,
+  state: number,
+  isWanted: (localPort: number, inode: number) => boolean,
+): InetSocket[] {
+  const socket = new NetlinkSocket(NETLINK_SOCK_DIAG);
+  try {
+    return [AF_INET, AF_INET6].flatMap((family) => {
+      const body = encode(family, protocol);
+      body.writeUInt32LE(1 << state, 4);
+      return socket
+        .dump({ type: REQUEST.list, body, action: 'list sockets' })
+        .filter((found) => isWanted(found.readUInt16BE(ID.at), found.readUInt32LE(MESSAGE.inode)))
+        .map((found) => {
+          const [local, remote] = endsOf(family, found.subarray(ID.at));
+          const isIpv6Only = decodeAttributes(found.subarray(MESSAGE.size)).get(SKV6ONLY)?.[0] === 1;
+          return { local, remote, inode: found.readUInt32LE(MESSAGE.inode), isIpv6Only };
+        });
+    });
   } finally {
     socket.close();
   }

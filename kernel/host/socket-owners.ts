@@ -1,0 +1,85 @@
+/** Finds the processes that have sockets open, through procfs. Processes may end at any time. */
+import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { setImmediate as yieldToLoop } from 'node:timers/promises';
+import { hostProc } from './host-view.ts';
+
+export interface SocketOwner {
+  pid: number;
+  /** The name of the process, of at most 15 characters. */
+  name: string;
+  /** The ID of the container that the process runs in. */
+  containerId?: string;
+}
+
+/** Servers open their listening sockets early, so these descriptors of all processes are read first. */
+const FIRST_DESCRIPTORS = 64;
+const DESCRIPTORS_PER_TURN = 1000;
+
+/** Returns the inodes of the sockets that processes with one of these names have open. */
+export function socketsOfPrograms(names: readonly string[]): Set<number> {
+  const pids = processes().filter((pid) => names.includes(nameOf(pid)));
+  return new Set(pids.flatMap((pid) => descriptorsOf(pid).flatMap((fd) => socketAt(pid, fd) ?? [])));
+}
+
+/**
+ * Returns a process of this network namespace for each socket, by inode. Sockets of the kernel have none. If several
+ * processes have a socket, the lowest pid wins, but a server wins over the init process that listens for it.
+ */
+export async function socketOwners(inodes: Iterable<number>): Promise<Map<number, SocketOwner>> {
+  const missing = new Set(inodes);
+  const owners = new Map<number, SocketOwner>();
+  const namespace = readlinkSync('/proc/thread-self/ns/net');
+  const isHere = (pid: number): boolean => tryRead(() => readlinkSync(pathOf(pid, 'ns/net'))) === namespace;
+  const pids = processes()
+    .filter(isHere)
+    .toSorted((a, b) => Number(a === 1) - Number(b === 1) || a - b);
+  let read = 0;
+  for (const range of [[0, FIRST_DESCRIPTORS], [FIRST_DESCRIPTORS]])
+    for (const pid of pids)
+      for (const fd of descriptorsOf(pid).slice(...range)) {
+        if (missing.size === 0) return owners;
+        const inode = socketAt(pid, fd);
+        if (inode !== undefined && missing.delete(inode)) owners.set(inode, ownerOf(pid));
+        if (++read % DESCRIPTORS_PER_TURN === 0) await yieldToLoop();
+      }
+  return owners;
+}
+
+function ownerOf(pid: number): SocketOwner {
+  const cgroups = tryRead(() => readFileSync(pathOf(pid, 'cgroup'), 'utf8')) ?? '';
+  const containerId = cgroups.match(/\b[0-9a-f]{64}\b/g)?.at(-1);
+  return { pid, name: nameOf(pid), ...(containerId !== undefined && { containerId }) };
+}
+
+function processes(): number[] {
+  return readdirSync(hostProc()).map(Number).filter(Number.isInteger);
+}
+
+function nameOf(pid: number): string {
+  return tryRead(() => readFileSync(pathOf(pid, 'comm'), 'utf8').trim()) ?? '';
+}
+
+function descriptorsOf(pid: number): number[] {
+  const names = tryRead(() => readdirSync(pathOf(pid, 'fd'))) ?? [];
+  return names.map(Number).toSorted((a, b) => a - b);
+}
+
+function socketAt(pid: number, fd: number): number | undefined {
+  const target = tryRead(() => readlinkSync(pathOf(pid, `fd/${fd}`)));
+  return target?.startsWith('socket:[') === true ? Number(target.slice('socket:['.length, -1)) : undefined;
+}
+
+let proc: string | undefined;
+
+function pathOf(pid: number, file: string): string {
+  proc ??= hostProc();
+  return `${proc}/${pid}/${file}`;
+}
+
+function tryRead<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch {
+    return undefined; // the process has ended or closed the file
+  }
+}
