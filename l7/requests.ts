@@ -32,6 +32,8 @@ const CHECK_MS = 1_000;
 const REVIEW_MS = 30_000;
 /** The status waits this long for an update in progress. */
 const STATUS_MS = 1_000;
+/** DNS answers wait for an update, and most resolvers repeat or give up a query after this time. */
+const SLOW_MS = 5_000;
 
 export interface HttpEngine {
   name: (typeof HTTP_ENGINES)[number];
@@ -77,6 +79,8 @@ export class Requests {
   #unreachable: number[] = [];
   /** Why the last update has failed, if not because of a proxy. */
   #failure: string | undefined;
+  /** When the update in progress has begun. */
+  #loadingSince: number | undefined;
   #task: Task | undefined;
 
   /** Takes over the namespace of proxies that run. Create it before the datapath's `commit`. */
@@ -148,7 +152,11 @@ export class Requests {
     ];
     if (failures.length > 0)
       return { state: 'failure', message: `connections are dropped: ${failures.join('; ')}`, details };
-    const problems = [...proxies.flatMap(({ problem }) => problem ?? []), ...this.#sites.problems];
+    const problems = [
+      ...proxies.flatMap(({ problem }) => problem ?? []),
+      ...this.#sites.problems,
+      ...this.#delays(),
+    ];
     if (problems.length > 0) return { state: 'warning', message: problems.join('; '), details };
     const kinds = [...new Set(assigned.map(({ slot }) => slot.kind))].toSorted().join(', ');
     return {
@@ -156,6 +164,15 @@ export class Requests {
       message: kinds === '' ? 'no rules on requests apply' : `rules for ${kinds}`,
       details,
     };
+  }
+
+  #delays(): string[] {
+    const ms = this.#loadingSince === undefined ? 0 : monotonicClock.now() - this.#loadingSince;
+    if (ms < SLOW_MS) return [];
+    const time = `${Math.floor(ms / 1000)} s`;
+    return [
+      `DNS answers and new containers wait: the proxy has been loading rules for ${time}; check the host's load`,
+    ];
   }
 
   /** Returns what the proxies cannot do at present. */
@@ -271,6 +288,7 @@ export class Requests {
     if (!this.#isStale && !this.#sites.isDue && text === this.#keys) return;
     if (text !== this.#keys) this.#sites.review();
     this.#isStale = false;
+    this.#loadingSince = monotonicClock.now();
     try {
       const { sets, released } = enforcement.requests;
       this.#plan = this.#slots.plan([...object.maps.slot.entries()], { keys, sets, released });
@@ -287,6 +305,7 @@ export class Requests {
     } catch (error) {
       this.#failure = describeError(error);
     }
+    this.#loadingSince = undefined;
     if (this.#failure === undefined && NAMES.every((name) => this.#proxies[name].failure === undefined))
       return;
     this.#isStale = true;
