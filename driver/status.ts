@@ -1,5 +1,6 @@
 import type { api } from '../base/index.ts';
 import type { DockerClient } from './client/docker-client.ts';
+import { ignoredSwarmLabels } from './client/swarm-labels.ts';
 import { withinMs } from './client/time-limit.ts';
 
 /** Timeout for Docker's answer, which usually takes a few milliseconds. */
@@ -7,11 +8,17 @@ const PING_MS = 1_000;
 export async function dockerStatus(docker: DockerClient, socket: string): Promise<api.Component> {
   try {
     await withinMs(PING_MS, (signal) => docker.networks(signal));
-    return { state: 'ok', message: `connected to ${socket}` };
   } catch {
     return {
       state: 'warning',
       message: `cannot connect to ${socket}: existing containers keep working, new ones wait for their labels`,
     };
   }
+  // only a manager of a swarm has an answer
+  const ignored = await withinMs(PING_MS, (signal) => docker.swarmSpecs(signal)).then(
+    ignoredSwarmLabels,
+    () => [],
+  );
+  if (ignored.length > 0) return { state: 'warning', message: ignored.join('; ') };
+  return { state: 'ok', message: `connected to ${socket}` };
 }

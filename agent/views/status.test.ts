@@ -88,7 +88,7 @@ function parts(change: Record<string, unknown> = {}): Sources {
     policyLabels: { mistakes: [] },
     enlargedMaps: healthy.enlarged,
     files: { unprotected: () => healthy.unprotected, proxyVariables: () => new Map() },
-    docker: { networks: healthy.docker },
+    docker: { networks: healthy.docker, swarmSpecs: async () => [] },
     datapath: {
       uplinks: { current: healthy.uplinks },
       hostRouting: {

@@ -15,6 +15,7 @@ import { type Docker, Dockerode } from './dockerode.ts';
 import { type DockerEvent, EVENT_FILTERS, eventsOf } from './events.ts';
 import type { LabelledContainer, OwnLabels } from '../labels/own-labels.ts';
 import { NetworkSpecs } from './network-specs.ts';
+import type { SwarmSpec } from './swarm-labels.ts';
 import { withinMs } from './time-limit.ts';
 
 export type { DockerEvent };
@@ -221,6 +222,11 @@ export class DockerClient {
       addresses: isIP(VIP) === 0 ? [] : [VIP],
       endpoints: (Tasks ?? []).map(({ EndpointID = '' }) => EndpointID),
     }));
+  }
+
+  /** Returns the services of a swarm. Rejects unless this host is one of its managers. */
+  async swarmSpecs(signal: AbortSignal): Promise<SwarmSpec[]> {
+    return ((await this.#get('/services', {}, signal)) as { Spec: SwarmSpec }[]).map(({ Spec }) => Spec);
   }
 
   /**

@@ -4,7 +4,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after } from 'node:test';
 import type { api } from '../../base/index.ts';
-import { setPolicy } from './api.ts';
+import { setPolicy, statusOf } from './api.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import { IMAGE, importLabImage } from './containers.ts';
 import { driversOf, PLUGIN } from './driver.ts';
@@ -83,4 +83,32 @@ swarm.test('a host without tasks of a service reaches those on the other host', 
   await endService(manager, NETWORK);
   for (const host of cluster.hosts)
     await until('all addresses are free', async () => (await addressesInUse(host)) === 0, 30_000);
+});
+
+swarm.test("a manager's status warns of a rule in the labels of a service", async (manager) => {
+  const service = [
+    'service',
+    'create',
+    '--detach',
+    '--no-resolve-image',
+    '--replicas',
+    '0',
+    '--name',
+    'open',
+  ];
+  await manager.docker(...service, '--label', 'weir.ingress=none', IMAGE);
+  const docker = async (): Promise<api.Component> => (await statusOf(manager)).components.docker!;
+  assert.equal((await docker()).state, 'warning');
+  assert.match((await docker()).message, /^weir\.ingress of the Swarm service open has no effect/);
+  await manager.docker(
+    'service',
+    'update',
+    '--detach',
+    '--no-resolve-image',
+    '--container-label-add',
+    'weir.ingress=none',
+    'open',
+  );
+  assert.equal((await docker()).state, 'ok');
+  await manager.docker('service', 'rm', 'open');
 });
