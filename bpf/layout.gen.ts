@@ -1346,6 +1346,7 @@ export const IpcacheFlag = {
   IPCACHE_SERVICE: 4,
   IPCACHE_REMOTE: 8,
   IPCACHE_NAMED: 16,
+  IPCACHE_FLOATING: 32,
 } as const;
 
 /** enum service_flag */

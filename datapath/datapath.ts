@@ -14,6 +14,7 @@ import { lockDatapath } from './lock.ts';
 import { EndpointDevices } from './endpoint/device.ts';
 import { EndpointTable } from './endpoint/table.ts';
 import type { Attachment, EndpointSpec, Owner } from './endpoint/table.ts';
+import { FloatingAddresses } from './floating/addresses.ts';
 import { ChecksumGuard } from './policy/checksum-guard.ts';
 import { Enforcement } from './policy/enforcement.ts';
 import { HostTunnels } from './network/host-tunnels.ts';
@@ -61,6 +62,7 @@ export class Datapath {
   /** Published ports of containers. */
   readonly services: Services;
   readonly balancer: Balancer;
+  readonly floating: FloatingAddresses;
   readonly names: Names;
   /** Containers of other hosts. */
   readonly overlay: Overlay;
@@ -114,7 +116,16 @@ export class Datapath {
     this.checksumGuard = new ChecksumGuard(object, netlink);
     this.conntrack = new Conntrack(maps);
     this.traffic = new Traffic(object);
-    const uplinks = (this.uplinks = new Uplinks({ netlink, object, tcx, log, names: options.uplinks }));
+    this.floating = new FloatingAddresses({ ipcache, writeTables: () => this.hostRouting.writeTables() });
+    const ownOf = this.floating.exclude.bind(this.floating);
+    const uplinks = (this.uplinks = new Uplinks({
+      netlink,
+      object,
+      tcx,
+      log,
+      names: options.uplinks,
+      ownOf,
+    }));
     this.hosts = new Hosts({ ...options, netlink, maps, ipcache, uplinks, routing, tunnel: options.tunnel });
     this.hostRouting = this.#openHostRouting();
     this.repairs = new Repairs(supervisor);
@@ -162,7 +173,7 @@ export class Datapath {
       map: maps.service,
       frontends: maps.frontend,
       ownerOf: (key) => this.#portOwner(key),
-      hold: holdPort,
+      hold: (port) => holdPort(this.floating.requireOrdinary(port)),
       userOf: portUser,
       serviceOf: this.#options.serviceOf ?? ((key) => `service ${key}`),
       range: localPorts,
@@ -183,6 +194,10 @@ export class Datapath {
     this.hostRouting.onRedirects.add(() => this.#updateSoon());
     this.services.onChange.add(() => this.hostRouting.notePorts());
     this.balancer.onPublished.add(() => this.hostRouting.notePorts());
+    this.floating.onChange.add(() => {
+      this.hostRouting.noteDevices();
+      this.#updateSoon();
+    });
     this.#watch = this.#netlink.watch((change) => {
       this.#updateSoon();
       if (change === 'link') this.onLinkChange.emit();
@@ -335,6 +350,7 @@ export class Datapath {
       conntrack: this.conntrack,
       subnets,
       frontends: () => [...this.services.frontends(), ...this.balancer.frontends()],
+      floating: () => this.floating.list(),
       isOurs: (address) => this.#isOurs(address),
       isLive: (address) => maps.endpoint.get(address) !== undefined || this.overlay.list().has(address),
     });
@@ -438,7 +454,7 @@ export class Datapath {
       cluster,
       external: this.#host.routesWithin(cluster.map(parseCidr)),
       native: this.#options.nativeCidrs,
-      host: uniqueAddresses(this.#netlink.addresses()),
+      host: uniqueAddresses(this.floating.exclude(this.#netlink.addresses())),
     });
   }
 }

@@ -29,6 +29,10 @@ export interface BalancedPort {
   port: number;
   /** Ports of the host, on all of its addresses, that lead to the service. */
   hostPorts: readonly number[];
+  /** Ports on one ordinary address of this host that lead to the service. */
+  bound?: readonly { address: string; port: number }[];
+  /** Ports on floating addresses, whether this host holds them or not. They lead to backends of their own family. */
+  floating?: readonly { address: string; port: number }[];
   /** Time for which a client stays with its backend after its last connection; 0: no affinity. */
   affinitySeconds: number;
   backends: readonly Target[];

@@ -145,7 +145,8 @@ static __always_inline int container_decide(struct context *context, const struc
 	}
 	if (destination->identity == IDENTITY_HOST || (destination->ipcache_flags & IPCACHE_SERVICE))
 		endpoint = host_port_find(context, &mapping, &found);
-	if (destination->ipcache_flags & IPCACHE_SERVICE)
+	if ((destination->ipcache_flags & IPCACHE_SERVICE) ||
+	    ((destination->ipcache_flags & IPCACHE_FLOATING) && !is_icmp(packet->tuple.protocol)))
 		return DROP_NO_BACKEND;
 	/* the backend of a service may be outside */
 	if ((destination->ipcache_flags & IPCACHE_UNROUTABLE) ||

@@ -103,13 +103,16 @@ static __always_inline bool is_for_frontend(struct context *context)
 	return may_open && context->stack.way == WAY_DIRECT;
 }
 
-/* Whether a packet from outside is for a published port of the host or for a container that is not masqueraded. */
+/*
+ * Whether a packet from outside is for a published port of the host or for a container that is not masqueraded. Floating
+ * addresses are left to netfilter.
+ */
 static __always_inline bool is_for_container(struct __sk_buff *skb, struct context *context)
 {
 	if (frontend_resolve(context, false)) {
 		/* link-local packets are not forwarded, so one with the device's MAC is for the host */
-		bool is_local = addr_is_link_local6(&context->service.frontend) ? skb->pkt_type == PACKET_HOST
-										: is_host(&context->service.frontend);
+		const struct addr *frontend = &context->service.frontend;
+		bool is_local = addr_is_link_local6(frontend) ? skb->pkt_type == PACKET_HOST : is_ordinary_host(frontend);
 
 		if (is_local && is_for_frontend(context))
 			return true;

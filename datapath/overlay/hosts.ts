@@ -17,7 +17,7 @@ import { writeWays } from './way-maps.ts';
 export interface HostsOptions {
   netlink: Pick<Netlink, 'links' | 'addresses' | 'routeTo' | 'neighbours' | 'resolveNeighbour'>;
   maps: Pick<Maps, 'config' | 'node' | 'nodeMac' | 'nodeKey' | 'wireguard'>;
-  ipcache: Pick<Ipcache, 'update'>;
+  ipcache: Pick<Ipcache, 'update' | 'sources'>;
   uplinks: Pick<Uplinks, 'current'>;
   /** How other hosts send packets of containers to this one. */
   routing: Routing;
@@ -141,7 +141,10 @@ export class Hosts {
 
   /** Returns the network cards through which other hosts reach this one. */
   links(): HostLink[] {
-    const addresses = this.#options.netlink.addresses();
+    const { netlink, ipcache } = this.#options;
+    const addresses = netlink
+      .addresses()
+      .filter(({ address }) => !ipcache.sources.floating.includes(address));
     const own = ({ index }: { index: number }): string[] =>
       addresses
         .filter(({ ifindex, scope, usable }) => ifindex === index && scope === 'global' && usable)

@@ -27,6 +27,8 @@ export interface IpcacheSources {
   nodes: NodeAddress[];
   /** The host's own addresses. */
   host: string[];
+  /** Floating addresses. They count as the host's own, also while another host holds them. */
+  floating: string[];
 }
 
 /** An address of another host. */
@@ -134,6 +136,9 @@ export class Ipcache {
       host: [],
       policy: this.#policyRanges(),
       nodes: this.#nodes(),
+      floating: [...this.#present.values()]
+        .flatMap(({ key, entry }) => (entry.flags & IpcacheFlag.IPCACHE_FLOATING ? key.address : []))
+        .toSorted(),
     };
     this.#ranges = rangesOf(this.#sources);
     this.#single = new Map(
@@ -303,6 +308,8 @@ export class Ipcache {
       desired.set(cidr.text, { cidr, entry: { ...entry, range: range === RESERVED.world ? 0 : range } });
     }
     for (const address of sources.host) put(parse(hostPrefix(address)), RESERVED.host, 0);
+    for (const address of sources.floating)
+      put(parse(hostPrefix(address)), RESERVED.host, IpcacheFlag.IPCACHE_FLOATING);
     for (const [address, entry] of this.#single) {
       const cidr = parse(hostPrefix(address));
       const isNamed = (entry.flags & IpcacheFlag.IPCACHE_NAMED) !== 0;

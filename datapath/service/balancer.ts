@@ -2,14 +2,15 @@
  * Load balancing: ports of services, each with several backends. A change takes effect in one step for every address:
  * the backends are written under a new id, and then the frontend refers to that id.
  */
-import { familyOf, Listeners } from '../../base/index.ts';
+import { familyOf, Listeners, UserError } from '../../base/index.ts';
 import type { Family } from '../../base/index.ts';
 import { ServiceFlag } from '../../bpf/index.ts';
 import type { Maps, Service as MapEntry, ServiceKey } from '../../bpf/index.ts';
 import type { HostPort } from '../../kernel/index.ts';
 import type { Ipcache } from '../policy/ipcache.ts';
 import { BackendNumbers, isBalanced } from './backend-numbers.ts';
-import type { Frontend as HostFrontend } from './frontend.ts';
+import type { Frontend as HostFrontend, Target } from './frontend.ts';
+import { type HeldPorts, holdPorts, releaseHeld } from './held-ports.ts';
 import { ANY } from './port-table.ts';
 import { RelayedBackends } from './relayed-backends.ts';
 import { slotsOf } from './slots.ts';
@@ -37,6 +38,10 @@ export interface BalancedPort {
   port: number;
   /** Ports on all addresses of the host that lead to the service. */
   hostPorts: readonly number[];
+  /** Ports on one ordinary address of this host that lead to the service. */
+  bound?: readonly { address: string; port: number }[];
+  /** Ports on floating addresses, whether this host holds them or not. They lead to backends of their own family. */
+  floating?: readonly { address: string; port: number }[];
   /** Time for which a client keeps its backend after a connection; 0: none. */
   affinitySeconds: number;
   /** Backends that take new connections. Connections to removed ones continue. */
@@ -64,6 +69,7 @@ interface BackendSet {
   family: Family;
   /** Those of this host, or all if it has none. */
   nearest: readonly Backend[];
+  usable: readonly Backend[];
 }
 
 interface Frontend {
@@ -71,6 +77,7 @@ interface Frontend {
   family: Family;
   /** Whether it is a port of the host that cannot use all backends. */
   isLimited: boolean;
+  isFloating: boolean;
 }
 
 interface Entry {
@@ -79,7 +86,9 @@ interface Entry {
   frontends: Frontend[];
   /** The backends in the map, by `setOf`. */
   sets: Map<string, BackendSet>;
-  held: Map<number, Disposable[]>;
+  held: HeldPorts;
+  /** The frontends that are not the service's own addresses. */
+  published: HostFrontend[];
 }
 
 const PROTOCOL = { tcp: 6, udp: 17, sctp: 132, any: 0 } as const;
@@ -93,12 +102,27 @@ function ticksOf(seconds: number): number {
 }
 
 /** Returns the same text for frontends with the same backends. */
-function setOf({ family, isLimited }: Frontend): string {
-  return `${family} ${isLimited}`;
+function setOf({ family, isLimited, isFloating }: Frontend): string {
+  return `${family} ${isLimited} ${isFloating}`;
 }
 
 function isPublished(entry: Entry | undefined): boolean {
-  return entry !== undefined && entry.port.hostPorts.length > 0;
+  return entry !== undefined && entry.published.length > 0;
+}
+
+/** Returns the published frontends. Containers and the host itself use the nearest backends of a floating one too. */
+function publishedOf({ port, frontends, sets }: Entry): HostFrontend[] {
+  const { addresses, affinitySeconds } = port;
+  return frontends.slice(addresses.length).map((frontend) => {
+    const { key, isFloating } = frontend;
+    const { nearest = [], usable = [] } = sets.get(setOf(frontend)) ?? {};
+    const targets = (isFloating ? usable : nearest).map(({ address, port: own, weight }): Target => ({
+      address,
+      port: own || key.port,
+      weight,
+    }));
+    return { ...key, targets, affinitySeconds, ...(isFloating && { isFloating }) };
+  });
 }
 
 function isRelayable({ isRemote, acceptsRelay }: Backend): boolean {
@@ -134,20 +158,7 @@ export class Balancer {
 
   /** Returns the ports of the host that lead to services. */
   frontends(): HostFrontend[] {
-    return [...this.#entries.values()].flatMap(
-      ({ port: { hostPorts, addresses, affinitySeconds }, frontends, sets }) =>
-        hostPorts.length === 0
-          ? []
-          : frontends.slice(addresses.length).map((frontend) => {
-              const { nearest = [] } = sets.get(setOf(frontend)) ?? {};
-              const targets = nearest.map(({ address, port, weight }) => ({
-                address,
-                port: port || frontend.key.port,
-                weight,
-              }));
-              return { ...frontend.key, targets, affinitySeconds };
-            }),
-    );
+    return [...this.#entries.values()].flatMap(({ published }) => published);
   }
 
   /**
@@ -156,14 +167,13 @@ export class Balancer {
   set(port: BalancedPort): void {
     const before = this.#entries.get(port.key);
     if (before !== undefined && JSON.stringify(before.port) === JSON.stringify(port)) return;
+    this.#requireFree(port);
     const held = this.#hold(port, before?.held);
     const id = before?.id ?? ++this.#lastId;
-    const entry: Entry = { port, id, held, frontends: this.#frontendsOf(port), sets: new Map() };
-    if (before === undefined)
-      this.#numbers.adopt(
-        port.key,
-        entry.frontends.map(({ key }) => key),
-      );
+    const frontends = this.#frontendsOf(port);
+    const entry: Entry = { port, id, held, frontends, sets: new Map(), published: [] };
+    const keys = frontends.map(({ key }) => key);
+    if (before === undefined) this.#numbers.adopt(port.key, keys);
     // with new numbers, clients with affinity do not keep these backends when another service gets the port
     else if (before.port.hostPorts.some((each) => !port.hostPorts.includes(each)))
       this.#numbers.release(port.key);
@@ -174,6 +184,7 @@ export class Balancer {
       this.#discard(entry, before);
       throw error;
     }
+    entry.published = publishedOf(entry);
     this.#entries.set(port.key, entry);
     this.#useAddresses(port.addresses, 1);
     if (before !== undefined) this.#end(before, entry);
@@ -193,7 +204,7 @@ export class Balancer {
       this.#numbers.activate(entry.port.key, before.port.backends);
       this.#writeFrontends(before);
     }
-    for (const [port, held] of entry.held) if (before?.held.get(port) !== held) release(held);
+    releaseHeld(entry.held, before?.held);
   }
 
   #deleteBackends({ port, sets }: Entry): void {
@@ -232,20 +243,25 @@ export class Balancer {
 
   /** Closes the sockets that reserve ports of the host; the services stay active. */
   close(): void {
-    for (const { held } of this.#entries.values()) release([...held.values()].flat());
+    for (const { held } of this.#entries.values()) releaseHeld(held);
   }
 
-  #frontendsOf({ protocol, addresses, port, hostPorts, backends }: BalancedPort): Frontend[] {
+  #frontendsOf(balanced: BalancedPort): Frontend[] {
+    const { protocol, addresses, port, hostPorts, bound = [], floating = [], backends } = balanced;
     const isMixed = !backends.every(isRelayable);
     const everywhere = this.#options.hasIpv6 ? [ANY[4], ANY[6]] : [ANY[4]];
     const places = [
       ...addresses.map((address) => ({ address, port })),
       ...hostPorts.flatMap((hostPort) => everywhere.map((address) => ({ address, port: hostPort }))),
+      ...bound,
+      ...floating,
     ];
     return places.map((place, index) => {
       const family = familyOf(place.address);
-      const key = { ...place, protocol: protocol === 'icmp' ? ICMP[family] : PROTOCOL[protocol] };
-      return { key, family, isLimited: isMixed && index >= addresses.length };
+      const number = protocol === 'icmp' ? ICMP[family] : PROTOCOL[protocol];
+      const key = { address: place.address, port: place.port, protocol: number };
+      const isFloating = index >= places.length - floating.length;
+      return { key, family, isLimited: isMixed && index >= addresses.length, isFloating };
     });
   }
 
@@ -255,8 +271,8 @@ export class Balancer {
     const { port, frontends, sets } = entry;
     for (const frontend of frontends) {
       if (sets.has(setOf(frontend))) continue;
-      const usable = frontend.isLimited ? port.backends.filter(isRelayable) : port.backends;
-      const all = slotsOf(this.#backendsFor(frontend.family, usable));
+      const usable = this.#backendsFor(frontend, port);
+      const all = slotsOf(usable);
       const family = all[0] === undefined ? frontend.family : familyOf(all[0].address);
       const [far = [], near = []] = [true, false].map((isFar) =>
         all.filter(({ isRemote = false }) => isRemote === isFar),
@@ -275,6 +291,7 @@ export class Balancer {
         slots: slots.length,
         far: far.length,
         family,
+        usable,
         nearest: [...new Set(near.length > 0 ? near : far)],
       });
       maps.backend.setAll(backends);
@@ -296,10 +313,11 @@ export class Balancer {
     return { address, port: far, flags: ServiceFlag.SERVICE_BALANCED, id, slots, affinity };
   }
 
-  /** An IPv6 address leads to containers without IPv6 if there are no other backends. */
-  #backendsFor(family: Family, backends: readonly Backend[]): readonly Backend[] {
+  /** An IPv6 address that is not floating leads to containers without IPv6 if there are no other backends. */
+  #backendsFor({ family, isLimited, isFloating }: Frontend, port: BalancedPort): readonly Backend[] {
+    const backends = isLimited ? port.backends.filter(isRelayable) : port.backends;
     const own = backends.filter(({ address }) => familyOf(address) === family);
-    if (own.length > 0 || family === 4) return own;
+    if (own.length > 0 || family === 4 || isFloating) return own;
     return backends.filter(
       ({ address, isRemote }) => isRemote !== true && this.#options.isContainer(address),
     );
@@ -314,7 +332,7 @@ export class Balancer {
     );
     this.#deleteBackends(entry);
     this.#useAddresses(entry.port.addresses, -1);
-    for (const [port, held] of entry.held) if (next?.held.get(port) !== held) release(held);
+    releaseHeld(entry.held, next?.held);
   }
 
   /** The other ports of a service have the same address. */
@@ -332,29 +350,26 @@ export class Balancer {
     }
   }
 
-  #hold({ key, protocol, hostPorts }: BalancedPort, before?: Entry['held']): Entry['held'] {
-    const held = new Map<number, Disposable[]>();
-    const added: Disposable[] = [];
-    if (protocol !== 'tcp' && protocol !== 'udp') return held;
-    try {
-      for (const port of hostPorts) {
-        const present = before?.get(port);
-        const sockets = present ?? [];
-        held.set(port, sockets);
-        if (present !== undefined) continue;
-        const hasBothFamilies = this.#options.hasIpv6;
-        const socket = this.#options.reserve({ address: ANY[4], port, protocol, hasBothFamilies }, key);
-        sockets.push(socket);
-        added.push(socket);
+  /** No socket holds a port of a floating address. */
+  #requireFree({ key, protocol, floating = [] }: BalancedPort): void {
+    for (const { address, port } of floating)
+      for (const { port: other } of this.#entries.values()) {
+        const isSame = other.floating?.some((each) => each.address === address && each.port === port);
+        if (isSame === true && other.protocol === protocol && other.key !== key)
+          throw new UserError(
+            'PORT_IN_USE',
+            `port ${port}/${protocol} of ${address} is in use by another service`,
+          );
       }
-      return held;
-    } catch (error) {
-      release(added);
-      throw error;
-    }
   }
-}
 
-function release(held: readonly Disposable[]): void {
-  for (const socket of held) socket[Symbol.dispose]();
+  #hold({ key, protocol, hostPorts, bound = [] }: BalancedPort, before?: HeldPorts): HeldPorts {
+    if (protocol !== 'tcp' && protocol !== 'udp') return new Map();
+    const { hasIpv6: hasBothFamilies, reserve } = this.#options;
+    const ports = [
+      ...hostPorts.map((port) => ({ address: ANY[4], port, protocol, hasBothFamilies })),
+      ...bound.map(({ address, port }) => ({ address, port, protocol })),
+    ];
+    return holdPorts(ports, (port) => reserve(port, key), before);
+  }
 }

@@ -15,4 +15,6 @@ export interface Frontend {
   targets: readonly Target[];
   /** Only for a service. 0: clients do not keep their backend. */
   affinitySeconds?: number;
+  /** Whether the address is a floating one. Its targets are those of all hosts. */
+  isFloating?: true;
 }

@@ -81,10 +81,6 @@ function nameOf({ address, port, protocol }: HostPort): string {
   return `port ${port}/${protocol}${where}`;
 }
 
-function numberOf({ port, protocol }: HostPort): string {
-  return `${port}/${protocol}`;
-}
-
 /** A port that is not free. `key` is the endpoint that it is published for, if any. */
 class PortTaken extends Error {
   readonly port: HostPort;
@@ -104,7 +100,7 @@ export class Services {
   readonly onChange = new Listeners();
   readonly #options: ServicesOptions;
   readonly #table = new PortTable();
-  /** Ports of services, which are reserved on all addresses: "80/tcp" → key of the service port. */
+  /** Ports of services: "port 80/tcp", with its address if it has one → key of the service port. */
   readonly #reserved = new Map<string, string>();
   /** Where the search for any free port continues. */
   #next = 0;
@@ -172,10 +168,10 @@ export class Services {
     try {
       if (other !== undefined) throw new PortTaken(port, other.key);
       const held = this.#bind(port);
-      this.#reserved.set(numberOf(port), service);
+      this.#reserved.set(nameOf(port), service);
       return {
         [Symbol.dispose]: () => {
-          this.#reserved.delete(numberOf(port));
+          this.#reserved.delete(nameOf(port));
           held[Symbol.dispose]();
         },
       };
@@ -231,7 +227,7 @@ export class Services {
     const places = placesOf(this.#options.ownerOf(key), request, this.#options.hasIpv6);
     if (request.hostPort === 0) return this.#chooseAny(key, request, places);
     const { hostPort, hostPortEnd, protocol } = request;
-    if (hostPortEnd <= hostPort && this.#reserved.has(`${hostPort}/${protocol}`))
+    if (hostPortEnd <= hostPort && this.#reserved.has(`port ${hostPort}/${protocol}`))
       this.onWanted.emit(hostPort, protocol);
     let taken: PortTaken | undefined;
     for (let port = hostPort; port <= Math.max(hostPort, hostPortEnd); port++) {
@@ -324,7 +320,9 @@ export class Services {
   #refusalOf({ port, key }: PortTaken): UserError {
     const { ownerOf, userOf, serviceOf } = this.#options;
     if (key === undefined) {
-      const service = this.#reserved.get(numberOf(port));
+      const overlaps = (name: string): boolean =>
+        name.startsWith(nameOf(port)) || nameOf(port).startsWith(name);
+      const service = [...this.#reserved].find(([name]) => overlaps(name))?.[1];
       const process = (): string =>
         userOf(port) ?? userOf({ ...port, address: ANY[6] }) ?? 'a process of the host';
       const user = service === undefined ? process() : serviceOf(service);

@@ -41,6 +41,8 @@ export interface HostRoutingOptions extends Pick<StaleOptions, 'isOurs' | 'isLiv
   conntrack: Conntrack;
   /** Returns the published ports. */
   frontends: () => Frontend[];
+  /** Returns the floating addresses. */
+  floating: () => readonly string[];
   /** Returns the subnets of the networks. */
   subnets: () => SubnetWithOptions[];
   /** Destinations that are reached without masquerading. */
@@ -98,7 +100,7 @@ export class HostRouting {
   constructor(options: HostRoutingOptions) {
     this.#options = options;
     const ownAddresses = (): Set<string> =>
-      new Set(options.netlink.addresses().map(({ address }) => address));
+      new Set([...options.netlink.addresses().map(({ address }) => address), ...options.floating()]);
     this.#stale = new StaleConnections(this.#tracked, { ...options, ownAddresses });
     this.#state = { isDirect: options.isDirect, chains: [], lacksInput: false };
   }
@@ -159,6 +161,11 @@ export class HostRouting {
       this.#tables.update(facts, frontends);
       if (this.#stale.follow(frontends)) this.#draining?.wake();
     });
+  }
+
+  /** Writes what has changed. Does nothing before `start`. Throws KernelError. */
+  writeTables(): void {
+    if (this.#facts !== undefined) this.#tables.update(this.#facts, this.#options.frontends());
   }
 
   /** Call it after an endpoint was removed. */
@@ -276,7 +283,9 @@ export class HostRouting {
     const subnets = this.#options.subnets();
     const bridges = netlink.links().flatMap(({ kind, name }) => (kind === 'bridge' ? name : []));
     const forwarding = ipv6Forwarding();
-    const needsIpv6 = !isDirect && subnets.some(({ cidr }) => cidr.includes(':'));
+    const floating = this.#options.floating();
+    const forwarded = isDirect ? floating : subnets.map(({ cidr }) => cidr);
+    const needsIpv6 = forwarded.some((each) => each.includes(':'));
     const closesIpv6 = forwarding === 'for weir' || (forwarding === 'off' && needsIpv6);
     const isInside = (bridge: string): boolean => !uplinks.current.some(({ name }) => name === bridge);
     return {
@@ -289,6 +298,7 @@ export class HostRouting {
       bridges: closesIpv6 ? bridges : [],
       insideBridges: namedUplinks.length > 0 ? bridges.filter(isInside) : [],
       closesIpv6,
+      floating,
       hasFirewalld: chains.some(({ table }) => table === 'firewalld'),
     };
   }

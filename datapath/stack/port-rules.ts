@@ -1,13 +1,13 @@
 /** The part of weir's tables that leads clients of published ports to containers. Pure functions. */
-import { createHash } from 'node:crypto';
 import { familyOf, parseCidr } from '../../base/index.ts';
 import type { Family } from '../../base/index.ts';
 import { StackTag } from '../../bpf/index.ts';
 import { nft } from '../../kernel/index.ts';
 import type { NftChain, NftSet, TableContent } from '../../kernel/index.ts';
-import type { Frontend, Target } from '../service/frontend.ts';
+import type { Frontend } from '../service/frontend.ts';
 import { isWildcard } from '../service/port-table.ts';
 import { OWN_DEVICES, PUBLISHED, TCP, UDP } from './marks.ts';
+import { clientSets, matchOf, serviceChain } from './service-rules.ts';
 
 export interface PortOptions {
   family: Family;
@@ -17,20 +17,15 @@ export interface PortOptions {
   devices: readonly string[] | undefined;
 }
 
-/** The chain that renews the affinity of clients. It is for packets that the host's rules have accepted. */
-export const AFFINITY = 'affinity';
-
 /** The sets with all published ports. */
 const PORTS = 'published-ports';
 const LINK_LOCAL = parseCidr('fe80::/10');
 /** The ICMP message about a packet that is too large. */
 const TOO_BIG = { 4: [nft.protocol(1), nft.icmpType(3)], 6: [nft.protocol(58), nft.icmpType(2)] } as const;
-function onDevices(devices: PortOptions['devices'], rule: nft.Rule): nft.Rule[] {
-  return devices?.map((name) => [nft.input(name), ...rule]) ?? [rule];
-}
 
-function portOf({ protocol, port }: Pick<Frontend, 'protocol' | 'port'>): nft.Rule {
-  return [nft.protocol(protocol), nft.ports(nft.PORT, { first: port, last: port })];
+/** Returns the rule for each of the devices. */
+export function onDevices(devices: PortOptions['devices'], rule: nft.Rule): nft.Rule[] {
+  return devices?.map((name) => [nft.input(name), ...rule]) ?? [rule];
 }
 
 /** Returns one set for the ports on single addresses, and one for those on all. With `data`, they are maps to the target. */
@@ -48,43 +43,6 @@ function portSets(name: string, { family, frontends }: PortOptions, data?: nft.F
   ].map((set) => (data ? Object.assign(set, { data }) : set));
 }
 
-/** The clients that keep a backend. The set goes when its backend does. */
-function clientsOf({ address, protocol, port }: Frontend, target: Target): NftSet {
-  const hash = createHash('sha256').update(`${target.address} ${target.port}`).digest('hex');
-  return { name: `clients-${protocol}-${port}-${hash.slice(0, 12)}`, key: [nft.SOURCE[familyOf(address)]] };
-}
-
-/** The hash of a connection selects its backend; with affinity, that of its client. */
-function serviceChain(service: Frontend): NftChain {
-  const { address, protocol, port, targets, affinitySeconds } = service;
-  const client = nft.SOURCE[familyOf(address)];
-  const fields = affinitySeconds ? [client] : [client, nft.SOURCE_PORT];
-  const total = targets.reduce((sum, { weight }) => sum + weight, 0);
-  const lead = (condition: nft.Term, target: Target): nft.Rule => [
-    nft.protocol(protocol),
-    condition,
-    nft.dnat(target),
-  ];
-  const kept = affinitySeconds
-    ? targets.map((target) => lead(nft.inSet(clientsOf(service, target)), target))
-    : [];
-  let below = 0;
-  const chosen = targets.map((target) => {
-    below += target.weight;
-    return lead(below < total ? nft.hashed(fields, below, total) : [], target);
-  });
-  return { name: `service-${protocol}-${port}`, rules: [...kept, ...chosen] };
-}
-
-function affinityRules(service: Frontend): nft.Rule[] {
-  const { protocol, targets, affinitySeconds = 0 } = service;
-  return targets.map((target) => [
-    nft.within(nft.DESTINATION, parseCidr(target.address)),
-    ...portOf({ protocol, port: target.port }),
-    nft.remember(clientsOf(service, target), affinitySeconds),
-  ]);
-}
-
 /** Translates destinations, after the nat rules of iptables and before those of firewalld. */
 export function translationRules(options: PortOptions, isDirect: boolean): TableContent {
   const { family, devices } = options;
@@ -92,17 +50,12 @@ export function translationRules(options: PortOptions, isDirect: boolean): Table
     ({ targets }) => !isDirect && targets[0] && familyOf(targets[0].address) === family,
   );
   const services = frontends.filter(({ affinitySeconds }) => affinitySeconds !== undefined);
-  const sticky = services.filter(({ affinitySeconds }) => affinitySeconds !== 0);
   const plain = frontends.filter(({ affinitySeconds }) => affinitySeconds === undefined);
   const maps = portSets('ports', { ...options, frontends: plain }, [nft.DESTINATION[family], nft.PORT]);
   const chains = services.map(serviceChain);
   const sets = portSets(PORTS, options);
   return {
-    sets: [
-      ...sets,
-      ...maps,
-      ...sticky.flatMap((service) => service.targets.map((target) => clientsOf(service, target))),
-    ],
+    sets: [...sets, ...maps, ...services.flatMap(clientSets)],
     chains: [
       {
         name: 'prerouting',
@@ -118,11 +71,10 @@ export function translationRules(options: PortOptions, isDirect: boolean): Table
           // in Linux 6.1, a rule cannot ask whether a map has a key
           ...(isDirect ? [] : sets.map((set) => [nft.inSet(set), nft.addLabel(PUBLISHED)])),
           ...maps.map((map) => [nft.dnatByMap(family, map)]),
-          ...services.map((service, at) => [...portOf(service), nft.goTo(chains[at]!.name)]),
+          ...services.map((service, at) => [...matchOf(service), nft.goTo(chains[at]!.name)]),
         ],
       },
       ...chains,
-      { name: AFFINITY, rules: sticky.flatMap(affinityRules) },
     ],
   };
 }
@@ -159,7 +111,7 @@ export function inputRules(options: PortOptions): TableContent {
         // the host refuses the clients of a service without backends
         ...frontends
           .filter(({ targets }) => targets.length === 0)
-          .map((each) => [...portOf(each), nft.state('new'), nft.accept]),
+          .map((each) => [...matchOf(each), nft.state('new'), nft.accept]),
         [tag],
         [nft.status('dnat'), nft.setPriority(StackTag.STACK_REDIRECTED)],
         [nft.copyToLoopback(family)],

@@ -4,11 +4,13 @@ import type { Family } from '../../base/index.ts';
 import { StackTag } from '../../bpf/index.ts';
 import { nft } from '../../kernel/index.ts';
 import type { NftChain, TableContent } from '../../kernel/index.ts';
+import { floatingRules } from '../floating/rules.ts';
 import type { Frontend } from '../service/frontend.ts';
 import { OWN_DEVICES, PUBLISHED, RESTRICTED } from './marks.ts';
 import { masqueradeRules, UNMASQUERADED } from './masquerade-rules.ts';
 import type { MasqueradeOptions } from './masquerade-rules.ts';
-import { AFFINITY, inputRules, translationRules } from './port-rules.ts';
+import { inputRules, translationRules } from './port-rules.ts';
+import { affinityRules } from './service-rules.ts';
 
 /** What the tables depend on besides published ports. */
 export interface HostFacts extends Pick<MasqueradeOptions, 'masqueradePorts' | 'subnets'> {
@@ -26,8 +28,12 @@ export interface HostFacts extends Pick<MasqueradeOptions, 'masqueradePorts' | '
   closesIpv6: boolean;
   /** weir's policy for firewalld accepts all packets to containers. */
   hasFirewalld: boolean;
+  /** The floating addresses. */
+  floating: readonly string[];
 }
 
+/** The chain that renews the affinity of clients. It is for packets that the host's rules have accepted. */
+const AFFINITY = 'affinity';
 const RST = 4;
 /** Shows the programs that the table exists (stray-reset.h). */
 const RESETS: NftChain = {
@@ -102,15 +108,19 @@ export function tableOf(
   all: readonly Frontend[],
   takesInput = true,
 ): TableContent {
-  const frontends = all.filter(
+  const ofFamily = all.filter(
     ({ address }) => familyOf(address) === family && !/^(?:127\.|::1$)/.test(address),
   );
+  const frontends = ofFamily.filter(({ isFloating }) => !isFloating);
+  const addresses = facts.floating.filter((address) => familyOf(address) === family);
+  const floating = ofFamily.filter(({ address, isFloating }) => isFloating && addresses.includes(address));
   const translated = facts.isDirect ? [] : frontends;
   const nativeCidrs = facts.nativeCidrs.map(parseCidr).filter((cidr) => cidr.family === family);
   const subnets = facts.subnets.filter(({ cidr }) => cidr.includes(':') === (family === 6));
   const devices = namedDevices(facts);
   const parts = [
     translationRules({ family, frontends, devices }, facts.isDirect),
+    floatingRules(addresses, { family, frontends: floating, devices }),
     masqueradeRules({
       ...facts,
       family,
@@ -121,14 +131,17 @@ export function tableOf(
     }),
     ...(takesInput ? [inputRules({ family, frontends, devices })] : []),
   ];
-  const hasAffinity = translated.some(({ affinitySeconds = 0 }) => affinitySeconds > 0);
+  const affinity = [...translated, ...floating]
+    .filter(({ targets }) => targets[0] && familyOf(targets[0].address) === family)
+    .flatMap(affinityRules);
   const native = nativeCidrs.map((cidr) => nft.within(nft.DESTINATION, cidr));
   return {
     sets: parts.flatMap(({ sets }) => sets),
     chains: [
       forwardChain(family, facts),
       RESETS,
-      { name: 'to-containers', rules: toContainers(family, facts, hasAffinity) },
+      { name: 'to-containers', rules: toContainers(family, facts, affinity.length > 0) },
+      { name: AFFINITY, rules: affinity },
       { name: 'from-containers', rules: fromContainers(facts, native) },
       ...parts.flatMap(({ chains }) => chains),
     ],

@@ -6,7 +6,7 @@
 import type { Log } from '../../base/index.ts';
 import type { DatapathObject, UplinkProgram } from '../../bpf/index.ts';
 import { detachClsact, KernelError } from '../../kernel/index.ts';
-import type { Link, Netlink } from '../../kernel/index.ts';
+import type { InterfaceAddress, Link, Netlink } from '../../kernel/index.ts';
 import { bridgesOf, loopbackOf, uplinksOf } from './choice.ts';
 import type { Uplink } from './choice.ts';
 import { routerSourcesOf, sourcesOf, writeSources } from './sources.ts';
@@ -19,6 +19,8 @@ export interface UplinkOptions {
   log: Log;
   /** Names of the uplinks. If empty, they are detected. */
   names: string[];
+  /** Returns the addresses that are not floating. Default: all. */
+  ownOf?: (addresses: InterfaceAddress[]) => InterfaceAddress[];
 }
 
 const NONE = { ip4: '0.0.0.0', ip6: '::' };
@@ -75,8 +77,7 @@ export class Uplinks {
   addresses(): string[] {
     const { netlink } = this.#options;
     const inside = new Set(netlink.links().flatMap((link) => (this.#isInside(link) ? link.index : [])));
-    return netlink
-      .addresses()
+    return this.#own()
       .filter(({ ifindex, scope }) => !inside.has(ifindex) && scope === 'global')
       .map(({ address }) => address);
   }
@@ -89,6 +90,11 @@ export class Uplinks {
     return link !== undefined && this.#isInside(link);
   }
 
+  #own(): InterfaceAddress[] {
+    const { netlink, ownOf = (all) => all } = this.#options;
+    return ownOf(netlink.addresses());
+  }
+
   #isInside({ index, name, kind }: Link): boolean {
     return OWN_DEVICE.test(name) || (kind === 'bridge' && !has(this.#current, { ifindex: index }));
   }
@@ -99,7 +105,7 @@ export class Uplinks {
    */
   async refresh(): Promise<void> {
     const { netlink, names } = this.#options;
-    const host = { links: netlink.links(), addresses: netlink.addresses(), routes: netlink.routes() };
+    const host = { links: netlink.links(), addresses: this.#own(), routes: netlink.routes() };
     const uplinks = uplinksOf(host, names);
     const bridges = bridgesOf(host).filter((bridge) => !has(uplinks, bridge));
     const loopback = loopbackOf(host);

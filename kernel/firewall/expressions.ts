@@ -16,6 +16,8 @@ export interface Field {
   /** Its number among the types of the command nft. */
   type: number;
   size: number;
+  /** Whether it is a number in the host's byte order. */
+  isHostOrder?: true;
   load: (register: number) => Buffer;
 }
 
@@ -90,6 +92,12 @@ export const DESTINATION = {
   6: payload(HEADER.network, 24, 16, 8),
 } as const;
 export const PROTOCOL: Field = { type: 12, size: 1, load: (register) => meta(META.protocol, register) };
+export const PRIORITY: Field = {
+  type: 23,
+  size: 4,
+  isHostOrder: true,
+  load: (register) => meta(META.priority, register),
+};
 export const SOURCE_PORT = payload(HEADER.transport, 0, 2, 13);
 export const PORT = payload(HEADER.transport, 2, 2, 13);
 
@@ -161,14 +169,19 @@ export function inSet({ name, key }: SetKey): Term {
   return [...loadAll(key), expression('lookup', text(1, name), u32be(2, 1))];
 }
 
+/** Loads one of `total` values. The seed is fixed, so all hosts get the same one. */
+function hash(fields: readonly Field[], total: number): Buffer[] {
+  // source, result, length, modulus, seed
+  const data = [u32be(1, 2), u32be(2, 1), u32be(3, lengthOf(fields)), u32be(4, total), u32be(5, 1)];
+  return [...loadAll(fields, 2), expression('hash', ...data)];
+}
+
 /** The hash of the fields is one of the first `below` of `total` values. */
 export function hashed(fields: readonly Field[], below: number, total: number): Term {
-  // source, result, length, modulus, seed
-  const hash = [u32be(1, 2), u32be(2, 1), u32be(3, lengthOf(fields)), u32be(4, total), u32be(5, 1)];
   // source, result, to network order, length, size of a number
   const order = [u32be(1, 1), u32be(2, 1), u32be(3, 1), u32be(4, 4), u32be(5, 4)];
   const limit = compare(word(below).reverse(), OPERATOR.less);
-  return [...loadAll(fields, 2), expression('hash', ...hash), expression('byteorder', ...order), limit];
+  return [...hash(fields, total), expression('byteorder', ...order), limit];
 }
 
 function hasBit(key: number, bit: number): Term {
@@ -204,6 +217,16 @@ export const count: Term = [expression('counter')];
 
 export function setPriority(value: number): Term {
   return [immediate(word(value)), expression('meta', u32be(2, META.priority), u32be(3, 1))]; // key, source
+}
+
+/** Makes the hash of the fields the key PRIORITY. The command nft has no type for a map with the hash itself as its key. */
+export function hashToPriority(fields: readonly Field[], total: number): Term {
+  return [...hash(fields, total), expression('meta', u32be(2, META.priority), u32be(3, 1))];
+}
+
+/** Drops the packet, and answers that the port is unreachable. */
+export function reject(family: Family): Term {
+  return [expression('reject', u32be(1, 0), bytes(2, Buffer.of(family === 4 ? 3 : 4)))]; // type: ICMP, code
 }
 
 export function addMark(bits: number): Term {

@@ -58,7 +58,8 @@ function encode(fields: readonly Field[], values: string): Buffer {
   const all = Buffer.alloc(sizeOf(fields));
   for (const [index, value] of values.split(' ').entries()) {
     const [at, size] = [lengthOf(fields.slice(0, index)), fields[index]?.size ?? 0];
-    if (size > 2) all.set(rawAddress(value), at);
+    if (fields[index]?.isHostOrder) all.writeUInt32LE(Number(value), at);
+    else if (size > 2) all.set(rawAddress(value), at);
     else all.writeUIntBE(Number(value), at, size);
   }
   return all;
@@ -66,8 +67,9 @@ function encode(fields: readonly Field[], values: string): Buffer {
 
 function decode(fields: readonly Field[], all: Buffer | undefined): string {
   if (all?.length !== sizeOf(fields)) return '';
-  const values = fields.map(({ size }, index) => {
+  const values = fields.map(({ size, isHostOrder }, index) => {
     const at = lengthOf(fields.slice(0, index));
+    if (isHostOrder) return all.readUInt32LE(at);
     return size > 2 ? addressText(all.subarray(at, at + size)) : all.readUIntBE(at, size);
   });
   return values.join(' ');

@@ -22,6 +22,7 @@ enum ipcache_flag {
 	IPCACHE_SERVICE = 4,	/* the address of a service */
 	IPCACHE_REMOTE = 8,	/* a container of another host, whose address is `tunnel` */
 	IPCACHE_NAMED = 16,	/* an external address to which a DNS name of the policy has resolved */
+	IPCACHE_FLOATING = 32,	/* a floating address: the host's, but only for ping and its own ports */
 };
 
 /* BPF_MAP_TYPE_LPM_TRIE requires the prefix length first. For an IPv4 prefix of n bits it is 96 + n. */
@@ -69,6 +70,21 @@ static __always_inline bool is_host(const struct addr *address)
 	return entry && entry->identity == IDENTITY_HOST;
 }
 
+static __always_inline bool is_floating(const struct addr *address)
+{
+	const struct ipcache_entry *entry = ipcache_lookup(address);
+
+	return entry && (entry->flags & IPCACHE_FLOATING);
+}
+
+/* Whether an address belongs to the host, and is not floating. */
+static __always_inline bool is_ordinary_host(const struct addr *address)
+{
+	const struct ipcache_entry *entry = ipcache_lookup(address);
+
+	return entry && entry->identity == IDENTITY_HOST && !(entry->flags & IPCACHE_FLOATING);
+}
+
 /* Whether an address belongs to another host of the cluster. */
 static __always_inline bool is_other_host(const struct addr *address)
 {
@@ -77,12 +93,12 @@ static __always_inline bool is_other_host(const struct addr *address)
 	return entry && entry->identity == IDENTITY_REMOTE_NODE;
 }
 
-/* Whether an address belongs to a service. */
-static __always_inline bool is_virtual(const struct addr *address)
+/* Whether an address is that of a service or a floating one. Ports that are published on all addresses are not on these. */
+static __always_inline bool has_own_ports(const struct addr *address)
 {
 	const struct ipcache_entry *entry = ipcache_lookup(address);
 
-	return entry && (entry->flags & IPCACHE_SERVICE);
+	return entry && (entry->flags & (IPCACHE_SERVICE | IPCACHE_FLOATING));
 }
 
 static __always_inline bool identity_is_world(__u32 identity)

@@ -26,8 +26,9 @@ static __always_inline bool frontend_resolve(struct context *context, bool is_vi
 {
 	struct packet *packet = &context->packet;
 	struct tuple *tuple = &packet->tuple;
+	const bool is_exact = is_virtual || (context->destination.ipcache_flags & IPCACHE_FLOATING);
 	const struct service *service =
-		service_find(&packet->destination, tuple->destination_port, tuple->protocol, is_virtual);
+		service_find(&packet->destination, tuple->destination_port, tuple->protocol, is_exact);
 
 	if (!service)
 		return false;

@@ -21,7 +21,7 @@ static __always_inline bool loopback_needs_ipv4(struct __sk_buff *skb)
 		return false;
 	address = addr_from6(&ip->daddr);
 	service = service_find(&address, l4->destination, ip->nexthdr, false);
-	return service && addr_is4(&service->address) && !addr_is_link_local6(&address);
+	return service && addr_is4(&service->address) && !addr_is_link_local6(&address) && !is_floating(&address);
 }
 
 /*

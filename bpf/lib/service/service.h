@@ -102,18 +102,18 @@ static __always_inline const struct backend *backend_find(__u32 service, __u32 s
 }
 
 /*
- * Returns the frontend for an address and port, or NULL. `is_virtual` means that the address belongs to a service,
- * otherwise the caller must check that it is the host's.
+ * Returns the frontend for an address and port, or NULL. `has_own_ports` means that the address belongs to a service or
+ * is floating, otherwise the caller must check that it is the host's.
  */
 static __always_inline const struct service *service_find(const struct addr *address, __be16 port, __u8 protocol,
-							  bool is_virtual)
+							  bool has_own_ports)
 {
 	struct service_key key = { .address = *address, .port = port, .protocol = protocol };
 	const struct service *service = bpf_map_lookup_elem(&weir_service, &key);
 
 	if (service)
 		return service;
-	if (is_virtual) {
+	if (has_own_ports) {
 		key.port = 0;
 		key.protocol = 0;
 		return bpf_map_lookup_elem(&weir_service, &key);

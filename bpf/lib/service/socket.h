@@ -189,13 +189,13 @@ static __always_inline bool socket_resolve(struct bpf_sock_addr *ctx, struct add
 	struct peer_key key = { .socket = bpf_get_socket_cookie(ctx) };
 	struct peer peer = { .address = *address, .port = *port };
 	const struct service *service;
-	bool virtual;
+	bool is_exact;
 
 	if (!socket_is_host(ctx))
 		return false;
-	virtual = is_virtual(address);
-	service = service_find(address, *port, ctx->protocol, virtual);
-	if (!service || !(virtual || is_local_address(address)))
+	is_exact = has_own_ports(address);
+	service = service_find(address, *port, ctx->protocol, is_exact);
+	if (!service || !(is_exact || is_local_address(address)))
 		return false;
 	if (addr_is4(&service->address) == addr_is4(address)) {
 		if (!socket_target(service, ctx, address, port))

@@ -27,7 +27,7 @@ static __always_inline bool is_stray_reset(struct __sk_buff *skb)
 	config = config_get();
 	bpf_skb_load_bytes_relative(skb, next, &protocol, sizeof(protocol), BPF_HDR_START_NET);
 	bpf_skb_load_bytes_relative(skb, l4 + TCP_FLAGS_OFFSET, &flags, sizeof(flags), BPF_HDR_START_NET);
-	if (!config || !(config->flags & CONFIG_HOST_STACK) || protocol != IPPROTO_TCP || flags != TCP_FLAG_RST_BIT)
+	if (!config || protocol != IPPROTO_TCP || flags != TCP_FLAG_RST_BIT)
 		return false;
 	bpf_skb_load_bytes_relative(skb, l4, &port, sizeof(port), BPF_HDR_START_NET);
 	if (is6)
@@ -36,5 +36,7 @@ static __always_inline bool is_stray_reset(struct __sk_buff *skb)
 	else
 		bpf_skb_load_bytes_relative(skb, offsetof(struct iphdr, saddr), &source.word[3], sizeof(source.word[3]),
 					    BPF_HDR_START_NET);
+	if (!(config->flags & CONFIG_HOST_STACK))
+		return is_floating(&source);
 	return is_masquerade_port(port) || service_find(&source, port, IPPROTO_TCP, false);
 }

@@ -1,0 +1,47 @@
+/**
+ * Maglev's consistent hashing (Eisenbud et al., NSDI 2016). Hosts of different versions share a floating address, so the
+ * result must never change.
+ */
+import { createHash } from 'node:crypto';
+import type { Target } from '../service/frontend.ts';
+
+/**
+ * A prime, so that each step size visits all slots.
+ * @limit services | backends of a port on a floating address | Further backends get no clients from outside.
+ */
+export const MAGLEV_SLOTS = 1021;
+
+interface Player {
+  target: Target;
+  /** The slot that it wants next. */
+  slot: number;
+  step: number;
+  /** It takes a slot when its weight has added up to the largest one. */
+  credit: number;
+}
+
+function nameOf({ address, port }: Target): string {
+  return `${address} ${port}`;
+}
+
+function playerOf(target: Target): Player {
+  const hash = createHash('sha256').update(nameOf(target)).digest();
+  const step = (hash.readUInt32BE(4) % (MAGLEV_SLOTS - 1)) + 1;
+  return { target, slot: hash.readUInt32BE(0) % MAGLEV_SLOTS, step, credit: 0 };
+}
+
+/** Returns the backend of each slot, whatever the order of `targets`. Their weights are positive. */
+export function maglevTable(targets: readonly Target[]): Target[] {
+  const players = targets.toSorted((a, b) => (nameOf(a) < nameOf(b) ? -1 : 1)).map(playerOf);
+  const heaviest = Math.max(...targets.map(({ weight }) => weight));
+  const slots = new Map<number, Target>();
+  while (players.length > 0 && slots.size < MAGLEV_SLOTS)
+    for (const player of players) {
+      player.credit += player.target.weight;
+      if (player.credit < heaviest || slots.size === MAGLEV_SLOTS) continue;
+      player.credit -= heaviest;
+      while (slots.has(player.slot)) player.slot = (player.slot + player.step) % MAGLEV_SLOTS;
+      slots.set(player.slot, player.target);
+    }
+  return [...slots].toSorted(([a], [b]) => a - b).map(([, target]) => target);
+}
