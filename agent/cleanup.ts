@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { createLog, HostError, isListening } from '../base/index.ts';
 import { ManagedCluster } from '../cluster/index.ts';
 import { releasePorts, tearDownHost } from '../datapath/index.ts';
+import { FIREWALL_FILE, FirewallTable } from '../firewall/index.ts';
 import { lockFolder, Netlink } from '../kernel/index.ts';
 import { removeConnector, stopProxies } from '../l7/index.ts';
 import { AUDIT_FILE, HISTORY_FOLDER } from '../observe/index.ts';
@@ -43,6 +44,7 @@ export async function cleanUp(config: AgentConfig): Promise<string[]> {
     const devices = netlink.links().filter((link) => DEVICE.test(link.name) && link.kind === 'veth');
     for (const device of devices) await netlink.deleteLink(device.index);
     await tearDownHost(netlink);
+    new FirewallTable().write(undefined);
     releasePorts(config.masqueradePorts);
     for (const path of [pins, config.pluginSocket]) rmSync(path, { recursive: true, force: true });
     await removeDockerSocket(config);
@@ -55,7 +57,7 @@ export async function cleanUp(config: AgentConfig): Promise<string[]> {
     removeFiles(
       config.stateDir,
       (name) =>
-        [STORE_FILE, AUDIT_FILE, AUTHORITY_FILE].some((file) => name.startsWith(file)) ||
+        [STORE_FILE, AUDIT_FILE, AUTHORITY_FILE, FIREWALL_FILE].some((file) => name.startsWith(file)) ||
         [KEY_FOLDER, SECRETS_FOLDER, HISTORY_FOLDER].includes(name),
     );
     const places = [pins, config.pluginSocket, api, join(config.stateDir, STORE_FILE)];

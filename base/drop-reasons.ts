@@ -67,6 +67,8 @@ export const DROP_REASONS: Readonly<Record<number, readonly [name: string, text:
   239: ['NOT_ROUTABLE', 'Cannot be routed through a container'],
   240: ['STRAY_RESET', 'The host would reset a connection of a container'],
   241: ['LEFT_PROXY', 'Connection no longer passes the proxy'],
+  242: ['HOST_POLICY_DENIED', 'Denied by the host firewall'],
+  243: ['HOST_POLICY_DENY', 'Denied by a deny rule of the host firewall'],
 };
 
 /** No rule allows it. */
@@ -78,6 +80,9 @@ export const DROP_INTERNAL_NETWORK = 211;
 export const DROP_DNS_NAME = 222;
 /** Only the agent reports it: a limit keeps an address of a DNS name from being allowed. */
 export const DROP_NAME_LIMIT = 223;
+/** The host firewall: no rule allows it, or a deny rule matches. */
+export const DROP_HOST_POLICY_DENIED = 242;
+export const DROP_HOST_POLICY_DENY = 243;
 
 /** The reasons for which a server is not there or not ready, as while a stack starts. No rule has denied the packet. */
 export const ABSENCE_DROP_REASONS: ReadonlySet<number> = new Set([151, 158, 169, 210, 221, 224, 241]);
@@ -88,4 +93,6 @@ export const POLICY_DROP_REASONS: ReadonlySet<number> = new Set([
   DROP_POLICY_DENY,
   DROP_AUTH_REQUIRED,
   DROP_DNS_NAME,
+  DROP_HOST_POLICY_DENIED,
+  DROP_HOST_POLICY_DENY,
 ]);

@@ -2,8 +2,8 @@
 import type { Component } from './api.gen.ts';
 import type { Supervisor, Task, TaskOptions } from './supervisor.ts';
 
-/** Functions that return the health of components, by the name of their line in `weir status`. */
-export type Checks = Record<string, () => Component | Promise<Component>>;
+/** Functions that return the health of components, by the name of their line in `weir status`; undefined for no line. */
+export type Checks = Record<string, () => Component | undefined | Promise<Component>>;
 
 export interface Subsystem {
   status?: Checks;

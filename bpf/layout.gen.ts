@@ -1287,6 +1287,8 @@ export const DropReason = {
   DROP_NOT_ROUTABLE: 239,
   DROP_STRAY_RESET: 240,
   DROP_LEFT_PROXY: 241,
+  DROP_HOST_POLICY: 242,
+  DROP_HOST_POLICY_DENY: 243,
 } as const;
 
 /** enum config_flag */
@@ -1297,6 +1299,8 @@ export const ConfigFlag = {
   CONFIG_HOST_STACK: 8,
   CONFIG_HANDED_OVER: 16,
   CONFIG_NAMED_UPLINKS: 32,
+  CONFIG_HOST_POLICY: 64,
+  CONFIG_HOST_AUDIT: 128,
 } as const;
 
 /** enum trace_level */

@@ -2,10 +2,12 @@
 import { ConfigFlag, EMPTY_CONFIG, type Maps, TraceLevel } from '../bpf/index.ts';
 import type { Link } from '../kernel/index.ts';
 import type { DatapathOptions } from './options.ts';
+import { HOST_FLAGS } from './policy/host-subject.ts';
 import type { PortRange } from './service/reserved-ports.ts';
 
 /** Other parts set these when they are ready. */
-const KEPT_FLAGS = ConfigFlag.CONFIG_ENCRYPTED | ConfigFlag.CONFIG_HOST_STACK | ConfigFlag.CONFIG_HANDED_OVER;
+const KEPT_FLAGS =
+  ConfigFlag.CONFIG_ENCRYPTED | ConfigFlag.CONFIG_HOST_STACK | ConfigFlag.CONFIG_HANDED_OVER | HOST_FLAGS;
 
 /** Returns the masquerade ports that were configured before. */
 export function configure(config: Maps['config'], options: DatapathOptions): PortRange | undefined {

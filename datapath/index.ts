@@ -44,3 +44,5 @@ export { datapathChecks } from './status.ts';
 export type { RequestSets } from './policy/request-map.ts';
 export type { SetPair } from './policy/set-pairs.ts';
 export { protectEgressRules } from './protect-egress-rules.ts';
+export { HOST_FIREWALL_TABLE, OWN_DEVICES } from './stack/marks.ts';
+export { masqueradeRanges } from './stack/masquerade-rules.ts';

@@ -126,6 +126,12 @@ export {
   proxyVariablesOf,
 } from './report/proxy-variables.ts';
 export { ALLOW_LABEL, exampleOfItem, mayCover } from './declared/allows.ts';
+export { decideHost, type HostQuery } from './host/decide-host.ts';
+export { resolveHost } from './host/host-entries.ts';
+export { hostPolicyFrom, hostPolicyOf } from './host/host-policy.ts';
+export type { HostClient, HostEntry, HostPolicy, HostVerdict } from './host/host-policy.ts';
+export { type Host, isHostRule, type NumberedRule, selectsHost } from './host/host-rules.ts';
+export { coversPort, hasAllPorts, type HostPorts } from './host/open-ports.ts';
 
 // For trace/, which repeats the steps of a decision to explain them.
 export type { Denial } from './declared/denial-hint.ts';

@@ -174,7 +174,10 @@ export interface Rule {
   /** Canonical labels of the rule itself, used to replace or delete it. They do not select endpoints. */
   labels?: string[];
   description?: string;
-  endpointSelector: LabelSelector;
+  /** A rule has exactly one of both selectors. */
+  endpointSelector?: LabelSelector;
+  /** Selects hosts: the rule is one of the host firewall, and has only items for ingress. */
+  nodeSelector?: LabelSelector;
   ingress?: IngressItem[];
   ingressDeny?: IngressItem[];
   egress?: EgressItem[];

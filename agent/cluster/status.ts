@@ -1,7 +1,7 @@
 /** The lines of `weir status` about this host and its stores. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describeError } from '../../base/index.ts';
-import type { api, Checks } from '../../base/index.ts';
+import type { api } from '../../base/index.ts';
 import type { Cluster, ManagedCluster } from '../../cluster/index.ts';
 import type { Datapath } from '../../datapath/index.ts';
 import type { Store } from '../../kvstore/index.ts';
@@ -22,7 +22,10 @@ interface Sources {
 }
 
 /** `problems` returns what differs on this host from the cluster's definitions. */
-export function clusterChecks(parts: Sources, problems: () => string[] = () => []): Checks {
+export function clusterChecks(
+  parts: Sources,
+  problems: () => string[] = () => [],
+): { node: () => api.Component; kvstore: () => Promise<api.Component> } {
   return { node: () => node(parts), kvstore: () => kvstore(parts, problems) };
 }
 

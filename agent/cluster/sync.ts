@@ -56,7 +56,7 @@ export function openClusterSync(environment: Environment, parts: Sources): Subsy
   const { cluster, containers, hosts, policy } = parts;
   if (cluster === undefined || containers === undefined || hosts === undefined) {
     const status = clusterChecks(parts);
-    return { status: { ...status, kvstore: async () => withEviction(parts, await status.kvstore!()) } };
+    return { status: { ...status, kvstore: async () => withEviction(parts, await status.kvstore()) } };
   }
   const { nodes, store } = cluster;
   const span = { ...parts, ...spanOptions(environment, parts, cluster), containers };

@@ -25,6 +25,7 @@ import {
   socketPath,
   type Reader,
 } from './value.ts';
+import { nodeLabels } from './node-labels.ts';
 import { uniqueLocalPrefix } from './unique-local.ts';
 import { proxyExceptions, proxyUrl, syntheticRange } from './upstream-proxy.ts';
 
@@ -67,6 +68,7 @@ const HOST = {
     integerIn(8, 30),
   ),
   nodeName: setting('<name>', 'name of this host', () => nodeNameOf(hostname()), nodeName),
+  nodeLabels: setting('<key=value,...>', 'labels by which rules select this host', '', nodeLabels),
   nodeAddress: setting('<ip>', 'address of this host (default: that of the uplink)', '', optional(address)),
   uplink: setting(
     '<device>',

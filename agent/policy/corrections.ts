@@ -112,8 +112,8 @@ function allowsWithoutSelector(item: Item): boolean {
 
 /** Whether a container may be selected by both rules. It has one value for each label, but several networks. */
 function canOverlap(first: Rule, second: Rule): boolean {
-  const others = new Map(Object.entries(second.endpointSelector.matchLabels ?? {}));
-  return Object.entries(first.endpointSelector.matchLabels ?? {}).every(
+  const others = new Map(Object.entries(second.endpointSelector?.matchLabels ?? {}));
+  return Object.entries(first.endpointSelector?.matchLabels ?? {}).every(
     ([key, value]) => key === 'weir:network' || (others.get(key) ?? value) === value,
   );
 }

@@ -52,7 +52,7 @@ class Rig {
 
 function idsOf(rules: readonly Rule[]): string {
   return rules
-    .map(({ endpointSelector }) => Object.values(endpointSelector.matchLabels ?? {}).join())
+    .map(({ endpointSelector }) => Object.values(endpointSelector?.matchLabels ?? {}).join())
     .join(' ');
 }
 

@@ -7,6 +7,7 @@ import type { Datapath } from '../../datapath/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { endpointsSubsystem } from './endpoints.ts';
+import { hostFirewallSubsystem } from './host-firewall.ts';
 import { learnedNamesSubsystem } from './learned-names.ts';
 import { policyLabelsSubsystem } from './policy-labels.ts';
 import { policySubsystem } from './policy.ts';
@@ -19,6 +20,7 @@ export const enforcementSubsystem = defineSubsystem({
   needs: [
     policyLabelsSubsystem,
     datapathSubsystem,
+    hostFirewallSubsystem,
     learnedNamesSubsystem,
     policySubsystem,
     servicesSubsystem,
@@ -26,10 +28,12 @@ export const enforcementSubsystem = defineSubsystem({
     runtimeSubsystem,
     endpointsSubsystem,
   ],
-  open: ({ policyLabels, datapath, policy, revisions, services, runtime, endpoints, sourceClaims }) => {
+  open: (inputs) => {
+    const { policyLabels, datapath, policy, revisions, services, runtime, endpoints, sourceClaims } = inputs;
     const restore = async (): Promise<void> => {
       await services.open();
       sourceClaims.commit();
+      await inputs.hostFirewall.commit();
       await datapath.commit();
       const interfaces = new ContainerInterfaces(({ addresses: [address = ''] }) => {
         const sandbox = endpoints.sandboxOf(address);

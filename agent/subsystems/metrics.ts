@@ -1,6 +1,7 @@
 /** Counts flows and requests, and serves all metrics to the API and, if it is configured, to Prometheus. */
 import { backgroundTasks, monotonicClock } from '../../base/index.ts';
 import type { api, Subsystem } from '../../base/index.ts';
+import { firewallMetrics } from '../../firewall/index.ts';
 import { counter, FlowMetrics, MetricsServer, ProxyMetrics, samplesOf } from '../../observe/index.ts';
 import type { Metric } from '../../observe/index.ts';
 import { lostEvents } from '../views/bpf.ts';
@@ -11,6 +12,7 @@ import { defineSubsystem, type InputsOf } from '../subsystem.ts';
 import { clusterSubsystem } from './cluster.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { endpointsSubsystem } from './endpoints.ts';
+import { hostFirewallSubsystem } from './host-firewall.ts';
 import { identitiesSubsystem } from './identities.ts';
 import { identityLabelsSubsystem } from './identity-labels.ts';
 import { learnedNamesSubsystem } from './learned-names.ts';
@@ -30,6 +32,7 @@ const NEEDS = [
   identitiesSubsystem,
   networksSubsystem,
   datapathSubsystem,
+  hostFirewallSubsystem,
   learnedNamesSubsystem,
   policySubsystem,
   identityLabelsSubsystem,
@@ -52,6 +55,7 @@ export const metricsSubsystem = defineSubsystem({
     const read = async (): Promise<Metric[]> => [
       ...(await agentMetrics(inputs, checks)),
       ...events(),
+      ...firewallMetrics(inputs.hostFirewall),
       ...flows.read(),
     ];
     const metrics = async (): Promise<api.MetricSample[]> => samplesOf(await read());

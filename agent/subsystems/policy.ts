@@ -4,6 +4,7 @@ import { PolicyRepository } from '../policy/repository.ts';
 import { PolicyRevisions } from '../policy/revisions.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { datapathSubsystem } from './datapath.ts';
+import { hostFirewallSubsystem } from './host-firewall.ts';
 import { learnedNamesSubsystem } from './learned-names.ts';
 import { policyLabelsSubsystem } from './policy-labels.ts';
 import { storeSubsystem } from './store.ts';
@@ -14,9 +15,10 @@ export const policySubsystem = defineSubsystem({
     storeSubsystem,
     policyLabelsSubsystem,
     datapathSubsystem,
+    hostFirewallSubsystem,
     learnedNamesSubsystem, // rules on DNS names come with their stored addresses
   ],
-  open: ({ config, log, store, datapath, policyLabels, proxyCheck }) => {
+  open: ({ config, log, store, datapath, hostFirewall, policyLabels, proxyCheck }) => {
     const revisions = new PolicyRevisions();
     const policy = new PolicyRepository({
       records: store,
@@ -25,12 +27,13 @@ export const policySubsystem = defineSubsystem({
         accept: (rules) => proxyCheck.require(rules),
         check: (rules) => datapath.enforcement.check(rules),
         apply: (rules, revision) => {
-          datapath.enforcement.apply(rules);
+          hostFirewall.apply(rules, () => datapath.enforcement.apply(rules));
           revisions.add(datapath.policyMap.generation, revision, datapath.enforcement.rules);
           void policyLabels.follow(rules);
         },
       },
     });
+    policy.onApplied.add(() => hostFirewall.save());
     datapath.enforcement.onDeclared.add(() =>
       revisions.add(datapath.policyMap.generation, policy.revision, datapath.enforcement.rules),
     );

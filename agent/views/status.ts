@@ -4,7 +4,7 @@ import type { api, Checks, Supervisor } from '../../base/index.ts';
 
 /** Order of the lines of `weir status`. Other components follow. */
 const ORDER = `
-  node kvstore health docker datapath maps uplink firewall services ipam endpoints policy requests monitor
+  node kvstore health docker datapath maps uplink firewall host-firewall services ipam endpoints policy requests monitor
   ca secrets presets history upstream-proxy metrics audit-log flow-file encryption`
   .trim()
   .split(/\s+/);
@@ -16,9 +16,11 @@ export async function statusOf(checks: Checks, supervisor: Supervisor): Promise<
   const all: Checks = { ...checks, tasks: () => tasks(supervisor) };
   const results = [...new Set([...ORDER, ...Object.keys(all)])].flatMap((name) => {
     const check = all[name];
-    return check === undefined ? [] : checked(check).then((component) => [name, component] as const);
+    return check === undefined
+      ? []
+      : checked(check).then((component) => (component ? [[name, component] as const] : []));
   });
-  const components = Object.fromEntries(await Promise.all(results));
+  const components = Object.fromEntries((await Promise.all(results)).flat());
   const worst = Object.values(components).reduce<api.Health>(
     (state, item) => (RANK[item.state] > RANK[state] ? item.state : state),
     'ok',
@@ -27,7 +29,7 @@ export async function statusOf(checks: Checks, supervisor: Supervisor): Promise<
 }
 
 /** A check that throws an error has failed itself. The others are still shown. */
-async function checked(check: () => api.Component | Promise<api.Component>): Promise<api.Component> {
+async function checked(check: Checks[string]): Promise<api.Component | undefined> {
   try {
     return await check();
   } catch (error) {

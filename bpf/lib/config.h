@@ -12,6 +12,8 @@ enum config_flag {
 	CONFIG_HOST_STACK = 8,	   /* new connections with the world pass the host's stack */
 	CONFIG_HANDED_OVER = 16,   /* so do those that began on the direct way: netfilter knows them now */
 	CONFIG_NAMED_UPLINKS = 32, /* only the devices in weir_uplink carry traffic of containers */
+	CONFIG_HOST_POLICY = 64,   /* the generation has entries for the host (policy/host.h) */
+	CONFIG_HOST_AUDIT = 128,   /* their denials are only logged */
 };
 
 enum trace_level { TRACE_NONE = 0, TRACE_LOW = 1, TRACE_MEDIUM = 2, TRACE_MAX = 3 };

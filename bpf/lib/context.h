@@ -195,11 +195,12 @@ struct context_delivery {
 
 /* Values that would otherwise be on the stack. Each has the data of an earlier packet until its user fills it. */
 struct context_scratch {
-	struct ct_entry entry;	 /* verdict.h, with table.h and traffic.h: a decision on a connection */
-	struct ticket ticket;	 /* table.h: of a new connection */
-	struct edge_key edge;	 /* traffic.h and fast.h */
-	struct edge_count count; /* traffic.h: of a new edge */
-	struct l4_fields fields; /* rewrite.h and family.h */
+	struct ct_entry entry;		   /* verdict.h, with table.h and traffic.h: a decision on a connection */
+	struct ticket ticket;		   /* table.h: of a new connection */
+	struct edge_key edge;		   /* traffic.h and fast.h */
+	struct edge_count count;	   /* traffic.h: of a new edge */
+	struct l4_fields fields;	   /* rewrite.h and family.h */
+	struct policy_result host_verdict; /* host.h */
 };
 
 /* No pinned map and no code of the agent depends on this layout. */

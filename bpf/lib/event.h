@@ -81,6 +81,22 @@ static __always_inline void metric_count(__u8 reason, __u8 direction, __u32 leng
 
 #define EVENT_WORD(type, reason, direction) ((__u32)(type) << 16 | (__u32)(reason) << 8 | (direction))
 
+/* The host firewall decides on the host's port, so its events have that in place of the container's. */
+static __always_inline void event_show_frontend(struct event *event, const struct context *context)
+{
+	if (context->ct.reply) {
+		event->source = context->service.frontend;
+		event->source_port = context->service.frontend_port;
+		event->source_identity = IDENTITY_HOST;
+		event->source_endpoint = 0;
+		return;
+	}
+	event->destination = context->service.frontend;
+	event->destination_port = context->service.frontend_port;
+	event->destination_identity = IDENTITY_HOST;
+	event->destination_endpoint = 0;
+}
+
 /* Emits an event for the current packet. `word` is an EVENT_WORD. */
 __noinline int event_send(__u32 word)
 {
@@ -117,6 +133,8 @@ __noinline int event_send(__u32 word)
 		event->service = context->service.frontend;
 	event->source_port = packet->tuple.source_port;
 	event->destination_port = packet->tuple.destination_port;
+	if (is_host_drop((__u8)(word >> 8)) && context->service.translated && !context->service.is_virtual)
+		event_show_frontend(event, context);
 	event->protocol = packet->protocol;
 	event->tcp_flags = packet->tcp_flags;
 	event->ct_state = context->ct.state;

@@ -112,7 +112,8 @@ static __always_inline bool is_for_container(struct __sk_buff *skb, struct conte
 	if (frontend_resolve(context, false)) {
 		/* link-local packets are not forwarded, so one with the device's MAC is for the host */
 		const struct addr *frontend = &context->service.frontend;
-		bool is_local = addr_is_link_local6(frontend) ? skb->pkt_type == PACKET_HOST : is_ordinary_host(frontend);
+		bool is_local =
+			addr_is_link_local6(frontend) ? skb->pkt_type == PACKET_HOST : is_ordinary_host(frontend);
 
 		if (is_local && is_for_frontend(context))
 			return true;

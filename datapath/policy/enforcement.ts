@@ -16,6 +16,7 @@ import {
   withRules,
 } from '../../policy/index.ts';
 import type { CompiledPolicy, Peer, PolicyContext, Rule } from '../../policy/index.ts';
+import type { HostSubject } from './host-subject.ts';
 import type { Ipcache } from './ipcache.ts';
 import { NamedAddresses, type NamedPeers } from './named-addresses.ts';
 import { type PolicyMap, PolicyTooLargeError } from './map.ts';
@@ -236,6 +237,19 @@ export class Enforcement {
   /** Computes all entries again, for example after a change of network groups. */
   refresh(): void {
     if (!this.#isRestoring) this.#subjects.change(() => this.#replace(this.#compiled));
+  }
+
+  /** Turns the rules for this host on or off, also for open connections. Throws as `apply`. */
+  setHost(host: HostSubject | undefined): void {
+    const before = this.#subjects.host;
+    this.#subjects.host = host;
+    try {
+      this.refresh();
+    } catch (error) {
+      this.#subjects.host = before;
+      throw error;
+    }
+    if (!this.#isRestoring) this.onDeclared.emit(); // the generation is new
   }
 
   #remove(identity: number): void {

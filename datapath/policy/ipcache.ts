@@ -1,5 +1,5 @@
 /** Keeps the ipcache map up to date: the identities of addresses that are not endpoints of this host. */
-import { addressBits, cidrContains, familyOf, parseCidr } from '../../base/index.ts';
+import { addressBits, cidrContains, familyOf, Listeners, parseCidr } from '../../base/index.ts';
 import type { Cidr } from '../../base/index.ts';
 import { IpcacheFlag } from '../../bpf/index.ts';
 import type { IpcacheEntry, IpcacheKey, Maps } from '../../bpf/index.ts';
@@ -114,6 +114,8 @@ function rangesOf({ policy }: IpcacheSources): Map<number, string> {
 }
 
 export class Ipcache {
+  /** Called after `sources.nodes` was set. A listener must not throw. */
+  readonly onNodes = new Listeners();
   readonly #map: Maps['ipcache'];
   readonly #parsed = new Map<string, Cidr>();
   /** Entries in the map, by canonical prefix. */
@@ -250,6 +252,7 @@ export class Ipcache {
       this.#present.delete(text);
       this.#parsed.delete(text);
     }
+    if (sources.nodes !== undefined) this.onNodes.emit();
   }
 
   #add(address: string, entry: IpcacheEntry): void {

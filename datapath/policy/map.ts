@@ -19,6 +19,7 @@ import {
 } from '../../bpf/index.ts';
 import type { Maps, PolicyEntry as MapEntry } from '../../bpf/index.ts';
 import { CONNECTIONS, type PolicyEntry, type RequestEntry } from '../../policy/index.ts';
+import { HOST_FLAGS } from './host-subject.ts';
 import { GENERATIONS, keyOf } from './policy-key.ts';
 import type { NextPolicy } from './renumber.ts';
 import { RequestMap } from './request-map.ts';
@@ -153,7 +154,7 @@ export class PolicyMap {
    * Puts `desired` into force atomically. If this throws, the old policy stays in force. Throws UserError
    * POLICY_TOO_LARGE before anything is written.
    */
-  replace(desired: ReadonlyMap<number, readonly PolicyEntry[]>, requests = NO_REQUESTS): void {
+  replace(desired: ReadonlyMap<number, readonly PolicyEntry[]>, requests = NO_REQUESTS, hostFlags = 0): void {
     const next = this.#generation + 1;
     const bySubject = new Map([...desired].map(([subject, entries]) => [subject, byPeer(entries)]));
     const entries = [...entriesOf(bySubject)];
@@ -162,7 +163,7 @@ export class PolicyMap {
     // delete what an interrupted import may have left under this generation
     if (this.#isInherited) this.#sweep();
     this.requests.replace(this.#generation, requests, () =>
-      this.#write(next, entries, () => this.#activate(next)),
+      this.#write(next, entries, () => this.#activate(next, hostFlags)),
     );
     if (this.#isInherited) this.#sweep();
     else this.#retire(next - 1, entriesOf(this.#bySubject));
@@ -228,9 +229,10 @@ export class PolicyMap {
     }
   }
 
-  #activate(generation: number): void {
+  #activate(generation: number, hostFlags: number): void {
     const config = this.#maps.config.get(0);
-    if (config !== undefined) this.#maps.config.set(0, { ...config, generation });
+    if (config !== undefined)
+      this.#maps.config.set(0, { ...config, generation, flags: (config.flags & ~HOST_FLAGS) | hostFlags });
     this.#generation = generation;
   }
 

@@ -5,10 +5,12 @@ import {
   EndpointIndex,
   PEER_NETWORK,
   type PeerIndex,
+  resolveHost,
   resolver,
   shareOpenNetwork,
 } from '../../policy/index.ts';
-import type { CompiledPolicy, Peer, PolicyContext, Resolution } from '../../policy/index.ts';
+import type { CompiledPolicy, Peer, PolicyContext, PolicyEntry, Resolution } from '../../policy/index.ts';
+import { hostFlagsOf, type HostSubject } from './host-subject.ts';
 import type { PolicyMap } from './map.ts';
 import type { NextPolicy } from './renumber.ts';
 
@@ -22,6 +24,8 @@ export interface Enforced {
 export class Subjects {
   /** All identities of containers, also of other hosts. It is updated with each change, because there may be thousands. */
   readonly endpoints = new EndpointIndex();
+  /** Undefined while the host firewall is off. A change takes effect with the next `replace`. */
+  host: HostSubject | undefined;
   readonly #policyMap: PolicyMap;
   readonly #context: PolicyContext;
   /** Identities of containers on this host. */
@@ -91,7 +95,12 @@ export class Subjects {
   /** Throws UserError POLICY_TOO_LARGE if the maps have no space for a policy. */
   check(policy: CompiledPolicy, peers: PeerIndex): void {
     const resolutions = this.list().map(resolver(policy, peers, this.#snapshot(), SHARED));
-    this.#policyMap.requireSpace(resolutions.reduce((sum, { entries }) => sum + entries.length, 0));
+    this.#policyMap.requireSpace(
+      resolutions.reduce(
+        (sum, { entries }) => sum + entries.length,
+        this.#hostEntries(policy, peers)?.length ?? 0,
+      ),
+    );
     this.#policyMap.requests.requireSpace(
       resolutions.reduce((sum, { requests }) => sum + requests.length, 0),
     );
@@ -110,22 +119,27 @@ export class Subjects {
       if (isCidrIdentity(peer)) return outside.has(peer);
       return peer === PEER_NETWORK || !isEndpointIdentity(peer) || this.endpoints.get(peer) !== undefined;
     };
-    this.#policyMap.replace(new Map([...subjects].map(([id, { entries }]) => [id, entries])), {
-      subjects,
-      hasPeer,
-      formerPeers,
-    });
+    const desired = new Map([...subjects].map(([id, { entries }]) => [id, entries]));
+    const ofHost = this.#hostEntries(policy, peers);
+    if (ofHost !== undefined) desired.set(RESERVED.host, ofHost);
+    this.#policyMap.replace(
+      desired,
+      { subjects, hasPeer, formerPeers },
+      ofHost && this.host && hostFlagsOf(this.host),
+    );
     for (const [id, resolution] of subjects) this.#note(id, resolution);
   }
 
-  /** Adds the entries of subjects for new peers. Default: of all subjects. */
-  addPeers(policy: CompiledPolicy, peers: readonly Peer[] | PeerIndex, subjects = this.list()): void {
+  /** Adds the entries of subjects for new peers. Default: of all subjects and the host. */
+  addPeers(policy: CompiledPolicy, peers: readonly Peer[] | PeerIndex, subjects?: readonly Peer[]): void {
     const resolveOne = resolver(policy, peers, this.#snapshot(), SHARED);
-    for (const subject of subjects) {
+    for (const subject of subjects ?? this.list()) {
       const resolution = resolveOne(subject);
       this.#policyMap.add(subject.id, resolution.entries, resolution.requests);
       this.#note(subject.id, resolution);
     }
+    if (subjects === undefined && this.#policyMap.hasSubject(RESERVED.host))
+      this.#policyMap.add(RESERVED.host, this.#hostEntries(policy, peers) ?? []);
   }
 
   /** Runs a change, then tells the listeners of the request sets about it, also if it fails halfway. */
@@ -140,6 +154,10 @@ export class Subjects {
         return ids.includes(RESERVED.init) || !client || !server || shareOpenNetwork(client, server, context);
       });
     }
+  }
+
+  #hostEntries(policy: CompiledPolicy, peers: readonly Peer[] | PeerIndex): PolicyEntry[] | undefined {
+    return this.host && resolveHost(policy, this.host.host, peers);
   }
 
   #forget(identity: number): void {

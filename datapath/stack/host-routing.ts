@@ -80,6 +80,8 @@ const STACK_FLAGS = ConfigFlag.CONFIG_HOST_STACK | ConfigFlag.CONFIG_HANDED_OVER
 export class HostRouting {
   /** Called when `hasRedirects` has become true. */
   readonly onRedirects = new Listeners();
+  /** Called with all chains after they may have changed. If a listener throws, the check is repeated. */
+  readonly onChains = new Listeners<[readonly Chain[]]>();
   readonly #options: HostRoutingOptions;
   readonly #tables = new OwnTables();
   readonly #tracked = new TrackedConnections(PUBLISHED);
@@ -248,6 +250,7 @@ export class HostRouting {
     const { problem: before, ...state } = this.#state;
     this.#state = state;
     this.#attempt("read the host's rules", () => (state.chains = readChains()), before);
+    this.#attempt('write the host firewall', () => this.onChains.emit(state.chains), before);
     this.#attempt("write weir's tables", () => this.#repairTables(state.chains), before);
     if (this.#deferredSince === undefined)
       this.#attempt("add weir's accept rule", () => ensureAcceptRule(state.chains), before);

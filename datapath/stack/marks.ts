@@ -2,6 +2,8 @@
 
 /** The name of weir's tables in nf_tables. */
 export const TABLE = 'weir';
+/** The table of the host firewall, which firewall/ writes. */
+export const HOST_FIREWALL_TABLE = 'weir-firewall';
 export const OWN_DEVICES = 'weir+';
 /**
  * The bit of the mark for packets to containers that the host forwards only because of weir's rules. The datapath drops

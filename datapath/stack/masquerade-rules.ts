@@ -28,6 +28,11 @@ const RESERVED = { first: 512, last: 599 };
 /** The UDP ports of VXLAN and WireGuard. A container that got one would receive packets of other hosts. */
 const TUNNEL_PORTS = { first: 8472, last: 8474 };
 
+/** Returns the source ports that tell containers from the processes of their host. */
+export function masqueradeRanges(masqueradePorts: PortRange): PortRange[] {
+  return [RESERVED, masqueradePorts];
+}
+
 function sizeOf({ first, last }: PortRange): number {
   return last - first + 1;
 }
@@ -84,7 +89,7 @@ function translations(
 function keptClients({ family, masqueradePorts }: MasqueradeOptions): nft.Rule[] {
   const published = nft.hasLabel(PUBLISHED);
   const inRange = [TCP, UDP, SCTP].flatMap((protocol) =>
-    [RESERVED, masqueradePorts].map((range) => [
+    masqueradeRanges(masqueradePorts).map((range) => [
       published,
       nft.protocol(protocol),
       nft.ports(nft.SOURCE_PORT, range),

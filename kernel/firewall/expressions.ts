@@ -32,7 +32,7 @@ export interface PortRange {
   last: number;
 }
 
-const META = { priority: 2, mark: 3, input: 6, output: 7, protocol: 16, decrypted: 25 } as const;
+const META = { priority: 2, mark: 3, input: 6, output: 7, family: 15, protocol: 16, decrypted: 25 } as const;
 const HEADER = { network: 1, transport: 2 } as const;
 const OPERATOR = { equal: 0, notEqual: 1, less: 2, atMost: 3, atLeast: 5 } as const;
 const CT = { state: 0, direction: 1, status: 2, labels: 13 } as const;
@@ -45,8 +45,10 @@ const NFPROTO = { 4: 2, 6: 10 } as const;
 const FIRST_WORD = 8;
 const TCP = 6;
 const LOOPBACK = { 4: '127.0.0.1', 6: '::1' } as const;
+const LOGGED_BYTES = 256;
 const LOOPBACK_INDEX = 1;
-const LOCAL_ROUTE = 2;
+const ROUTE_TYPE = { local: 2, broadcast: 3, anycast: 4 } as const;
+const FIB = { source: 1, destination: 2, input: 8 } as const;
 
 function expression(name: string, ...data: Buffer[]): Buffer {
   return nested(1, text(1, name), nested(2, ...data));
@@ -156,13 +158,33 @@ export function ports({ load }: Field, { first, last }: PortRange): Term {
   return [load(1), compare(portBytes(first), OPERATOR.atLeast), compare(portBytes(last), OPERATOR.atMost)];
 }
 
+export function icmpTypes({ first, last }: PortRange): Term {
+  if (first === last) return icmpType(first);
+  const limits = [compare(Buffer.of(first), OPERATOR.atLeast), compare(Buffer.of(last), OPERATOR.atMost)];
+  return [payload(HEADER.transport, 0, 1).load(1), ...limits];
+}
+
+/** In a table of the family `inet`, this must precede conditions on addresses. */
+export const ipVersion = (family: Family): Term => [meta(META.family), compare(Buffer.of(NFPROTO[family]))];
+
+function addressType(key: number, type: keyof typeof ROUTE_TYPE): Term {
+  // register, result: type of the address, key
+  return [expression('fib', u32be(1, 1), u32be(2, 3), u32be(3, key)), compare(word(ROUTE_TYPE[type]))];
+}
+
 /** The source or the destination is an address of the host. */
 export function isLocal(side: typeof SOURCE): Term {
-  // register, result: type of the address, key
-  return [
-    expression('fib', u32be(1, 1), u32be(2, 3), u32be(3, side === SOURCE ? 1 : 2)),
-    compare(word(LOCAL_ROUTE)),
-  ];
+  return addressType(side === SOURCE ? FIB.source : FIB.destination, 'local');
+}
+
+export const isTo = (type: keyof typeof ROUTE_TYPE): Term => addressType(FIB.destination, type);
+/** The destination is an address of the device on which the packet has arrived. */
+export const isOfInputDevice = addressType(FIB.destination | FIB.input, 'local');
+
+/** Matches so many packets in a second, which may arrive at once. */
+export function limit(packets: number): Term {
+  // rate, seconds, burst, unit: packets
+  return [expression('limit', u64be(1, BigInt(packets)), u64be(2, 1n), u32be(3, packets), u32be(4, 0))];
 }
 
 export function inSet({ name, key }: SetKey): Term {
@@ -214,6 +236,11 @@ export const accept = verdict(1);
 export const jump = (chain: string): Term => verdict(-3, text(2, chain));
 export const goTo = (chain: string): Term => verdict(-4, text(2, chain));
 export const count: Term = [expression('counter')];
+
+/** Sends the start of the packet to an NFLOG group. */
+export function log(group: number, prefix: string): Term {
+  return [expression('log', bytes(1, portBytes(group)), text(2, prefix), u32be(3, LOGGED_BYTES))];
+}
 
 export function setPriority(value: number): Term {
   return [immediate(word(value)), expression('meta', u32be(2, META.priority), u32be(3, 1))]; // key, source

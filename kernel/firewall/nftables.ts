@@ -24,6 +24,7 @@ const CHAIN = { table: 1, name: 3, hook: 4, policy: 5, use: 6, type: 7 } as cons
 const HOOK_NUMBER = 1;
 const RULE = { table: 1, chain: 2, handle: 3, expressions: 4 } as const;
 const EXPRESSION = { name: 1, data: 2 } as const;
+const COUNTER = { bytes: 1, packets: 2 } as const;
 const META_KEY = 2;
 const DEVICE_NAMES: readonly number[] = [6, 7];
 const COMPARED = 3;
@@ -77,11 +78,11 @@ export function listIn(
 }
 
 /** Returns table and name of the first chain that has rules for packets of the host itself, or drops them. */
-export function findHostChain(exceptTable: string): string | undefined {
+export function findHostChain(exceptTables: readonly string[]): string | undefined {
   const chain = list('chains').find(({ family, found }) => {
     const hook = hookOf(found);
     if (hook === undefined || readText(found, CHAIN.type) === 'nat') return false;
-    if (readText(found, CHAIN.table) === exceptTable) return false;
+    if (exceptTables.includes(readText(found, CHAIN.table) ?? '')) return false;
     if (family !== NETDEV && !HOST_HOOKS.includes(hook)) return false;
     return readNumber(found, CHAIN.policy) !== ACCEPT || readNumber(found, CHAIN.use) !== 0;
   });
@@ -112,11 +113,35 @@ export function nftChains(): Chain[] {
   return [...chains.values()];
 }
 
-function decodeRule(rule: Attributes): FirewallRule {
-  const expressions = decodeList(rule.get(RULE.expressions) ?? Buffer.alloc(0)).map(([, value]) => {
+export interface Counter {
+  packets: number;
+  bytes: number;
+}
+
+/** Returns the last counter of each chain of a table that has one. */
+export function readCounters(table: Pick<Chain, 'family' | 'table'>): Map<string, Counter> {
+  const counters = new Map<string, Counter>();
+  for (const rule of listIn(table, 'rules')) {
+    const { data } = expressionsOf(rule).find(({ name }) => name === 'counter') ?? {};
+    const read = (type: number): number => Number(data?.get(type)?.readBigUInt64BE() ?? 0n);
+    if (data)
+      counters.set(readText(rule, RULE.chain) ?? '', {
+        packets: read(COUNTER.packets),
+        bytes: read(COUNTER.bytes),
+      });
+  }
+  return counters;
+}
+
+function expressionsOf(rule: Attributes): Expression[] {
+  return decodeList(rule.get(RULE.expressions) ?? Buffer.alloc(0)).map(([, value]) => {
     const found = decodeAttributes(value);
     return { name: readText(found, EXPRESSION.name) ?? '', data: readNested(found, EXPRESSION.data) };
   });
+}
+
+function decodeRule(rule: Attributes): FirewallRule {
+  const expressions = expressionsOf(rule);
   const last = expressions.at(-1);
   const jump = last?.name === 'immediate' ? readText(verdictOf(last), VERDICT.chain) : undefined;
   return {

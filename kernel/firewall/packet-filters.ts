@@ -48,11 +48,11 @@ export function removeBranch(from: Chain, name: string): void {
 
 /**
  * Describes the first firewall rule or IPsec policy that applies to packets that this host itself sends or receives;
- * undefined if there is none. The caller's own table does not count.
+ * undefined if there is none. The caller's own tables do not count.
  */
-export function findPacketFilter(ownTable: string): string | undefined {
+export function findPacketFilter(...ownTables: string[]): string | undefined {
   if (hasIpsecPolicies()) return 'IPsec policies';
-  const chain = findHostChain(ownTable);
+  const chain = findHostChain(ownTables);
   if (chain !== undefined) return `firewall rules in ${chain}`;
   const isFiltered = legacyTables().some(({ table }) => LEGACY_FILTERS.includes(table));
   return isFiltered ? 'firewall rules of iptables-legacy' : undefined;

@@ -25,7 +25,11 @@ export interface NftSet extends SetKey {
   data?: readonly Field[];
   /** Without them, rules add the elements, each with a timeout. */
   elements?: Elements;
+  /** Each element begins an interval, or has the data INTERVAL_END and is the first value after one. */
+  hasIntervals?: true;
 }
+
+export const INTERVAL_END = 'end';
 
 const SET = {
   name: 2,
@@ -37,11 +41,13 @@ const SET = {
   limits: 9,
   id: 10,
 } as const;
+const HAS_INTERVALS = 4;
 const IS_MAP = 8;
 const IS_DYNAMIC = 0x30; // NFT_SET_TIMEOUT, NFT_SET_EVAL
+const IS_END = 1;
 const DYNAMIC_SIZE = 65_535;
 const ELEMENTS = 3;
-const ELEMENT = { key: 1, data: 2 } as const;
+const ELEMENT = { key: 1, data: 2, flags: 3 } as const;
 /** An attribute has at most 64 KB. */
 const ELEMENTS_PER_MESSAGE = 500;
 
@@ -76,12 +82,12 @@ function decode(fields: readonly Field[], all: Buffer | undefined): string {
 }
 
 /** `id` is unique in the transaction. */
-export function createSet({ name, key, data, elements }: NftSet, id: number): Step {
+export function createSet({ name, key, data, elements, hasIntervals }: NftSet, id: number): Step {
   return [
     'newSet',
     FLAG.create,
     text(SET.name, name),
-    u32be(SET.flags, (data ? IS_MAP : 0) | (elements ? 0 : IS_DYNAMIC)),
+    u32be(SET.flags, (data ? IS_MAP : 0) | (elements ? 0 : IS_DYNAMIC) | (hasIntervals ? HAS_INTERVALS : 0)),
     u32be(SET.keyType, typeOf(key)),
     u32be(SET.keyLength, sizeOf(key)),
     u32be(SET.id, id),
@@ -102,8 +108,10 @@ export function readElements(table: TableName, { name, key, data = [] }: NftSet)
   const entries = listIn(table, 'elements', text(SET.name, name))
     .flatMap((found) => decodeList(found.get(ELEMENTS) ?? Buffer.alloc(0)))
     .map(([, value]): [string, string] => {
-      const part = (type: number): Buffer | undefined => readNested(decodeAttributes(value), type).get(1);
-      return [decode(key, part(ELEMENT.key)), decode(data, part(ELEMENT.data))];
+      const element = decodeAttributes(value);
+      const part = (type: number): Buffer | undefined => readNested(element, type).get(1);
+      const isEnd = ((element.get(ELEMENT.flags)?.readUInt32BE() ?? 0) & IS_END) !== 0;
+      return [decode(key, part(ELEMENT.key)), isEnd ? INTERVAL_END : decode(data, part(ELEMENT.data))];
     });
   return new Map(entries);
 }
@@ -114,8 +122,13 @@ export function changeElements(set: NftSet, present: Elements): Step[] {
   const keyOf = (values: string): Buffer => nested(ELEMENT.key, bytes(1, encode(key, values)));
   const dataOf = (values: string): Buffer[] =>
     data ? [nested(ELEMENT.data, bytes(1, encode(data, values)))] : [];
-  const removed = difference(present, elements).map(([values]) => nested(1, keyOf(values)));
-  const added = difference(elements, present).map(([values, to]) => nested(1, keyOf(values), ...dataOf(to)));
+  const flagsOf = (to: string): Buffer[] => (to === INTERVAL_END ? [u32be(ELEMENT.flags, IS_END)] : []);
+  const removed = difference(present, elements).map(([values, to]) =>
+    nested(1, keyOf(values), ...flagsOf(to)),
+  );
+  const added = difference(elements, present).map(([values, to]) =>
+    nested(1, keyOf(values), ...dataOf(to), ...flagsOf(to)),
+  );
   return [...inMessages('deleteElements', set, removed), ...inMessages('newElements', set, added)];
 }
 

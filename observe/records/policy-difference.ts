@@ -7,6 +7,7 @@ interface RuleGroup {
   labels: string[];
   rules: number;
   endpointSelector?: Rule['endpointSelector'];
+  nodeSelector?: Rule['nodeSelector'];
 }
 
 export function policyDifference(
@@ -35,6 +36,7 @@ function byLabels(rules: readonly Rule[]): Map<string, Rule[]> {
 }
 
 function describe([, rules]: [string, Rule[]]): RuleGroup {
-  const { labels = [], endpointSelector } = rules[0]!;
-  return { labels, rules: rules.length, ...(labels.length === 0 && { endpointSelector }) };
+  const { labels = [], endpointSelector, nodeSelector } = rules[0]!;
+  const selector = nodeSelector ? { nodeSelector } : { endpointSelector };
+  return { labels, rules: rules.length, ...(labels.length === 0 && selector) };
 }

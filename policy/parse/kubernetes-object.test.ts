@@ -208,8 +208,8 @@ rejects([
   { name: 'no rules', text: cilium({}), says: '$: has no rules; add spec, or specs' },
   {
     name: 'a host policy',
-    text: cilium({ kind: 'CiliumClusterwideNetworkPolicy', spec: { nodeSelector: {}, ...ITEM } }),
-    says: '$.spec.nodeSelector: host policies are not supported yet',
+    text: cilium({ kind: 'CiliumNetworkPolicy', spec: { nodeSelector: {}, ...ITEM } }),
+    says: '$.spec.nodeSelector: is not allowed in a CiliumNetworkPolicy',
   },
   {
     name: 'namespace in a clusterwide policy',

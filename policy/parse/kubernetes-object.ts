@@ -120,10 +120,11 @@ function dialectOf({ kind, network }: Origin): Dialect {
   if (kind === 'CiliumClusterwideNetworkPolicy') {
     return { subject, peer: (field) => withDefaultScope(readPodSelector(field), onAnyNetwork) };
   }
-  if (network === undefined) return { subject, peer: readPodSelector };
+  if (network === undefined) return { subject, peer: readPodSelector, isNamespaced: true };
   return {
     subject,
     peer: (field) => withDefaultScope(readPodSelector(field), (selector) => onNetwork(selector, network)),
+    isNamespaced: true,
   };
 }
 

@@ -99,7 +99,6 @@ const UNSUPPORTED: [name: string, text: string][] = [
     name,
     `endpointSelector: {}\negress: [{${name}: []}]`,
   ]),
-  ['nodeSelector', '[{nodeSelector: {}, ingress: [{}]}]'],
 ];
 
 for (const [name, text] of UNSUPPORTED) {

@@ -1,6 +1,7 @@
 import { UserError } from '../../base/index.ts';
 import { canonicalLabels, formatLabel, isLabelSource } from '../../identity/index.ts';
 import { type Field, quote } from './field.ts';
+import { checkHostRule, parseNodeSelector } from './host-rule.ts';
 import { type SelectorParser, parseEgress, parseIngress } from './item.ts';
 import { requestKindOf } from '../requests/kinds.ts';
 import type { IngressItem, LabelSelector, PortRule, Rule } from '../rule.ts';
@@ -11,6 +12,7 @@ const RULE = {
     'labels',
     'description',
     'endpointSelector',
+    'nodeSelector',
     'ingress',
     'ingressDeny',
     'egress',
@@ -18,7 +20,6 @@ const RULE = {
     'enableDefaultDeny',
     'log',
   ],
-  unsupported: { nodeselector: 'host policies are' },
 } as const;
 const MAX_LOG_VALUE = 32;
 
@@ -28,11 +29,15 @@ export interface Dialect {
   peer: SelectorParser;
   /** Selector for rules without an endpointSelector, as in a Compose service. */
   fixedSubject?: LabelSelector;
+  /** The rules belong to a kind of object that cannot select hosts. */
+  isNamespaced?: true;
 }
 
 export function parseRule(field: Field, dialect: Dialect): Rule {
   const parts = members(field, RULE);
-  const endpointSelector = parseSubjects(field, parts.endpointSelector, dialect);
+  const subjects = parts.nodeSelector
+    ? { nodeSelector: parseHosts(field, parts.nodeSelector, dialect) }
+    : { endpointSelector: parseSubjects(field, parts.endpointSelector, dialect) };
   const readIngress = (item: Field): object => parseIngress(item, dialect.peer);
   const readEgress = (item: Field): object => parseEgress(item, dialect.peer);
   const sections = {
@@ -47,11 +52,25 @@ export function parseRule(field: Field, dialect: Dialect): Rule {
   return {
     ...(parts.labels && { labels: parseRuleLabels(parts.labels) }),
     ...(parts.description && { description: parts.description.text() }),
-    endpointSelector,
+    ...subjects,
     ...sections,
     ...(parts.enableDefaultDeny && { enableDefaultDeny: parseDefaultDeny(parts.enableDefaultDeny) }),
     ...(parts.log && { log: parseLog(parts.log) }),
   };
+}
+
+function parseHosts(rule: Field, field: Field, { fixedSubject, isNamespaced }: Dialect): LabelSelector {
+  if (fixedSubject !== undefined)
+    field.fail(
+      'is not allowed in a service: the rule applies to the service',
+      'move the rule to the top level',
+    );
+  if (isNamespaced)
+    field.fail('is not allowed in a CiliumNetworkPolicy', 'write a CiliumClusterwideNetworkPolicy');
+  if (rule.names().includes('endpointselector'))
+    field.fail('cannot be combined with endpointSelector', 'write one rule for hosts and one for containers');
+  checkHostRule(rule);
+  return parseNodeSelector(field);
 }
 
 function parseSubjects(

@@ -41,7 +41,7 @@ export class NameResolution {
   /** Returns a warning if the endpoints of a rule cannot resolve its DNS names, or any external name. */
   check(rule: CompiledRule, subjects: readonly UsedIdentity[]): RuleWarning[] {
     if (this.#context.mode === 'never') return [];
-    const { endpointSelector, egress = [] } = rule.rule;
+    const { endpointSelector = {}, egress = [] } = rule.rule;
     const names = egress.flatMap(({ toFQDNs = [] }) => toFQDNs);
     const restricts =
       rule.enforces.egress && rule.items.egress.some((item) => isAllow(item) && hasPeers(item));
@@ -74,7 +74,10 @@ function isSuggested({ labels = [] }: Rule): boolean {
   return labels.some((label) => /^(unspec:)?suggested=/.test(label));
 }
 
-function namesWarning({ endpointSelector, enableDefaultDeny }: Rule, missing: NameSelector[]): RuleWarning {
+function namesWarning(
+  { endpointSelector = {}, enableDefaultDeny }: Rule,
+  missing: NameSelector[],
+): RuleWarning {
   const byText = new Map(missing.map((name) => [selectorName(name), name]));
   const more = byText.size > MAX_SHOWN ? ` and ${byText.size - MAX_SHOWN} more` : '';
   const shown = [...byText.keys()].slice(0, MAX_SHOWN).join(', ') + more;

@@ -5,7 +5,7 @@ import { hasMismatch } from '../requests/server-name.ts';
 import type { CompiledPolicy, CompiledRule } from '../resolve/compile.ts';
 import type { Peer } from '../resolve/isolation.ts';
 import { RuleIndex } from '../resolve/rule-index.ts';
-import { matchingPeer } from '../resolve/selector.ts';
+import { endpointSelectorOf, matchingPeer } from '../resolve/selector.ts';
 import type { SecretLookup } from '../secret-use.ts';
 import { type Grant, grantsOf, includesName, KINDS, namesOf, ownerText, subjectOf } from './grant.ts';
 import { httpMistakesOf } from './http-mistakes.ts';
@@ -28,7 +28,7 @@ export class RequestWarnings {
   check(rule: CompiledRule, subjects: readonly Peer[]): string[] {
     if (requestKindsOf([rule.rule]).size === 0) return [];
     const own = grantsOf(rule);
-    const peers = subjects.length === 0 ? [matchingPeer(rule.rule.endpointSelector)] : subjects;
+    const peers = subjects.length === 0 ? [matchingPeer(endpointSelectorOf(rule.rule))] : subjects;
     const all = peers.map((peer) => this.#surroundingsOf(peer));
     const warnings = own.flatMap((grant) => {
       const lifted = overridden(grant, [own, ...all.map(({ grants }) => grants)]);

@@ -40,7 +40,7 @@ export function reportRules(
     return {
       rule: number,
       labels: rule.labels ?? [],
-      selector: selectorText(rule.endpointSelector),
+      selector: selectorText(rule.endpointSelector ?? {}),
       endpoints: subjects.reduce((sum, { endpoints }) => sum + endpoints, 0),
       identities: subjects.length,
       warnings: [
@@ -99,7 +99,7 @@ function selectorsOf(rule: Rule): LabelSelector[] {
     ...(item.fromEndpoints ?? item.toEndpoints ?? []),
     ...(item.fromRequires ?? item.toRequires ?? []),
   ]);
-  return [rule.endpointSelector, ...peers];
+  return rule.endpointSelector === undefined ? peers : [rule.endpointSelector, ...peers];
 }
 
 /** Leaves out the selectors for the DNS server, which need no container. */

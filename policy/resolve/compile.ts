@@ -18,7 +18,7 @@ import type {
 } from '../rule.ts';
 import { secretNames } from '../secret-target.ts';
 import { hasRequestRules, partsOf, type PortPart } from '../requests/port-rule.ts';
-import { Selector } from './selector.ts';
+import { endpointSelectorOf, Selector } from './selector.ts';
 
 /** The peers that an item matches, independent of which endpoints exist. */
 export interface PeerSpec {
@@ -127,7 +127,7 @@ export function withEgress(compiled: CompiledRule, egress: EgressItem[]): Compil
 const compiledRules = new WeakMap<Rule, CompiledRule>();
 
 /** Compiles each rule once, because most rules stay when a policy changes. */
-function compileRule(rule: Rule, number: number): CompiledRule {
+export function compileRule(rule: Rule, number: number): CompiledRule {
   const known = compiledRules.get(rule);
   if (known !== undefined) return known.number === number ? known : { ...known, number };
   const compiled = compileNew(rule, number);
@@ -154,7 +154,7 @@ function compileNew(rule: Rule, number: number): CompiledRule {
     ingress: requirementsOf(rule.ingress?.map((item) => item.fromRequires)),
     egress: requirementsOf(rule.egress?.map((item) => item.toRequires)),
   };
-  return { number, rule, subject: new Selector(rule.endpointSelector), items, requires, enforces };
+  return { number, rule, subject: new Selector(endpointSelectorOf(rule)), items, requires, enforces };
 }
 
 function requirementsOf(requires: (LabelSelector[] | undefined)[] = []): Selector[] {

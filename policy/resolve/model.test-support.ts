@@ -46,7 +46,7 @@ export function model(rules: Rule[], packet: ModelPacket, context: ModelContext)
   const { direction, subject } = packet;
   const selecting = rules
     .map((rule, at) => ({ rule, number: at + 1 }))
-    .filter(({ rule }) => context.mode !== 'never' && selects(rule.endpointSelector, subject));
+    .filter(({ rule }) => context.mode !== 'never' && selects(rule.endpointSelector ?? {}, subject));
   const required = selecting.flatMap(({ rule }) => requirementsOf(rule, direction));
   const rulesMatching = (
     items: (rule: Rule) => (IngressItem | EgressItem)[] | undefined,

@@ -37,7 +37,7 @@ const rulesWithRequests = fc
       }));
     return parsePolicy(JSON.stringify([...some, ...more]), 'random').map((rule): Rule => ({
       ...rule,
-      endpointSelector: pick([{}, {}, rule.endpointSelector]),
+      endpointSelector: pick([{}, {}, rule.endpointSelector ?? {}]),
       ingress: withRequests(rule.ingress),
       egress: withRequests(rule.egress),
       ...pick([{}, {}, { layer: 'labels' }, { layer: 'network' }]),
@@ -54,10 +54,10 @@ function allowing(
   const { direction } = packet;
   const own = rules.filter((rule) => (rule.layer ?? '') === layer);
   const requirements = own.map((rule) => ({
-    endpointSelector: rule.endpointSelector,
+    endpointSelector: rule.endpointSelector ?? {},
     [direction]: rule[direction]?.map(({ fromRequires, toRequires }: Item) => ({ fromRequires, toRequires })),
   }));
-  const allows = ({ endpointSelector }: Rule, item: Item): boolean =>
+  const allows = ({ endpointSelector = {} }: Rule, item: Item): boolean =>
     model([{ endpointSelector, [direction]: [item] }, ...requirements], packet, context).because.includes(1);
   return own.flatMap((rule) =>
     (rule[direction] ?? []).flatMap((item) => {

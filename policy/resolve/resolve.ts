@@ -349,6 +349,7 @@ export class SubjectPolicy {
   }
 
   #sharesNetwork(peer: Peer): boolean {
+    if (this.#subject.id === RESERVED.host) return true;
     for (const network of LabelIndex.of(peer.labels).networks) {
       const group = this.#context.groupOf(network);
       if (group !== 0 && this.#groups.includes(group)) return true;

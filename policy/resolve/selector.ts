@@ -7,7 +7,7 @@ import {
 } from '../../identity/index.ts';
 import type { Peer } from './isolation.ts';
 import { LabelIndex } from './label-index.ts';
-import type { LabelSelector, Operator } from '../rule.ts';
+import type { LabelSelector, Operator, Rule } from '../rule.ts';
 
 /** A condition of a selector. */
 export interface Requirement {
@@ -47,9 +47,21 @@ export class Selector {
    */
   matches(peer: Peer): boolean {
     if (peer.id === RESERVED.init ? !this.#namesInit : !isEndpointIdentity(peer.id)) return false;
-    const labels = LabelIndex.of(peer.labels);
+    return this.matchesLabels(peer.labels);
+  }
+
+  /** Whether these labels match, whatever has them. */
+  matchesLabels(all: readonly string[]): boolean {
+    const labels = LabelIndex.of(all);
     return this.#requirements.every((requirement) => isMet(requirement, labels.values(requirement.name)));
   }
+}
+
+const NO_ENDPOINT: LabelSelector = { matchExpressions: [{ key: NETWORK_LABEL, operator: 'In', values: [] }] };
+
+/** Returns the selector for the endpoints of a rule. That of a rule for hosts matches none. */
+export function endpointSelectorOf({ endpointSelector = NO_ENDPOINT }: Rule): LabelSelector {
+  return endpointSelector;
 }
 
 function isMet({ operator, values }: Requirement, found: ReadonlySet<string> | undefined): boolean {

@@ -290,9 +290,9 @@ const UNSUPPORTED: { name: string; text: string; says: RegExp }[] = [
     says: new RegExp(`${what} not supported yet`),
   })),
   {
-    name: 'a host policy',
-    text: ccnp('{nodeSelector: {matchLabels: {type: worker}}, ingress: [{fromEntities: [cluster]}]}'),
-    says: /\.spec\.nodeSelector: host policies are not supported yet/,
+    name: 'a host policy for egress',
+    text: ccnp('{nodeSelector: {matchLabels: {type: worker}}, egress: [{toEntities: [cluster]}]}'),
+    says: /\.spec\.egress: cannot be combined with nodeSelector/,
   },
   {
     name: 'a selector for the health endpoint',

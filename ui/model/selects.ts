@@ -16,6 +16,7 @@ function valuesFor(labels: readonly string[], key: string): string[] {
 }
 
 export function selects(rule: api.Rule, { identity, containerName }: api.Endpoint): boolean {
+  if (rule['nodeSelector'] !== undefined) return false;
   const labels = [...identity.labels, `weir:name=${containerName}`];
   const { matchLabels = {}, matchExpressions = [] } = (rule['endpointSelector'] ?? {}) as Selector;
   return (

@@ -4,6 +4,7 @@
 #include "../service/balance.h"
 #include "../event.h"
 #include "../network/options.h"
+#include "host.h"
 
 /* Whether policy denials of this side are only logged (audit mode). */
 static __always_inline bool is_audited(const struct context *context, const struct side *side)
@@ -113,6 +114,19 @@ static __always_inline int behind_decide(struct context *context)
 	return reason;
 }
 
+/* Evaluates the host firewall, if the flow is one for the programs (host.h). Returns 0 or a drop reason. */
+static __always_inline int host_side_decide(const struct context *context, const struct side *initiator,
+					    const struct side *responder)
+{
+	if (initiator->endpoint && responder->identity == IDENTITY_HOST)
+		return host_decide(initiator->identity, initiator->identity == IDENTITY_INIT ? PEER_ANY : PEER_NETWORK,
+				   policy_port(&context->packet.tuple, context->ct.reply));
+	if (!bypasses_host_table(context, initiator))
+		return 0;
+	return host_decide(initiator->identity, peer_class(initiator, responder, initiator),
+			   context->service.frontend_port);
+}
+
 /* Evaluates the policies of both sides for a flow, whichever of them sent this packet. Returns 0 or a drop reason. */
 __noinline int flow_decide(void)
 {
@@ -130,6 +144,8 @@ __noinline int flow_decide(void)
 		return DROP_INTERNAL_NETWORK;
 	if (initiator->endpoint)
 		reason = side_decide(DIRECTION_EGRESS);
+	if (!reason && (context->config.flags & CONFIG_HOST_POLICY))
+		reason = host_side_decide(context, initiator, responder);
 	if (!reason && responder->endpoint && responder->range)
 		reason = behind_decide(context);
 	if (!reason && responder->endpoint)

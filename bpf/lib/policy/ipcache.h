@@ -11,6 +11,7 @@ enum identity {
 	IDENTITY_UNKNOWN = 0,
 	IDENTITY_HOST = 1,
 	IDENTITY_WORLD = 2,
+	IDENTITY_UNMANAGED = 3, /* only in the host's entries: a container of another host with that host's address */
 	IDENTITY_INIT = 5,
 	IDENTITY_REMOTE_NODE = 6, /* another host of the cluster */
 };

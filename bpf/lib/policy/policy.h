@@ -97,6 +97,11 @@ static __always_inline bool is_policy_drop(__u32 reason)
 	return reason == DROP_POLICY || reason == DROP_POLICY_DENY || reason == DROP_AUTHENTICATION_REQUIRED;
 }
 
+static __always_inline bool is_host_drop(__u32 reason)
+{
+	return reason == DROP_HOST_POLICY || reason == DROP_HOST_POLICY_DENY;
+}
+
 static __always_inline __u8 policy_match_of(const struct policy_entry *entry, __u32 peer)
 {
 	if (peer == PEER_ANY)

@@ -1,0 +1,35 @@
+/** Keeps the table `inet weir-firewall` in the kernel. */
+import { HOST_FIREWALL_TABLE } from '../datapath/index.ts';
+import { NftTable, readChains, readCounters, removeNftTable } from '../kernel/index.ts';
+import type { Chain, Counter, TableContent } from '../kernel/index.ts';
+import { COUNTING_CHAINS } from './table-content.ts';
+
+export type FirewallCounters = Record<(typeof COUNTING_CHAINS)[number], Counter>;
+
+const NAME = { family: 'inet', table: HOST_FIREWALL_TABLE } as const;
+const NONE: Counter = { packets: 0, bytes: 0 };
+
+/** Each change is one transaction. Methods throw KernelError. */
+export class FirewallTable {
+  #table: NftTable | undefined;
+
+  /** Makes the kernel have this table, or none. `chains` are those that it has now. */
+  write(content: TableContent | undefined, chains: readonly Chain[] = readChains()): void {
+    if (content !== undefined) return void (this.#table ??= new NftTable(NAME)).repair(content, chains);
+    if (chains.some(({ family, table }) => family === NAME.family && table === NAME.table))
+      removeNftTable(NAME);
+    this.close();
+  }
+
+  /** Returns what the table has denied since this process has written it. */
+  counters(): FirewallCounters {
+    const found = readCounters(NAME);
+    return { dropped: found.get('dropped') ?? NONE, audited: found.get('audited') ?? NONE };
+  }
+
+  /** The table stays in force. */
+  close(): void {
+    this.#table?.close();
+    this.#table = undefined;
+  }
+}

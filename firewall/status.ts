@@ -1,0 +1,42 @@
+/** The host firewall in `weir status` and in the metrics. */
+import type { api } from '../base/index.ts';
+import { counter, gauge } from '../observe/index.ts';
+import type { Metric } from '../observe/index.ts';
+import type { HostFirewall } from './host-firewall.ts';
+import { FIREWALL_MODES } from './saved-firewall.ts';
+import { COUNTING_CHAINS } from './table-content.ts';
+
+const MODE_NOTES = { enforce: '', audit: ': denied packets pass', off: ': all ports are open' } as const;
+
+/** Returns undefined if no rule selects the host. */
+export function firewallStatus(firewall: HostFirewall): api.Component | undefined {
+  const { mode, policy, tableProblem, fileProblem } = firewall;
+  if (tableProblem !== undefined) return { state: 'failure', message: `not in force: ${tableProblem}` };
+  if (!policy.isEnforced && fileProblem === undefined) return undefined;
+  const { length } = policy.rules;
+  const message = `${length} ${length === 1 ? 'rule' : 'rules'}, mode ${mode}${MODE_NOTES[mode]}`;
+  if (fileProblem !== undefined)
+    return { state: 'warning', message: `${message}; the next boot would load former rules: ${fileProblem}` };
+  return { state: 'ok', message };
+}
+
+export function firewallMetrics(firewall: HostFirewall): Metric[] {
+  if (!firewall.policy.isEnforced) return [];
+  const counters = firewall.counters();
+  const denied = (unit: 'packets' | 'bytes'): Metric =>
+    counter(
+      `weir_host_firewall_denied_${unit}_total`,
+      `What the table of the host firewall has denied, in ${unit}`,
+      COUNTING_CHAINS.map((action) => [{ action }, counters?.[action][unit] ?? 0]),
+    );
+  return [
+    gauge('weir_host_firewall_rules', 'Rules that select this host', firewall.policy.rules.length),
+    gauge(
+      'weir_host_firewall_mode',
+      'Mode of the host firewall',
+      FIREWALL_MODES.map((mode) => [{ mode }, Number(mode === firewall.mode)]),
+    ),
+    denied('packets'),
+    denied('bytes'),
+  ];
+}

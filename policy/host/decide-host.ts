@@ -1,0 +1,40 @@
+import { cidrContains, parseCidr } from '../../base/index.ts';
+import type { CidrRange } from '../rule.ts';
+import type { HostClient, HostEntry, HostPolicy, HostVerdict } from './host-policy.ts';
+import { coversPort } from './open-ports.ts';
+
+/** A new connection from outside to an address of the host. */
+export interface HostQuery {
+  source: string;
+  /** IANA number. */
+  protocol: number;
+  /** The host's port, or the type of an ICMP message; 0 for other protocols. */
+  port: number;
+  /** Whether the source is an address of another host of the cluster. */
+  isClusterHost?: boolean;
+  /** Whether the source port is a masquerade port. With `isClusterHost`, the client is a container of that host. */
+  isMasqueraded?: boolean;
+}
+
+/** Returns the verdict of the host's table in the mode `enforce`. */
+export function decideHost(policy: HostPolicy, query: HostQuery): HostVerdict {
+  return policy.entries.find((entry) => matches(entry, query))?.verdict ?? policy.otherwise;
+}
+
+function matches({ clients, ranges, ports }: HostEntry, query: HostQuery): boolean {
+  return (
+    clients.includes(clientOf(query)) &&
+    ports.some((each) => coversPort(each, query.protocol, query.port)) &&
+    (ranges?.some((range) => contains(range, query.source)) ?? true)
+  );
+}
+
+function clientOf({ isClusterHost = false, isMasqueraded = false }: HostQuery): HostClient {
+  if (!isClusterHost) return 'world';
+  return isMasqueraded ? 'remote-container' : 'remote-node';
+}
+
+function contains({ cidr, except }: Required<CidrRange>, address: string): boolean {
+  const isIn = (text: string): boolean => cidrContains(parseCidr(text), address);
+  return isIn(cidr) && !except.some(isIn);
+}

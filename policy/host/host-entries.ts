@@ -1,0 +1,71 @@
+/**
+ * The entries of the policy map for the host. The programs decide by them on the host's containers, and on the clients of
+ * published ports that bypass netfilter.
+ */
+import { RESERVED } from '../../identity/index.ts';
+import type { CompiledPolicy, CompiledRule } from '../resolve/compile.ts';
+import {
+  entryCovers,
+  EntryTable,
+  PEER_ANY,
+  type PolicyEntry,
+  portSet,
+  type PortSet,
+} from '../resolve/entry.ts';
+import type { Peer, PolicyContext } from '../resolve/isolation.ts';
+import { EVERY_PORT } from '../resolve/item-ports.ts';
+import { portPrefixes } from '../resolve/port-prefix.ts';
+import { type PeerIndex, SubjectPolicy } from '../resolve/resolve.ts';
+import { namesSsh } from './host-policy.ts';
+import { type Host, selectsHost } from './host-rules.ts';
+import { type HostPorts, SSH, WEIR_PORTS } from './open-ports.ts';
+
+const HOST: Peer = { id: RESERVED.host, labels: [] };
+/** The host is on no network, and `policy-mode` is for containers. */
+const CONTEXT: PolicyContext = { mode: 'default', groupOf: () => 0 };
+
+/**
+ * Returns the entries for these peers, as `resolve` does for an endpoint; undefined if no rule selects the host. All
+ * containers with known labels have the class PEER_NETWORK.
+ */
+export function resolveHost(
+  policy: CompiledPolicy,
+  host: Host,
+  peers: readonly Peer[] | PeerIndex,
+): PolicyEntry[] | undefined {
+  const rules = policy.rules.filter(({ rule }) => selectsHost(rule, host));
+  if (rules.length === 0) return undefined;
+  const subject = new SubjectPolicy(policy, HOST, peers, CONTEXT);
+  const open = rules.some(({ enforces }) => enforces.ingress) ? WEIR_PORTS.flatMap(portSetsOf) : [EVERY_PORT];
+  const entries = new EntryTable([
+    ...rules.flatMap((rule) => entriesOf(rule, subject)),
+    ...open.map((ports) => allowed(PEER_ANY, ports)),
+  ]).list();
+  return rules.some(({ items }) => items.ingress.some(namesSsh))
+    ? entries
+    : [...entries, ...openSsh(entries)];
+}
+
+function entriesOf(rule: CompiledRule, subject: SubjectPolicy): PolicyEntry[] {
+  return rule.items.ingress.flatMap((item) =>
+    [...subject.peersOf('ingress', item, rule)].flatMap((peer) =>
+      item.ports.map((ports) => ({ ...allowed(peer, ports), verdict: item.verdict, rule: rule.number })),
+    ),
+  );
+}
+
+/** A deny for any of a client's peers would win, so each one for all ports gets a longer match. */
+function openSsh(entries: readonly PolicyEntry[]): PolicyEntry[] {
+  return portSetsOf(SSH).flatMap((ssh) => {
+    const denied = entries.filter((entry) => entry.verdict === 'deny' && entryCovers(entry, ssh));
+    return [...new Set([PEER_ANY, ...denied.map(({ peer }) => peer)])].map((peer) => allowed(peer, ssh));
+  });
+}
+
+function allowed(peer: number, ports: PortSet): PolicyEntry {
+  return { direction: 'ingress', peer, ...ports, verdict: 'allow', rule: 0 };
+}
+
+function portSetsOf({ protocol, first, last }: HostPorts): PortSet[] {
+  return portPrefixes(first, last).map((prefix) => portSet(protocol, prefix));
+}

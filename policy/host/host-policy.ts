@@ -1,0 +1,116 @@
+/** The firewall of a host for clients outside, as an ordered list. Containers of the host are in host-entries.ts. */
+import { RESERVED } from '../../identity/index.ts';
+import { type CompiledItem, compileRule, type PeerSpec } from '../resolve/compile.ts';
+import { PEER_ANY, PEER_WORLD, TCP } from '../resolve/entry.ts';
+import type { CidrRange } from '../rule.ts';
+import { type Host, hostRulesOf, type NumberedRule } from './host-rules.ts';
+import {
+  CONTROL_MESSAGES,
+  coversPort,
+  hasAllPorts,
+  rangesOf,
+  SSH,
+  tcpPorts,
+  WEIR_PORTS,
+} from './open-ports.ts';
+import type { HostPorts } from './open-ports.ts';
+import type { Rule } from '../rule.ts';
+
+/**
+ * `remote-node`: a process of another host of the cluster. `remote-container`: a container there, which has that host's
+ * address and a masquerade port. `world`: all others, also containers on Docker's bridges.
+ */
+export type HostClient = 'world' | 'remote-node' | 'remote-container';
+
+export interface HostVerdict {
+  allowed: boolean;
+  /** `no-rules`: no rule turns on default deny. `always`, `ssh` and `weir`: open without a rule. */
+  reason: 'no-rules' | 'always' | 'ssh' | 'weir' | 'allow' | 'deny' | 'default-deny';
+  /** 1-based position of the rule, for `allow` and `deny`. */
+  rule?: number;
+}
+
+/** Matches if the client, its address and the port do. */
+export interface HostEntry {
+  verdict: HostVerdict;
+  clients: readonly HostClient[];
+  /** Default: all addresses. */
+  ranges?: readonly Required<CidrRange>[];
+  ports: readonly HostPorts[];
+}
+
+export interface HostPolicy {
+  /** Whether a rule selects the host. */
+  isEnforced: boolean;
+  rules: readonly NumberedRule[];
+  /** The first one that matches decides. */
+  entries: readonly HostEntry[];
+  /** The verdict if no entry matches. */
+  otherwise: HostVerdict;
+}
+
+const EVERYONE: readonly HostClient[] = ['world', 'remote-node', 'remote-container'];
+/** The tunnel's source ports may be masquerade ports. */
+const CLUSTER_HOSTS: readonly HostClient[] = ['remote-node', 'remote-container'];
+const CLIENTS = new Map<number, readonly HostClient[]>([
+  [PEER_ANY, EVERYONE],
+  [PEER_WORLD, ['world', 'remote-container']],
+  [RESERVED['remote-node'], ['remote-node']],
+  [RESERVED.unmanaged, ['remote-container']],
+]);
+const NO_RULES: HostVerdict = { allowed: true, reason: 'no-rules' };
+
+export function hostPolicyOf(rules: readonly Rule[], host: Host): HostPolicy {
+  return hostPolicyFrom(hostRulesOf(rules, host), host.storePorts);
+}
+
+/** Returns the policy of a host that all these rules select. */
+export function hostPolicyFrom(
+  rules: readonly NumberedRule[],
+  storePorts: readonly number[] = [],
+): HostPolicy {
+  if (rules.length === 0) return { isEnforced: false, rules, entries: [], otherwise: NO_RULES };
+  const compiled = rules.map(({ rule, number }) => compileRule(rule, number));
+  const own = compiled.flatMap(({ items, number }) =>
+    items.ingress.flatMap((item) => entriesOf(item, number)),
+  );
+  const entries = [
+    open('always', EVERYONE, CONTROL_MESSAGES),
+    ...(compiled.some(({ items }) => items.ingress.some(namesSsh)) ? [] : [open('ssh', EVERYONE, [SSH])]),
+    open('weir', CLUSTER_HOSTS, [...WEIR_PORTS, ...tcpPorts(storePorts)]),
+    ...own.filter(({ verdict }) => !verdict.allowed),
+    ...own.filter(({ verdict }) => verdict.allowed),
+    open('weir', ['world'], WEIR_PORTS), // a host that joins is not known yet
+  ];
+  const deniesByDefault = compiled.some(({ enforces }) => enforces.ingress);
+  const otherwise: HostVerdict = deniesByDefault ? { allowed: false, reason: 'default-deny' } : NO_RULES;
+  return { isEnforced: true, rules, entries, otherwise };
+}
+
+/** Whether an item has port 22, alone or in a range. An item for all ports does not name it. */
+export function namesSsh({ ports }: CompiledItem): boolean {
+  return ports.some((set) =>
+    rangesOf([set]).some((each) => !hasAllPorts(each) && coversPort(each, TCP, SSH.first)),
+  );
+}
+
+function open(
+  reason: HostVerdict['reason'],
+  clients: readonly HostClient[],
+  ports: readonly HostPorts[],
+): HostEntry {
+  return { verdict: { allowed: true, reason }, clients, ports };
+}
+
+function entriesOf(item: CompiledItem, rule: number): HostEntry[] {
+  const verdict: HostVerdict = { allowed: item.verdict === 'allow', reason: item.verdict, rule };
+  const [clients, ports, { ranges }] = [clientsOf(item.peers), rangesOf(item.ports), item.peers];
+  return [
+    ...(clients.length > 0 ? [{ verdict, clients, ports }] : []),
+    ...(ranges.length > 0 ? [{ verdict, clients: EVERYONE, ranges, ports }] : []),
+  ];
+}
+
+function clientsOf({ ids }: PeerSpec): HostClient[] {
+  return EVERYONE.filter((client) => ids.some((id) => CLIENTS.get(id)?.includes(client)));
+}

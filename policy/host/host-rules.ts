@@ -1,0 +1,40 @@
+/** Finds the rules that select a host. */
+import { NAME_LABEL } from '../../identity/index.ts';
+import { Selector } from '../resolve/selector.ts';
+import type { Rule } from '../rule.ts';
+
+/** A host, as far as its rules depend on it. */
+export interface Host {
+  name: string;
+  /** The setting `node-labels`, each as `key=value`. */
+  labels: readonly string[];
+  /** TCP ports of an etcd that the user runs. The hosts of the cluster can always reach them. */
+  storePorts?: readonly number[];
+}
+
+export interface NumberedRule {
+  /** 1-based position in the policy. */
+  number: number;
+  rule: Rule;
+}
+
+/** Policies that were written for Kubernetes select single hosts by this label. */
+const HOSTNAME_LABEL = 'k8s:kubernetes.io/hostname';
+
+export function isHostRule({ nodeSelector }: Rule): boolean {
+  return nodeSelector !== undefined;
+}
+
+export function selectsHost({ nodeSelector }: Rule, { name, labels }: Host): boolean {
+  if (nodeSelector === undefined) return false;
+  const own = labels.map((label) => `k8s:${label}`);
+  return new Selector(nodeSelector).matchesLabels([
+    `${NAME_LABEL}=${name}`,
+    `${HOSTNAME_LABEL}=${name}`,
+    ...own,
+  ]);
+}
+
+export function hostRulesOf(rules: readonly Rule[], host: Host): NumberedRule[] {
+  return rules.flatMap((rule, at) => (selectsHost(rule, host) ? [{ number: at + 1, rule }] : []));
+}

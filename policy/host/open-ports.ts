@@ -1,0 +1,57 @@
+/** What stays open whatever the rules allow, and ranges of ports. */
+import { type PortSet, TCP } from '../resolve/entry.ts';
+
+/** Ports of a protocol, or types of ICMP. Protocol 0 stands for all traffic. */
+export interface HostPorts {
+  protocol: number;
+  first: number;
+  last: number;
+}
+
+const [ICMP, IGMP, UDP, ICMP6] = [1, 2, 17, 58];
+const LAST_PORT = 65_535;
+
+function range(protocol: number, first: number, last = first): HostPorts {
+  return { protocol, first, last };
+}
+
+export const SSH = range(TCP, 22);
+/** etcd, joining and the channel between agents; the tunnels. */
+export const WEIR_PORTS: readonly HostPorts[] = [range(TCP, 2479, 2483), range(UDP, 8472, 8475)];
+/** ICMP errors, IGMP, MLD and neighbour discovery. */
+export const CONTROL_MESSAGES: readonly HostPorts[] = [
+  range(ICMP, 3),
+  range(ICMP, 11, 12),
+  range(IGMP, 0, LAST_PORT),
+  range(ICMP6, 1, 4),
+  range(ICMP6, 130, 137),
+  range(ICMP6, 143),
+];
+
+export function tcpPorts(ports: readonly number[]): HostPorts[] {
+  return ports.map((port) => range(TCP, port));
+}
+
+export function hasAllPorts({ first, last }: HostPorts): boolean {
+  return first === 0 && last === LAST_PORT;
+}
+
+export function coversPort(ports: HostPorts, protocol: number, port: number): boolean {
+  return ports.protocol === 0 || (ports.protocol === protocol && port >= ports.first && port <= ports.last);
+}
+
+/** Joins prefixes to as few ranges as possible, in ascending order. */
+export function rangesOf(sets: readonly PortSet[]): HostPorts[] {
+  const sorted = sets
+    .map(({ protocol, port, portBits }) => range(protocol, port, port + 2 ** (16 - portBits) - 1))
+    .toSorted((a, b) => a.protocol - b.protocol || a.first - b.first);
+  if (sorted[0]?.protocol === 0) return [sorted[0]];
+  const joined: HostPorts[] = [];
+  for (const next of sorted) {
+    const last = joined.at(-1);
+    if (last?.protocol === next.protocol && next.first <= last.last + 1)
+      last.last = Math.max(last.last, next.last);
+    else joined.push(next);
+  }
+  return joined;
+}
