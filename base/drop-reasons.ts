@@ -69,6 +69,7 @@ export const DROP_REASONS: Readonly<Record<number, readonly [name: string, text:
   241: ['LEFT_PROXY', 'Connection no longer passes the proxy'],
   242: ['HOST_POLICY_DENIED', 'Denied by the host firewall'],
   243: ['HOST_POLICY_DENY', 'Denied by a deny rule of the host firewall'],
+  244: ['BLOCKED', 'Source is on a block list'],
 };
 
 /** No rule allows it. */

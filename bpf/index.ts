@@ -15,3 +15,4 @@ export { DatapathObject, loadEarly } from './loader/object.ts';
 export type { DatapathOptions, EarlyLoad, ProgramName, UplinkProgram } from './loader/object.ts';
 export { mapSizesFor } from './loader/map-sizes.ts';
 export { attachSockets } from './loader/sockets.ts';
+export { BlockObject, type BlockMaps, type BlockProgram } from './loader/block-object.ts';

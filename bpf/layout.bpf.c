@@ -3,6 +3,7 @@
  * Never loaded. Refers to every type that user space needs, so that the compiler writes it into BTF (see
  * scripts/generate-layout).
  */
+#include "lib/block.h"
 #include "lib/gateway/arp.h"
 #include "lib/dns/dns-proxy.h"
 #include "lib/connection/fast.h"
@@ -57,6 +58,8 @@ EXPORT(struct, socket_probe);
 EXPORT(struct, event);
 EXPORT(struct, answer);
 EXPORT(struct, metric);
+EXPORT(struct, block_key);
+EXPORT(struct, block_entry);
 EXPORT(enum, drop_reason);
 EXPORT(enum, config_flag);
 EXPORT(enum, trace_level);

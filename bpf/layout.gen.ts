@@ -1229,6 +1229,47 @@ export function encodeMetric(value: Metric, bytes: Buffer = Buffer.alloc(16), at
   return bytes;
 }
 
+/** struct block_key */
+export interface BlockKey {
+  prefixLength: number;
+  family: number;
+  address: string;
+}
+export const blockKeySize = 24;
+export const blockKeyOffset = { prefixLength: 0, family: 4, address: 8 } as const;
+export function decodeBlockKey(bytes: Buffer, at = 0): BlockKey {
+  return {
+    prefixLength: bytes.readUInt32LE(at),
+    family: bytes.readUInt32LE(at + 4),
+    address: addressFromBytes(bytes, at + 8),
+  };
+}
+export function encodeBlockKey(value: BlockKey, bytes: Buffer = Buffer.alloc(24), at = 0): Buffer {
+  bytes.writeUInt32LE(value.prefixLength, at);
+  bytes.writeUInt32LE(value.family, at + 4);
+  addressBytes(value.address).copy(bytes, at + 8);
+  return bytes;
+}
+
+/** struct block_entry */
+export interface BlockEntry {
+  until: number;
+  prefixLength: number;
+}
+export const blockEntrySize = 8;
+export const blockEntryOffset = { until: 0, prefixLength: 4 } as const;
+export function decodeBlockEntry(bytes: Buffer, at = 0): BlockEntry {
+  return {
+    until: bytes.readUInt32LE(at),
+    prefixLength: bytes.readUInt32LE(at + 4),
+  };
+}
+export function encodeBlockEntry(value: BlockEntry, bytes: Buffer = Buffer.alloc(8), at = 0): Buffer {
+  bytes.writeUInt32LE(value.until, at);
+  bytes.writeUInt32LE(value.prefixLength, at + 4);
+  return bytes;
+}
+
 /** enum drop_reason */
 export const DropReason = {
   DROP_NONE: 0,
@@ -1289,6 +1330,7 @@ export const DropReason = {
   DROP_LEFT_PROXY: 241,
   DROP_HOST_POLICY: 242,
   DROP_HOST_POLICY_DENY: 243,
+  DROP_BLOCKED: 244,
 } as const;
 
 /** enum config_flag */

@@ -69,4 +69,6 @@ enum drop_reason {
 	DROP_LEFT_PROXY = 241,
 	DROP_HOST_POLICY = 242,
 	DROP_HOST_POLICY_DENY = 243,
+	/* counted, but not logged */
+	DROP_BLOCKED = 244,
 };

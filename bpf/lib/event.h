@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
-/* Events and counters. Events report verdicts on new connections, drops and traces. Counters include all packets. */
+/* Events report verdicts on new connections, drops and traces. The counters include all packets. */
 #pragma once
 #include <linux/pkt_cls.h>
 #include "context.h"
+#include "metric.h"
 #include "policy/authentication.h"
 #include "process.h"
 
@@ -51,33 +52,6 @@ struct {
 	__uint(type, BPF_MAP_TYPE_RINGBUF);
 	__uint(max_entries, 1 << 22);
 } weir_events SEC(".maps");
-
-struct metric {
-	__u64 packets;
-	__u64 bytes;
-};
-
-#define METRIC_DIRECTIONS 4
-#define METRIC_LOST 255 /* events lost because the ring buffer was full */
-
-/* Index: reason * METRIC_DIRECTIONS + direction. Reason 0 counts forwarded packets. */
-struct {
-	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
-	__uint(max_entries, 256 * METRIC_DIRECTIONS);
-	__type(key, __u32);
-	__type(value, struct metric);
-} weir_metrics SEC(".maps");
-
-static __always_inline void metric_count(__u8 reason, __u8 direction, __u32 length)
-{
-	__u32 index = reason * METRIC_DIRECTIONS + (direction & (METRIC_DIRECTIONS - 1));
-	struct metric *metric = bpf_map_lookup_elem(&weir_metrics, &index);
-
-	if (!metric)
-		return;
-	metric->packets++;
-	metric->bytes += length;
-}
 
 #define EVENT_WORD(type, reason, direction) ((__u32)(type) << 16 | (__u32)(reason) << 8 | (direction))
 

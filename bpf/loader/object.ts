@@ -17,6 +17,7 @@ import {
   linkTarget,
   lockFolder,
   openPinnedLink,
+  pinnedTarget,
   pinObject,
   unpin,
   updateLink,
@@ -158,7 +159,7 @@ export class DatapathObject {
    */
   #takeOver(pin: string, { ifindex }: { ifindex: number }, direction: Direction): boolean {
     const pins = readdirSync(this.#links).filter((name) => name.endsWith(`-${direction}`));
-    const former = pins.map((name) => join(this.#links, name)).find((path) => targetOf(path) === ifindex);
+    const former = pins.map((name) => join(this.#links, name)).find((path) => pinnedTarget(path) === ifindex);
     if (former !== undefined) renameSync(former, pin);
     return former !== undefined;
   }
@@ -210,7 +211,9 @@ export class DatapathObject {
 
   /** Whether the kernel runs a program of weir on a device, as a link or as a filter. */
   hasProgram({ name, ifindex }: { name: string; ifindex: number }, direction: Direction): boolean {
-    return (this.#tcx && targetOf(this.#pin(name, direction)) === ifindex) || hasClsact(ifindex, direction);
+    return (
+      (this.#tcx && pinnedTarget(this.#pin(name, direction)) === ifindex) || hasClsact(ifindex, direction)
+    );
   }
 
   /** Returns the names of all devices with pinned links. */
@@ -270,17 +273,6 @@ export class DatapathObject {
     } finally {
       closeFd(link);
     }
-  }
-}
-
-/** Returns the interface of a pinned link. */
-function targetOf(path: string): number | undefined {
-  const link = openPinnedLink(path);
-  if (link === undefined) return undefined;
-  try {
-    return linkTarget(link).ifindex;
-  } finally {
-    closeFd(link);
   }
 }
 

@@ -4,7 +4,7 @@
  */
 import { addressBits, cidrContains, familyOf, parseCidr } from '../../base/index.ts';
 import type { Cidr, Family } from '../../base/index.ts';
-import { detachClsact, ensureSysctl, readChains } from '../../kernel/index.ts';
+import { detachAllClsact, ensureSysctl, readChains } from '../../kernel/index.ts';
 import type { InterfaceAddress, Netlink, Route } from '../../kernel/index.ts';
 import { WIREGUARD_DEVICES } from '../overlay/encrypted-ways.ts';
 import { OVERLAY_DEVICE } from '../overlay/overlay.ts';
@@ -141,7 +141,6 @@ export async function tearDownHost(netlink: Netlink): Promise<void> {
     const link = netlink.link(name);
     if (link !== undefined) await netlink.deleteLink(link.index);
   }
-  for (const { index } of netlink.links())
-    for (const direction of ['ingress', 'egress'] as const) detachClsact(index, direction);
+  for (const { index } of netlink.links()) detachAllClsact(index);
   removeStackRules(readChains());
 }

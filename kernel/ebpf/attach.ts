@@ -5,7 +5,7 @@
  */
 import { ERRNO, expect } from '../failure.ts';
 import { callAsync, libbpf } from './libbpf.ts';
-import { closeFd } from './pin.ts';
+import { closeFd, openPinnedLink } from './pin.ts';
 
 /** Direction from the host's point of view: packets from a container are ingress on its host-side veth. */
 export type Direction = 'ingress' | 'egress';
@@ -36,6 +36,34 @@ export async function attachTcxAsync(
   return expect(fd, tcxAction(ifindex, direction));
 }
 
+/** BPF_F_BEFORE without a program to compare with. */
+const BEFORE_ALL = 8;
+const XDP = { attachType: 37, driverMode: 4 } as const;
+
+function linkOptions(flags: number): Buffer {
+  const options = Buffer.alloc(16); // struct bpf_link_create_opts: size, flags
+  options.writeBigUInt64LE(16n);
+  options.writeUInt32LE(flags, 8);
+  return options;
+}
+
+/** Like `attachTcxAsync` for ingress, but the program runs before those that the interface has. */
+export async function attachTcxInFront(programFd: number, ifindex: number): Promise<number> {
+  const options = linkOptions(BEFORE_ALL);
+  const fd = await callAsync(libbpf().bpf_link_create, programFd, ifindex, TCX.ingress, options);
+  return expect(fd, tcxAction(ifindex, 'ingress'));
+}
+
+/**
+ * Attaches an XDP program in native mode, and returns the link's descriptor. Throws EOPNOTSUPP if the driver has no XDP,
+ * and EBUSY or EEXIST if the interface has another program.
+ */
+export async function attachXdp(programFd: number, ifindex: number): Promise<number> {
+  const options = linkOptions(XDP.driverMode);
+  const fd = await callAsync(libbpf().bpf_link_create, programFd, ifindex, XDP.attachType, options);
+  return expect(fd, 'attach an XDP program');
+}
+
 /** Replaces the program of a link atomically. Throws ENOLINK if the interface was deleted. */
 export function updateLink(linkFd: number, programFd: number): void {
   expect(libbpf().bpf_link_update(linkFd, programFd, null), 'replace the program of a link');
@@ -47,13 +75,24 @@ export interface LinkTarget {
   programId: number;
 }
 
-/** Returns the interface and program of a tcx link. */
+/** Returns the interface and program of a tcx or XDP link. */
 export function linkTarget(linkFd: number): LinkTarget {
   const info = Buffer.alloc(64); // struct bpf_link_info: type, id, prog_id, pad; tcx: ifindex, attach type
   const size = Buffer.alloc(4);
   size.writeUInt32LE(info.length);
   expect(libbpf().bpf_obj_get_info_by_fd(linkFd, info, size), 'read a link');
   return { ifindex: info.readUInt32LE(16), programId: info.readUInt32LE(8) };
+}
+
+/** Returns the interface of a pinned link. */
+export function pinnedTarget(path: string): number | undefined {
+  const link = openPinnedLink(path);
+  if (link === undefined) return undefined;
+  try {
+    return linkTarget(link).ifindex;
+  } finally {
+    closeFd(link);
+  }
 }
 
 /** Returns the kernel's id of a loaded program. */
@@ -78,9 +117,9 @@ const CLSACT = { ingress: 1, egress: 2 } as const; // enum bpf_tc_attach_point
 const BPF_TC_F_REPLACE = 1;
 /**
  * Handles of weir's filters, "we" in ASCII, which other software is unlikely to use. With priority 1 they run before
- * most other filters, `first` before `second`.
+ * most other filters. Of those with equal priority the newest runs first, but `front` stays before weir's others.
  */
-const HANDLE = { first: 0x7765, second: 0x7766 } as const;
+const HANDLE = { first: 0x7765, second: 0x7766, front: 0x7767, spare: 0x7768 } as const;
 const PRIORITY = 1;
 
 export type FilterSlot = keyof typeof HANDLE;
@@ -118,11 +157,27 @@ export function attachClsact(
   if (created !== -ERRNO.EEXIST) expect(created, `create a clsact qdisc on interface ${ifindex}`);
   const attached = libbpf().bpf_tc_attach(hook, clsactSlot(slot, programFd, BPF_TC_F_REPLACE));
   expect(attached, tcxAction(ifindex, direction));
+  if (slot === 'first' || slot === 'second') renewFront(ifindex, direction);
+}
+
+/** Makes the filter `front` the newest one, if it exists. A copy does its work meanwhile. */
+function renewFront(ifindex: number, direction: Direction): void {
+  const found = clsactSlot('front');
+  if (libbpf().bpf_tc_query(clsactHook(ifindex, direction), found) < 0) return;
+  const program = expect(libbpf().bpf_prog_get_fd_by_id(found.readUInt32LE(16)), 'open a tc filter');
+  try {
+    attachClsact(program, ifindex, direction, 'spare');
+    detachClsact(ifindex, direction, 'front');
+    attachClsact(program, ifindex, direction, 'front');
+    detachClsact(ifindex, direction, 'spare');
+  } finally {
+    closeFd(program);
+  }
 }
 
 /** Whether an interface has weir's filter. */
-export function hasClsact(ifindex: number, direction: Direction): boolean {
-  return libbpf().bpf_tc_query(clsactHook(ifindex, direction), clsactSlot('first')) >= 0;
+export function hasClsact(ifindex: number, direction: Direction, slot: FilterSlot = 'first'): boolean {
+  return libbpf().bpf_tc_query(clsactHook(ifindex, direction), clsactSlot(slot)) >= 0;
 }
 
 /** Removes weir's filter if there is one. The qdisc stays, because other software may use it. */
@@ -130,4 +185,10 @@ export function detachClsact(ifindex: number, direction: Direction, slot: Filter
   const result = libbpf().bpf_tc_detach(clsactHook(ifindex, direction), clsactSlot(slot));
   if (result === -ERRNO.ENOENT || result === -ERRNO.EINVAL || result === -ERRNO.ENODEV) return;
   expect(result, `detach program from ${direction} of interface ${ifindex}`);
+}
+
+/** Removes all filters of weir from an interface. */
+export function detachAllClsact(ifindex: number): void {
+  for (const slot of ['first', 'second', 'front', 'spare'] as const)
+    for (const direction of ['ingress', 'egress'] as const) detachClsact(ifindex, direction, slot);
 }

@@ -52,6 +52,7 @@ const LIBBPF = {
   bpf_map__btf_key_type_id: 'uint32_t bpf_map__btf_key_type_id(void *map)',
   bpf_map__btf_value_type_id: 'uint32_t bpf_map__btf_value_type_id(void *map)',
   bpf_btf_get_fd_by_id: 'int bpf_btf_get_fd_by_id(uint32_t id)',
+  bpf_prog_get_fd_by_id: 'int bpf_prog_get_fd_by_id(uint32_t id)',
   bpf_obj_pin: 'int bpf_obj_pin(int fd, const char *path)',
   bpf_obj_get: 'int bpf_obj_get(const char *path)',
   bpf_obj_get_info_by_fd: 'int bpf_obj_get_info_by_fd(int fd, void *info, void *size)',
@@ -107,7 +108,8 @@ export interface Libbpf {
   bpf_obj_pin(fd: number, path: string): number;
   bpf_obj_get(path: string): number;
   bpf_obj_get_info_by_fd(fd: number, info: Buffer, size: Buffer): number;
-  bpf_link_create(program: number, target: number, type: number, opts: null): number;
+  bpf_link_create(program: number, target: number, type: number, opts: Bytes): number;
+  bpf_prog_get_fd_by_id(id: number): number;
   bpf_link_update(link: number, program: number, opts: null): number;
   bpf_link_detach(link: number): number;
   bpf_prog_query(target: number, type: number, flags: number, ...out: [null, null, Buffer]): number;

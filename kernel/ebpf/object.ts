@@ -16,6 +16,8 @@ export interface LoadOptions {
   name: string;
   /** Map name → path in a bpffs. A map that is pinned there is reused, a new map is pinned there. */
   mapPins?: Record<string, string>;
+  /** Map name → map of another object, which this one uses in place of its own. */
+  sharedMaps?: Record<string, BpfMap>;
   /** Map name → number of entries, if it differs from the compiled default. */
   maxEntries?: Record<string, number>;
   /**
@@ -168,7 +170,7 @@ export class BpfObject {
     libbpf().bpf_object__close(this.#object);
   }
 
-  #prepareMaps({ mapPins = {}, maxEntries = {} }: LoadOptions): void {
+  #prepareMaps({ mapPins = {}, maxEntries = {}, sharedMaps = {} }: LoadOptions): void {
     const lib = libbpf();
     const known = mapsOf(this.#object);
     const find = (name: string): Pointer => {
@@ -179,6 +181,8 @@ export class BpfObject {
     for (const [name, count] of Object.entries(maxEntries)) {
       expect(lib.bpf_map__set_max_entries(find(name), count), `size map ${name}`);
     }
+    for (const [name, { fd }] of Object.entries(sharedMaps))
+      expect(lib.bpf_map__reuse_fd(find(name), fd), `use map ${name}`);
     for (const [name, path] of Object.entries(mapPins)) {
       makeFolders(dirname(path));
       checkPinned(this.#object, find(name), [name, path]);
