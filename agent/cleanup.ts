@@ -2,6 +2,7 @@
 import { existsSync, readdirSync, rmdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { createLog, HostError, isListening } from '../base/index.ts';
+import { BLOCK_FOLDER } from '../block/index.ts';
 import { ManagedCluster } from '../cluster/index.ts';
 import { releasePorts, tearDownHost } from '../datapath/index.ts';
 import { FIREWALL_FILE, FirewallTable } from '../firewall/index.ts';
@@ -58,7 +59,7 @@ export async function cleanUp(config: AgentConfig): Promise<string[]> {
       config.stateDir,
       (name) =>
         [STORE_FILE, AUDIT_FILE, AUTHORITY_FILE, FIREWALL_FILE].some((file) => name.startsWith(file)) ||
-        [KEY_FOLDER, SECRETS_FOLDER, HISTORY_FOLDER].includes(name),
+        [BLOCK_FOLDER, KEY_FOLDER, SECRETS_FOLDER, HISTORY_FOLDER].includes(name),
     );
     const places = [pins, config.pluginSocket, api, join(config.stateDir, STORE_FILE)];
     return [...cluster, `${devices.length} devices removed`, ...places.map((path) => `${path} removed`)];

@@ -638,6 +638,96 @@ paths:
             application/x-ndjson:
               schema: { $ref: '#/components/schemas/MonitorRecord' }
         default: { $ref: '#/components/responses/Error' }
+  /v1/block/lists:
+    get:
+      operationId: listBlockLists
+      summary: List the block lists of this host
+      responses:
+        '200':
+          description: Lists
+          content:
+            application/json:
+              schema: { type: array, items: { $ref: '#/components/schemas/BlockList' } }
+        default: { $ref: '#/components/responses/Error' }
+  /v1/block/lists/{id}:
+    get:
+      operationId: getBlockList
+      summary: List the entries of a block list
+      parameters:
+        - { name: id, in: path, required: true, description: Name of the list, schema: { type: string } }
+      responses:
+        '200':
+          description: Entries
+          content:
+            application/json:
+              schema: { type: array, items: { $ref: '#/components/schemas/BlockEntry' } }
+        default: { $ref: '#/components/responses/Error' }
+    put:
+      operationId: importBlockList
+      summary: Replace a block list by the entries of a file
+      parameters:
+        - { name: id, in: path, required: true, description: Name of the list, schema: { type: string } }
+        - { name: seconds, in: query, description: How long new entries last, schema: { type: integer } }
+        - { name: force, in: query, description: Also cut open SSH connections, schema: { type: boolean } }
+        - {
+            name: allowEmpty,
+            in: query,
+            description: Accept a file without entries,
+            schema: { type: boolean },
+          }
+        - { name: name, in: query, description: Name of the file for messages, schema: { type: string } }
+      requestBody:
+        required: true
+        content: { text/plain: { schema: { type: string } } }
+      responses:
+        '200':
+          description: The change, which is in force
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/BlockChange' }
+        default: { $ref: '#/components/responses/Error' }
+    patch:
+      operationId: editBlockList
+      summary: Add entries to a block list, or delete some
+      parameters:
+        - { name: id, in: path, required: true, description: Name of the list, schema: { type: string } }
+        - { name: seconds, in: query, description: How long new entries last, schema: { type: integer } }
+        - { name: force, in: query, description: Also cut open SSH connections, schema: { type: boolean } }
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: '#/components/schemas/BlockEdit' } } }
+      responses:
+        '200':
+          description: The change, which is in force
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/BlockChange' }
+        default: { $ref: '#/components/responses/Error' }
+    delete:
+      operationId: deleteBlockList
+      summary: Delete all entries of a block list
+      parameters:
+        - { name: id, in: path, required: true, description: Name of the list, schema: { type: string } }
+      responses:
+        '200':
+          description: The change, which is in force
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/BlockChange' }
+        default: { $ref: '#/components/responses/Error' }
+  /v1/block/check:
+    get:
+      operationId: checkBlock
+      summary: Find the entries that contain an address
+      parameters:
+        - { name: address, in: query, required: true, schema: { type: string } }
+      responses:
+        '200':
+          description: Result
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/BlockCheck' }
+        default: { $ref: '#/components/responses/Error' }
   /v1/allows:
     get:
       operationId: listAllows
@@ -949,6 +1039,48 @@ components:
     Health:
       type: string
       enum: [ok, warning, failure]
+    BlockList:
+      type: object
+      additionalProperties: false
+      required: [name, entries, addresses, prefixes]
+      properties:
+        name: { type: string }
+        entries: { type: integer }
+        addresses: { type: integer }
+        prefixes: { type: integer }
+    BlockEntry:
+      type: object
+      additionalProperties: false
+      required: [list, entry]
+      properties:
+        list: { type: string }
+        entry: { type: string, description: An address or a CIDR }
+        expiresAt: { type: string, format: date-time }
+    BlockEdit:
+      type: object
+      additionalProperties: false
+      properties:
+        add: { type: array, items: { type: string } }
+        delete: { type: array, items: { type: string } }
+    BlockChange:
+      type: object
+      additionalProperties: false
+      required: [list, entries, added, removed, warnings]
+      properties:
+        list: { type: string }
+        entries: { type: integer, description: Size of the list afterwards }
+        added: { type: integer }
+        removed: { type: integer }
+        warnings: { type: array, items: { type: string } }
+    BlockCheck:
+      type: object
+      additionalProperties: false
+      required: [address, blocked, entries]
+      properties:
+        address: { type: string }
+        blocked: { type: boolean }
+        entries: { type: array, items: { $ref: '#/components/schemas/BlockEntry' } }
+        exemption: { type: string, description: Why a listed address is not blocked }
     Component:
       type: object
       additionalProperties: false

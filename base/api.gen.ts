@@ -23,6 +23,37 @@ export interface Error {
   /** What to do */
   hint?: string;
 }
+export interface BlockList {
+  name: string;
+  entries: number;
+  addresses: number;
+  prefixes: number;
+}
+export interface BlockEntry {
+  list: string;
+  /** An address or a CIDR */
+  entry: string;
+  expiresAt?: string;
+}
+export interface BlockEdit {
+  add?: string[];
+  delete?: string[];
+}
+export interface BlockChange {
+  list: string;
+  /** Size of the list afterwards */
+  entries: number;
+  added: number;
+  removed: number;
+  warnings: string[];
+}
+export interface BlockCheck {
+  address: string;
+  blocked: boolean;
+  entries: BlockEntry[];
+  /** Why a listed address is not blocked */
+  exemption?: string;
+}
 export interface Component {
   state: Health;
   message: string;

@@ -1,2 +1,10 @@
-/** Block lists: source addresses whose packets the host drops, for itself and all containers. */
-export {};
+/**
+ * Block lists: source addresses whose packets the host drops, for itself and all containers.
+ * Guarantees: a change is stored and in force when its call resolves, and a refused one changes nothing. Entries stay in
+ * force, and expire, without the agent. Without entries and XDP, nothing is in the kernel and no task runs.
+ * Note: lists belong to one host. A relayed client is checked by the host that it has contacted.
+ */
+export { BlockLists } from './block-lists.ts';
+export { Bouncer } from './crowdsec/bouncer.ts';
+export { Dropper } from './dropper/dropper.ts';
+export { BLOCK_FOLDER } from './list-files.ts';

@@ -15,6 +15,7 @@ export type Query = Record<string, string | number | readonly string[] | undefin
 export interface Call {
   method?: 'GET' | 'PUT' | 'POST' | 'PATCH' | 'DELETE';
   query?: Query;
+  /** A Buffer is sent as it is, anything else as JSON. */
   body?: unknown;
   /** Longest time without data; 0 for a stream. */
   timeoutMs?: number;
@@ -119,8 +120,9 @@ export class Client {
         outgoing.destroy(new CommandError(`weir agent at ${this.#socketPath} does not respond`, { hint })),
       );
       outgoing.on('error', (error) => reject(this.#unreachable(error, hint)));
-      if (body !== undefined) outgoing.setHeader('content-type', 'application/json');
-      outgoing.end(body === undefined ? undefined : JSON.stringify(body));
+      const isRaw = Buffer.isBuffer(body);
+      if (body !== undefined) outgoing.setHeader('content-type', isRaw ? 'text/plain' : 'application/json');
+      outgoing.end(isRaw || body === undefined ? body : JSON.stringify(body));
     });
   }
 

@@ -24,6 +24,18 @@ export function sinceSeconds(text: string): number {
   return Math.round(seconds);
 }
 
+/** Returns an option parser of commander for --for, which returns whole seconds. */
+export function forSeconds(maxDays: number): (text: string) => number {
+  return (text) => {
+    const seconds = parseDuration(text);
+    if (seconds === undefined)
+      throw usage(`--for: "${text}" is not a length of time`, 'write 30s, 10m or 1h30m');
+    if (seconds < 1 || seconds > maxDays * 86_400)
+      throw usage(`--for: "${text}" is not between 1s and ${maxDays}d`);
+    return Math.round(seconds);
+  };
+}
+
 /** Returns the two largest units of whole seconds, as in `3h 20m`. */
 export function durationText(seconds: number): string {
   const [days, hours] = [Math.floor(seconds / 86_400), Math.floor(seconds / 3_600) % 24];

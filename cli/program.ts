@@ -1,5 +1,6 @@
 /** The commands. */
 import type { Command } from 'commander';
+import { addBlock } from './commands/block.ts';
 import { addBpf } from './commands/bpf.ts';
 import { addCa } from './commands/ca.ts';
 import { addCluster } from './commands/cluster.ts';
@@ -59,6 +60,7 @@ export function createProgram(context: Context): Command {
   addIdentity(program, context);
   addPolicy(program, context);
   addAllow(program, context);
+  addBlock(program, context);
   addPreset(program, context);
   addSecret(program, context);
   addCa(program, context);

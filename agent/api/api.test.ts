@@ -64,6 +64,13 @@ const CASES: { method: Method; path: string; url?: string; body?: object; status
     ...['/v1/allows', '/v1/allows/{id}'].map((path) => ({ method: 'get' as const, path })),
     // a client that is not on a Unix socket counts as a container
     ...(['post', 'delete'] as const).map((method) => ({ method, path: '/v1/allows/{id}', status: 400 })),
+    ...['/v1/block/lists', '/v1/block/lists/{id}'].map((path) => ({ method: 'get' as const, path })),
+    ...(['put', 'patch', 'delete'] as const).map((method) => ({
+      method,
+      path: '/v1/block/lists/{id}',
+      body: { add: ['::2'] },
+    })),
+    { method: 'get', path: '/v1/block/check', url: '/v1/block/check?address=203.0.113.7' },
     { method: 'get', path: '/v1/networks' },
     { method: 'get', path: '/v1/ipam' },
     { method: 'get', path: '/v1/nodes' },

@@ -3,6 +3,7 @@ import express, { type Express, type Request, type RequestHandler, type Response
 import { labelWithoutCredentials, UserError, type api, type Log } from '../../base/index.ts';
 import { parseIfLarge } from '../policy/large-files.ts';
 import { allowRoutes } from './allows.ts';
+import { blockRoutes } from './block.ts';
 import { authorityRoutes } from './ca.ts';
 import { clusterRoutes, encryptionRoutes } from './cluster.ts';
 import { rejectUnknownPath, respondWithError, badRequest } from './error.ts';
@@ -342,6 +343,7 @@ export function createApi(state: AgentState, { log, audit }: { log: Log; audit?:
   encryptionRoutes(app, state);
   kvstoreRoutes(app, state);
   allowRoutes(app, state.allows);
+  blockRoutes(app, state.blockLists);
   authorityRoutes(app, state);
   sandboxRoutes(app, state);
   serviceRoutes(app, state);

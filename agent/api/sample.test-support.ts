@@ -158,6 +158,12 @@ const web: api.Service = {
 };
 
 const NO_USERS = { containers: [], rules: [] };
+const BLOCK_ENTRY: api.BlockEntry = {
+  list: 'manual',
+  entry: '203.0.113.0/24',
+  expiresAt: '2026-01-01T00:00:00.000Z',
+};
+const BLOCK_CHANGE: api.BlockChange = { list: 'manual', entries: 1, added: 1, removed: 0, warnings: [] };
 const ALLOWS: api.ContainerAllows = { container: 'app1', containerId: 'c0ffee', allows: [], warnings: [] };
 const PRESET: api.Preset = {
   ...{ name: 'npm', path: '/npm.txt', source: 'built-in', replacesBuiltIn: false, version: '01234567' },
@@ -176,6 +182,14 @@ const inspect: Omit<
   AgentState,
   'bpf' | 'flows' | 'flowSource' | `${string}Policy` | 'policy' | 'waitRevision'
 > = {
+  blockLists: {
+    add: async () => BLOCK_CHANGE,
+    delete: async () => BLOCK_CHANGE,
+    import: async () => BLOCK_CHANGE,
+    lists: () => [{ name: 'manual', entries: 1, addresses: 0, prefixes: 1 }],
+    entries: () => [BLOCK_ENTRY],
+    check: (address) => ({ address, blocked: true, entries: [BLOCK_ENTRY] }),
+  },
   allows: { list: () => [ALLOWS], get: () => ALLOWS, add: async () => ALLOWS, remove: async () => ALLOWS },
   presets: { list: () => [PRESET], get: () => PRESET },
   secrets: { list: () => [SECRET], set: () => ({ secret: SECRET, warnings: [] }), delete: () => NO_USERS },

@@ -6,6 +6,7 @@ import type { Authority } from '../../secrets/index.ts';
 import type { ParsedTrace } from '../../trace/index.ts';
 import type { PolicyFile } from '../policy/large-files.ts';
 import type { AllowCalls } from './allows.ts';
+import type { BlockCalls } from './block.ts';
 import type { PresetCalls } from './presets.ts';
 import type { Awaitable } from './respond.ts';
 import type { SecretCalls } from './secrets.ts';
@@ -82,6 +83,7 @@ export interface AgentState {
   /** Idempotent. */
   deleteService(name: string, where: { network?: string; port?: number }): Awaitable<api.Deletion>;
   allows: AllowCalls;
+  blockLists: BlockCalls;
   secrets: SecretCalls;
   /** Throws UserError if a container with these options would not be the sandbox that they describe. */
   planSandbox(spec: api.SandboxSpec): Awaitable<api.SandboxPlan>;

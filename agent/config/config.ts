@@ -8,6 +8,7 @@ import { cidrsOverlap, parseCidr, UserError, WeirError, type api } from '../../b
 import { LabelFilter } from '../../identity/index.ts';
 import { parseConfigFile, type FileValue } from './file.ts';
 import { flagOf, UNSUPPORTED, SETTINGS, variableOf, type Setting, type SettingName } from './settings.ts';
+import { checkCrowdsec } from './block.ts';
 import { withoutCredentials } from './upstream-proxy.ts';
 import { invalid } from './value.ts';
 import { parseLabelPrefixFile } from './label-prefix-file.ts';
@@ -215,6 +216,7 @@ function checkCombination(config: AgentConfig): void {
     );
   }
   checkUpstreamProxy(config);
+  checkCrowdsec(config);
   readAt('--run-dir', () => SETTINGS.pluginSocket.read(`${runDir}/weir.sock`));
 }
 

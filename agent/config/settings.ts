@@ -26,6 +26,7 @@ import {
   type Reader,
 } from './value.ts';
 import { nodeLabels } from './node-labels.ts';
+import { BLOCK } from './block.ts';
 import { uniqueLocalPrefix } from './unique-local.ts';
 import { proxyExceptions, proxyUrl, syntheticRange } from './upstream-proxy.ts';
 
@@ -367,6 +368,7 @@ export const SETTINGS = {
   ...POLICY,
   ...PROXY,
   ...UPSTREAM_PROXY,
+  ...BLOCK,
   ...IDENTITIES,
   ...OBSERVATION,
 } as const;
@@ -380,6 +382,7 @@ export const TOPICS = {
   Policy: POLICY,
   'L7 proxy': PROXY,
   'Upstream proxy': UPSTREAM_PROXY,
+  'Block lists': BLOCK,
   Identities: IDENTITIES,
   'Metrics, flows and log': OBSERVATION,
 };

@@ -7,6 +7,7 @@ import { apiSocket, listening } from './sockets.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { allowsSubsystem } from './allows.ts';
 import { authoritySubsystem } from './authority.ts';
+import { blockSubsystem } from './block.ts';
 import { clusterSubsystem } from './cluster.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { dockerDnsSubsystem } from './docker-dns.ts';
@@ -37,6 +38,7 @@ export const apiSubsystem = defineSubsystem({
   needs: [
     storeSubsystem,
     authoritySubsystem,
+    blockSubsystem,
     clusterSubsystem,
     secretsSubsystem,
     identitiesSubsystem,
@@ -65,7 +67,13 @@ export const apiSubsystem = defineSubsystem({
   open: (inputs) => {
     const { config, log, settings, checks, flowSource, metrics, allows, audit } = inputs;
     const app = createApi(
-      { ...createState(inputs, settings, checks), flowSource, metrics, allows },
+      {
+        ...createState(inputs, settings, checks),
+        flowSource,
+        metrics,
+        allows,
+        blockLists: inputs.blockLists,
+      },
       { log: log.child('api'), audit },
     );
     const sockets = [listening(() => listenOnSocket(app, apiSocket(config))), openUserSocket(inputs, app)];

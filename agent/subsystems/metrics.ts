@@ -2,13 +2,14 @@
 import { backgroundTasks, monotonicClock } from '../../base/index.ts';
 import type { api, Subsystem } from '../../base/index.ts';
 import { firewallMetrics } from '../../firewall/index.ts';
-import { counter, FlowMetrics, MetricsServer, ProxyMetrics, samplesOf } from '../../observe/index.ts';
+import { counter, FlowMetrics, gauge, MetricsServer, ProxyMetrics, samplesOf } from '../../observe/index.ts';
 import type { Metric } from '../../observe/index.ts';
 import { lostEvents } from '../views/bpf.ts';
 import { containerNames } from '../views/container-names.ts';
 import { agentMetrics } from '../views/metrics.ts';
 import { statusOf } from '../views/status.ts';
 import { defineSubsystem, type InputsOf } from '../subsystem.ts';
+import { blockSubsystem } from './block.ts';
 import { clusterSubsystem } from './cluster.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { endpointsSubsystem } from './endpoints.ts';
@@ -28,6 +29,7 @@ const RETRY_MS = 2_000;
 
 const NEEDS = [
   storeSubsystem,
+  blockSubsystem,
   clusterSubsystem,
   identitiesSubsystem,
   networksSubsystem,
@@ -56,6 +58,11 @@ export const metricsSubsystem = defineSubsystem({
       ...(await agentMetrics(inputs, checks)),
       ...events(),
       ...firewallMetrics(inputs.hostFirewall),
+      gauge(
+        'weir_block_entries',
+        'Entries of a block list',
+        inputs.blockLists.lists().map(({ name, entries }) => [{ list: name }, entries]),
+      ),
       ...flows.read(),
     ];
     const metrics = async (): Promise<api.MetricSample[]> => samplesOf(await read());

@@ -1,6 +1,7 @@
 /** All that must work while containers start and stop. A subsystem that takes calls of a runtime needs this one. */
 import { defineSubsystem } from '../subsystem.ts';
 import { apiSubsystem } from './api.ts';
+import { blockSubsystem } from './block.ts';
 import { dnsSubsystem } from './dns.ts';
 import { enforcementSubsystem } from './enforcement.ts';
 import { historySubsystem } from './history.ts';
@@ -12,6 +13,7 @@ export const readySubsystem = defineSubsystem({
   name: 'ready for containers',
   needs: [
     enforcementSubsystem, // policy applies to the first packet
+    blockSubsystem, // and so do block lists
     monitorSubsystem, // events are read before an endpoint is removed
     requestsSubsystem,
     historySubsystem,

@@ -5,6 +5,7 @@ import { AuditLog, compileFlowFilters, FlowFile, flowOf, parseFilterFlags } from
 import { auditAllows } from '../audit/allows.ts';
 import { auditAuditMode } from '../audit/audit-mode.ts';
 import { auditAuthority } from '../audit/authority.ts';
+import { auditBlock } from '../audit/block.ts';
 import { auditClusterCommands, auditMembers } from '../audit/membership.ts';
 import { auditPolicy } from '../audit/policy.ts';
 import { auditSecrets, auditSecretUses } from '../audit/secrets.ts';
@@ -62,6 +63,7 @@ export const recordsSubsystem = defineSubsystem({
           auditSecrets,
         ];
         topics.push(...all.map((topic) => topic(inputs, log)), auditAllows(inputs.allows, log));
+        topics.push(auditBlock(log));
         watches = auditMembers(inputs, log);
         void flowFile?.flush(); // shows in the status at once if the file cannot be written
       },

@@ -91,7 +91,7 @@ export function createState(
   parts: Sources,
   settings: api.Setting[],
   checks: Checks = {},
-): Omit<AgentState, 'flowSource' | 'metrics' | 'allows'> {
+): Omit<AgentState, 'flowSource' | 'metrics' | 'allows' | 'blockLists'> {
   const { policy, monitor, labelsOf } = parts;
   const named = (view: ServiceView): api.Service => namedService(view, parts.config.nodeName);
   return {

@@ -4,13 +4,11 @@ import type { api } from '../../base/index.ts';
 import type { Client } from '../client.ts';
 import { usage } from '../command-error.ts';
 import type { Context } from '../context.ts';
-import { durationText, parseDuration } from '../duration.ts';
+import { durationText, forSeconds } from '../duration.ts';
 import { type Io, printable } from '../io.ts';
 import { show, withOutput, type OutputOptions } from '../output/output.ts';
 import { table } from '../output/table.ts';
 import { addAllows, addedText, allowsPath, OUTCOME_HINT } from '../sandbox/allow-calls.ts';
-
-const MAX_SECONDS = 365 * 86_400;
 
 interface AllowOptions extends OutputOptions {
   for?: number;
@@ -22,14 +20,6 @@ interface AllowOptions extends OutputOptions {
 interface Arguments extends AllowOptions {
   container: string | undefined;
   rules: string[];
-}
-
-function secondsOf(text: string): number {
-  const seconds = parseDuration(text);
-  if (seconds === undefined)
-    throw usage(`--for: "${text}" is not a length of time`, 'write 30s, 10m or 1h30m');
-  if (seconds < 1 || seconds > MAX_SECONDS) throw usage(`--for: "${text}" is not between 1s and 365d`);
-  return Math.round(seconds);
 }
 
 function listText(all: api.ContainerAllows[]): string {
@@ -86,7 +76,7 @@ export function addAllow(program: Command, context: Context): void {
     .description('let a running container reach more, until it stops')
     .argument('[container]', 'name or ID of the container')
     .argument('[rules...]', "entries of weir.egress, such as @pypi or 'api.github.com:443 GET /repos/.*'")
-    .option('--for <time>', 'end the allow after this time, such as 10m or 1h', secondsOf)
+    .option('--for <time>', 'end the allow after this time, such as 10m or 1h', forSeconds(365))
     .addOption(
       new Option('--list', 'list the allows of the container, or of all').conflicts(['for', 'remove']),
     )

@@ -71,8 +71,11 @@ async function readSource(path: string, io: Io): Promise<api.PolicySource[]> {
   try {
     return await read(path);
   } catch (error) {
-    if (error instanceof CommandError) throw error;
-    const { code = '', message, path: at = path } = error as NodeJS.ErrnoException;
-    throw new CommandError(`read ${at}: ${REASONS[code] ?? message}`);
+    throw error instanceof CommandError ? error : readError(path, error);
   }
+}
+
+export function readError(path: string, error: unknown): CommandError {
+  const { code = '', message, path: at = path } = error as NodeJS.ErrnoException;
+  return new CommandError(`read ${at}: ${REASONS[code] ?? message}`);
 }

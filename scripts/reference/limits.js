@@ -17,6 +17,7 @@ const TOPICS = [
   'L7',
   'secrets',
   'services',
+  'block lists',
   'cluster',
   'flows',
 ];

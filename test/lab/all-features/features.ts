@@ -16,6 +16,7 @@ import { HOSTS, METRICS, OTHER, WORLD } from './site.ts';
 
 /** The mark of each deny starts with it. */
 export const DENIED = 'DENIED';
+const BLOCKED = '192.168.80.66';
 const KEY = 'sk-never-in-the-container';
 
 /** Returns a rule that lets `client` reach a port of `server`, with these rules on requests. */
@@ -240,6 +241,23 @@ export const FEATURES: readonly Feature[] = [
     denies: {
       'the port of its rule, on the first host': fails('near', `http://${WORLD}:81/`),
       'the port of its rule, on the second host': fails('far', `http://${WORLD}:81/`),
+    },
+  },
+  {
+    name: 'block list',
+    prepare: async ({ hosts, world }) => {
+      await world.run(['ip', 'address', 'add', `${BLOCKED}/24`, 'dev', 'eth0']);
+      await hosts[0].weir('block', 'add', BLOCKED, '--for', '1d');
+    },
+    allows: { 'a server that only the other host blocks': passes('far', `http://${BLOCKED}/`) },
+    denies: {
+      'a request that others may send': fails(
+        'world',
+        `http://${HOSTS[0]}:8080/public/`,
+        '--interface',
+        BLOCKED,
+      ),
+      'the reply of a server': fails('near', `http://${BLOCKED}/`),
     },
   },
   {

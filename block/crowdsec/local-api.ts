@@ -1,0 +1,82 @@
+/** Reads the stream of decisions from CrowdSec's local API. */
+import { readFile } from 'node:fs/promises';
+import type { IncomingMessage } from 'node:http';
+import { json } from 'node:stream/consumers';
+import { type Prefix, tryPrefix } from '../prefix.ts';
+
+const TIMEOUT_MS = 30_000;
+const UNIT_SECONDS: Record<string, number> = { h: 3600, m: 60, s: 1, ms: 1e-3 };
+
+export interface LocalApi {
+  url: string;
+  /** It is read for each request, so a new key needs no restart. */
+  keyFile: string;
+  userAgent: string;
+}
+
+export interface Ban {
+  prefix: Prefix;
+  /** Time left; negative if it has ended. */
+  seconds: number;
+}
+
+export interface Decisions {
+  added: Ban[];
+  deleted: Ban[];
+}
+
+/** Returns all bans, or the changes since the last request with this key. Throws an error with a message for users. */
+export async function pullDecisions(
+  api: LocalApi,
+  isStartup: boolean,
+  signal: AbortSignal,
+): Promise<Decisions> {
+  const response = await get(api, `/v1/decisions/stream?startup=${isStartup}&scopes=ip,range`, signal);
+  const { statusCode } = response;
+  if (statusCode !== 200) response.destroy();
+  if (statusCode === 401 || statusCode === 403)
+    throw new Error(`it refuses the key in ${api.keyFile}; create one with cscli bouncers add weir`);
+  if (statusCode !== 200) throw new Error(`it responds with status ${statusCode}`);
+  const body = await json(response).catch(() => undefined);
+  if (typeof body !== 'object' || body === null || !('new' in body) || !('deleted' in body))
+    throw new Error('the response is not a complete stream of decisions');
+  return { added: bansOf(body.new), deleted: bansOf(body.deleted) };
+}
+
+async function get(
+  { url, keyFile, userAgent }: LocalApi,
+  path: string,
+  signal: AbortSignal,
+): Promise<IncomingMessage> {
+  const key = (await readFile(keyFile, 'utf8')).trim();
+  if (!/^[!-~]+$/.test(key)) throw new Error(`${keyFile} must contain the key and nothing else`);
+  const client = process.getBuiltinModule(url.startsWith('https:') ? 'node:https' : 'node:http');
+  const headers = { 'x-api-key': key, 'user-agent': userAgent };
+  return new Promise((resolve, reject) => {
+    const request = client.get(url + path, { headers, signal, agent: false, timeout: TIMEOUT_MS }, resolve);
+    request.on('timeout', () => request.destroy(new Error(`no response within ${TIMEOUT_MS / 1000} s`)));
+    // a name with several addresses fails with an error that has only a code
+    request.on('error', (error: NodeJS.ErrnoException) => reject(new Error(error.message || error.code)));
+  });
+}
+
+/** Leaves out other decisions: captchas, countries, simulations, and values that are no addresses. */
+function bansOf(decisions: unknown): Ban[] {
+  if (!Array.isArray(decisions)) return [];
+  return decisions.flatMap((decision: Record<string, unknown> | null) => {
+    const { type, scope, value, duration, simulated } = decision ?? {};
+    const isBan = /^ban$/i.test(String(type)) && /^(?:ip|range)$/i.test(String(scope)) && simulated !== true;
+    const prefix = isBan ? tryPrefix(String(value)) : undefined;
+    return prefix === undefined ? [] : { prefix, seconds: secondsOf(String(duration)) };
+  });
+}
+
+/** Reads a duration of Go, such as "3h59m58.2s". */
+function secondsOf(duration: string): number {
+  const parts = [...duration.matchAll(/([\d.]+)([^\d.]+)/g)];
+  const seconds = parts.reduce(
+    (sum, [, count, unit = '']) => sum + Number(count) * (UNIT_SECONDS[unit] ?? 0),
+    0,
+  );
+  return duration.startsWith('-') ? -seconds : seconds;
+}

@@ -1,0 +1,40 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { BootTime } from './boot-time.ts';
+import { Entries, FOREVER } from './entries.ts';
+import { decodeList, encodeList } from './list-files.ts';
+import { tryPrefix } from './prefix.ts';
+
+const SAVED: BootTime = { boot: 'a', seconds: 1000, bootedAt: 50_000 };
+/** The first entry has 600 s left when it is saved. */
+const FILE = encodeList(
+  Entries.of([tryPrefix('192.0.2.7')!], 1600).union(Entries.of([tryPrefix('2001:db8::/32')!])),
+  SAVED,
+);
+
+function secondsLeft(now: BootTime): number[] {
+  return Array.from(decodeList(FILE, now).at(now.seconds), ([, until]) =>
+    until === FOREVER ? Infinity : until - now.seconds,
+  );
+}
+
+test('setting the clock does not change how long an entry lasts', () => {
+  for (const bootedAt of [0, 50_000, 9e9])
+    assert.deepEqual(secondsLeft({ boot: 'a', seconds: 1100, bootedAt }), [500, Infinity]);
+});
+
+test('the time for which the host was off counts', () => {
+  assert.deepEqual(secondsLeft({ boot: 'b', seconds: 20, bootedAt: 51_200 }), [380, Infinity]);
+  assert.deepEqual(secondsLeft({ boot: 'b', seconds: 20, bootedAt: 90_000 }), [Infinity]);
+});
+
+test('an entry gains no time if the host boots with a clock in the past', () => {
+  assert.deepEqual(secondsLeft({ boot: 'b', seconds: 20, bootedAt: 0 }), [600, Infinity]);
+});
+
+test('a file that is cut off, changed or of another version is refused', () => {
+  const changed = Buffer.concat([FILE.subarray(0, -1), Buffer.of(0)]);
+  for (const file of [Buffer.alloc(0), FILE.subarray(0, 20), FILE.subarray(0, -24), changed])
+    assert.throws(() => decodeList(file, SAVED), /damaged/);
+  assert.throws(() => decodeList(Buffer.from('{"version":2,"x":1}\n'), SAVED), /format 2/);
+});

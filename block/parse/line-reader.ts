@@ -1,0 +1,59 @@
+/** Finds the entry in each line of a downloaded list. */
+import { type Prefix, tryPrefix } from '../prefix.ts';
+import { invalidList, parseEntry } from './entry.ts';
+
+const COMMENT = /^(?:[#;]|\/\/|$)/;
+/** The first column, which may be a range with spaces, and the second one. */
+const COLUMNS = /^"?([\da-f.:]+\s*-\s*[\da-f]*[.:][^\s,;#|"]*|[^\s,;#|"]*)"?[\s,|]*"?([^\s,;#|"]*)/i;
+/** A cell of CSV, and its separator. */
+const CELL = /\s*(?:"((?:[^"]|"")*)"|([^,;\t|]*))[^,;\t|]*(?:[,;\t|]|$)/g;
+const ADDRESS_TITLE =
+  /^(?:(?:src|source|dst)[ _-]?)?(?:ip(?:v[46])?[ _-]?(?:addr(?:ess)?|range)?|address|cidr|network|prefix|range|subnet)$/i;
+
+function cellsOf(line: string): string[] {
+  return Array.from(line.matchAll(CELL), ([, quoted, plain]) => (quoted ?? plain ?? '').trim());
+}
+
+export class LineReader {
+  /** The column that the header of a CSV file names. */
+  #column: number | undefined;
+  #isFirst = true;
+
+  /** Returns the prefixes of the next line. Throws UserError BLOCK_LIST_INVALID. */
+  read(untrimmed: string): Prefix[] {
+    const line = untrimmed.trim(); // with byte order marks, which joined files have in the middle
+    if (this.#column !== undefined) return entryOfRow(cellsOf(untrimmed)[this.#column] ?? '', line);
+    if (COMMENT.test(line) || this.#takeHeader(line)) return [];
+    if (line.startsWith('{')) return entryOfJson(line);
+    const [, first = '', second = ''] = COLUMNS.exec(line) ?? [];
+    const prefixes = parseEntry(first || line);
+    if (second !== '' && tryPrefix(second) !== undefined)
+      throw invalidList(
+        `"${first}" is followed by "${second}"`,
+        'write one entry in a line, and a range as FIRST-LAST',
+      );
+    return prefixes;
+  }
+
+  #takeHeader(line: string): boolean {
+    if (!this.#isFirst) return false;
+    this.#isFirst = false;
+    const cells = cellsOf(line);
+    const column = cells.findIndex((cell) => ADDRESS_TITLE.test(cell));
+    if (column < 0 || cells.some((cell) => tryPrefix(cell) !== undefined)) return false;
+    this.#column = column;
+    return true;
+  }
+}
+
+/** A row that begins with a semicolon is a comment, or has an empty first cell. */
+function entryOfRow(cell: string, line: string): Prefix[] {
+  const isComment = COMMENT.test(line) && !(line.startsWith(';') && tryPrefix(cell) !== undefined);
+  return isComment ? [] : parseEntry(cell);
+}
+
+/** Spamhaus publishes one object in each line, and describes the file in the last one. */
+function entryOfJson(line: string): Prefix[] {
+  if (/^\{\s*"type":\s*"metadata"/.test(line)) return [];
+  return parseEntry(/^\{\s*"cidr":\s*"([^"]*)".*\}$/.exec(line)?.[1]?.replace('\\/', '/') ?? line);
+}

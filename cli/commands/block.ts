@@ -1,0 +1,161 @@
+/** weir block: source addresses whose packets this host drops. */
+import { createReadStream } from 'node:fs';
+import type { Command } from 'commander';
+import type { api } from '../../base/index.ts';
+import type { Call } from '../client.ts';
+import { CommandError, FAILED, usage } from '../command-error.ts';
+import type { Context } from '../context.ts';
+import { durationText, forSeconds } from '../duration.ts';
+import { type Io, printable } from '../io.ts';
+import { show, withOutput, type OutputOptions } from '../output/output.ts';
+import { table } from '../output/table.ts';
+import { readError } from './policy-files.ts';
+
+const LISTS = '/v1/block/lists';
+const MIB = 1024 * 1024;
+/** @limit block lists | size of an imported file | The import is refused. */
+const MAX_BYTES = 64 * MIB;
+const FORCE = 'also block the client of an open SSH connection';
+
+interface Options extends OutputOptions {
+  list: string;
+  for?: number;
+  force?: true;
+  all?: true;
+  allowEmpty?: true;
+}
+
+function pathOf(list: string): string {
+  if (/^\.*$/.test(list)) throw usage('--list: the name is missing', 'write --list spamhaus');
+  return `${LISTS}/${encodeURIComponent(list)}`;
+}
+
+function queryOf(options: Options): Record<string, string | number | undefined> {
+  return { seconds: options.for, force: options.force && 'true', allowEmpty: options.allowEmpty && 'true' };
+}
+
+function changeText({ list, entries, added, removed }: api.BlockChange): string {
+  return `List ${list}: ${entries} ${entries === 1 ? 'entry' : 'entries'} (${added} added, ${removed} removed)\n`;
+}
+
+function listsText(lists: api.BlockList[]): string {
+  const rows = lists.map(({ name, addresses, prefixes }) => [name, addresses, prefixes]);
+  return table(['LIST', 'ADDRESSES', 'PREFIXES'], rows);
+}
+
+function entriesText(entries: api.BlockEntry[]): string {
+  const left = (time: string): string =>
+    `in ${durationText(Math.max(0, Math.round((Date.parse(time) - Date.now()) / 1_000)))}`;
+  const rows = entries.map(({ list, entry, expiresAt }) => [
+    entry,
+    list,
+    expiresAt === undefined ? 'never' : left(expiresAt),
+  ]);
+  return table(['ENTRY', 'LIST', 'EXPIRES'], rows);
+}
+
+function checkText({ address, blocked, entries, exemption }: api.BlockCheck): string {
+  if (entries.length === 0) return `${address} is on no block list\n`;
+  return `${address} is ${blocked ? 'blocked' : `not blocked: ${printable(exemption ?? '')}`}\n${entriesText(entries)}`;
+}
+
+/** Reads all of the input first, so that a slow download does not keep the agent waiting. */
+async function readInput(path: string, io: Io): Promise<Buffer> {
+  const chunks: Buffer[] = [];
+  let size = 0;
+  try {
+    for await (const chunk of path === '-'
+      ? io.openStdin()
+      : createReadStream(path, { highWaterMark: MIB })) {
+      chunks.push(Buffer.from(chunk));
+      size += Buffer.byteLength(chunk);
+      if (size > MAX_BYTES) break;
+    }
+  } catch (error) {
+    throw readError(path, error);
+  }
+  if (size <= MAX_BYTES) return Buffer.concat(chunks);
+  throw new CommandError(`${nameOf(path)} is larger than the limit of ${MAX_BYTES / MIB} MiB`, {
+    hint: 'use a smaller list',
+  });
+}
+
+function nameOf(path: string): string {
+  return path === '-' ? 'stdin' : path;
+}
+
+async function change(context: Context, command: Command, call: Call): Promise<void> {
+  const options = command.opts<Options>();
+  const outcomeHint = 'weir block list shows whether the list has changed';
+  const result = await context
+    .client(command)
+    .call<api.BlockChange>(pathOf(options.list), { ...call, outcomeHint });
+  for (const warning of result.warnings) context.io.err(`Warning: ${printable(warning)}\n`);
+  await show(context.io, options, result, changeText);
+}
+
+function addChanges(group: Command, context: Context): void {
+  withOutput(group.command('add'))
+    .description('drop all packets from these sources, also those of open connections')
+    .argument('<entries...>', 'addresses, CIDRs, or ranges as FIRST-LAST')
+    .option('--list <name>', 'the list', 'manual')
+    .option('--for <time>', 'unblock them after this time, such as 4h', forSeconds(3_650))
+    .option('--force', FORCE)
+    .action((add: string[], options: Options, command: Command) =>
+      change(context, command, { method: 'PATCH', query: queryOf(options), body: { add } }),
+    );
+  withOutput(group.command('delete'))
+    .description('delete entries from a list')
+    .argument('[entries...]', 'as they were added')
+    .option('--list <name>', 'the list', 'manual')
+    .option('--all', 'delete the whole list')
+    .action((entries: string[], { all }: Options, command: Command) => {
+      if ((all === true) === entries.length > 0) throw usage('give either entries or --all');
+      return change(
+        context,
+        command,
+        all ? { method: 'DELETE' } : { method: 'PATCH', body: { delete: entries } },
+      );
+    });
+  withOutput(group.command('import'))
+    .description('replace a list by the entries of a file')
+    .argument('<file>', 'one entry in a line; - is standard input')
+    .requiredOption('--list <name>', 'the list')
+    .option('--for <time>', 'unblock them after this time, such as 2d', forSeconds(3_650))
+    .option('--allow-empty', 'accept a file without entries')
+    .option('--force', FORCE)
+    .action(async (path: string, options: Options, command: Command) => {
+      const query = { ...queryOf(options), name: nameOf(path) };
+      await change(context, command, { method: 'PUT', query, body: await readInput(path, context.io) });
+    });
+}
+
+export function addBlock(program: Command, context: Context): void {
+  const group = program
+    .command('block')
+    .description('block source addresses for this host and all its containers');
+  addChanges(group, context);
+  withOutput(group.command('list'))
+    .description('show the lists with their sizes, or the entries of one')
+    .option('--list <name>', 'show the entries of this list')
+    .action(async (options: Partial<Options>, command: Command) => {
+      const client = context.client(command);
+      if (options.list === undefined)
+        await show(context.io, options, await client.get<api.BlockList[]>(LISTS), listsText);
+      else
+        await show(
+          context.io,
+          options,
+          await client.get<api.BlockEntry[]>(pathOf(options.list)),
+          entriesText,
+        );
+    });
+  withOutput(group.command('check'))
+    .description('show the entries that contain an address; exit with 1 if it is not blocked')
+    .argument('<address>', 'IPv4 or IPv6 address')
+    .action(async (address: string, options: OutputOptions, command: Command) => {
+      const result = await context.client(command).get<api.BlockCheck>('/v1/block/check', { address });
+      await show(context.io, options, result, checkText);
+      if (!result.blocked) context.exitCode = FAILED;
+    });
+}
