@@ -4,6 +4,8 @@ import { describeError } from '../base/index.ts';
 import type { Family } from '../base/index.ts';
 import type { Bench } from './bench.ts';
 import { betweenHosts } from './between-hosts.ts';
+import { blockImport } from './block-import.ts';
+import { blockXdp } from './block-xdp.ts';
 import { connectRate } from './connect-rate.ts';
 import { convergence } from './convergence.ts';
 import { dnsDenial } from './dns-denial.ts';
@@ -58,6 +60,8 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   https: { run: https, rounds: 15 },
   sandbox: { run: sandbox, rounds: 7 },
   ui: { run: ui, rounds: 5 },
+  'block-import': { run: blockImport, rounds: 7 },
+  'block-xdp': { run: blockXdp, rounds: 21 },
   'policy-import': { run: policyImport, rounds: 15 },
   'policy-size': { run: policySize, rounds: 11 },
   footprint: { run: footprint, rounds: 1 },
@@ -66,6 +70,8 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
 
 /** Benchmarks that do not depend on the address family, or use IPv4 from outside. */
 const IPV4_ONLY = new Set([
+  'block-import',
+  'block-xdp',
   'ui',
   ...['dockerd-restart', 'plugin-calls', 'published-port', 'service', 'service-count', 'between-hosts'],
   ...['cluster-footprint', 'convergence', 'dns-denial', 'dns-rules', 'outside-stream', 'docker-api'],
