@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { createLog, HostError, isListening } from '../base/index.ts';
 import { BLOCK_FOLDER } from '../block/index.ts';
 import { ManagedCluster } from '../cluster/index.ts';
-import { releasePorts, tearDownHost } from '../datapath/index.ts';
+import { releasePorts, restoreTcpTracking, tearDownHost } from '../datapath/index.ts';
 import { FIREWALL_FILE, FirewallTable } from '../firewall/index.ts';
 import { lockFolder, Netlink } from '../kernel/index.ts';
 import { removeConnector, stopProxies } from '../l7/index.ts';
@@ -47,6 +47,7 @@ export async function cleanUp(config: AgentConfig): Promise<string[]> {
     await tearDownHost(netlink);
     new FirewallTable().write(undefined);
     releasePorts(config.masqueradePorts);
+    restoreTcpTracking(config.runDir);
     for (const path of [pins, config.pluginSocket]) rmSync(path, { recursive: true, force: true });
     await removeDockerSocket(config);
     removeFiles(

@@ -70,6 +70,7 @@ export const DROP_REASONS: Readonly<Record<number, readonly [name: string, text:
   242: ['HOST_POLICY_DENIED', 'Denied by the host firewall'],
   243: ['HOST_POLICY_DENY', 'Denied by a deny rule of the host firewall'],
   244: ['BLOCKED', 'Source is on a block list'],
+  245: ['MOVED', 'Connection has moved to another host'],
 };
 
 /** No rule allows it. */
@@ -86,7 +87,7 @@ export const DROP_HOST_POLICY_DENIED = 242;
 export const DROP_HOST_POLICY_DENY = 243;
 
 /** The reasons for which a server is not there or not ready, as while a stack starts. No rule has denied the packet. */
-export const ABSENCE_DROP_REASONS: ReadonlySet<number> = new Set([151, 158, 169, 210, 221, 224, 241]);
+export const ABSENCE_DROP_REASONS: ReadonlySet<number> = new Set([151, 158, 169, 210, 221, 224, 241, 245]);
 
 /** The reasons that are verdicts of the policy. */
 export const POLICY_DROP_REASONS: ReadonlySet<number> = new Set([

@@ -69,6 +69,7 @@ EXPORT(enum, node_flag);
 EXPORT(enum, health_kind);
 EXPORT(enum, ipcache_flag);
 EXPORT(enum, service_flag);
+EXPORT(enum, relayed_flag);
 EXPORT(enum, policy_direction);
 EXPORT(enum, policy_verdict);
 EXPORT(enum, connection_kind);

@@ -1331,6 +1331,7 @@ export const DropReason = {
   DROP_HOST_POLICY: 242,
   DROP_HOST_POLICY_DENY: 243,
   DROP_BLOCKED: 244,
+  DROP_MOVED: 245,
 } as const;
 
 /** enum config_flag */
@@ -1400,6 +1401,12 @@ export const ServiceFlag = {
   SERVICE_BALANCED: 1,
 } as const;
 
+/** enum relayed_flag */
+export const RelayedFlag = {
+  RELAYED_PUBLISHED: 1,
+  RELAYED_FLOATING: 2,
+} as const;
+
 /** enum policy_direction */
 export const PolicyDirection = {
   DIRECTION_INGRESS: 1,
@@ -1452,6 +1459,7 @@ export const CtState = {
 export const CtFlag = {
   CT_INITIATOR_HIGH: 1,
   CT_REPLIED: 2,
+  CT_MOVED: 4,
   CT_RESET: 16,
   CT_SERVICE: 32,
   CT_AUDIT_SOURCE: 64,

@@ -158,6 +158,16 @@ export class Conntrack {
       }
   }
 
+  /** Changes fields of a connection of TCP or UDP, unless it has gone. */
+  amend({ protocol, source, destination, entry }: Flow, fields: Partial<CtEntry>): void {
+    const [low, high] =
+      entry.flags & CtFlag.CT_INITIATOR_HIGH ? [destination, source] : [source, destination];
+    const ends = { low: low.address, high: high.address, lowPort: low.port, highPort: high.port };
+    const key = { ...ends, protocol, initiatorHigh: 0, message: 0, upstream: 0 };
+    const present = this.#ct.get(key);
+    if (present !== undefined) this.#ct.set(key, { ...present, ...fields });
+  }
+
   /** Whether the server behind a published port has replied to the client in the last seconds. Not for TCP. */
   hasRecentReply(protocol: number, client: AddressAndPort, server: AddressAndPort): boolean {
     return [[client, server] as const, [server, client] as const].some(([low, high]) => {

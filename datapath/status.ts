@@ -2,6 +2,7 @@
 import type { api, Checks } from '../base/index.ts';
 import type { SizableMap } from '../bpf/index.ts';
 import type { Datapath } from './datapath.ts';
+import { tcpTrackingWarning } from './floating/tcp-tracking.ts';
 import { mapUsageOf } from './map-usage.ts';
 import { hostRoutingStatus } from './stack/status.ts';
 
@@ -79,5 +80,9 @@ function firewall(datapath: Datapath): api.Component {
       message: `the previous version of weir may have made this host forward all packets: ${fix}`,
     };
   }
-  return hostRoutingStatus(datapath.hostRouting);
+  const hasFloating = datapath.floating.list().length > 0;
+  const status = hostRoutingStatus(datapath.hostRouting, hasFloating);
+  const canMove = hasFloating && (datapath.hosts.facts?.size ?? 0) > 0;
+  const message = canMove && status.state === 'ok' ? tcpTrackingWarning() : undefined;
+  return message === undefined ? status : { ...status, state: 'warning', message };
 }

@@ -1,6 +1,6 @@
 /** The content of the table `inet weir-firewall`. Pure functions. */
 import { familyOf, parseCidr } from '../base/index.ts';
-import { masqueradeRanges, OWN_DEVICES } from '../datapath/index.ts';
+import { masqueradeRanges, OWN_DEVICES, PUBLISHED } from '../datapath/index.ts';
 import { nft } from '../kernel/index.ts';
 import type { NftChain, NftSet, TableContent } from '../kernel/index.ts';
 import type { HostClient, HostPolicy, HostVerdict } from '../policy/index.ts';
@@ -51,6 +51,7 @@ const HOOKED: readonly NftChain[] = [
       ...EXEMPT,
       [nft.isLocal(nft.DESTINATION), nft.goTo('to-host')],
       [nft.isOfInputDevice, nft.goTo('to-host')], // an address in a VRF
+      [nft.hasLabel(PUBLISHED), nft.goTo('to-host')], // a floating address that the host has given up
     ],
   },
   // With br_netfilter, prerouting also sees the broadcasts that a bridge only passes between its ports.

@@ -3,6 +3,7 @@ import { answersSubsystem } from './answers.ts';
 import { clusterSyncSubsystem, encryptionReportsSubsystem } from './cluster-tasks.ts';
 import { dockerEventsSubsystem } from './docker-events.ts';
 import { dockerLookupsSubsystem } from './docker-lookups.ts';
+import { handoverSubsystem } from './handover.ts';
 import { readySubsystem } from './ready.ts';
 import { ruleStatusSubsystem } from './rule-status.ts';
 import { serviceTasksSubsystem } from './service-tasks.ts';
@@ -15,6 +16,7 @@ export const SUBSYSTEMS: readonly SubsystemDefinition[] = [
   dockerEventsSubsystem,
   dockerLookupsSubsystem,
   serviceTasksSubsystem,
+  handoverSubsystem,
   clusterSyncSubsystem,
   encryptionReportsSubsystem,
 ];

@@ -71,4 +71,5 @@ enum drop_reason {
 	DROP_HOST_POLICY_DENY = 243,
 	/* counted, but not logged */
 	DROP_BLOCKED = 244,
+	DROP_MOVED = 245,
 };

@@ -1,6 +1,6 @@
 /**
- * The part of weir's tables for floating addresses. Every host translates them, whether it holds them or not, and also
- * with `host-routing: direct`. Pure functions.
+ * The part of weir's tables for floating addresses. netfilter translates them while the host holds them, also with
+ * `host-routing: direct`. Pure functions.
  */
 import type { Family } from '../../base/index.ts';
 import { nft } from '../../kernel/index.ts';
@@ -48,6 +48,7 @@ export function floatingRules(addresses: readonly string[], options: PortOptions
   const elements = new Map(addresses.map((address) => [address, '']));
   const set: NftSet = { name: 'floating', key: [nft.DESTINATION[family]], elements };
   const [isFloating, isIcmp] = [nft.inSet(set), nft.protocol(ICMP[family])];
+  const isHeld = [...isFloating, ...nft.isLocal(nft.DESTINATION)];
   const ports = frontends.map((frontend) => portChain(family, frontend));
   const slots = frontends.filter(({ targets }) => targets.length > 0).map((each) => slotsOf(family, each));
   return {
@@ -58,8 +59,8 @@ export function floatingRules(addresses: readonly string[], options: PortOptions
         base: { hook: 'prerouting', type: 'nat', priority: BEFORE_DOCKER },
         rules: [
           [isIcmp, nft.accept],
-          ...onDevices(devices, [isFloating, nft.jump('floating-ports')]),
-          [isFloating, nft.drop],
+          ...onDevices(devices, [isHeld, nft.jump('floating-ports')]),
+          [isHeld, nft.drop],
         ],
       },
       {

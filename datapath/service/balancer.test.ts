@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { UserError } from '../../base/index.ts';
+import { RelayedFlag } from '../../bpf/index.ts';
 import { fakeMaps } from '../fake-maps.test-support.ts';
 import type { FakeMaps } from '../fake-maps.test-support.ts';
 import { Ipcache } from '../policy/ipcache.ts';
@@ -234,4 +235,53 @@ test('a backend accepts relayed clients while any service publishes it', () => {
   assert.deepEqual(keys(), [{ ...relayed[0], protocol: 6 }]);
   subject.set(WEB);
   assert.deepEqual(keys(), []);
+});
+
+const FLOATING = { address: '192.0.2.240', port: 80 };
+
+test('a floating address has the backends of all hosts in its own family, and holds no port of the host', () => {
+  const { balancer: subject, held } = balancer();
+  const remote = {
+    address: '10.210.2.2',
+    port: 8080,
+    weight: 1,
+    isRemote: true,
+    acceptsRelay: true,
+  } as const;
+  const floating = [FLOATING, { address: '2001:db8::240', port: 80 }];
+  subject.set({ ...WEB, floating, backends: [...WEB.backends, remote] });
+  assert.deepEqual(
+    subject.frontends().map(({ isFloating, targets }) => [isFloating, targets.map(({ address }) => address)]),
+    [
+      [true, ['10.210.1.2', '10.210.1.3', '10.210.2.2']],
+      [true, []],
+    ],
+  );
+  assert.equal(held.size, 0);
+});
+
+test('a second service cannot have the same port of a floating address', () => {
+  const { balancer: subject } = balancer();
+  subject.set({ ...WEB, floating: [FLOATING] });
+  const other = { ...WEB, key: 'shop/other:80/tcp', addresses: [], floating: [FLOATING] };
+  assert.throws(() => subject.set(other), { code: 'PORT_IN_USE' });
+});
+
+test('connections may move to a backend only while a floating address leads to it', () => {
+  const { balancer: subject, maps } = balancer();
+  const published = { ...WEB, hostPorts: [8080], relayed: [{ address: '10.210.1.2', port: 8080 }] };
+  const flags = [[], [FLOATING], []].map((floating) => {
+    subject.set({ ...published, floating });
+    return [...maps.relayed.entries()].map(([, value]) => value);
+  });
+  const { RELAYED_PUBLISHED, RELAYED_FLOATING } = RelayedFlag;
+  assert.deepEqual(flags, [[RELAYED_PUBLISHED], [RELAYED_PUBLISHED | RELAYED_FLOATING], [RELAYED_PUBLISHED]]);
+});
+
+test('a port on one address of the host is held on that address until it is removed', () => {
+  const { balancer: subject, held } = balancer();
+  subject.set({ ...WEB, bound: [{ address: '192.0.2.10', port: 80 }] });
+  assert.deepEqual([...held], ['192.0.2.10 80']);
+  subject.set(WEB);
+  assert.equal(held.size, 0);
 });

@@ -12,7 +12,7 @@ import { BackendNumbers, isBalanced } from './backend-numbers.ts';
 import type { Frontend as HostFrontend, Target } from './frontend.ts';
 import { type HeldPorts, holdPorts, releaseHeld } from './held-ports.ts';
 import { ANY } from './port-table.ts';
-import { RelayedBackends } from './relayed-backends.ts';
+import { type Relayed, RelayedBackends } from './relayed-backends.ts';
 import { slotsOf } from './slots.ts';
 
 export interface Backend {
@@ -129,8 +129,10 @@ function isRelayable({ isRemote, acceptsRelay }: Backend): boolean {
   return isRemote !== true || acceptsRelay === true;
 }
 
-function relayedOf({ protocol, relayed = [] }: BalancedPort): ServiceKey[] {
-  return protocol === 'icmp' ? [] : relayed.map((target) => ({ ...target, protocol: PROTOCOL[protocol] }));
+function relayedOf({ protocol, relayed = [], floating = [] }: BalancedPort): Relayed {
+  const keys =
+    protocol === 'icmp' ? [] : relayed.map((target) => ({ ...target, protocol: PROTOCOL[protocol] }));
+  return { keys, isFloating: floating.length > 0 };
 }
 
 export class Balancer {

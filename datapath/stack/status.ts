@@ -5,18 +5,25 @@ import { closedChains, lacksFirewalldZone } from './obstacles.ts';
 
 const NEARLY_FULL = 0.9;
 const PASSES = "traffic to and from the world passes the host's stack";
+const FLOATING_PASSES = "traffic of floating addresses passes the host's stack";
+const NEEDS_DIRECT =
+  '; a kernel without nf_tables needs --host-routing direct (docs/reference/host.md#direct-host-routing)';
 const DIRECT =
   "--host-routing direct: the host's firewall and IPsec policies do not apply to traffic to and from the world";
 
 export function hostRoutingStatus(
   routing: Pick<HostRouting, 'update' | 'unforwarded' | 'usage'>,
+  hasFloating = false,
 ): api.Component {
   const state = routing.update();
-  const found = state.isDirect ? direct(state) : throughStack(state, routing.unforwarded(), routing.usage());
+  const stack = (): api.Component => throughStack(state, routing.unforwarded(), routing.usage());
+  const found = state.isDirect ? direct(state, hasFloating ? stack() : undefined) : stack();
   return { ...found, details: { hostRouting: state.isDirect ? 'direct' : 'kernel' } };
 }
 
-function direct({ problem }: HostRoutingState): api.Component {
+/** `floating` is the state of the stack, if floating addresses need it. */
+function direct({ problem }: HostRoutingState, floating: api.Component | undefined): api.Component {
+  if (floating !== undefined && floating.state !== 'ok') return floating;
   if (problem === undefined) return { state: 'ok', message: DIRECT };
   return {
     state: 'warning',
@@ -25,37 +32,38 @@ function direct({ problem }: HostRoutingState): api.Component {
 }
 
 function throughStack(
-  { chains, problem, lacksInput }: HostRoutingState,
+  { chains, problem, lacksInput, isDirect }: HostRoutingState,
   unforwarded: string[],
   { tracked, most }: ReturnType<HostRouting['usage']>,
 ): api.Component {
+  const passes = isDirect ? FLOATING_PASSES : PASSES;
   if (problem !== undefined)
     return {
       state: 'failure',
-      message: `${PASSES}, which may drop it: ${problem}; a kernel without nf_tables needs --host-routing direct (docs/reference/host.md#direct-host-routing)`,
+      message: `${passes}, which may drop it: ${problem}${isDirect ? '' : NEEDS_DIRECT}`,
     };
   if (unforwarded.length > 0)
     return {
       state: 'warning',
-      message: `${PASSES}, which does not forward from ${unforwarded.join(', ')}: start dockerd, or set net.ipv4.ip_forward=1`,
+      message: `${passes}, which does not forward from ${unforwarded.join(', ')}: start dockerd, or set net.ipv4.ip_forward=1`,
     };
   if (lacksFirewalldZone(chains))
     return {
       state: 'warning',
-      message: `${PASSES}, where firewalld rejects it without the zone weir and the policy weir-forwarding: run \`firewall-cmd --reload\`, or create them (docs/reference/host.md#firewalld)`,
+      message: `${passes}, where firewalld rejects it without the zone weir and the policy weir-forwarding: run \`firewall-cmd --reload\`, or create them (docs/reference/host.md#firewalld)`,
     };
   if (most > 0 && tracked >= most * NEARLY_FULL)
     return {
       state: 'warning',
-      message: `${PASSES}, where netfilter has ${tracked} of at most ${most} connections and then drops new ones: raise net.netfilter.nf_conntrack_max`,
+      message: `${passes}, where netfilter has ${tracked} of at most ${most} connections and then drops new ones: raise net.netfilter.nf_conntrack_max`,
     };
-  if (lacksInput)
+  if (lacksInput && !isDirect)
     return {
       state: 'warning',
-      message: `${PASSES}, but IPv6 clients do not reach containers without IPv6: install the kernel modules nft_dup_ipv4 and nft_dup_ipv6`,
+      message: `${passes}, but IPv6 clients do not reach containers without IPv6: install the kernel modules nft_dup_ipv4 and nft_dup_ipv6`,
     };
   const notes = closedChains(chains).map(
     (chain) => `; ${chain} drops by default and has no rule for "weir*" (docs/guides/firewalls.md#nftables)`,
   );
-  return { state: 'ok', message: `${PASSES}${notes.join('')}` };
+  return { state: 'ok', message: `${passes}${notes.join('')}` };
 }

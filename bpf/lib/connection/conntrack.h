@@ -26,6 +26,7 @@ enum ct_state { CT_NEW = 0, CT_ESTABLISHED = 1, CT_REPLY = 2, CT_RELATED = 3 };
 enum ct_flag {
 	CT_INITIATOR_HIGH = 1, /* the second end in the key is the initiator */
 	CT_REPLIED = 2,
+	CT_MOVED = 4, /* its client uses another host now, which has seen no reply yet (move.h) */
 	CT_RESET = 16,
 	CT_SERVICE = 32,      /* the connection uses a published port */
 	CT_AUDIT_SOURCE = 64, /* the source's policy denies it, but is in audit mode */

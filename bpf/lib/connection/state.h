@@ -35,7 +35,13 @@ static __always_inline bool ct_is_answer(const struct ct_entry *entry, const str
 {
 	const struct packet *packet = &context->packet;
 
-	if (!(entry->flags & CT_REPLIED) || (packet->tcp_flags & (TCP_FLAG_SYN_BIT | TCP_FLAG_RST_BIT)))
+	if (packet->tcp_flags & (TCP_FLAG_SYN_BIT | TCP_FLAG_RST_BIT))
+		return false;
+	/* a relay has taken it over, and the backend knows it */
+	if (context->ct.reply && (entry->path & CT_MIDSTREAM) && (entry->flags & CT_SERVICE) &&
+	    !(entry->source_endpoint | entry->destination_endpoint))
+		return true;
+	if (!(entry->flags & CT_REPLIED))
 		return false;
 	if (!ct_needs_proof(entry, context))
 		return !context->ct.reply || !fresh || packet->tuple.protocol == IPPROTO_TCP;
@@ -107,6 +113,7 @@ static __always_inline bool ct_is_stacked(const struct ct_entry *entry, const st
 	const struct side *far = context->source.endpoint ? &context->destination : &context->source;
 
 	return entry->way == WAY_NETFILTER && identity_is_world(far->identity) && !far->end.ifindex &&
+	       !(entry->flags & CT_MOVED) &&
 	       !(entry->nat_port | entry->backend | entry->is_relayed | entry->egress_set | entry->ingress_set |
 		 context->l7.upstream);
 }

@@ -9,6 +9,7 @@
 #include "../connection/table.h"
 #include "../connection/traffic.h"
 #include "../l7/legs.h"
+#include "../service/move.h"
 #include "../service/outbound.h"
 #include "../service/relayed.h"
 
@@ -187,6 +188,8 @@ static __always_inline int flow_continue(struct context *context, struct ct_entr
 {
 	int reason;
 
+	if ((entry->flags & CT_MOVED) && move_settle(entry, context))
+		return DROP_MOVED;
 	flow_load(context, entry);
 	client_resolve(context);
 	if (ct_is_valid(entry, context) && !needs_both_ways(entry, context) && !leg_place(context)) {
@@ -272,6 +275,8 @@ static __always_inline int flow_admit(struct context *context, __u32 is_reply)
 		from_responder = context->ct.high != (entry->flags & CT_INITIATOR_HIGH);
 		if (flow_is_live(context, entry, fresh))
 			kind = flow_classify(entry, context, from_responder);
+		if (kind == FLOW_CLASH && !from_responder && connection_move())
+			kind = FLOW_KNOWN;
 	}
 	context->ct.reply = kind == FLOW_KNOWN ? from_responder : kind == FLOW_REVERSED;
 	if (is_reply && !context->ct.reply)

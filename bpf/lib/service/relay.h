@@ -14,15 +14,6 @@
 /* In the tunnel, in place of the sender's identity. No container or host has this number. */
 #define RELAY_IDENTITY 8
 
-/* Addresses and ports of this host's backends of published services. The value is not used. */
-struct {
-	__uint(type, BPF_MAP_TYPE_HASH);
-	__uint(map_flags, BPF_F_NO_PREALLOC);
-	__uint(max_entries, 8192);
-	__type(key, struct service_key);
-	__type(value, __u32);
-} weir_relayed SEC(".maps");
-
 /* Whether the packet is from a client of a published port of this host to a backend on another host. */
 static __always_inline bool needs_relay(const struct context *context)
 {
@@ -130,7 +121,6 @@ __noinline int relay_accept(void)
 {
 	struct context *context = context_get();
 	const struct ipcache_entry *relay, *client;
-	struct service_key key = {};
 	const struct tuple *tuple;
 	bool is_local;
 
@@ -148,10 +138,7 @@ __noinline int relay_accept(void)
 	client = ipcache_lookup(&tuple->source);
 	if (client && (client->flags & IPCACHE_REMOTE) && !addr_equal(&client->tunnel, &relay->tunnel))
 		return DROP_FOREIGN_SENDER;
-	key.address = tuple->destination;
-	key.port = tuple->destination_port;
-	key.protocol = tuple->protocol;
-	if (!(context->destination.flags & ENDPOINT_SPANNED) || !bpf_map_lookup_elem(&weir_relayed, &key))
+	if (!(context->destination.flags & ENDPOINT_SPANNED) || !relayed_find(tuple))
 		return DROP_NOT_PUBLISHED;
 	context->service.translated = context->service.is_relayed = true;
 	context->service.relay = relay->tunnel;

@@ -3,6 +3,33 @@
 #pragma once
 #include "../context.h"
 #include "../overlay/node.h"
+#include "service.h"
+
+enum relayed_flag {
+	RELAYED_PUBLISHED = 1, /* always set */
+	RELAYED_FLOATING = 2,  /* a floating address leads to the backend (move.h) */
+};
+
+/* Addresses and ports of this host's backends of published services. The value is enum relayed_flag. */
+struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__uint(max_entries, 8192);
+	__type(key, struct service_key);
+	__type(value, __u32);
+} weir_relayed SEC(".maps");
+
+/* Returns the flags of the flow's destination if it is such a backend, else NULL. */
+static __always_inline const __u32 *relayed_find(const struct tuple *tuple)
+{
+	const struct service_key key = {
+		.address = tuple->destination,
+		.port = tuple->destination_port,
+		.protocol = tuple->protocol,
+	};
+
+	return bpf_map_lookup_elem(&weir_relayed, &key);
+}
 
 static __always_inline bool is_relayed(const struct context *context)
 {

@@ -1,0 +1,70 @@
+/* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
+/*
+ * On the host of a backend: connections to a floating address that continue through another host, because the address or
+ * the router's next hop has changed. netfilter on that host has chosen the same backend (datapath/floating). The entry
+ * keeps its verdict, so a denied connection stays denied. Only the way of its replies changes.
+ */
+#pragma once
+#include "relayed.h"
+
+/* How far a client's sequence number may be from the expected one: more than a send buffer of Linux holds. */
+#define MOVE_WINDOW (1 << 23)
+
+/* Whether a packet that arrives on another way can be from the client of this entry. */
+static __always_inline bool move_fits(const struct ct_entry *entry, const struct packet *packet)
+{
+	if (packet->is_error)
+		return false;
+	if (packet->tuple.protocol != IPPROTO_TCP)
+		return true;
+	/* clients on Docker's bridges of two hosts can have the same address */
+	if (!ct_is_resumed(packet))
+		return !entry->answered;
+	return !entry->expected || packet->sequence - entry->expected + MOVE_WINDOW < 2 * MOVE_WINDOW;
+}
+
+/* For a client's packet that clashes with its entry: moves the connection to the packet's way. Returns whether it may. */
+__noinline int connection_move(void)
+{
+	struct context *context = context_get();
+	struct ct_entry *entry;
+	const __u32 *backend;
+
+	/* a relay and netfilter do not pass on the frontend */
+	if (!context || !context->service.translated || context->service.frontend_port ||
+	    !context->destination.endpoint || is_container(&context->source))
+		return false;
+	entry = bpf_map_lookup_elem(&weir_ct, &context->ct.key);
+	backend = relayed_find(&context->packet.tuple);
+	if (!entry || !backend || !(*backend & RELAYED_FLOATING) || !(entry->flags & CT_SERVICE) ||
+	    entry->frontend_port || !move_fits(entry, &context->packet))
+		return false;
+	/* ends the fast path */
+	entry->low.ifindex = entry->high.ifindex = 0;
+	entry->path &= ~(CT_STACK | CT_CLASHED);
+	entry->node = context->service.relay;
+	entry->is_relayed = context->service.is_relayed;
+	entry->way = context->stack.way;
+	if (context->packet.tuple.protocol == IPPROTO_TCP)
+		entry->flags |= CT_MOVED;
+	return true;
+}
+
+/*
+ * The new host keeps a connection for minutes only, until it has seen a reply, and the server may be the next to send. So
+ * bare acknowledgements are dropped until then: the server repeats its segment on the new way. It answers data and
+ * keep-alive probes anyway. Returns whether to drop the packet.
+ */
+static __always_inline bool move_settle(struct ct_entry *entry, const struct context *context)
+{
+	const struct packet *packet = &context->packet;
+
+	if (packet->is_error)
+		return false;
+	if (context->ct.reply) {
+		entry->flags &= ~CT_MOVED;
+		return false;
+	}
+	return !(packet->tcp_flags & (TCP_FLAG_SYN_BIT | TCP_FLAG_FIN_BIT | TCP_FLAG_RST_BIT)) &&
+	       context->frame.length <= packet->l4 + packet->l4_length && packet->sequence + 1 != entry->expected;
+}
