@@ -1,6 +1,6 @@
 /** Sets of prefixes, each with the time at which it expires. An entry takes 24 bytes. */
 import { UserError } from '../base/index.ts';
-import { ADDRESS_BITS, type Prefix } from './prefix.ts';
+import { ADDRESS_BITS, contains, type Prefix } from './prefix.ts';
 
 /** The time of an entry that does not expire: BLOCK_FOREVER in block.h. Other times are those of `bootSeconds`. */
 export const FOREVER = 0x7fff_ffff;
@@ -83,14 +83,18 @@ export class Entries {
   /** Returns the time of exactly this prefix, or 0. */
   until(prefix: Prefix): number {
     const wanted = Uint32Array.from(prefix);
-    for (let [low, high] = [0, this.size]; low < high;) {
-      const middle = (low + high) >> 1;
-      const order = compare(this.words, middle * WORDS, wanted, 0);
-      if (order === 0) return this.words[middle * WORDS + UNTIL]!;
-      if (order < 0) low = middle + 1;
-      else high = middle;
+    const at = this.#find(wanted);
+    return at < this.words.length && compare(this.words, at, wanted, 0) === 0 ? this.words[at + UNTIL]! : 0;
+  }
+
+  /** Returns the entries that a prefix contains. */
+  within(outer: Prefix): Prefix[] {
+    const found: Prefix[] = [];
+    for (const [prefix] of new Entries(this.words.subarray(this.#find(Uint32Array.from(outer))))) {
+      if (!contains(outer, prefix)) break;
+      found.push(prefix);
     }
-    return 0;
+    return found;
   }
 
   /** Returns the entries of both sets, each with the later time. */
@@ -127,6 +131,17 @@ export class Entries {
     return new Entries(
       this.words.map((word, at) => (at % WORDS === UNTIL && word !== FOREVER ? move(word) : word)),
     );
+  }
+
+  /** Returns the offset of the first entry that is not lower than a prefix. */
+  #find(wanted: Uint32Array): number {
+    let [low, high] = [0, this.size];
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if (compare(this.words, middle * WORDS, wanted, 0) < 0) low = middle + 1;
+      else high = middle;
+    }
+    return low * WORDS;
   }
 
   /** `keeps` gets the times that the two sets have for a prefix. Returns this object if it keeps all. */

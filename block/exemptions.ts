@@ -58,6 +58,12 @@ export class Exemptions {
     this.covering = Entries.of(this.#subnets.flatMap(({ prefix }) => enclosing(prefix)));
   }
 
+  /** Returns the entries that have an effect. */
+  effective(entries: Entries): Entries {
+    const exempt = Entries.of(this.#sources.flatMap(({ prefix }) => entries.within(prefix)));
+    return entries.without(exempt.union(this.covering));
+  }
+
   /** If all of a prefix is exempt, returns why, as in "is link-local". */
   ofSource(prefix: Prefix): string | undefined {
     const found = this.#sources.find((source) => contains(source.prefix, prefix));

@@ -102,7 +102,7 @@ export class Dropper {
     if (entries.size === 0 && !this.#options.xdp) return this.#remove();
     const loaded = this.#load();
     await loaded.exempt.write(exemptions.sources);
-    await loaded.blocked.write(entries.without(exemptions.covering));
+    await loaded.blocked.write(exemptions.effective(entries));
     this.#devices = devices;
     const [failure] = (await attach(this.#open().tc, 'tc', loaded, devices)).values();
     await this.#attachXdp(loaded, this.#options.xdp ? devices : []);

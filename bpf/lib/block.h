@@ -41,7 +41,7 @@ struct {
 	__type(value, struct block_entry);
 } weir_block_prefix SEC(".maps");
 
-/* Sources that are never blocked. */
+/* Sources that no prefix blocks. The agent keeps them out of weir_block_address, which saves a lookup in a flood. */
 struct {
 	__uint(type, BPF_MAP_TYPE_LPM_TRIE);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
@@ -76,9 +76,8 @@ static __always_inline bool block_drops(struct addr source, __u32 length)
 	const struct block_key key = { BLOCK_KEY_BITS, addr_is4(&source) ? 4 : 6, source };
 	const struct block_entry *entry = bpf_map_lookup_elem(&weir_block_address, &key.address);
 
-	if (!(entry && block_is_current(entry)) && !block_has_prefix(key))
-		return false;
-	if (bpf_map_lookup_elem(&weir_block_exempt, &key))
+	if (!(entry && block_is_current(entry)) &&
+	    (!block_has_prefix(key) || bpf_map_lookup_elem(&weir_block_exempt, &key)))
 		return false;
 	metric_count(DROP_BLOCKED, BLOCK_DIRECTION, length);
 	return true;

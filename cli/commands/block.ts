@@ -15,6 +15,9 @@ const LISTS = '/v1/block/lists';
 const MIB = 1024 * 1024;
 /** @limit block lists | size of an imported file | The import is refused. */
 const MAX_BYTES = 64 * MIB;
+/** @limit block lists | lines of an imported file | The import is refused. */
+const MAX_LINES = 600_000;
+const LINE_FEED = 0x0a;
 const FORCE = 'also block the client of an open SSH connection';
 
 interface Options extends OutputOptions {
@@ -59,25 +62,30 @@ function checkText({ address, blocked, entries, exemption }: api.BlockCheck): st
   return `${address} is ${blocked ? 'blocked' : `not blocked: ${printable(exemption ?? '')}`}\n${entriesText(entries)}`;
 }
 
+function lineEndsIn(bytes: Buffer): number {
+  let count = 0;
+  for (let at = bytes.indexOf(LINE_FEED); at >= 0; at = bytes.indexOf(LINE_FEED, at + 1)) count++;
+  return count;
+}
+
 /** Reads all of the input first, so that a slow download does not keep the agent waiting. */
 async function readInput(path: string, io: Io): Promise<Buffer> {
   const chunks: Buffer[] = [];
-  let size = 0;
+  let [size, lines] = [0, 0];
   try {
-    for await (const chunk of path === '-'
-      ? io.openStdin()
-      : createReadStream(path, { highWaterMark: MIB })) {
-      chunks.push(Buffer.from(chunk));
-      size += Buffer.byteLength(chunk);
-      if (size > MAX_BYTES) break;
+    const input: AsyncIterable<Buffer> = path === '-' ? io.openStdin() : createReadStream(path, { highWaterMark: MIB });
+    for await (const chunk of input) {
+      chunks.push(chunk);
+      size += chunk.length;
+      lines += lineEndsIn(chunk);
+      if (size > MAX_BYTES || lines > MAX_LINES) break;
     }
   } catch (error) {
     throw readError(path, error);
   }
-  if (size <= MAX_BYTES) return Buffer.concat(chunks);
-  throw new CommandError(`${nameOf(path)} is larger than the limit of ${MAX_BYTES / MIB} MiB`, {
-    hint: 'use a smaller list',
-  });
+  if (size <= MAX_BYTES && lines <= MAX_LINES) return Buffer.concat(chunks);
+  const limit = lines > MAX_LINES ? `${MAX_LINES} lines` : `${MAX_BYTES / MIB} MiB`;
+  throw new CommandError(`${nameOf(path)} is larger than the limit of ${limit}`, { hint: 'use a smaller list' });
 }
 
 function nameOf(path: string): string {

@@ -49,3 +49,13 @@ test('weir observe reads the flow file of a5d2c4af', () => {
   assert.match(lines, /client:\d+ .* web:80 .* DROPPED \(HTTP\/1.1 403 0ms \(GET http:\/\/web\/secret\)/);
   assert.match(lines, /client:\d+ .* web:81 .* Policy denied DROPPED/);
 });
+
+test('the agent reads a block list of format 1, without the entry that has expired since', async () => {
+  await using place = new Place();
+  cpSync(join(CHECKOUT, 'test/formats/block-1'), join(place.folder, 'state/block'), { recursive: true });
+  assert.equal((await place.start()).isReady, true);
+  assert.deepEqual(await call<api.BlockEntry[]>(place.api, '/v1/block/lists/manual'), [
+    { list: 'manual', entry: '192.0.2.7' },
+    { list: 'manual', entry: '2001:db8::/32' },
+  ]);
+});

@@ -188,6 +188,7 @@ test('gateways, hosts and containers of the cluster, link-local sources and conn
     '10.1.0.254 is a gateway of this host, and is not blocked',
     "198.51.100.128/25 is a range of the cluster's containers, and is not blocked",
   ]);
+  await lists.import('singles', file('10.1.0.254', OTHER_HOST, '198.51.100.200', 'fe80::5'));
   const exempt = [
     '10.1.0.5',
     '10.1.0.254',
