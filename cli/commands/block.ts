@@ -73,7 +73,8 @@ async function readInput(path: string, io: Io): Promise<Buffer> {
   const chunks: Buffer[] = [];
   let [size, lines] = [0, 0];
   try {
-    const input: AsyncIterable<Buffer> = path === '-' ? io.openStdin() : createReadStream(path, { highWaterMark: MIB });
+    const input: AsyncIterable<Buffer> =
+      path === '-' ? io.openStdin() : createReadStream(path, { highWaterMark: MIB });
     for await (const chunk of input) {
       chunks.push(chunk);
       size += chunk.length;
@@ -85,7 +86,9 @@ async function readInput(path: string, io: Io): Promise<Buffer> {
   }
   if (size <= MAX_BYTES && lines <= MAX_LINES) return Buffer.concat(chunks);
   const limit = lines > MAX_LINES ? `${MAX_LINES} lines` : `${MAX_BYTES / MIB} MiB`;
-  throw new CommandError(`${nameOf(path)} is larger than the limit of ${limit}`, { hint: 'use a smaller list' });
+  throw new CommandError(`${nameOf(path)} is larger than the limit of ${limit}`, {
+    hint: 'use a smaller list',
+  });
 }
 
 function nameOf(path: string): string {
