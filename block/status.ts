@@ -16,7 +16,7 @@ export function statusOf(store: ListStore, dropper: Dropper): api.Component | un
   const faults = dropper.faults();
   if (faults.length > 0) return { state: 'failure', message: faults.join('; ') };
   const sum = lists.reduce((total, [, { size }]) => total + size, 0);
-  const sizes = `${sum} ${sum === 1 ? 'entry' : 'entries'} in ${lists.length} ${lists.length === 1 ? 'list' : 'lists'}`;
+  const sizes = `${counted(sum, 'entry', 'entries')} in ${counted(lists.length, 'list', 'lists')}`;
   const native = (xdp ?? []).filter(({ refusal }) => refusal === undefined).map(({ device }) => device);
   const refusals = (xdp ?? []).flatMap(({ device, refusal }) =>
     refusal ? `tc instead of XDP on ${device}: ${refusal}` : [],
@@ -29,4 +29,8 @@ export function statusOf(store: ListStore, dropper: Dropper): api.Component | un
       ...Object.fromEntries(lists.map(([name, { size }]) => [`list ${name}`, size])),
     },
   };
+}
+
+function counted(count: number, one: string, many: string): string {
+  return `${count} ${count === 1 ? one : many}`;
 }
