@@ -125,6 +125,9 @@ paths:
       operationId: importPolicy
       summary: Import rules from one or more files as one new policy revision
       description: The body is an ImportRequest, or an array of rules as in a policy file. If one file is invalid, nothing is imported.
+      parameters:
+        - { $ref: '#/components/parameters/Force' }
+        - { $ref: '#/components/parameters/RollbackSeconds' }
       requestBody:
         required: true
         content:
@@ -142,8 +145,83 @@ paths:
       parameters:
         - { $ref: '#/components/parameters/Labels' }
         - { name: all, in: query, schema: { type: boolean } }
+        - { $ref: '#/components/parameters/Force' }
+        - { $ref: '#/components/parameters/RollbackSeconds' }
       responses:
         '200': { $ref: '#/components/responses/Revision' }
+        default: { $ref: '#/components/responses/Error' }
+  /v1/policy/confirm:
+    post:
+      operationId: confirmPolicy
+      summary: Keep the change that was made with rollbackSeconds
+      responses:
+        '200': { $ref: '#/components/responses/Revision' }
+        default: { $ref: '#/components/responses/Error' }
+  /v1/policy/rollback:
+    post:
+      operationId: rollBackPolicy
+      summary: Undo the change that waits for a confirmation, as a new revision
+      responses:
+        '200': { $ref: '#/components/responses/Revision' }
+        default: { $ref: '#/components/responses/Error' }
+  /v1/firewall:
+    get:
+      operationId: getFirewall
+      summary: List the listening and published ports of this host, and to whom they are open
+      responses:
+        '200':
+          description: The host firewall
+          content: { application/json: { schema: { $ref: '#/components/schemas/FirewallStatus' } } }
+        default: { $ref: '#/components/responses/Error' }
+  /v1/firewall/mode:
+    get:
+      operationId: getFirewallMode
+      summary: Get the mode of this host's firewall
+      responses:
+        '200':
+          description: The mode
+          content: { application/json: { schema: { $ref: '#/components/schemas/FirewallModeSetting' } } }
+        default: { $ref: '#/components/responses/Error' }
+    put:
+      operationId: setFirewallMode
+      summary: Set the mode of this host's firewall
+      parameters:
+        - { $ref: '#/components/parameters/Force' }
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: '#/components/schemas/FirewallModeSetting' } } }
+      responses:
+        '200':
+          description: The mode
+          content: { application/json: { schema: { $ref: '#/components/schemas/FirewallModeSetting' } } }
+        default: { $ref: '#/components/responses/Error' }
+  /v1/firewall/rule:
+    put:
+      operationId: setFirewallRule
+      summary: Replace the rule with the label weir:firewall of this host, or of all hosts
+      parameters:
+        - { name: allHosts, in: query, description: The rule for all hosts, schema: { type: boolean } }
+        - { $ref: '#/components/parameters/Force' }
+        - { $ref: '#/components/parameters/RollbackSeconds' }
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: '#/components/schemas/FirewallEntries' } } }
+      responses:
+        '200':
+          description: The new revision, and its effect on this host
+          content: { application/json: { schema: { $ref: '#/components/schemas/FirewallChange' } } }
+        default: { $ref: '#/components/responses/Error' }
+    delete:
+      operationId: deleteFirewallRule
+      summary: Delete that rule
+      parameters:
+        - { name: allHosts, in: query, description: The rule for all hosts, schema: { type: boolean } }
+        - { $ref: '#/components/parameters/Force' }
+        - { $ref: '#/components/parameters/RollbackSeconds' }
+      responses:
+        '200':
+          description: The new revision, and its effect on this host
+          content: { application/json: { schema: { $ref: '#/components/schemas/FirewallChange' } } }
         default: { $ref: '#/components/responses/Error' }
   /v1/policy/validate:
     post:
@@ -312,6 +390,7 @@ paths:
       operationId: restoreCluster
       summary: Create a cluster with this host from a backup. The agent starts again after the response
       parameters:
+        - { $ref: '#/components/parameters/Force' }
         - {
             name: address,
             in: query,
@@ -851,6 +930,16 @@ components:
       description: Only items with this label; repeat it to require several labels.
       schema: { type: array, items: { type: string, maxLength: 512 }, maxItems: 64 }
       explode: true
+    Force:
+      name: force
+      in: query
+      description: Make the change although it cuts an SSH connection
+      schema: { type: boolean }
+    RollbackSeconds:
+      name: rollbackSeconds
+      in: query
+      description: Restore the former rules after this time, unless the change is confirmed
+      schema: { type: integer, minimum: 1, maximum: 86400 }
     KeyPrefix:
       name: prefix
       in: query
@@ -1375,6 +1464,87 @@ components:
         revision: { type: integer }
         count: { type: integer, description: Rules in the files }
         rules: { type: array, items: { $ref: '#/components/schemas/RuleReport' } }
+    PendingChange:
+      type: object
+      additionalProperties: false
+      required: [revision, previous, seconds]
+      properties:
+        revision: { type: integer }
+        previous: { type: integer, description: The revision whose rules a rollback restores }
+        seconds: { type: integer, description: Time until the rollback }
+    FirewallModeSetting:
+      type: object
+      additionalProperties: false
+      required: [mode]
+      properties:
+        mode: { type: string, enum: [enforce, audit, 'off'] }
+    FirewallEntries:
+      type: object
+      additionalProperties: false
+      required: [entries]
+      properties:
+        entries: { type: string, description: A list in the syntax of weir.ingress }
+    FirewallPort:
+      type: object
+      additionalProperties: false
+      required: [port, protocol, addresses, kind, owner, openTo, except]
+      properties:
+        port: { type: integer }
+        protocol: { type: string, enum: [TCP, UDP, SCTP] }
+        addresses:
+          { type: array, items: { type: string }, description: '0.0.0.0 and :: stand for all of a family' }
+        kind:
+          type: string
+          enum: [process, host-network, published, service, docker, kernel]
+          description: With published and service, the policy of the containers applies too
+        owner: { type: string, description: 'Name of the process, container or service' }
+        pid: { type: integer }
+        openTo:
+          type: array
+          items: { type: string }
+          description: Empty if the port is closed; only host on loopback
+        except: { type: array, items: { type: string }, description: Peers that a deny rule excludes }
+        openToIfEnforced: { type: array, items: { type: string }, description: In the modes audit and off }
+    FirewallStatus:
+      type: object
+      additionalProperties: false
+      required: [mode, hasRules, ports, notes]
+      properties:
+        mode: { type: string, enum: [enforce, audit, 'off'] }
+        hasRules: { type: boolean, description: Whether a rule selects this host }
+        pending: { $ref: '#/components/schemas/PendingChange' }
+        ports: { type: array, items: { $ref: '#/components/schemas/FirewallPort' } }
+        notes:
+          {
+            type: array,
+            items: { type: string },
+            description: 'Other firewalls, and ports that may be missing',
+          }
+    SshPort:
+      type: object
+      additionalProperties: false
+      required: [port, openTo, except]
+      properties:
+        port: { type: integer }
+        openTo: { type: array, items: { type: string } }
+        except: { type: array, items: { type: string } }
+    FirewallChange:
+      type: object
+      additionalProperties: false
+      required: [revision, mode, hasRules, changed, ssh, warnings]
+      properties:
+        revision: { type: integer }
+        mode: { type: string, enum: [enforce, audit, 'off'] }
+        hasRules: { type: boolean }
+        changed:
+          type: array
+          items: { $ref: '#/components/schemas/FirewallPort' }
+          description: Ports that are open to other peers than before, as if the rules were enforced
+        ssh:
+          type: array
+          items: { $ref: '#/components/schemas/SshPort' }
+          description: The ports of SSH servers, as if the rules were enforced
+        warnings: { type: array, items: { type: string } }
     RuleReport:
       type: object
       description: What a rule selects on this host, with warnings about likely mistakes
@@ -1923,6 +2093,7 @@ components:
         host: { type: string, maxLength: 300, description: Name or address of a host of the cluster }
         address: { type: string, maxLength: 64, description: Address of this host in the cluster }
         skipCheck: { type: boolean, description: Join without checking ports and MTU }
+        force: { type: boolean, description: Join although the cluster's policy cuts an SSH connection }
     ClusterStatus:
       type: object
       additionalProperties: false

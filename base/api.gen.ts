@@ -439,6 +439,61 @@ export interface RuleWarning {
   message: string;
   fix?: Rule;
 }
+export interface PendingChange {
+  revision: number;
+  /** The revision whose rules a rollback restores */
+  previous: number;
+  /** Time until the rollback */
+  seconds: number;
+}
+export interface FirewallModeSetting {
+  mode: 'enforce' | 'audit' | 'off';
+}
+export interface FirewallEntries {
+  /** A list in the syntax of weir.ingress */
+  entries: string;
+}
+export interface FirewallPort {
+  port: number;
+  protocol: 'TCP' | 'UDP' | 'SCTP';
+  /** 0.0.0.0 and :: stand for all of a family */
+  addresses: string[];
+  /** With published and service, the policy of the containers applies too */
+  kind: 'process' | 'host-network' | 'published' | 'service' | 'docker' | 'kernel';
+  /** Name of the process, container or service */
+  owner: string;
+  pid?: number;
+  /** Empty if the port is closed; only host on loopback */
+  openTo: string[];
+  /** Peers that a deny rule excludes */
+  except: string[];
+  /** In the modes audit and off */
+  openToIfEnforced?: string[];
+}
+export interface FirewallStatus {
+  mode: 'enforce' | 'audit' | 'off';
+  /** Whether a rule selects this host */
+  hasRules: boolean;
+  pending?: PendingChange;
+  ports: FirewallPort[];
+  /** Other firewalls, and ports that may be missing */
+  notes: string[];
+}
+export interface SshPort {
+  port: number;
+  openTo: string[];
+  except: string[];
+}
+export interface FirewallChange {
+  revision: number;
+  mode: 'enforce' | 'audit' | 'off';
+  hasRules: boolean;
+  /** Ports that are open to other peers than before, as if the rules were enforced */
+  changed: FirewallPort[];
+  /** The ports of SSH servers, as if the rules were enforced */
+  ssh: SshPort[];
+  warnings: string[];
+}
 export interface Validation {
   valid: boolean;
   /** Rules in the files */
@@ -829,6 +884,8 @@ export interface JoinRequest {
   address?: string;
   /** Join without checking ports and MTU */
   skipCheck?: boolean;
+  /** Join although the cluster's policy cuts an SSH connection */
+  force?: boolean;
 }
 export interface ClusterStatus {
   name: string;

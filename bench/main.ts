@@ -13,6 +13,7 @@ import { dnsRules } from './dns-rules.ts';
 import { dockerApi } from './docker-api.ts';
 import { dockerRun } from './docker-run.ts';
 import { dockerdRestart } from './dockerd-restart.ts';
+import { edgeFirewall } from './edge-firewall.ts';
 import { egressStream } from './egress-stream.ts';
 import { encrypted } from './encrypted.ts';
 import { flows } from './flows.ts';
@@ -44,6 +45,7 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   'outside-stream': { run: outsideStream, rounds: 101 },
   'egress-stream': { run: egressStream, rounds: 41 },
   'host-stack': { run: hostStack, rounds: 41 },
+  'edge-firewall': { run: edgeFirewall, rounds: 101 },
   'round-trip': { run: roundTrip, rounds: 101 },
   'connect-rate': { run: connectRate, rounds: 101 },
   flows: { run: flows, rounds: 5 },
@@ -81,6 +83,7 @@ const IPV4_ONLY = new Set([
   'encrypted',
   'egress-stream',
   'host-stack',
+  'edge-firewall',
   'history',
 ]);
 

@@ -40,8 +40,8 @@ export class Testbed implements AsyncDisposable {
     this.traffic = join(host.machine.folder, 'traffic');
   }
 
-  static async start(family: Family = 4): Promise<Testbed> {
-    const testbed = new Testbed(await LabHost.start({ name: 'bench' }), family);
+  static async start(family: Family = 4, name = 'bench'): Promise<Testbed> {
+    const testbed = new Testbed(await LabHost.start({ name }), family);
     try {
       await testbed.#prepare();
       return testbed;

@@ -9,6 +9,7 @@ import { usage } from './command-error.ts';
 import type { Context } from './context.ts';
 import { addHostOption, emptyProgram, execute } from './execute.ts';
 import { addEndpoint } from './commands/endpoint.ts';
+import { addFirewall } from './commands/firewall.ts';
 import { addHealth } from './commands/health.ts';
 import { addIdentity } from './commands/identity.ts';
 import { addInventory } from './commands/inventory.ts';
@@ -59,6 +60,7 @@ export function createProgram(context: Context): Command {
   addEndpoint(program, context);
   addIdentity(program, context);
   addPolicy(program, context);
+  addFirewall(program, context);
   addAllow(program, context);
   addBlock(program, context);
   addPreset(program, context);

@@ -10,3 +10,6 @@ export { HostFirewall } from './host-firewall.ts';
 export { NFLOG_GROUP } from './nflog-group.ts';
 export { contentOf, FIREWALL_FILE, FIREWALL_MODES, type FirewallMode, readSaved } from './saved-firewall.ts';
 export { firewallMetrics, firewallStatus } from './status.ts';
+export { exposureOf, otherFirewalls } from './exposure.ts';
+export { cutConnections, type FirewallState } from './lockout.ts';
+export { isLoopback, type PortSources, type UsedPort, usedPorts } from './ports.ts';

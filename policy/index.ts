@@ -96,6 +96,7 @@ export {
   rejectsDenied,
   sandboxLabels,
 } from './declared/sandbox-labels.ts';
+export { firewallLabel, firewallRuleOf } from './declared/firewall-rule.ts';
 export { isDeclared } from './declared/origin.ts';
 export { sharesTcpPort } from './parse/ports.ts';
 export { AMBIGUOUS_PATH, mayShareAPath, SECRET_PORT, secretEgressItems } from './secret-target.ts';
@@ -127,6 +128,7 @@ export {
 } from './report/proxy-variables.ts';
 export { ALLOW_LABEL, exampleOfItem, mayCover } from './declared/allows.ts';
 export { decideHost, type HostQuery } from './host/decide-host.ts';
+export { type Openness, opennessOf } from './host/open-to.ts';
 export { resolveHost } from './host/host-entries.ts';
 export { hostPolicyFrom, hostPolicyOf } from './host/host-policy.ts';
 export type { HostClient, HostEntry, HostPolicy, HostVerdict } from './host/host-policy.ts';

@@ -4,6 +4,7 @@ import type { Express } from 'express';
 import request from 'supertest';
 import { HostError, silentLog } from '../../base/index.ts';
 import { createApi } from './api.ts';
+import { FIREWALL_CASES } from './firewall.test-support.ts';
 import { sampleState } from './sample.test-support.ts';
 import type { AgentState } from './state.ts';
 import { describedRoutes, responseSchema, schemaErrors } from './schema.test-support.ts';
@@ -56,6 +57,7 @@ const CASES: { method: Method; path: string; url?: string; body?: object; status
       body: audit,
       status: 404,
     },
+    ...FIREWALL_CASES,
     { method: 'get', path: '/v1/presets' },
     { method: 'get', path: '/v1/presets/{id}', url: '/v1/presets/npm' },
     { method: 'get', path: '/v1/secrets' },

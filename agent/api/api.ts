@@ -7,6 +7,7 @@ import { blockRoutes } from './block.ts';
 import { authorityRoutes } from './ca.ts';
 import { clusterRoutes, encryptionRoutes } from './cluster.ts';
 import { rejectUnknownPath, respondWithError, badRequest } from './error.ts';
+import { firewallRoutes } from './firewall.ts';
 import { flowRoutes } from './flows.ts';
 import { kvstoreRoutes } from './kvstore.ts';
 import { streamFlows } from './monitor.ts';
@@ -25,6 +26,7 @@ import {
   traceRequestOf,
 } from './request.ts';
 import { type Handler, pathOf, plain, respond } from './respond.ts';
+import { CHANGE_PARAMETERS, changeOptionsOf, rollbackRoutes } from './rollback.ts';
 import { sandboxRoutes } from './sandbox.ts';
 import { secretRoutes } from './secrets.ts';
 import { selectEndpoint, selectEndpoints, selectIdentity } from '../../endpoint/index.ts';
@@ -237,14 +239,17 @@ function policyRoutes(app: Express, state: AgentState): void {
     '/v1/policy',
     policyBody,
     respond(async (request) => {
-      queryOf(request, []);
+      const options = changeOptionsOf(queryOf(request, CHANGE_PARAMETERS));
       const { files, replaceAll } = importRequestOf(request);
-      return state.importPolicy(await parseIfLarge(files), { replaceAll });
+      return state.importPolicy(await parseIfLarge(files), { ...options, replaceAll });
     }),
   );
   app.delete(
     '/v1/policy',
-    respond((request) => state.deletePolicy(deletionOf(request))),
+    respond((request) => {
+      const query = queryOf(request, ['labels', 'all', ...CHANGE_PARAMETERS]);
+      return state.deletePolicy(deletionOf(query), changeOptionsOf(query));
+    }),
   );
   app.post(
     '/v1/policy/validate',
@@ -314,9 +319,7 @@ function bpfRoutes(app: Express, state: AgentState): void {
   );
 }
 
-/** Returns the path parameter `:id`. */
-function deletionOf(request: Request): { labels: string[] } | 'all' {
-  const query = queryOf(request, ['labels', 'all']);
+function deletionOf(query: ReturnType<typeof queryOf>): { labels: string[] } | 'all' {
   const labels = labelsOf(query);
   const all = flag(query, 'all');
   if (all === labels.length > 0) throw badRequest('select the rules: labels, or all=true');
@@ -350,6 +353,8 @@ export function createApi(state: AgentState, { log, audit }: { log: Log; audit?:
   secretRoutes(app, state.secrets);
   presetRoutes(app, state.presets);
   policyRoutes(app, state);
+  rollbackRoutes(app, state.rollback);
+  firewallRoutes(app, state.firewall);
   bpfRoutes(app, state);
   app.use(rejectUnknownPath);
   app.use(respondWithError(log));

@@ -39,7 +39,9 @@ export function clusterRoutes(app: Express, state: AgentState): void {
   app.post(
     '/v1/cluster/backup',
     policyBody,
-    respond((request) => state.createCluster({ ...newClusterOf(request), backup: backupOf(request) })),
+    respond((request) =>
+      state.createCluster({ ...newClusterOf(request, ['force']), backup: backupOf(request) }),
+    ),
   );
   app.post(
     '/v1/cluster/members',

@@ -155,21 +155,33 @@ export function serviceSpecOf(request: Request): api.ServiceSpec {
 }
 
 /** Returns the parameters of a request that creates a cluster. */
-export function newClusterOf(request: Request): { address?: string } {
-  const address = single(queryOf(request, ['address']), 'address');
-  return address === undefined ? {} : { address };
+export function newClusterOf(
+  request: Request,
+  more: readonly 'force'[] = [],
+): { address?: string; force?: true } {
+  const query = queryOf(request, ['address', ...more]);
+  const address = single(query, 'address');
+  return { ...(address !== undefined && { address }), ...(flag(query, 'force') && { force: true }) };
 }
 
 /** Returns the body of a request to join a cluster. */
 export function joinRequestOf(request: Request): api.JoinRequest {
-  const fields = ['token', 'host', 'address', 'skipCheck'];
-  const { token, host, address, skipCheck = false } = objectAt(jsonOf(request).value, '$', fields);
+  const fields = ['token', 'host', 'address', 'skipCheck', 'force'];
+  const {
+    token,
+    host,
+    address,
+    skipCheck = false,
+    force = false,
+  } = objectAt(jsonOf(request).value, '$', fields);
   if (typeof skipCheck !== 'boolean') throw badRequest('$.skipCheck must be true or false');
+  if (typeof force !== 'boolean') throw badRequest('$.force must be true or false');
   return {
     token: textAt(token, '$.token', 4096),
     ...(host !== undefined && { host: textAt(host, '$.host', 300) }),
     ...(address !== undefined && { address: textAt(address, '$.address', 64) }),
     ...(skipCheck && { skipCheck }),
+    ...(force && { force }),
   };
 }
 

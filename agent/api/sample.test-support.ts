@@ -5,6 +5,7 @@ import { ClusterFlows, FlowLog } from '../../observe/index.ts';
 import { Questions } from '../../span/index.ts';
 import type { Entry, Store } from '../../kvstore/index.ts';
 import type { FlowSink } from '../../observe/index.ts';
+import { firewallSamples } from './firewall.test-support.ts';
 import type { AgentState } from './state.ts';
 
 function endpoint(change: Pick<api.Endpoint, 'id'> & Partial<api.Endpoint>): api.Endpoint {
@@ -192,6 +193,7 @@ const inspect: Omit<
   },
   allows: { list: () => [ALLOWS], get: () => ALLOWS, add: async () => ALLOWS, remove: async () => ALLOWS },
   presets: { list: () => [PRESET], get: () => PRESET },
+  ...firewallSamples,
   secrets: { list: () => [SECRET], set: () => ({ secret: SECRET, warnings: [] }), delete: () => NO_USERS },
   metrics: () => [{ name: 'weir_endpoint', labels: {}, value: 2 }],
   status: () => ({

@@ -5,10 +5,13 @@ import type { FlowFilter, FlowSink, FlowSource, FlowSubscription } from '../../o
 import type { Authority } from '../../secrets/index.ts';
 import type { ParsedTrace } from '../../trace/index.ts';
 import type { PolicyFile } from '../policy/large-files.ts';
+import type { ChangeOptions } from '../policy/repository.ts';
 import type { AllowCalls } from './allows.ts';
 import type { BlockCalls } from './block.ts';
+import type { FirewallCalls } from './firewall.ts';
 import type { PresetCalls } from './presets.ts';
 import type { Awaitable } from './respond.ts';
+import type { RollbackCalls } from './rollback.ts';
 import type { SecretCalls } from './secrets.ts';
 
 /**
@@ -35,9 +38,11 @@ export interface AgentState {
   /** Returns the rules that have all of `labels`; all rules if `labels` is empty. */
   policy(labels: string[]): Awaitable<api.Policy>;
   /** Imports all files or none. Resolves when the revision is enforced and stored. */
-  importPolicy(files: PolicyFile[], options: { replaceAll: boolean }): Awaitable<api.Import>;
+  importPolicy(files: PolicyFile[], options: ChangeOptions & { replaceAll: boolean }): Awaitable<api.Import>;
   /** Deletes the rules that have all of `labels`. Throws UserError POLICY_NOT_FOUND if there is none. */
-  deletePolicy(which: { labels: string[] } | 'all'): Awaitable<api.Revision>;
+  deletePolicy(which: { labels: string[] } | 'all', options: ChangeOptions): Awaitable<api.Revision>;
+  rollback: RollbackCalls;
+  firewall: FirewallCalls;
   /** Throws the same errors as `importPolicy`. */
   validatePolicy(files: PolicyFile[]): Awaitable<api.Validation>;
   /** Returns what an import would change. Throws the same errors as `importPolicy`. */
@@ -61,7 +66,11 @@ export interface AgentState {
   names(): Awaitable<api.ResolvedName[]>;
   cluster(): Awaitable<api.ClusterStatus>;
   /** Creates a cluster, optionally from a backup. The agent restarts after this and the next three calls. */
-  createCluster(options: { address?: string; backup?: api.ClusterBackup }): Awaitable<api.JoinToken>;
+  createCluster(options: {
+    address?: string;
+    backup?: api.ClusterBackup;
+    force?: boolean;
+  }): Awaitable<api.JoinToken>;
   recoverCluster(options: { address?: string }): Awaitable<api.JoinToken>;
   joinCluster(request: api.JoinRequest): Awaitable<api.JoinedCluster>;
   leaveCluster(options: { force: boolean }): Awaitable<api.JoinedCluster>;

@@ -3,20 +3,26 @@ import type { api } from '../../base/index.ts';
 import { type AuditLog, policyDifference } from '../../observe/index.ts';
 import type { Cluster } from '../../cluster/index.ts';
 import type { PolicyRepository } from '../policy/repository.ts';
+import type { Rollback } from '../policy/rollback.ts';
 import type { Topic } from './topic.ts';
 
 const EVENTS: Record<string, string> = {
   'PUT /v1/policy': 'policy.import',
   'DELETE /v1/policy': 'policy.delete',
+  'PUT /v1/firewall/rule': 'policy.import',
+  'DELETE /v1/firewall/rule': 'policy.delete',
+  'POST /v1/policy/confirm': 'policy.confirm',
+  'POST /v1/policy/rollback': 'policy.rollback',
 };
 
 interface Sources {
   policy: PolicyRepository;
+  rollback: Rollback;
   cluster: Cluster | undefined;
 }
 
 /** Logs the changes from the policy that is loaded now. */
-export function auditPolicy({ policy, cluster }: Sources, log: AuditLog): Topic {
+export function auditPolicy({ policy, rollback, cluster }: Sources, log: AuditLog): Topic {
   let { rules, revision } = policy;
   let running = 0;
   /** Revisions that may belong to a running request. */
@@ -31,7 +37,14 @@ export function auditPolicy({ policy, cluster }: Sources, log: AuditLog): Topic 
     const difference = policyDifference(rules, policy.rules);
     const isSame = revision === policy.revision && Object.values(difference).flat().length === 0;
     ({ rules, revision } = policy);
-    if (!isSame) unclaimed.set(revision, { revision, ...difference });
+    const { undone, waiting } = rollback;
+    if (!isSame)
+      unclaimed.set(revision, {
+        revision,
+        ...difference,
+        ...(undone !== undefined && { event: 'policy.rollback', undone }),
+        ...(waiting !== undefined && { rollbackTo: waiting.previous }),
+      });
     writeUnclaimed();
   });
   return (route) => {

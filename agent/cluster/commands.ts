@@ -31,6 +31,8 @@ import type { DockerClient } from '../../driver/index.ts';
 import type { Networks } from '../../endpoint/index.ts';
 import type { ServiceRegistry } from '../../service/index.ts';
 import type { AgentConfig } from '../config/config.ts';
+import type { Lockout } from '../firewall/lockout.ts';
+import { PENDING_KEY } from '../policy/pending.ts';
 import type { PolicyRepository } from '../policy/repository.ts';
 import { requireCluster } from './cluster-view.ts';
 import {
@@ -62,6 +64,8 @@ interface Sources {
   store: Store;
   datapath: Datapath;
   policy: PolicyRepository;
+  /** Missing after an eviction, which this host cannot refuse. */
+  lockout?: Lockout;
   networks: Networks;
   services: ServiceRegistry;
   docker: DockerClient;
@@ -80,9 +84,18 @@ export class ClusterCommands {
   }
 
   /** Creates a cluster with this host, and with the entries of a backup. Returns a token for others. */
-  init({ address, backup }: { address?: string; backup?: api.ClusterBackup }): Promise<api.JoinToken> {
+  init({
+    address,
+    backup,
+    force,
+  }: {
+    address?: string;
+    backup?: api.ClusterBackup;
+    force?: boolean;
+  }): Promise<api.JoinToken> {
     return this.#alone(async () => {
       this.#requireNone(backup === undefined ? LEAVE : RESTORE);
+      if (backup !== undefined && force !== true) this.#parts.lockout?.checkRestore(backup);
       const cluster = backup?.cluster ?? this.#parts.config.clusterName;
       return this.#create({ cluster, entries: backup?.entries ?? [] }, choosePlace(this.#parts, { address }));
     });
@@ -130,20 +143,22 @@ export class ClusterCommands {
 
   join(request: api.JoinRequest): Promise<api.JoinedCluster> {
     return this.#alone(async () => {
-      const { docker, log, managed, networks, policy, store: local } = this.#parts;
+      const { docker, lockout, log, managed, networks, policy, store: local } = this.#parts;
       this.#requireNone();
       const admitted = await this.#apply(request);
       const { urls, cluster, node, address } = admitted.membership;
       const store = await this.#openStore(admitted);
       let replacedRules: number;
       try {
+        if (request.force !== true)
+          await repeated(() => store.probe(), JOIN_MS).then(() => lockout?.checkJoin(store));
         const id = await prepare(this.#parts, { local, shared: store }, JOIN_MS);
         await takeReserved(store, { id, name: node });
         // the host has its claims now, so only a warning is lost
         replacedRules = await policy.countReplaced(store).catch(() => 0);
         await removeStaleCopies({ shared: store, networks, docker: docker.networkSpecs, log });
       } catch (cause) {
-        if (isUnreadable(cause)) throw cause;
+        if (isUnreadable(cause) || (cause instanceof UserError && cause.code === 'HOST_LOCKOUT')) throw cause;
         throw new HostError('CLUSTER_UNREACHABLE', `the data of cluster ${cluster} does not answer`, {
           cause,
           hint: `open the TCP port of ${urls.join(' and ')} for this host`,
@@ -188,11 +203,12 @@ export class ClusterCommands {
     return { token: await createToken(cluster!.store, membership, hosts) };
   }
 
-  /** With `force`, leaves although the cluster does not answer or would lose its data. */
+  /** With `force`, leaves although the cluster does not answer or would lose its data, or an SSH connection is cut. */
   leave({ force }: { force: boolean }): Promise<api.JoinedCluster> {
     return this.#alone(async () => {
       const { managed, containers, hosts } = this.#parts;
       const { cluster: name } = this.#membership();
+      if (!force) this.#parts.lockout?.checkLeave();
       managed.isLeaving = true;
       try {
         if (force) await Promise.race([this.#removeHost(force), sleep(LEAVE_MS, undefined, { ref: false })]);
@@ -251,7 +267,9 @@ export class ClusterCommands {
   async backUp(): Promise<api.ClusterBackup> {
     const { name } = requireCluster(this.#parts);
     try {
-      return { version: FORMAT_VERSION, cluster: name, entries: await this.#copy() };
+      // a restored policy must not be rolled back
+      const entries = (await this.#copy()).filter(({ key }) => key !== PENDING_KEY);
+      return { version: FORMAT_VERSION, cluster: name, entries };
     } catch (error) {
       throw withRecoveryHint(this.#parts, error);
     }

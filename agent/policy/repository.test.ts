@@ -28,6 +28,7 @@ class Rig {
           const value = structuredClone(this.records.get(key));
           return value === undefined ? undefined : { value };
         },
+        delete: async (key) => this.records.delete(key),
         put: async (key, value) => {
           await new Promise(setImmediate);
           this.#step('put');

@@ -11,12 +11,8 @@ import { deleteRules, isDeclared, mergeRules, parsePolicy, selectRules } from '.
 import type { Rule } from '../../policy/index.ts';
 import { correctedRules, correctionWarning, MEANING } from './corrections.ts';
 import type { PolicyFile } from './large-files.ts';
-
-/** The part of the store that is used here. */
-export interface PolicyRecords {
-  get(key: string): Promise<{ value: unknown } | undefined>;
-  put(key: string, value: unknown): Promise<unknown>;
-}
+import { PendingChange, type PendingOptions } from './pending.ts';
+import { POLICY_KEY as KEY, type PolicyState, readState } from './state.ts';
 
 /** The part of the datapath that is used here. `apply` is atomic: if it throws, the previous rules stay in force. */
 export interface PolicyTarget {
@@ -41,17 +37,21 @@ type Imported = { revision: number; imported: readonly Rule[] };
 
 type Plan = (current: Rule[]) => { rules: Rule[]; count: number };
 
-interface PolicyState {
-  revision: number;
-  rules: Rule[];
+type Step = (current: PolicyState) => Promise<PolicyState | undefined>;
+
+export interface ChangeOptions {
+  /** Skips the listeners of `onCheck`. */
+  force?: boolean;
+  /** Restores the former rules after this time, unless the change is confirmed. */
+  rollbackSeconds?: number;
 }
 
-const KEY = 'policy/rules';
 /** The revision before the first import, as in Cilium. */
 const FIRST_REVISION = 1;
 
 export class PolicyRepository {
-  readonly #records: PolicyRecords;
+  readonly pending: PendingChange;
+  readonly #records: PendingOptions['records'];
   readonly #target: PolicyTarget;
   #state: PolicyState = { revision: FIRST_REVISION, rules: [] };
   #queue: Promise<unknown> = Promise.resolve();
@@ -69,12 +69,15 @@ export class PolicyRepository {
   #meaning: number | undefined;
   /** Whether this process has received the policy of the cluster. */
   isCaughtUp = false;
+  /** Called before an import or a deletion. A listener rejects to refuse it. */
+  readonly onCheck = new Listeners<[before: readonly Rule[], after: readonly Rule[]], Promise<void>>();
   /** Called when the target has new rules. The change waits for the listeners, which never reject. */
   readonly onApplied = new Listeners<[], Promise<void>>();
   /** Called when another revision is in force. */
   readonly onChange = new Listeners();
 
-  constructor(options: { records: PolicyRecords; target: PolicyTarget; log?: Log }) {
+  constructor(options: PendingOptions & { target: PolicyTarget; log?: Log }) {
+    this.pending = new PendingChange(options);
     this.#records = options.records;
     this.#target = options.target;
     this.#log = options.log;
@@ -83,6 +86,10 @@ export class PolicyRepository {
   /** The reason why the cluster's policy is not in force on this host, or a warning about corrected rules. */
   get problem(): string | undefined {
     return this.#problem ?? correctionWarning(this.#state.rules, this.#corrected);
+  }
+
+  get state(): PolicyState {
+    return this.#state;
   }
 
   get revision(): number {
@@ -95,6 +102,7 @@ export class PolicyRepository {
 
   /** Restores the policy from before a restart. */
   async load(): Promise<void> {
+    await this.pending.load();
     const record = await this.#records.get(KEY);
     const { meaning, ...state } = (record?.value ?? this.#state) as PolicyState & { meaning?: number };
     this.#state = state;
@@ -109,6 +117,7 @@ export class PolicyRepository {
    */
   share(store: Store): Watch {
     this.#shared = store;
+    this.pending.share(store);
     let latest: WatchEvent | undefined;
     return store.watch(KEY, (event) => {
       latest = event;
@@ -136,9 +145,7 @@ export class PolicyRepository {
   /** Tries again to apply the shared policy if that has failed. */
   repair(): Promise<void> {
     if (this.#problem === undefined || this.#shared === undefined) return Promise.resolve();
-    const repaired = this.#queue.then(() => this.#catchUp());
-    this.#queue = repaired;
-    return repaired;
+    return this.#inTurn(() => this.#catchUp());
   }
 
   /**
@@ -164,23 +171,23 @@ export class PolicyRepository {
   }
 
   /** Imports all files, or none if it throws. Throws UserError POLICY_INVALID. */
-  async import(files: Files, options: { replaceAll: boolean }): Promise<Imported> {
+  async import(files: Files, options: ChangeOptions & { replaceAll: boolean }): Promise<Imported> {
     const imported = this.parse(files);
     this.#target.accept?.(imported);
     const { revision } = await this.#change((current) => {
       return { rules: mergeRules(current, imported, options), count: imported.length };
-    });
+    }, options);
     return { revision, imported };
   }
 
   /** Deletes the rules that have all the labels. Throws UserError POLICY_NOT_FOUND if there is none. */
-  delete(which: { labels: string[] } | 'all'): Promise<Changed> {
+  delete(which: { labels: string[] } | 'all', options: ChangeOptions = {}): Promise<Changed> {
     return this.#change((current) => {
       const rules = which === 'all' ? [] : deleteRules([...current], which.labels);
       const count = current.length - rules.length;
       if (count > 0 || which === 'all') return { rules, count };
       throw new UserError('POLICY_NOT_FOUND', `no rule has the label ${which.labels.join(' and ')}`);
-    });
+    }, options);
   }
 
   /** Resolves when the policy has at least this revision, on timeout, or when `signal` aborts. */
@@ -193,21 +200,50 @@ export class PolicyRepository {
     return { revision: this.revision, reached };
   }
 
-  #change(plan: Plan): Promise<Changed> {
-    const result = this.#queue.then(() => this.#tryChange(plan));
+  /** Replaces the policy with what `step` makes of the current one; with undefined, it stays. Runs no `onCheck`. */
+  update(step: Step): Promise<PolicyState> {
+    return this.#inTurn(() =>
+      this.#shared === undefined ? this.#changeOwn(step) : this.#changeShared(this.#shared, step),
+    );
+  }
+
+  /** As `update`, but without the store. `repair` returns to the policy of the cluster, unless that is overdue. */
+  applyHere(step: (own: PolicyState) => PolicyState | undefined): Promise<void> {
+    return this.#inTurn(async () => {
+      const state = step(this.#state);
+      if (state === undefined) return;
+      const problem = `revision ${this.revision} is rolled back on this host only, until etcd answers`;
+      await this.#enforce(state);
+      this.#followed = 0;
+      if (this.#shared !== undefined) this.#problem = problem;
+    });
+  }
+
+  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+    const result = this.#queue.then(work);
     this.#queue = result.catch(() => undefined);
     return result;
   }
 
-  async #tryChange(plan: Plan): Promise<Changed> {
-    return this.#shared === undefined ? this.#changeOwn(plan) : this.#changeShared(this.#shared, plan);
+  async #change(plan: Plan, { force = false, rollbackSeconds }: ChangeOptions): Promise<Changed> {
+    let count = 0;
+    const { revision } = await this.update(async (current) => {
+      if (rollbackSeconds === undefined) await this.pending.requireNone(current);
+      const { rules, ...planned } = plan(current.rules);
+      ({ count } = planned);
+      if (!force) await Promise.all(this.onCheck.emit(current.rules, rules));
+      const next = { revision: current.revision + 1, rules };
+      if (rollbackSeconds === undefined) return next;
+      return { ...next, rollbackTo: await this.pending.announce(current, rollbackSeconds) };
+    });
+    return { revision, count };
   }
 
-  async #changeOwn(plan: Plan): Promise<Changed> {
-    const { rules, count } = plan(this.#state.rules);
-    const next = { revision: this.#state.revision + 1, rules };
-    this.#target.apply(rules, next.revision);
+  async #changeOwn(step: Step): Promise<PolicyState> {
+    const next = (await step(this.#state)) ?? this.#state;
+    this.#target.apply(next.rules, next.revision);
     try {
+      await this.pending.follow(next);
       await this.#store(next);
     } catch (error) {
       this.#target.apply(this.#state.rules, this.#state.revision);
@@ -215,23 +251,33 @@ export class PolicyRepository {
     }
     await Promise.all(this.onApplied.emit());
     this.#install(next);
-    return { revision: next.revision, count };
+    return next;
   }
 
   /** Repeats the change if another host has changed the policy meanwhile. */
-  async #changeShared(shared: Store, plan: Plan): Promise<Changed> {
+  async #changeShared(shared: Store, step: Step): Promise<PolicyState> {
     const found = await shared.get(KEY);
-    const current = readState(found) ?? this.#state;
-    const { rules, count } = plan(current.rules);
-    const next = { revision: current.revision + 1, rules };
-    this.#target.check(rules);
-    if (!(await this.#replace(shared, next, found?.revision ?? 0))) return this.#changeShared(shared, plan);
+    const next = await step(readState(found?.value) ?? this.#state);
+    if (next === undefined) return this.#catchUp(found).then(() => this.#state);
+    this.#target.check(next.rules);
+    if (!(await this.#replace(shared, next, found?.revision ?? 0))) return this.#changeShared(shared, step);
     this.#followed = Math.max(this.#followed, found?.revision ?? 0);
-    this.#target.apply(rules, next.revision);
+    await this.pending.follow(next);
+    await this.#enforce(next);
+    return next;
+  }
+
+  async #enforce(state: PolicyState): Promise<void> {
+    this.#target.apply(state.rules, state.revision);
     await Promise.all(this.onApplied.emit());
-    this.#install(next);
-    await this.#keepCopy(next);
-    return { revision: next.revision, count };
+    await this.#installWithCopy(state);
+  }
+
+  /** The copy is written before whatever the listeners of `onChange` write. */
+  async #installWithCopy(state: PolicyState): Promise<void> {
+    const copied = this.#keepCopy(state);
+    this.#install(state);
+    await copied;
   }
 
   /**
@@ -295,9 +341,11 @@ export class PolicyRepository {
   }
 
   async #adopt(entry: Entry): Promise<void> {
-    const state = readState(entry);
+    const state = readState(entry.value);
     if (state === undefined)
       throw new Error('its entry in etcd is damaged: import the policy again with --replace-all');
+    await this.pending.follow(state);
+    if (this.pending.isOverdue(state)) return; // its rollback is under way
     if (!isDeepStrictEqual(state, this.#state)) {
       this.#target.apply(state.rules, state.revision);
       this.#log?.info('applied the policy of the cluster', {
@@ -307,8 +355,7 @@ export class PolicyRepository {
       await Promise.all(this.onApplied.emit());
     }
     this.#followed = entry.revision;
-    this.#install(state);
-    await this.#keepCopy(state);
+    await this.#installWithCopy(state);
   }
 
   /** Never rejects: the shared store has the policy. */
@@ -319,14 +366,4 @@ export class PolicyRepository {
       this.#log?.warn('cannot keep a copy of the policy', { reason: describeError(error) });
     }
   }
-}
-
-/**
- * Returns the policy in an entry of the shared store; undefined if it is not readable. Throws UserError POLICY_INVALID for
- * rules that this version does not know: they may restrict more than it would enforce.
- */
-function readState(entry: Entry | undefined): PolicyState | undefined {
-  const { revision, rules } = (entry?.value ?? {}) as Partial<PolicyState>;
-  if (typeof revision !== 'number' || !Array.isArray(rules)) return undefined;
-  return { revision, rules: parsePolicy(JSON.stringify(rules), 'the policy of the cluster') };
 }

@@ -38,7 +38,9 @@ class Host {
   refused = '';
   readonly policy = new PolicyRepository({
     records: {
-      get: async () => (this.kept === undefined ? undefined : { value: this.kept }),
+      delete: async () => undefined,
+      get: async (key) =>
+        this.kept === undefined || key !== 'policy/rules' ? undefined : { value: this.kept },
       put: async (_key, value) => void (this.kept = structuredClone(value)),
     },
     target: {

@@ -5,6 +5,7 @@ import type { Endpoints, Networks, PolicyLabels } from '../../endpoint/index.ts'
 import type { LearnedNames } from '../../names/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import type { PolicyRepository } from './repository.ts';
+import type { Rollback } from './rollback.ts';
 import { allowedProxies } from './allowed-proxies.ts';
 import { excludedLabels } from './excluded-labels.ts';
 
@@ -12,6 +13,7 @@ interface Sources {
   config: AgentConfig;
   datapath: Datapath;
   policy: PolicyRepository;
+  rollback: Rollback;
   networks: Networks;
   policyLabels: PolicyLabels;
   learnedNames: LearnedNames;
@@ -21,10 +23,13 @@ interface Sources {
 
 export function policyStatus(parts: Sources): api.Component {
   const { policy, config } = parts;
-  const message = `revision ${policy.revision}, ${policy.rules.length} rules, mode ${config.policyMode}`;
+  const { undone } = parts.rollback;
+  const origin = undone === undefined ? '' : ` (rollback of revision ${undone})`;
+  const message = `revision ${policy.revision}${origin}, ${policy.rules.length} rules, mode ${config.policyMode}`;
   const excluded = excludedLabels(policy.rules, config.labels);
   const warnings = [
     policy.problem,
+    unconfirmed(parts),
     parts.policyLabels.problem,
     ...parts.policyLabels.mistakes,
     excluded,
@@ -33,6 +38,11 @@ export function policyStatus(parts: Sources): api.Component {
     ...allowedProxies(parts),
   ].filter((warning) => warning !== undefined);
   return { state: warnings.length > 0 ? 'warning' : 'ok', message: [message, ...warnings].join('; ') };
+}
+
+function unconfirmed({ rollback: { waiting } }: Sources): string | undefined {
+  if (waiting === undefined) return undefined;
+  return `pending rollback to the rules of revision ${waiting.previous} in ${waiting.seconds} s: keep the change with \`weir policy confirm\``;
 }
 
 /** Warns about rules in labels of containers that can bypass them through another network. */

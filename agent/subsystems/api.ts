@@ -14,6 +14,7 @@ import { dockerDnsSubsystem } from './docker-dns.ts';
 import { dockerSubsystem } from './docker.ts';
 import { encryptionSubsystem } from './encryption.ts';
 import { endpointsSubsystem } from './endpoints.ts';
+import { firewallCommandsSubsystem } from './firewall-commands.ts';
 import { flowQueriesSubsystem } from './flow-queries.ts';
 import { historySubsystem } from './history.ts';
 import { identitiesSubsystem } from './identities.ts';
@@ -27,6 +28,7 @@ import { policySubsystem } from './policy.ts';
 import { presetsSubsystem } from './presets.ts';
 import { recordsSubsystem } from './records.ts';
 import { requestsSubsystem } from './requests.ts';
+import { rollbackSubsystem } from './rollback.ts';
 import { runtimeSubsystem } from './runtime.ts';
 import { secretsSubsystem } from './secrets.ts';
 import { servicesSubsystem } from './services.ts';
@@ -63,9 +65,11 @@ export const apiSubsystem = defineSubsystem({
     metricsSubsystem,
     allowsSubsystem,
     recordsSubsystem,
+    rollbackSubsystem,
+    firewallCommandsSubsystem,
   ],
   open: (inputs) => {
-    const { config, log, settings, checks, flowSource, metrics, allows, audit } = inputs;
+    const { config, log, settings, checks, flowSource, metrics, allows, audit, rollback, firewall } = inputs;
     const app = createApi(
       {
         ...createState(inputs, settings, checks),
@@ -73,6 +77,8 @@ export const apiSubsystem = defineSubsystem({
         metrics,
         allows,
         blockLists: inputs.blockLists,
+        rollback,
+        firewall,
       },
       { log: log.child('api'), audit },
     );

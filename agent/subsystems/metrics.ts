@@ -21,6 +21,7 @@ import { monitorSubsystem } from './monitor.ts';
 import { networksSubsystem } from './networks.ts';
 import { policySubsystem } from './policy.ts';
 import { requestsSubsystem } from './requests.ts';
+import { rollbackSubsystem } from './rollback.ts';
 import { spanSubsystem } from './span.ts';
 import { storeSubsystem } from './store.ts';
 
@@ -42,6 +43,7 @@ const NEEDS = [
   endpointsSubsystem,
   monitorSubsystem,
   requestsSubsystem,
+  rollbackSubsystem,
 ] as const;
 type Inputs = InputsOf<typeof NEEDS>;
 
@@ -95,7 +97,7 @@ export const metricsSubsystem = defineSubsystem({
 });
 
 /** Starts to count requests, lost events and changes of the policy. Returns a function that reads the counters. */
-function countEvents({ requests, policy, datapath }: Inputs): () => Metric[] {
+function countEvents({ requests, policy, rollback, datapath }: Inputs): () => Metric[] {
   const proxies = new ProxyMetrics();
   let [lostRequests, changes] = [0, 0];
   requests.onRequest.add((record) => proxies.add(record));
@@ -106,6 +108,12 @@ function countEvents({ requests, policy, datapath }: Inputs): () => Metric[] {
     counter('weir_policy_change_total', 'Changes of the imported policy', [
       [{ outcome: 'success' }, changes],
     ]),
+    counter('weir_policy_rollbacks_total', 'Changes of the policy that were rolled back', rollback.count),
+    gauge(
+      'weir_policy_pending',
+      'Whether a change of the policy waits for a confirmation',
+      Number(rollback.waiting !== undefined),
+    ),
     counter(
       'weir_traffic_missed_packets_total',
       'Packets that were not counted for lack of room',

@@ -6,6 +6,7 @@ import { auditAllows } from '../audit/allows.ts';
 import { auditAuditMode } from '../audit/audit-mode.ts';
 import { auditAuthority } from '../audit/authority.ts';
 import { auditBlock } from '../audit/block.ts';
+import { auditFirewallMode } from '../audit/firewall-mode.ts';
 import { auditClusterCommands, auditMembers } from '../audit/membership.ts';
 import { auditPolicy } from '../audit/policy.ts';
 import { auditSecrets, auditSecretUses } from '../audit/secrets.ts';
@@ -17,10 +18,12 @@ import { authoritySubsystem } from './authority.ts';
 import { clusterSubsystem } from './cluster.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { endpointsSubsystem } from './endpoints.ts';
+import { hostFirewallSubsystem } from './host-firewall.ts';
 import { monitorSubsystem } from './monitor.ts';
 import { networksSubsystem } from './networks.ts';
 import { policySubsystem } from './policy.ts';
 import { requestsSubsystem } from './requests.ts';
+import { rollbackSubsystem } from './rollback.ts';
 import { servicesSubsystem } from './services.ts';
 
 const MEGABYTE = 1_000_000;
@@ -31,6 +34,8 @@ const NEEDS = [
   networksSubsystem,
   datapathSubsystem,
   policySubsystem,
+  rollbackSubsystem, // it knows first whether a change is a rollback
+  hostFirewallSubsystem,
   servicesSubsystem,
   endpointsSubsystem,
   monitorSubsystem,
@@ -59,6 +64,7 @@ export const recordsSubsystem = defineSubsystem({
           auditServices,
           auditAuditMode,
           auditAuthority,
+          auditFirewallMode,
           auditClusterCommands,
           auditSecrets,
         ];

@@ -11,6 +11,7 @@ import { networksSubsystem } from './networks.ts';
 import { policyLabelsSubsystem } from './policy-labels.ts';
 import { policySubsystem } from './policy.ts';
 import { presetsSubsystem } from './presets.ts';
+import { rollbackSubsystem } from './rollback.ts';
 import { secretsSubsystem } from './secrets.ts';
 
 export const ruleStatusSubsystem = defineSubsystem({
@@ -23,6 +24,7 @@ export const ruleStatusSubsystem = defineSubsystem({
     datapathSubsystem,
     learnedNamesSubsystem,
     policySubsystem,
+    rollbackSubsystem,
     endpointsSubsystem,
     dockerSubsystem,
   ],

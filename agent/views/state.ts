@@ -32,6 +32,7 @@ import type { LearnedNames } from '../../names/index.ts';
 import type { ConnectionLog, History, Monitor } from '../../observe/index.ts';
 import type { Authority, Renewals, Secrets } from '../../secrets/index.ts';
 import type { AgentConfig } from '../config/config.ts';
+import type { Lockout } from '../firewall/lockout.ts';
 import type { PolicyRepository } from '../policy/repository.ts';
 import type { HostPresets } from '../presets/host-presets.ts';
 import type { PolicyFile } from '../policy/large-files.ts';
@@ -63,6 +64,7 @@ interface Sources {
   ipam: Ipam;
   datapath: Datapath;
   policy: PolicyRepository;
+  lockout: Lockout;
   networks: Networks;
   policyLabels: PolicyLabels;
   presets: HostPresets;
@@ -91,7 +93,7 @@ export function createState(
   parts: Sources,
   settings: api.Setting[],
   checks: Checks = {},
-): Omit<AgentState, 'flowSource' | 'metrics' | 'allows' | 'blockLists'> {
+): Omit<AgentState, 'flowSource' | 'metrics' | 'allows' | 'blockLists' | 'rollback' | 'firewall'> {
   const { policy, monitor, labelsOf } = parts;
   const named = (view: ServiceView): api.Service => namedService(view, parts.config.nodeName);
   return {
@@ -118,7 +120,7 @@ export function createState(
       ),
     }),
     importPolicy: (files, options) => importPolicy(parts, files, options),
-    deletePolicy: (which) => policy.delete(which),
+    deletePolicy: (which, options) => policy.delete(which, options),
     validatePolicy: (files) => validatePolicy(parts, files),
     previewPolicy: (files, options) => previewOf(parts, policy.plan(files, options)),
     ...historyCalls(parts),

@@ -20,7 +20,9 @@ import { lostEvents } from './bpf.ts';
 import type { createState } from './state.ts';
 import { statusOf as collect } from './status.ts';
 
-type Sources = Parameters<typeof createState>[0] & Pick<Environment, 'enlargedMaps'>;
+type Sources = Parameters<typeof createState>[0] &
+  Parameters<typeof policyStatus>[0] &
+  Pick<Environment, 'enlargedMaps'>;
 
 function statusOf(all: Sources) {
   const checks = {
@@ -114,6 +116,7 @@ function parts(change: Record<string, unknown> = {}): Sources {
     ipam: { list: () => healthy.pools, conflicts: () => healthy.conflicts },
     endpoints: { list: () => healthy.endpoints },
     policy: { revision: 12, rules: [RULE, RULE] },
+    rollback: {},
     monitor: { readers: 1 },
     learnedNames: { refused: () => healthy.refused },
     store: { probe: healthy.probe },

@@ -9,6 +9,7 @@ import type { Context } from '../context.ts';
 import { show, withOutput, type OutputOptions } from '../output/output.ts';
 import { table } from '../output/table.ts';
 import { addEncryption, encryptNewCluster } from './encryption.ts';
+import { FORCE_HELP } from './policy-change.ts';
 
 const PATH = '/v1/cluster';
 const START_MS = 60_000;
@@ -85,10 +86,11 @@ function addBackup(group: Command, context: Context): void {
     .description('create a cluster with this host from a backup, and print the command for others')
     .argument('<file>')
     .option(ADDRESS, ADDRESS_HELP)
-    .action(async (file: string, { address }: AddressOption, command: Command) => {
+    .option('--force', FORCE_HELP)
+    .action(async (file: string, { address, force }: AddressOption & { force?: true }, command: Command) => {
       const client = context.client(command);
       const body = await readBackup(file);
-      const call = { method: 'POST', body, query: { address } } as const;
+      const call = { method: 'POST', body, query: { address, force: force && 'true' } } as const;
       const created = await client.call<api.JoinToken>(`${PATH}/backup`, call);
       await restarted(client);
       context.io.out(createdText(created));
@@ -190,7 +192,7 @@ function addInit(group: Command, context: Context): void {
 }
 
 function addJoin(group: Command, context: Context): void {
-  type Options = AddressOption & { skipCheck?: true };
+  type Options = AddressOption & { skipCheck?: true; force?: true };
   group
     .command('join')
     .description('join a cluster; its policy replaces that of this host')
@@ -198,6 +200,7 @@ function addJoin(group: Command, context: Context): void {
     .argument('[host]', 'name or address of a host of the cluster, if those in the token do not answer')
     .option(ADDRESS, 'address at which other hosts reach this one (default: the one that leads to them)')
     .option('--skip-check', 'join without checking ports and MTU')
+    .option('--force', FORCE_HELP)
     .action(async (token: string, host: string | undefined, options: Options, command: Command) => {
       const client = context.client(command);
       const {
@@ -206,7 +209,7 @@ function addJoin(group: Command, context: Context): void {
         replacedRules = 0,
       } = await client.call<api.JoinedCluster>(`${PATH}/members`, {
         method: 'POST',
-        body: { token, host, address: options.address, skipCheck: options.skipCheck },
+        body: { token, host, address: options.address, skipCheck: options.skipCheck, force: options.force },
       });
       await restarted(client);
       context.io.out(`This host belongs to cluster ${name} now, with address ${address}\n`);
@@ -230,7 +233,10 @@ export function addCluster(program: Command, context: Context): void {
   group
     .command('leave')
     .description('leave the cluster; containers keep running')
-    .option('--force', 'leave although the cluster does not answer, or this host is its only etcd member')
+    .option(
+      '--force',
+      'leave although the cluster does not answer, this host is its only etcd member, or it cuts an SSH connection',
+    )
     .action(async ({ force }: { force?: true }, command: Command) => {
       const client = context.client(command);
       const query = { force: force && 'true' };

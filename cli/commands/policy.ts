@@ -1,10 +1,10 @@
 /** weir policy: shows and changes the policy. */
 import { InvalidArgumentError, type Command } from 'commander';
 import type { api } from '../../base/index.ts';
-import type { Call } from '../client.ts';
 import { FAILED, usage } from '../command-error.ts';
 import type { Context } from '../context.ts';
 import { show, withOutput, type OutputOptions } from '../output/output.ts';
+import { addPendingCommands, change, POLICY_MS, revisionLine, withChangeOptions } from './policy-change.ts';
 import { readPolicyFiles } from './policy-files.ts';
 import { previewText } from './policy-preview.ts';
 import { reportText } from './policy-report.ts';
@@ -13,40 +13,19 @@ import { addTrace } from './policy-trace.ts';
 
 const SOURCES = 'file, backup of a cluster, folder with .json, .yaml and .yml files, or - for standard input';
 const GRACE_MS = 10_000;
-/** A large policy takes minutes on a busy host, and a preview compares all pairs of identities. */
-const POLICY_MS = 30 * 60_000;
-const NOTICE_MS = 20_000;
-const OUTCOME = 'the change may still take effect: `weir policy get` shows the rules and their revision';
 
 interface ImportOptions extends OutputOptions {
   replaceAll?: boolean;
   dryRun?: boolean;
 }
 
-const revisionLine = ({ revision }: { revision: number }): string => `Revision: ${revision}\n`;
-
 function wholeNumber(text: string): number {
   if (!/^\d{1,15}$/.test(text)) throw new InvalidArgumentError('It must be a whole number.');
   return Number(text);
 }
 
-/** Changes the policy. If that takes long, tells the user that an interruption does not undo it. */
-async function change<T>(context: Context, command: Command, call: Call): Promise<T> {
-  const notice = setTimeout(
-    () => context.io.err(`Waiting for the agent. If you interrupt, ${OUTCOME}\n`),
-    NOTICE_MS,
-  );
-  try {
-    return await context
-      .client(command)
-      .call<T>('/v1/policy', { ...call, timeoutMs: POLICY_MS, outcomeHint: OUTCOME });
-  } finally {
-    clearTimeout(notice);
-  }
-}
-
 function addImport(group: Command, context: Context): void {
-  withOutput(group.command('import'))
+  withChangeOptions(withOutput(group.command('import')))
     .description('import the rules of all files as one policy revision, and show what they select')
     .argument('<source...>', SOURCES)
     .option('--replace-all', 'replace the whole policy')
@@ -62,7 +41,7 @@ function addImport(group: Command, context: Context): void {
         const preview = await context.client(command).call<api.PolicyPreview>('/v1/policy/preview', call);
         return show(context.io, options, preview, previewText);
       }
-      const answer = await change<api.Import>(context, command, { method: 'PUT', body });
+      const answer = await change<api.Import>(context, command, '/v1/policy', { method: 'PUT', body });
       return show(context.io, options, answer, (now) => revisionLine(now) + reportText(now.rules));
     });
 }
@@ -98,14 +77,17 @@ function addGet(group: Command, context: Context): void {
 }
 
 function addDelete(group: Command, context: Context): void {
-  withOutput(group.command('delete'))
+  withChangeOptions(withOutput(group.command('delete')))
     .description('delete the rules with all the given rule labels')
     .argument('[labels...]', 'rule labels')
     .option('--all', 'delete every rule')
     .action(async (labels: string[], options: OutputOptions & { all?: boolean }, command: Command) => {
       if (labels.length > 0 === (options.all === true)) throw usage('give either rule labels or --all');
       const query = options.all === true ? { all: 'true' } : { labels };
-      const revision = await change<api.Revision>(context, command, { method: 'DELETE', query });
+      const revision = await change<api.Revision>(context, command, '/v1/policy', {
+        method: 'DELETE',
+        query,
+      });
       await show(context.io, options, revision, revisionLine);
     });
 }
@@ -141,6 +123,7 @@ export function addPolicy(program: Command, context: Context): void {
   addImport(group, context);
   addGet(group, context);
   addDelete(group, context);
+  addPendingCommands(group, context);
   addValidate(group, context);
   addTrace(group, context);
   addSuggest(group, context);

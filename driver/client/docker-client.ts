@@ -16,6 +16,7 @@ import { type DockerEvent, EVENT_FILTERS, eventsOf } from './events.ts';
 import type { LabelledContainer, OwnLabels } from '../labels/own-labels.ts';
 import { NetworkSpecs } from './network-specs.ts';
 import type { SwarmSpec } from './swarm-labels.ts';
+import { LIST_MS, nameAmong, type RunningContainer, runningOf } from './running-containers.ts';
 import { withinMs } from './time-limit.ts';
 
 export type { DockerEvent };
@@ -129,9 +130,7 @@ function filterFor({ containerId, containerName }: DockerEndpoint): Query {
 }
 
 function labelledOf({ Id, Names, Labels, ImageID = '' }: ContainerResponse): LabelledContainer {
-  // further names are those of links, such as "/web/db"
-  const name = Names?.find((each) => each.lastIndexOf('/') === 0)?.slice(1) ?? '';
-  return { id: Id, name, labels: Labels ?? {}, image: ImageID };
+  return { id: Id, name: nameAmong(Names), labels: Labels ?? {}, image: ImageID };
 }
 
 export class DockerClient {
@@ -316,6 +315,11 @@ export class DockerClient {
   async containers(id: string | undefined, signal: AbortSignal): Promise<LabelledContainer[]> {
     const query = { all: 'true', ...(id !== undefined && { filters: JSON.stringify({ id: [id] }) }) };
     return ((await this.#get('/containers/json', query, signal)) as ContainerResponse[]).map(labelledOf);
+  }
+
+  /** Returns the running containers with the ports that Docker lists for them. */
+  async runningContainers(): Promise<RunningContainer[]> {
+    return runningOf(await withinMs(LIST_MS, (signal) => this.#get('/containers/json', {}, signal)));
   }
 
   /**

@@ -318,6 +318,16 @@ export function ruleOfTexts(matchLabels: Record<string, string>, { ingress, egre
   };
 }
 
+/** Returns the items of an ingress list in the syntax of `weir.ingress`. Throws UserError POLICY_LABEL_INVALID. */
+export function ingressOfText(text: string, where: string, check: (item: PeerItem) => void): IngressItem[] {
+  return mapItems(text, where, (item) => {
+    rejectMistake(item);
+    const items = [itemOf(item, 'ingress')].flat();
+    items.forEach(check);
+    return items;
+  }).map(ingressItem);
+}
+
 function egressOf(items: readonly PeerItem[]): EgressItem[] {
   return [...items.map(egressItem), ...queriesOf(items)];
 }

@@ -1,0 +1,63 @@
+/** Collects the ports that weir and Docker publish on this host. */
+import { describeError } from '../../base/index.ts';
+import type { Datapath } from '../../datapath/index.ts';
+import type { DockerClient } from '../../driver/index.ts';
+import type { Endpoints } from '../../endpoint/index.ts';
+import type { PortSources, UsedPort } from '../../firewall/index.ts';
+import { hasIpv6 } from '../../kernel/index.ts';
+import type { ServiceRegistry } from '../../service/index.ts';
+
+export interface PublishedSources {
+  datapath: Datapath;
+  endpoints: Endpoints;
+  services: ServiceRegistry;
+  docker: DockerClient;
+}
+
+/** `notes` says so if Docker does not answer. */
+export async function publishedOn(parts: PublishedSources): Promise<PortSources & { notes: string[] }> {
+  const notes: string[] = [];
+  const running = await parts.docker.runningContainers().catch((error: unknown) => {
+    notes.push(`ports of Docker's bridges may be missing: ${describeError(error)}`);
+    return [];
+  });
+  const ofDocker = running.flatMap(({ name, ports }) =>
+    ports.map(({ address, port, protocol }) =>
+      portOf('docker', name, { addresses: [address], port, protocol }),
+    ),
+  );
+  return {
+    published: [...ofContainers(parts), ...ofServices(parts), ...ofDocker],
+    containers: new Map(running.map(({ id, name }) => [id, name])),
+    notes,
+  };
+}
+
+/** A port that is opened on the container's own address is no port of the host. */
+function ofContainers({ datapath, endpoints }: PublishedSources): UsedPort[] {
+  const names = new Map(endpoints.list().map(({ key, containerName }) => [key, containerName]));
+  return datapath.services
+    .list()
+    .filter(({ address, hostAddress }) => address !== hostAddress)
+    .map(({ key, hostAddress, hostPort: port, protocol }) =>
+      portOf('published', names.get(key) ?? '', { addresses: [hostAddress], port, protocol }),
+    );
+}
+
+function ofServices({ services }: PublishedSources): UsedPort[] {
+  const everywhere = hasIpv6() ? ['0.0.0.0', '::'] : ['0.0.0.0'];
+  return services
+    .list()
+    .flatMap(({ name, protocol, hostPorts }) =>
+      hostPorts.map((port) => portOf('service', name, { addresses: everywhere, port, protocol })),
+    );
+}
+
+function portOf(
+  kind: UsedPort['kind'],
+  owner: string,
+  at: { addresses: string[]; port: number; protocol: string },
+): UsedPort {
+  const protocol = (['UDP', 'SCTP'] as const).find((each) => each === at.protocol.toUpperCase()) ?? 'TCP';
+  return { port: at.port, protocol, addresses: at.addresses, kind, owner };
+}

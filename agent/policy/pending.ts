@@ -1,0 +1,143 @@
+/**
+ * The record of a change that is rolled back unless it is confirmed. Each host stores a copy, with the time when it got
+ * the change, before it enforces the change. So it needs neither the importing host nor etcd to undo it.
+ */
+import { Listeners, UserError } from '../../base/index.ts';
+import type { Store } from '../../kvstore/index.ts';
+import { currentMoment, elapsedMs, inThisBoot, type Moment } from './deadline.ts';
+import { POLICY_KEY, type PolicyState, readState } from './state.ts';
+
+export const PENDING_KEY = 'policy/pending';
+
+export interface Pending {
+  /** The last confirmed policy. */
+  previous: PolicyState;
+  /** The last of the unconfirmed revisions. */
+  revision: number;
+  seconds: number;
+}
+
+export type Kept = Pending & { start: Moment };
+
+export interface PendingOptions {
+  records: {
+    get(key: string): Promise<{ value: unknown } | undefined>;
+    put(key: string, value: unknown): Promise<unknown>;
+    delete(key: string): Promise<unknown>;
+  };
+  /** Default: the clocks of the host. */
+  now?: () => Moment;
+}
+
+export class PendingChange {
+  /** Called when a deadline is set. */
+  readonly onDeadline = new Listeners();
+  readonly #records: PendingOptions['records'];
+  readonly #now: () => Moment;
+  #shared: Store | undefined;
+  #kept: Kept | undefined;
+  /** The record of the change that this host is making. */
+  #announced: Pending | undefined;
+
+  constructor({ records, now = currentMoment }: PendingOptions) {
+    this.#records = records;
+    this.#now = now;
+  }
+
+  /** This host's copy. It may outlive its change; see `covers`. */
+  get kept(): Kept | undefined {
+    return this.#kept;
+  }
+
+  /** 0 if the time is over, or if there is no record. */
+  get remainingMs(): number {
+    if (this.#kept === undefined) return 0;
+    return Math.max(0, this.#kept.seconds * 1000 - elapsedMs(this.#kept.start, this.#now()));
+  }
+
+  async load(): Promise<void> {
+    const kept = (await this.#records.get(PENDING_KEY))?.value as Kept | undefined;
+    if (kept === undefined) return;
+    this.#kept = { ...kept, start: inThisBoot(kept.start, this.#now()) };
+    // a full disk must not keep the agent from starting; the stored start stays valid
+    if (kept.start.boot !== this.#kept.start.boot) await this.#keep(this.#kept).catch(() => undefined);
+  }
+
+  share(store: Store): void {
+    this.#shared = store;
+  }
+
+  /** Whether a policy is the unconfirmed one of this host's copy. */
+  covers({ rollbackTo }: PolicyState): boolean {
+    return rollbackTo !== undefined && rollbackTo === this.#kept?.previous.revision;
+  }
+
+  /** Whether a policy has not been confirmed in time. */
+  isOverdue(state: PolicyState): boolean {
+    return this.covers(state) && this.remainingMs === 0;
+  }
+
+  /** Throws UserError POLICY_PENDING: a change without a rollback would either confirm the pending one, or be lost with it. */
+  async requireNone(current: PolicyState): Promise<void> {
+    await this.follow(current);
+    if (!this.covers(current)) return;
+    throw new UserError('POLICY_PENDING', `revision ${current.revision} is not confirmed yet`, {
+      hint: 'run `weir policy confirm` or `weir policy rollback` first, or add --rollback to this change too',
+    });
+  }
+
+  /** Publishes the record for the revision after `current`. Returns the revision that a rollback restores. */
+  async announce(current: PolicyState, seconds: number): Promise<number> {
+    await this.follow(current);
+    const { revision, rules } = (this.covers(current) && this.#kept?.previous) || current;
+    this.#announced = { previous: { revision, rules }, revision: current.revision + 1, seconds };
+    if (this.#shared !== undefined) await publish(this.#shared, this.#announced);
+    return revision;
+  }
+
+  /** Stores the record of a policy that is about to be enforced, and starts its time. Idempotent. */
+  async follow(state: PolicyState): Promise<void> {
+    const { revision, rollbackTo } = state;
+    if (rollbackTo === undefined || (this.covers(state) && this.#kept?.revision === revision)) return;
+    const published = readPending((await this.#shared?.get(PENDING_KEY))?.value);
+    const found = [published, this.#announced, this.#kept].find(
+      (each) => each?.previous.revision === rollbackTo,
+    );
+    if (found !== undefined) await this.#keep({ ...found, revision, start: this.#now() });
+  }
+
+  /** Deletes this host's copy. */
+  async forget(): Promise<void> {
+    this.#kept = undefined;
+    await this.#records.delete(PENDING_KEY);
+  }
+
+  /** Deletes the record of a change that has ended from the shared store. Never rejects: a leftover has no effect. */
+  async withdraw(revision: number): Promise<void> {
+    const found = await this.#shared?.get(PENDING_KEY).catch(() => undefined);
+    if ((found?.value as Partial<Pending> | undefined)?.revision !== revision) return;
+    await this.#shared?.delete(PENDING_KEY).catch(() => undefined);
+  }
+
+  async #keep(kept: Kept): Promise<void> {
+    await this.#records.put(PENDING_KEY, kept);
+    this.#kept = kept;
+    this.onDeadline.emit();
+  }
+}
+
+/** Writes nothing if another host has made this revision meanwhile: the change is then planned again. */
+async function publish(shared: Store, pending: Pending): Promise<void> {
+  const found = await shared.get(PENDING_KEY);
+  const latest = (await shared.get(POLICY_KEY))?.value as Partial<PolicyState> | undefined;
+  if ((latest?.revision ?? 0) >= pending.revision) return;
+  if (!(await shared.compareAndSwap(PENDING_KEY, pending, found?.revision ?? 0)))
+    await publish(shared, pending);
+}
+
+function readPending(value: unknown): Pending | undefined {
+  const { previous: stored, revision, seconds } = (value ?? {}) as Partial<Pending>;
+  const previous = readState(stored);
+  if (previous === undefined || typeof revision !== 'number' || typeof seconds !== 'number') return undefined;
+  return { previous, revision, seconds };
+}

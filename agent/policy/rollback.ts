@@ -1,0 +1,125 @@
+/** Ends a pending change of the policy: confirms it, or restores the former rules. */
+import { isDeepStrictEqual } from 'node:util';
+import { type api, describeError, type Log, UserError } from '../../base/index.ts';
+import type { Kept, PendingChange } from './pending.ts';
+import type { PolicyRepository } from './repository.ts';
+import type { PolicyState } from './state.ts';
+
+export class Rollback {
+  /** Rollbacks that took effect on this host since the agent started. */
+  count = 0;
+  readonly #policy: PolicyRepository;
+  readonly #pending: PendingChange;
+  readonly #log: Log;
+  #last: { undone: number; revision: number } | undefined;
+
+  constructor({ policy, log }: { policy: PolicyRepository; log: Log }) {
+    this.#policy = policy;
+    this.#pending = policy.pending;
+    this.#log = log;
+    policy.onChange.add(() => this.#noteOutcome());
+  }
+
+  /** The change in force that waits for a confirmation. */
+  get waiting(): api.PendingChange | undefined {
+    const { state } = this.#policy;
+    if (state.rollbackTo === undefined || !this.#pending.covers(state)) return undefined;
+    const seconds = Math.ceil(this.#pending.remainingMs / 1000);
+    return { revision: state.revision, previous: state.rollbackTo, seconds };
+  }
+
+  /** The revision whose rollback has led to the policy in force, if this process has seen that. */
+  get undone(): number | undefined {
+    return this.#last?.revision === this.#policy.revision ? this.#last.undone : undefined;
+  }
+
+  /** Keeps the pending change. Throws UserError POLICY_NOT_PENDING. */
+  async confirm(): Promise<api.Revision> {
+    const { revision } = await this.#policy.update(async (current) => {
+      await this.#require(current);
+      if (this.#pending.isOverdue(current))
+        throw notPending(`revision ${current.revision} was not confirmed in time`);
+      return { revision: current.revision, rules: current.rules };
+    });
+    await this.#pending.withdraw(revision);
+    return { revision, count: 0 };
+  }
+
+  /** Restores the former rules now, as a new revision. Throws UserError POLICY_NOT_PENDING. */
+  async undo(): Promise<api.Revision> {
+    const { revision } = await this.#policy.update(async (current) =>
+      restored(current, await this.#require(current)),
+    );
+    await this.#pending.withdraw(revision - 1);
+    return { revision, count: 0 };
+  }
+
+  /**
+   * Rolls back a change whose time is over. Returns the time until it is, if there is one. If it rejects, it has tried
+   * to restore the rules of this host alone, because the change may be the reason why etcd does not answer.
+   */
+  async expire(): Promise<number | undefined> {
+    const { kept, remainingMs } = this.#pending;
+    if (kept === undefined) return undefined;
+    if (remainingMs > 0) return remainingMs;
+    try {
+      await this.#policy.update(async (current) => {
+        await this.#pending.follow(current);
+        return this.#pending.isOverdue(current) ? restored(current, kept) : undefined;
+      });
+    } catch (error) {
+      await this.#policy.applyHere((own) => (this.#pending.isOverdue(own) ? kept.previous : undefined));
+      throw error;
+    }
+    await this.#pending.withdraw(kept.revision);
+    if (this.#pending.kept === kept && !this.#pending.covers(this.#policy.state))
+      await this.#pending.forget();
+    return undefined;
+  }
+
+  async #require(current: PolicyState): Promise<Kept> {
+    await this.#pending.follow(current);
+    const { kept } = this.#pending;
+    if (kept !== undefined && this.#pending.covers(current)) return kept;
+    const { undone } = this;
+    throw notPending(
+      undone === undefined ? 'no change waits for a confirmation' : `revision ${undone} has been rolled back`,
+    );
+  }
+
+  /** Any host may end the change, so the outcome is read from the policy that follows it. */
+  #noteOutcome(): void {
+    const [{ state }, { kept }] = [this.#policy, this.#pending];
+    if (kept === undefined || this.#pending.covers(state)) return;
+    const isHereOnly = state === kept.previous;
+    const fields = { revision: kept.revision, previous: kept.previous.revision };
+    if (
+      isHereOnly ||
+      (state.revision > kept.revision && isDeepStrictEqual(state.rules, kept.previous.rules))
+    ) {
+      if (this.#last?.undone !== kept.revision) this.count++;
+      this.#last = { undone: kept.revision, revision: state.revision };
+      this.#log.warn(
+        `rolled back an unconfirmed change of the policy${isHereOnly ? ' on this host' : ''}`,
+        fields,
+      );
+    } else if (state.revision < kept.revision) return;
+    else
+      this.#log.info(
+        `a pending change of the policy was ${state.revision === kept.revision ? 'confirmed' : 'replaced'}`,
+        fields,
+      );
+    if (!isHereOnly)
+      this.#pending.forget().catch((error: unknown) => {
+        this.#log.warn('cannot delete the record of a pending change', { reason: describeError(error) });
+      });
+  }
+}
+
+function restored(current: PolicyState, { previous }: Kept): PolicyState {
+  return { revision: current.revision + 1, rules: previous.rules };
+}
+
+function notPending(message: string): UserError {
+  return new UserError('POLICY_NOT_PENDING', message, { hint: '`weir policy get` shows the rules in force' });
+}

@@ -1,0 +1,43 @@
+/** The rule of `weir firewall set`: a list in the syntax of `weir.ingress`, for the ports of hosts. */
+import { NAME_LABEL } from '../../identity/index.ts';
+import type { Rule } from '../rule.ts';
+import { ingressOfText } from './declared-rules.ts';
+import { invalidItem } from './invalid-item.ts';
+import { doubtAbout } from './peer-mistakes.ts';
+import type { PeerItem } from './peer-text.ts';
+import { splitItems } from './request-text.ts';
+
+/** `host` is the name of a host; undefined stands for all. */
+export function firewallLabel(host: string | undefined): string {
+  return `weir:firewall=${host ?? 'all'}`;
+}
+
+/** Returns the rule, and warnings about items that may mean something else. Throws UserError POLICY_LABEL_INVALID. */
+export function firewallRuleOf(
+  entries: string,
+  host: string | undefined,
+): { rule: Rule; warnings: string[] } {
+  const rule: Rule = {
+    labels: [firewallLabel(host)],
+    nodeSelector: host === undefined ? {} : { matchLabels: { [NAME_LABEL]: host } },
+    ingress: ingressOfText(entries, 'the list', requireConnections),
+  };
+  return {
+    rule,
+    warnings: splitItems(entries).flatMap((item) => doubtAbout(item) ?? serviceDoubt(item) ?? []),
+  };
+}
+
+function requireConnections({ toPorts }: PeerItem): void {
+  if (toPorts?.some(({ rules }) => rules !== undefined) === true)
+    throw invalidItem('the host firewall has no rules on requests', 'write PEER:PORT alone');
+}
+
+/** Other firewalls have names for ports and devices. */
+function serviceDoubt(item: string): string | undefined {
+  const peer = /^((open)?ssh|https?|lan|vpn|tailscale\d?|wg\d|eth\d)(?=[:/]|$)/i.exec(item)?.[1];
+  return (
+    peer &&
+    `"${peer}" means a service or container with this name; write addresses and numbers, as in 100.64.0.0/10:22`
+  );
+}

@@ -1,0 +1,104 @@
+/** Describes to whom a port of the host is open. */
+import { cidrContains, cidrsOverlap, type Family, parseCidr } from '../../base/index.ts';
+import { NAME_LABEL } from '../../identity/index.ts';
+import { PROJECT_LABEL, SERVICE_LABELS } from '../declared/peer-text.ts';
+import { selectorText } from '../report/selector-text.ts';
+import { EVERY_PORT, portSetsOf } from '../resolve/item-ports.ts';
+import type { CidrRange, IngressItem, LabelSelector } from '../rule.ts';
+import type { HostClient, HostEntry, HostPolicy } from './host-policy.ts';
+import { coversPort, type HostPorts, rangesOf } from './open-ports.ts';
+
+export interface Openness {
+  /** Empty if the port is closed. */
+  openTo: string[];
+  /** Peers among these that are denied. */
+  except: string[];
+}
+
+export interface PortQuery {
+  protocol: number;
+  port: number;
+  /** The families of the port's addresses. */
+  families: readonly Family[];
+  /** Whether the rules of the host decide on its containers too. They do not for ports that weir publishes. */
+  hasContainers: boolean;
+}
+
+type Range = Required<CidrRange>;
+
+/** Returns a function that describes a port, as the mode `enforce` has it. */
+export function opennessOf(policy: HostPolicy): (query: PortQuery) => Openness {
+  const rules = policy.rules.map(({ rule }) => rule);
+  const allowed = rules.flatMap(({ ingress = [] }) => ingress.flatMap(containersOf));
+  const denied = rules.flatMap(({ ingressDeny = [] }) => ingressDeny.flatMap(containersOf));
+  return (query) => {
+    const applies = ({ ports }: { ports: readonly HostPorts[] }): boolean =>
+      ports.some((each) => coversPort(each, query.protocol, query.port));
+    const { openTo, except } = fromOutside(
+      policy.entries.filter(applies),
+      policy.otherwise.allowed,
+      query.families,
+    );
+    const peersOf = (items: typeof allowed): string[] =>
+      query.hasContainers ? items.filter(applies).flatMap(({ peers }) => peers) : [];
+    const containers = openTo.includes('all') ? [] : peersOf(allowed);
+    const closed = openTo.includes('all') || containers.length > 0 ? peersOf(denied) : [];
+    const nodes = (peer: string): boolean => peer !== 'remote-node' || !containers.includes('cluster');
+    return {
+      openTo: [...new Set([...openTo.filter(nodes), ...containers])],
+      except: [...new Set([...except, ...closed])],
+    };
+  };
+}
+
+/** The first entry that matches a client decides, so an entry for all addresses hides the later ones. */
+function fromOutside(entries: readonly HostEntry[], isOpen: boolean, families: readonly Family[]): Openness {
+  const verdicts = new Map<HostClient, boolean>();
+  const [allowed, denied]: [Range[], Range[]] = [[], []];
+  for (const { verdict, clients, ranges } of entries) {
+    if (ranges === undefined) {
+      for (const client of clients) if (!verdicts.has(client)) verdicts.set(client, verdict.allowed);
+    } else if (!verdicts.has('world'))
+      (verdict.allowed ? allowed : denied).push(
+        ...ranges.filter(({ cidr }) => families.includes(parseCidr(cidr).family)),
+      );
+  }
+  const [world, nodes] = [verdicts.get('world') ?? isOpen, verdicts.get('remote-node') ?? isOpen];
+  if (world) return { openTo: [nodes ? 'all' : 'world'], except: denied.map(rangeText) };
+  const open = allowed.filter((range) => !denied.some((deny) => hides(deny, range)));
+  const holes = denied.filter((deny) =>
+    open.some(({ cidr }) => cidrsOverlap(parseCidr(cidr), parseCidr(deny.cidr))),
+  );
+  return {
+    openTo: [...open.map(({ cidr }) => cidr), ...(nodes ? ['remote-node'] : [])],
+    except: [...open.flatMap(({ except }) => except), ...holes.map(rangeText)],
+  };
+}
+
+function hides(deny: Range, { cidr }: Range): boolean {
+  const inner = parseCidr(cidr);
+  return (
+    cidrContains(parseCidr(deny.cidr), inner) &&
+    !deny.except.some((hole) => cidrsOverlap(parseCidr(hole), inner))
+  );
+}
+
+function rangeText({ cidr, except }: Range): string {
+  return except.length === 0 ? cidr : `${cidr} without ${except.join(' and ')}`;
+}
+
+function containersOf(item: IngressItem): { peers: string[]; ports: HostPorts[] }[] {
+  const { fromEndpoints = [], fromEntities = [] } = item;
+  const peers = [...fromEndpoints.map(peerText), ...fromEntities.filter((entity) => entity === 'cluster')];
+  const ports = portSetsOf(item);
+  return peers.length === 0 ? [] : [{ peers, ports: rangesOf(ports.length > 0 ? ports : [EVERY_PORT]) }];
+}
+
+function peerText(selector: LabelSelector): string {
+  const { [PROJECT_LABEL]: project, ...others } = selector.matchLabels ?? {};
+  const [[key = '', name] = [], ...more] = Object.entries(others);
+  const isName = [...SERVICE_LABELS, NAME_LABEL].includes(key);
+  if (!isName || more.length > 0 || selector.matchExpressions !== undefined)
+    return `containers (${selectorText(selector)})`;
+  return `container ${name}${project === undefined ? '' : `@${project}`}`;
+}
