@@ -100,6 +100,7 @@ function parts(change: Record<string, unknown> = {}): Sources {
       },
       services: { count: healthy.services.length },
       socketsRefused: healthy.socketsRefused,
+      floating: { list: () => [] },
       policyMap: healthy.policy,
       localSegments: true,
       isLeftOpen: () => false,

@@ -96,7 +96,7 @@ function containersOf(item: IngressItem): { peers: string[]; ports: HostPorts[] 
 
 function peerText(selector: LabelSelector): string {
   const { [PROJECT_LABEL]: project, ...others } = selector.matchLabels ?? {};
-  const [[key = '', name] = [], ...more] = Object.entries(others);
+  const [[key, name] = ['', ''], ...more] = Object.entries(others);
   const isName = [...SERVICE_LABELS, NAME_LABEL].includes(key);
   if (!isName || more.length > 0 || selector.matchExpressions !== undefined)
     return `containers (${selectorText(selector)})`;

@@ -42,7 +42,10 @@ test('finds connections to port 22 and to SSH servers on other ports, but no oth
   ]);
   assert.deepEqual(found(host), [`${CLIENT} ${SERVER} 22`, `${CLIENT6} ${SERVER6} 40000`]);
   const listening = inNetworkNamespace(host.namespace, () => listeningSockets('tcp'));
-  assert.deepEqual(listening.map(({ local }) => local.port).toSorted(), [22, 40_000, 80]);
+  assert.deepEqual(
+    listening.map(({ local }) => local.port).toSorted((a, b) => a - b),
+    [22, 80, 40_000],
+  );
 });
 
 test('finds a session whose server no longer listens, but not the connections that it forwards', async () => {
