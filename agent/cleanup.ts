@@ -6,6 +6,7 @@ import { BLOCK_FOLDER } from '../block/index.ts';
 import { ManagedCluster } from '../cluster/index.ts';
 import { releasePorts, restoreTcpTracking, tearDownHost } from '../datapath/index.ts';
 import { FIREWALL_FILE, FirewallTable } from '../firewall/index.ts';
+import { removeFloatingAddresses } from '../floating/index.ts';
 import { lockFolder, Netlink } from '../kernel/index.ts';
 import { removeConnector, stopProxies } from '../l7/index.ts';
 import { AUDIT_FILE, HISTORY_FOLDER } from '../observe/index.ts';
@@ -42,6 +43,7 @@ export async function cleanUp(config: AgentConfig): Promise<string[]> {
   await stopProxies(join(config.runDir, PROXY_FOLDER));
   const netlink = Netlink.open();
   try {
+    await removeFloatingAddresses(netlink); // first: without the datapath, they would lead to all ports of the host
     const devices = netlink.links().filter((link) => DEVICE.test(link.name) && link.kind === 'veth');
     for (const device of devices) await netlink.deleteLink(device.index);
     await tearDownHost(netlink);

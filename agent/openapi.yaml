@@ -579,6 +579,67 @@ paths:
           description: The containers and rules that have lost it
           content: { application/json: { schema: { $ref: '#/components/schemas/SecretUsers' } } }
         default: { $ref: '#/components/responses/Error' }
+  /v1/floating/addresses:
+    get:
+      operationId: listFloatingAddresses
+      summary: List the floating addresses that services have
+      responses:
+        '200':
+          description: Addresses, in ascending order
+          content:
+            {
+              application/json:
+                { schema: { type: array, items: { $ref: '#/components/schemas/FloatingAddress' } } },
+            }
+        default: { $ref: '#/components/responses/Error' }
+  /v1/floating/addresses/{id}:
+    delete:
+      operationId: releaseFloatingAddress
+      summary: Release the address of a service that does not run
+      parameters:
+        - { name: id, in: path, required: true, schema: { type: string } }
+      responses:
+        '200':
+          description: The address and its former service
+          content: { application/json: { schema: { $ref: '#/components/schemas/FloatingRelease' } } }
+        default: { $ref: '#/components/responses/Error' }
+  /v1/floating/ranges:
+    get:
+      operationId: listFloatingRanges
+      summary: List the ranges of floating addresses
+      responses:
+        '200':
+          description: Ranges, sorted by name
+          content:
+            {
+              application/json:
+                { schema: { type: array, items: { $ref: '#/components/schemas/FloatingRange' } } },
+            }
+        default: { $ref: '#/components/responses/Error' }
+  /v1/floating/ranges/{id}:
+    put:
+      operationId: addFloatingRange
+      summary: Add a range, or set the hosts of one with the same addresses and method
+      parameters:
+        - { name: id, in: path, required: true, schema: { type: string } }
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: '#/components/schemas/FloatingRangeSpec' } } }
+      responses:
+        '200':
+          description: The range
+          content: { application/json: { schema: { $ref: '#/components/schemas/FloatingRangeChange' } } }
+        default: { $ref: '#/components/responses/Error' }
+    delete:
+      operationId: deleteFloatingRange
+      summary: Delete a range that no service uses
+      parameters:
+        - { name: id, in: path, required: true, schema: { type: string } }
+      responses:
+        '200':
+          description: The former range
+          content: { application/json: { schema: { $ref: '#/components/schemas/FloatingRange' } } }
+        default: { $ref: '#/components/responses/Error' }
   /v1/services:
     get:
       operationId: listServices
@@ -2008,6 +2069,10 @@ components:
         addresses: { type: array, items: { type: string }, description: All addresses of the frontend }
         names: { type: array, items: { type: string }, description: Names that lead to it on its network }
         hostPorts: { type: array, items: { type: integer }, description: Ports of this host that lead to it }
+        floating:
+          type: array
+          description: Ports on floating addresses, or on one address of this host, that lead to it; missing if there are none
+          items: { $ref: '#/components/schemas/FloatingFrontend' }
         affinitySeconds: { type: integer, description: 0 without session affinity }
     ServiceProtocol:
       type: string
@@ -2069,7 +2134,11 @@ components:
             items: { type: string, maxLength: 64 },
             description: 'Backends outside of Docker: ADDRESS:PORT or ADDRESS:PORT/WEIGHT',
           }
-        publish: { type: array, maxItems: 64, items: { type: integer }, description: Ports of this host }
+        publish:
+          type: array
+          maxItems: 64
+          items: { type: [integer, string] }
+          description: 'Ports of this host as numbers, and RANGE:PORT or ADDRESS:PORT'
         affinity: { type: string, maxLength: 16, description: 'Time such as 30s, 10m or 1h; 0 for none' }
         check:
           { type: string, maxLength: 1024, description: 'Check of fixed backends: tcp, http:/PATH or none' }
@@ -2236,6 +2305,58 @@ components:
             items: { type: string },
             description: Containers whose labels still declare ports that should be deleted,
           }
+        released: { type: array, items: { type: string }, description: Floating addresses that are free now }
+    FloatingFrontend:
+      type: object
+      additionalProperties: false
+      required: [address, port]
+      properties:
+        address: { type: string }
+        port: { type: integer }
+    FloatingAddress:
+      type: object
+      additionalProperties: false
+      required: [address, range, announce, hosts, services]
+      properties:
+        address: { type: string }
+        range: { type: string }
+        announce: { type: string, enum: [arp, route, hook] }
+        hosts: { type: array, items: { type: string }, description: The hosts that hold it }
+        services: { type: array, items: { type: string }, description: Those that use it or have it reserved }
+    FloatingRange:
+      type: object
+      additionalProperties: false
+      required: [name, first, last, announce, hosts]
+      properties:
+        name: { type: string }
+        first: { type: string }
+        last: { type: string }
+        announce: { type: string, enum: [arp, route, hook] }
+        hosts:
+          { type: array, items: { type: string }, description: The hosts that may hold it; empty for all }
+    FloatingRangeSpec:
+      type: object
+      additionalProperties: false
+      required: [addresses]
+      properties:
+        addresses: { type: string, maxLength: 256, description: 'FIRST-LAST, a CIDR or one address' }
+        announce: { type: string, maxLength: 256, description: 'arp (default), route or hook' }
+        hosts: { type: array, maxItems: 256, items: { type: string, maxLength: 256 } }
+    FloatingRangeChange:
+      type: object
+      additionalProperties: false
+      required: [range, change]
+      properties:
+        range: { $ref: '#/components/schemas/FloatingRange' }
+        change: { type: string, enum: [added, changed, none] }
+    FloatingRelease:
+      type: object
+      additionalProperties: false
+      required: [address, network, service]
+      properties:
+        address: { type: string }
+        network: { type: string }
+        service: { type: string }
     SecretSpec:
       type: object
       additionalProperties: false

@@ -812,6 +812,8 @@ export interface Service {
   names: string[];
   /** Ports of this host that lead to it */
   hostPorts: number[];
+  /** Ports on floating addresses, or on one address of this host, that lead to it; missing if there are none */
+  floating?: FloatingFrontend[];
   /** 0 without session affinity */
   affinitySeconds: number;
 }
@@ -834,6 +836,10 @@ export interface ServiceBackend {
   state: 'healthy' | 'starting' | 'unhealthy' | 'paused' | 'stopping' | 'draining';
   /** Share of new connections */
   weight: number;
+}
+export interface FloatingFrontend {
+  address: string;
+  port: number;
 }
 /** One port of a service. The texts have the format of the options of `weir service create`. */
 export interface ServiceSpec {
@@ -859,11 +865,11 @@ export interface ServiceSpec {
    */
   backends?: string[];
   /**
-   * Ports of this host
+   * Ports of this host as numbers, and RANGE:PORT or ADDRESS:PORT
    *
    * @maxItems 64
    */
-  publish?: number[];
+  publish?: (number | string)[];
   /** Time such as 30s, 10m or 1h; 0 for none */
   affinity?: string;
   /** Check of fixed backends: tcp, http:/PATH or none */
@@ -999,6 +1005,42 @@ export interface Deletion {
   count: number;
   /** Containers whose labels still declare ports that should be deleted */
   containers: string[];
+  /** Floating addresses that are free now */
+  released?: string[];
+}
+export interface FloatingAddress {
+  address: string;
+  range: string;
+  announce: 'arp' | 'route' | 'hook';
+  /** The hosts that hold it */
+  hosts: string[];
+  /** Those that use it or have it reserved */
+  services: string[];
+}
+export interface FloatingRange {
+  name: string;
+  first: string;
+  last: string;
+  announce: 'arp' | 'route' | 'hook';
+  /** The hosts that may hold it; empty for all */
+  hosts: string[];
+}
+export interface FloatingRangeSpec {
+  /** FIRST-LAST, a CIDR or one address */
+  addresses: string;
+  /** arp (default), route or hook */
+  announce?: string;
+  /** @maxItems 256 */
+  hosts?: string[];
+}
+export interface FloatingRangeChange {
+  range: FloatingRange;
+  change: 'added' | 'changed' | 'none';
+}
+export interface FloatingRelease {
+  address: string;
+  network: string;
+  service: string;
 }
 /** A value, optionally with names and header; or certificate and key, authority, or all three */
 export interface SecretSpec {

@@ -96,8 +96,8 @@ const ROWS = [
   {
     key: 'weir.publish',
     places: ['container'],
-    syntax: 'HOSTPORT:PORT[/PROTOCOL], …',
-    summary: 'Publishes a port of `weir.service` on the host.',
+    syntax: '[RANGE:|ADDRESS:]HOSTPORT:PORT[/PROTOCOL], …',
+    summary: 'Publishes a port of `weir.service` on the host, or on a floating address.',
     example: '8080:80',
     page: 'guides/ports.md',
   },

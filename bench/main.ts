@@ -16,6 +16,7 @@ import { dockerdRestart } from './dockerd-restart.ts';
 import { edgeFirewall } from './edge-firewall.ts';
 import { egressStream } from './egress-stream.ts';
 import { encrypted } from './encrypted.ts';
+import { floatingFailover } from './floating-failover.ts';
 import { flows } from './flows.ts';
 import { clusterFootprint, footprint } from './footprint.ts';
 import { history } from './history.ts';
@@ -56,6 +57,7 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   'between-hosts': { run: betweenHosts, rounds: 21 },
   encrypted: { run: encrypted, rounds: 15 },
   convergence: { run: convergence, rounds: 100 },
+  'floating-failover': { run: floatingFailover, rounds: 5 },
   'dns-denial': { run: dnsDenial, rounds: 9 },
   'dns-rules': { run: dnsRules, rounds: 9 },
   requests: { run: requests, rounds: 15 },
@@ -72,6 +74,7 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
 
 /** Benchmarks that do not depend on the address family, or use IPv4 from outside. */
 const IPV4_ONLY = new Set([
+  'floating-failover',
   'block-import',
   'block-xdp',
   'ui',

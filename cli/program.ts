@@ -10,6 +10,7 @@ import type { Context } from './context.ts';
 import { addHostOption, emptyProgram, execute } from './execute.ts';
 import { addEndpoint } from './commands/endpoint.ts';
 import { addFirewall } from './commands/firewall.ts';
+import { addFloating } from './commands/floating.ts';
 import { addHealth } from './commands/health.ts';
 import { addIdentity } from './commands/identity.ts';
 import { addInventory } from './commands/inventory.ts';
@@ -68,6 +69,7 @@ export function createProgram(context: Context): Command {
   addCa(program, context);
   addKvstore(program, context);
   addService(program, context);
+  addFloating(program, context);
   addObserve(program, context);
   addTop(program, context);
   addUi(program, context);

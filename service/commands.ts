@@ -150,12 +150,23 @@ function requireEffect(view: ServiceView, before: Definition, spec: api.ServiceS
       `--target-port has no effect: ${declaring} service ${view.name}`,
       `write it in the label, as in weir.service=${view.name}:${view.port}:${targetPort}`,
     );
-  const published = view.hostPorts.filter((port) => !before.publish.includes(port));
-  if (isLabelled && publish?.length === 0 && published.length > 0)
+  const published = isLabelled && publish?.length === 0 ? publishedByLabels(view, before) : undefined;
+  if (published !== undefined)
     throw invalid(
-      `--publish none has no effect: ${declaring} port ${published.join(', ')} of the host`,
+      `--publish none has no effect: ${declaring} ${published}`,
       'start them without the label weir.publish',
     );
+}
+
+function publishedByLabels(
+  { hostPorts, floating: [first] = [] }: ServiceView,
+  before: Definition,
+): string | undefined {
+  const published = hostPorts.filter((port) => !before.publish.includes(port));
+  if (published.length > 0) return `port ${published.join(', ')} of the host`;
+  return first === undefined || before.floating !== undefined
+    ? undefined
+    : `port ${first.port} of ${first.address}`;
 }
 
 /** Returns the names of containers whose labels declare these ports. */

@@ -72,6 +72,24 @@ export interface Addresses {
   release(address: string): Promise<void>;
 }
 
+/** A service by names, which stay the same when its network is created again, and on other hosts. */
+export interface FloatingService {
+  name: string;
+  /** Its network, then the other networks of its containers, on which they declare it too. */
+  networks: readonly string[];
+}
+
+/** Finds the addresses of published ports. `on` is the name of a range, or an address. */
+export interface FloatingAddresses {
+  /** Returns undefined if the service has no address of that range yet, or if this host cannot use the address. */
+  find(service: FloatingService, on: string): { address: string; isOfHost: boolean } | undefined;
+  /** Returns the family of the address. Throws UserError if there can be none, or if another host uses its port. */
+  check(service: FloatingService, port: { on: string; port: number; protocol: PortProtocol }): 4 | 6;
+  /** Reserves the address for the service. Idempotent. */
+  assign(service: FloatingService, on: string): Promise<void>;
+  isOfOtherHost(on: string): boolean;
+}
+
 export interface Network {
   id: string;
   /** Undefined until Docker's API has returned it. */
@@ -104,6 +122,8 @@ export interface Member {
   node?: string;
   /** Whether that host accepts clients of this host's published ports. Earlier versions do not. */
   acceptsRelay?: true;
+  /** Whether that host accepts clients of floating addresses. Earlier versions do not. */
+  knowsFloating?: true;
   /** Labels of the container. Those of weir (`weir.…`) never come from its image. */
   labels: Readonly<Record<string, string>>;
   /** At most one per family. */

@@ -2,7 +2,7 @@
 import type { Member, Records } from './contract.ts';
 import { DefinitionSource } from './sources/definition-source.ts';
 import { LabelSource } from './sources/label-source.ts';
-import { PUBLISH_LABEL, SERVICE_LABEL } from './sources/labels.ts';
+import { PUBLISH_LABEL, SERVICE_LABEL, splitPublish } from './sources/labels.ts';
 import { Members } from './members.ts';
 import { declaredPorts, type ServicePort } from './service-port.ts';
 import { keyOf, type ServiceRef, type ServiceSource } from './sources/source.ts';
@@ -12,6 +12,8 @@ import { SWARM_LABEL, SwarmSource } from './sources/swarm-source.ts';
 export interface Declaration {
   ports?: string;
   publish?: string;
+  /** The items of `weir.publish` with a range or an address. Earlier versions would refuse them in `publish`. */
+  floating?: string;
   /** The service of Docker Swarm that the container is a task of. */
   swarmService?: string;
   /** The labels by which defined services select the container. */
@@ -19,11 +21,18 @@ export interface Declaration {
 }
 
 /** Returns the labels that `Declarations` reads. */
-export function labelsOf({ ports, publish, swarmService, selected }: Declaration): Record<string, string> {
+export function labelsOf({
+  ports,
+  publish,
+  floating,
+  swarmService,
+  selected,
+}: Declaration): Record<string, string> {
+  const published = [publish, floating].filter((items) => items !== undefined);
   return {
     ...selected,
     ...(ports !== undefined && { [SERVICE_LABEL]: ports }),
-    ...(publish !== undefined && { [PUBLISH_LABEL]: publish }),
+    ...(published.length > 0 && { [PUBLISH_LABEL]: published.join() }),
     ...(swarmService !== undefined && { [SWARM_LABEL]: swarmService }),
   };
 }
@@ -85,7 +94,7 @@ export class Declarations {
     if (ports === undefined && swarmService === undefined && selected.length === 0) return undefined;
     return {
       ...(ports !== undefined && { ports }),
-      ...(publish !== undefined && { publish }),
+      ...(publish !== undefined && splitPublish(publish)),
       ...(swarmService !== undefined && { swarmService }),
       ...(selected.length > 0 && { selected: Object.fromEntries(selected) }),
     };

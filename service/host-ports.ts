@@ -1,6 +1,6 @@
 /**
  * Ports of the host that services publish. If several services declare the same one, it belongs to the first until that
- * releases it.
+ * releases it. A port on one address is a text such as "192.168.1.240:80".
  */
 import type { BalancedPort } from './contract.ts';
 
@@ -9,7 +9,7 @@ export class HostPorts {
   readonly #claims = new Map<string, string[]>();
 
   /** Returns the owner of a host port. */
-  ownerOf(port: number, protocol: BalancedPort['protocol']): string | undefined {
+  ownerOf(port: number | string, protocol: BalancedPort['protocol']): string | undefined {
     return this.#claims.get(`${port}/${protocol}`)?.[0];
   }
 
@@ -17,7 +17,7 @@ export class HostPorts {
    * Sets the host ports that the service port `key` declares. Returns the keys of other service ports that now own one
    * of its former host ports.
    */
-  claim(key: string, ports: readonly number[], protocol: BalancedPort['protocol']): string[] {
+  claim(key: string, ports: readonly (number | string)[], protocol: BalancedPort['protocol']): string[] {
     const wanted = new Set(ports.map((port) => `${port}/${protocol}`));
     const newOwners: string[] = [];
     for (const [port, claims] of this.#claims) {

@@ -11,6 +11,8 @@ export type {
   Addresses,
   BalancedPort,
   Balancer,
+  FloatingAddresses,
+  FloatingService,
   Member,
   Names,
   Network,
@@ -20,6 +22,8 @@ export type {
 } from './contract.ts';
 export { describeService } from './describe-service.ts';
 export { findNetwork } from './find-network.ts';
+export type { FloatingFrontend, FloatingPorts } from './floating-ports.ts';
+export { floatingText, RANGE_NAME } from './sources/floating-port.ts';
 export { checkBackends } from './health-check.ts';
 export { type Declaration, labelsOf } from './declarations.ts';
 export { type RegistryOptions, ServiceRegistry } from './registry.ts';

@@ -3,6 +3,32 @@ import { describeError, HostError, type Log, UserError } from '../base/index.ts'
 import type { BalancedPort, Balancer } from './contract.ts';
 import { HostPorts } from './host-ports.ts';
 import { serviceKeyOf } from './service-port.ts';
+import { floatingText } from './sources/floating-port.ts';
+
+/** Returns "192.168.1.240:80". */
+export function frontendId({ address, port }: { address: string; port: number }): string {
+  return floatingText({ on: address, port });
+}
+
+/** Returns the published ports: numbers for those on all addresses of the host, and results of `frontendId`. */
+function publishedIds({
+  hostPorts,
+  floating = [],
+  bound = [],
+}: Pick<BalancedPort, 'hostPorts' | 'floating' | 'bound'>): (number | string)[] {
+  return [...hostPorts, ...[...floating, ...bound].map(frontendId)];
+}
+
+/** Returns a port with only some of its published ports. */
+function withOnly(port: BalancedPort, ids: readonly (number | string)[]): BalancedPort {
+  const { hostPorts, floating, bound } = port;
+  return {
+    ...port,
+    hostPorts: hostPorts.filter((hostPort) => ids.includes(hostPort)),
+    ...(floating && { floating: floating.filter((each) => ids.includes(frontendId(each))) }),
+    ...(bound && { bound: bound.filter((each) => ids.includes(frontendId(each))) }),
+  };
+}
 
 export interface PortWriterOptions {
   balancer: Balancer;
@@ -25,13 +51,18 @@ export class PortWriter {
   }
 
   /** Returns the key of the service port that a host port leads to. */
-  ownerOf(hostPort: number, protocol: BalancedPort['protocol']): string | undefined {
+  ownerOf(hostPort: number | string, protocol: BalancedPort['protocol']): string | undefined {
     return this.#hostPorts.ownerOf(hostPort, protocol);
   }
 
   /** Returns the host ports that lead to a service port now. */
   publishedOf(service: string, key: string): readonly number[] {
     return this.#written.get(service)?.get(key)?.hostPorts ?? [];
+  }
+
+  /** Returns a service port as it is in force. */
+  writtenOf(key: string): BalancedPort | undefined {
+    return this.#written.get(serviceKeyOf(key))?.get(key);
   }
 
   /** Returns why host ports are not in force, by port key. Writing the service again tries them again. */
@@ -49,8 +80,10 @@ export class PortWriter {
     const written = this.#written.get(service) ?? new Map<string, BalancedPort>();
     this.#written.set(service, written);
     const newOwners = new Set<string>();
-    const claim = (port: Pick<BalancedPort, 'key' | 'hostPorts' | 'protocol'>): void => {
-      for (const newOwner of this.#hostPorts.claim(port.key, port.hostPorts, port.protocol))
+    const claim = (
+      port: Pick<BalancedPort, 'key' | 'hostPorts' | 'floating' | 'bound' | 'protocol'>,
+    ): void => {
+      for (const newOwner of this.#hostPorts.claim(port.key, publishedIds(port), port.protocol))
         newOwners.add(serviceKeyOf(newOwner));
     };
     const refused = [...this.#refused.keys()].filter((key) => serviceKeyOf(key) === service);
@@ -63,8 +96,8 @@ export class PortWriter {
     }
     for (const port of ports) {
       claim(port);
-      const own = port.hostPorts.filter((hostPort) => this.ownerOf(hostPort, port.protocol) === port.key);
-      this.#set(written, { ...port, hostPorts: own }, isStrict);
+      const own = publishedIds(port).filter((id) => this.ownerOf(id, port.protocol) === port.key);
+      this.#set(written, withOnly(port, own), isStrict);
     }
     if (written.size === 0) this.#written.delete(service);
     return newOwners;
@@ -87,17 +120,17 @@ export class PortWriter {
 
   /** Writes a port with those of its host ports that are free. The ones in force stay without a gap. */
   #setFreePorts(written: Map<string, BalancedPort>, port: BalancedPort): void {
-    const before = written.get(port.key)?.hostPorts ?? [];
+    const before = publishedIds(written.get(port.key) ?? { hostPorts: [] });
     const reasons: string[] = [];
-    let free = port.hostPorts.filter((hostPort) => before.includes(hostPort));
+    let free = publishedIds(port).filter((hostPort) => before.includes(hostPort));
     try {
-      this.#put(written, { ...port, hostPorts: free });
+      this.#put(written, withOnly(port, free));
     } catch (error) {
       return this.#refuse(port, [describeError(error)]);
     }
-    for (const hostPort of port.hostPorts.filter((each) => !before.includes(each))) {
+    for (const hostPort of publishedIds(port).filter((each) => !before.includes(each))) {
       try {
-        this.#put(written, { ...port, hostPorts: [...free, hostPort] });
+        this.#put(written, withOnly(port, [...free, hostPort]));
         free = [...free, hostPort];
       } catch (error) {
         reasons.push(describeError(error));
@@ -125,5 +158,5 @@ function isFull(error: unknown): boolean {
 }
 
 function isTaken(error: unknown): boolean {
-  return error instanceof UserError && error.code === 'PORT_IN_USE';
+  return error instanceof UserError && ['PORT_IN_USE', 'HOST_ADDRESS_UNKNOWN'].includes(error.code);
 }

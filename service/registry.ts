@@ -1,7 +1,16 @@
 /** The services of this host, from all sources, with their addresses and backends. */
 import { type Clock, describeError, KeyedLock, Listeners, type Log, monotonicClock } from '../base/index.ts';
 import { type BackendState, BackendStates } from './backend-states.ts';
-import type { Addresses, Balancer, Member, Names, Networks, Protocol, Records } from './contract.ts';
+import type {
+  Addresses,
+  Balancer,
+  FloatingAddresses,
+  Member,
+  Names,
+  Networks,
+  Protocol,
+  Records,
+} from './contract.ts';
 import { type Declaration, Declarations } from './declarations.ts';
 import { checkKey, type FixedCheck } from './sources/definition-source.ts';
 import type { Definition } from './sources/definition.ts';
@@ -22,6 +31,7 @@ export interface RegistryOptions {
   addresses: Addresses;
   balancer: Balancer;
   names: Names;
+  floating: FloatingAddresses;
   /** Whether this host has a part of a network's subnets. Only on networks of the cluster it may have none. Default: true. */
   hasSubnets?: (networkId: string) => boolean;
   log: Log;
@@ -76,6 +86,11 @@ export class ServiceRegistry {
       removals: this.#removals,
       hasSubnets: options.hasSubnets ?? (() => true),
     });
+  }
+
+  /** The published ports that have an address of their own. */
+  get floating(): ServiceWriter['floating'] {
+    return this.#writer.floating;
   }
 
   /** Restores services, definitions and states. Call it once, before `join`. */
@@ -358,10 +373,12 @@ export class ServiceRegistry {
         if (isStrict && this.#isOpen) {
           requireContainers(service, ports, this.#options.networks);
           this.#hostPorts.require(service, ports);
+          this.floating.require(service, ports);
         }
         if (ports.length === 0) continue; // Docker has not reported its virtual address yet
         if (await this.#store.set(service, ports, isStrict)) added.push(service);
         this.#writer.update(service, isStrict);
+        if (isStrict) await this.floating.assign(service);
       }
       if (isUnnamed) this.#writer.updateNames();
     } catch (error) {

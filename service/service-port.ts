@@ -1,9 +1,10 @@
 /** Merges the declarations of all sources for one port of a service. */
 import { cidrContains, parseCidr } from '../base/index.ts';
 import type { BackendStates } from './backend-states.ts';
-import type { BalancedPort, Networks } from './contract.ts';
+import type { BalancedPort, Member, Networks } from './contract.ts';
 import type { KnownService } from './known-services.ts';
 import { invalid } from './port.ts';
+import { floatingText, uniqueFloating } from './sources/floating-port.ts';
 import {
   type DeclaredBackend,
   type DeclaredPort,
@@ -37,6 +38,7 @@ function merge(a: ServicePort, b: DeclaredPort, origin: Origin): ServicePort {
   return {
     ...a,
     publish: [...new Set([...a.publish, ...b.publish])].sort((x, y) => x - y),
+    floating: uniqueFloating([...(a.floating ?? []), ...(b.floating ?? [])]),
     affinitySeconds: Math.max(a.affinitySeconds, b.affinitySeconds),
     backends: [...backends.values()],
     origins: [...new Set([...a.origins, origin])],
@@ -59,14 +61,19 @@ export function requireContainers(
 ): void {
   const subnets = networks.list().flatMap(({ pools }) => pools.map(parseCidr));
   const isOutside = (address: string): boolean => !subnets.some((subnet) => cidrContains(subnet, address));
-  for (const { publish, backends } of ports.filter((port) => port.publish.length > 0)) {
+  for (const { publish, floating = [], backends } of ports.filter(isPublished)) {
+    const [published] = [...publish.map((port) => `${port} of the host`), ...floating.map(floatingText)];
     const outside = backends.flatMap(({ addresses }) => addresses).find(isOutside);
     if (outside !== undefined)
       throw invalid(
-        `service ${name} cannot have both port ${publish[0]} of the host and backend ${outside}`,
+        `service ${name} cannot have both port ${published} and backend ${outside}`,
         'publish only services whose backends are containers of this host',
       );
   }
+}
+
+function isPublished({ publish, floating = [] }: DeclaredPort): boolean {
+  return publish.length + floating.length > 0;
 }
 
 export function portKey(
@@ -119,11 +126,17 @@ export function balancedPort(
         port: target,
         weight,
         ...(member?.node !== undefined && { isRemote: true as const }),
-        ...(member?.acceptsRelay && { acceptsRelay: true as const }),
+        ...(acceptsRelay(member, port) && { acceptsRelay: true as const }),
       })),
     ),
-    ...(port.publish.length > 0 && { relayed: ownTargets(port) }),
+    ...(isPublished(port) && { relayed: ownTargets(port) }),
   };
+}
+
+/** A host of an earlier version accepts clients only for a port that it sees as published. */
+function acceptsRelay(member: Member | undefined, { publish, floating = [] }: ServicePort): boolean {
+  if (member?.acceptsRelay !== true) return false;
+  return member.knowsFloating === true || publish.length > 0 || floating.length === 0;
 }
 
 /** Whether only containers of other hosts declare a port. Its host ports give way to anything that this host publishes. */

@@ -1,8 +1,9 @@
 /** Writes services to the datapath, and their names for DNS. Lists them with their state. */
 import { describeError, type Log } from '../base/index.ts';
 import type { BackendStates } from './backend-states.ts';
-import type { Balancer, Names, Networks, PortProtocol } from './contract.ts';
+import type { Balancer, FloatingAddresses, Names, Networks, PortProtocol } from './contract.ts';
 import type { Declarations } from './declarations.ts';
+import { FloatingPorts } from './floating-ports.ts';
 import type { KnownService, KnownServices } from './known-services.ts';
 import { PortWriter } from './port-writer.ts';
 import {
@@ -24,18 +25,27 @@ export interface ServiceWriterOptions {
   networks: Networks;
   balancer: Balancer;
   names: Names;
+  floating: FloatingAddresses;
   log: Log;
   /** Whether all containers have joined after the start of the agent. Until then, the former backends stay in force. */
   isOpen: () => boolean;
 }
 
 export class ServiceWriter {
+  readonly floating: FloatingPorts;
   readonly #options: ServiceWriterOptions;
   readonly #ports: PortWriter;
 
   constructor(options: ServiceWriterOptions) {
     this.#options = options;
     this.#ports = new PortWriter(options);
+    this.floating = new FloatingPorts({
+      addresses: options.floating,
+      networks: options.networks,
+      members: options.declared.members,
+      ports: this.#ports,
+      update: (service) => this.update(service),
+    });
   }
 
   /** Returns the key of the service port that a host port leads to. */
@@ -50,6 +60,7 @@ export class ServiceWriter {
     for (const service of this.#options.known.all().toSorted((a, b) => rank(a) - rank(b)))
       this.update(service);
     this.#ports.isStarting = false;
+    this.floating.onChange.emit();
   }
 
   /** Writes a service as it is declared now. See `PortWriter.write` for `isStrict`. */
@@ -72,7 +83,9 @@ export class ServiceWriter {
   }
 
   remove(service: ServiceRef): void {
+    const hadFloating = this.floating.set(service, []);
     this.#write(keyOf(service), [], false);
+    if (hadFloating) this.floating.onChange.emit();
   }
 
   updateNames(): void {
@@ -88,7 +101,7 @@ export class ServiceWriter {
   /** Returns why services are not reachable by host ports that they declare. */
   unpublished(): { service: string; reason: string }[] {
     const displaced = this.#options.known.all().flatMap((service) => this.#displaced(service));
-    return [...this.#ports.refused, ...displaced].map(([key, reasons]) => ({
+    return [...this.#ports.refused, ...displaced, ...this.floating.problems()].map(([key, reasons]) => ({
       service: this.textOf(key),
       reason: reasons.join(', '),
     }));
@@ -110,9 +123,12 @@ export class ServiceWriter {
 
   /** Whether all host ports that a service declares lead to it. */
   isComplete(service: ServiceRef): boolean {
-    return this.#portsOf(service).every(
-      (port) =>
-        port.publish.length === this.#ports.publishedOf(keyOf(service), portKey(service, port)).length,
+    return (
+      this.floating.isComplete(service) &&
+      this.#portsOf(service).every(
+        (port) =>
+          port.publish.length === this.#ports.publishedOf(keyOf(service), portKey(service, port)).length,
+      )
     );
   }
 
@@ -138,10 +154,12 @@ export class ServiceWriter {
       return this.#portsOf(service).map((port) => {
         const key = portKey(service, port);
         const publish = this.#ports.publishedOf(keyOf(service), key);
-        return viewOf(
+        const { floating = [], bound = [] } = this.#ports.writtenOf(key) ?? {};
+        const view = viewOf(
           { id: ids.get(key) ?? 0, service, port: { ...port, publish }, network, members },
           states,
         );
+        return floating.length + bound.length === 0 ? view : { ...view, floating: [...floating, ...bound] };
       });
     });
   }
@@ -156,8 +174,13 @@ export class ServiceWriter {
   }
 
   #writePorts(service: KnownService, declared: readonly ServicePort[], isStrict: boolean): void {
-    const ports = declared.map((port) => balancedPort(service, port, this.#options.states));
+    const hasFloating = this.floating.set(service, declared);
+    const ports = declared.map((port) => ({
+      ...balancedPort(service, port, this.#options.states),
+      ...(hasFloating && this.floating.frontendsOf(portKey(service, port))),
+    }));
     this.#write(keyOf(service), [...ports, pingPort(service, ports)], isStrict);
+    if (hasFloating && !this.#ports.isStarting) this.floating.onChange.emit();
   }
 
   #write(key: string, ports: Parameters<PortWriter['write']>[1], isStrict: boolean): void {

@@ -1,6 +1,14 @@
 /** Test doubles for the datapath, IPAM and the store, and short functions for containers with services. */
 import { silentLog, UserError } from '../base/index.ts';
-import type { BalancedPort, Balancer, Member, Network, Records, ServiceName } from './contract.ts';
+import type {
+  BalancedPort,
+  Balancer,
+  FloatingAddresses,
+  Member,
+  Network,
+  Records,
+  ServiceName,
+} from './contract.ts';
 import { ServiceRegistry } from './registry.ts';
 
 export class FakeRecords implements Records {
@@ -67,6 +75,13 @@ export class FakeBalancer implements Balancer {
   }
 }
 
+const NO_RANGES: FloatingAddresses = {
+  find: () => undefined,
+  check: () => 4,
+  assign: () => Promise.resolve(),
+  isOfOtherHost: () => false,
+};
+
 export interface Host {
   registry: ServiceRegistry;
   records: FakeRecords;
@@ -84,7 +99,7 @@ export interface Host {
 }
 
 /** Returns a host with the networks app (IPv4) and db (both families), whose ids are their names. */
-export async function serviceHost(): Promise<Host> {
+export async function serviceHost(floating = NO_RANGES): Promise<Host> {
   const [records, balancer] = [new FakeRecords(), new FakeBalancer()];
   const networks = new Map<string, Network>([
     ['app', { id: 'app', name: 'app', group: 2, pools: ['10.1.0.0/24'] }],
@@ -107,6 +122,7 @@ export async function serviceHost(): Promise<Host> {
     new ServiceRegistry({
       ...{ records, balancer, addresses, log: silentLog, clock },
       networks: { find: (id) => networks.get(id), list: () => [...networks.values()] },
+      floating,
       names: { set: (names) => (host.names = names) },
     });
   const host: Host = {

@@ -28,6 +28,8 @@ export interface ServiceView extends Pick<ServicePort, 'port' | 'protocol' | 'af
   network: string;
   addresses: readonly string[];
   hostPorts: readonly number[];
+  /** Published ports on single addresses; missing if there are none. */
+  floating?: readonly { address: string; port: number }[];
   /** Names that lead to the service. */
   names: string[];
   /** Empty if nothing declares the port now. */

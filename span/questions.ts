@@ -30,12 +30,19 @@ export class Questions {
 
   /** Resolves to the answer of a host. Rejects with the reason why there is none, as a part of a sentence. */
   async ask(node: string, question: string, body: unknown, timeoutMs?: number): Promise<unknown> {
+    const answer = await this.askIfKnown(node, question, body, timeoutMs);
+    if (answer === undefined) throw new Error('it has an older version of weir');
+    return answer;
+  }
+
+  /** The same as `ask`, but resolves to undefined if the host's version does not know the question. */
+  async askIfKnown(node: string, question: string, body: unknown, timeoutMs?: number): Promise<unknown> {
     const observe: Question = { question, body, seconds: 0 };
     const channel = this.#hosts?.channel;
     if (channel === undefined) throw new Error('this agent is still starting');
     const reply = await channel.request(node, PEER_CHANNEL_PORT, { observe }, timeoutMs);
     const { answer, error } = (reply ?? {}) as { answer?: unknown; error?: string };
-    if (answer === undefined) throw new Error(error ?? 'it has an older version of weir');
+    if (error !== undefined) throw new Error(error);
     return answer;
   }
 

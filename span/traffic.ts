@@ -44,7 +44,7 @@ export function openTraffic(
     const [declared, state] = [services.declarationOf(containerId), services.containerState(containerId)];
     return declared === undefined || state === undefined
       ? {}
-      : { backend: { containerId, endpoint, ...declared, state, acceptsRelay: true } };
+      : { backend: { containerId, endpoint, ...declared, state, acceptsRelay: true, knowsFloating: true } };
   };
   const common = { shared: cluster.store, local: store, node: cluster.node, datapath, address, health };
   const hosts = new ClusterHosts({ ...common, routing });

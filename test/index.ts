@@ -3,6 +3,7 @@ export { callApi, setPolicy } from './lab/api.ts';
 export { visit, type Visit } from './lab/browser.ts';
 export { ClusterLab } from './lab/cluster-lab.ts';
 export { compile } from './lab/compile.ts';
+export { FLOATING, onlyHolder, startFloatingSite } from './lab/floating-lab.ts';
 export { LabHost, WEIR } from './lab/host.ts';
 export { makeCertificate, serveNames } from './lab/https-sites.ts';
 export { Lan } from './lab/lan.ts';

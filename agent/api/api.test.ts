@@ -1,21 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Express } from 'express';
 import request from 'supertest';
 import { HostError, silentLog } from '../../base/index.ts';
 import { createApi } from './api.ts';
 import { FIREWALL_CASES } from './firewall.test-support.ts';
+import { FLOATING_CASES } from './floating.test-support.ts';
 import { sampleState } from './sample.test-support.ts';
 import type { AgentState } from './state.ts';
-import { describedRoutes, responseSchema, schemaErrors } from './schema.test-support.ts';
-
-function routesOf(app: Express): string[] {
-  const routes = app.router.stack.flatMap(({ route }) => route ?? []);
-  return routes.flatMap(({ path, stack }) => {
-    const methods = new Set(stack.map(({ method }) => method.toUpperCase()));
-    return [...methods].map((method) => `${method} ${path.replace(/:(\w+)/g, '{$1}')}`);
-  });
-}
+import { describedRoutes, responseSchema, routesOf, schemaErrors } from './schema.test-support.ts';
 
 const trace = {
   source: { labels: ['id=app2'] },
@@ -58,6 +50,7 @@ const CASES: { method: Method; path: string; url?: string; body?: object; status
       status: 404,
     },
     ...FIREWALL_CASES,
+    ...FLOATING_CASES,
     { method: 'get', path: '/v1/presets' },
     { method: 'get', path: '/v1/presets/{id}', url: '/v1/presets/npm' },
     { method: 'get', path: '/v1/secrets' },

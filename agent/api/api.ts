@@ -8,6 +8,7 @@ import { authorityRoutes } from './ca.ts';
 import { clusterRoutes, encryptionRoutes } from './cluster.ts';
 import { rejectUnknownPath, respondWithError, badRequest } from './error.ts';
 import { firewallRoutes } from './firewall.ts';
+import { floatingRoutes } from './floating.ts';
 import { flowRoutes } from './flows.ts';
 import { kvstoreRoutes } from './kvstore.ts';
 import { streamFlows } from './monitor.ts';
@@ -350,6 +351,7 @@ export function createApi(state: AgentState, { log, audit }: { log: Log; audit?:
   authorityRoutes(app, state);
   sandboxRoutes(app, state);
   serviceRoutes(app, state);
+  floatingRoutes(app, state.floating);
   secretRoutes(app, state.secrets);
   presetRoutes(app, state.presets);
   policyRoutes(app, state);

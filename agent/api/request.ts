@@ -145,7 +145,10 @@ export function serviceSpecOf(request: Request): api.ServiceSpec {
     targetPort: numberAt,
     selector: texts(64),
     backends: texts(1000),
-    publish: (value: unknown, path: string) => arrayAt(value, path, 64).map((item) => numberAt(item, path)),
+    publish: (value: unknown, path: string) =>
+      arrayAt(value, path, 64).map((item) =>
+        typeof item === 'string' && item.includes(':') ? text(item, path) : numberAt(item, path),
+      ),
   };
   const { name, ...fields } = objectAt(jsonOf(request).value, '$', ['name', ...Object.keys(parsers)]);
   const settings = Object.entries(parsers).flatMap(([field, parse]) =>

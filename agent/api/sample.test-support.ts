@@ -6,6 +6,7 @@ import { Questions } from '../../span/index.ts';
 import type { Entry, Store } from '../../kvstore/index.ts';
 import type { FlowSink } from '../../observe/index.ts';
 import { firewallSamples } from './firewall.test-support.ts';
+import { SAMPLE_FLOATING } from './floating.test-support.ts';
 import type { AgentState } from './state.ts';
 
 function endpoint(change: Pick<api.Endpoint, 'id'> & Partial<api.Endpoint>): api.Endpoint {
@@ -192,6 +193,7 @@ const inspect: Omit<
     check: (address) => ({ address, blocked: true, entries: [BLOCK_ENTRY] }),
   },
   allows: { list: () => [ALLOWS], get: () => ALLOWS, add: async () => ALLOWS, remove: async () => ALLOWS },
+  floating: SAMPLE_FLOATING,
   presets: { list: () => [PRESET], get: () => PRESET },
   ...firewallSamples,
   secrets: { list: () => [SECRET], set: () => ({ secret: SECRET, warnings: [] }), delete: () => NO_USERS },

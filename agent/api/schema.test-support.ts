@@ -1,4 +1,5 @@
 /** Checks values against the schemas of openapi.yaml. */
+import type { Express } from 'express';
 import { readFileSync } from 'node:fs';
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import { parse } from 'yaml';
@@ -55,4 +56,12 @@ function pointer(...parts: string[]): string {
   const escape = (part: string): string =>
     encodeURIComponent(part.replaceAll('~', '~0').replaceAll('/', '~1'));
   return `openapi#/${parts.map(escape).join('/')}`;
+}
+
+export function routesOf(app: Express): string[] {
+  const routes = app.router.stack.flatMap(({ route }) => route ?? []);
+  return routes.flatMap(({ path, stack }) => {
+    const methods = new Set(stack.map(({ method }) => method.toUpperCase()));
+    return [...methods].map((method) => `${method} ${path.replace(/:(\w+)/g, '{$1}')}`);
+  });
 }

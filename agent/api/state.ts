@@ -9,6 +9,7 @@ import type { ChangeOptions } from '../policy/repository.ts';
 import type { AllowCalls } from './allows.ts';
 import type { BlockCalls } from './block.ts';
 import type { FirewallCalls } from './firewall.ts';
+import type { FloatingCalls } from './floating.ts';
 import type { PresetCalls } from './presets.ts';
 import type { Awaitable } from './respond.ts';
 import type { RollbackCalls } from './rollback.ts';
@@ -91,6 +92,7 @@ export interface AgentState {
   updateService(spec: api.ServiceSpec): Awaitable<api.Service[]>;
   /** Idempotent. */
   deleteService(name: string, where: { network?: string; port?: number }): Awaitable<api.Deletion>;
+  floating: FloatingCalls;
   allows: AllowCalls;
   blockLists: BlockCalls;
   secrets: SecretCalls;

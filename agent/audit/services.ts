@@ -80,8 +80,8 @@ function eventOf(before: Port | undefined, after: Port | undefined): string {
 
 function settingsOf(port: Port | undefined): { check: string; [name: string]: unknown } | undefined {
   if (port === undefined) return undefined;
-  const { targetPort, selector, backends, publish, affinitySeconds, check } = port;
-  return { targetPort, selector, backends, publish, affinitySeconds, check };
+  const { targetPort, selector, backends, publish, floating, affinitySeconds, check } = port;
+  return { targetPort, selector, backends, publish, ...(floating && { floating }), affinitySeconds, check };
 }
 
 /** The query of a health check may contain a token. */

@@ -12,15 +12,15 @@ export type Topic = (route: string, request: Request) => Finish | undefined;
 export function auditRequests(topics: readonly Topic[]): RequestHandler {
   return (request, response, next) => {
     const route = `${request.method} ${request.path.replace(/\/$/, '')}`;
-    const [finish] = request.method === 'GET' ? [] : topics.flatMap((topic) => topic(route, request) ?? []);
-    if (finish !== undefined) {
+    const finishes = request.method === 'GET' ? [] : topics.flatMap((topic) => topic(route, request) ?? []);
+    if (finishes.length > 0) {
       const peer = peerCredentials(request.socket);
       const source: AuditSource = { origin: 'api', user: peer && callerOf(peer) };
       const { json } = response;
       // Routes and errors respond with `json`, also if the client has gone. The response has no event for that case.
       response.json = (body: unknown) => {
         response.json = json;
-        finish(source, response.statusCode === 200 ? body : undefined);
+        for (const finish of finishes) finish(source, response.statusCode === 200 ? body : undefined);
         return response.json(body);
       };
     }

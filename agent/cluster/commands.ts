@@ -23,6 +23,7 @@ import {
   takeReserved,
 } from '../../cluster/index.ts';
 import type { Admitted, Membership, Place, Cluster, ManagedCluster } from '../../cluster/index.ts';
+import { requireJoinable, shareRanges } from '../../floating/index.ts';
 import { openEtcdMembership } from '../../kvstore/index.ts';
 import type { EtcdMember, EtcdMembership, Store } from '../../kvstore/index.ts';
 import { hostAndPort } from '../config/value.ts';
@@ -54,6 +55,7 @@ const RESTART_MS = 100;
 const JOIN_MS = 5_000;
 /** Time limit for leaving a cluster that may not answer. */
 const LEAVE_MS = 5_000;
+const JOIN_REFUSALS = ['HOST_LOCKOUT', 'FLOATING_EXISTS'];
 const LEAVE = 'leave it first with `weir cluster leave`';
 const RESTORE = `restore its policy with \`weir policy import --replace-all BACKUP\`, or ${LEAVE}`;
 
@@ -130,6 +132,7 @@ export class ClusterCommands {
       await keepAuthority(store, authority);
       for (const { key, value } of entries) await store.put(key, value);
       await policy.initialize(store);
+      await shareRanges(local, store);
       const token = await createToken(store, membership, [membership.address]);
       this.#restart();
       return { token, address: membership.address };
@@ -150,15 +153,18 @@ export class ClusterCommands {
       const store = await this.#openStore(admitted);
       let replacedRules: number;
       try {
-        if (request.force !== true)
-          await repeated(() => store.probe(), JOIN_MS).then(() => lockout?.checkJoin(store));
+        await repeated(() => store.probe(), JOIN_MS);
+        if (request.force !== true) await lockout?.checkJoin(store);
+        await requireJoinable(local, store);
         const id = await prepare(this.#parts, { local, shared: store }, JOIN_MS);
+        await shareRanges(local, store);
         await takeReserved(store, { id, name: node });
         // the host has its claims now, so only a warning is lost
         replacedRules = await policy.countReplaced(store).catch(() => 0);
         await removeStaleCopies({ shared: store, networks, docker: docker.networkSpecs, log });
       } catch (cause) {
-        if (isUnreadable(cause) || (cause instanceof UserError && cause.code === 'HOST_LOCKOUT')) throw cause;
+        if (isUnreadable(cause) || (cause instanceof UserError && JOIN_REFUSALS.includes(cause.code)))
+          throw cause;
         throw new HostError('CLUSTER_UNREACHABLE', `the data of cluster ${cluster} does not answer`, {
           cause,
           hint: `open the TCP port of ${urls.join(' and ')} for this host`,

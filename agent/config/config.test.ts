@@ -44,6 +44,7 @@ test('has the documented defaults', () => {
     tunnel: 'auto',
     hostRouting: 'auto',
     nativeCidr: [],
+    floatingHook: undefined,
     masqueradePorts: { first: 1024, last: 32_767 },
     localSegments: 'on',
     bpfMapSize: {},

@@ -145,6 +145,12 @@ const ROUTING = {
     '',
     listOf(cidr),
   ),
+  floatingHook: setting(
+    '<path>',
+    'program that moves a floating address in a cloud',
+    '',
+    optional(directory),
+  ),
   masqueradePorts: setting(
     '<first-last>',
     'source ports for masqueraded connections',

@@ -18,6 +18,7 @@ function needsOf(name: string): string[] {
 
 /** The orders on which safety depends, and which no type enforces. */
 const ORDERS: [promise: string, subsystem: string, needs: string[]][] = [
+  ['floating addresses on devices stay closed during a restart', 'enforcement', ['floating addresses']],
   [
     'policy is in force before Docker can start a container',
     'plugin',

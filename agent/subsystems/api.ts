@@ -2,6 +2,7 @@
 import { listenOnSocket } from '../../base/index.ts';
 import { createApi } from '../api/api.ts';
 import { openUserSocket } from '../sandbox/user-socket.ts';
+import { floatingCalls } from '../views/floating.ts';
 import { createState } from '../views/state.ts';
 import { apiSocket, listening } from './sockets.ts';
 import { defineSubsystem } from '../subsystem.ts';
@@ -15,6 +16,7 @@ import { dockerSubsystem } from './docker.ts';
 import { encryptionSubsystem } from './encryption.ts';
 import { endpointsSubsystem } from './endpoints.ts';
 import { firewallCommandsSubsystem } from './firewall-commands.ts';
+import { floatingSubsystem } from './floating.ts';
 import { flowQueriesSubsystem } from './flow-queries.ts';
 import { historySubsystem } from './history.ts';
 import { identitiesSubsystem } from './identities.ts';
@@ -52,6 +54,7 @@ export const apiSubsystem = defineSubsystem({
     policySubsystem,
     identityLabelsSubsystem,
     servicesSubsystem,
+    floatingSubsystem,
     encryptionSubsystem,
     spanSubsystem,
     dockerSubsystem,
@@ -73,6 +76,7 @@ export const apiSubsystem = defineSubsystem({
     const app = createApi(
       {
         ...createState(inputs, settings, checks),
+        ...floatingCalls(inputs),
         flowSource,
         metrics,
         allows,

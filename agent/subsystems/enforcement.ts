@@ -8,6 +8,7 @@ import { defineSubsystem } from '../subsystem.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { endpointsSubsystem } from './endpoints.ts';
 import { hostFirewallSubsystem } from './host-firewall.ts';
+import { floatingSubsystem } from './floating.ts';
 import { learnedNamesSubsystem } from './learned-names.ts';
 import { policyLabelsSubsystem } from './policy-labels.ts';
 import { policySubsystem } from './policy.ts';
@@ -27,6 +28,7 @@ export const enforcementSubsystem = defineSubsystem({
     spanSubsystem,
     runtimeSubsystem,
     endpointsSubsystem,
+    floatingSubsystem, // addresses on devices stay closed when the services are written
   ],
   open: (inputs) => {
     const { policyLabels, datapath, policy, revisions, services, runtime, endpoints, sourceClaims } = inputs;

@@ -6,6 +6,7 @@ import { counter, FlowMetrics, gauge, MetricsServer, ProxyMetrics, samplesOf } f
 import type { Metric } from '../../observe/index.ts';
 import { lostEvents } from '../views/bpf.ts';
 import { containerNames } from '../views/container-names.ts';
+import { floatingMetrics } from '../views/floating.ts';
 import { agentMetrics } from '../views/metrics.ts';
 import { statusOf } from '../views/status.ts';
 import { defineSubsystem, type InputsOf } from '../subsystem.ts';
@@ -13,6 +14,7 @@ import { blockSubsystem } from './block.ts';
 import { clusterSubsystem } from './cluster.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { endpointsSubsystem } from './endpoints.ts';
+import { floatingSubsystem } from './floating.ts';
 import { hostFirewallSubsystem } from './host-firewall.ts';
 import { identitiesSubsystem } from './identities.ts';
 import { identityLabelsSubsystem } from './identity-labels.ts';
@@ -40,6 +42,7 @@ const NEEDS = [
   policySubsystem,
   identityLabelsSubsystem,
   spanSubsystem,
+  floatingSubsystem,
   endpointsSubsystem,
   monitorSubsystem,
   requestsSubsystem,
@@ -58,6 +61,7 @@ export const metricsSubsystem = defineSubsystem({
     const events = countEvents(inputs);
     const read = async (): Promise<Metric[]> => [
       ...(await agentMetrics(inputs, checks)),
+      ...floatingMetrics(inputs),
       ...events(),
       ...firewallMetrics(inputs.hostFirewall),
       gauge(

@@ -7,6 +7,7 @@ import { auditAuditMode } from '../audit/audit-mode.ts';
 import { auditAuthority } from '../audit/authority.ts';
 import { auditBlock } from '../audit/block.ts';
 import { auditFirewallMode } from '../audit/firewall-mode.ts';
+import { auditFloating } from '../audit/floating.ts';
 import { auditClusterCommands, auditMembers } from '../audit/membership.ts';
 import { auditPolicy } from '../audit/policy.ts';
 import { auditSecrets, auditSecretUses } from '../audit/secrets.ts';
@@ -70,6 +71,7 @@ export const recordsSubsystem = defineSubsystem({
         ];
         topics.push(...all.map((topic) => topic(inputs, log)), auditAllows(inputs.allows, log));
         topics.push(auditBlock(log));
+        topics.push(auditFloating(log));
         watches = auditMembers(inputs, log);
         void flowFile?.flush(); // shows in the status at once if the file cannot be written
       },

@@ -5,13 +5,14 @@ import { hasSubnets } from '../../span/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { clusterSubsystem } from './cluster.ts';
 import { datapathSubsystem } from './datapath.ts';
+import { floatingTableSubsystem } from './floating-table.ts';
 import { networksSubsystem } from './networks.ts';
 import { storeSubsystem } from './store.ts';
 
 export const servicesSubsystem = defineSubsystem({
   name: 'services',
-  needs: [storeSubsystem, clusterSubsystem, networksSubsystem, datapathSubsystem],
-  open: ({ log, store, cluster, networks, ipam, addressEvents, datapath }) => {
+  needs: [storeSubsystem, clusterSubsystem, networksSubsystem, datapathSubsystem, floatingTableSubsystem],
+  open: ({ log, store, cluster, networks, ipam, addressEvents, datapath, floatingRanges }) => {
     const addresses = {
       reserve: (subnet: string, service: string) => ipam.reserveService(subnet, service),
       release: (address: string) => ipam.releaseService(address),
@@ -23,6 +24,7 @@ export const servicesSubsystem = defineSubsystem({
       addresses,
       balancer,
       names,
+      floating: floatingRanges.addresses,
       ...(cluster && { hasSubnets: (id) => hasSubnets({ cluster, networks }, id) }),
       log: log.child('service'),
     });

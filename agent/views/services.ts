@@ -78,6 +78,7 @@ export function namedService(view: ServiceView, node: string): api.Service {
     addresses: [...addresses],
     names,
     hostPorts: [...hostPorts],
+    ...(view.floating && { floating: [...view.floating] }),
     affinitySeconds,
   };
 }

@@ -88,12 +88,22 @@ interface Sources {
   encryption: Encryption | undefined;
 }
 
+type OfOtherViews =
+  | 'floating'
+  | 'deleteService'
+  | 'flowSource'
+  | 'metrics'
+  | 'allows'
+  | 'blockLists'
+  | 'rollback'
+  | 'firewall';
+
 /** Returns the API's view of a running agent. Every call reads the current state. */
 export function createState(
   parts: Sources,
   settings: api.Setting[],
   checks: Checks = {},
-): Omit<AgentState, 'flowSource' | 'metrics' | 'allows' | 'blockLists' | 'rollback' | 'firewall'> {
+): Omit<AgentState, OfOtherViews> {
   const { policy, monitor, labelsOf } = parts;
   const named = (view: ServiceView): api.Service => namedService(view, parts.config.nodeName);
   return {
@@ -139,7 +149,6 @@ export function createState(
     kvstore: ({ local }) => (local ? parts.store : (parts.cluster?.store ?? parts.store)),
     createService: async (spec) => (await parts.serviceCommands.create(spec)).map(named),
     updateService: async (spec) => (await parts.serviceCommands.update(spec)).map(named),
-    deleteService: (name, where) => parts.serviceCommands.delete(name, where),
     bpf: bpfViews(parts.datapath, labelsOf),
     authority: parts.authority,
     secrets: secretCalls(parts),

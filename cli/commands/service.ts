@@ -24,10 +24,14 @@ function placeOf(address: string, port: number): string {
   return port === 0 ? address : hostPort(address, port);
 }
 
+function floatingText({ address, port }: { address: string; port: number }): string {
+  return hostPort(address, port);
+}
+
 /** Returns the addresses of a service, and "*:8080" for a port on all addresses of the host. */
-function frontends({ name, frontend, addresses, hostPorts }: api.Service): string[] {
+function frontends({ name, frontend, addresses, hostPorts, floating = [] }: api.Service): string[] {
   const own = addresses.map((address) => placeOf(address, frontend.port));
-  return name === '' ? own : [...own, ...hostPorts.map((port) => `*:${port}`)];
+  return name === '' ? own : [...own, ...hostPorts.map((port) => `*:${port}`), ...floating.map(floatingText)];
 }
 
 function list(services: api.Service[]): string {
@@ -75,9 +79,10 @@ const ORIGINS = {
 function block(found: api.Service): string {
   const { name, frontend, protocol, project, service, affinitySeconds, origin } = found;
   const backends = found.backends.map(backendText);
+  const published = [...found.hostPorts.map(String), ...(found.floating ?? []).map(floatingText)];
   const named = [
     ['Names', found.names],
-    ['Published ports', found.hostPorts.length === 0 ? 'none' : found.hostPorts.map(String)],
+    ['Published ports', published.length === 0 ? 'none' : published],
     ['Affinity', affinitySeconds === 0 ? 'none' : `${affinitySeconds} s`],
   ] as const;
   return facts([
@@ -104,8 +109,8 @@ function numberOf(text: string): number {
 const NONE = 'none';
 
 /** Parses a repeatable option. "none" stands for an empty list, which removes the setting. */
-function numbers(text: string, before: number[] = []): number[] {
-  return text === NONE ? before : [...before, numberOf(text)];
+function publishedPorts(text: string, before: (number | string)[] = []): (number | string)[] {
+  return text === NONE ? before : [...before, text.includes(':') ? text : numberOf(text)];
 }
 
 function texts(text: string, before: string[] = []): string[] {
@@ -130,7 +135,11 @@ function withSettings(command: Command): Command {
       'use a backend outside of Docker; add /WEIGHT; none to remove all (may be repeated)',
       texts,
     )
-    .option('--publish <port>', 'publish on this port of the host; none to end it (may be repeated)', numbers)
+    .option(
+      '--publish <port>',
+      'publish on this port of the host, or on RANGE:PORT or ADDRESS:PORT; none to end it (may be repeated)',
+      publishedPorts,
+    )
     .option('--affinity <time>', 'keep clients at their backend for this time, as in 10m; 0 for none')
     .option('--check <check>', 'check of the --backend addresses: tcp, http:/PATH or none (default: tcp)');
 }
@@ -145,7 +154,8 @@ function change(context: Context, method: 'POST' | 'PATCH') {
   };
 }
 
-function deletionText(what: string, { count, containers }: api.Deletion): string {
+function deletionText(what: string, { count, containers, released }: api.Deletion): string {
+  if (released !== undefined) return `Deleted ${what}, and released ${released.join(', ')}`;
   if (containers.length > 0)
     return `Deleted the settings of ${what} from commands. Labels of ${containers.join(', ')} still declare it`;
   return count === 0 ? `No ${what}` : `Deleted ${what}`;

@@ -1,15 +1,25 @@
 /** Encodes and decodes interface addresses for rtnetlink (struct ifaddrmsg and IFA_*). */
 import { parseAddress, UserError } from '../../base/index.ts';
 import type { Family } from '../../base/index.ts';
-import { address, decodeAttributes, readAddress, readU32, u32 } from './attribute.ts';
+import {
+  address,
+  bytes,
+  decodeAttributes,
+  ifDefined,
+  readAddress,
+  readU32,
+  u32,
+  withoutUndefined,
+} from './attribute.ts';
 
 export const RTM_ADDRESS = { create: 20, delete: 21, get: 22 } as const;
 
-const IFA = { address: 1, local: 2, flags: 8 } as const;
+const IFA = { address: 1, local: 2, lifetimes: 6, flags: 8, metric: 9 } as const;
 /** Flags of IPv6 addresses that are no suitable source address (IFA_F_*). */
 const STATE = { temporary: 0x1, failed: 0x8, deprecated: 0x20, tentative: 0x40 } as const;
 const NO_DUPLICATE_DETECTION = 0x2;
 const NO_PREFIX_ROUTE = 0x200;
+const FOREVER = 0xffff_ffff;
 
 /** Scopes of addresses and routes (RT_SCOPE_*). */
 export const SCOPE = { global: 0, site: 200, link: 253, host: 254, nowhere: 255 } as const;
@@ -37,12 +47,19 @@ export interface InterfaceAddress {
   temporary: boolean;
   /** Whether duplicate address detection has succeeded and the address is not deprecated. */
   usable: boolean;
+  /** Metric of its prefix route, if it has been given one. */
+  metric?: number;
 }
 
 export interface AddressOptions {
   scope?: Scope;
   /** Prevents the kernel from adding a route for the prefix. */
   noPrefixRoute?: boolean;
+  metric?: number;
+  /** Time after which the kernel removes the address. Default: never. */
+  validSeconds?: number | undefined;
+  /** Keeps the kernel from choosing an IPv6 address as a source. */
+  isDeprecated?: boolean;
 }
 
 /**
@@ -69,7 +86,22 @@ export function encodeAddress(ifindex: number, prefix: string, options: AddressO
   // duplicate address detection would make an IPv6 address unusable for a second
   const flags =
     (family === 6 ? NO_DUPLICATE_DETECTION : 0) | (options.noPrefixRoute === true ? NO_PREFIX_ROUTE : 0);
-  return Buffer.concat([head, address(IFA.local, own), address(IFA.address, own), u32(IFA.flags, flags)]);
+  return Buffer.concat([
+    head,
+    address(IFA.local, own),
+    address(IFA.address, own),
+    u32(IFA.flags, flags),
+    ifDefined(options.metric, (metric) => u32(IFA.metric, metric)),
+    ...lifetimes(options),
+  ]);
+}
+
+function lifetimes({ validSeconds = FOREVER, isDeprecated = false }: AddressOptions): Buffer[] {
+  if (validSeconds === FOREVER && !isDeprecated) return [];
+  const times = Buffer.alloc(16); // struct ifa_cacheinfo
+  times.writeUInt32LE(isDeprecated ? 0 : validSeconds);
+  times.writeUInt32LE(validSeconds, 4);
+  return [bytes(IFA.lifetimes, times)];
 }
 
 /** The header of a request for all addresses. */
@@ -96,5 +128,6 @@ export function decodeAddress(payload: Buffer): InterfaceAddress | undefined {
     scope: scopeFrom(scope),
     temporary: (state & STATE.temporary) !== 0,
     usable: (state & (STATE.failed | STATE.deprecated | STATE.tentative)) === 0,
+    ...withoutUndefined({ metric: readU32(found, IFA.metric) }),
   };
 }

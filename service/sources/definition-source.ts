@@ -78,13 +78,13 @@ export class DefinitionSource implements ServiceSource {
 
   portsOf(service: ServiceRef): DeclaredPort[] {
     return this.of(service).map((definition): DeclaredPort => {
-      const { port, protocol, publish, affinitySeconds, targetPort } = definition;
+      const { port, protocol, publish, floating = [], affinitySeconds, targetPort } = definition;
       const selected = this.#members
         .onNetwork(service.networkId)
         .filter((member) => selects(definition, member))
         .map((member) => backendOf(member, targetPort));
       const fixed = definition.backends.map((backend) => fixedBackend(definition, backend));
-      return { port, protocol, publish, affinitySeconds, backends: [...selected, ...fixed] };
+      return { port, protocol, publish, floating, affinitySeconds, backends: [...selected, ...fixed] };
     });
   }
 

@@ -2,6 +2,7 @@
 import { type api, cidrContains, familyOf, parseCidr, tryAddress } from '../../base/index.ts';
 import type { Member, Protocol } from '../contract.ts';
 import { invalid, parseName, parsePort, parseProtocol, requireSamePort } from '../port.ts';
+import { type FloatingPort, parseFloatingPort, uniqueFloating } from './floating-port.ts';
 import type { ServiceRef } from './source.ts';
 
 export interface FixedBackend {
@@ -22,6 +23,8 @@ export interface Definition extends ServiceRef {
   selector: string[];
   backends: FixedBackend[];
   publish: number[];
+  /** Ports on single addresses; missing if there are none. */
+  floating?: FloatingPort[];
   affinitySeconds: number;
   check: Check;
 }
@@ -59,16 +62,18 @@ export function newDefinition(spec: api.ServiceSpec, networkId: string): Definit
 /** Returns the definition with the given settings; others stay as they are. Throws UserError SERVICE_INVALID. */
 export function changeDefinition(before: Definition, change: api.ServiceSpec): Definition {
   const { targetPort, selector, backends, publish, affinity, check } = change;
+  const { floating: _former, ...withoutFloating } = before;
   const changed: Definition = {
-    ...before,
+    ...(publish === undefined ? before : withoutFloating),
     ...(targetPort !== undefined && { targetPort: parsePort(targetPort, '--target-port') }),
     ...(selector !== undefined && { selector: selector.map(parseSelector) }),
     ...(backends !== undefined && { backends: backends.map(parseBackend) }),
-    ...(publish !== undefined && { publish: publish.map((port) => parsePort(port, '--publish')) }),
+    ...(publish !== undefined && parsePublish(publish)),
     ...(affinity !== undefined && { affinitySeconds: parseDuration(affinity) }),
     ...(check !== undefined && { check: parseCheck(check, before.protocol) }),
   };
-  const ports = [changed.targetPort, ...changed.publish, ...changed.backends.map(({ port }) => port)];
+  const others = [...changed.backends, ...(changed.floating ?? [])];
+  const ports = [changed.targetPort, ...changed.publish, ...others.map(({ port }) => port)];
   requireSamePort(changed, ports, `service ${before.name}`);
   if (check !== undefined && changed.backends.length === 0)
     throw invalid(
@@ -86,6 +91,16 @@ export function selects({ networkId, selector }: Definition, member: Member): bo
     const found = member.labels[key];
     return found !== undefined && (value.length === 0 || found === value.join('='));
   });
+}
+
+/** Parses items such as 8080, "lan:80" and "192.168.1.245:53". */
+function parsePublish(items: readonly (number | string)[]): Pick<Definition, 'publish' | 'floating'> {
+  const texts = items.map(String);
+  const publish = texts.filter((text) => !text.includes(':')).map((text) => parsePort(text, '--publish'));
+  const floating = texts
+    .filter((text) => text.includes(':'))
+    .map((text) => parseFloatingPort(text, '--publish'));
+  return { publish, ...(floating.length > 0 && { floating: uniqueFloating(floating) }) };
 }
 
 function parseSelector(text: string): string {

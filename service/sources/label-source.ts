@@ -56,9 +56,11 @@ export class LabelSource implements ServiceSource {
       const member = this.#members.find(key);
       const ports = (this.#ports.get(key) ?? []).filter(({ name }) => name === service.name);
       if (member === undefined) return [];
-      return ports.map(({ port, protocol, publish, targetPort }) => {
+      return ports.map(({ port, protocol, publish, floating: own = [], targetPort }) => {
         const backends = [backendOf(member, targetPort)];
-        return { port, protocol, publish, affinitySeconds: 0, backends };
+        const floating =
+          member.node === undefined ? own : own.map((each) => ({ ...each, isRemote: true as const }));
+        return { port, protocol, publish, floating, affinitySeconds: 0, backends };
       });
     });
   }

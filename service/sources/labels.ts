@@ -2,11 +2,12 @@
  * Parses the labels with which a container declares services:
  *
  *     weir.service=web:80,metrics:9100:9101/udp   NAME:PORT[:TARGETPORT][/PROTOCOL], separated by commas or lines
- *     weir.publish=8080:80                        HOSTPORT:PORT[/PROTOCOL], a port of one of these services
+ *     weir.publish=8080:80                        [RANGE:|ADDRESS:]HOSTPORT:PORT[/PROTOCOL], a port of one of these services
  */
 import { type LabelKey, splitList } from '../../base/index.ts';
 import type { Member, Protocol } from '../contract.ts';
 import { invalid, parseName, parsePort, parseProtocol, requireSamePort } from '../port.ts';
+import { type FloatingPort, floatingText, parseFloatingPort, RANGE_NAME } from './floating-port.ts';
 
 export const SERVICE_LABEL = 'weir.service' satisfies LabelKey;
 export const PUBLISH_LABEL = 'weir.publish' satisfies LabelKey;
@@ -19,6 +20,8 @@ export interface LabelledPort {
   protocol: Protocol;
   /** Ports of the host. */
   publish: number[];
+  /** Ports on single addresses; missing if there are none. */
+  floating?: FloatingPort[];
 }
 
 /** Returns the ports that the labels declare; none without these labels. Throws UserError SERVICE_INVALID. */
@@ -29,6 +32,15 @@ export function parseLabels(labels: Member['labels']): LabelledPort[] {
     throw invalid(`label ${SERVICE_LABEL}: ${textOf(repeated)} is declared twice`, 'declare each port once');
   for (const { text, where } of itemsOf(labels, PUBLISH_LABEL)) publish(ports, text, where);
   return ports;
+}
+
+/** Splits a valid `weir.publish` into the ports on all addresses, which earlier versions can read, and the others. */
+export function splitPublish(value: string): { publish?: string; floating?: string } {
+  const items = splitList(value);
+  const floating = items.filter((item) => item.split(':').length > 2);
+  if (floating.length === 0) return { publish: value };
+  const others = items.filter((item) => !floating.includes(item));
+  return { ...(others.length > 0 && { publish: others.join() }), floating: floating.join() };
 }
 
 /** Returns the items of a label, and how errors refer to them. */
@@ -58,7 +70,28 @@ function parseService(text: string, where: string): LabelledPort {
 
 /** Adds the port of the host to the service port that it leads to. */
 function publish(ports: LabelledPort[], text: string, where: string): void {
-  const [, hostText, portText, protocolText] = /^([^:/]+):([^:/]+)(?:\/(.*))?$/.exec(text) ?? [];
+  const { outside, port, protocol } = parsePublished(text, where);
+  const found = findPort(ports, { port, protocol }, where);
+  const { on: place, port: hostPort } =
+    typeof outside === 'number' ? { on: 'the host', port: outside } : outside;
+  // each service has its own address of a range
+  const rivals = RANGE_NAME.test(place) ? ports.filter(({ name }) => name === found.name) : ports;
+  const other = rivals.find((each) => each.protocol === protocol && isPublished(each, outside));
+  if (other !== undefined)
+    throw invalid(
+      `${where}: port ${hostPort}/${protocol} of ${place} leads to ${textOf(other)} already`,
+      `use another port of ${place}`,
+    );
+  requireSamePort(found, [hostPort], where);
+  if (typeof outside === 'number') found.publish.push(outside);
+  else found.floating = [...(found.floating ?? []), outside];
+}
+
+function parsePublished(
+  text: string,
+  where: string,
+): { outside: FloatingPort | number; port: number; protocol: Protocol } {
+  const [, hostText, portText, protocolText] = /^([^/]+):([^:/]+)(?:\/(.*))?$/.exec(text) ?? [];
   if (hostText === undefined || portText === undefined) {
     // YAML reads 8022:22 as a number with the base 60.
     const hint = /^\d+$/.test(text)
@@ -66,8 +99,20 @@ function publish(ports: LabelledPort[], text: string, where: string): void {
       : 'write HOSTPORT:PORT, as in 8080:80';
     throw invalid(`${where}: ${JSON.stringify(text)} is not a published port`, hint);
   }
-  const [hostPort, port] = [parsePort(hostText, where), parsePort(portText, where)];
-  const protocol = parseProtocol(protocolText, where);
+  if (/^[a-z[]|\./i.test(hostText) && !/:\d+$/.test(hostText))
+    throw invalid(
+      `${where}: ${JSON.stringify(text)} has only one port`,
+      `write ${hostText}:${portText}:${portText}`,
+    );
+  const outside = hostText.includes(':') ? parseFloatingPort(hostText, where) : parsePort(hostText, where);
+  return { outside, port: parsePort(portText, where), protocol: parseProtocol(protocolText, where) };
+}
+
+function findPort(
+  ports: readonly LabelledPort[],
+  { port, protocol }: Pick<LabelledPort, 'port' | 'protocol'>,
+  where: string,
+): LabelledPort {
   const [found, ...others] = ports.filter((each) => each.port === port && each.protocol === protocol);
   if (found === undefined) {
     const hint =
@@ -79,14 +124,13 @@ function publish(ports: LabelledPort[], text: string, where: string): void {
       `${where}: services ${found.name} and ${others[0]!.name} both have port ${port}/${protocol}`,
       'give them different ports',
     );
-  const other = ports.find((each) => each.protocol === protocol && each.publish.includes(hostPort));
-  if (other !== undefined)
-    throw invalid(
-      `${where}: port ${hostPort}/${protocol} of the host leads to ${textOf(other)} already`,
-      'use another port of the host',
-    );
-  requireSamePort(found, [hostPort], where);
-  found.publish.push(hostPort);
+  return found;
+}
+
+function isPublished({ publish, floating = [] }: LabelledPort, port: FloatingPort | number): boolean {
+  return typeof port === 'number'
+    ? publish.includes(port)
+    : floating.map(floatingText).includes(floatingText(port));
 }
 
 function isSame(a: LabelledPort, b: LabelledPort): boolean {

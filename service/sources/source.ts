@@ -4,6 +4,7 @@
  * all sources.
  */
 import type { Member, PortProtocol } from '../contract.ts';
+import type { FloatingPort } from './floating-port.ts';
 
 export type Origin = 'labels' | 'command' | 'swarm';
 
@@ -31,6 +32,8 @@ export interface DeclaredPort {
   protocol: PortProtocol;
   /** Ports of the host that lead to this port. */
   publish: readonly number[];
+  /** Ports on single addresses that lead to this port. */
+  floating?: readonly FloatingPort[];
   affinitySeconds: number;
   backends: readonly DeclaredBackend[];
 }

@@ -96,7 +96,7 @@ export class ClusterBackends {
       if (backend === undefined || networkId === undefined) continue;
       const at = path.indexOf('/');
       const [node, address] = [path.slice(0, at), path.slice(at + 1)];
-      const { containerId, endpoint, state, acceptsRelay } = backend;
+      const { containerId, endpoint, state, acceptsRelay, knowsFloating } = backend;
       const key = endpoint ?? `${node}/${containerId}/${networkId}`;
       const addresses = [...(found.get(key)?.member.addresses ?? []), address];
       const labels = labelsOf(backend);
@@ -110,6 +110,7 @@ export class ClusterBackends {
           addresses,
           node,
           ...(acceptsRelay && { acceptsRelay }),
+          ...(knowsFloating && { knowsFloating }),
         },
         state: isLost(node, boot) ? 'unhealthy' : state,
       });

@@ -9,6 +9,8 @@ export interface SharedBackend extends Declaration {
   state: BackendState;
   /** Whether its host accepts clients of the published ports of other hosts. */
   acceptsRelay?: true;
+  /** Whether its host accepts clients of floating addresses. */
+  knowsFloating?: true;
 }
 
 /** A container's address, as other hosts need to know it. */

@@ -17,6 +17,7 @@ import { HOSTS, METRICS, OTHER, WORLD } from './site.ts';
 /** The mark of each deny starts with it. */
 export const DENIED = 'DENIED';
 const BLOCKED = '192.168.80.66';
+const FLOATING = '192.168.80.240';
 const KEY = 'sk-never-in-the-container';
 
 /** Returns a rule that lets `client` reach a port of `server`, with these rules on requests. */
@@ -227,6 +228,26 @@ export const FEATURES: readonly Feature[] = [
     denies: {
       'another path': fails('world', `http://${HOSTS[0]}:8080/private/`),
       'a port without a rule': fails('world', `http://${HOSTS[0]}:8081/public/`),
+    },
+  },
+  {
+    name: 'floating address',
+    prepare: ({ hosts }) => hosts[0].weir('floating', 'add', 'lan', FLOATING),
+    containers: {
+      shop: {
+        host: 1,
+        labels: [
+          'weir.service=shop-front:80,shop-front:81',
+          'weir.publish=lan:80:80,lan:81:81',
+          'weir.ingress=world:80',
+        ],
+      },
+    },
+    allows: { 'a client in the LAN': passes('world', `http://${FLOATING}/`) },
+    denies: {
+      'a port without a rule': fails('world', `http://${FLOATING}:81/`),
+      'a port that is published on the other addresses': fails('world', `http://${FLOATING}:8080/public/`),
+      'a container that the backend does not allow': fails('near', `http://${FLOATING}/`),
     },
   },
   {
