@@ -104,9 +104,9 @@ export class Dropper {
     await loaded.exempt.write(exemptions.sources);
     await loaded.blocked.write(exemptions.effective(entries));
     this.#devices = devices;
-    const [failure] = (await attach(this.#open().tc, 'tc', loaded, devices)).values();
+    const failures = await attach(this.#open().tc, 'tc', loaded, devices);
     await this.#attachXdp(loaded, this.#options.xdp ? devices : []);
-    if (failure !== undefined) throw failure;
+    for (const failure of failures.values()) throw failure;
   }
 
   /** Names the devices whose program was detached. */

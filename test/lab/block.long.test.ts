@@ -104,6 +104,9 @@ test('an open SSH connection needs --force, which then cuts it', async (host) =>
   await host.weir('block', 'add', '--force', WORLD[4]);
   await expectSilence(connection.received);
   await host.weir('block', 'delete', '--all');
+  connection[Symbol.dispose]();
+  const open = ['ss', '-Htn', 'state', 'established', 'sport', '22'];
+  await until('the connection has ended', async () => (await host.run(open)) === '');
 });
 
 /** A request that gets no answer takes as long as many round trips. */
@@ -121,7 +124,7 @@ test('commands, metrics and the audit log show an imported list and its drops', 
     '\uFEFF; Spamhaus\r\n198.51.100.0/24 ; SBL1\r\n192.168.0.0/16 ; SBL2\r\n2001:db8:100::1\r\n',
   );
   const { stdout, stderr } = await host.attemptWeir('block', 'import', file, '--list', 'drop');
-  assert.match(stdout, /^List drop: 2 entries \(2 added, 0 removed\)/);
+  assert.match(stdout, /^List drop: 2 entries \(2 added, 0 removed\)/, stderr);
   assert.match(stderr, /^Warning: skipped 192.168.0.0\/16: it covers the subnet 192.168.77.0\/24 of eth0/);
   await expectAll(false);
   assert.match(await host.weir('block', 'list'), /drop +1 +1$/);
