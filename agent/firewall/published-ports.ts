@@ -48,9 +48,12 @@ function ofServices({ services }: PublishedSources): UsedPort[] {
   const everywhere = hasIpv6() ? ['0.0.0.0', '::'] : ['0.0.0.0'];
   return services
     .list()
-    .flatMap(({ name, protocol, hostPorts }) =>
-      hostPorts.map((port) => portOf('service', name, { addresses: everywhere, port, protocol })),
-    );
+    .flatMap(({ name, protocol, hostPorts, floating = [] }) => [
+      ...hostPorts.map((port) => portOf('service', name, { addresses: everywhere, port, protocol })),
+      ...floating.map(({ address, port }) =>
+        portOf('service', name, { addresses: [address], port, protocol }),
+      ),
+    ]);
 }
 
 function portOf(
