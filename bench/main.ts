@@ -17,6 +17,7 @@ import { edgeFirewall } from './edge-firewall.ts';
 import { egressStream } from './egress-stream.ts';
 import { encrypted } from './encrypted.ts';
 import { floatingFailover } from './floating-failover.ts';
+import { floating } from './floating.ts';
 import { flows } from './flows.ts';
 import { clusterFootprint, footprint } from './footprint.ts';
 import { history } from './history.ts';
@@ -52,6 +53,7 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   flows: { run: flows, rounds: 5 },
   history: { run: history, rounds: 5 },
   'published-port': { run: publishedPort, rounds: 9 },
+  floating: { run: floating, rounds: 101 },
   service: { run: service, rounds: 9 },
   'service-count': { run: serviceCount, rounds: 11 },
   'between-hosts': { run: betweenHosts, rounds: 21 },
@@ -87,6 +89,7 @@ const IPV4_ONLY = new Set([
   'egress-stream',
   'host-stack',
   'edge-firewall',
+  'floating',
   'history',
 ]);
 
