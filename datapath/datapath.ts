@@ -117,15 +117,7 @@ export class Datapath {
     this.conntrack = new Conntrack(maps);
     this.traffic = new Traffic(object);
     this.floating = new FloatingAddresses({ ipcache, writeTables: () => this.hostRouting.writeTables() });
-    const ownOf = this.floating.exclude.bind(this.floating);
-    const uplinks = (this.uplinks = new Uplinks({
-      netlink,
-      object,
-      tcx,
-      log,
-      names: options.uplinks,
-      ownOf,
-    }));
+    const uplinks = (this.uplinks = this.#openUplinks(tcx));
     this.hosts = new Hosts({ ...options, netlink, maps, ipcache, uplinks, routing, tunnel: options.tunnel });
     this.hostRouting = this.#openHostRouting();
     this.repairs = new Repairs(supervisor);
@@ -164,6 +156,12 @@ export class Datapath {
       onChange: () => this.updateNetworks(),
       onRemove: (address) => this.redirect.endConnectionsOf(address),
     });
+  }
+
+  #openUplinks(tcx: boolean): Uplinks {
+    const { log, uplinks: names } = this.#options;
+    const ownOf = this.floating.exclude.bind(this.floating);
+    return new Uplinks({ netlink: this.#netlink, object: this.object, tcx, log, names, ownOf });
   }
 
   #openServices(): Services {

@@ -80,8 +80,8 @@ async function routerUses(hosts: number[]): Promise<void> {
   for (const family of FAMILIES)
     await until(`the router has the next hops ${hosts.join()} for IPv${family}`, async () => {
       const route = await site.neighbour.run(['ip', `-${family}`, 'route', 'show', WEB[family]]);
-      const hops = [...route.matchAll(/via \S+(\d) /g)].map(([, number]) => number);
-      return hops.toSorted().join() === hosts.join();
+      const hops = [...route.matchAll(/via \S+(\d) /g)].map(([, number]) => Number(number));
+      return hops.toSorted((a, b) => a - b).join() === hosts.join();
     });
 }
 

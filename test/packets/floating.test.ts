@@ -80,7 +80,7 @@ for (const cast of CASTS) {
   const translated = { ...forwarded(db), priority: StackTag.STACK_PUBLISHED };
   /** Sends a packet of the client through a relay, or else through netfilter of this host. */
   const send = (rig: Rig, packet: Packet, relay?: string): void =>
-    void (relay === undefined ? pass(rig, translated, packet) : pass(rig, arriving, inTunnel(packet, relay)));
+    relay === undefined ? pass(rig, translated, packet) : pass(rig, arriving, inTunnel(packet, relay));
   const connect = (rig: Rig, relay?: string, flags?: number): void => {
     cluster(rig, flags);
     send(rig, syn, relay);
