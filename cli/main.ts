@@ -1,5 +1,5 @@
 /**
- * Entry point of all `weir` commands except `agent` and `cleanup`. They are clients of the agent's API.
+ * Entry point of all `weir` commands that bin/weir does not start itself. They are clients of the agent's API.
  *
  * Guarantees: the exit code is 0 for success, 1 for a failure or an unhealthy agent, and 2 for a wrong command line. An
  * error is one line on stderr. `-o json` prints the API's response as described in openapi.yaml.

@@ -32,7 +32,7 @@ import { addStatus } from './commands/status.ts';
 import { clientVersion } from './client-version.ts';
 import { addVersion } from './commands/version.ts';
 
-/** Lists `agent` and `cleanup` in help and completion. bin/weir starts them without this program. */
+/** Lists the commands that bin/weir starts without this program in help and completion. */
 function addAgentCommands(program: Command): void {
   const add = (name: string, description: string): void => {
     const command = program
@@ -46,6 +46,7 @@ function addAgentCommands(program: Command): void {
   };
   add('agent', 'run the agent on this host (see weir agent --help)');
   add('cleanup', 'remove everything that weir created on this host; stop the agent first');
+  add('firewall-table', 'load or remove the saved host firewall while the agent is stopped');
 }
 
 export function createProgram(context: Context): Command {

@@ -9,6 +9,7 @@ import { eventually } from '../../base/wait.test-support.ts';
 import { BootedMachine, NEEDS_SYSTEMD } from './booted-machine.ts';
 import { CHECKOUT } from './host.ts';
 import { importImage } from './image.ts';
+import { isLong } from './lab-test.ts';
 import { run, until } from './run.ts';
 
 const ROOT = process.env['WEIR_TEST_ROOT'] ?? '/';
@@ -139,12 +140,36 @@ test(
 );
 
 test(
+  'the host firewall is loaded before the network, also if the agent cannot start',
+  isLong ? NEEDS_SYSTEMD : { skip: 'runs with --long' },
+  async () => {
+    const sh = (script: string): Promise<string> => machine.run(['sh', '-ec', script]);
+    await sh(
+      `echo '{nodeSelector: {}, ingress: [{fromEntities: [cluster]}]}' >/host.yaml; weir policy import /host.yaml`,
+    );
+    await sh('cp /etc/weir/weir.yaml /weir.kept; echo "no-such-setting: 1" >>/etc/weir/weir.yaml');
+    await sh('systemctl enable nftables; systemctl mask weir.socket weir docker.socket docker');
+    await machine.powerOff();
+    await machine.boot();
+    assert.ok((await startOf('nftables')) <= (await startOf('weir-firewall')));
+    assert.ok((await startOf('weir-firewall')) <= (await startOf('network-pre.target')));
+    for (const step of ['true', 'systemctl reload nftables', 'systemctl restart nftables']) {
+      await sh(step);
+      await eventually(async () => assert.match(await sh('nft list tables'), /inet weir-firewall/, step));
+    }
+    await sh('mv /weir.kept /etc/weir/weir.yaml; systemctl unmask weir.socket weir docker.socket docker');
+    await sh('systemctl start weir docker');
+  },
+);
+
+test(
   'apt remove stops the agent, lists the networks that need it, and does not interrupt traffic',
   NEEDS_SYSTEMD,
   async () => {
     const output = await machine.run(['apt-get', 'remove', '-y', 'weir']);
     assert.match(output, new RegExp(`Docker networks: ${NETWORK}`));
     assert.notEqual((await machine.attempt(['systemctl', 'is-active', 'weir'])).code, 0);
+    if (isLong) assert.doesNotMatch(await machine.run(['nft', 'list', 'tables']), /weir-firewall/);
     await ping('-c', '1', '-w', '10');
   },
 );

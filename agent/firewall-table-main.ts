@@ -1,0 +1,49 @@
+/** Entry point of `weir firewall-table`, which the boot and the package use. It needs neither the agent nor its store. */
+import { join } from 'node:path';
+import { describeError, isListening, UserError } from '../base/index.ts';
+import { contentOf, FirewallTable, readSaved } from '../firewall/index.ts';
+import { type AgentConfig, loadConfig } from './config/config.ts';
+import { SETTINGS } from './config/settings.ts';
+
+const USAGE = `Usage: weir firewall-table load|remove [options of weir agent]
+
+Loads the table of the host firewall as the agent has last saved it, or removes it until the agent starts.`;
+
+type Folders = Pick<AgentConfig, 'stateDir' | 'runDir'>;
+
+/** A mistake in the configuration file must not leave the host open. */
+function foldersOf(argv: string[]): Folders | undefined {
+  try {
+    const loaded = loadConfig(argv);
+    return 'help' in loaded ? undefined : loaded.config;
+  } catch (error) {
+    if (argv.length > 0) throw error;
+    process.stderr.write(`weir firewall-table: using the default folders: ${describeError(error)}\n`);
+    return { stateDir: String(SETTINGS.stateDir.fallback), runDir: String(SETTINGS.runDir.fallback) };
+  }
+}
+
+async function run([action = '', ...argv]: string[]): Promise<string> {
+  if (['-h', '--help'].includes(action)) return USAGE;
+  if (!['load', 'remove'].includes(action))
+    throw new UserError('USAGE', `"${action}" is no action`, { hint: 'write load or remove' });
+  const folders = foldersOf(argv);
+  if (folders === undefined) return USAGE;
+  if (await isListening(join(folders.runDir, 'weir.sock')))
+    return 'nothing changed: the running agent keeps the table';
+  const saved = action === 'load' ? readSaved(folders.stateDir) : undefined;
+  const content = saved && contentOf(saved);
+  const table = new FirewallTable();
+  table.write(content);
+  table.close();
+  return content === undefined
+    ? 'the host firewall has no table'
+    : `host firewall loaded, mode ${saved?.mode}`;
+}
+
+try {
+  process.stdout.write(`${await run(process.argv.slice(3))}\n`);
+} catch (error) {
+  process.stderr.write(`weir firewall-table: ${describeError(error)}\n`);
+  process.exitCode = error instanceof UserError ? 2 : 1;
+}
