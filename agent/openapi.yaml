@@ -1614,9 +1614,15 @@ components:
       properties:
         rule: { type: integer, description: 'Position in the policy after the import, starting at 1' }
         labels: { type: array, items: { type: string }, description: Labels of the rule }
-        selector: { type: string, description: 'The endpointSelector in short form, such as app=web' }
+        selector: { type: string, description: 'The selector in short form, such as app=web' }
         endpoints: { type: integer, description: Number of selected endpoints }
         identities: { type: integer, description: Number of identities of these endpoints }
+        hosts:
+          {
+            type: array,
+            items: { type: string },
+            description: 'For a nodeSelector: the selected running hosts',
+          }
         warnings: { type: array, items: { $ref: '#/components/schemas/RuleWarning' } }
     RuleWarning:
       type: object
@@ -1634,6 +1640,7 @@ components:
               no-name-resolution,
               container-addresses,
               other-hosts,
+              ssh-open,
               authentication,
               requests,
             ]
@@ -1916,6 +1923,8 @@ components:
       properties:
         name: { type: string }
         address: { type: string, description: Empty if the host has no uplink }
+        labels:
+          { type: array, description: 'Its setting node-labels, if it is known', items: { type: string } }
         prefixes: { type: array, description: Subnets of its networks, items: { type: string } }
         state:
           {

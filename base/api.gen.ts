@@ -417,12 +417,14 @@ export interface RuleReport {
   rule: number;
   /** Labels of the rule */
   labels: string[];
-  /** The endpointSelector in short form, such as app=web */
+  /** The selector in short form, such as app=web */
   selector: string;
   /** Number of selected endpoints */
   endpoints: number;
   /** Number of identities of these endpoints */
   identities: number;
+  /** For a nodeSelector: the selected running hosts */
+  hosts?: string[];
   warnings: RuleWarning[];
 }
 /** A likely mistake. Importing the rule `fix` as well resolves it. */
@@ -434,6 +436,7 @@ export interface RuleWarning {
     | 'no-name-resolution'
     | 'container-addresses'
     | 'other-hosts'
+    | 'ssh-open'
     | 'authentication'
     | 'requests';
   message: string;
@@ -711,6 +714,8 @@ export interface Node {
   name: string;
   /** Empty if the host has no uplink */
   address: string;
+  /** Its setting node-labels, if it is known */
+  labels?: string[];
   /** Subnets of its networks */
   prefixes: string[];
   /** Whether it answers probes and its agent runs */

@@ -2,7 +2,7 @@
 import { HOST_FIREWALL_TABLE } from '../datapath/index.ts';
 import { NftTable, readChains, readCounters, removeNftTable } from '../kernel/index.ts';
 import type { Chain, Counter, TableContent } from '../kernel/index.ts';
-import { COUNTING_CHAINS } from './table-content.ts';
+import type { COUNTING_CHAINS } from './table-content.ts';
 
 export type FirewallCounters = Record<(typeof COUNTING_CHAINS)[number], Counter>;
 

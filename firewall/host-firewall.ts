@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { describeError, HostError, KeyedLock, Listeners } from '../base/index.ts';
 import type { Log, Supervisor, Task } from '../base/index.ts';
 import type { Chain, nft, TableContent } from '../kernel/index.ts';
-import { hostPolicyFrom, hostPolicyOf } from '../policy/index.ts';
+import { hostPolicyFrom, hostPolicyOf, selectsHost } from '../policy/index.ts';
 import type { Host, HostPolicy, Rule } from '../policy/index.ts';
 import { type FirewallCounters, FirewallTable } from './firewall-table.ts';
 import { contentOf, type FirewallMode, readSaved, type SavedFirewall, writeSaved } from './saved-firewall.ts';
@@ -15,7 +15,7 @@ export interface HostFirewallOptions {
   /** Returns the addresses of the other hosts of the cluster. */
   clusterHosts: () => readonly string[];
   /** Gives the mode to the programs. If it throws, they keep the former one. */
-  applyMode: (mode: FirewallMode) => void;
+  applyMode: (mode: FirewallMode, host: Host) => void;
   supervisor: Supervisor;
   log: Log;
 }
@@ -23,6 +23,7 @@ export interface HostFirewallOptions {
 export class HostFirewall {
   /** Called after the rules of this host, the mode or the hosts of the cluster have changed. */
   readonly onChanged = new Listeners();
+  readonly host: Host;
   readonly #options: HostFirewallOptions;
   readonly #table = new FirewallTable();
   readonly #lock = new KeyedLock();
@@ -41,15 +42,13 @@ export class HostFirewall {
   constructor(options: HostFirewallOptions) {
     this.#options = options;
     this.#saved = this.#read();
+    const formerName = this.#saved?.name ?? options.host.name;
+    this.host = formerName === options.host.name ? options.host : { ...options.host, formerName };
     this.#state = this.#saved ?? this.#stateOf('enforce', []);
     this.#policy = hostPolicyFrom(this.#state.rules, this.#state.storePorts);
     this.#content = contentOf(this.#state);
     if (this.#content !== undefined) this.#tryWrite();
-    options.applyMode(this.mode);
-  }
-
-  get host(): Host {
-    return this.#options.host;
+    options.applyMode(this.mode, this.host);
   }
 
   get mode(): FirewallMode {
@@ -59,6 +58,11 @@ export class HostFirewall {
   /** What the rules say, whatever the mode is. */
   get policy(): HostPolicy {
     return this.#policy;
+  }
+
+  /** The name that this host had before, as long as a rule selects it only by that. */
+  get formerName(): string | undefined {
+    return this.#state.name === this.host.name ? undefined : this.#state.name;
   }
 
   /** Why the table is not in force. */
@@ -97,7 +101,7 @@ export class HostFirewall {
   /** In force and stored when it resolves. If it rejects, the former mode stays. */
   setMode(mode: FirewallMode): Promise<void> {
     const change = (to: FirewallMode): void =>
-      this.#change({ ...this.#state, mode: to }, () => this.#options.applyMode(to));
+      this.#change({ ...this.#state, mode: to }, () => this.#options.applyMode(to, this.host));
     return this.#lock.run('file', async () => {
       const before = this.mode;
       change(mode);
@@ -214,6 +218,9 @@ export class HostFirewall {
   #stateOf(mode: FirewallMode, rules: SavedFirewall['rules']): SavedFirewall {
     const { host, masqueradePorts } = this.#options;
     const clusterHosts = rules.length === 0 ? [] : this.#options.clusterHosts().toSorted();
-    return { mode, rules, clusterHosts, storePorts: host.storePorts ?? [], masqueradePorts };
+    const name = rules.every(({ rule }) => selectsHost(rule, host))
+      ? host.name
+      : (this.host.formerName ?? host.name);
+    return { mode, name, rules, clusterHosts, storePorts: host.storePorts ?? [], masqueradePorts };
   }
 }

@@ -14,6 +14,8 @@ export type FirewallMode = (typeof FIREWALL_MODES)[number];
 
 export interface SavedFirewall {
   mode: FirewallMode;
+  /** The name by which the rules select this host. */
+  name: string;
   /** Those that select this host. */
   rules: readonly NumberedRule[];
   clusterHosts: readonly string[];
@@ -23,10 +25,10 @@ export interface SavedFirewall {
 
 /** Returns undefined if the host needs no table. */
 export function contentOf(saved: SavedFirewall): TableContent | undefined {
-  const { mode, rules, clusterHosts, storePorts, masqueradePorts } = saved;
+  const { mode, rules, storePorts } = saved;
   if (mode === 'off' || rules.length === 0) return undefined;
   const policy = hostPolicyFrom(rules, storePorts);
-  return tableOf({ policy, isAudit: mode === 'audit', clusterHosts, masqueradePorts });
+  return tableOf({ ...saved, policy, isAudit: mode === 'audit' });
 }
 
 /** Returns undefined if there is no file. Throws HostError FIREWALL_UNREADABLE. */

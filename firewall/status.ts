@@ -10,14 +10,16 @@ const MODE_NOTES = { enforce: '', audit: ': denied packets pass', off: ': all po
 
 /** Returns undefined if no rule selects the host. */
 export function firewallStatus(firewall: HostFirewall): api.Component | undefined {
-  const { mode, policy, tableProblem, fileProblem } = firewall;
+  const { mode, policy, tableProblem, fileProblem, formerName } = firewall;
   if (tableProblem !== undefined) return { state: 'failure', message: `not in force: ${tableProblem}` };
   if (!policy.isEnforced && fileProblem === undefined) return undefined;
   const { length } = policy.rules;
   const message = `${length} ${length === 1 ? 'rule' : 'rules'}, mode ${mode}${MODE_NOTES[mode]}`;
-  if (fileProblem !== undefined)
-    return { state: 'warning', message: `${message}; the next boot would load former rules: ${fileProblem}` };
-  return { state: 'ok', message };
+  const warnings = [
+    fileProblem && `the next boot would load former rules: ${fileProblem}`,
+    formerName && `a rule selects this host by its former name: replace it, or set node-name: ${formerName}`,
+  ].filter((warning) => warning !== undefined);
+  return { state: warnings.length > 0 ? 'warning' : 'ok', message: [message, ...warnings].join('; ') };
 }
 
 export function firewallMetrics(firewall: HostFirewall): Metric[] {

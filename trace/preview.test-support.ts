@@ -64,6 +64,7 @@ function sourcesWith(connections: Connection[]): PreviewSources {
     learnedNames: { list: () => [{ name: 'api.example', address: NAMED }] },
     identities: { list: () => [300, 301, 302].map((id) => ({ id, labels: LABELS.get(id), endpoints: 1 })) },
     networks: { list: () => [{ name: 'app' }, { name: 'inner' }] },
+    config: { nodeName: 'one', nodeLabels: [] },
     labelsOf: (id: number) => LABELS.get(id) ?? [],
   });
 }

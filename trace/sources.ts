@@ -12,6 +12,9 @@ import type { AddressSources, ClusterContainers, EndpointSources } from '../span
 export type ParsedTrace = api.TraceRequest & { dports: api.TracePort[] };
 
 export interface ReportSources {
+  config: { nodeName: string; nodeLabels: readonly string[] };
+  /** Undefined on a single host. */
+  cluster: { nodes: { list(): { name: string; isLocal: boolean; labels?: string[] }[] } } | undefined;
   datapath: Pick<Datapath, 'endpoints' | 'enforcement' | 'ipcache' | 'object' | 'overlay'>;
   identities: Pick<IdentityAllocator, 'list'>;
   networks: Pick<Networks, 'list'>;

@@ -54,6 +54,7 @@ export function nodeFacts(parts: Sources): NodeFacts {
   return {
     address: addressOfNode(parts) ?? '',
     version: VERSION,
+    labels: parts.config.nodeLabels,
     canStore: hasEtcd(),
     subnets: parts.networks.list().flatMap(({ pools }) => pools),
   };

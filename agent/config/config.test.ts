@@ -32,6 +32,7 @@ test('has the documented defaults', () => {
     clusterCidr: '10.210.0.0/16',
     clusterCidr6: 'fdff:5d26:b06c::/48',
     nodePrefixLength: 24,
+    nodeLabels: [],
     nodeAddress: undefined,
     uplink: undefined,
     kvstore: 'embedded',
@@ -201,6 +202,11 @@ for (const { name, given, says } of [
     name: 'invalid node name',
     given: { argv: ['--node-name', 'a b'] },
     says: /^--node-name: "a b" is not a node name/,
+  },
+  {
+    name: 'invalid node label',
+    given: { argv: ['--node-labels', 'role=edge zone=a'] },
+    says: /^--node-labels: "role=edge zone=a" is not a label/,
   },
   {
     name: 'invalid address',

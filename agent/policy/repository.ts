@@ -47,7 +47,7 @@ export interface ChangeOptions {
 }
 
 /** The revision before the first import, as in Cilium. */
-const FIRST_REVISION = 1;
+export const FIRST_REVISION = 1;
 
 export class PolicyRepository {
   readonly pending: PendingChange;

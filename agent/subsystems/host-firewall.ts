@@ -13,13 +13,12 @@ export const hostFirewallSubsystem = defineSubsystem({
     datapathSubsystem,
   ],
   open: ({ config, log, supervisor, datapath }) => {
-    const host = hostOf(config);
     const hostFirewall = new HostFirewall({
-      host,
+      host: hostOf(config),
       stateDir: config.stateDir,
       masqueradePorts: config.masqueradePorts,
       clusterHosts: () => datapath.ipcache.sources.nodes.map(({ address }) => address),
-      applyMode: (mode) =>
+      applyMode: (mode, host) =>
         datapath.enforcement.setHost(mode === 'off' ? undefined : { host, isAudit: mode === 'audit' }),
       supervisor,
       log: log.child('firewall'),

@@ -20,11 +20,20 @@ function warningLines(reports: readonly api.RuleReport[]): string[] {
   });
 }
 
+function hostsText(hosts: readonly string[]): string {
+  if (hosts.length === 0) return 'no host';
+  return `${hosts.length === 1 ? 'host' : 'hosts'} ${hosts.join(', ')}`;
+}
+
 export function reportText(reports: readonly api.RuleReport[]): string {
   if (reports.length === 0) return '';
   const rows = reports
     .slice(0, MAX_RULES)
-    .map(({ rule, endpoints, identities, selector }) => [rule, endpoints, identities, selector]);
+    .map(({ rule, endpoints, identities, selector, hosts }) =>
+      hosts === undefined
+        ? [rule, endpoints, identities, selector]
+        : [rule, '-', '-', `${selector}: ${hostsText(hosts)}`],
+    );
   const more = reports.length - rows.length;
   return [
     table(['RULE', 'ENDPOINTS', 'IDENTITIES', 'SELECTS'], rows),

@@ -8,6 +8,8 @@ export interface NodeFacts {
   /** Empty if it has no uplink. */
   address: string;
   version: string;
+  /** Its setting `node-labels`. Missing if its version has no host firewall. */
+  labels?: string[];
   /** Subnets of its networks. */
   subnets: string[];
   /** Whether it can run a member of etcd. */

@@ -6,6 +6,8 @@ import type { Rule } from '../rule.ts';
 /** A host, as far as its rules depend on it. */
 export interface Host {
   name: string;
+  /** Rules for this name select the host too, so that a new host name does not open its ports. */
+  formerName?: string;
   /** The setting `node-labels`, each as `key=value`. */
   labels: readonly string[];
   /** TCP ports of an etcd that the user runs. The hosts of the cluster can always reach them. */
@@ -25,14 +27,12 @@ export function isHostRule({ nodeSelector }: Rule): boolean {
   return nodeSelector !== undefined;
 }
 
-export function selectsHost({ nodeSelector }: Rule, { name, labels }: Host): boolean {
+export function selectsHost({ nodeSelector }: Rule, { name, formerName = name, labels }: Host): boolean {
   if (nodeSelector === undefined) return false;
-  const own = labels.map((label) => `k8s:${label}`);
-  return new Selector(nodeSelector).matchesLabels([
-    `${NAME_LABEL}=${name}`,
-    `${HOSTNAME_LABEL}=${name}`,
-    ...own,
-  ]);
+  const [selector, own] = [new Selector(nodeSelector), labels.map((label) => `k8s:${label}`)];
+  return [name, formerName].some((each) =>
+    selector.matchesLabels([`${NAME_LABEL}=${each}`, `${HOSTNAME_LABEL}=${each}`, ...own]),
+  );
 }
 
 export function hostRulesOf(rules: readonly Rule[], host: Host): NumberedRule[] {

@@ -280,3 +280,24 @@ test('warns about rules on requests that another rule for the same endpoints ove
     'its HTTP rules for ingress on port 80 have no effect on peers for which rule 2 allows all requests',
   ]);
 });
+
+test('reports the hosts that a rule selects, and warns if there is none, or if a deny leaves SSH open', () => {
+  const hosts = [
+    { name: 'one', labels: ['role=edge'] },
+    { name: 'two', labels: [] },
+  ];
+  const text = `[{nodeSelector: {}, ingressDeny: [{fromEntities: [all]}]},
+    {nodeSelector: {matchLabels: {role: edge}}, ingress: [{}]}, {nodeSelector: {matchLabels: {role: db}}, ingress: [{}]}]`;
+  assert.deepEqual(
+    reportsOn(text, { ...HOST, hosts }).map((each) => [
+      each.selector,
+      each.hosts,
+      each.warnings.map(({ kind }) => kind),
+    ]),
+    [
+      ['every host', ['one', 'two'], ['ssh-open']],
+      ['role=edge', ['one'], []],
+      ['role=db', [], ['selects-nothing']],
+    ],
+  );
+});

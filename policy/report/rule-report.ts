@@ -4,6 +4,7 @@ import { NAME_LABEL } from '../../identity/index.ts';
 import { clusterDnsOf } from '../resolve/cluster-dns.ts';
 import type { CompiledPolicy, CompiledRule } from '../resolve/compile.ts';
 import { authenticationWarnings } from './authentication-warnings.ts';
+import { reportHostRule } from './host-report.ts';
 import { KnownLabels } from './known-labels.ts';
 import { NameResolution } from './name-resolution.ts';
 import { RequestWarnings } from './request-warnings.ts';
@@ -16,8 +17,10 @@ export interface RuleReport {
   /** 1-based position in the policy, as in traces and events. */
   rule: number;
   labels: string[];
-  /** The endpoint selector in short form. */
+  /** The selector in short form. */
   selector: string;
+  /** Only for a rule of the host firewall: the names of the selected hosts. */
+  hosts?: string[];
   endpoints: number;
   identities: number;
   warnings: RuleWarning[];
@@ -34,13 +37,25 @@ export function reportRules(
   const labels = new KnownLabels({ ...host, identities: [...host.identities, ...remote] });
   const names = new NameResolution(policy, host.context);
   const requests = new RequestWarnings(policy, host.secretOf);
+  const ofHostRule = (compiled: CompiledRule): RuleReport => {
+    const { rule, number } = compiled;
+    const report = reportHostRule(compiled, policy.rules, host.hosts ?? []);
+    const warnings = [
+      ...report.warnings,
+      ...labels.check(selectorsOf(rule)),
+      ...rangeWarnings(rule, host.containerRanges),
+      ...(host.hasOthers && isForWorldOnly(rule.ingress) ? [OTHER_HOSTS] : []),
+    ];
+    return { rule: number, labels: rule.labels ?? [], endpoints: 0, identities: 0, ...report, warnings };
+  };
   const reportOf = (compiled: CompiledRule): RuleReport => {
     const { rule, number, subject } = compiled;
+    if (rule.endpointSelector === undefined) return ofHostRule(compiled);
     const subjects = host.identities.filter((identity) => subject.matches(identity));
     return {
       rule: number,
       labels: rule.labels ?? [],
-      selector: selectorText(rule.endpointSelector ?? {}),
+      selector: selectorText(rule.endpointSelector),
       endpoints: subjects.reduce((sum, { endpoints }) => sum + endpoints, 0),
       identities: subjects.length,
       warnings: [

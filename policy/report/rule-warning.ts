@@ -1,3 +1,4 @@
+import type { Host } from '../host/host-rules.ts';
 import type { Peer, PolicyContext } from '../resolve/isolation.ts';
 import type { Rule } from '../rule.ts';
 import type { SecretLookup } from '../secret-use.ts';
@@ -9,6 +10,7 @@ export type WarningKind =
   | 'no-name-resolution'
   | 'container-addresses'
   | 'other-hosts'
+  | 'ssh-open'
   | 'authentication'
   | 'requests';
 
@@ -36,6 +38,8 @@ export interface HostState {
   networks: readonly string[];
   /** Subnets of the container networks. */
   containerRanges: readonly string[];
+  /** This host and the other running ones. Default: none. */
+  hosts?: readonly Host[];
   /** Whether the host belongs to a cluster with others. */
   hasOthers: boolean;
   /** Addresses of the other hosts to which the path is not encrypted. */

@@ -1,9 +1,12 @@
 import type { LabelExpression, LabelSelector } from '../rule.ts';
 
 /** Formats a selector in the syntax of kubectl: `app=web, env in (prod, test), !debug`. */
-export function selectorText({ matchLabels = {}, matchExpressions = [] }: LabelSelector): string {
+export function selectorText(
+  { matchLabels = {}, matchExpressions = [] }: LabelSelector,
+  ifEmpty = 'every endpoint',
+): string {
   const equal = Object.entries(matchLabels).map(([key, value]) => `${key}=${value}`);
-  return [...equal, ...matchExpressions.map(expressionText)].join(', ') || 'every endpoint';
+  return [...equal, ...matchExpressions.map(expressionText)].join(', ') || ifEmpty;
 }
 
 function expressionText({ key, operator, values = [] }: LabelExpression): string {

@@ -28,14 +28,19 @@ function reportOf(
   policy: CompiledPolicy,
   imported: readonly Rule[],
 ): api.RuleReport[] {
-  const { datapath, identities, networks } = sources;
+  const { config, datapath, identities, networks } = sources;
   const owners = datapath.endpoints.list().flatMap(({ owner }) => owner ?? []);
   const internal = new Set(owners.filter(({ noWorld }) => noWorld).map(({ identity }) => identity));
   const used = identities.list().filter(({ endpoints }) => endpoints > 0);
   const remote = new Map(
     [...datapath.overlay.list().values()].map(({ identity, labels }) => [identity, labels]),
   );
+  const others = sources.cluster?.nodes.list().filter(({ isLocal }) => !isLocal) ?? [];
   const reports = reportRules(policy, imported, {
+    hosts: [
+      { name: config.nodeName, labels: config.nodeLabels },
+      ...others.map(({ name, labels = [] }) => ({ name, labels })),
+    ],
     identities: used.map((identity) => ({ ...identity, internal: internal.has(identity.id) })),
     remote: [...remote].map(([id, labels]) => ({ id, labels, endpoints: 0, internal: false })),
     networks: networks.list().flatMap(({ name }) => name ?? []),

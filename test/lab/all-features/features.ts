@@ -251,6 +251,27 @@ export const FEATURES: readonly Feature[] = [
     },
   },
   {
+    name: "weir's host firewall",
+    containers: { guarded: { host: 0, flags: ['--publish', '8090:80', '--publish', '18090:80'] } },
+    rules: [
+      {
+        nodeSelector: {},
+        // the ports of all features are in this range
+        ingress: [
+          { toPorts: [{ ports: [{ port: '23', endPort: 9999 }] }] },
+          { icmps: [{ fields: [{ type: 8 }] }] },
+        ],
+        ingressDeny: [{ fromCIDR: [OTHER], toPorts: [{ ports: [{ port: '8090' }] }] }],
+      },
+    ],
+    allows: { 'a port with a rule': passes('world', `http://${HOSTS[0]}:8090/`) },
+    denies: {
+      'another port of the host for the same server': fails('world', `http://${HOSTS[0]}:18090/`),
+      'a denied client': fails('world', `http://${HOSTS[0]}:8090/`, '--interface', OTHER),
+      'a container of the other host': fails('far', `http://${HOSTS[0]}:18090/`),
+    },
+  },
+  {
     name: "the host's firewall",
     onBoot: (host) =>
       host.run([

@@ -1,0 +1,21 @@
+/** A boot after an upgrade loads the file of the host firewall that the former version has saved. Never edit the sample. */
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { join } from 'node:path';
+import test from 'node:test';
+import { readChains } from '../../kernel/index.ts';
+import { CHECKOUT, WEIR } from '../lab/host.ts';
+import { enterOwnNamespace } from '../packets/own-namespace.ts';
+
+enterOwnNamespace();
+const SAMPLE = join(CHECKOUT, 'test/formats/firewall-1');
+
+function chainsAfter(action: string): string[] {
+  execFileSync(WEIR, ['firewall-table', action, '--state-dir', SAMPLE, '--run-dir', '/nonexistent']);
+  return readChains().flatMap(({ table, name }) => (table === 'weir-firewall' ? name : []));
+}
+
+test('weir firewall-table loads the first format of firewall.json, and removes the table', () => {
+  assert.ok(chainsAfter('load').includes('from-remote-node'));
+  assert.deepEqual(chainsAfter('remove'), []);
+});
