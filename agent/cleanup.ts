@@ -5,7 +5,7 @@ import { createLog, HostError, isListening } from '../base/index.ts';
 import { BLOCK_FOLDER } from '../block/index.ts';
 import { ManagedCluster } from '../cluster/index.ts';
 import { releasePorts, restoreTcpTracking, tearDownHost } from '../datapath/index.ts';
-import { FIREWALL_FILE, FirewallTable } from '../firewall/index.ts';
+import { FIREWALL_FILE, FirewallTable, removeClientTables } from '../firewall/index.ts';
 import { removeFloatingAddresses } from '../floating/index.ts';
 import { lockFolder, Netlink } from '../kernel/index.ts';
 import { removeConnector, stopProxies } from '../l7/index.ts';
@@ -48,6 +48,7 @@ export async function cleanUp(config: AgentConfig): Promise<string[]> {
     for (const device of devices) await netlink.deleteLink(device.index);
     await tearDownHost(netlink);
     new FirewallTable().write(undefined);
+    removeClientTables();
     releasePorts(config.masqueradePorts);
     restoreTcpTracking(config.runDir);
     for (const path of [pins, config.pluginSocket]) rmSync(path, { recursive: true, force: true });

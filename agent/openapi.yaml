@@ -278,6 +278,18 @@ paths:
       responses:
         '200': { $ref: '#/components/responses/PolicySuggestions' }
         default: { $ref: '#/components/responses/Error' }
+  /v1/policy/suggestions/host:
+    get:
+      operationId: suggestHostPolicy
+      summary: Suggest a rule for this host's firewall that allows the clients which its ports have answered
+      parameters:
+        - name: seconds
+          in: query
+          schema: { type: integer, minimum: 1, default: 3600 }
+          description: Only clients of the last seconds
+      responses:
+        '200': { $ref: '#/components/responses/HostSuggestion' }
+        default: { $ref: '#/components/responses/Error' }
   /v1/policy/suggestions/coverage:
     get:
       operationId: getSuggestionCoverage
@@ -1100,6 +1112,11 @@ components:
       content:
         application/json:
           schema: { type: array, items: { $ref: '#/components/schemas/ObservedTime' } }
+    HostSuggestion:
+      description: The suggestion for this host; `ingress` has the items for `weir firewall set`
+      content:
+        application/json:
+          schema: { $ref: '#/components/schemas/PolicySuggestion' }
     PolicySuggestions:
       description: One suggestion for each container or service
       content:
@@ -1828,6 +1845,14 @@ components:
           { type: integer, description: 'Imported rules and each kind of label are layers, counted from 0' }
         rule: { type: integer, description: 'Position in the rule list, starting at 1' }
         match: { type: string, description: The clause as JSON }
+    TraceFirewall:
+      type: object
+      description: The verdict of the host firewall, if the connection goes to a port of a host that rules select
+      additionalProperties: false
+      required: [verdict, node]
+      properties:
+        verdict: { $ref: '#/components/schemas/DirectionVerdict' }
+        node: { type: string, description: Name of the host }
     TraceResult:
       type: object
       additionalProperties: false
@@ -1850,6 +1875,7 @@ components:
             items: { $ref: '#/components/schemas/NetworkVerdict' },
             description: 'The verdict in each network, if the destination is on several',
           }
+        firewall: { $ref: '#/components/schemas/TraceFirewall' }
         source: { $ref: '#/components/schemas/TraceEnd' }
         destination: { $ref: '#/components/schemas/TraceEnd' }
         pairs:

@@ -651,6 +651,12 @@ export interface TraceRequestRule {
   /** The clause as JSON */
   match: string;
 }
+/** The verdict of the host firewall, if the connection goes to a port of a host that rules select */
+export interface TraceFirewall {
+  verdict: DirectionVerdict;
+  /** Name of the host */
+  node: string;
+}
 export interface TraceResult {
   /** audited: denied by policy, but allowed because of audit mode */
   verdict: 'allowed' | 'denied' | 'audited' | 'redirected';
@@ -661,6 +667,7 @@ export interface TraceResult {
   reason: string;
   /** The verdict in each network, if the destination is on several */
   networks?: NetworkVerdict[];
+  firewall?: TraceFirewall;
   source?: TraceEnd;
   destination?: TraceEnd;
   /** Number of different pairs of containers that fit, if several do. The result is the strictest. */

@@ -89,6 +89,12 @@ export const DROP_HOST_POLICY_DENY = 243;
 /** The reasons for which a server is not there or not ready, as while a stack starts. No rule has denied the packet. */
 export const ABSENCE_DROP_REASONS: ReadonlySet<number> = new Set([151, 158, 169, 210, 221, 224, 241, 245]);
 
+/** The reasons that are verdicts of the host firewall. */
+export const HOST_DROP_REASONS: ReadonlySet<number> = new Set([
+  DROP_HOST_POLICY_DENIED,
+  DROP_HOST_POLICY_DENY,
+]);
+
 /** The reasons that are verdicts of the policy. */
 export const POLICY_DROP_REASONS: ReadonlySet<number> = new Set([
   DROP_POLICY_DENIED,

@@ -104,10 +104,11 @@ function cutTo(wanted: number, host: api.ObservedTime): api.ObservedTime {
 export const isEarlierRelease = (error: unknown): boolean =>
   error instanceof CommandError && error.code === 'PATH_NOT_FOUND';
 
-/** Returns the lines for a suggestion from the last `wanted` seconds. */
-export async function suggestionCoverage(client: Client, wanted: number): Promise<string[]> {
+/** Returns the lines for a suggestion from the last `wanted` seconds, of all hosts or of `only` one. */
+export async function suggestionCoverage(client: Client, wanted: number, only?: string): Promise<string[]> {
   try {
-    const hosts = await client.get<api.ObservedTime[]>('/v1/policy/suggestions/coverage');
+    const all = await client.get<api.ObservedTime[]>('/v1/policy/suggestions/coverage');
+    const hosts = all.filter(({ node }) => node === (only ?? node));
     return coverageLines({ hosts: hosts.map((host) => cutTo(wanted, host)), unavailable: [] }, wanted);
   } catch (error) {
     if (!isEarlierRelease(error)) throw error;

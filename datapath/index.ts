@@ -46,5 +46,6 @@ export { datapathChecks } from './status.ts';
 export type { RequestSets } from './policy/request-map.ts';
 export type { SetPair } from './policy/set-pairs.ts';
 export { protectEgressRules } from './protect-egress-rules.ts';
-export { HOST_FIREWALL_TABLE, OWN_DEVICES, PUBLISHED } from './stack/marks.ts';
+export { HOST_CLIENTS_TABLE, HOST_FIREWALL_TABLE, OWN_DEVICES, PUBLISHED } from './stack/marks.ts';
 export { masqueradeRanges } from './stack/masquerade-rules.ts';
+export type { Frontend } from './service/frontend.ts';

@@ -5,6 +5,11 @@
  * Note: the table sees neither the host's containers nor the direct way. The programs decide on those, by entries that
  * datapath/ writes from the same rules.
  */
+export { ClientRecorder } from './clients/client-recorder.ts';
+export { removeClientTables } from './clients/client-tables.ts';
+export { openHostConnections } from './clients/open-connections.ts';
+export type { HostConnection } from './clients/translated-connections.ts';
+export { eventOf } from './flows/logged-event.ts';
 export { FirewallTable } from './firewall-table.ts';
 export { HostFirewall } from './host-firewall.ts';
 export { NFLOG_GROUP } from './nflog-group.ts';

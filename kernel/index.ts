@@ -39,13 +39,14 @@ export type { Neighbour } from './netlink/neighbour.ts';
 export * from './netlink/netlink.ts';
 export type { Chain, FirewallRule, NewFirewallRule } from './firewall/chain.ts';
 export { removeNftTable } from './firewall/nftables-write.ts';
-export { TrackedConnections } from './firewall/connections.ts';
+export { openTrackedConnections, TrackedConnections } from './firewall/connections.ts';
 export type { AddressAndPort, Among, TrackedConnection } from './firewall/connections.ts';
 export * as nft from './firewall/expressions.ts';
 export { type Counter, readCounters } from './firewall/nftables.ts';
-export { INTERVAL_END, type NftSet } from './firewall/sets.ts';
+export { DYNAMIC_SIZE, INTERVAL_END, type NftSet } from './firewall/sets.ts';
 export { NftTable } from './firewall/table.ts';
 export type { NftChain, TableContent } from './firewall/table.ts';
+export { type LoggedPacket, readPacketLog } from './firewall/packet-log.ts';
 export { legacyFingerprint } from './firewall/legacy.ts';
 export {
   findPacketFilter,

@@ -9,6 +9,7 @@ import { isOutside } from '../policy/index.ts';
 import { type Answer, AwaitedAnswers, type Sockets } from './answers.ts';
 import type { FlowEvent } from './event.ts';
 import { ResolvedNames } from './flows/resolved-names.ts';
+import { type HostClient, HostClients } from './host-clients.ts';
 import { RequestLog, type RequestLogOptions, type SavedRequests } from './requests/request-log.ts';
 import type { ConnectionEnds, SeenConnection, WithNames } from './seen-connection.ts';
 
@@ -25,6 +26,7 @@ export interface SavedConnections {
   connections: SeenConnection[];
   requests: SavedRequests[];
   evictedUntil: number;
+  hostClients?: HostClient[];
 }
 
 const CAPACITY = 10_000;
@@ -55,6 +57,7 @@ export class ConnectionLog {
   readonly onMissed = new Listeners();
   readonly requests: RequestLog;
   readonly resolved: ResolvedNames;
+  readonly hostClients = new HostClients();
   readonly #options: ConnectionLogOptions;
   /** By container or service, sorted by the last connection, oldest first. */
   readonly #seen = new Map<string, Map<string, SeenConnection>>();
@@ -79,7 +82,7 @@ export class ConnectionLog {
 
   /** Time of the last connection or request that was removed for lack of room. */
   get evictedUntil(): number {
-    return Math.max(this.#evictedUntil, this.requests.evictedUntil);
+    return Math.max(this.#evictedUntil, this.requests.evictedUntil, this.hostClients.evictedUntil);
   }
 
   get size(): number {
@@ -88,7 +91,7 @@ export class ConnectionLog {
 
   /** Grows with each change. */
   get changes(): number {
-    return this.#changes + this.requests.changes;
+    return this.#changes + this.requests.changes + this.hostClients.changes;
   }
 
   /** Records the connections that their server has accepted in the meantime. Call it several times a second. */
@@ -160,12 +163,19 @@ export class ConnectionLog {
       .toSorted((a, b) => a.lastSeen - b.lastSeen);
     // a name can have many addresses
     const connections = [...new Map(all.map((seen) => [`${subjectOf(seen)} ${keyOf(seen)}`, seen])).values()];
-    return { connections, requests: this.requests.saved(withNames), evictedUntil: this.evictedUntil };
+    const hostClients = this.hostClients.since(0);
+    return {
+      connections,
+      requests: this.requests.saved(withNames),
+      evictedUntil: this.evictedUntil,
+      ...(hostClients.length > 0 && { hostClients }),
+    };
   }
 
-  restore({ connections, requests, evictedUntil }: SavedConnections): void {
+  restore({ connections, requests, evictedUntil, hostClients = [] }: SavedConnections): void {
     for (const seen of connections.toSorted((a, b) => a.lastSeen - b.lastSeen)) this.store(seen);
     this.requests.restore(requests);
+    for (const client of hostClients) this.hostClients.add(client);
     this.#evictedUntil = Math.max(this.#evictedUntil, evictedUntil);
   }
 
@@ -177,6 +187,7 @@ export class ConnectionLog {
         this.#remove(subject, key);
       }
     this.requests.expire(before);
+    this.hostClients.expire(before);
   }
 
   /** Returns the connections observed since a time. Those with requests have a further entry for these. */

@@ -1,10 +1,14 @@
-/** Explains a denial that the spelling of a label has probably caused. */
-import type { api } from '../base/index.ts';
+/** Explains a denial that the spelling of a label has probably caused, or that no label can change. */
+import { type api, DROP_HOST_POLICY_DENIED, HOST_DROP_REASONS } from '../base/index.ts';
 import { denialHint } from '../policy/index.ts';
+
+const HOST_HINT = '`weir firewall status` shows to whom the host firewall opens each port';
 
 /** Returns undefined for most flows. */
 export function hintOf(flow: api.Flow): string | undefined {
   const { reasonCode, ruleLabels, request, dnsName, source, destination } = flow;
+  if (HOST_DROP_REASONS.has(reasonCode))
+    return reasonCode === DROP_HOST_POLICY_DENIED ? HOST_HINT : undefined;
   // no rule decides on a request that is not HTTP
   const origins = request !== undefined && flow.rule === 0 ? source.labels : ruleLabels;
   if (reasonCode === 0 || origins.length === 0) return undefined;

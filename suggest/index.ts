@@ -15,3 +15,4 @@ export { namedBy } from './named-by.ts';
 export { type ObservationQuery, observationsOf, openConnections } from './observations.ts';
 export type { NameSources, ObservationSources, SuggestSources } from './sources.ts';
 export { suggestionsFor } from './suggestions.ts';
+export { hostSuggestionOf } from './this-host.ts';

@@ -10,7 +10,7 @@ export function goneAmong(running: readonly Named[]): (container: Named) => bool
   return ({ subject, isService }) => !isService && isGeneratedName(subject) && !names.has(subject);
 }
 
-function listOf(texts: readonly string[]): string {
+export function listOf(texts: readonly string[]): string {
   const all = [...new Set(texts)].toSorted();
   return all.slice(0, LISTED).join(', ') + (all.length > LISTED ? ` and ${all.length - LISTED} more` : '');
 }

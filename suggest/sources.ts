@@ -2,6 +2,7 @@
 import type { Cluster } from '../cluster/index.ts';
 import type { Datapath } from '../datapath/index.ts';
 import type { Networks } from '../endpoint/index.ts';
+import type { ClientRecorder, HostFirewall } from '../firewall/index.ts';
 import type { LearnedNames } from '../names/index.ts';
 import type { ConnectionLog, History } from '../observe/index.ts';
 import type { ClusterHosts } from '../span/index.ts';
@@ -24,4 +25,10 @@ export interface SuggestSources extends ObservationSources {
   cluster: Pick<Cluster, 'nodes'> | undefined;
   /** Undefined on a single host. */
   hosts: Pick<ClusterHosts, 'channel'> | undefined;
+}
+
+export interface HostSources extends NameSources {
+  connections: Pick<ConnectionLog, 'hostClients' | 'resolved' | 'since'>;
+  hostFirewall: Pick<HostFirewall, 'host' | 'isClusterHost' | 'mode' | 'policyOf'>;
+  hostClients: Pick<ClientRecorder, 'record'>;
 }

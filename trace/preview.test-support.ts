@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import type { api } from '../base/index.ts';
 import { sketchOf } from '../base/sketch.test-support.ts';
 import type { Connection } from '../datapath/index.ts';
-import { parsePolicy } from '../policy/index.ts';
+import { hostPolicyOf, parsePolicy, type Rule } from '../policy/index.ts';
 import { previewOf } from './preview/preview.ts';
 import type { PreviewSources } from './sources.ts';
 
@@ -19,6 +19,14 @@ export const ADDRESSES = { web: '10.210.0.1', client: '10.210.0.2', twin: '10.21
 export const NAMED = '203.0.113.7';
 const IDENTITIES = { web: 300, client: 301, twin: 301, inner: 302 };
 const NAMES = ['web', 'client', 'twin', 'inner'] as const;
+
+const HOST = { name: 'one', labels: [] };
+/** Open connections to a process of the host. */
+const TO_HOST = ['198.51.100.7', '192.0.2.9', ADDRESSES.web].map((address) => ({
+  protocol: 6,
+  source: { address, port: 40_000 },
+  destination: { address: '192.168.77.1', port: 5432 },
+}));
 
 export function connection(change: Partial<Connection>): Connection {
   return {
@@ -61,10 +69,16 @@ function sourcesWith(connections: Connection[]): PreviewSources {
         context: { mode: 'default', groupOf: (name: string) => groups[name] ?? 0 },
       },
     },
+    hostFirewall: {
+      host: HOST,
+      policyOf: (rules: readonly Rule[]) => hostPolicyOf(rules, HOST),
+      isClusterHost: () => false,
+    },
+    hostConnections: () => Promise.resolve(TO_HOST),
     learnedNames: { list: () => [{ name: 'api.example', address: NAMED }] },
     identities: { list: () => [300, 301, 302].map((id) => ({ id, labels: LABELS.get(id), endpoints: 1 })) },
     networks: { list: () => [{ name: 'app' }, { name: 'inner' }] },
-    config: { nodeName: 'one', nodeLabels: [] },
+    config: { masqueradePorts: { first: 61_000, last: 65_535 }, nodeName: 'one', nodeLabels: [] },
     labelsOf: (id: number) => LABELS.get(id) ?? [],
   });
 }

@@ -1,15 +1,23 @@
 /** What this folder reads of a running agent. */
 import type { api } from '../base/index.ts';
+import type { BlockLists } from '../block/index.ts';
 import type { Datapath } from '../datapath/index.ts';
 import type { Endpoints, Networks } from '../endpoint/index.ts';
+import type { HostConnection, HostFirewall } from '../firewall/index.ts';
 import type { IdentityAllocator } from '../identity/index.ts';
 import type { LearnedNames } from '../names/index.ts';
 import type { ProxyLimits, SecretLookup } from '../policy/index.ts';
 import type { ServiceRegistry } from '../service/index.ts';
-import type { AddressSources, ClusterContainers, EndpointSources } from '../span/index.ts';
+import type { AddressSources, ClusterContainers, ClusterHosts, EndpointSources } from '../span/index.ts';
 
 /** An empty `dports` means any port. */
-export type ParsedTrace = api.TraceRequest & { dports: api.TracePort[] };
+export interface ParsedTrace extends api.TraceRequest {
+  dports: api.TracePort[];
+  /** Set if the connection comes through a published port, on which the caller decides. */
+  isPublished?: boolean;
+  /** Set if the source is the address of another host, and stands for a container there. */
+  isMasqueraded?: boolean;
+}
 
 export interface ReportSources {
   config: { nodeName: string; nodeLabels: readonly string[] };
@@ -30,13 +38,24 @@ export interface SnapshotSources {
 export interface PreviewSources extends ReportSources, SnapshotSources {
   datapath: ReportSources['datapath'] & Pick<Datapath, 'conntrack' | 'services'>;
   learnedNames: Pick<LearnedNames, 'list'>;
+  config: ReportSources['config'] & { masqueradePorts: { first: number; last: number } };
+  hostFirewall: Pick<HostFirewall, 'host' | 'isClusterHost' | 'policyOf'>;
+  hostConnections: () => Promise<HostConnection[]>;
 }
 
-export interface TraceSources extends EndpointSources {
+/** What decides on a connection besides the policy of containers. */
+export interface EdgeSources {
+  blockLists: Pick<BlockLists, 'check'>;
+  hostFirewall: Pick<HostFirewall, 'host' | 'mode' | 'policy'>;
+  /** Undefined on a single host. */
+  hosts: Pick<ClusterHosts, 'peers'> | undefined;
+}
+
+export interface TraceSources extends EndpointSources, EdgeSources {
   config: EndpointSources['config'] & AddressSources['config'];
   datapath: Pick<
     Datapath,
-    'audit' | 'endpoints' | 'enforcement' | 'ipcache' | 'object' | 'services' | 'uplinks'
+    'audit' | 'balancer' | 'endpoints' | 'enforcement' | 'ipcache' | 'object' | 'services' | 'uplinks'
   >;
   learnedNames: Pick<LearnedNames, 'list' | 'refused'>;
   secrets: { get: SecretLookup };

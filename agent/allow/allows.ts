@@ -15,6 +15,7 @@ import type { LearnedNames } from '../../names/index.ts';
 import type { Secrets } from '../../secrets/index.ts';
 import type { ServiceRegistry } from '../../service/index.ts';
 import type { ClusterContainers, Questions } from '../../span/index.ts';
+import type { EdgeSources } from '../../trace/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import type { PolicyRepository } from '../policy/repository.ts';
 import type { HostPresets } from '../presets/host-presets.ts';
@@ -26,7 +27,7 @@ import { ownersIn, type RunningContainer, runningContainer } from './running-con
 /** @limit policy | entries of `weir allow` for one container | The command fails (ALLOW_REFUSED). */
 const MAX_ALLOWS = 200;
 
-interface Sources {
+interface Sources extends EdgeSources {
   config: AgentConfig;
   secrets: Secrets;
   datapath: Datapath;

@@ -19,10 +19,10 @@ import type { ClusterContainers, Questions } from '../../span/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import type { PolicyRepository } from '../policy/repository.ts';
 import type { HostPresets } from '../presets/host-presets.ts';
-import { traceHere } from '../../trace/index.ts';
+import { type EdgeSources, traceHere } from '../../trace/index.ts';
 import type { RunningContainer } from './running-container.ts';
 
-interface Sources {
+interface Sources extends EdgeSources {
   config: AgentConfig;
   secrets: Secrets;
   datapath: Datapath;

@@ -15,7 +15,7 @@ import type { ClusterContainers, Questions } from '../../span/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import type { PolicyRepository } from '../policy/repository.ts';
 import { cachedForBatch } from '../views/flow-names.ts';
-import { traceHere } from '../../trace/index.ts';
+import { type EdgeSources, traceHere } from '../../trace/index.ts';
 import type { AllowRecord } from './allow-table.ts';
 import { ownersIn } from './running-container.ts';
 
@@ -23,7 +23,7 @@ const MAX_CONNECTIONS = 10_000;
 /** Of one HTTP/2 connection, any of which may still be in progress. */
 const MAX_REQUESTS = 32;
 
-interface Sources {
+interface Sources extends EdgeSources {
   config: AgentConfig;
   secrets: Secrets;
   datapath: Datapath;

@@ -238,6 +238,7 @@ const CASES: { method: Method; path: string; url?: string; body?: object; status
     }),
     { method: 'get', path: '/v1/policy/suggestions/coverage', want: { length: 1 } },
     { method: 'get', path: '/v1/policy/suggestions', want: { length: 1 } },
+    { method: 'get', path: '/v1/policy/suggestions/host', want: { name: 'one' } },
     {
       method: 'get',
       path: '/v1/policy/suggestions',

@@ -221,6 +221,10 @@ function historyRoutes(app: Express, state: AgentState): void {
     }),
   );
   app.get(
+    '/v1/policy/suggestions/host',
+    respond((request) => state.hostSuggestion(secondsOf(queryOf(request, ['seconds'])))),
+  );
+  app.get(
     '/v1/policy/suggestions/coverage',
     plain(() => state.observedTimes()),
   );

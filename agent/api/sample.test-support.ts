@@ -301,6 +301,13 @@ const inspect: Omit<
     },
   ],
   observedTimes: () => [{ node: 'node1', seconds: 60, reason: 'started' }],
+  hostSuggestion: () => ({
+    name: 'one',
+    isService: false,
+    ingress: ['world:443/tcp'],
+    egress: [],
+    rule: { nodeSelector: {} },
+  }),
   suggestions: ({ network = '' }) => [
     { name: `web${network}`, isService: true, ingress: ['world:80'], egress: ['db:5432'], rule: {} },
   ],

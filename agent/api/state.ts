@@ -54,6 +54,7 @@ export interface AgentState {
     project?: string | undefined;
     seconds: number;
   }): Awaitable<api.PolicySuggestion[]>;
+  hostSuggestion(seconds: number): Awaitable<api.PolicySuggestion>;
   observedTimes(): Awaitable<api.ObservedTime[]>;
   /** An empty `dports` means any port. */
   tracePolicy(query: ParsedTrace): Awaitable<api.TraceResult>;

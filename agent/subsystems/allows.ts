@@ -3,10 +3,12 @@ import { backgroundTasks } from '../../base/index.ts';
 import { Allows } from '../allow/allows.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { allowTableSubsystem } from './allow-table.ts';
+import { blockSubsystem } from './block.ts';
 import { clusterSubsystem } from './cluster.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { dockerSubsystem } from './docker.ts';
 import { endpointsSubsystem } from './endpoints.ts';
+import { hostFirewallSubsystem } from './host-firewall.ts';
 import { identityLabelsSubsystem } from './identity-labels.ts';
 import { learnedNamesSubsystem } from './learned-names.ts';
 import { monitorSubsystem } from './monitor.ts';
@@ -42,6 +44,8 @@ export const allowsSubsystem = defineSubsystem({
     endpointsSubsystem,
     monitorSubsystem,
     requestsSubsystem,
+    hostFirewallSubsystem,
+    blockSubsystem,
   ],
   open: (inputs) => {
     const allows = new Allows(inputs, inputs.allowTable);

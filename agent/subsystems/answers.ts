@@ -1,10 +1,19 @@
 /** Answers the questions of other hosts about the endpoints and connections of this one, and about its verdicts. */
 import { ENDPOINTS_QUESTION, hostEndpoints } from '../../span/index.ts';
 import { hostConnections, OPEN_QUESTION } from '../views/open-connections.ts';
-import { answerTrace, type HostQuery, TRACE_QUESTION } from '../../trace/index.ts';
+import {
+  answerOf,
+  HOST_TRACE_QUESTION,
+  type HostQuery,
+  TRACE_QUESTION,
+  traceHere,
+  traceToHost,
+} from '../../trace/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
+import { blockSubsystem } from './block.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { endpointsSubsystem } from './endpoints.ts';
+import { hostFirewallSubsystem } from './host-firewall.ts';
 import { identityLabelsSubsystem } from './identity-labels.ts';
 import { learnedNamesSubsystem } from './learned-names.ts';
 import { networksSubsystem } from './networks.ts';
@@ -27,11 +36,16 @@ export const answersSubsystem = defineSubsystem({
     spanSubsystem,
     endpointsSubsystem,
     requestsSubsystem,
+    hostFirewallSubsystem,
+    blockSubsystem,
   ],
   open: (inputs) => {
     inputs.questions.handle(ENDPOINTS_QUESTION, () => hostEndpoints(inputs));
     inputs.questions.handle(OPEN_QUESTION, () => hostConnections(inputs));
-    inputs.questions.handle(TRACE_QUESTION, (query: HostQuery) => answerTrace(inputs, query));
+    inputs.questions.handle(TRACE_QUESTION, (query: HostQuery) => answerOf(() => traceHere(inputs, query)));
+    inputs.questions.handle(HOST_TRACE_QUESTION, (query: HostQuery) =>
+      answerOf(() => traceToHost(inputs, query)),
+    );
     return {};
   },
 });

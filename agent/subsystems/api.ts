@@ -19,6 +19,8 @@ import { firewallCommandsSubsystem } from './firewall-commands.ts';
 import { floatingSubsystem } from './floating.ts';
 import { flowQueriesSubsystem } from './flow-queries.ts';
 import { historySubsystem } from './history.ts';
+import { hostFirewallSubsystem } from './host-firewall.ts';
+import { hostFlowsSubsystem } from './host-flows.ts';
 import { identitiesSubsystem } from './identities.ts';
 import { identityLabelsSubsystem } from './identity-labels.ts';
 import { learnedNamesSubsystem } from './learned-names.ts';
@@ -63,6 +65,8 @@ export const apiSubsystem = defineSubsystem({
     monitorSubsystem,
     requestsSubsystem,
     historySubsystem,
+    hostFirewallSubsystem,
+    hostFlowsSubsystem,
     dockerDnsSubsystem, // clients take an answer as the sign that the agent works
     flowQueriesSubsystem,
     metricsSubsystem,

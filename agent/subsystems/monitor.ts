@@ -13,6 +13,7 @@ import {
   Monitor,
   monitorStatus,
   ResolvedNames,
+  strangerLimit,
 } from '../../observe/index.ts';
 import type { FlowEvent, FlowNames } from '../../observe/index.ts';
 import { defaultDenyOf } from '../../policy/index.ts';
@@ -206,10 +207,12 @@ function publisher(
 ): (raw: RawEvent) => void {
   const revisionOf = cachedForBatch((generation: number) => revisions.revisionOf(generation));
   const beginBatch = cachedForBatch(() => monitor.onBatch.emit());
+  const admits = strangerLimit();
   return ({ type, decode }) => {
     if (type === EventType.EVENT_TRACE && monitor.readers === 0) return;
     beginBatch(undefined);
     const event = decode() as Event & FlowEvent;
+    if (!admits(event)) return;
     event.revision = revisionOf(event.generation);
     connections.add(event);
     monitor.publish(event);

@@ -5,11 +5,12 @@ import type { AgentState } from '../api/state.ts';
 import type { Cluster } from '../../cluster/index.ts';
 import type { Datapath } from '../../datapath/index.ts';
 import type { Networks } from '../../endpoint/index.ts';
+import type { ClientRecorder, HostFirewall } from '../../firewall/index.ts';
 import type { LearnedNames } from '../../names/index.ts';
 import type { ClusterHosts, Questions } from '../../span/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import { containerNames } from './container-names.ts';
-import { observedTimesOf, suggestionsOf } from '../../suggest/index.ts';
+import { hostSuggestionOf, observedTimesOf, suggestionsOf } from '../../suggest/index.ts';
 
 export const HISTORY_QUESTION = 'history';
 const ANSWER_MS = 10_000;
@@ -22,14 +23,19 @@ interface Sources {
   questions: Questions;
   connections: ConnectionLog;
   history: History;
+  hostFirewall: HostFirewall;
+  hostClients: ClientRecorder;
   cluster: Cluster | undefined;
   hosts: ClusterHosts | undefined;
 }
 
-export function historyCalls(parts: Sources): Pick<AgentState, 'history' | 'suggestions' | 'observedTimes'> {
+export function historyCalls(
+  parts: Sources,
+): Pick<AgentState, 'history' | 'suggestions' | 'hostSuggestion' | 'observedTimes'> {
   return {
     history: (seconds) => clusterHistory(parts, seconds),
     suggestions: (query) => suggestionsOf(parts, query),
+    hostSuggestion: (seconds) => hostSuggestionOf(parts, seconds),
     observedTimes: () => observedTimesOf(parts),
   };
 }

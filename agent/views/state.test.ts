@@ -59,12 +59,14 @@ type Sources = Parameters<typeof createState>[0];
 const parts: Sources = sketchOf<Sources>({
   learnedNames: { all: () => [], refused: () => [] },
   config: { nodeName: 'host1' },
+  hostFirewall: { policy: { isEnforced: false } },
+  blockLists: { check: () => ({ blocked: false }) },
   identities: { get: (id: number) => ({ labels: LABELS.get(id) }), list: () => [] },
   datapath: {
     conntrack: { list: () => Promise.resolve([]) },
     ipcache: {
       rangeOf: (id: number) => (id === RANGE ? '192.0.2.0/24' : undefined),
-      sources: { host: [], nodes: [], cluster: [] },
+      sources: { host: [], floating: [], nodes: [], cluster: [] },
     },
     overlay: { list: () => new Map(), labelsOf: () => undefined },
     hosts: { mtu: () => 1500 },
@@ -86,7 +88,9 @@ const parts: Sources = sketchOf<Sources>({
       context: { mode: 'default', groupOf: () => 2 },
     },
     uplinks: { current: [] },
+    balancer: { frontends: () => [] },
     services: {
+      frontends: () => [],
       list: () => [
         {
           ...{ id: 1, protocol: 'tcp', hostAddress: '0.0.0.0', hostPort: 8080 },

@@ -28,6 +28,8 @@ import type { Endpoints, Networks, PolicyLabels, Runtime } from '../../endpoint/
 import type { Ipam } from '../../ipam/index.ts';
 import type { Store } from '../../kvstore/index.ts';
 import type { Requests } from '../../l7/index.ts';
+import type { BlockLists } from '../../block/index.ts';
+import { type ClientRecorder, type HostFirewall, openHostConnections } from '../../firewall/index.ts';
 import type { LearnedNames } from '../../names/index.ts';
 import type { ConnectionLog, History, Monitor } from '../../observe/index.ts';
 import type { Authority, Renewals, Secrets } from '../../secrets/index.ts';
@@ -80,6 +82,9 @@ interface Sources {
   monitor: Monitor;
   connections: ConnectionLog;
   history: History;
+  hostFirewall: HostFirewall;
+  hostClients: ClientRecorder;
+  blockLists: BlockLists;
   labelsOf: (identity: number) => string[];
   cluster: Cluster | undefined;
   managed: ManagedCluster;
@@ -105,6 +110,7 @@ export function createState(
   checks: Checks = {},
 ): Omit<AgentState, OfOtherViews> {
   const { policy, monitor, labelsOf } = parts;
+  const hostConnections = (): ReturnType<typeof openHostConnections> => openHostConnections(parts.datapath);
   const named = (view: ServiceView): api.Service => namedService(view, parts.config.nodeName);
   return {
     status: () => statusOf(checks, parts.supervisor),
@@ -132,7 +138,7 @@ export function createState(
     importPolicy: (files, options) => importPolicy(parts, files, options),
     deletePolicy: (which, options) => policy.delete(which, options),
     validatePolicy: (files) => validatePolicy(parts, files),
-    previewPolicy: (files, options) => previewOf(parts, policy.plan(files, options)),
+    previewPolicy: (files, options) => previewOf({ ...parts, hostConnections }, policy.plan(files, options)),
     ...historyCalls(parts),
     tracePolicy: (query) => tracePolicy(parts, query),
     waitRevision: (revision, ...limits) => waitForPolicy(parts, revision, ...limits),

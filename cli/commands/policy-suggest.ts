@@ -20,6 +20,7 @@ interface Options extends OutputOptions, OverrideOptions {
   network?: string;
   since: number;
   policy?: boolean;
+  firewall?: boolean;
 }
 
 const nameOf = (name: string): string => (/^\w[-\w.]*$/.test(name) ? name : forShell(name));
@@ -51,6 +52,20 @@ function policyText(all: readonly api.PolicySuggestion[]): string {
     null,
     2,
   )}\n`;
+}
+
+function firewallText({ ingress }: api.PolicySuggestion): string {
+  if (ingress.length === 0)
+    return 'No port has answered a client. Use the host for a while in audit mode, then try again.\n';
+  return `weir firewall set ${textOf(ingress)}\n`;
+}
+
+async function suggestForHost({ io }: Context, client: Client, options: Options): Promise<void> {
+  const query = { seconds: options.since };
+  const found = await client.get<api.PolicySuggestion>('/v1/policy/suggestions/host', query);
+  const coverage = await suggestionCoverage(client, options.since, found.name);
+  for (const line of [...coverage, ...(found.notes ?? [])]) io.err(`weir: ${printable(line)}\n`);
+  await show(io, options, found, options.policy === true ? (one) => policyText([one]) : firewallText);
 }
 
 async function suggest({ io }: Context, client: Client, options: Options): Promise<void> {
@@ -85,6 +100,12 @@ export function addSuggest(group: Command, context: Context): void {
         .argParser(sinceSeconds)
         .default(3_600, '1h'),
     )
+    .addOption(
+      new Option(
+        '--firewall',
+        "write the host firewall's rule, from the clients seen in audit mode",
+      ).conflicts(['network', 'project', 'override', 'composeFile']),
+    )
     .option('--policy', 'print a policy file')
     .addOption(
       new Option(
@@ -93,5 +114,7 @@ export function addSuggest(group: Command, context: Context): void {
       ).conflicts(['policy', 'output']),
     )
     .option('--compose-file <file>', 'the Compose file for --override, if it has another name or folder')
-    .action((options: Options, command: Command) => suggest(context, context.client(command), options));
+    .action((options: Options, command: Command) =>
+      (options.firewall === true ? suggestForHost : suggest)(context, context.client(command), options),
+    );
 }

@@ -91,6 +91,7 @@ function requestOf(options: Options): api.TracedRequest | undefined {
 
 /** Parses the values of --src or --dst: labels, or one endpoint or address. */
 function parseParty(flag: string, texts: string[]): api.TraceParty {
+  if (texts.join() === 'host') return { labels: ['reserved:host'] };
   const parties = texts.map((text): api.TraceParty | undefined => {
     const endpoint = ENDPOINT.exec(text);
     if (endpoint !== null) return { endpoint: endpoint.groups?.['number'] ?? text };
@@ -168,6 +169,7 @@ function human(request: api.TraceRequest, verbose: boolean): (result: api.TraceR
       ...(result.requestRules ?? []).map(requestRuleLine),
       '',
       `Egress verdict: ${result.egress}`,
+      ...(result.firewall ? [`Host firewall verdict: ${result.firewall.verdict}`] : []),
       `Ingress verdict: ${result.ingress}`,
       `Reason: ${result.reason}`,
       ...(result.networks ?? []).map(networkLine),
@@ -213,7 +215,8 @@ export function addTrace(group: Command, context: Context): void {
     .addHelpText(
       'after',
       '\nSource and destination are labels, or one of: container-name:NAME, container-id:PREFIX, docker-endpoint:PREFIX,' +
-        '\nendpoint:NUMBER, reserved:host, reserved:world, an IP address or a CIDR.' +
+        '\nendpoint:NUMBER, host, reserved:world, an IP address or a CIDR.' +
+        '\nIf the destination is the host, --dport is a port of the host, which may be a published one.' +
         '\nThe destination can also be service:NAME; --dport is then a port of the service.' +
         '\nIn a cluster, labels stand for the containers that have them, and the host of each is asked.' +
         '\nOtherwise both are assumed to be on the same network unless a label weir:network=NAME is given.',

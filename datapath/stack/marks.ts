@@ -4,6 +4,8 @@
 export const TABLE = 'weir';
 /** The table of the host firewall, which firewall/ writes. */
 export const HOST_FIREWALL_TABLE = 'weir-firewall';
+/** The tables in which firewall/ notes the host's clients. They drop nothing. */
+export const HOST_CLIENTS_TABLE = 'weir-clients';
 export const OWN_DEVICES = 'weir+';
 /**
  * The bit of the mark for packets to containers that the host forwards only because of weir's rules. The datapath drops

@@ -17,6 +17,7 @@ import {
 import type { Attributes } from '../netlink/attribute.ts';
 import { FLAG } from '../netlink/message.ts';
 import { NetlinkSocket } from '../netlink/socket.ts';
+import { dump } from './dump.ts';
 import { labelBytes } from './expressions.ts';
 import { NETFILTER } from './nftables.ts';
 
@@ -45,10 +46,11 @@ const NAT_PORTS = 3;
 const FILTER = { original: 1, reply: 2, bySource: 1, byProtocol: 1 << 3, byPort: 1 << 5 } as const;
 const STATUS = { replied: 1 << 1, assured: 1 << 2, confirmed: 1 << 3, snat: 1 << 4, dnat: 1 << 5 } as const;
 const TCP = 6;
+const TCP_ESTABLISHED = 3;
 /** State ESTABLISHED. Both ends use SACK, and their windows are not checked, because their scale is not known. */
 const ESTABLISHED = nested(
   ENTRY.state,
-  nested(1, u8(1, 3), bytes(4, Buffer.of(10, 10)), bytes(5, Buffer.of(10, 10))),
+  nested(1, u8(1, TCP_ESTABLISHED), bytes(4, Buffer.of(10, 10)), bytes(5, Buffer.of(10, 10))),
 );
 
 export interface AddressAndPort {
@@ -82,7 +84,7 @@ function endOf(tuple: Attributes, family: Family, side: 'source' | 'destination'
   };
 }
 
-function decode(entry: Attributes, family: Family, label: number): TrackedConnection {
+function decode(entry: Attributes, family: Family, label = 0): TrackedConnection {
   const status = entry.get(ENTRY.status)?.readUInt32BE() ?? 0;
   const [original, reply] = [readNested(entry, ENTRY.original), readNested(entry, ENTRY.reply)];
   return {
@@ -139,6 +141,23 @@ function filterOf(among: Among): Buffer[] {
 function familiesOf(among: Among): Family[] {
   if (among === 'IPv6') return [6];
   return among !== 'all' && 'address' in among ? [4] : [4, 6];
+}
+
+/** Whether both ends have sent, and TCP has not begun to close. */
+function isOpen(entry: Attributes): boolean {
+  const state = readNested(readNested(entry, ENTRY.state), 1).get(1)?.readUInt8() ?? TCP_ESTABLISHED;
+  return state === TCP_ESTABLISHED && ((entry.get(ENTRY.status)?.readUInt32BE() ?? 0) & STATUS.replied) !== 0;
+}
+
+/** Returns the open connections that have ports. Throws KernelError. */
+export function openTrackedConnections(): Omit<TrackedConnection, 'hasLabel'>[] {
+  return familiesOf('all').flatMap((family) => {
+    const body = headerOf(family);
+    return dump(NETFILTER.protocol, { type: MESSAGE.get, body, action: 'list the connections of netfilter' })
+      .map((message) => decodeAttributes(message.subarray(body.length)))
+      .flatMap((entry) => (isOpen(entry) ? decode(entry, family) : []))
+      .filter(({ destination }) => destination.port !== 0);
+  });
 }
 
 /** Methods throw KernelError. */

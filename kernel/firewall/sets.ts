@@ -45,7 +45,8 @@ const HAS_INTERVALS = 4;
 const IS_MAP = 8;
 const IS_DYNAMIC = 0x30; // NFT_SET_TIMEOUT, NFT_SET_EVAL
 const IS_END = 1;
-const DYNAMIC_SIZE = 65_535;
+/** Number of elements that rules can add to a set. */
+export const DYNAMIC_SIZE = 65_535;
 const ELEMENTS = 3;
 const ELEMENT = { key: 1, data: 2, flags: 3 } as const;
 /** An attribute has at most 64 KB. */

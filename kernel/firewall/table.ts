@@ -92,6 +92,11 @@ export class NftTable {
     return !isIntact;
   }
 
+  /** Returns the keys that a set has in the kernel; none if it does not exist. */
+  keysOf(set: NftSet): string[] {
+    return [...readElements(this.#name, set).keys()];
+  }
+
   close(): void {
     this.#socket?.close();
   }

@@ -145,6 +145,17 @@ export class NetlinkSocket {
     }
   }
 
+  /**
+   * Calls `onMessages` from the event loop with each datagram that the kernel sends unasked. The messages are valid
+   * during the call. Dispose the result before the socket is closed.
+   */
+  listen(onMessages: (messages: Message[]) => void): Disposable {
+    return onReadable(this.#fd, () => {
+      const size = libc().recv(this.#fd, this.#datagram, DATAGRAM, MSG_DONTWAIT);
+      if (size > 0) onMessages([...decodeMessages(this.#datagram.subarray(0, size))]);
+    });
+  }
+
   close(): void {
     if (this.#open) closeFd(this.#fd);
     this.#open = false;

@@ -1,15 +1,21 @@
 /** The newest flows of this host. */
-import { type api, Listeners } from '../../base/index.ts';
-import { type FlowKind, flowOf, type Occurrence } from '../occurrence.ts';
-import { timeText } from '../wall-clock.ts';
-import { TextSlots } from './text-slots.ts';
+import { type api, HOST_DROP_REASONS, Listeners } from '../../base/index.ts';
+import type { FlowKind, Occurrence } from '../occurrence.ts';
+import { FlowRing } from './flow-ring.ts';
 
 /** @limit flows | flows that `weir observe` can show | The oldest one is overwritten. */
 const CAPACITY = 16_384;
+/** @limit flows | further flows that the host firewall has denied to outside clients | The oldest one is overwritten. */
+const STRANGERS_CAPACITY = 4_096;
+
+/** Anybody on the internet can cause these flows, at any rate. */
+function isStranger({ reasonCode, source }: FlowKind): boolean {
+  return HOST_DROP_REASONS.has(reasonCode) && source.containerName === undefined;
+}
 
 /**
- * Flows are numbered from 0 in the order in which they were added. A flow becomes an object only when it is read: one
- * that stayed in the log would cost more in garbage collection than all other work on it.
+ * Flows are numbered from 0 in the order in which they were added. The host firewall's flows of outside clients overwrite
+ * only each other, so the numbers of the kept flows may have gaps.
  */
 export class FlowLog {
   /** Called for each flow, up to tens of thousands of times a second. */
@@ -17,20 +23,13 @@ export class FlowLog {
   readonly capacity: number;
   /** Number of events that were lost before they became flows. */
   lost = 0;
-  readonly #kinds: FlowKind[] = [];
-  readonly #paths: TextSlots;
-  readonly #times: BigInt64Array;
-  readonly #sourcePorts: Uint16Array;
-  /** NaN for none. */
-  readonly #latencies: Float64Array;
+  readonly #flows: FlowRing;
+  #strangers: FlowRing | undefined;
   #seen = 0;
 
   constructor(capacity = CAPACITY) {
     this.capacity = capacity;
-    this.#paths = new TextSlots(capacity);
-    this.#times = new BigInt64Array(capacity);
-    this.#sourcePorts = new Uint16Array(capacity);
-    this.#latencies = new Float64Array(capacity);
+    this.#flows = new FlowRing(capacity);
   }
 
   /** Number of all flows so far, and so that of the next one. */
@@ -38,40 +37,40 @@ export class FlowLog {
     return this.#seen;
   }
 
-  /** Number of the oldest flow that is kept. */
+  /** The flows before this number are no longer kept. */
   get oldest(): number {
-    return this.#seen - this.#kinds.length;
+    return this.#flows.hasOverwritten ? this.#flows.after(-1) : 0;
+  }
+
+  /** How many flows are kept. */
+  get size(): number {
+    const strangers = this.#strangers;
+    return this.#flows.size + (strangers ? strangers.size - strangers.countBefore(this.oldest) : 0);
   }
 
   add(kind: FlowKind, occurrence: Occurrence): void {
-    const at = this.#seen++ % this.capacity;
-    this.#kinds[at] = kind;
-    this.#paths.set(at, occurrence.path);
-    this.#times[at] = occurrence.time;
-    this.#sourcePorts[at] = occurrence.sourcePort;
-    this.#latencies[at] = occurrence.latencyMs ?? NaN;
+    const ring = isStranger(kind) ? (this.#strangers ??= new FlowRing(STRANGERS_CAPACITY)) : this.#flows;
+    ring.add(this.#seen++, kind, occurrence);
     this.onFlow.emit(kind, occurrence);
   }
 
   /** Returns undefined if the flow is no longer kept, or does not exist yet. Readers must not change its parts. */
   at(number: number): api.Flow | undefined {
-    if (!this.#has(number)) return undefined;
-    const at = number % this.capacity;
-    const latency = this.#latencies[at]!;
-    return flowOf(this.#kinds[at]!, {
-      time: this.#times[at]!,
-      sourcePort: this.#sourcePorts[at]!,
-      path: this.#paths.get(at),
-      latencyMs: Number.isNaN(latency) ? undefined : latency,
-    });
+    return this.#flows.at(number) ?? this.#strangers?.at(number);
   }
 
   /** Returns only the field `time` of `at`. */
   timeAt(number: number): string | undefined {
-    return this.#has(number) ? timeText(this.#times[number % this.capacity]!) : undefined;
+    return this.#flows.timeAt(number) ?? this.#strangers?.timeAt(number);
   }
 
-  #has(number: number): boolean {
-    return number >= this.oldest && number < this.#seen;
+  /** Returns the number of the next flow that is kept, or else `seen`. */
+  after(number: number): number {
+    return Math.min(this.#flows.after(number), this.#strangers?.after(number) ?? Infinity, this.#seen);
+  }
+
+  /** Returns the number of the previous flow that is kept, or else `oldest`. */
+  before(number: number): number {
+    return Math.max(this.#flows.before(number), this.#strangers?.before(number) ?? -1, this.oldest);
   }
 }

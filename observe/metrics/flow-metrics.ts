@@ -1,5 +1,5 @@
 /** Counts flows by source and destination service, under the names of Hubble's metrics. */
-import { type api, POLICY_DROP_REASONS } from '../../base/index.ts';
+import { type api, HOST_DROP_REASONS, POLICY_DROP_REASONS } from '../../base/index.ts';
 import type { FlowNames } from '../flow.ts';
 import type { FlowKind } from '../occurrence.ts';
 import * as label from './label-values.ts';
@@ -113,7 +113,12 @@ export class FlowMetrics {
     flows.count([from, to, label.TYPES[type], label.subtypeOf(flow), verdict, protocol], count);
     if (type !== 'policy-verdict' && type !== 'drop') return;
     if (isWorld(destination)) world.count([from, to, protocol, verdict], count);
-    if (type === 'policy-verdict' && destination.port !== undefined)
+    // in audit mode, a scan of the host would use up the series
+    if (
+      type === 'policy-verdict' &&
+      destination.port !== undefined &&
+      !HOST_DROP_REASONS.has(flow.reasonCode)
+    )
       ports.count([from, to, protocol, String(destination.port)], count);
   }
 

@@ -152,3 +152,16 @@ test('denials from the history come before the flows that a host still has, each
   assert.deepEqual(await all(b.source, { last: 4 }), [3, 4, 5, 6]);
   assert.deepEqual(await all(a.source, { since: timeAt(2), scope: 'local' }), [3, 5, 6]);
 });
+
+test('a scan of the host overwrites only its own flows, and queries skip the gap', async () => {
+  const { log, source, add } = new Hosts('a').start('a', 4);
+  const { time: _time, summary: _summary, ...kind } = sampleFlow({ node: 'a', reasonCode: 242 });
+  const scan = { ...kind, source: { ip: '198.51.100.7', identity: 2, labels: ['reserved:world'] } };
+  add(1, 2);
+  for (let ms = 3; ms < 20_000; ms++) log.add(scan, occurrenceAt(START + ms, 4242));
+  add(20_000);
+  const flows = await all(source, {});
+  assert.deepEqual([flows.length, flows.slice(0, 3), flows.at(-1)], [4_099, [1, 2, 15_904], 20_000]);
+  assert.deepEqual((await all(source, { last: 4_098 })).slice(0, 2), [2, 15_904]);
+  assert.deepEqual(await all(source, { since: timeAt(19_999) }), [19_999, 20_000]);
+});

@@ -78,8 +78,8 @@ export class ClusterFlows implements FlowSource {
 
   #state(): api.FlowHost {
     const { node, version, log } = this.#options;
-    const { capacity, seen, lost, oldest } = log;
-    const counts = { uptimeSeconds: process.uptime(), kept: seen - oldest, capacity, seen, lost };
+    const { capacity, seen, lost, size } = log;
+    const counts = { uptimeSeconds: process.uptime(), kept: Math.min(size, capacity), capacity, seen, lost };
     const { keptSince } = this.#pages;
     return { node, local: true, state: 'connected', version, ...counts, keptSince };
   }

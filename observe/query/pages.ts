@@ -106,8 +106,9 @@ export class FlowPages {
     const flows: api.Flow[] = [];
     let next = from;
     while (next < stop && flows.length < PAGE_FLOWS) {
-      const flow = log.at(next++)!;
-      if (matches(flow)) flows.push(flow);
+      const flow = log.at(next);
+      if (flow !== undefined && matches(flow)) flows.push(flow);
+      next = Math.min(log.after(next), stop);
       if (performance.now() > deadline) break;
     }
     const lost = Math.max(start.lost, this.#lostBefore(next));
@@ -128,7 +129,7 @@ export class FlowPages {
     const { found, next: oldest } = await this.#findLast(query.last, matches, signal);
     let next = oldest;
     const since = query.since === undefined ? '' : flowTime(query.since);
-    while (next < log.seen && (log.timeAt(next) ?? since) < since) next++;
+    while (next < log.seen && (log.timeAt(next) ?? '') < since) next = log.after(next);
     return { next, lost: this.#lostBefore(next - 1), found };
   }
 
@@ -142,7 +143,9 @@ export class FlowPages {
     if (last === undefined) return { next: log.oldest, found: 0 };
     let [next, found, deadline] = [log.seen, 0, performance.now() + SLICE_MS];
     while (next > log.oldest && found < last) {
-      if (matches(log.at(--next)!)) found++;
+      next = log.before(next);
+      const flow = log.at(next);
+      if (flow !== undefined && matches(flow)) found++;
       if (performance.now() < deadline) continue;
       await setImmediate(undefined, { signal });
       deadline = performance.now() + SLICE_MS;

@@ -16,10 +16,10 @@ const RULE_LABEL = /^(container:weir\.|weir:image-)(in|e)gress=/;
 
 type TraceAnswer = { result: api.TraceResult } | { invalid: api.Error };
 
-/** Returns the answer to TRACE_QUESTION. */
-export function answerTrace(sources: TraceSources, query: HostQuery): TraceAnswer {
+/** Returns the result of a trace as the answer for `askHost`. */
+export async function answerOf(run: () => api.TraceResult | Promise<api.TraceResult>): Promise<TraceAnswer> {
   try {
-    return { result: traceHere(sources, query) };
+    return { result: await run() };
   } catch (error) {
     if (!(error instanceof UserError)) throw error;
     const { code, message, hint } = error;
@@ -31,7 +31,7 @@ export function answerTrace(sources: TraceSources, query: HostQuery): TraceAnswe
  * Returns the strictest result of the containers that fit. Throws UserError for invalid input, and HostError
  * CLUSTER_UNREACHABLE if the host of one of them cannot be asked.
  */
-export async function tracePolicy(sources: TraceSources, asked: ParsedTrace): Promise<api.TraceResult> {
+export async function traceContainers(sources: TraceSources, asked: ParsedTrace): Promise<api.TraceResult> {
   const { backends, ...request } = withBackend(sources, asked);
   const finder = new EndFinder(sources);
   const from = await finder.find(request.source);
@@ -53,6 +53,21 @@ export async function tracePolicy(sources: TraceSources, asked: ParsedTrace): Pr
   }
   const [strictest] = results.toSorted((a, b) => strictness(b) - strictness(a));
   return { ...strictest!, ...(pairs.length > 1 && { pairs: pairs.length }) };
+}
+
+/** Rejects as `traceContainers`. */
+export async function askHost(
+  sources: TraceSources,
+  node: string,
+  question: string,
+  query: HostQuery,
+): Promise<api.TraceResult> {
+  const answer = (await sources.questions.ask(node, question, query, ANSWER_MS).catch((error: unknown) => {
+    throw cannotAsk([{ node, reason: describeError(error) }]);
+  })) as TraceAnswer;
+  if ('result' in answer) return answer.result;
+  const { code, message, hint } = answer.invalid;
+  throw new UserError(code, `${message}, says host ${node}`, hint === undefined ? {} : { hint });
 }
 
 function hasRules({ endpoints: [{ identity }] }: End): boolean {
@@ -149,14 +164,7 @@ class PairTracer {
     if (node === this.#sources.config.nodeName) return traceHere(this.#sources, query);
     const silent = this.#unavailable.filter((host) => host.node === node);
     if (silent.length > 0) throw cannotAsk(silent);
-    const answer = (await this.#sources.questions
-      .ask(node, TRACE_QUESTION, query, ANSWER_MS)
-      .catch((error: unknown) => {
-        throw cannotAsk([{ node, reason: describeError(error) }]);
-      })) as TraceAnswer;
-    if ('result' in answer) return answer.result;
-    const { code, message, hint } = answer.invalid;
-    throw new UserError(code, `${message}, says host ${node}`, hint === undefined ? {} : { hint });
+    return askHost(this.#sources, node, TRACE_QUESTION, query);
   }
 }
 

@@ -22,6 +22,7 @@ const sources = sketchOf<TraceSources>({
     enforcement: { namesOf: (address: string) => (address === '198.51.100.80' ? ['api.example'] : []) },
     ipcache: {
       sources: {
+        floating: [],
         host: ['10.0.0.5', 'fe80::1'],
         nodes: [{ address: '10.0.0.6', host: '10.0.0.6' }],
         cluster: ['10.210.0.0/16'],

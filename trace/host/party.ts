@@ -105,7 +105,8 @@ function labelsAt(sources: TraceSources, text: string): string[] {
   const cidr = parseCidr(text);
   const isAddress = cidr.length === (familyOf(cidr.address) === 4 ? 32 : 128);
   if (!isAddress) return [ADDRESS_LABEL + cidr.text];
-  const { host, nodes, cluster } = sources.datapath.ipcache.sources;
+  const { host, floating, nodes, cluster } = sources.datapath.ipcache.sources;
+  if (floating.includes(cidr.address)) return ['reserved:host'];
   if (!host.includes(cidr.address) && nodes.some(({ address }) => address === cidr.address))
     return ['reserved:remote-node', ADDRESS_LABEL + cidr.text];
   const names = sources.datapath.enforcement.namesOf(cidr.address);

@@ -3,11 +3,19 @@ import type { api } from '../../base/index.ts';
 import { selectEndpoints } from '../../endpoint/index.ts';
 import { NETWORK_LABEL } from '../../identity/index.ts';
 import { endpointViews } from '../../span/index.ts';
+import { withEdge } from '../firewall/edge.ts';
 import type { ParsedTrace, TraceSources } from '../sources.ts';
 import type { TraceQuery } from '../verdict/query.ts';
 import { trace } from '../verdict/trace.ts';
 import { gatewayFactsOf } from './gateway.ts';
-import { isAudited, labelsOfParty, networkOfParty, refusedAddress, resolvedParties } from './party.ts';
+import {
+  endpointsOf,
+  isAudited,
+  labelsOfParty,
+  networkOfParty,
+  refusedAddress,
+  resolvedParties,
+} from './party.ts';
 import { pathOf } from './path.ts';
 import { requestOf } from './request.ts';
 
@@ -49,7 +57,8 @@ function traceOf(sources: TraceSources, request: HostQuery): api.TraceResult {
   const { datapath, networks } = sources;
   const { compiled, context } = datapath.enforcement;
   const endpoints = endpointViews(sources);
-  const source = labelsOfParty(sources, request.source, endpoints);
+  const given = labelsOfParty(sources, request.source, endpoints);
+  const source = request.isMasqueraded ? given.filter((label) => label !== 'reserved:remote-node') : given;
   const destination = labelsOfParty(sources, request.destination, endpoints);
   const internal = new Set(
     networks.list().flatMap(({ name, internal }) => (internal && name !== undefined ? [name] : [])),
@@ -78,11 +87,14 @@ function traceOf(sources: TraceSources, request: HostQuery): api.TraceResult {
     ...gatewayFactsOf(sources, request, endpoints),
     sourceInternal: isInternal(source),
     destinationInternal: isInternal(destination),
-    publishedPorts: publishedPortsOf(sources, request.destination),
+    publishedPorts: request.isPublished ? request.dports : publishedPortsOf(sources, request.destination),
     sourceAudited: isAudited(sources, request.source, endpoints),
     destinationAudited: isAudited(sources, request.destination, endpoints),
   };
-  return trace(compiled, query, context);
+  const addresses = endpointsOf(request.destination, endpoints).flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6]);
+  const isRouted = query.isRouted === true || query.isUnprotected === true;
+  const edge = { ...request, source: given, destination, addresses, isRouted };
+  return withEdge(sources, edge, trace(compiled, query, context));
 }
 
 /**

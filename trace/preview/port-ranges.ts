@@ -1,5 +1,5 @@
 /** Ranges of ports on which two policies are compared. */
-import type { PortSet } from '../../policy/index.ts';
+import type { HostPorts, PortSet } from '../../policy/index.ts';
 
 const LAST_PORT = 65_535;
 
@@ -22,10 +22,19 @@ export interface PortRange {
 
 /** Splits all ports of all protocols into ranges in which every entry matches either all ports or none. */
 export function splitPorts(entries: readonly PortSet[]): PortRange[] {
+  return splitRanges(entries.map(portsOf));
+}
+
+export function portsOf({ protocol, port, portBits }: PortSet): HostPorts {
+  return { protocol, first: port, last: port + 2 ** (16 - portBits) - 1 };
+}
+
+/** The same for entries with ranges of ports. */
+export function splitRanges(entries: readonly HostPorts[]): PortRange[] {
   const startsByProtocol = new Map<number, Set<number>>();
-  for (const { protocol, port, portBits } of entries) {
+  for (const { protocol, first, last } of entries) {
     const starts = startsByProtocol.get(protocol) ?? new Set([0]);
-    startsByProtocol.set(protocol, starts.add(port).add(port + 2 ** (16 - portBits)));
+    startsByProtocol.set(protocol, starts.add(first).add(last + 1));
   }
   const withEntries = [...startsByProtocol.keys()].filter((protocol) => protocol !== 0);
   startsByProtocol.set(0, new Set([0]));

@@ -1,4 +1,4 @@
-/** Calculates what an import would change for the containers of this host and for their live connections. */
+/** Calculates what an import would change for this host, its containers their live connections. */
 import { type api, labelWithoutCredentials } from '../../base/index.ts';
 import type { Connection } from '../../datapath/index.ts';
 import { isCidrIdentity } from '../../identity/index.ts';
@@ -7,6 +7,7 @@ import { compile, isOtherMachine, isOutside, type Peer, type Rule } from '../../
 import { areAuthenticated } from '../host/path.ts';
 import { HostSnapshot } from '../host/snapshot.ts';
 import type { PreviewSources } from '../sources.ts';
+import { hostPreviewOf } from './host-preview.ts';
 import { reportInSteps } from './report.ts';
 import { PolicyComparison, type RequestChange, type VerdictChange } from './verdict-change.ts';
 import { setImmediate } from 'node:timers/promises';
@@ -43,9 +44,11 @@ export async function previewOf(sources: PreviewSources, plan: ImportPlan): Prom
     published: snapshot.published,
     resolved: resolvedOf(sources),
   });
-  const changes = await listOf(comparison.changes(), snapshot, viewOf);
+  const host = await hostPreviewOf(sources, plan, snapshot);
+  const changes = await listOf(chained(host.changes, comparison.changes()), snapshot, viewOf);
   const requestChanges = await listOf(comparison.requestChanges(), snapshot, requestView);
   const { connections, resets } = await compareConnections(sources, comparison, snapshot);
+  for (const connection of host.connections) connections.add(() => connection);
   return {
     revision: plan.revision,
     count: plan.imported.length,
@@ -60,6 +63,10 @@ export async function previewOf(sources: PreviewSources, plan: ImportPlan): Prom
     resets: resets.listed,
     moreResets: resets.more,
   };
+}
+
+function* chained<T>(...parts: Iterable<T>[]): Generator<T> {
+  for (const part of parts) yield* part;
 }
 
 async function listOf<Change extends VerdictChange | RequestChange, View>(

@@ -29,7 +29,7 @@ import type {
 import { decideRequests, portsOf, requestRulesOf } from './request-trace.ts';
 import { type TracePeers, tracePeersOf } from './trace-peers.ts';
 
-const PROTOCOLS = { TCP: [6], UDP: [17], SCTP: [132], ICMP: [1], ICMPv6: [58], ANY: [6, 17, 132] };
+export const PROTOCOLS = { TCP: [6], UDP: [17], SCTP: [132], ICMP: [1], ICMPv6: [58], ANY: [6, 17, 132] };
 
 /**
  * Returns whether policy allows a connection, and why. Uses the same map entries and lookups as the datapath. Throws

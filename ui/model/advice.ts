@@ -3,12 +3,15 @@
 import {
   DROP_AUTH_REQUIRED,
   DROP_DNS_NAME,
+  DROP_HOST_POLICY_DENIED,
+  DROP_HOST_POLICY_DENY,
   DROP_POLICY_DENIED,
   DROP_POLICY_DENY,
 } from '../../base/drop-reasons.ts';
 import type { api } from '../../base/index.ts';
 import { allowanceOf, crossesNetworks, type Direction } from './allowance.ts';
 import { DNS_PORT, hasProxyReason, outcomeOf, portOf, requestOf, ruleName } from './flow-text.ts';
+import { hostAdviceFor } from './host-advice.ts';
 import { partiesOf, refusedName, selectorOf, titleOf, valuesOf } from './party.ts';
 
 /** Drop reasons. */
@@ -30,6 +33,8 @@ export interface Advice {
 
 function denialText(flow: api.Flow, side: string): string {
   const mode = outcomeOf(flow) === 'audited' ? ' Audit mode let it pass.' : '';
+  if (flow.reasonCode === DROP_HOST_POLICY_DENY) return `A deny rule of the host firewall matches.${mode}`;
+  if (flow.reasonCode === DROP_HOST_POLICY_DENIED) return `No rule of the host firewall allows it.${mode}`;
   if (flow.reasonCode === DROP_POLICY_DENY) return `A deny rule for the ${side} matches.${mode}`;
   if (flow.reasonCode === DROP_AUTH_REQUIRED)
     return `A rule for the ${side} requires authentication, which the peer does not have.${mode}`;
@@ -97,7 +102,7 @@ function ruleLabel(flow: api.Flow, direction: Direction): string {
 
 function obstacleOf(flow: api.Flow): string | undefined {
   const { reasonCode } = flow;
-  if (reasonCode === DROP_POLICY_DENY)
+  if (reasonCode === DROP_POLICY_DENY || reasonCode === DROP_HOST_POLICY_DENY)
     return 'A deny rule wins over every label and allow rule. Change or delete it: weir policy get shows it.';
   if (reasonCode === DROP_AUTH_REQUIRED)
     return 'Only peers on the same host or on an encrypted path are authenticated. For containers of other hosts, run weir cluster encryption on. For other peers, change the rule.';
@@ -118,6 +123,7 @@ function rulesFor(flow: api.Flow, direction: Direction): api.Rule[] {
 
 /** For a flow that was denied or audited. */
 export function adviceFor(flow: api.Flow): Advice {
+  if (flow.reasonCode === DROP_HOST_POLICY_DENIED) return hostAdviceFor(flow, ruleLabel(flow, 'ingress'));
   const obstacle = obstacleOf(flow);
   if (obstacle !== undefined) return { notes: [obstacle] };
   const direction = flow.direction === 'egress' ? 'egress' : 'ingress';

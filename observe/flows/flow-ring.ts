@@ -1,0 +1,98 @@
+/** A fixed number of flows, in which a new one overwrites the oldest. */
+import type { api } from '../../base/index.ts';
+import { type FlowKind, flowOf, type Occurrence } from '../occurrence.ts';
+import { timeText } from '../wall-clock.ts';
+import { TextSlots } from './text-slots.ts';
+
+/**
+ * The numbers of its flows grow, but may have gaps. A flow becomes an object only when it is read: one that stayed in
+ * the ring would cost more in garbage collection than all other work on it.
+ */
+export class FlowRing {
+  readonly #capacity: number;
+  readonly #kinds: FlowKind[] = [];
+  readonly #numbers: Float64Array;
+  readonly #paths: TextSlots;
+  readonly #times: BigInt64Array;
+  readonly #sourcePorts: Uint16Array;
+  /** NaN for none. */
+  readonly #latencies: Float64Array;
+  #added = 0;
+
+  constructor(capacity: number) {
+    this.#capacity = capacity;
+    this.#numbers = new Float64Array(capacity);
+    this.#paths = new TextSlots(capacity);
+    this.#times = new BigInt64Array(capacity);
+    this.#sourcePorts = new Uint16Array(capacity);
+    this.#latencies = new Float64Array(capacity);
+  }
+
+  get size(): number {
+    return this.#kinds.length;
+  }
+
+  get hasOverwritten(): boolean {
+    return this.#added > this.#capacity;
+  }
+
+  add(number: number, kind: FlowKind, occurrence: Occurrence): void {
+    const at = this.#added++ % this.#capacity;
+    this.#numbers[at] = number;
+    this.#kinds[at] = kind;
+    this.#paths.set(at, occurrence.path);
+    this.#times[at] = occurrence.time;
+    this.#sourcePorts[at] = occurrence.sourcePort;
+    this.#latencies[at] = occurrence.latencyMs ?? NaN;
+  }
+
+  at(number: number): api.Flow | undefined {
+    const at = this.#slotOf(number);
+    if (at === undefined) return undefined;
+    const latency = this.#latencies[at]!;
+    return flowOf(this.#kinds[at]!, {
+      time: this.#times[at]!,
+      sourcePort: this.#sourcePorts[at]!,
+      path: this.#paths.get(at),
+      latencyMs: Number.isNaN(latency) ? undefined : latency,
+    });
+  }
+
+  timeAt(number: number): string | undefined {
+    const at = this.#slotOf(number);
+    return at === undefined ? undefined : timeText(this.#times[at]!);
+  }
+
+  /** Returns the lowest number above this one; Infinity if there is none. */
+  after(number: number): number {
+    const rank = this.countBefore(number + 1);
+    return rank < this.size ? this.#numbers[this.#slotAt(rank)]! : Infinity;
+  }
+
+  /** Returns the highest number below this one; -1 if there is none. */
+  before(number: number): number {
+    const rank = this.countBefore(number);
+    return rank > 0 ? this.#numbers[this.#slotAt(rank - 1)]! : -1;
+  }
+
+  /** Counts the flows with a lower number. */
+  countBefore(number: number): number {
+    let [low, high] = [0, this.size];
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if (this.#numbers[this.#slotAt(middle)]! < number) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  #slotOf(number: number): number | undefined {
+    const rank = this.countBefore(number);
+    return rank < this.size && this.#numbers[this.#slotAt(rank)] === number ? this.#slotAt(rank) : undefined;
+  }
+
+  /** The oldest flow has the rank 0. */
+  #slotAt(rank: number): number {
+    return (this.#added - this.size + rank) % this.#capacity;
+  }
+}

@@ -1,0 +1,83 @@
+/** Remembers the outside clients that a port of the host has answered, so that a rule can be suggested for it. */
+import { cidrContains, parseCidr } from '../base/index.ts';
+
+export interface HostClient {
+  address: string;
+  /** IANA number. */
+  protocol: number;
+  /** Of the host; for ICMP the type of the request, and 0 for other protocols. */
+  port: number;
+  lastSeen: number;
+}
+
+/** For each port, the newest so many are kept of each private range, and as many of the internet. */
+export const CLIENTS_PER_RANGE = 256;
+/** @limit flows | clients of the host's ports that are kept for suggestions | Those of the port that has been idle the longest are forgotten. */
+const CAPACITY = 10_000;
+const PRIVATE_RANGES = [
+  '10.0.0.0/8',
+  '100.64.0.0/10',
+  '169.254.0.0/16',
+  '172.16.0.0/12',
+  '192.168.0.0/16',
+  'fc00::/7',
+  'fe80::/10',
+].map((text) => parseCidr(text));
+
+/** Returns undefined for an address of the internet. */
+export function privateRangeOf(address: string): string | undefined {
+  const client = parseCidr(address);
+  return PRIVATE_RANGES.find((range) => cidrContains(range, client))?.text;
+}
+
+/** Many clients of one port push out neither those of another port, nor those of a private range. */
+export class HostClients {
+  /** Grows with each change. */
+  changes = 0;
+  /** Time of the last client of a port that was forgotten for lack of room. */
+  evictedUntil = 0;
+  /** By port and range, then by address. Both have the oldest first. */
+  readonly #groups = new Map<string, Map<string, HostClient>>();
+  #size = 0;
+
+  add(client: HostClient): void {
+    const key = `${client.protocol} ${client.port} ${privateRangeOf(client.address)}`;
+    const group = this.#groups.get(key) ?? new Map<string, HostClient>();
+    this.#size -= group.size;
+    group.delete(client.address);
+    group.set(client.address, client);
+    if (group.size > CLIENTS_PER_RANGE) group.delete(group.keys().next().value!);
+    this.#size += group.size;
+    this.#groups.delete(key);
+    this.#groups.set(key, group);
+    this.changes++;
+    if (this.#size > CAPACITY) this.#evict();
+  }
+
+  /** Returns the oldest first. */
+  since(time: number): HostClient[] {
+    return [...this.#groups.values()]
+      .flatMap((group) => [...group.values()].filter(({ lastSeen }) => lastSeen >= time))
+      .toSorted((a, b) => a.lastSeen - b.lastSeen);
+  }
+
+  /** Forgets the clients before a time. */
+  expire(before: number): void {
+    for (const [key, group] of this.#groups) {
+      for (const { address, lastSeen } of group.values()) {
+        if (lastSeen >= before) continue;
+        group.delete(address);
+        this.#size--;
+        this.changes++;
+      }
+      if (group.size === 0) this.#groups.delete(key);
+    }
+  }
+
+  #evict(): void {
+    const [key, group] = this.#groups.entries().next().value!;
+    this.evictedUntil = Math.max(this.evictedUntil, ...[...group.values()].map(({ lastSeen }) => lastSeen));
+    this.#groups.delete(key);
+    this.#size -= group.size;
+  }
+}
