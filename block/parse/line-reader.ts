@@ -5,6 +5,8 @@ import { invalidList, parseEntry } from './entry.ts';
 const COMMENT = /^(?:[#;]|\/\/|$)/;
 /** The first column, which may be a range with spaces, and the second one. */
 const COLUMNS = /^"?([\da-f.:]+\s*-\s*[\da-f]*[.:][^\s,;#|"]*|[^\s,;#|"]*)"?[\s,|]*"?([^\s,;#|"]*)/i;
+/** A prefix length after a space, or a range whose end is only the last number. */
+const TORN = /^[\da-f.:]+\s+(?:\/\s*|-\s*)\d{1,3}(?=$|[\s,;#|])/i;
 /** A cell of CSV, and its separator. */
 const CELL = /\s*(?:"((?:[^"]|"")*)"|([^,;\t|]*))[^,;\t|]*(?:[,;\t|]|$)/g;
 const ADDRESS_TITLE =
@@ -21,12 +23,13 @@ export class LineReader {
 
   /** Returns the prefixes of the next line. Throws UserError BLOCK_LIST_INVALID. */
   read(untrimmed: string): Prefix[] {
-    const line = untrimmed.trim(); // with byte order marks, which joined files have in the middle
+    // `trim` removes byte order marks too, which joined files have in the middle
+    const line = untrimmed.trim().replace(/[–—]/, '-');
     if (this.#column !== undefined) return entryOfRow(cellsOf(untrimmed)[this.#column] ?? '', line);
     if (COMMENT.test(line) || this.#takeHeader(line)) return [];
     if (line.startsWith('{')) return entryOfJson(line);
     const [, first = '', second = ''] = COLUMNS.exec(line) ?? [];
-    const prefixes = parseEntry(first || line);
+    const prefixes = parseEntry(TORN.exec(line)?.[0] ?? (first || line));
     if (second !== '' && tryPrefix(second) !== undefined)
       throw invalidList(
         `"${first}" is followed by "${second}"`,

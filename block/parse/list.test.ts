@@ -34,6 +34,7 @@ const FORMATS: Record<string, string | Buffer> = {
   'UTF-16LE without a mark': Buffer.from(PLAIN, 'utf16le'),
   'UTF-16BE': Buffer.from(`\uFEFF${PLAIN}`, 'utf16le').swap16(),
   ranges: '192.0.2.7-192.0.2.7\n198.51.100.0 - 198.51.100.255 , 000 , name\n',
+  'a range with a typographic dash': '192.0.2.7\n198.51.100.0 – 198.51.100.255\n',
   'host bits and duplicates': '198.51.100.77/24\n192.0.2.7\n::ffff:192.0.2.7\n198.51.100.0/24\n',
 };
 
@@ -62,9 +63,16 @@ const WRONG: [string | Buffer, RegExp][] = [
   ['192.0.2.0\t192.0.2.255\t24', /is followed by "192.0.2.255"/],
   ['192.0.2.0 255.255.255.0', /is followed by/],
   ['start,end,ip\n1,2,', /line 2: ""/],
-  ...['192.0.2.0/33', '192.0.2.0/', '010.0.0.1', '192.0.2', '192.0.2.7:22', 'example.com'].map(
-    (text): [string, RegExp] => [text, /line 1/],
-  ),
+  ...[
+    '192.0.2.0/33',
+    '192.0.2.0 /24',
+    '192.0.2.4 - 9',
+    '192.0.2.0/',
+    '010.0.0.1',
+    '192.0.2',
+    '192.0.2.7:22',
+    'example.com',
+  ].map((text): [string, RegExp] => [text, /line 1/]),
   ['1'.repeat(200_000), /line 1: the line has more than/],
 ];
 

@@ -209,6 +209,8 @@ test('fail2ban bans and unbans with the action, also the client of an open SSH c
       ),
     );
   await expectList(host, 'fail2ban-sshd', '203.0.113.5', '2001:db8::5');
+  const entries = await host.weir('block', 'list', '--list', 'fail2ban-sshd');
+  assert.match(entries, /^203\.0\.113\.5 .*\b(\d|10)m/m, 'it expires with the ban, also without fail2ban');
   await host.run([...client, 'unban', '2001:db8::5']);
   await expectList(host, 'fail2ban-sshd', '203.0.113.5');
   await host.run([...client, 'stop']);
