@@ -1,11 +1,13 @@
 import { type Label, parseLabel } from '../identity/index.ts';
+import { isFirewallRule } from './declared/firewall-rule.ts';
 import { originLabels } from './origin.ts';
 import type { Rule } from './rule.ts';
 
 /**
  * Returns the rule list after an import. Imported rules replace the current rules of the same policy object (kind,
  * network and name) or with the same labels, at the same position. New rules are appended. A rule without labels that
- * is already in the list is not added again. Importing is idempotent.
+ * is already in the list is not added again. Importing is idempotent. `replaceAll` keeps the rules of
+ * `weir firewall set`: they are in no file, so a deployment would open the hosts.
  */
 export function mergeRules(
   current: readonly Rule[],
@@ -19,7 +21,7 @@ export function mergeRules(
     if (!added.has(key)) merged.push(...rules);
     added.add(key);
   };
-  for (const rule of options.replaceAll ? [] : current) {
+  for (const rule of options.replaceAll ? current.filter(isFirewallRule) : current) {
     const replacement = replacements.get(keyOf(rule));
     if (replacement === undefined) merged.push(rule);
     else addOnce(keyOf(rule), replacement);

@@ -55,7 +55,7 @@ const RESTART_MS = 100;
 const JOIN_MS = 5_000;
 /** Time limit for leaving a cluster that may not answer. */
 const LEAVE_MS = 5_000;
-const JOIN_REFUSALS = ['HOST_LOCKOUT', 'FLOATING_EXISTS'];
+const JOIN_REFUSALS = ['HOST_LOCKOUT', 'FIREWALL_LOST', 'FLOATING_EXISTS'];
 const LEAVE = 'leave it first with `weir cluster leave`';
 const RESTORE = `restore its policy with \`weir policy import --replace-all BACKUP\`, or ${LEAVE}`;
 

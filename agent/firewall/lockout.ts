@@ -1,6 +1,6 @@
 /** Refuses changes that would cut an open SSH connection. Each check throws UserError HOST_LOCKOUT. */
 import { isDeepStrictEqual } from 'node:util';
-import { type api, describeError, type Log } from '../../base/index.ts';
+import { type api, describeError, type Log, UserError } from '../../base/index.ts';
 import { HOSTS } from '../../cluster/index.ts';
 import { type Datapath, type HostFacts, masqueradeRanges } from '../../datapath/index.ts';
 import { cutConnections, type FirewallState, type HostFirewall } from '../../firewall/index.ts';
@@ -52,7 +52,7 @@ export class Lockout {
     refuse('the mode enforce', this.#compare({ ...after, policy: hostFirewall.policyOf([]) }, after));
   }
 
-  /** Checks the policy of the cluster with this store. Its hosts will be `remote-node`. */
+  /** Checks the policy of the cluster with this store, whose hosts will be `remote-node`. Also throws FIREWALL_LOST. */
   async checkJoin(shared: Store): Promise<void> {
     const [entry, hosts] = await Promise.all([shared.get(POLICY_KEY), shared.list(HOSTS)]);
     const rules = readState(entry?.value)?.rules;
@@ -65,6 +65,16 @@ export class Lockout {
       isClusterHost: (address) => addresses.includes(address),
     });
     refuse('the policy of the cluster', cut);
+    if (rules !== undefined) this.#requireFirewall(rules);
+  }
+
+  #requireFirewall(rules: readonly Rule[]): void {
+    const { hostFirewall } = this.#parts;
+    const isClosed = hostFirewall.mode === 'enforce' && hostFirewall.policy.isEnforced;
+    if (!isClosed || hostFirewall.policyOf(rules).isEnforced) return;
+    throw new UserError('FIREWALL_LOST', 'the policy of the cluster would open all ports of this host', {
+      hint: 'run `weir firewall set --all-hosts` in the cluster first, or add --force and set the list again',
+    });
   }
 
   checkRestore({ entries }: api.ClusterBackup): void {

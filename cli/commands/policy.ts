@@ -28,7 +28,7 @@ function addImport(group: Command, context: Context): void {
   withChangeOptions(withOutput(group.command('import')))
     .description('import the rules of all files as one policy revision, and show what they select')
     .argument('<source...>', SOURCES)
-    .option('--replace-all', 'replace the whole policy')
+    .option('--replace-all', 'replace the whole policy, except the lists of weir firewall set')
     .option(
       '--dry-run',
       'change nothing, and show for which containers and connections the verdict would change',

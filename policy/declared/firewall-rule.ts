@@ -7,9 +7,15 @@ import { doubtAbout } from './peer-mistakes.ts';
 import type { PeerItem } from './peer-text.ts';
 import { splitItems } from './request-text.ts';
 
+const LABEL = 'weir:firewall=';
+
 /** `host` is the name of a host; undefined stands for all. */
 export function firewallLabel(host: string | undefined): string {
-  return `weir:firewall=${host ?? 'all'}`;
+  return LABEL + (host ?? 'all');
+}
+
+export function isFirewallRule({ labels = [] }: Rule): boolean {
+  return labels.some((label) => label.startsWith(LABEL));
 }
 
 /** Returns the rule, and warnings about items that may mean something else. Throws UserError POLICY_LABEL_INVALID. */

@@ -127,7 +127,8 @@ test('each change that would cut an SSH session is refused, and names it', async
   await refuses(host, ['policy', 'import', file, '--rollback', '60s'], cut);
   await host.weir('firewall', 'set', `[${ADMIN6}]:2222`);
   await host.weir('policy', 'import', file);
-  await refuses(host, ['policy', 'import', file, '--replace-all'], cut);
+  await host.weir('policy', 'import', file, '--replace-all');
+  assert.match(await host.weir('policy', 'get'), /weir:firewall=edge/, 'a deployment keeps the list');
   await refuses(host, ['policy', 'delete', 'weir:firewall=edge'], cut);
   await host.weir('firewall', 'mode', 'audit');
   await host.weir('firewall', 'unset');

@@ -29,6 +29,8 @@ async function hasRule(host: LabHost, text: string): Promise<boolean> {
 
 test("join and restore are refused if the cluster's policy would cut a session", async () => {
   const [, token = ''] = /cluster join (\S+)/.exec(await first.weir('cluster', 'init')) ?? [];
+  await second.weir('firewall', 'set', 'all:443');
+  await refuses(second, ['cluster', 'join', token], /would open all ports of this host/);
   await first.weir('firewall', 'set', '--all-hosts', 'remote-node:22');
   await first.weir('cluster', 'backup', backup);
   {
