@@ -14,6 +14,8 @@ export interface HostFirewallOptions {
   masqueradePorts: nft.PortRange;
   /** Returns the addresses of the other hosts of the cluster. */
   clusterHosts: () => readonly string[];
+  /** Returns the names of the uplinks, and of the bridges that are not Docker's. */
+  exits: () => readonly string[];
   /** Gives the mode to the programs. If it throws, they keep the former one. */
   applyMode: (mode: FirewallMode, host: Host) => void;
   supervisor: Supervisor;
@@ -120,8 +122,8 @@ export class HostFirewall {
     return this.save();
   }
 
-  /** Call it after the hosts of the cluster may have changed. Does not throw. */
-  noteHosts(): void {
+  /** Call it after the hosts of the cluster, or the devices of this one, may have changed. Does not throw. */
+  review(): void {
     if (this.#isRestoring || isDeepStrictEqual(this.#stateOf(this.mode, this.#state.rules), this.#state))
       return;
     void this.commit();
@@ -218,9 +220,19 @@ export class HostFirewall {
   #stateOf(mode: FirewallMode, rules: SavedFirewall['rules']): SavedFirewall {
     const { host, masqueradePorts } = this.#options;
     const clusterHosts = rules.length === 0 ? [] : this.#options.clusterHosts().toSorted();
+    const ownBridges =
+      rules.length === 0 ? [] : this.#options.exits().filter((each) => each.startsWith('br-'));
     const name = rules.every(({ rule }) => selectsHost(rule, host))
       ? host.name
       : (this.host.formerName ?? host.name);
-    return { mode, name, rules, clusterHosts, storePorts: host.storePorts ?? [], masqueradePorts };
+    return {
+      mode,
+      name,
+      rules,
+      clusterHosts,
+      ownBridges,
+      storePorts: host.storePorts ?? [],
+      masqueradePorts,
+    };
   }
 }

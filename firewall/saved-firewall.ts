@@ -19,6 +19,7 @@ export interface SavedFirewall {
   /** Those that select this host. */
   rules: readonly NumberedRule[];
   clusterHosts: readonly string[];
+  ownBridges: readonly string[];
   storePorts: readonly number[];
   masqueradePorts: nft.PortRange;
 }
@@ -54,14 +55,15 @@ export async function writeSaved(stateDir: string, saved: SavedFirewall): Promis
 }
 
 function checked(saved: SavedFirewall, file: string): SavedFirewall {
-  const { mode, rules, clusterHosts, storePorts, masqueradePorts } = saved;
+  const { mode, rules, clusterHosts, ownBridges, storePorts, masqueradePorts } = saved;
   const numbers = [
     ...rules.map(({ number }) => number),
     ...storePorts,
     masqueradePorts.first,
     masqueradePorts.last,
   ];
-  if (!FIREWALL_MODES.includes(mode) || !numbers.every(Number.isInteger) || !clusterHosts.every(tryAddress))
+  const areNames = clusterHosts.every(tryAddress) && ownBridges.every((name) => name.startsWith('br-'));
+  if (!FIREWALL_MODES.includes(mode) || !numbers.every(Number.isInteger) || !areNames)
     throw new Error('a field has a wrong value');
   parsePolicy(JSON.stringify(rules.map(({ rule }) => rule)), file);
   return saved;

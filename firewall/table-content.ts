@@ -13,6 +13,8 @@ export interface TableFacts {
   isAudit: boolean;
   /** Addresses of the other hosts of the cluster. */
   clusterHosts: readonly string[];
+  /** Devices that begin with `br-`, but are not Docker's. */
+  ownBridges: readonly string[];
   masqueradePorts: nft.PortRange;
 }
 
@@ -79,6 +81,34 @@ const HOOKED: readonly NftChain[] = [
   },
 ];
 
+const DOCKER_BRIDGES = ['docker0', 'docker_gwbridge', 'br-+'];
+
+/**
+ * Docker also opens a published port on the container's own address: in its gateway mode `routed`, and always before
+ * version 28. A bridge that it creates while the agent is stopped must be closed too, so these are no list of devices.
+ */
+function bridgeChains({ ownBridges }: TableFacts): NftChain[] {
+  const toBridge = nft.goTo('to-docker-bridge');
+  return [
+    {
+      name: 'forward',
+      base: { hook: 'forward', type: 'filter', priority: BEFORE_DNAT },
+      rules: [
+        ...EXEMPT,
+        [nft.status('dnat'), nft.accept],
+        ...ownBridges.map((name) => [nft.output(name), nft.accept]),
+        ...ownBridges.map((name) => [nft.input(name), toBridge]),
+        ...DOCKER_BRIDGES.map((name) => [nft.input(name), nft.accept]),
+        [toBridge],
+      ],
+    },
+    {
+      name: 'to-docker-bridge',
+      rules: DOCKER_BRIDGES.map((name) => [nft.output(name), nft.goTo('to-host')]),
+    },
+  ];
+}
+
 /** Errors about connections, connections that a helper expects, and replies of DHCP, which conntrack cannot match. */
 const ALWAYS: readonly nft.Rule[] = [
   [nft.state('related'), nft.accept],
@@ -104,7 +134,13 @@ export function tableOf(facts: TableFacts): TableContent {
   const sorting = sortingOf(facts);
   return {
     sets: [...sorting.sets, ...new Map(sets.map((set) => [set.name, set])).values()],
-    chains: [...HOOKED, ...sorting.chains, ...clients.map(chainOf), ...denialChains(facts)],
+    chains: [
+      ...HOOKED,
+      ...bridgeChains(facts),
+      ...sorting.chains,
+      ...clients.map(chainOf),
+      ...denialChains(facts),
+    ],
   };
 }
 

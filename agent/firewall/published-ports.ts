@@ -16,7 +16,7 @@ export interface PublishedSources {
 
 /** `notes` says so if Docker does not answer. */
 export async function publishedOn(parts: PublishedSources): Promise<PortSources & { notes: string[] }> {
-  const notes: string[] = [];
+  const notes = onOwnAddresses(parts);
   const running = await parts.docker.runningContainers().catch((error: unknown) => {
     notes.push(`ports of Docker's bridges may be missing: ${describeError(error)}`);
     return [];
@@ -31,6 +31,19 @@ export async function publishedOn(parts: PublishedSources): Promise<PortSources 
     containers: new Map(running.map(({ id, name }) => [id, name])),
     notes,
   };
+}
+
+/** Returns a note about containers whose gateway mode opens a port on their own address. */
+function onOwnAddresses({ datapath, endpoints }: PublishedSources): string[] {
+  const open = datapath.services.list().filter(({ address, hostAddress }) => address === hostAddress);
+  const names = endpoints
+    .list()
+    .filter(({ key }) => open.some((each) => each.key === key))
+    .map(({ containerName }) => containerName);
+  if (names.length === 0) return [];
+  return [
+    `ports on the own addresses of ${[...new Set(names)].join(', ')} are no ports of the host: restrict them with weir.ingress`,
+  ];
 }
 
 /** A port that is opened on the container's own address is no port of the host. */

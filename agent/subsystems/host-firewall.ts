@@ -18,13 +18,17 @@ export const hostFirewallSubsystem = defineSubsystem({
       stateDir: config.stateDir,
       masqueradePorts: config.masqueradePorts,
       clusterHosts: () => datapath.ipcache.sources.nodes.map(({ address }) => address),
+      exits: () => datapath.uplinks.exits.map(({ name }) => name),
       applyMode: (mode, host) =>
         datapath.enforcement.setHost(mode === 'off' ? undefined : { host, isAudit: mode === 'audit' }),
       supervisor,
       log: log.child('firewall'),
     });
-    datapath.ipcache.onNodes.add(() => hostFirewall.noteHosts());
-    datapath.hostRouting.onChains.add((chains) => hostFirewall.repair(chains));
+    datapath.ipcache.onNodes.add(() => hostFirewall.review());
+    datapath.hostRouting.onChains.add((chains) => {
+      hostFirewall.repair(chains);
+      hostFirewall.review();
+    });
     const status = (): api.Component | undefined => {
       if (hostFirewall.policy.isEnforced) datapath.hostRouting.update();
       return firewallStatus(hostFirewall);

@@ -7,7 +7,7 @@ import { start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
 import { expectPorts, hostRule, toPorts, type Try } from './host-firewall-lab.ts';
 import { WEIR } from './host.ts';
-import { HOST, ROUTER, sh, StackLab } from './host-stack-lab.ts';
+import { HOST, ROUTER, sh, SIDES, StackLab } from './host-stack-lab.ts';
 import { sleep, until } from './run.ts';
 
 const site = new StackLab('host-firewall');
@@ -93,6 +93,18 @@ test('a host without rules has neither a table nor a line in its status', async 
   await expectPorts([...fromRouter(ALL), ping(4), ping(6), discovery('192.168.77.255', PORTS.process)], []);
   assert.doesNotMatch(await tables(), /weir-firewall/);
   assert.equal((await statusOf(host)).components['host-firewall'], undefined);
+});
+
+test("the rules also apply to the own addresses of containers on Docker's bridges", async (host) => {
+  const { address, subnets } = SIDES[0];
+  await sh(site.router, `ip route add ${subnets[0]} via ${HOST[4]}`);
+  await sh(host, `iptables -I DOCKER-USER -d ${address} -j ACCEPT`); // as the gateway mode `routed` does
+  const direct = ['tcp', 'udp'].map((protocol) => attempt(undefined, address, 7, protocol));
+  await setPolicy(host, [hostRule({ toPorts: toPorts(7) })]);
+  await expectPorts(direct, []);
+  await setPolicy(host, [hostRule({ toPorts: toPorts(PORTS.bridge) })]);
+  await expectPorts(fromRouter([PORTS.bridge]), direct);
+  await sh(host, 'iptables -D DOCKER-USER 1');
 });
 
 for (const way of ['kernel', 'direct']) {
