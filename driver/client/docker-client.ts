@@ -319,7 +319,14 @@ export class DockerClient {
 
   /** Returns the running containers with the ports that Docker lists for them. */
   async runningContainers(): Promise<RunningContainer[]> {
-    return runningOf(await withinMs(LIST_MS, (signal) => this.#get('/containers/json', {}, signal)));
+    const [containers, networks, version] = await withinMs(LIST_MS, (signal) =>
+      Promise.all([
+        this.#get('/containers/json', {}, signal),
+        this.#get('/networks', {}, signal),
+        this.majorVersion(signal),
+      ]),
+    );
+    return runningOf({ containers, networks, version });
   }
 
   /**

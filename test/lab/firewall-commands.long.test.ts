@@ -67,7 +67,7 @@ async function isOpen(port: number): Promise<boolean> {
 async function portsOf(host: LabHost): Promise<string[]> {
   const ports = await host.weirJson<api.FirewallPort[]>('firewall', 'status');
   return ports
-    .filter(({ port }) => port < 10_000)
+    .filter(({ port, addresses }) => port < 10_000 && !addresses.some((each) => each.startsWith('172.')))
     .map(
       ({ port, protocol, kind, owner, openTo }) =>
         `${port}/${protocol} ${kind} ${owner}: ${openTo.join(' ')}`,
