@@ -28,14 +28,7 @@ export class LineReader {
     if (this.#column !== undefined) return entryOfRow(cellsOf(untrimmed)[this.#column] ?? '', line);
     if (COMMENT.test(line) || this.#takeHeader(line)) return [];
     if (line.startsWith('{')) return entryOfJson(line);
-    const [, first = '', second = ''] = COLUMNS.exec(line) ?? [];
-    const prefixes = parseEntry(TORN.exec(line)?.[0] ?? (first || line));
-    if (second !== '' && tryPrefix(second) !== undefined)
-      throw invalidList(
-        `"${first}" is followed by "${second}"`,
-        'write one entry in a line, and a range as FIRST-LAST',
-      );
-    return prefixes;
+    return entryOfColumns(line);
   }
 
   #takeHeader(line: string): boolean {
@@ -47,6 +40,17 @@ export class LineReader {
     this.#column = column;
     return true;
   }
+}
+
+function entryOfColumns(line: string): Prefix[] {
+  const [, first = '', second = ''] = COLUMNS.exec(line) ?? [];
+  const prefixes = parseEntry(TORN.exec(line)?.[0] ?? (first || line));
+  if (second !== '' && tryPrefix(second) !== undefined)
+    throw invalidList(
+      `"${first}" is followed by "${second}"`,
+      'write one entry in a line, and a range as FIRST-LAST',
+    );
+  return prefixes;
 }
 
 /** A row that begins with a semicolon is a comment, or has an empty first cell. */
