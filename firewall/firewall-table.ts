@@ -21,6 +21,11 @@ export class FirewallTable {
     this.close();
   }
 
+  /** Costs much less than reading all chains. */
+  exists(): boolean {
+    return readCounters(NAME).size > 0;
+  }
+
   /** Returns what the table has denied since this process has written it. */
   counters(): FirewallCounters {
     const found = readCounters(NAME);

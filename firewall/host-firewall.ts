@@ -140,6 +140,18 @@ export class HostFirewall {
     }
   }
 
+  /** Writes the table again if it is gone, as after `nft flush ruleset`. Does not throw: `repair` reports failures. */
+  restoreIfGone(): void {
+    if (this.#content === undefined || this.#tableProblem !== undefined) return;
+    try {
+      if (this.#table.exists()) return;
+      this.repair();
+      this.#options.log.warn('another program has deleted the host firewall, so it was written again');
+    } catch (error) {
+      this.#tableProblem = describeError(error);
+    }
+  }
+
   /** Writes the file if it is outdated. Never rejects: `fileProblem` has the error. */
   async save(): Promise<void> {
     const run = (): Promise<void> => this.#lock.run('file', () => this.#write());

@@ -25,6 +25,7 @@ export const hostFirewallSubsystem = defineSubsystem({
       log: log.child('firewall'),
     });
     datapath.ipcache.onNodes.add(() => hostFirewall.review());
+    datapath.hostRouting.onNotified.add(() => hostFirewall.restoreIfGone());
     datapath.hostRouting.onChains.add((chains) => {
       hostFirewall.repair(chains);
       hostFirewall.review();

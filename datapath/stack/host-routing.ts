@@ -82,6 +82,8 @@ export class HostRouting {
   readonly onRedirects = new Listeners();
   /** Called with all chains after they may have changed. If a listener throws, the check is repeated. */
   readonly onChains = new Listeners<[readonly Chain[]]>();
+  /** Called at each change of nf_tables, before the pause between two checks. Listeners must be quick, and not throw. */
+  readonly onNotified = new Listeners();
   readonly #options: HostRoutingOptions;
   readonly #tables = new OwnTables();
   readonly #tracked = new TrackedConnections(PUBLISHED);
@@ -115,7 +117,10 @@ export class HostRouting {
   /** Writes the tables, and sets the way of new connections. Until then, those of an earlier process stay in force. */
   start(): void {
     const { isDirect, supervisor } = this.#options;
-    this.#watch = watchPacketFilters(() => this.#task?.wake());
+    this.#watch = watchPacketFilters(() => {
+      this.onNotified.emit();
+      this.#task?.wake();
+    });
     this.#facts = this.#readFacts([]);
     if (isDirect) this.#setFlags(0);
     this.update();

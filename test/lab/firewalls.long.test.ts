@@ -19,6 +19,7 @@ const PLAIN = [
   { name: 'control4', subnet: '172.30.4.0/24', address: '172.30.4.2', port: 8140 },
   { name: 'box4', subnet: '10.210.4.0/24', address: '10.210.4.2', port: 8240 },
 ] as const;
+const FLOATING = '192.168.77.240';
 const CLOSED = { tcp4: false, udp4: false, tcp6: false, udp6: false };
 const OPEN = { tcp4: true, udp4: true, tcp6: true, udp6: true };
 const ONLY_IPV4 = { ...OPEN, tcp6: false, udp6: false };
@@ -43,6 +44,24 @@ async function expectPorts(expected: typeof OPEN): Promise<void> {
 
 async function expectWorld(): Promise<void> {
   for (const { name } of PLAIN) await stack.sees(HOST[4], name, WORLD[4]);
+}
+
+/** The host firewall closes what the other one leaves open, and a floating address works. Both outlast its reload. */
+async function expectEdge(host: LabHost, reload: string): Promise<void> {
+  await host.weir('floating', 'add', 'lan', FLOATING);
+  const labels = ['weir.service=edge:7', 'weir.publish=lan:70:7'];
+  await start(host, 'edge', { network: 'box4', labels, command: ['probe', 'mirror', '7'] });
+  await host.weir('firewall', 'set', 'all:70');
+  await sh(host, reload);
+  await expectPorts(CLOSED);
+  await until(
+    'the floating address answers',
+    async () => (await stack.seen(stack.router, FLOATING, 70)) === ROUTER[4],
+  );
+  await host.weir('firewall', 'unset');
+  await host.docker('rm', '-f', 'edge');
+  await host.weir('service', 'delete', 'edge');
+  await host.weir('floating', 'delete', 'lan');
 }
 
 const forPorts = (command: string): string[] => PLAIN.map(({ port }) => command.replace('PORT', `${port}`));
@@ -123,6 +142,7 @@ test('ufw, alone and with rules for DOCKER-USER as ufw-docker has them', async (
   await expectWorld();
   await sh(host, ...forPorts('ufw allow PORT/tcp'));
   await expectPorts({ ...OPEN, udp6: false });
+  await expectEdge(host, 'ufw reload');
   await sh(host, ...forPorts('ufw delete allow PORT/tcp'));
 
   const rules = [
@@ -167,6 +187,7 @@ test('firewalld: its start, a port of a zone, a reload and the panic mode', asyn
   await expectPorts(ONLY_IPV4);
   await expectWorld();
   assert.equal((await firewallOf(host))?.state, 'ok');
+  await expectEdge(host, 'firewall-cmd --reload');
   await sh(host, ...forPorts('firewall-cmd --add-port PORT/tcp'));
   await expectPorts({ ...OPEN, udp6: false });
   await sh(stack.router, `ip route add ${PLAIN[1].address} via ${HOST[4]}`);

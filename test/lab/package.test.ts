@@ -153,7 +153,12 @@ test(
     await machine.boot();
     assert.ok((await startOf('nftables')) <= (await startOf('weir-firewall')));
     assert.ok((await startOf('weir-firewall')) <= (await startOf('network-pre.target')));
-    for (const step of ['true', 'systemctl reload nftables', 'systemctl restart nftables']) {
+    for (const step of [
+      'true',
+      'systemctl reload nftables',
+      'systemctl restart nftables',
+      'systemctl stop nftables; systemctl start nftables',
+    ]) {
       await sh(step);
       await eventually(async () => assert.match(await sh('nft list tables'), /inet weir-firewall/, step));
     }
