@@ -11,7 +11,7 @@ const LOOSE = new RegExp(
   'i',
 );
 /** A peer alone, with a protocol or the length of a prefix, or a label. */
-const NO_REQUEST = /^[^\s/]*($|\/(tcp|udp|sctp|icmp|\d+)(\s|$)|:\d+\/[a-z]+$)|^[^\s?]*=/i;
+const NO_REQUEST = /^[^\s/]*($|\/(tcp|udp|sctp|icmp|\d+)(\s|$)|\/\d+:\d|:\d+\/[a-z]+$)|^[^\s?]*=/i;
 
 /** Items also come from images, and the time for these patterns grows faster than the length. */
 const MAX_LENGTH = 1000;
