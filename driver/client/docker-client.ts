@@ -98,8 +98,8 @@ const SOCKET_MS = 100;
 
 /** Docker's default time between the stop signal and SIGKILL. */
 const STOP_SECONDS = 10;
-/** Timeout for the details of a container. They take one or two milliseconds if it is not locked. */
-const LOCK_MS = 50;
+/** Timeout if dockerd answers nothing. The order of its answers decides, so a busy host must not reach this. */
+const LOCK_MS = 2_000;
 const LATER_REQUESTS = 3;
 
 /** Values of `--network` for containers without their own network. */
