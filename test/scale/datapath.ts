@@ -94,6 +94,7 @@ export function simulateDatapath({
   const datapath: Partial<Record<keyof Datapath, unknown>> = {
     ...{ policyMap, ipcache, enforcement, endpoints, overlay, balancer, names: new Names(maps.name) },
     ...{ uplinks, hosts, services: { onWanted: new Listeners() }, object: { isMigrating: false } },
+    hostRouting: { onChains: new Listeners(), onNotified: new Listeners() },
     createEndpoint: (spec: EndpointSpec) => endpoints.create(spec),
     activateEndpoint: async (key: string, owner: Owner) => {
       enforcement.addIdentity(owner.identity, owner.labels);
