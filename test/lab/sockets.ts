@@ -62,7 +62,8 @@ export class Client implements Disposable {
 
   /** Resolves to status and body, or to the code of an error. `size` bytes are sent and received in addition. */
   async get(path: string, size = 0): Promise<string> {
-    if (this.socket.destroyed) return 'closed';
+    // a delayed acknowledgement can get the reset before the request does
+    if (this.socket.destroyed) return (this.socket.errored as NodeJS.ErrnoException | null)?.code ?? 'closed';
     const headers = { size, 'content-length': size };
     const outgoing = request({ path, headers, agent: this.#agent, signal: AbortSignal.timeout(20_000) });
     try {
