@@ -63,7 +63,8 @@ export class Client implements Disposable {
   /** Resolves to status and body, or to the code of an error. `size` bytes are sent and received in addition. */
   async get(path: string, size = 0): Promise<string> {
     // a delayed acknowledgement can get the reset before the request does
-    if (this.socket.destroyed) return (this.socket.errored as NodeJS.ErrnoException | null)?.code ?? 'closed';
+    const failure: NodeJS.ErrnoException | null = this.socket.errored;
+    if (this.socket.destroyed) return failure?.code ?? 'closed';
     const headers = { size, 'content-length': size };
     const outgoing = request({ path, headers, agent: this.#agent, signal: AbortSignal.timeout(20_000) });
     try {
