@@ -49,3 +49,4 @@ export { protectEgressRules } from './protect-egress-rules.ts';
 export { HOST_CLIENTS_TABLE, HOST_FIREWALL_TABLE, OWN_DEVICES, PUBLISHED } from './stack/marks.ts';
 export { masqueradeRanges } from './stack/masquerade-rules.ts';
 export type { Frontend } from './service/frontend.ts';
+export { type LinkRoute, SandboxLink } from './endpoint/sandbox-link.ts';

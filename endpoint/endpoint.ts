@@ -2,10 +2,10 @@
 import { UserError } from '../base/index.ts';
 import { RESERVED } from '../identity/index.ts';
 import type { Attachment, Container, EndpointSpec, Owner, PublishedPort } from './contract.ts';
-import type { EndpointRequest } from './requests.ts';
+import type { EndpointRequest, Owned } from './requests.ts';
 
-export interface Endpoint {
-  /** Docker's endpoint id; new at every start of the container. */
+export interface Endpoint extends Owned {
+  /** Docker's endpoint id, which is new at every start of the container, or the key of another runtime. */
   key: string;
   networkId: string;
   /** At least one of both addresses is set. */
@@ -58,7 +58,7 @@ export function addressesOf({ ipv4, ipv6 }: Pick<Endpoint, 'ipv4' | 'ipv6'>): st
 export type EndpointState = 'creating' | 'waiting-for-identity' | 'ready' | 'disconnecting' | 'restoring';
 
 /** A copy of an endpoint's data for other parts of the agent. */
-export interface EndpointView {
+export interface EndpointView extends Owned {
   key: string;
   endpointId?: number;
   hostInterface?: string;
@@ -95,6 +95,10 @@ function problemOf({ state, routeProblem, problem = routeProblem }: Endpoint): P
   return state === 'joined' && problem !== undefined ? { problem } : {};
 }
 
+export function ownedBy({ runtime }: Owned): Owned {
+  return runtime === undefined ? {} : { runtime };
+}
+
 const UNKNOWN: Container = { id: '', name: '', labels: {}, networks: [] };
 
 export function viewOf(endpoint: Endpoint, networkName: string): EndpointView {
@@ -106,6 +110,7 @@ export function viewOf(endpoint: Endpoint, networkName: string): EndpointView {
   };
   return {
     key,
+    ...ownedBy(endpoint),
     ...interfaces,
     networkId,
     network: networkName,

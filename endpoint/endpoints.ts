@@ -87,7 +87,7 @@ export class Endpoints {
       await this.#extend(request);
       const endpoint = this.#table.add(request);
       await this.#steps.withRollback(
-        () => allFinished([this.#table.persist(endpoint), this.#attach(endpoint)]),
+        () => allFinished([this.#table.persist(endpoint), this.#attach(endpoint, request.peer)]),
         () => this.#drop(endpoint),
       );
       return endpoint.mac;
@@ -98,10 +98,10 @@ export class Endpoints {
    * Assigns an identity to the endpoint and activates it in the datapath. If it rejects, the endpoint stays as it was
    * created.
    */
-  join({ networkId, endpointId, sandbox }: JoinRequest): Promise<Joined> {
+  join({ networkId, endpointId, sandbox, container }: JoinRequest): Promise<Joined> {
     return this.#calls.run(endpointId, async () => {
       const endpoint = this.#table.get(endpointId, networkId);
-      if (endpoint.state !== 'joined') await this.#enterSandbox(endpoint, sandbox);
+      if (endpoint.state !== 'joined') await this.#enterSandbox(endpoint, sandbox, container);
       else if (endpoint.sandbox !== sandbox) {
         throw new UserError(
           'ENDPOINT_BUSY',
@@ -307,12 +307,14 @@ export class Endpoints {
     for (const sandbox of sandboxesOf(members)) await this.#updateRoutes(sandbox);
   }
 
-  async #attach(endpoint: Endpoint): Promise<void> {
+  async #attach(endpoint: Endpoint, peer?: EndpointRequest['peer']): Promise<void> {
     const { datapath, networks } = this.#options;
-    endpoint.attachment = await datapath.createEndpoint(specOf(endpoint, networks.spec(endpoint.networkId)));
+    const spec = specOf(endpoint, networks.spec(endpoint.networkId));
+    endpoint.attachment = await datapath.createEndpoint(peer === undefined ? spec : { ...spec, peer });
   }
 
-  async #enterSandbox(endpoint: Endpoint, sandbox: string): Promise<void> {
+  async #enterSandbox(endpoint: Endpoint, sandbox: string, container?: Container): Promise<void> {
+    if (container !== undefined) endpoint.container = container;
     await this.#identify(endpoint, sandbox);
     await this.#steps.withRollback(
       async () => {

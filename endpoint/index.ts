@@ -24,6 +24,12 @@ export type {
 export type { FamilyRouting } from './container-routes.ts';
 export type { EndpointState, EndpointView } from './endpoint.ts';
 export { Endpoints, type EndpointsOptions, type Joined } from './endpoints.ts';
+export * from './image-labels.ts';
+export { parseMac } from './mac.ts';
+export * from './network-options.ts';
+export { OwnNetworks } from './own-networks.ts';
+export { isOfDocker } from './requests.ts';
+export { RuntimeNetworks } from './runtime-networks.ts';
 export type { DockerNetworkSpec, NetworkSpecs } from './network-specs.ts';
 export { type Network, Networks } from './networks.ts';
 export { PolicyLabels } from './policy-labels.ts';

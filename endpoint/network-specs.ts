@@ -29,4 +29,6 @@ export interface NetworkSpecs {
   overlapping(subnets: readonly string[]): Promise<string[]>;
   /** Rejects if the network has containers. */
   remove(id: string): Promise<void>;
+  /** Whether Docker lacks a network that `create` would give to it now. */
+  isMissingInDocker?(id: string): boolean;
 }

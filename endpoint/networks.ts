@@ -1,6 +1,6 @@
 /**
- * The Docker networks that use weir, in memory and in the store. Docker does not send their names to a driver; they
- * come from its API later.
+ * The networks of weir, in memory and in the store. Docker does not send their names to a driver; they come from its API
+ * later.
  */
 import {
   cidrContains,
@@ -15,11 +15,12 @@ import type { Outside, Subnet } from '../datapath/index.ts';
 import type { PolicyTexts } from '../policy/index.ts';
 import type { NetworkSpec, Records } from './contract.ts';
 import { outsideOf, type OutsideOptions } from './outside.ts';
-import type { NetworkOptions } from './requests.ts';
-import type { NetworkRequest } from './requests.ts';
+import type { DockerNetworkSpec } from './network-specs.ts';
+import { isOfDocker, type NetworkOptions, type NetworkRequest, type Owned } from './requests.ts';
 
 export interface Network
   extends
+    Owned,
     OutsideOptions,
     Pick<
       NetworkOptions,
@@ -41,7 +42,14 @@ export interface Network
   /** Records of versions without published ports contain "refuse", which has the same effect as "publish". */
   ports: 'publish' | 'ignore' | 'refuse';
   mtu?: number;
+  /** The settings of a network that was created without Docker. */
+  spec?: DockerNetworkSpec;
+  /** Docker has removed it. It stays until the containers of other runtimes have left. */
+  isLeft?: true;
 }
+
+/** The owner of the networks that no container runtime has created. */
+export const OWN_RUNTIME = 'weir';
 
 /** A stored network. The network group is called `space` there. */
 type NetworkRecord = Omit<Network, 'group'> & { space: number };
@@ -114,6 +122,18 @@ export class Networks {
       await this.#records.delete(PREFIX + id);
       this.#byId.delete(id);
       this.#since.delete(id);
+      this.onChange.emit();
+    });
+  }
+
+  /** Keeps a network that Docker removes. Durable when it resolves. Does nothing for other networks. */
+  takeOver(id: string): Promise<void> {
+    return this.#locks.run(id, async () => {
+      const network = this.#byId.get(id);
+      if (network === undefined || !isOfDocker(network)) return;
+      const change = { runtime: OWN_RUNTIME, isLeft: true } as const;
+      await this.#persist({ ...network, ...change });
+      Object.assign(network, change);
       this.onChange.emit();
     });
   }
@@ -264,13 +284,14 @@ export class Networks {
     return this.#records.put(PREFIX + network.id, record);
   }
 
-  #plan({ id, internal, options, pools, gateways }: NetworkRequest): Network {
+  #plan({ id, internal, options, pools, gateways, own }: NetworkRequest): Network {
     const network: Network = {
       id,
       internal,
       pools,
       group: options.isolation === 'none' ? COMMON_GROUP : this.#freeGroup(),
       ...options,
+      ...own,
     };
     if (gateways.ipv4 !== undefined) network.gateway4 = gateways.ipv4;
     if (gateways.ipv6 !== undefined) network.gateway6 = gateways.ipv6;

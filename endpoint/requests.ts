@@ -2,7 +2,18 @@
 import type { Family } from '../base/index.ts';
 import type { GatewayMode } from '../datapath/index.ts';
 import type { PolicyTexts } from '../policy/index.ts';
-import type { PortRequest } from './contract.ts';
+import type { Container, EndpointSpec, PortRequest } from './contract.ts';
+import type { DockerNetworkSpec } from './network-specs.ts';
+
+/** A network or an endpoint. Only the runtime that owns it cleans it up. */
+export interface Owned {
+  /** Missing for Docker. */
+  runtime?: string;
+}
+
+export function isOfDocker({ runtime }: Owned): boolean {
+  return runtime === undefined;
+}
 
 export interface NetworkOptions {
   /** `none` puts the network into one network group with all other networks that have this option. */
@@ -39,6 +50,8 @@ export interface NetworkRequest {
   pools: string[];
   /** Gateways from --gateway or from the IPAM driver. */
   gateways: { ipv4?: string; ipv6?: string };
+  /** Set for a network that Docker does not have. */
+  own?: { name: string; runtime: string; spec: DockerNetworkSpec };
 }
 
 /** Addresses of an endpoint, at least one, with their on-link subnets. */
@@ -49,7 +62,7 @@ export interface EndpointAddresses {
   onLink6?: string;
 }
 
-export interface EndpointRequest {
+export interface EndpointRequest extends Owned, Pick<EndpointSpec, 'peer'> {
   networkId: string;
   endpointId: string;
   addresses: EndpointAddresses;
@@ -67,4 +80,6 @@ export interface JoinRequest {
   networkId: string;
   endpointId: string;
   sandbox: string;
+  /** Missing if the runtime has to be asked for it. */
+  container?: Container;
 }

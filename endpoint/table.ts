@@ -1,7 +1,7 @@
 /** Keeps all endpoints of this host in memory and in the store. */
 import { UserError } from '../base/index.ts';
 import type { Records } from './contract.ts';
-import { addressesOf, type Endpoint, type EndpointRecord, recordOf } from './endpoint.ts';
+import { addressesOf, type Endpoint, type EndpointRecord, ownedBy, recordOf } from './endpoint.ts';
 import { macOfAddress } from './mac.ts';
 import type { EndpointRequest } from './requests.ts';
 
@@ -61,11 +61,13 @@ export class EndpointTable {
   }
 
   /** Adds a new endpoint to the table without storing it. Throws UserError ADDRESS_IN_USE. */
-  add({ endpointId, networkId, mac, addresses }: EndpointRequest): Endpoint {
+  add(request: EndpointRequest): Endpoint {
+    const { endpointId, networkId, mac, addresses } = request;
     const own = addressesOf(addresses);
     for (const address of own) this.#requireUnused(address);
     const endpoint: Endpoint = {
       key: endpointId,
+      ...ownedBy(request),
       networkId,
       ...addresses,
       mac: mac ?? macOfAddress(own[0] ?? ''),

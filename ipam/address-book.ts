@@ -93,7 +93,7 @@ export class AddressBook {
   /**
    * Allocates a specific address. Durable when it resolves. Rejects with UserError ADDRESS_IN_USE or ADDRESS_RESERVED.
    */
-  async hold(block: AddressBlock, address: string, pool: Pool): Promise<string> {
+  async hold(block: AddressBlock, address: string, pool: Pool, owner?: AddressOwner): Promise<string> {
     const number = numberOf(address);
     await this.#freeing.get(number)?.catch(() => undefined);
     if (block.isReserved(number)) {
@@ -104,7 +104,7 @@ export class AddressBook {
     }
     if (block.holders(number)?.[pool.addressSpace] !== undefined)
       throw new UserError('ADDRESS_IN_USE', `address ${address} is in use${this.#byWhom(number)}`);
-    return this.#hold(block, number, pool);
+    return this.#hold(block, number, pool, owner);
   }
 
   #byWhom(number: bigint): string {

@@ -7,7 +7,7 @@ import type { AddressBook } from './address-book.ts';
 import type { AddressOwner } from './address-claims.ts';
 import { addressOf, commonRange, numberOf, rangeOf, upperHalfOf } from './address-number.ts';
 import type { NumberRange } from './address-number.ts';
-import type { IpamOptions } from './contract.ts';
+import type { AddressRequest, IpamOptions } from './contract.ts';
 import { exhausted, unknownPool } from './pool-error.ts';
 import type { Pool } from './pool-id.ts';
 import type { PoolRegistry } from './pool-registry.ts';
@@ -17,6 +17,8 @@ import type { SwarmReplay } from './swarm-replay.ts';
 const GROW_MS = 1_000;
 
 type Sources = Required<Pick<IpamOptions, 'claims' | 'reclaim' | 'slices'>>;
+
+type Claimant = Pick<AddressRequest, 'containerName' | 'owner'>;
 
 export interface AllocatorOptions {
   book: AddressBook;
@@ -66,17 +68,17 @@ export class Allocator {
   }
 
   /** Allocates the address `wanted`, or any if it is "". */
-  async allocate(pool: Pool, wanted: string, containerName?: string): Promise<string> {
+  async allocate(pool: Pool, wanted: string, { containerName, owner }: Claimant = {}): Promise<string> {
     if (wanted !== '') {
       const address = this.#inside(pool, wanted);
       if (this.#sources.slices.of(pool.cidr.text) !== undefined)
         await this.#sources.slices.extendTo(pool.cidr.text, address);
-      return this.#allocateNamed(pool, address);
+      return this.#allocateNamed(pool, address, owner);
     }
     // A swarm manager requests addresses for tasks that have no container yet.
     const claims =
       pool.addressSpace === 'local' ? await this.#sources.claims(pool.cidr.text, containerName) : undefined;
-    return this.#next(pool, claims ?? UNKNOWN);
+    return this.#next(pool, { ...(claims ?? UNKNOWN), ...(owner && { claimant: owner }) });
   }
 
   /** Allocates an address for a service. */
@@ -141,12 +143,12 @@ export class Allocator {
     return this.#book.take(pool, { block, ranges }, claims);
   }
 
-  async #allocateNamed(pool: Pool, address: string): Promise<string> {
+  async #allocateNamed(pool: Pool, address: string, owner?: AddressOwner): Promise<string> {
     const block = this.#pools.blockOf(pool);
     const holder = pool.addressSpace === 'global' ? block.holders(numberOf(address))?.global : undefined;
     if (holder !== undefined && this.#replay.takeAddress(address, holder))
       await this.#book.free(address, 'global', holder); // the pool of this request allocates it below
-    return this.#book.hold(block, address, pool);
+    return this.#book.hold(block, address, pool, owner);
   }
 
   #inside(pool: Pool, text: string): string {

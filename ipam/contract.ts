@@ -1,7 +1,7 @@
 /** Requests and responses of the IPAM, and what it needs from other parts of the agent. */
 import type { Cidr, Clock } from '../base/index.ts';
 import type { Store } from '../kvstore/index.ts';
-import type { ClaimsSource } from './address-claims.ts';
+import type { AddressOwner, ClaimsSource } from './address-claims.ts';
 import type { ClusterRange, HostRoute, RouteConflict } from './pool-registry.ts';
 
 export interface IpamOptions {
@@ -18,6 +18,8 @@ export interface IpamOptions {
   claims?: ClaimsSource;
   /** Called when a subnet is full. Resolves to whether it has released an address of a service. */
   reclaim?: (subnet: string) => Promise<boolean>;
+  /** Called before Docker's pool or its gateway is released. Resolves to whether another runtime needs them. */
+  isNeeded?: (subnet: string) => Promise<boolean>;
   /** Resolves to the major version of dockerd. */
   dockerVersion?: () => Promise<number>;
   /** In a cluster: the slices of subnets that several hosts use. */
@@ -45,6 +47,8 @@ export interface PoolRequest {
   subnet: string;
   range: string;
   ipv6: boolean;
+  /** The owner of the pool; missing for Docker. */
+  runtime?: string;
 }
 
 export interface PoolResponse {
@@ -61,6 +65,8 @@ export interface AddressRequest {
   isGateway: boolean;
   /** Undefined before Docker 29. */
   containerName?: string;
+  /** The container, if its runtime knows it before the request. */
+  owner?: AddressOwner;
 }
 
 /** A row of `weir ipam list`: one subnet of a pool. */

@@ -1,4 +1,4 @@
-/** Implements Docker's requests for pools and addresses. */
+/** Implements the requests of container runtimes for pools and addresses. */
 import { addressBits, cidrContains, parseAddress, parseCidr, systemClock } from '../base/index.ts';
 import type { Cidr } from '../base/index.ts';
 import { AddressBook } from './address-book.ts';
@@ -37,6 +37,7 @@ export class Ipam {
   claims: ClaimsSource;
   reclaim: (subnet: string) => Promise<boolean>;
   dockerVersion: () => Promise<number>;
+  readonly #isNeeded: (subnet: string) => Promise<boolean>;
   slices: SubnetSlices;
   /** Returns the prefixes that the host routes, without weir's own routes. */
   readonly hostRoutes: () => Cidr[];
@@ -51,6 +52,7 @@ export class Ipam {
     this.claims = options.claims ?? (() => Promise.resolve(undefined));
     this.reclaim = options.reclaim ?? (() => Promise.resolve(false));
     this.dockerVersion = options.dockerVersion ?? (() => Promise.resolve(0));
+    this.#isNeeded = options.isNeeded ?? (() => Promise.resolve(false));
     this.slices = options.slices ?? NO_SLICES;
     this.hostRoutes = hostRoutes;
     this.#book = new AddressBook(store, clock);
@@ -95,7 +97,10 @@ export class Ipam {
    */
   async requestPool(request: PoolRequest): Promise<PoolResponse> {
     const wanted = wantedLength(request.subnet);
-    const length = wanted !== undefined && (await this.dockerVersion()) >= SIZES_SINCE ? wanted : undefined;
+    const { runtime } = request;
+    const takesSizes = async (): Promise<boolean> =>
+      runtime !== undefined || (await this.dockerVersion()) >= SIZES_SINCE;
+    const length = wanted !== undefined && (await takesSizes()) ? wanted : undefined;
     const pool = newPool(parsePoolRequest(request, this.#pools, length));
     const { cidr } = pool;
     if (this.#pools.isShared(pool))
@@ -106,7 +111,8 @@ export class Ipam {
       };
     const id = this.#replay.takePool(pool);
     if (id !== undefined) return { id, cidr: cidr.text };
-    await this.#pools.open(pool, request.subnet === '' || length === 0 ? { grows: true } : {});
+    const grows = request.subnet === '' || length === 0;
+    await this.#pools.open(pool, { ...(grows && { grows }), ...(runtime !== undefined && { runtime }) });
     return { id: pool.id, cidr: cidr.text };
   }
 
@@ -114,11 +120,12 @@ export class Ipam {
    * Allocates an address. Returns it with the prefix length of its subnet, or as a host prefix if several networks
    * share the subnet. A container gets its previous address back.
    */
-  async requestAddress({ poolId, address, isGateway, containerName }: AddressRequest): Promise<string> {
+  async requestAddress({ poolId, address, isGateway, ...claimant }: AddressRequest): Promise<string> {
+    if (claimant.owner !== undefined) claimant.containerName = NO_CONTAINER;
     const pool = this.#allocator.find(poolId);
     const granted = isGateway
       ? await this.#allocator.gateway(pool, address)
-      : await this.#allocator.allocate(pool, address, containerName);
+      : await this.#allocator.allocate(pool, address, claimant);
     this.#leaks.confirm(granted, poolId);
     if (this.#pools.find(poolId) === undefined) {
       await this.#book.free(granted, pool.addressSpace, poolId); // the pool was released during the request
@@ -183,15 +190,16 @@ export class Ipam {
     const pool = parsePoolId(poolId);
     const freed = parseAddress(address);
     if (pool === undefined) return;
+    if (freed === this.#pools.gatewayOf(pool) && (await this.#isNeeded(pool.cidr.text))) return;
     await this.#leaks.release(allocationKey(freed, poolId), () =>
       this.#book.free(freed, pool.addressSpace, poolId),
     );
   }
 
-  /** Removes a pool and frees its addresses. Does nothing if the pool does not exist. */
+  /** Removes a pool and frees its addresses. Does nothing if the pool does not exist, or another runtime needs it. */
   async releasePool(poolId: string): Promise<void> {
     const pool = parsePoolId(poolId);
-    if (pool === undefined) return;
+    if (pool === undefined || (await this.#isNeeded(pool.cidr.text))) return;
     const free = async (): Promise<void> => {
       const allocated = [...this.#book.held()].filter(({ holders }) => holders[pool.addressSpace] === poolId);
       await Promise.all(allocated.map(({ address }) => this.#book.free(address, pool.addressSpace, poolId)));
@@ -204,6 +212,20 @@ export class Ipam {
     const lost = [...this.#book.held()].filter(({ address }) => addresses.includes(address));
     for (const { address, holders } of lost)
       if (holders.local !== undefined) await this.#book.free(address, 'local', holders.local);
+  }
+
+  /** Returns the pools in which containers of any runtime can get addresses. */
+  pools(): { id: string; subnet: string; isOfDocker: boolean }[] {
+    return this.#pools
+      .all()
+      .filter((pool) => pool.addressSpace === 'local' && !this.#pools.isShared(pool))
+      .map((pool) => ({ id: pool.id, subnet: pool.cidr.text, isOfDocker: this.#pools.isOfDocker(pool) }));
+  }
+
+  /** Returns the allocated addresses of a container. */
+  addressesOf(containerId: string): string[] {
+    const all = Array.from(this.#book.held(), ({ address }) => address);
+    return all.filter((address) => this.#book.ownerOf(address)?.id === containerId);
   }
 
   /** Returns every subnet of every pool. A pool that swarm has in both address spaces is listed once. */
@@ -242,7 +264,7 @@ export class Ipam {
     this.#leaks.confirmAll();
     return {
       addresses: addresses.map(({ address }) => address),
-      subnets: pools.map(({ cidr }) => cidr.text),
+      subnets: pools.filter(({ id }) => this.#pools.find(id) === undefined).map(({ cidr }) => cidr.text),
     };
   }
 }

@@ -21,11 +21,14 @@ export class Leaks {
     return this.#unconfirmed.size > 0;
   }
 
-  /** Lets `find` check everything that is allocated now. */
+  /** Lets `find` check everything that is allocated now in Docker's pools. */
   expect(): void {
-    for (const { id } of this.#pools.all()) this.#unconfirmed.add(id);
+    const pools = this.#pools.all();
+    const others = new Set(pools.filter((pool) => !this.#pools.isOfDocker(pool)).map(({ id }) => id));
+    for (const { id } of pools) if (!others.has(id)) this.#unconfirmed.add(id);
     for (const { address, holders } of this.#book.held())
-      for (const poolId of Object.values(holders)) this.#unconfirmed.add(allocationKey(address, poolId));
+      for (const poolId of Object.values(holders))
+        if (!others.has(poolId)) this.#unconfirmed.add(allocationKey(address, poolId));
   }
 
   /** Notes that Docker has an address and its pool. */

@@ -37,6 +37,8 @@ export interface PoolRecord {
   /** Whether the pool gets further subnets when it is full. */
   grows?: true;
   further?: string[];
+  /** The owner of the pool; missing for Docker. */
+  runtime?: string;
 }
 
 export interface PoolRegistryOptions {
@@ -113,6 +115,10 @@ export class PoolRegistry {
 
   gatewayOf(pool: Pool): string | undefined {
     return this.isShared(pool) ? firstAddress(pool.cidr) : this.#records.get(pool.id)?.gateway;
+  }
+
+  isOfDocker(pool: Pool): boolean {
+    return this.#records.get(pool.id)?.runtime === undefined;
   }
 
   async setGateway(pool: Pool, gateway: string): Promise<void> {

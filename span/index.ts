@@ -28,3 +28,4 @@ export {
   type HostEndpoints,
 } from './endpoint-views.ts';
 export { addressOfNode, type AddressSources, hasAddress } from './node-address.ts';
+export type { ConfiguredContainers } from './definitions/network-users.ts';

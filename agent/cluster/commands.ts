@@ -28,8 +28,7 @@ import { openEtcdMembership } from '../../kvstore/index.ts';
 import type { EtcdMember, EtcdMembership, Store } from '../../kvstore/index.ts';
 import { hostAndPort } from '../config/value.ts';
 import type { Datapath } from '../../datapath/index.ts';
-import type { DockerClient } from '../../driver/index.ts';
-import type { Networks } from '../../endpoint/index.ts';
+import type { Networks, NetworkSpecs } from '../../endpoint/index.ts';
 import type { ServiceRegistry } from '../../service/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import type { Lockout } from '../firewall/lockout.ts';
@@ -70,7 +69,7 @@ interface Sources {
   lockout?: Lockout;
   networks: Networks;
   services: ServiceRegistry;
-  docker: DockerClient;
+  networkSpecs: NetworkSpecs;
   cluster: Cluster | undefined;
   managed: ManagedCluster;
   containers: ClusterContainers | undefined;
@@ -146,7 +145,7 @@ export class ClusterCommands {
 
   join(request: api.JoinRequest): Promise<api.JoinedCluster> {
     return this.#alone(async () => {
-      const { docker, lockout, log, managed, networks, policy, store: local } = this.#parts;
+      const { lockout, log, managed, networks, networkSpecs, policy, store: local } = this.#parts;
       this.#requireNone();
       const admitted = await this.#apply(request);
       const { urls, cluster, node, address } = admitted.membership;
@@ -161,7 +160,7 @@ export class ClusterCommands {
         await takeReserved(store, { id, name: node });
         // the host has its claims now, so only a warning is lost
         replacedRules = await policy.countReplaced(store).catch(() => 0);
-        await removeStaleCopies({ shared: store, networks, docker: docker.networkSpecs, log });
+        await removeStaleCopies({ shared: store, networks, docker: networkSpecs, log });
       } catch (cause) {
         if (isUnreadable(cause) || (cause instanceof UserError && JOIN_REFUSALS.includes(cause.code)))
           throw cause;

@@ -4,8 +4,7 @@ import type { api, Log } from '../../base/index.ts';
 import { isEvicted, readmit, watchEviction } from '../../cluster/index.ts';
 import type { Store, Watch } from '../../kvstore/index.ts';
 import type { Datapath } from '../../datapath/index.ts';
-import type { DockerClient } from '../../driver/index.ts';
-import type { Endpoints, Networks } from '../../endpoint/index.ts';
+import type { Endpoints, Networks, NetworkSpecs } from '../../endpoint/index.ts';
 import type { ServiceRegistry } from '../../service/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import type { PolicyRepository } from '../policy/repository.ts';
@@ -34,7 +33,7 @@ interface Sources {
   networks: Networks;
   services: ServiceRegistry;
   endpoints: Endpoints;
-  docker: DockerClient;
+  networkSpecs: NetworkSpecs;
   cluster: Cluster | undefined;
   managed: ManagedCluster;
   containers: ClusterContainers | undefined;

@@ -3,8 +3,7 @@ import { backgroundTasks } from '../../base/index.ts';
 import type { Subsystem, Task, TaskOptions, Log } from '../../base/index.ts';
 import type { Watch, Store } from '../../kvstore/index.ts';
 import type { Datapath } from '../../datapath/index.ts';
-import type { AddressClaimants, DockerClient } from '../../driver/index.ts';
-import type { Endpoints, Networks } from '../../endpoint/index.ts';
+import type { Endpoints, Networks, NetworkSpecs } from '../../endpoint/index.ts';
 import type { IdentityAllocator } from '../../identity/index.ts';
 import type { Ipam } from '../../ipam/index.ts';
 import type { ServiceCommands, ServiceRegistry } from '../../service/index.ts';
@@ -16,6 +15,7 @@ import {
   openDefinitions,
   type ClusterContainers,
   type ClusterHosts,
+  type ConfiguredContainers,
   type Encryption,
 } from '../../span/index.ts';
 import { nodeFacts } from './node.ts';
@@ -43,8 +43,8 @@ interface Sources {
   services: ServiceRegistry;
   serviceCommands: ServiceCommands;
   endpoints: Endpoints;
-  docker: DockerClient;
-  claimants: AddressClaimants;
+  networkSpecs: NetworkSpecs;
+  networkUsers: ConfiguredContainers;
   cluster: Cluster | undefined;
   managed: ManagedCluster;
   containers: ClusterContainers | undefined;
@@ -60,7 +60,7 @@ export function openClusterSync(environment: Environment, parts: Sources): Subsy
   }
   const { nodes, store } = cluster;
   const span = { ...parts, ...spanOptions(environment, parts, cluster), containers };
-  const definitions = openDefinitions({ ...span, networkSpecs: parts.docker.networkSpecs });
+  const definitions = openDefinitions({ ...span, claimants: parts.networkUsers });
   const problems = (): string[] => [
     ...definitions.problems(),
     ...containers.announcements.problems,

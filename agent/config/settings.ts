@@ -30,6 +30,8 @@ import { BLOCK } from './block.ts';
 import { uniqueLocalPrefix } from './unique-local.ts';
 import { proxyExceptions, proxyUrl, syntheticRange } from './upstream-proxy.ts';
 
+export const DOCKER_SOCKET = '/var/run/docker.sock';
+
 const CLUSTER_NAME = 'default';
 
 export interface Setting<T> {
@@ -179,7 +181,7 @@ const SYSTEM = {
     '/run/docker/plugins/weir.sock',
     socketPath,
   ),
-  dockerSocket: setting('<path>', "socket of Docker's API", '/var/run/docker.sock', socketPath),
+  dockerSocket: setting('<path>', "socket of Docker's API", DOCKER_SOCKET, socketPath),
   dockerApiProxy: setting(
     '<on|off>',
     "serve Docker's API with the ports of weir networks, as docker.sock in --run-dir",

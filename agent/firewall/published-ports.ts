@@ -12,13 +12,14 @@ export interface PublishedSources {
   endpoints: Endpoints;
   services: ServiceRegistry;
   docker: DockerClient;
+  hasDocker: () => boolean;
 }
 
 /** `notes` says so if Docker does not answer. */
 export async function publishedOn(parts: PublishedSources): Promise<PortSources & { notes: string[] }> {
   const notes = onOwnAddresses(parts);
   const running = await parts.docker.runningContainers().catch((error: unknown) => {
-    notes.push(`ports of Docker's bridges may be missing: ${describeError(error)}`);
+    if (parts.hasDocker()) notes.push(`ports of Docker's bridges may be missing: ${describeError(error)}`);
     return [];
   });
   const ofDocker = running.flatMap(({ name, ports }) =>

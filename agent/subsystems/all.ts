@@ -1,6 +1,7 @@
 import type { SubsystemDefinition } from '../subsystem.ts';
 import { answersSubsystem } from './answers.ts';
 import { clusterSyncSubsystem, encryptionReportsSubsystem } from './cluster-tasks.ts';
+import { cniSubsystem } from './cni.ts';
 import { dockerEventsSubsystem } from './docker-events.ts';
 import { dockerLookupsSubsystem } from './docker-lookups.ts';
 import { handoverSubsystem } from './handover.ts';
@@ -15,6 +16,7 @@ export const SUBSYSTEMS: readonly SubsystemDefinition[] = [
   answersSubsystem,
   dockerEventsSubsystem,
   dockerLookupsSubsystem,
+  cniSubsystem,
   serviceTasksSubsystem,
   handoverSubsystem,
   clusterSyncSubsystem,

@@ -27,6 +27,7 @@ import { learnedNamesSubsystem } from './learned-names.ts';
 import { metricsSubsystem } from './metrics.ts';
 import { monitorSubsystem } from './monitor.ts';
 import { networksSubsystem } from './networks.ts';
+import { ownNetworksSubsystem } from './own-networks.ts';
 import { policyLabelsSubsystem } from './policy-labels.ts';
 import { policySubsystem } from './policy.ts';
 import { presetsSubsystem } from './presets.ts';
@@ -62,6 +63,7 @@ export const apiSubsystem = defineSubsystem({
     dockerSubsystem,
     runtimeSubsystem,
     endpointsSubsystem,
+    ownNetworksSubsystem,
     monitorSubsystem,
     requestsSubsystem,
     historySubsystem,

@@ -5,13 +5,12 @@ import { openClusterSync } from '../cluster/sync.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { clusterSubsystem } from './cluster.ts';
 import { datapathSubsystem } from './datapath.ts';
-import { dockerAddressesSubsystem } from './docker-addresses.ts';
 import { dockerPluginSubsystem } from './docker-plugin.ts';
-import { dockerSubsystem } from './docker.ts';
 import { encryptionSubsystem } from './encryption.ts';
 import { endpointsSubsystem } from './endpoints.ts';
 import { identitiesSubsystem } from './identities.ts';
 import { networksSubsystem } from './networks.ts';
+import { ownNetworksSubsystem } from './own-networks.ts';
 import { peerChannelSubsystem } from './peer-channel.ts';
 import { policySubsystem } from './policy.ts';
 import { recordsSubsystem } from './records.ts';
@@ -39,8 +38,7 @@ export const clusterSyncSubsystem = defineSubsystem({
     encryptionSubsystem,
     spanSubsystem,
     endpointsSubsystem,
-    dockerSubsystem,
-    dockerAddressesSubsystem,
+    ownNetworksSubsystem,
     dockerPluginSubsystem, // creates networks through Docker, and must not keep Docker waiting for etcd
     peerChannelSubsystem, // this host publishes the key of its channel
     probesSubsystem, // and that it answers probes

@@ -21,10 +21,11 @@ export const dockerEventsSubsystem = defineSubsystem({
     dockerServicesSubsystem,
     readySubsystem, // it starts and removes endpoints as the plugin does
   ],
-  open: ({ log, supervisor, docker, files, claimants, networks, endpoints, ipam, states }) => {
+  open: ({ log, supervisor, docker, hasDocker, files, claimants, networks, endpoints, ipam, states }) => {
     const labels = new LabelSync({ docker, labels: docker.labels, supervisor, log: log.child('driver') });
     const reconciler = new Reconciler({
       docker,
+      hasDocker,
       networks,
       endpoints,
       onConnect: () => {
@@ -42,7 +43,7 @@ export const dockerEventsSubsystem = defineSubsystem({
     });
     const tasks = backgroundTasks(supervisor, [
       checkDockerFiles({ docker, files }),
-      releaseLostAddresses({ docker, ipam, endpoints, log: log.child('ipam') }),
+      releaseLostAddresses({ docker, hasDocker, ipam, endpoints, log: log.child('ipam') }),
     ]);
     const serve = (): void => {
       reconciler.start();

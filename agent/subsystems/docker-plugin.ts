@@ -19,6 +19,7 @@ import { dockerLabelsSubsystem } from './docker-labels.ts';
 import { dockerSocketSubsystem } from './docker-socket.ts';
 import { endpointsSubsystem } from './endpoints.ts';
 import { networksSubsystem } from './networks.ts';
+import { ownNetworksSubsystem } from './own-networks.ts';
 import { presetsSubsystem } from './presets.ts';
 import { readySubsystem } from './ready.ts';
 
@@ -29,6 +30,7 @@ export const dockerPluginSubsystem = defineSubsystem({
     networksSubsystem,
     presetsSubsystem,
     endpointsSubsystem,
+    ownNetworksSubsystem, // it keeps a network that Docker removes for the containers of other runtimes
     readySubsystem,
     dockerDnsSubsystem,
     dockerLabelsSubsystem,

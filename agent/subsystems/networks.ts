@@ -1,4 +1,4 @@
-/** Docker networks that use weir, with their subnets and addresses. */
+/** The networks of weir, with their subnets and addresses. */
 import { Listeners, monotonicClock } from '../../base/index.ts';
 import { Networks } from '../../endpoint/index.ts';
 import type { ClaimsSource, IpamOptions } from '../../ipam/index.ts';
@@ -16,6 +16,8 @@ export class AddressEvents {
   readonly onRequest = new Listeners<Parameters<ClaimsSource>, ReturnType<ClaimsSource>>();
   /** Called when a subnet is full. A listener resolves to whether it has released an address. */
   readonly onFull = new Listeners<[subnet: string], Promise<boolean>>();
+  /** Called before Docker releases a pool. A listener resolves to whether another runtime needs it. */
+  readonly onRelease = new Listeners<[subnet: string], Promise<boolean>>();
   /** Called when a subnet is requested by its size. A listener resolves to the major version of dockerd. */
   readonly onSizedSubnet = new Listeners<[], Promise<number>>();
 }
@@ -37,6 +39,7 @@ export const networksSubsystem = defineSubsystem({
         log: log.child('ipam'),
         claims: async (subnet, container) => addressEvents.onRequest.emit(subnet, container)[0],
         reclaim: async (subnet) => addressEvents.onFull.emit(subnet)[0] ?? false,
+        isNeeded: async (subnet) => addressEvents.onRelease.emit(subnet)[0] ?? false,
         dockerVersion: async () => addressEvents.onSizedSubnet.emit()[0] ?? 0,
         ...(cluster && sharedSubnets(cluster, networks)),
       });

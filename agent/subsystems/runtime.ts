@@ -1,16 +1,21 @@
-/** Chooses the container runtime. Subsystems that need only this one work with any runtime. */
+/** Knows the containers of all runtimes. Subsystems that need only this one work with any of them. */
 import { dirname, join } from 'node:path';
+import { AttachmentTable } from '../../cni/index.ts';
 import { DockerRuntime } from '../../driver/index.ts';
-import type { Runtime } from '../../endpoint/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { dockerSubsystem } from './docker.ts';
+import { storeSubsystem } from './store.ts';
 
 export const runtimeSubsystem = defineSubsystem({
   name: 'container runtime',
-  needs: [dockerSubsystem],
-  open: ({ config, docker, files }) => {
+  needs: [storeSubsystem, dockerSubsystem],
+  open: async ({ config, store, docker, files }) => {
     const namespaces = join(dirname(config.dockerSocket), 'docker/netns');
-    const runtime: Runtime = new DockerRuntime({ docker, files, namespaces });
-    return { runtime };
+    const attachmentTable = new AttachmentTable(store);
+    await attachmentTable.load();
+    return {
+      runtime: attachmentTable.before(new DockerRuntime({ docker, files, namespaces })),
+      attachmentTable,
+    };
   },
 });

@@ -24,7 +24,7 @@ import { clusterConnections } from './open-connections.ts';
 import { optionsOf, setAudit } from './endpoint-options.ts';
 import type { Cluster, ManagedCluster } from '../../cluster/index.ts';
 import type { DockerClient, DockerFiles } from '../../driver/index.ts';
-import type { Endpoints, Networks, PolicyLabels, Runtime } from '../../endpoint/index.ts';
+import type { Endpoints, Networks, NetworkSpecs, PolicyLabels, Runtime } from '../../endpoint/index.ts';
 import type { Ipam } from '../../ipam/index.ts';
 import type { Store } from '../../kvstore/index.ts';
 import type { Requests } from '../../l7/index.ts';
@@ -76,6 +76,7 @@ interface Sources {
   endpoints: Endpoints;
   runtime: Runtime;
   docker: DockerClient;
+  networkSpecs: NetworkSpecs;
   files: DockerFiles;
   requests: Requests;
   questions: Questions;

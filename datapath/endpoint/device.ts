@@ -1,4 +1,5 @@
 /** Manages the veth pairs of endpoints, with their programs, addresses, routes and neighbour entries. */
+import { closeSync, openSync } from 'node:fs';
 import { addressBits, familyOf, IPV6_MTU } from '../../base/index.ts';
 import type { Family, Log } from '../../base/index.ts';
 import type { DatapathObject } from '../../bpf/index.ts';
@@ -41,6 +42,8 @@ interface Pair {
   mtu: number;
   /** Whether its network connects containers of several hosts. */
   isSpanned: boolean;
+  /** Path of the network namespace of the container's side. Default: that of the host. */
+  namespace?: string | undefined;
 }
 
 /** Device and addresses of an endpoint. */
@@ -69,12 +72,19 @@ export class EndpointDevices {
   }
 
   /** Creates a veth pair, with both ends down. Returns the index of the host side. */
-  create({ isSpanned, ...pair }: Pair): number {
+  create({ isSpanned, namespace, ...pair }: Pair): number {
     const { netlink, localSegments: isOn } = this.#options;
     // the same subnet has containers of other hosts, which cannot receive larger segments
     const isLocal = isOn && !isSpanned;
     const sizes = { hostMtu: hostMtuOf(pair.mtu), ...(isLocal && localSegments(pair.mtu)) };
-    return netlink.createVeth({ ...pair, ...sizes, withoutLinkLocal: true }).index;
+    const options = { ...pair, ...sizes, withoutLinkLocal: true };
+    if (namespace === undefined) return netlink.createVeth(options).index;
+    const namespaceFd = openSync(namespace, 'r');
+    try {
+      return netlink.createVeth({ ...options, namespaceFd }).index;
+    } finally {
+      closeSync(namespaceFd);
+    }
   }
 
   /** Returns the host side of an existing veth pair. */

@@ -23,6 +23,8 @@ export interface EndpointSpec {
   mac: string;
   /** Its number before a restart, which it keeps. */
   endpointId?: number;
+  /** Where its interface is created, and with which name. Default: on the host, from where the runtime moves it. */
+  peer?: { namespace: string; name: string };
 }
 
 /** The number of an endpoint and the interfaces of its veth pair. */
@@ -284,15 +286,22 @@ export class EndpointTable {
   async #make(spec: EndpointSpec): Promise<Attachment> {
     const { devices, mtu } = this.#options;
     const names = namesOf(this.#nextId());
-    const { hostInterface: name, containerInterface: peer } = names;
+    const { namespace, name: peer = names.containerInterface } = spec.peer ?? {};
     const gatewayMac = randomMac();
     let endpoint: Endpoint | undefined;
     try {
       const { isSpanned = false, mtu: fixed = mtu(isSpanned) } = spec.network;
       const usable = usableMtu(fixed, defined(spec.ipv4, spec.ipv6));
-      const pair = { name, peer, mac: gatewayMac, peerMac: spec.mac, mtu: usable, isSpanned };
+      const pair = {
+        name: names.hostInterface,
+        peer,
+        mac: gatewayMac,
+        peerMac: spec.mac,
+        mtu: usable,
+        isSpanned,
+      };
       endpoint = this.#endpointOf(spec, names, {
-        ifindex: devices.create(pair),
+        ifindex: devices.create({ ...pair, ...(namespace !== undefined && { namespace }) }),
         gatewayMac,
         mtu: pair.mtu,
       });

@@ -18,6 +18,8 @@ export interface LostAddressesOptions {
   docker: Pick<DockerClient, 'snapshot'>;
   ipam: Pick<Ipam, 'reconcile' | 'hasUnconfirmed'>;
   endpoints: Pick<Endpoints, 'list'>;
+  /** Whether this host has Docker. Default: it has. */
+  hasDocker?: () => boolean;
   log: Log;
 }
 
@@ -25,9 +27,10 @@ export interface LostAddressesOptions {
  * Returns the task. It runs first when Docker's retries are over, then every minute while there are unconfirmed
  * addresses.
  */
-export function releaseLostAddresses({ docker, ipam, endpoints, log }: LostAddressesOptions): TaskOptions {
+export function releaseLostAddresses(options: LostAddressesOptions): TaskOptions {
+  const { docker, ipam, endpoints, log, hasDocker = () => true } = options;
   const run = async (signal: AbortSignal): Promise<void> => {
-    if (!ipam.hasUnconfirmed) return;
+    if (!ipam.hasUnconfirmed || !hasDocker()) return;
     const takeSnapshot = (limit: AbortSignal): ReturnType<typeof docker.snapshot> => docker.snapshot(limit);
     const { subnets, addresses } = await withinMs(REQUEST_MS, takeSnapshot, signal);
     const own = endpoints.list().flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6].filter(Boolean));

@@ -4,6 +4,7 @@
  */
 import { describeError, type Log, type Supervisor, type Task } from '../../base/index.ts';
 import type { DockerClient, DockerEvent, DockerNetwork, DockerEndpoint } from './docker-client.ts';
+import { isOfDocker } from '../../endpoint/index.ts';
 import type { EndpointView, Endpoints, Network, Networks } from '../../endpoint/index.ts';
 import { deleteNetwork } from '../plugin/network-driver.ts';
 import { withinMs } from './time-limit.ts';
@@ -14,6 +15,8 @@ export interface ReconcilerOptions {
   endpoints: Endpoints;
   log: Log;
   supervisor: Supervisor;
+  /** Whether this host has Docker. Default: it has. */
+  hasDocker?: () => boolean;
   /** Called when events start to arrive: earlier ones may have been missed. */
   onConnect?: () => void;
   /** Called for each event about a container. */
@@ -48,11 +51,12 @@ export class Reconciler {
 
   /** Starts to watch Docker. Does not wait for it. */
   start(): void {
-    const { supervisor } = this.#options;
+    const { supervisor, hasDocker = () => true } = this.#options;
     const retry = { maxRetryMs: MAX_PAUSE_MS };
-    const compare = (): Promise<number> => this.#compareAll();
+    const compare = async (): Promise<number> => (hasDocker() ? this.#compareAll() : IDLE_MS);
     this.#comparing = supervisor.start({ name: 'compare endpoints with Docker', run: compare, ...retry });
-    const watch = (_signal: AbortSignal, works: () => void): Promise<void> => this.#watch(works);
+    const watch = async (_signal: AbortSignal, works: () => void): Promise<number | void> =>
+      hasDocker() ? this.#watch(works) : MAX_PAUSE_MS;
     const name = 'watch Docker events';
     this.#watching = supervisor.start({ name, everyMs: MIN_PAUSE_MS, run: watch, ...retry });
   }
@@ -75,7 +79,10 @@ export class Reconciler {
   async reconcile(): Promise<boolean> {
     const { docker, networks, endpoints } = this.#options;
     // Reads weir's lists before Docker's, so that a network or endpoint that is created meanwhile is not removed.
-    const known = { networks: networks.list(), endpoints: endpoints.list() };
+    const known = {
+      networks: networks.list().filter(isOfDocker),
+      endpoints: endpoints.list().filter(isOfDocker),
+    };
     const present = new Map(
       (await this.#request((signal) => docker.networks(signal))).map((network) => [network.id, network]),
     );
@@ -242,6 +249,7 @@ export class Reconciler {
   #isIncomplete(networkId?: string): boolean {
     const ours = this.#options.endpoints
       .list()
+      .filter(isOfDocker)
       .filter((endpoint) => networkId === undefined || endpoint.networkId === networkId);
     return ours.some((endpoint) => endpoint.state !== 'ready');
   }

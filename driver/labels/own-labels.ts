@@ -4,7 +4,6 @@
  * to a new build.
  */
 import { describeError, HostError, KeyedLock, type Log } from '../../base/index.ts';
-import type { Container, Records } from '../../endpoint/index.ts';
 import {
   configuresWeir,
   confirmedKeys,
@@ -12,8 +11,8 @@ import {
   isOfManager,
   needsImage,
   ownKeys,
-} from './image-labels.ts';
-import type { CountedLabels, ImageLabelsMode, Labels } from './image-labels.ts';
+} from '../../endpoint/index.ts';
+import type { Container, CountedLabels, ImageLabelsMode, Labels, Records } from '../../endpoint/index.ts';
 
 const PREFIX = 'own-labels/';
 

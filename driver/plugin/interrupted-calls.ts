@@ -4,7 +4,7 @@
  */
 import { describeError } from '../../base/index.ts';
 import type { Log } from '../../base/index.ts';
-import type { Endpoints } from '../../endpoint/index.ts';
+import { type Endpoints, isOfDocker } from '../../endpoint/index.ts';
 import type { Ipam } from '../../ipam/index.ts';
 
 export interface InterruptedCallsOptions {
@@ -19,7 +19,7 @@ export interface InterruptedCallsOptions {
  */
 export async function removeInterrupted({ ipam, endpoints, log }: InterruptedCallsOptions): Promise<void> {
   ipam.expectLeaks();
-  for (const { key, state, ipv4, ipv6 } of endpoints.list())
+  for (const { key, state, ipv4, ipv6 } of endpoints.list().filter(isOfDocker))
     if (state === 'creating')
       try {
         await endpoints.remove(key);

@@ -7,8 +7,8 @@ import {
   pluginHandler,
   UserError,
 } from '../../base/index.ts';
-import type { Endpoints, Networks } from '../../endpoint/index.ts';
-import { checkPolicyTexts, type PolicyTexts, type Presets } from '../../policy/index.ts';
+import { isOfDocker, requireConditions } from '../../endpoint/index.ts';
+import type { Endpoints, EndpointView, NetworkConditions, Networks } from '../../endpoint/index.ts';
 import { checkEndpointOptions } from './options.ts';
 import { joinResponse } from './join-response.ts';
 import { parsePortRequests } from './port-request.ts';
@@ -20,13 +20,11 @@ import {
   parseNetworkRequest,
 } from './request.ts';
 
-export interface NetworkDriverOptions extends PluginContext {
+export interface NetworkDriverOptions extends PluginContext, NetworkConditions {
   networks: Networks;
   endpoints: Endpoints;
   /** Local: each host has its own networks. Global: swarm managers create networks and allocate their addresses. */
   scope?: 'local' | 'global';
-  /** Whether networks can span several hosts. Default: false. */
-  isClustered?: boolean;
   /** Whether a subnet is a pool of weir's IPAM driver. Default: every subnet is. */
   hasPool?: (subnet: string) => boolean;
   /**
@@ -34,8 +32,6 @@ export interface NetworkDriverOptions extends PluginContext {
    * later.
    */
   onStarting?: () => void;
-  /** Returns the presets that the options of a new network may contain. Default: every name is accepted. */
-  presets?: () => Promise<Presets>;
 }
 
 /** Returns the router for all NetworkDriver calls. `pluginHandler` in base describes error responses. */
@@ -50,24 +46,13 @@ export function createNetworkDriver(options: NetworkDriverOptions): Router {
 
 type Methods = Record<string, (body: PluginBody) => object | Promise<object>>;
 
-async function checkPresets(
-  texts: PolicyTexts | undefined,
-  { presets }: NetworkDriverOptions,
-): Promise<void> {
-  if (texts !== undefined) checkPolicyTexts(texts, 'option', await presets?.());
-}
-
 function networkMethods(options: NetworkDriverOptions): Methods {
   const { networks, endpoints, scope = 'local', isClustered = false, hasPool = () => true, log } = options;
   return {
     GetCapabilities: () => ({ Scope: scope, ConnectivityScope: 'global' }),
     CreateNetwork: async (body) => {
       const request = parseNetworkRequest(body);
-      await checkPresets(request.options.policy, options);
-      if (request.options.isSpanned === true && !isClustered)
-        throw new UserError('NO_CLUSTER', 'weir.span=cluster: this host belongs to no cluster', {
-          hint: 'run `weir cluster init` or `weir cluster join`, see docs/guides/cluster.md',
-        });
+      await requireConditions(request.options, options);
       if (request.options.isSpanned === true && scope === 'local' && !request.pools.every(hasPool))
         throw new UserError(
           'IPAM_REQUIRED',
@@ -136,9 +121,13 @@ function endpointMethods({ endpoints, log, onStarting }: NetworkDriverOptions): 
   };
 }
 
-/** Removes a network with its remaining endpoints. Idempotent. */
+/**
+ * Removes a network of Docker with its remaining endpoints. While containers of other runtimes use it, it stays for them.
+ * Idempotent.
+ */
 export async function deleteNetwork(networks: Networks, endpoints: Endpoints, id: string): Promise<void> {
-  const left = endpoints.list().filter((endpoint) => endpoint.networkId === id);
-  for (const endpoint of left) await endpoints.remove(endpoint.key);
-  await networks.remove(id);
+  const members = (): EndpointView[] => endpoints.list().filter((endpoint) => endpoint.networkId === id);
+  for (const endpoint of members().filter(isOfDocker)) await endpoints.remove(endpoint.key);
+  if (members().length > 0) await networks.takeOver(id);
+  else if (isOfDocker(networks.find(id) ?? {})) await networks.remove(id);
 }

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { checkEndpointOptions, parseNetworkOptions } from './options.ts';
+import { parseNetworkOptions } from '../../endpoint/index.ts';
+import { checkEndpointOptions } from './options.ts';
 
 const good: { name: string; given: Record<string, string>; expected: object }[] = [
   { name: 'defaults', given: {}, expected: { isolation: 'network', ports: 'publish' } },

@@ -15,6 +15,7 @@ import {
   tryAddress,
   UserError,
 } from '../../base/index.ts';
+import { networkOptionsOf, parseMac } from '../../endpoint/index.ts';
 import type {
   EndpointAddresses,
   EndpointRequest,
@@ -22,10 +23,9 @@ import type {
   NetworkRequest,
 } from '../../endpoint/index.ts';
 import { parsePortRequests } from './port-request.ts';
-import { checkIpv6Mtu, checkNotIsolated, disablesIpv6, parseNetworkOptions } from './options.ts';
+import { disablesIpv6 } from './options.ts';
 
 const ID = /^[A-Za-z0-9][A-Za-z0-9_.-]{0,127}$/;
-const MAC = /^[0-9a-f]{2}(:[0-9a-f]{2}){5}$/i;
 
 function badRequest(what: string, right: string): UserError {
   return new UserError('BAD_REQUEST', what, { hint: right });
@@ -82,10 +82,8 @@ export function parseNetworkRequest(body: PluginBody): NetworkRequest {
       hint: 'create it with --ipam-driver weir, and add --ipv6 to --ipv4=false',
     });
   }
-  const ofNetwork = parseNetworkOptions(driverOptionsOf(body));
-  if (six.pools.length > 0) checkIpv6Mtu(ofNetwork);
   const internal = isTrue(options['com.docker.network.internal']);
-  if (!internal) checkNotIsolated(ofNetwork);
+  const ofNetwork = networkOptionsOf(driverOptionsOf(body), { hasIpv6: six.pools.length > 0, internal });
   return {
     id,
     internal,
@@ -101,21 +99,6 @@ export function parseNetworkRequest(body: PluginBody): NetworkRequest {
 /** Returns the options of `docker network create -o`. */
 export function driverOptionsOf(body: PluginBody): Record<string, string> {
   return bodyObject(bodyObject(body, 'Options'), 'com.docker.network.generic') as Record<string, string>;
-}
-
-function macOf(text: string): string {
-  if (!MAC.test(text))
-    throw badRequest(
-      `MAC address ${JSON.stringify(text)} is not valid`,
-      'write six bytes, for example 02:11:22:33:44:55',
-    );
-  const isGroup = (Number.parseInt(text.slice(0, 2), 16) & 1) === 1;
-  if (isGroup || /^[0:]+$/.test(text)) {
-    throw new UserError('MAC_INVALID', `MAC address ${text} cannot be used for a container`, {
-      hint: 'use a unicast address, for example 02:11:22:33:44:55',
-    });
-  }
-  return text.toLowerCase();
 }
 
 /**
@@ -177,7 +160,7 @@ export function parseEndpointRequest(body: PluginBody): EndpointRequest {
     networkId,
     endpointId,
     addresses: disablesIpv6(bodyObject(body, 'Options')) ? withoutIpv6(addresses) : addresses,
-    ...(mac === '' ? {} : { mac: macOf(mac) }),
+    ...(mac === '' ? {} : { mac: parseMac(mac) }),
   };
 }
 

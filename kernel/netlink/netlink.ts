@@ -47,6 +47,8 @@ export interface VethOptions {
   hostMtu?: number;
   /** Segment limits of the peer. */
   gso?: GsoLimits;
+  /** Descriptor of the network namespace of the peer. Default: that of the host side. */
+  namespaceFd?: number;
   /** Whether the host side gets no IPv6 link-local address. */
   withoutLinkLocal?: boolean;
 }
@@ -96,13 +98,11 @@ export class Netlink {
   }
 
   /** Creates a veth pair with both ends down. Throws EEXIST if either name is in use; nothing is created then. */
-  createVeth({ name, peer, mac, peerMac, mtu, hostMtu = mtu, gso, withoutLinkLocal }: VethOptions): {
-    index: number;
-    peerIndex: number;
-  } {
+  createVeth(options: VethOptions): { index: number; peerIndex: number } {
+    const { name, peer, mac, peerMac, mtu, hostMtu = mtu, gso, namespaceFd, withoutLinkLocal } = options;
     const body = encodeVeth(
       { name, mac, mtu: hostMtu },
-      { name: peer, mac: peerMac, mtu, ...withoutUndefined({ gso }) },
+      { name: peer, mac: peerMac, mtu, ...withoutUndefined({ gso, namespaceFd }) },
     );
     const index = this.#create(name, body, `create veth ${name} with peer ${peer}`);
     if (withoutLinkLocal === true) this.#disableLinkLocal(index, name);

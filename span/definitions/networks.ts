@@ -143,6 +143,8 @@ export class ClusterNetworks {
         `this host has another one of that name: remove its containers, then \`docker network rm ${others.join(' ')}\``,
       );
     }
+    if (this.#options.docker.isMissingInDocker?.(network.id) === true)
+      return this.#replace(network, spec, 'no network in Docker');
     const own = isShared && known.origin === spec.origin ? spec : await this.#options.docker.read(network.id);
     if (!hasSameOptions(own, spec))
       // the user may have created it with restrictions that the cluster's network lacks

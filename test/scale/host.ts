@@ -1,7 +1,7 @@
 /** A host of a cluster: the agent's subsystems that share something, without Docker and without a kernel datapath. */
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
-import { silentLog, Supervisor } from '../../base/index.ts';
+import { Listeners, silentLog, Supervisor } from '../../base/index.ts';
 import { sketchOf } from '../../base/sketch.test-support.ts';
 import { repeated } from '../../agent/cluster/cluster.ts';
 import { loadConfig } from '../../agent/config/config.ts';
@@ -11,12 +11,12 @@ import { authoritySubsystem } from '../../agent/subsystems/authority.ts';
 import { clusterSyncSubsystem, probesSubsystem } from '../../agent/subsystems/cluster-tasks.ts';
 import { datapathSubsystem } from '../../agent/subsystems/datapath.ts';
 import { dockerSubsystem } from '../../agent/subsystems/docker.ts';
-import { dockerAddressesSubsystem } from '../../agent/subsystems/docker-addresses.ts';
 import { dockerPluginSubsystem } from '../../agent/subsystems/docker-plugin.ts';
 import { endpointsSubsystem } from '../../agent/subsystems/endpoints.ts';
 import { identitiesSubsystem } from '../../agent/subsystems/identities.ts';
 import { learnedNamesSubsystem } from '../../agent/subsystems/learned-names.ts';
 import { networksSubsystem } from '../../agent/subsystems/networks.ts';
+import { ownNetworksSubsystem } from '../../agent/subsystems/own-networks.ts';
 import { peerChannelSubsystem } from '../../agent/subsystems/peer-channel.ts';
 import { policySubsystem } from '../../agent/subsystems/policy.ts';
 import { encryptionSubsystem } from '../../agent/subsystems/encryption.ts';
@@ -25,8 +25,8 @@ import { recordsSubsystem } from '../../agent/subsystems/records.ts';
 import { runtimeSubsystem } from '../../agent/subsystems/runtime.ts';
 import { secretsSubsystem } from '../../agent/subsystems/secrets.ts';
 import { spanSubsystem } from '../../agent/subsystems/span.ts';
-import type { DockerClient, DockerFiles } from '../../driver/index.ts';
-import type { EndpointDatapath, Runtime } from '../../endpoint/index.ts';
+import type { AttachmentTable } from '../../cni/index.ts';
+import type { EndpointDatapath, OwnNetworks, Runtime, RuntimeNetworks } from '../../endpoint/index.ts';
 import { networkLabel } from '../../identity/index.ts';
 import { simulateDatapath } from './datapath.ts';
 import { NETWORK, SimulatedNetworks, spanned } from './networks.ts';
@@ -73,9 +73,16 @@ export class SimulatedHost {
     });
     const specs = new SimulatedNetworks(networks, ipam);
     lifecycle.replace(datapathSubsystem, { datapath });
-    lifecycle.replace(dockerSubsystem, {
-      docker: sketchOf<DockerClient>({ networkSpecs: specs }),
-      files: sketchOf<DockerFiles>({}),
+    lifecycle.replace(ownNetworksSubsystem, {
+      ownNetworks: sketchOf<OwnNetworks>({}),
+      networkSpecs: sketchOf<RuntimeNetworks>({
+        read: (id) => specs.read(id),
+        create: (spec) => specs.create(spec),
+        overlapping: () => specs.overlapping(),
+        remove: (id) => specs.remove(id),
+        isMissingInDocker: () => false,
+      }),
+      networkUsers: { networks: () => undefined, onRemoved: new Listeners() },
     });
     const { policy, revisions } = await lifecycle.open(policySubsystem, common);
     const addRevision = revisions.add.bind(revisions);
@@ -149,13 +156,16 @@ function leaveOutTheHost(lifecycle: Lifecycle): void {
     encryptionSubsystem,
     endpointsSubsystem,
     recordsSubsystem,
-    dockerAddressesSubsystem,
+    dockerSubsystem,
     dockerPluginSubsystem,
     peerChannelSubsystem,
     probesSubsystem,
   ];
   for (const subsystem of unused) lifecycle.replace(subsystem, {});
-  lifecycle.replace(runtimeSubsystem, { runtime: sketchOf<Runtime>({ aliasesOf: () => [] }) });
+  lifecycle.replace(runtimeSubsystem, {
+    runtime: sketchOf<Runtime>({ aliasesOf: () => [] }),
+    attachmentTable: sketchOf<AttachmentTable>({}),
+  });
 }
 
 function environmentOf({ name, address, etcd, folder }: HostOptions): Environment {

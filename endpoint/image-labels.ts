@@ -1,7 +1,7 @@
 /** Which labels of a container count, given which are its own and not those of its image. */
-import { countsFromImage } from '../../base/index.ts';
-import { isPolicyKey, policyTextsOf } from '../../policy/index.ts';
-import type { Container } from '../../endpoint/index.ts';
+import { countsFromImage } from '../base/index.ts';
+import { isPolicyKey, policyTextsOf } from '../policy/index.ts';
+import type { Container } from './contract.ts';
 
 export type Labels = Record<string, string>;
 

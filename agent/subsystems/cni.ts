@@ -1,0 +1,79 @@
+/** Serves the plugin for CNI and netavark, and removes what their containers leave. */
+import type { Task } from '../../base/index.ts';
+import { Attachments, attachmentsStatus, CniCalls, findWorkload, RelaySocket } from '../../cni/index.ts';
+import { Netlink } from '../../kernel/index.ts';
+import { defineSubsystem, type InputsOf } from '../subsystem.ts';
+import { datapathSubsystem } from './datapath.ts';
+import { endpointsSubsystem } from './endpoints.ts';
+import { networksSubsystem } from './networks.ts';
+import { ownNetworksSubsystem } from './own-networks.ts';
+import { readySubsystem } from './ready.ts';
+import { runtimeSubsystem } from './runtime.ts';
+import { servicesSubsystem } from './services.ts';
+
+/** The end of a container wakes the task earlier. */
+const COLLECT_MS = 10_000;
+
+const NEEDS = [
+  networksSubsystem,
+  datapathSubsystem,
+  servicesSubsystem,
+  runtimeSubsystem,
+  endpointsSubsystem,
+  ownNetworksSubsystem,
+  readySubsystem,
+] as const;
+
+export const cniSubsystem = defineSubsystem({
+  name: 'CNI',
+  needs: NEEDS,
+  open: (inputs) => {
+    const { config, supervisor, datapath, attachmentTable, ownNetworks } = inputs;
+    const log = inputs.log.child('cni');
+    const netlink = Netlink.open();
+    const attachments = new Attachments({ ...inputs, netlink, log });
+    const calls = new CniCalls({ attachments, workloadOf: findWorkload, log });
+    const socket = new RelaySocket({
+      runDir: config.runDir,
+      handle: (...call) => calls.handle(...call),
+      log,
+    });
+    const useBackends = followBackends(inputs, attachments);
+    let task: Task | undefined;
+    const run = async (): Promise<number | undefined> => {
+      await socket.drain();
+      await attachments.collect();
+      await ownNetworks.collect();
+      return attachmentTable.all().length > 0 ? COLLECT_MS : undefined;
+    };
+    attachments.onRemoved.add(() => task?.wake());
+    datapath.onLinkChange.add(() => attachmentTable.all().length > 0 && task?.wake());
+    return {
+      status: { cni: () => attachmentsStatus(inputs) },
+      serve: async () => {
+        useBackends();
+        // before new containers ask for the ports and addresses of those that have ended; the task reports a failure
+        await run().catch(() => {});
+        await socket.listen();
+        task = supervisor.start({ name: 'remove the endpoints of ended containers', run });
+      },
+      close: async () => {
+        await Promise.all([socket.close(), task?.stop()]);
+        netlink.close();
+      },
+    };
+  },
+});
+
+/** These runtimes report no health, so a container takes connections while it has an interface. Returns the update of all. */
+function followBackends(
+  { services, attachmentTable }: InputsOf<typeof NEEDS>,
+  attachments: Attachments,
+): () => void {
+  const use = (ids: readonly string[]): void => {
+    for (const id of ids) if (attachmentTable.hasContainer(id)) services.setContainerState(id, 'healthy');
+  };
+  attachments.onAttached.add(({ owner }) => use([owner]));
+  services.onNewBackends.add(async (ids) => use(ids));
+  return () => use(services.containers());
+}

@@ -1,0 +1,180 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The plugin that CNI runtimes and netavark run. It sends its arguments, variables and input to the agent, and prints
+ * the answer (protocol/call.ts has the format). It is written in C because some runtimes call it every few seconds.
+ * A removal succeeds without the agent: the call is left in a folder, which the agent reads before any other call.
+ */
+#define _GNU_SOURCE
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <signal.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/un.h>
+#include <time.h>
+#include <unistd.h>
+
+#define MAX_BYTES (1 << 20)
+#define VERSIONS "\"0.4.0\",\"1.0.0\",\"1.1.0\""
+
+/* Seconds for which the agent may be away, as during its restart. */
+#define AWAY 15
+#define AWAY_STATUS 3
+/* Seconds for its answer. */
+#define ANSWER 60
+#define ANSWER_REMOVAL 10
+#define RETRY_US 50000
+
+/* Codes of the CNI specification. */
+enum code { IO_FAILURE = 5, TRY_LATER = 11, UNAVAILABLE = 50 };
+
+struct buffer {
+	size_t length;
+	char bytes[MAX_BYTES];
+};
+
+static struct buffer call, answer;
+static const char *run_dir = "/run/weir";
+static bool is_netavark;
+
+static _Noreturn void fail(enum code code, const char *message)
+{
+	if (is_netavark)
+		printf("{\"error\":\"weir: %s\"}\n", message);
+	else
+		printf("{\"cniVersion\":\"1.1.0\",\"code\":%d,\"msg\":\"weir: %s\"}\n", code, message);
+	exit(1);
+}
+
+static void add_word(const char *word)
+{
+	size_t size = strlen(word) + 1;
+
+	if (size >= MAX_BYTES - call.length)
+		fail(IO_FAILURE, "the call has more than 1 MiB");
+	memcpy(call.bytes + call.length, word, size);
+	call.length += size;
+}
+
+/* Appends all that follows in a file. Returns false after an error, or if the buffer is full. */
+static bool read_all(int fd, struct buffer *buffer)
+{
+	ssize_t count;
+
+	while ((count = read(fd, buffer->bytes + buffer->length, MAX_BYTES - buffer->length)) > 0)
+		buffer->length += count;
+	return count == 0 && buffer->length < MAX_BYTES;
+}
+
+static bool write_call(int fd)
+{
+	ssize_t count;
+
+	for (size_t done = 0; done < call.length; done += count)
+		if ((count = write(fd, call.bytes + done, call.length - done)) < 0)
+			return false;
+	return true;
+}
+
+static void read_call(char **args)
+{
+	for (; *args && **args; args++)
+		add_word(*args);
+	add_word("");
+	for (char **variable = environ; *variable; variable++)
+		if (!strncmp(*variable, "CNI_", 4))
+			add_word(*variable);
+	add_word("");
+	if (!read_all(STDIN_FILENO, &call))
+		fail(IO_FAILURE, "cannot read the input, or it has more than 1 MiB");
+}
+
+/* Returns whether the agent has answered. Otherwise errno says why not. */
+static bool ask(int seconds)
+{
+	const struct timeval limit = { .tv_sec = seconds };
+	struct sockaddr_un address = { .sun_family = AF_UNIX };
+	int fd = socket(AF_UNIX, SOCK_STREAM, 0), error;
+	bool is_answered;
+
+	snprintf(address.sun_path, sizeof(address.sun_path), "%s/cni.sock", run_dir);
+	setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof(limit));
+	setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof(limit));
+	answer.length = errno = 0;
+	is_answered = !connect(fd, (struct sockaddr *)&address, sizeof(address)) && write_call(fd) &&
+		      !shutdown(fd, SHUT_WR) && read_all(fd, &answer) && answer.length > 0;
+	error = errno;
+	close(fd);
+	errno = error;
+	return is_answered;
+}
+
+static double now(void)
+{
+	struct timespec time;
+
+	clock_gettime(CLOCK_MONOTONIC, &time);
+	return time.tv_sec + time.tv_nsec / 1e9;
+}
+
+/* Every call can be repeated, also if the agent has ended in the middle of it. */
+static void ask_patiently(bool is_status)
+{
+	const double end = now() + (is_status ? AWAY_STATUS : AWAY);
+
+	while (!ask(is_status ? AWAY_STATUS : ANSWER)) {
+		if (errno == EACCES)
+			fail(IO_FAILURE, "only root can connect containers (rootless runtimes are not supported)");
+		if (now() > end)
+			fail(is_status ? UNAVAILABLE : TRY_LATER, "the agent does not answer (see `systemctl status weir`)");
+		usleep(RETRY_US);
+	}
+}
+
+/* Leaves the call for the agent, which ignores files with a dot in front. */
+static bool spool(void)
+{
+	char folder[PATH_MAX], name[64];
+	int dir, fd;
+
+	snprintf(folder, sizeof(folder), "%s/cni-calls", run_dir);
+	snprintf(name, sizeof(name), ".%f-%d", now(), getpid());
+	umask(022);
+	mkdir(run_dir, 0755);
+	mkdir(folder, 0700);
+	dir = open(folder, O_DIRECTORY);
+	fd = openat(dir, name, O_WRONLY | O_CREAT | O_EXCL, 0600);
+	return fd >= 0 && write_call(fd) && !close(fd) && !renameat(dir, name, dir, name + 1);
+}
+
+int main(int count, char **args)
+{
+	const char *command = count > 1 ? args[1] : getenv("CNI_COMMAND");
+
+	is_netavark = count > 1;
+	signal(SIGPIPE, SIG_IGN);
+	if (getenv("WEIR_RUN_DIR"))
+		run_dir = getenv("WEIR_RUN_DIR");
+	/* Nomad reads the version from this line */
+	if (!command || !*command)
+		return fprintf(stderr, "CNI weir plugin v" WEIR_VERSION "\nCNI protocol versions supported: 0.4.0, 1.0.0, 1.1.0\n") < 0;
+	if (!strcmp(command, "VERSION"))
+		return puts("{\"cniVersion\":\"1.1.0\",\"supportedVersions\":[" VERSIONS "]}") < 0;
+	if (!strcmp(command, "info"))
+		return puts("{\"version\":\"" WEIR_VERSION "\",\"api_version\":\"1.0.0\"}") < 0;
+	read_call(args + 1);
+	if (strcmp(command, is_netavark ? "teardown" : "DEL")) {
+		ask_patiently(!strcmp(command, "STATUS"));
+	} else if (!ask(ANSWER_REMOVAL)) {
+		if (!spool())
+			fail(TRY_LATER, "the agent does not answer, and the call cannot be left for it");
+		return 0;
+	}
+	fwrite(answer.bytes + 1, 1, answer.length - 1, stdout);
+	return answer.bytes[0] != '0';
+}
