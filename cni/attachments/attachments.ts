@@ -9,6 +9,7 @@ import { allocate, withPrefixes } from './addresses.ts';
 import type { Attached, AttachmentName, AttachmentRecord, AttachRequest } from './contract.ts';
 import { hashOf, keyOf } from './contract.ts';
 import { containerNamespace } from './namespace.ts';
+import { hostResolver } from './resolver.ts';
 import { type AttachmentTable, namespaceOf } from './table.ts';
 
 export interface AttachmentsOptions {
@@ -126,6 +127,7 @@ export class Attachments {
       runtime,
       aliases,
       dns,
+      hostDns: hostResolver(),
       owner: container.id,
       sandbox: sibling?.sandbox ?? `${runtime}/${randomUUID()}`,
       namespace,

@@ -57,6 +57,8 @@ export interface AttachmentRecord extends AttachmentName, Omit<Workload, 'contai
   sandbox: string;
   /** A path such as /proc/PID/ns/net can lead to another namespace later, which has another inode. */
   namespace: { path: string; inode: number };
+  /** The settings of the host when the container started. It keeps them. */
+  hostDns: DnsSettings;
   /** Hash of the request, by which a repeated one is recognized. */
   request: string;
 }

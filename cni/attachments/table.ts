@@ -1,7 +1,9 @@
 /** Keeps the attachments in memory and in the store, and answers questions about their containers. */
 import { statSync } from 'node:fs';
+import { searchDomainsIn } from '../../base/index.ts';
 import type { Records, Runtime } from '../../endpoint/index.ts';
 import type { AttachmentRecord } from './contract.ts';
+import { defaultServersOf, hostResolver } from './resolver.ts';
 
 const PREFIX = 'attachments/';
 
@@ -56,13 +58,28 @@ export class AttachmentTable {
         const record = this.all().find((each) => each.sandbox === sandbox);
         return record === undefined ? other.namespaceOf(sandbox) : namespaceOf(record);
       },
-      dnsServersOf: (id) => this.ofContainer(id)[0]?.dns.servers ?? other.dnsServersOf(id),
-      searchDomainsOf: (id) => this.ofContainer(id)[0]?.dns.searches ?? other.searchDomainsOf(id),
+      dnsServersOf: (id) => {
+        const records = this.ofContainer(id);
+        return records.length === 0 ? other.dnsServersOf(id) : records.flatMap(serversOf);
+      },
+      searchDomainsOf: (id) => {
+        const records = this.ofContainer(id);
+        return records.length === 0 ? other.searchDomainsOf(id) : records.flatMap(searchesOf);
+      },
       aliasesOf: (id, network) =>
         this.ofContainer(id).find((each) => each.network === network.name)?.aliases ??
         other.aliasesOf(id, network),
     };
   }
+}
+
+/** Some runtimes follow a change of the host's servers. */
+function serversOf({ dns, hostDns }: AttachmentRecord): string[] {
+  return dns.servers.length > 0 ? dns.servers : [hostDns, hostResolver()].flatMap(defaultServersOf);
+}
+
+function searchesOf({ dns, hostDns }: AttachmentRecord): string[] {
+  return dns.searches.length > 0 ? searchDomainsIn(`search ${dns.searches.join(' ')}`) : hostDns.searches;
 }
 
 /** Returns the path of an attachment's network namespace; undefined if the path no longer leads to it. */

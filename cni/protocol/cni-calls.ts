@@ -2,6 +2,7 @@
 import { describeError, type Log, UserError } from '../../base/index.ts';
 import type { Attachments } from '../attachments/attachments.ts';
 import { keyOf, type Workload } from '../attachments/contract.ts';
+import { resolverFor } from '../attachments/resolver.ts';
 import type { Answer, Call } from './call.ts';
 import { cniErrorOf } from './cni-error.ts';
 import { type CniRequest, nameOf, networkOf, parseAdd, type Version, versionOf } from './cni-request.ts';
@@ -63,10 +64,10 @@ export class CniCalls {
   async #add(call: Call, config: Field): Promise<object> {
     const { attachments, workloadOf } = this.#options;
     const request = parseAdd(call, config);
-    attachments.network(request.network);
+    const network = attachments.network(request.network);
     const workload = await workloadOf(request);
     const attached = await attachments.add({ ...request, ...workload });
-    return resultOf(versionOf(config), request, attached, workload.dns);
+    return resultOf(versionOf(config), request, attached, resolverFor(network, workload.dns));
   }
 
   #check(call: Call, config: Field): void {

@@ -1,14 +1,9 @@
 /** Finds the DNS servers of containers. Docker stores them when a container starts, and the container keeps them. */
 import { basename, join } from 'node:path';
+import { isLoopbackServer, PUBLIC_SERVERS } from '../../base/index.ts';
 import { readDnsServers } from './container-file.ts';
 import type { DockerFolderSource } from './docker-folder.ts';
-import {
-  defaultDnsServers,
-  hasNoServers,
-  isLoopback,
-  PUBLIC_SERVERS,
-  readSearchDomains,
-} from './resolv-conf.ts';
+import { defaultDnsServers, hasNoServers, readSearchDomains } from './resolv-conf.ts';
 import { databaseTime, readSandboxServers, type SandboxServers } from './sandbox-record.ts';
 
 /** Changes that follow each other closely can have the same time. */
@@ -36,7 +31,7 @@ export class DnsServers {
     return [
       ...stored.flatMap(({ servers }) => servers),
       ...defaults,
-      ...(defaults.every(isLoopback) ? PUBLIC_SERVERS : []),
+      ...(defaults.every(isLoopbackServer) ? PUBLIC_SERVERS : []),
     ];
   }
 

@@ -5,7 +5,7 @@
  */
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { isLoopback } from './resolv-conf.ts';
+import { isLoopbackServer } from '../../base/index.ts';
 
 const DATABASE = 'network/files/local-kv.db';
 const RECORD = /"ID":"([0-9a-f]{12})[0-9a-f]{52}","Cid":"([0-9a-f]{64})"/g;
@@ -40,7 +40,7 @@ export function readSandboxServers(folder: string): Map<string, SandboxServers> 
       const servers = found.map(([, server = '']) => server);
       const [first = ''] = servers;
       // with DNS options, Docker 20.10 queries loopback addresses of the host in the container
-      const isHost = found.some(([, , isLocal]) => isLocal === 'true') || isLoopback(first);
+      const isHost = found.some(([, , isLocal]) => isLocal === 'true') || isLoopbackServer(first);
       return [sandbox, { containerId, servers, isHost }];
     }),
   );

@@ -1,0 +1,56 @@
+/** Reads the DNS servers and search domains in a resolv.conf. */
+import { closeSync, openSync, readFileSync, readSync } from 'node:fs';
+
+export const RESOLV_CONF = '/etc/resolv.conf';
+/** systemd-resolved writes its upstream servers here. Runtimes read this file if its stub is the only server. */
+const BEHIND_STUB = '/run/systemd/resolve/resolv.conf';
+const STUB = '127.0.0.53';
+/** A container can write to its resolv.conf. */
+const MAX_BYTES = 4096;
+const MAX_DOMAINS = 32;
+/** Docker, Podman and nerdctl use them if all servers of the host have loopback addresses. */
+export const PUBLIC_SERVERS = ['8.8.8.8', '8.8.4.4', '2001:4860:4860::8888', '2001:4860:4860::8844'] as const;
+
+export function nameserversIn(text: string): string[] {
+  return [...text.matchAll(/^[ \t]*nameserver[ \t]+([^\s#;]+)/gm)].map(([, server = '']) => server);
+}
+
+/** Returns the search domains in lower case and without a dot at the end. */
+export function searchDomainsIn(text: string): string[] {
+  const lines = text.toLowerCase().matchAll(/^[ \t]*(?:search|domain)[ \t]+([^#;\n]+)/gm);
+  return [...lines]
+    .flatMap(([, list = '']) => list.match(/[^\s.]+(\.[^\s.]+)*/g) ?? [])
+    .slice(0, MAX_DOMAINS);
+}
+
+export function isLoopbackServer(server: string): boolean {
+  return server.startsWith('127.') || server === '::1';
+}
+
+/** Returns the servers of systemd-resolved in place of its stub, as container runtimes do. */
+export function behindStub(servers: string[], read: (path: string) => string): string[] {
+  return servers.length === 1 && servers[0] === STUB ? nameserversIn(read(BEHIND_STUB)) : servers;
+}
+
+/** Returns the text of a file of the host; nothing if it cannot be read. */
+export function readHostFile(path: string): string {
+  try {
+    return readFileSync(path, 'utf8');
+  } catch {
+    return '';
+  }
+}
+
+/** Returns the first bytes of the resolv.conf of a container; nothing if it cannot be read. */
+export function readResolvConf(path: string): string {
+  const bytes = Buffer.alloc(MAX_BYTES);
+  let fd: number | undefined;
+  try {
+    fd = openSync(path, 'r');
+    return bytes.toString('latin1', 0, readSync(fd, bytes));
+  } catch {
+    return '';
+  } finally {
+    if (fd !== undefined) closeSync(fd);
+  }
+}
