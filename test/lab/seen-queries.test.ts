@@ -80,10 +80,16 @@ shared.test('each query is recorded once, and connections have its name and thei
   });
   assert.deepEqual(connections()[0]?.destination.dnsNames, ['free.example']);
   for (const { source } of connections()) assert.equal(source.process?.command, 'curl');
+  const queries = flows.filter(({ dns }) => dns?.type === 'A');
+  // a resolver repeats a query from another port if the answer is late
+  const sockets = queries.map(({ source }) => `${source.ip} ${source.port}`);
+  assert.deepEqual(sockets, [...new Set(sockets)]);
+  const lines = queries.map(
+    ({ dns, protocol, destination }) =>
+      `${dns?.query} ${dns?.addresses.join()} ${protocol} ${destination.ip}`,
+  );
   assert.deepEqual(
-    flows.flatMap(({ dns, protocol, destination }) =>
-      dns?.type === 'A' ? `${dns.query} ${dns.addresses.join()} ${protocol} ${destination.ip}` : [],
-    ),
+    [...new Set(lines)],
     [
       `free.example ${SERVER} UDP ${SERVER}`,
       `ruled.example ${SERVER} UDP ${SERVER}`,
