@@ -6,6 +6,7 @@ import type { Bench } from './bench.ts';
 import { betweenHosts } from './between-hosts.ts';
 import { blockImport } from './block-import.ts';
 import { blockXdp } from './block-xdp.ts';
+import { cniAdd } from './cni-add.ts';
 import { connectRate } from './connect-rate.ts';
 import { convergence } from './convergence.ts';
 import { dnsDenial } from './dns-denial.ts';
@@ -40,6 +41,7 @@ import { ui } from './ui.ts';
 
 const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   'docker-run': { run: dockerRun, rounds: 15 },
+  'cni-add': { run: cniAdd, rounds: 41 },
   'docker-api': { run: dockerApi, rounds: 301 },
   'dockerd-restart': { run: dockerdRestart, rounds: 3 },
   'plugin-calls': { run: pluginCalls, rounds: 9 },
@@ -79,6 +81,7 @@ const IPV4_ONLY = new Set([
   'floating-failover',
   'block-import',
   'block-xdp',
+  'cni-add',
   'ui',
   ...['dockerd-restart', 'plugin-calls', 'published-port', 'service', 'service-count', 'between-hosts'],
   ...['cluster-footprint', 'convergence', 'dns-denial', 'dns-rules', 'outside-stream', 'docker-api'],

@@ -55,6 +55,8 @@ export interface DatapathOptions {
   tunnel?: TunnelMode;
   /** Unless it is `direct`, traffic to and from the world passes the host's network stack. */
   hostRouting?: HostRoutingMode;
+  /** Whether there are networks for which no dockerd enables IPv4 forwarding. Default: no. */
+  forwardsIpv4?: () => boolean;
   /**
    * Whether to attach programs with tcx links. Default: if the kernel supports them. Otherwise they are tc filters.
    */

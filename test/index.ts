@@ -13,3 +13,4 @@ export { run, sleep, until } from './lab/run.ts';
 export { CLANG } from './support/clang.ts';
 export { pidsOfProxy } from './lab/proxies.ts';
 export { MACHINE_PROGRAMS } from './lab/sandbox-lab.ts';
+export { RELAY } from './lab/cni.ts';

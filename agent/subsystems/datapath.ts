@@ -1,5 +1,6 @@
 /** The datapath in the kernel. It stays active after the agent has stopped. */
 import { Datapath, datapathChecks } from '../../datapath/index.ts';
+import { isOfDocker } from '../../endpoint/index.ts';
 import { describeService } from '../../service/index.ts';
 import { addressOfNode } from '../../span/index.ts';
 import { tunnelSources } from '../cluster/node.ts';
@@ -40,6 +41,7 @@ export const datapathSubsystem = defineSubsystem({
         nativeCidrs: [...config.nativeCidr, ...(config.upstreamProxy ? [config.upstreamProxyRange] : [])],
         nodeAddresses: ipam.nodeAddresses,
         subnets: () => networks.subnets(),
+        forwardsIpv4: () => !networks.list().every(isOfDocker),
         ...(cluster && { tunnelSources: () => tunnelSources({ config, datapath }, cluster.id) }),
         hostAddress: () => addressOfNode({ config, datapath }),
         context: {

@@ -20,9 +20,27 @@ export function enableIpv6Forwarding(): void {
   if (ipv6Forwarding() === 'off') setIpv6Forwarding(FOR_WEIR);
 }
 
+/** Returns the setting for the IPv4 packets from a device. Setting ip_forward overwrites it. */
+export function ipv4ForwardingOf(device: string): string | undefined {
+  return readSysctl(ipv4Setting(device));
+}
+
+/** Returns the devices whose IPv4 packets the host forwards only for weir. With `isNeeded`, also those that it will. */
+export function forwardedForWeir(devices: readonly string[], isNeeded: boolean): string[] {
+  const values = isNeeded ? ['0', FOR_WEIR] : [FOR_WEIR];
+  return devices.filter((device) => values.includes(ipv4ForwardingOf(device) ?? ''));
+}
+
+/** Call it only when weir's table drops the other packets from these devices. Idempotent. Throws KernelError. */
+export function enableIpv4Forwarding(devices: readonly string[]): void {
+  for (const device of unforwardedDevices(devices)) writeSysctl(ipv4Setting(device), FOR_WEIR);
+}
+
 /** Removes all of weir's firewall rules. Idempotent. Throws KernelError. */
 export function removeStackRules(chains: readonly Chain[]): void {
   if (ipv6Forwarding() === 'for weir') setIpv6Forwarding('0');
+  const devices = listSysctls('net.ipv4.conf').filter((device) => !['all', 'default'].includes(device));
+  for (const device of forwardedForWeir(devices, false)) writeSysctl(ipv4Setting(device), '0');
   removeAcceptRule(chains);
   removeTables(chains, ['ip', 'ip6', 'inet']);
 }
@@ -34,7 +52,11 @@ export function closesForwarding(chains: readonly Chain[]): boolean {
 
 /** Returns the devices whose IPv4 packets the host does not forward. dockerd enables forwarding when it starts. */
 export function unforwardedDevices(names: readonly string[]): string[] {
-  return names.filter((name) => readSysctl(`net.ipv4.conf.${name.replaceAll('.', '/')}.forwarding`) === '0');
+  return names.filter((name) => ipv4ForwardingOf(name) === '0');
+}
+
+function ipv4Setting(device: string): string {
+  return `net.ipv4.conf.${device.replaceAll('.', '/')}.forwarding`;
 }
 
 /**

@@ -21,7 +21,8 @@ import type { Frontend } from '../service/frontend.ts';
 import type { PortRange } from '../service/reserved-ports.ts';
 import type { Uplinks } from '../uplink/uplinks.ts';
 import { ensureAcceptRule } from './accept-rule.ts';
-import { enableIpv6Forwarding, ipv6Forwarding, unforwardedDevices } from './forwarding.ts';
+import { enableIpv4Forwarding, enableIpv6Forwarding, forwardedForWeir } from './forwarding.ts';
+import { ipv4ForwardingOf, ipv6Forwarding, unforwardedDevices } from './forwarding.ts';
 import { PUBLISHED } from './marks.ts';
 import { OwnTables, removeTables } from './own-tables.ts';
 import { StaleConnections } from './stale-connections.ts';
@@ -45,6 +46,8 @@ export interface HostRoutingOptions extends Pick<StaleOptions, 'isOurs' | 'isLiv
   floating: () => readonly string[];
   /** Returns the subnets of the networks. */
   subnets: () => SubnetWithOptions[];
+  /** Whether there are networks for which no dockerd enables IPv4 forwarding. Default: no. */
+  forwardsIpv4?: () => boolean;
   /** Destinations that are reached without masquerading. */
   nativeCidrs: readonly string[];
   masqueradePorts: PortRange;
@@ -181,8 +184,9 @@ export class HostRouting {
     this.#draining?.wake();
   }
 
-  /** Returns the uplinks whose IPv4 packets the host does not forward. */
+  /** Returns the uplinks whose IPv4 packets the host does not forward, if a network needs that. */
   unforwarded(): string[] {
+    if (this.#options.subnets().length === 0) return [];
     return unforwardedDevices(this.#options.uplinks.current.map(({ name }) => name));
   }
 
@@ -244,7 +248,8 @@ export class HostRouting {
   #hasChanged(): boolean {
     const before = this.#fingerprint;
     try {
-      this.#fingerprint = [ipv6Forwarding(), legacyFingerprint(), this.#tables.foreignChanges()].join();
+      const ipv4 = this.#facts?.closesIpv4From.map(ipv4ForwardingOf).join();
+      this.#fingerprint = [ipv4, ipv6Forwarding(), legacyFingerprint(), this.#tables.foreignChanges()].join();
     } catch {
       return true; // the check reports the error
     }
@@ -267,6 +272,7 @@ export class HostRouting {
     const frontends = this.#options.frontends();
     const wasDamaged = this.#tables.repair(facts, frontends, chains);
     if (facts.closesIpv6) enableIpv6Forwarding();
+    enableIpv4Forwarding(facts.closesIpv4From);
     const isChanged = this.#stale.follow(frontends);
     // until the takeover, programs of an earlier release may translate what netfilter has not
     const isEarly = this.#flags !== STACK_FLAGS;
@@ -295,6 +301,11 @@ export class HostRouting {
     const forwarded = isDirect ? floating : subnets.map(({ cidr }) => cidr);
     const needsIpv6 = forwarded.some((each) => each.includes(':'));
     const closesIpv6 = forwarding === 'for weir' || (forwarding === 'off' && needsIpv6);
+    const exits = uplinks.exits.map(({ name }) => name);
+    const closesIpv4From = forwardedForWeir(
+      exits,
+      forwarded.length > 0 && this.#options.forwardsIpv4?.() === true,
+    );
     const isInside = (bridge: string): boolean => !uplinks.current.some(({ name }) => name === bridge);
     return {
       isDirect,
@@ -302,9 +313,10 @@ export class HostRouting {
       nativeCidrs,
       namedUplinks,
       subnets: specialSubnets(subnets, netlink),
-      exits: uplinks.exits.map(({ name }) => name),
-      bridges: closesIpv6 ? bridges : [],
+      exits,
+      bridges: closesIpv6 || closesIpv4From.length > 0 ? bridges : [],
       insideBridges: namedUplinks.length > 0 ? bridges.filter(isInside) : [],
+      closesIpv4From,
       closesIpv6,
       floating,
       hasFirewalld: chains.some(({ table }) => table === 'firewalld'),

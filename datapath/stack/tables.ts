@@ -26,6 +26,8 @@ export interface HostFacts extends Pick<MasqueradeOptions, 'masqueradePorts' | '
   insideBridges: readonly string[];
   /** Whether IPv6 is forwarded only for weir. */
   closesIpv6: boolean;
+  /** Names of the devices whose IPv4 packets are forwarded only for weir. */
+  closesIpv4From: readonly string[];
   /** weir's policy for firewalld accepts all packets to containers. */
   hasFirewalld: boolean;
   /** The floating addresses. */
@@ -54,10 +56,11 @@ function namedDevices({ namedUplinks, insideBridges }: HostFacts): string[] | un
 
 function toContainers(
   family: Family,
-  { closesIpv6, hasFirewalld }: HostFacts,
+  { closesIpv6, closesIpv4From, hasFirewalld }: HostFacts,
   hasAffinity: boolean,
 ): nft.Rule[] {
   const published = nft.hasLabel(PUBLISHED);
+  const isClosed = family === 6 ? closesIpv6 : closesIpv4From.length > 0;
   const admit = [nft.setPriority(StackTag.STACK_PUBLISHED), nft.accept];
   return [
     [nft.isReply, nft.accept],
@@ -65,7 +68,7 @@ function toContainers(
     ...(hasAffinity ? [[published, nft.state('established'), nft.jump(AFFINITY)]] : []),
     [published, ...admit],
     [nft.status('expected'), ...admit],
-    ...(hasFirewalld || (closesIpv6 && family === 6) ? [[nft.addMark(RESTRICTED)]] : []),
+    ...(hasFirewalld || isClosed ? [[nft.addMark(RESTRICTED)]] : []),
   ];
 }
 
@@ -86,17 +89,18 @@ function fromContainers(facts: HostFacts, native: readonly nft.Term[]): nft.Rule
 function forwardChain(family: Family, facts: HostFacts): NftChain {
   const leave = [nft.input(OWN_DEVICES), nft.goTo('from-containers')];
   const named = namedDevices(facts)?.map((name) => [nft.output(name), ...leave]);
-  const closing = [
-    ...facts.bridges.map((name) => [nft.input(name), nft.output(name), nft.accept]),
-    [nft.drop],
-  ];
+  const bridged = facts.bridges.map((name) => [nft.input(name), nft.output(name), nft.accept]);
+  const closing = {
+    4: facts.closesIpv4From.map((name) => [nft.input(name), nft.drop]),
+    6: facts.closesIpv6 ? [[nft.drop]] : [],
+  }[family];
   return {
     name: 'forward',
     base: { hook: 'forward', type: 'filter', priority: 100 },
     rules: [
       [nft.output(OWN_DEVICES), nft.goTo('to-containers')],
       ...(named ? [...named, [nft.input(OWN_DEVICES), nft.drop]] : [leave]),
-      ...(facts.closesIpv6 && family === 6 ? closing : []),
+      ...(closing.length > 0 ? [...bridged, ...closing] : []),
     ],
   };
 }

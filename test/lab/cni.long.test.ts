@@ -1,7 +1,8 @@
 /** The commands of CNI, on a network that Docker's containers use too. */
 import assert from 'node:assert/strict';
+import { isDeepStrictEqual } from 'node:util';
 import type { api } from '../../base/index.ts';
-import { addressIn, type CniCall, CniContainer } from './cni.ts';
+import { addressIn, type CniCall, CniContainer, SERVER } from './cni.ts';
 import { importLabImage, reachable, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
 import { LabHost } from './host.ts';
@@ -9,7 +10,6 @@ import { lab } from './lab-test.ts';
 import { until } from './run.ts';
 
 const network = 'shop';
-const SERVER = ['busybox', 'httpd', '-f', '-p', '80', '-h', '/usr/share'];
 let web = '';
 
 const shared = lab(
@@ -39,14 +39,16 @@ async function stateOf(host: LabHost): Promise<unknown> {
   const pools = await host.weirJson<api.Pool[]>('ipam', 'list');
   const endpoints = await host.weirJson<api.Endpoint[]>('endpoint', 'list');
   return {
-    allocated: pools.map(({ allocated }) => allocated),
+    allocated: pools.map(({ cidr, allocated }) => `${cidr} ${allocated}`).toSorted(),
     endpoints: endpoints.map(({ containerName }) => containerName),
     links: (await host.run(['ip', '-brief', 'link'])).match(/^weir\d+/gm),
   };
 }
 
 async function returnsTo(host: LabHost, before: unknown): Promise<void> {
-  await until('nothing is left', async () => JSON.stringify(await stateOf(host)) === JSON.stringify(before));
+  await until('nothing is left', async () => isDeepStrictEqual(await stateOf(host), before)).catch(async () =>
+    assert.deepEqual(await stateOf(host), before),
+  );
 }
 
 shared.test('ADD gives addresses, routes and an identity, and DEL takes all away', async (host) => {
@@ -85,7 +87,7 @@ shared.test('a published port works in both families, and a failed ADD leaves no
   const call = { network, config: { runtimeConfig: { portMappings } } };
   const result = await server.add(call);
   const process = host.machine.background(server.command(...SERVER));
-  const urls = [`http://${addressIn(result)}/`, `http://[${addressIn(result, 1)}]/`];
+  const urls = [`http://${addressIn(result)}`, `http://[${addressIn(result, 1)}]`];
   await until('both addresses answer', async () => (await reachable(host, 'web', urls)).size === 2);
   for (const address of ['127.0.0.1', '[::1]'])
     await host.run(['curl', '-gs', '--noproxy', '*', `http://${address}:18081/`]);

@@ -5,6 +5,9 @@ import type { LabNamespace } from './namespace.ts';
 
 export const RELAY = fileURLToPath(new URL('../../cni/relay', import.meta.url));
 
+/** Answers each request on port 80 with status 200. */
+export const SERVER = ['sh', '-c', 'cd /run && touch index.html && exec busybox httpd -f -p 80'];
+
 export interface CniResult {
   cniVersion: string;
   interfaces: { name: string; mac: string; sandbox?: string; mtu?: number }[];
