@@ -316,9 +316,31 @@ paths:
   /v1/networks:
     get:
       operationId: listNetworks
-      summary: List Docker networks that use weir
+      summary: List the networks of weir
       responses:
         '200': { $ref: '#/components/responses/Networks' }
+        default: { $ref: '#/components/responses/Error' }
+    post:
+      operationId: createNetwork
+      summary: Create a network. One that spans the cluster is created in Docker if the host has it
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: '#/components/schemas/NetworkSpec' } } }
+      responses:
+        '200':
+          description: The network
+          content: { application/json: { schema: { $ref: '#/components/schemas/Network' } } }
+        default: { $ref: '#/components/responses/Error' }
+  /v1/networks/{id}:
+    delete:
+      operationId: deleteNetwork
+      summary: Delete a network that has no containers on any host, by its name or ID
+      parameters:
+        - { name: id, in: path, required: true, schema: { type: string } }
+      responses:
+        '200':
+          description: The former network
+          content: { application/json: { schema: { $ref: '#/components/schemas/Network' } } }
         default: { $ref: '#/components/responses/Error' }
   /v1/ipam:
     get:
@@ -1352,7 +1374,8 @@ components:
         ]
       properties:
         id: { type: integer, description: 'Small number, stable over agent restarts' }
-        network: { type: string, description: Name of the Docker network }
+        network: { type: string, description: Name of the network }
+        runtime: { type: string, description: 'Its owner, such as docker. Earlier versions omit it' }
         containerId: { type: string, description: Empty until it is known }
         containerName: { type: string, description: Empty until it is known }
         endpointId: { type: string, description: "Docker's endpoint id" }
@@ -1910,8 +1933,9 @@ components:
       additionalProperties: false
       required: [id, name, subnets, gateways, isolation, internal, mtu, endpoints, ignoredOptions]
       properties:
-        id: { type: string, description: "Docker's network id" }
+        id: { type: string, description: "Docker's network id, or weir's own" }
         name: { type: string }
+        runtime: { type: string, description: 'Its owner, such as docker or weir. Earlier versions omit it' }
         subnets: { type: array, items: { type: string } }
         gateways: { type: array, items: { type: string } }
         isolation:
@@ -1925,6 +1949,27 @@ components:
           type: array
           items: { type: string }
           description: 'Options of docker network create that have no effect, as name=value'
+    NetworkSpec:
+      type: object
+      additionalProperties: false
+      required: [name]
+      properties:
+        name: { type: string }
+        subnets:
+          {
+            type: array,
+            items: { type: string },
+            description: 'At most one of each family. Default: free ones',
+          }
+        gateways:
+          { type: array, items: { type: string }, description: Each belongs to the subnet that contains it }
+        ipRanges: { type: array, items: { type: string }, description: Parts of the subnets for containers }
+        ipv6: { type: boolean }
+        internal: { type: boolean }
+        options:
+          type: object
+          additionalProperties: { type: string }
+          description: 'Network options, such as weir.span'
     Pool:
       type: object
       additionalProperties: false

@@ -110,8 +110,10 @@ export interface EndpointPolicy {
 export interface Endpoint {
   /** Small number, stable over agent restarts */
   id: number;
-  /** Name of the Docker network */
+  /** Name of the network */
   network: string;
+  /** Its owner, such as docker. Earlier versions omit it */
+  runtime?: string;
   /** Empty until it is known */
   containerId: string;
   /** Empty until it is known */
@@ -690,9 +692,11 @@ export interface Wait {
   unreachable?: string[];
 }
 export interface Network {
-  /** Docker's network id */
+  /** Docker's network id, or weir's own */
   id: string;
   name: string;
+  /** Its owner, such as docker or weir. Earlier versions omit it */
+  runtime?: string;
   subnets: string[];
   gateways: string[];
   /** container: containers of the network reach each other only if policy allows it (enable_icc=false) */
@@ -702,6 +706,21 @@ export interface Network {
   endpoints: number;
   /** Options of docker network create that have no effect, as name=value */
   ignoredOptions: string[];
+}
+export interface NetworkSpec {
+  name: string;
+  /** At most one of each family. Default: free ones */
+  subnets?: string[];
+  /** Each belongs to the subnet that contains it */
+  gateways?: string[];
+  /** Parts of the subnets for containers */
+  ipRanges?: string[];
+  ipv6?: boolean;
+  internal?: boolean;
+  /** Network options, such as weir.span */
+  options?: {
+    [k: string]: string;
+  };
 }
 export interface Pool {
   id: string;

@@ -45,3 +45,5 @@ export { withSourceLabel } from './source-label.ts';
 export { endpointsStatus } from './status.ts';
 export type { NetworkSettings } from './networks.ts';
 export { selectEndpoint, selectEndpoints, selectIdentity } from './select.ts';
+export { requestedSpec } from './requested-spec.ts';
+export { DOCKER_RUNTIME } from './requests.ts';

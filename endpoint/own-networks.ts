@@ -7,13 +7,19 @@ import type { Endpoints } from './endpoints.ts';
 import { type NetworkConditions, networkOptionsOf, requireConditions } from './network-options.ts';
 import type { DockerNetworkSpec } from './network-specs.ts';
 import { type Network, type Networks, OWN_RUNTIME } from './networks.ts';
-import { isOfDocker } from './requests.ts';
+import { isOfDocker, type NetworkOptions } from './requests.ts';
 
 /** As CNI, Podman and Docker accept them. */
 const NAME = /^[A-Za-z0-9][A-Za-z0-9_.-]{0,127}$/;
 const MAX_NAMED = 3;
 
 type Subnet = DockerNetworkSpec['IPAM']['Config'][number];
+
+interface Plan {
+  wanted: { family: 4 | 6; subnet: Subnet }[];
+  EnableIPv6: boolean;
+  options: NetworkOptions;
+}
 
 export interface OwnNetworksOptions extends NetworkConditions {
   networks: Networks;
@@ -44,11 +50,7 @@ export class OwnNetworks {
     return this.#change(async () => {
       const { networks, log } = this.#options;
       const { Name: name, Internal: internal } = spec;
-      this.#requireNewName(name);
-      const wanted = subnetsOf(spec);
-      const EnableIPv6 = wanted.some(({ family }) => family === 6);
-      const options = networkOptionsOf(spec.Options, { hasIpv6: EnableIPv6, internal });
-      await requireConditions(options, this.#options);
+      const { wanted, EnableIPv6, options } = await this.#plan(spec);
       try {
         const Config: Required<Pick<Subnet, 'Subnet' | 'Gateway'>>[] = [];
         for (const { family, subnet } of wanted) Config.push(await this.#allocate(subnet, family, runtime));
@@ -68,6 +70,11 @@ export class OwnNetworks {
         throw error;
       }
     });
+  }
+
+  /** Rejects with UserError if the name is taken, or this host cannot have a network with these options. */
+  async check(spec: DockerNetworkSpec): Promise<void> {
+    await this.#plan(spec);
   }
 
   /** Removes a network. Idempotent. Rejects with UserError NETWORK_IN_USE if it has containers. */
@@ -113,6 +120,15 @@ export class OwnNetworks {
 
   #change<T>(work: () => Promise<T>): Promise<T> {
     return this.#changes.run('', work);
+  }
+
+  async #plan(spec: DockerNetworkSpec): Promise<Plan> {
+    this.#requireNewName(spec.Name);
+    const wanted = subnetsOf(spec);
+    const EnableIPv6 = wanted.some(({ family }) => family === 6);
+    const options = networkOptionsOf(spec.Options, { hasIpv6: EnableIPv6, internal: spec.Internal });
+    await requireConditions(options, this.#options);
+    return { wanted, EnableIPv6, options };
   }
 
   #membersOf(id: string): EndpointView[] {
@@ -171,7 +187,7 @@ export class OwnNetworks {
 }
 
 /** Returns one subnet of each family. There is one for IPv4 unless Docker's option turns that off. */
-function subnetsOf({ IPAM, EnableIPv6, Options }: DockerNetworkSpec): { family: 4 | 6; subnet: Subnet }[] {
+function subnetsOf({ IPAM, EnableIPv6, Options }: DockerNetworkSpec): Plan['wanted'] {
   const isWanted = { 4: Options['com.docker.network.enable_ipv4'] !== 'false', 6: EnableIPv6 };
   return ([4, 6] as const).flatMap((family) => {
     const [subnet, other] = IPAM.Config.filter(

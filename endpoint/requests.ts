@@ -11,6 +11,9 @@ export interface Owned {
   runtime?: string;
 }
 
+/** The API's name for the owner of records that have none. */
+export const DOCKER_RUNTIME = 'docker';
+
 export function isOfDocker({ runtime }: Owned): boolean {
   return runtime === undefined;
 }

@@ -1,7 +1,7 @@
 /** The endpoints of this host and of the other hosts, in the format of the API. */
 import { type api, describeError } from '../base/index.ts';
 import type { Datapath } from '../datapath/index.ts';
-import type { Endpoints, Networks } from '../endpoint/index.ts';
+import { DOCKER_RUNTIME, type Endpoints, type Networks } from '../endpoint/index.ts';
 import type { Questions } from './questions.ts';
 
 export const ENDPOINTS_QUESTION = 'endpoints';
@@ -31,6 +31,7 @@ export function endpointViews({ endpoints, datapath, policy, labelsOf }: Endpoin
     return {
       id: view.endpointId ?? 0,
       network: view.network,
+      runtime: view.runtime ?? DOCKER_RUNTIME,
       containerId: view.containerId,
       containerName: view.containerName,
       endpointId: view.key,
@@ -81,7 +82,7 @@ export async function askForEndpoints({ questions }: Pick<EndpointSources, 'ques
 export async function clusterEndpoints(sources: EndpointSources): Promise<api.ClusterEndpoints> {
   const { hosts, unavailable } = await askForEndpoints(sources);
   const endpoints = [hostEndpoints(sources), ...hosts].flatMap(({ node, endpoints: own }) =>
-    own.map((endpoint) => ({ ...endpoint, node })),
+    own.map((endpoint) => ({ runtime: DOCKER_RUNTIME, ...endpoint, node })),
   );
   return { endpoints, unavailable };
 }

@@ -28,4 +28,4 @@ export {
   type HostEndpoints,
 } from './endpoint-views.ts';
 export { addressOfNode, type AddressSources, hasAddress } from './node-address.ts';
-export type { ConfiguredContainers } from './definitions/network-users.ts';
+export { type ConfiguredContainers, hostsUsing } from './definitions/network-users.ts';

@@ -12,6 +12,7 @@ import { floatingRoutes } from './floating.ts';
 import { flowRoutes } from './flows.ts';
 import { kvstoreRoutes } from './kvstore.ts';
 import { streamFlows } from './monitor.ts';
+import { networkRoutes } from './networks.ts';
 import { presetRoutes } from './presets.ts';
 import {
   flag,
@@ -354,6 +355,7 @@ export function createApi(state: AgentState, { log, audit }: { log: Log; audit?:
   blockRoutes(app, state.blockLists);
   authorityRoutes(app, state);
   sandboxRoutes(app, state);
+  networkRoutes(app, state);
   serviceRoutes(app, state);
   floatingRoutes(app, state.floating);
   secretRoutes(app, state.secrets);

@@ -7,6 +7,7 @@ import type { Entry, Store } from '../../kvstore/index.ts';
 import type { FlowSink } from '../../observe/index.ts';
 import { firewallSamples } from './firewall.test-support.ts';
 import { SAMPLE_FLOATING } from './floating.test-support.ts';
+import { SAMPLE_NETWORKS } from './networks.test-support.ts';
 import type { AgentState } from './state.ts';
 
 function endpoint(change: Pick<api.Endpoint, 'id'> & Partial<api.Endpoint>): api.Endpoint {
@@ -221,19 +222,7 @@ const inspect: Omit<
     { id: 1, labels: ['reserved:host'], endpoints: 0 },
     { id: 257, labels: ['container:id=app1', 'weir:network=app-net'], endpoints: 1 },
   ],
-  networks: () => [
-    {
-      id: 'n1',
-      name: 'app-net',
-      subnets: ['10.210.0.0/24'],
-      gateways: ['169.254.1.1'],
-      isolation: 'network',
-      internal: false,
-      mtu: 1500,
-      endpoints: 2,
-      ignoredOptions: ['com.docker.network.bridge.name=br0'],
-    },
-  ],
+  ...SAMPLE_NETWORKS,
   ipam: () => [
     {
       id: 'default',

@@ -108,5 +108,10 @@ async function imageOf({ docker }: Sources, name: string | undefined): Promise<D
 
 function networkOf({ networks }: Sources, name: string): api.SandboxPlan['network'] {
   const id = networks.list().find((network) => network.name === name)?.id;
-  return { name, driver: isContained() ? 'weir:latest' : 'weir', ...(id !== undefined && { id }) };
+  return { name, driver: driverName(), ...(id !== undefined && { id }) };
+}
+
+/** Returns the name of weir's drivers in Docker. */
+export function driverName(): string {
+  return isContained() ? 'weir:latest' : 'weir';
 }

@@ -1,5 +1,5 @@
 /** Serves the part of the API that `weir run` needs to everyone who may use Docker's socket. */
-import type { RequestListener, ServerResponse } from 'node:http';
+import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { http, listenOn } from '../../base/index.ts';
@@ -9,7 +9,8 @@ import type { Environment } from '../subsystem.ts';
 
 /** In the run folder. The client knows the name too. */
 export const USER_SOCKET = 'user.sock';
-const SHARED_PATH = /^\/v1\/(sandbox|presets|allows|flows|networks)(\/[^/?]*)?(\?|$)/;
+const SHARED_PATH = /^\/v1\/(sandbox|presets|allows|flows)(\/[^/?]*)?(\?|$)/;
+const READ_ONLY_PATH = /^\/v1\/networks\/?(\?|$)/;
 const FORBIDDEN = 403;
 const REFUSAL: api.Error = {
   code: 'ROOT_ONLY',
@@ -20,7 +21,7 @@ const REFUSAL: api.Error = {
 export function openUserSocket({ config, supervisor }: Environment, app: RequestListener): Subsystem {
   const clients = new Set<Socket>();
   const serve: RequestListener = (request, response) =>
-    SHARED_PATH.test(request.url ?? '') ? app(request, response) : refuse(response);
+    isShared(request) ? app(request, response) : refuse(response);
   const track = (client: Socket): void => {
     clients.add(client.on('close', () => clients.delete(client)));
   };
@@ -40,6 +41,10 @@ export function openUserSocket({ config, supervisor }: Environment, app: Request
       for (const client of clients) client.destroy();
     },
   };
+}
+
+function isShared({ method, url = '' }: IncomingMessage): boolean {
+  return SHARED_PATH.test(url) || (method === 'GET' && READ_ONLY_PATH.test(url));
 }
 
 function refuse(response: ServerResponse): void {

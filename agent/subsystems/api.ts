@@ -3,6 +3,7 @@ import { listenOnSocket } from '../../base/index.ts';
 import { createApi } from '../api/api.ts';
 import { openUserSocket } from '../sandbox/user-socket.ts';
 import { floatingCalls } from '../views/floating.ts';
+import { networkCalls } from '../views/networks.ts';
 import { createState } from '../views/state.ts';
 import { apiSocket, listening } from './sockets.ts';
 import { defineSubsystem } from '../subsystem.ts';
@@ -83,6 +84,7 @@ export const apiSubsystem = defineSubsystem({
       {
         ...createState(inputs, settings, checks),
         ...floatingCalls(inputs),
+        ...networkCalls(inputs),
         flowSource,
         metrics,
         allows,

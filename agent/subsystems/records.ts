@@ -9,6 +9,7 @@ import { auditBlock } from '../audit/block.ts';
 import { auditFirewallMode } from '../audit/firewall-mode.ts';
 import { auditFloating } from '../audit/floating.ts';
 import { auditClusterCommands, auditMembers } from '../audit/membership.ts';
+import { auditNetworks } from '../audit/networks.ts';
 import { auditPolicy } from '../audit/policy.ts';
 import { auditSecrets, auditSecretUses } from '../audit/secrets.ts';
 import { auditServices } from '../audit/services.ts';
@@ -71,7 +72,7 @@ export const recordsSubsystem = defineSubsystem({
         ];
         topics.push(...all.map((topic) => topic(inputs, log)), auditAllows(inputs.allows, log));
         topics.push(auditBlock(log));
-        topics.push(auditFloating(log));
+        topics.push(auditFloating(log), auditNetworks(log));
         watches = auditMembers(inputs, log);
         void flowFile?.flush(); // shows in the status at once if the file cannot be written
       },

@@ -2,7 +2,7 @@
 import { release } from 'node:os';
 import { addressBits, familyOf } from '../../base/index.ts';
 import type { api, Checks, Log, Supervisor } from '../../base/index.ts';
-import { usableMtu, type Datapath } from '../../datapath/index.ts';
+import type { Datapath } from '../../datapath/index.ts';
 import { type IdentityAllocator } from '../../identity/index.ts';
 import { compile, selectRules } from '../../policy/index.ts';
 import type { Rule } from '../../policy/index.ts';
@@ -43,6 +43,7 @@ import { waitForPolicy } from './policy-wait.ts';
 import { secretCalls } from './secrets.ts';
 import { namedService, serviceViews } from './services.ts';
 import { historyCalls } from './history.ts';
+import { networkView } from './networks.ts';
 import { presetCalls } from './presets.ts';
 import { statusOf } from './status.ts';
 import { ClusterCommands } from '../cluster/commands.ts';
@@ -96,6 +97,8 @@ interface Sources {
 
 type OfOtherViews =
   | 'floating'
+  | 'createNetwork'
+  | 'deleteNetwork'
   | 'deleteService'
   | 'flowSource'
   | 'metrics'
@@ -143,7 +146,7 @@ export function createState(
     ...historyCalls(parts),
     tracePolicy: (query) => tracePolicy(parts, query),
     waitRevision: (revision, ...limits) => waitForPolicy(parts, revision, ...limits),
-    networks: () => networkViews(parts),
+    networks: () => parts.networks.list().map((network) => networkView(parts, network)),
     ipam: () => poolViews(parts),
     nodes: () => nodeViews(parts),
     health: () => healthOf(parts),
@@ -215,20 +218,6 @@ function currentSettings({ datapath }: Sources, settings: api.Setting[]): api.Se
 
 function modeOf(audit: boolean): api.Options['policyAuditMode'] {
   return audit ? 'enable' : 'disable';
-}
-
-function networkViews({ networks, endpoints, datapath }: Sources): api.Network[] {
-  return networks.list().map((network) => ({
-    id: network.id,
-    name: network.name ?? '',
-    subnets: network.pools,
-    gateways: [network.gateway4, network.gateway6].filter((gateway) => gateway !== undefined),
-    isolation: network.isClosed === true ? 'container' : network.isolation,
-    internal: network.internal,
-    mtu: network.mtu ?? usableMtu(datapath.hosts.mtu(network.isSpanned === true), network.pools),
-    endpoints: endpoints.list().filter((endpoint) => endpoint.networkId === network.id).length,
-    ignoredOptions: network.ignored ?? [],
-  }));
 }
 
 async function nodeViews(parts: Sources): Promise<api.Node[]> {

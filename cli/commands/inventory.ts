@@ -5,6 +5,7 @@ import type { Context } from '../context.ts';
 import { parseOptions } from '../options.ts';
 import { show, withOutput, type OutputOptions } from '../output/output.ts';
 import { table } from '../output/table.ts';
+import { addNetworkChanges, ignoredOptions } from './network.ts';
 
 interface List<T> {
   path: string;
@@ -27,7 +28,7 @@ export function addListCommand<T>(
 
 const networks: List<api.Network> = {
   path: '/v1/networks',
-  description: 'list the Docker networks of weir',
+  description: 'list the networks of weir',
   human: (items) =>
     table(
       ['NAME', 'ID', 'SUBNETS', 'GATEWAYS', 'ISOLATION', 'INTERNAL', 'MTU', 'ENDPOINTS'],
@@ -43,10 +44,6 @@ const networks: List<api.Network> = {
       ]),
     ) + items.flatMap(ignoredOptions).join(''),
 };
-
-function ignoredOptions({ name, ignoredOptions: options }: api.Network): string[] {
-  return options.map((option) => `Warning: network ${name}: option ${option} has no effect\n`);
-}
 
 /** Formats large numbers as a power of two: "2^64". */
 function amount(capacity: number): string {
@@ -148,7 +145,9 @@ function addConfig(program: Command, context: Context): void {
 }
 
 export function addInventory(program: Command, context: Context): void {
-  addListCommand(program.command('network').description('show networks').command('list'), context, networks);
+  const network = program.command('network').description('manage networks');
+  addListCommand(network.command('list'), context, networks);
+  addNetworkChanges(network, context);
   addListCommand(program.command('ipam').description('show address pools').command('list'), context, pools);
   addListCommand(program.command('ip').description('show addresses').command('list'), context, addresses);
   addListCommand(program.command('node').description('show hosts').command('list'), context, nodes);

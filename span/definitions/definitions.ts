@@ -6,7 +6,7 @@ import type { ServiceCommands } from '../../service/index.ts';
 import type { SpanOptions } from '../options.ts';
 import { claimAddresses, claimInAdvance, confirmClaims, releaseUnused } from './claims.ts';
 import type { ClusterContainers } from '../containers/containers.ts';
-import { type ConfiguredContainers, NetworkUsers } from './network-users.ts';
+import { type ConfiguredContainers, hostsUsing, NetworkUsers } from './network-users.ts';
 import { ClusterNetworks, type ClusterNetworksOptions } from './networks.ts';
 import { ClusterServices } from './services.ts';
 
@@ -73,10 +73,7 @@ function openNetworks(options: Options, onRemoved: ClusterNetworksOptions['onRem
     usersOf: async (network) => {
       // first, so that the last of several hosts that remove a network at the same time sees no user
       await users.update(sharedNetworks.list());
-      // hosts of earlier versions publish only running containers
-      const running = [...containers.others].filter(([, container]) => container.network === network);
-      const hosts = running.map(([key]) => key.slice(0, key.indexOf('/')));
-      return [...new Set([...hosts, ...(await users.others(network))])].toSorted();
+      return hostsUsing({ claims: cluster.claims, containers }, network);
     },
     isUsedHere: (network) => users.isUsedHere(network),
     confirm: async () => {

@@ -4,6 +4,7 @@
  */
 import type { Listeners } from '../../base/index.ts';
 import type { Claims } from '../../cluster/index.ts';
+import type { ClusterContainers } from '../containers/containers.ts';
 
 /** The network's name follows. */
 const RANGE = 'network ';
@@ -33,11 +34,6 @@ export class NetworkUsers {
     return isAmong(network, this.#containers?.networks());
   }
 
-  /** Returns the other hosts that use a network. Rejects if the shared store is not reachable. */
-  others(name: string): Promise<string[]> {
-    return this.#claims.otherOwners(RANGE + name);
-  }
-
   /** Claims those of `networks` that this host uses, and releases all others. Rejects if a change cannot be stored. */
   async update(networks: readonly Network[]): Promise<void> {
     const configured = networks.length === 0 ? new Set<string>() : this.#containers?.networks();
@@ -48,6 +44,17 @@ export class NetworkUsers {
     for (const range of used)
       if (!this.#claims.isShared(range, 'used')) await this.#claims.share(range, 'used');
   }
+}
+
+/** Returns the other hosts that use a network. Rejects if the shared store is not reachable. */
+export async function hostsUsing(
+  { claims, containers }: { claims: Claims; containers: Pick<ClusterContainers, 'others'> },
+  name: string,
+): Promise<string[]> {
+  // hosts of earlier versions publish only running containers
+  const running = [...containers.others].filter(([, { network }]) => network === name);
+  const hosts = running.map(([key]) => key.slice(0, key.indexOf('/')));
+  return [...new Set([...hosts, ...(await claims.otherOwners(RANGE + name))])].toSorted();
 }
 
 function isAmong({ id, name }: Network, configured: ReadonlySet<string> = new Set()): boolean {

@@ -1,0 +1,31 @@
+/** A sample network, and one request for each response of the routes that change networks. */
+import type { api } from '../../base/index.ts';
+import type { AgentState } from './state.ts';
+
+const NETWORK: api.Network = {
+  id: 'n1',
+  name: 'app-net',
+  subnets: ['10.210.0.0/24'],
+  gateways: ['169.254.1.1'],
+  isolation: 'network',
+  internal: false,
+  mtu: 1500,
+  endpoints: 2,
+  ignoredOptions: ['com.docker.network.bridge.name=br0'],
+};
+
+export const SAMPLE_NETWORKS: Pick<AgentState, 'networks' | 'createNetwork' | 'deleteNetwork'> = {
+  networks: () => [NETWORK],
+  createNetwork: ({ name, subnets = [] }) => ({ ...NETWORK, name, subnets, runtime: 'weir' }),
+  deleteNetwork: (name) => ({ ...NETWORK, name }),
+};
+
+const CREATE = { method: 'post', path: '/v1/networks' } as const;
+
+export const NETWORK_CASES = [
+  { ...CREATE, body: { name: 'shop', subnets: ['fd00::/64'] }, want: { subnets: ['fd00::/64'] } },
+  { ...CREATE, body: { name: 'shop', options: { 'weir.mtu': 1400 } }, status: 400 },
+  { ...CREATE, body: { name: 'shop', options: 'weir.mtu' }, status: 400 },
+  { ...CREATE, body: { name: 'shop', ipv6: 'yes' }, status: 400 },
+  { method: 'delete', path: '/v1/networks/{id}', url: '/v1/networks/shop', want: { name: 'shop' } },
+] as const;
