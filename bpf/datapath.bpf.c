@@ -24,6 +24,7 @@ int from_container(struct __sk_buff *skb)
 {
 	struct context *context;
 	int action, reason;
+	bool is_query;
 
 	if (!is_of_ip_socket(skb) && checksum_detour(skb))
 		return TC_ACT_REDIRECT;
@@ -36,9 +37,12 @@ int from_container(struct __sk_buff *skb)
 	reason = container_frame(skb, context);
 	if (!reason)
 		return context->outcome.action;
-	if (is_policy_drop(reason) && context->outcome.direction == DIRECTION_EGRESS && is_dns(&context->packet))
+	is_query = is_policy_drop(reason) && context->outcome.direction == DIRECTION_EGRESS && is_dns(&context->packet);
+	if (is_query)
 		query_copy(skb);
 	drop(skb, context->outcome.direction, reason);
+	if (is_query && (context->source.flags & ENDPOINT_NO_RESOLVER))
+		return dns_deny(skb) ? TC_ACT_SHOT : context->outcome.action;
 	if ((reason == DROP_NO_BACKEND || context->outcome.is_refused) &&
 	    (tcp_reset_fits(&context->packet, reason == DROP_LEFT_PROXY) ||
 	     (is_policy_drop(reason) && tcp_reset_fits(&context->packet, true))))

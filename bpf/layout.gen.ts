@@ -1362,6 +1362,7 @@ export const EndpointFlag = {
   ENDPOINT_MULTIHOMED: 8,
   ENDPOINT_ROUTED: 4,
   ENDPOINT_REJECTS: 32,
+  ENDPOINT_NO_RESOLVER: 64,
 } as const;
 
 /** enum gateway_mode */

@@ -10,6 +10,7 @@ import { labelledSecrets } from '../secrets/index.ts';
 import type { EndpointDatapath, IdentitySource, LabelFilter, Owner } from './contract.ts';
 import type { Endpoint } from './endpoint.ts';
 import type { Network, Networks } from './networks.ts';
+import { isOfDocker } from './requests.ts';
 
 /** @limit containers | weir networks of one container | It cannot join another one (TOO_MANY_NETWORKS). */
 const MAX_NETWORKS = 8;
@@ -101,6 +102,7 @@ export class Sandboxes {
       ...shared,
       ...(member.audit === true && { audit: true }),
       ...(rejectsDenied(member.container?.labels ?? {}) && { rejectsDenied: true }),
+      ...(!isOfDocker(member) && { lacksResolver: true }),
       ...ownOf(networks.get(member.networkId), labels !== undefined),
     };
     if (sameOwner(member.owner, owner)) return;

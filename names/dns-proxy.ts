@@ -1,14 +1,15 @@
 /**
- * Handles DNS queries that the datapath does not answer itself: names of services and containers over TCP, and all queries
- * of containers with DNS rules.
+ * Handles DNS queries that the datapath does not answer itself: names of services and containers over TCP, all queries
+ * of containers with DNS rules, and those to the gateway.
  */
 import { DnsRedirect, type Repair } from '../datapath/index.ts';
 import type { FlowEvent } from '../observe/index.ts';
 import { BugError } from '../base/index.ts';
 import type { Subsystem } from '../base/index.ts';
+import { GatewayDns } from './gateway-dns.ts';
 import type { NamesOptions } from './options.ts';
 import { DatagramProxy } from './proxy/datagrams.ts';
-import type { NameRules } from './proxy/name-rules.ts';
+import { UNRESTRICTED } from './proxy/name-rules.ts';
 import { DnsProxy } from './proxy/proxy.ts';
 import { deniedQueryEvent, refusedAnswerEvent } from './rules/denied-query.ts';
 import { DnsRules, type DnsRulesOptions } from './rules/dns-rules.ts';
@@ -16,8 +17,6 @@ import type { SeenQueries } from './seen/seen-queries.ts';
 
 const DNS_PORT = 53;
 const [TCP, UDP] = [6, 17];
-/** For a container whose rules have changed since it sent a query. */
-const UNRESTRICTED: NameRules = { isAllowed: () => true, onAnswer: () => {} };
 
 interface Options
   extends NamesOptions, Pick<DnsRulesOptions, 'learnedNames' | 'onUsed' | 'policyLabels' | 'proxiedNames'> {
@@ -29,7 +28,7 @@ interface Options
 /**
  * While it is not running, queries go directly to the DNS server, and those of containers with DNS rules are dropped.
  */
-export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules } {
+export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules; gateways: GatewayDns } {
   const { datapath, endpoints, publish, runtime, seen } = options;
   const { names, object } = datapath;
   let redirect: DnsRedirect | undefined;
@@ -38,6 +37,7 @@ export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules
     onDenied: (query) => publish(deniedQueryEvent(query)),
     onLimit: (answer) => publish(refusedAnswerEvent(answer)),
   });
+  const gateways = new GatewayDns({ ...options, dnsRules: rules });
   const datagrams = new DatagramProxy({
     port: DNS_PORT,
     listen: (server) => {
@@ -45,11 +45,14 @@ export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules
       return redirect.openDatagramsOf(server);
     },
     serverOf: (client) => redirect?.serverOf(client),
+    gatewayOf: (client, server) => gateways.of(client, server),
+    // its rules may have changed since it sent the query
     rulesOf: (client, server) => rules.of(client, server, UDP) ?? UNRESTRICTED,
     onResponse: (response, ends) => seen.report(response, ends),
   });
   const proxy = new DnsProxy({
     rulesOf: (client, server) => rules.of(client, server, TCP),
+    gatewayOf: (client, server) => gateways.of(client, server),
     resolverOf: (client) => {
       const groups = object.maps.endpoint.get(client)?.groups ?? [];
       return (name) => names.resolve(name, groups);
@@ -67,6 +70,7 @@ export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules
     redirect = undefined;
     proxy.close();
     datagrams.close();
+    gateways.close();
   };
   const run = async (): Promise<void> => {
     stop(); // a failed run may have left sockets open
@@ -78,6 +82,7 @@ export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules
   let repair: Repair | undefined;
   return {
     dnsRules: rules,
+    gateways,
     serve: () => {
       repair = datapath.repairs.add({ name: 'answer and forward DNS queries', faults, repair: run });
       repair.request();

@@ -67,6 +67,7 @@ class DockerDns {
     this.#restricted ??= new Set(
       datapath.endpoints
         .list()
+        .filter(({ owner }) => owner?.lacksResolver !== true)
         .flatMap(({ addresses: [address = ''] }) => endpoints.sandboxOf(address) ?? []),
     );
     for (const sandbox of this.#restricted) {
@@ -82,7 +83,7 @@ class DockerDns {
     const clients = new Map<string, Client>();
     const inCluster = replicas.clients();
     for (const { addresses, owner } of datapath.endpoints.list()) {
-      if (owner === undefined) continue;
+      if (owner === undefined || owner.lacksResolver === true) continue;
       const [address = ''] = addresses;
       const hasRules = this.#hasRules(owner, address);
       const sandbox = endpoints.sandboxOf(address);

@@ -8,6 +8,7 @@ export { openDnsProxy } from './dns-proxy.ts';
 export { openDockerDns } from './docker-dns.ts';
 export type { LearnedName } from './learned/learned-name.ts';
 export { type LearnedNames, openLearnedNames } from './learned/learned-names.ts';
+export { openLocalNames } from './local-names.ts';
 export { answerQuery } from './proxy/answer.ts';
 export { DnsProxy } from './proxy/proxy.ts';
 export { EarlierAnswers } from './rules/earlier-answers.ts';

@@ -15,15 +15,13 @@ export interface Resolvers {
   resolves(containerId: string, name: string): boolean;
   /** Whether it resolves a name to a container that does not have this name on the network. */
   resolvesOutside(containerId: string, name: string, network: string): boolean;
-  /** Returns the further names of a container on a network; undefined if they are not known yet. */
-  aliasesOf(containerId: string, network: { id: string; name: string }): string[] | undefined;
 }
 
 export interface NamesOptions {
   datapath: Datapath;
   endpoints: Pick<Endpoints, 'isMixed' | 'sandboxOf'>;
   files: Resolvers;
-  networks: Pick<Networks, 'find'>;
+  networks: Pick<Networks, 'find' | 'list'>;
   runtime: Runtime;
   supervisor: Supervisor;
 }

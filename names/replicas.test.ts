@@ -35,8 +35,8 @@ function open({ services = [] as string[], outside = [] as string[] } = {}): Rep
           isUsedBy: () => true,
         },
       },
+      runtime: { aliasesOf: (id: string) => (id.startsWith('api') ? ['API'] : []) },
       files: {
-        aliasesOf: (id: string) => (id.startsWith('api') ? ['API'] : []),
         resolvesOutside: (_: string, name: string) => outside.includes(name),
       },
       networks: { find: (id: string) => ({ name: id, group: 7, isSpanned: id === 'shop' }) as never },

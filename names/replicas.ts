@@ -8,7 +8,7 @@ interface ClusterNetwork {
   group: number;
 }
 
-export type ReplicasOptions = Pick<NamesOptions, 'datapath' | 'files' | 'networks'>;
+export type ReplicasOptions = Pick<NamesOptions, 'datapath' | 'files' | 'networks' | 'runtime'>;
 
 export class Replicas {
   readonly #options: ReplicasOptions;
@@ -68,7 +68,7 @@ export class Replicas {
     if (owner === undefined) return [];
     const aliases =
       this.#aliases.get(endpoint) ??
-      this.#options.files.aliasesOf(owner.containerId, network)?.map((alias) => alias.toLowerCase());
+      this.#options.runtime.aliasesOf(owner.containerId, network)?.map((alias) => alias.toLowerCase());
     this.#aliases.set(endpoint, aliases);
     return [owner.containerName.toLowerCase(), ...(aliases ?? [])];
   }

@@ -35,6 +35,7 @@ export const dnsSubsystem = defineSubsystem({
     const names = endNamesOf(inputs);
     const earlier = new EarlierAnswers({
       ...inputs,
+      serversBehind: (client, server): readonly string[] => proxy.gateways.serversOf(client, server),
       containerAt: cachedForBatch(
         (address: string) =>
           datapath.endpoints.list().find((each) => each.addresses.includes(address))?.owner?.containerId,

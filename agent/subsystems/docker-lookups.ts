@@ -40,6 +40,7 @@ export const dockerLookupsSubsystem = defineSubsystem({
     const known = new WeakMap<Owner, boolean | undefined>();
     connections.resolved.onHiddenCheck.add((client) => {
       const owner = datapath.endpoints.list().find(({ addresses }) => addresses.includes(client))?.owner;
+      if (owner?.lacksResolver === true) return false;
       // the agent answers in place of Docker if a container has rules on DNS, or services
       if (owner === undefined || !datapath.enforcement.allowsDns(owner.identity)) return false;
       if (connections.resolved.has(owner.containerId)) return false;

@@ -6,6 +6,7 @@ import { dnsSubsystem } from './dns.ts';
 import { enforcementSubsystem } from './enforcement.ts';
 import { historySubsystem } from './history.ts';
 import { hubbleSubsystem } from './hubble.ts';
+import { localNamesSubsystem } from './local-names.ts';
 import { monitorSubsystem } from './monitor.ts';
 import { requestsSubsystem } from './requests.ts';
 
@@ -18,6 +19,7 @@ export const readySubsystem = defineSubsystem({
     requestsSubsystem,
     historySubsystem,
     dnsSubsystem,
+    localNamesSubsystem,
     hubbleSubsystem, // a container may mount its socket
     apiSubsystem, // the same
   ],

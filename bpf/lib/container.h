@@ -228,13 +228,24 @@ static __always_inline int proxy_send(struct __sk_buff *skb, struct context *con
 }
 
 /* Handles a packet to port 53. Returns 0 if it is done with, DNS_NOT_ANSWERED if it is to be sent, or a drop reason. */
-static __always_inline int container_dns(struct __sk_buff *skb, struct context *context, bool is_routed)
+static __always_inline int container_dns(struct __sk_buff *skb, struct context *context, const struct device *device,
+					 bool is_routed)
 {
 	int reason = is_dns(&context->packet) ? dns_answer(skb) : DNS_NOT_ANSWERED;
+	bool is_for_gateway, is_required;
 
 	if (reason != DNS_NOT_ANSWERED || is_routed)
 		return reason;
-	reason = proxy_require(skb);
+	is_for_gateway =
+		(context->source.flags & ENDPOINT_NO_RESOLVER) && is_gateway(device, &context->packet.destination);
+	is_required = is_for_gateway && (context->source.flags & ENDPOINT_NO_WORLD);
+	if (is_required && is_dns(&context->packet))
+		return dns_deny(skb);
+	is_required = is_required || proxy_is_required(context);
+	reason = is_required || is_for_gateway ? proxy_require(skb) : PROXY_SERVER;
+	/* without the agent, the host may have a server of its own */
+	if (!is_required && reason != PROXY_AGENT)
+		reason = PROXY_SERVER;
 	if (reason == PROXY_AGENT || (!reason && is_dns_stream(&context->packet) && proxy_takes(skb, &context->packet)))
 		return proxy_deliver(skb, context);
 	return reason ? reason : DNS_NOT_ANSWERED;
@@ -253,7 +264,7 @@ static __always_inline int container_packet(struct __sk_buff *skb, struct contex
 	} else {
 		hop = is_for_router(hop, device, packet) ? hop : 0;
 		if (is_dns(packet) || is_dns_stream(packet)) {
-			reason = container_dns(skb, context, hop);
+			reason = container_dns(skb, context, device, hop);
 			if (reason != DNS_NOT_ANSWERED)
 				return reason;
 			reason = 0;

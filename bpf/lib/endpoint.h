@@ -15,6 +15,8 @@ enum endpoint_flag {
 	ENDPOINT_MULTIHOMED = 8, /* the container has endpoints on several networks */
 	ENDPOINT_ROUTED = 4,	 /* not masqueraded: connections to the world keep the container's address */
 	ENDPOINT_REJECTS = 32,	 /* packets that its egress policy denies get a TCP reset or an ICMP error */
+	/* its runtime has no DNS server in the container, so the gateway is one */
+	ENDPOINT_NO_RESOLVER = 64,
 };
 
 struct endpoint {

@@ -40,7 +40,9 @@ export function resolverFor(
   return {
     servers: own.servers.length > 0 || gateway === undefined ? own.servers : [gateway],
     // else a machine in a search domain would take precedence over the container with its name
-    searches: searches.some((domain) => domain !== '.') ? [...new Set([OWN_DOMAIN, ...searches])] : searches,
+    searches: searches.some((domain) => !['', '.'].includes(domain))
+      ? [...new Set([OWN_DOMAIN, ...searches])]
+      : searches,
   };
 }
 

@@ -53,6 +53,8 @@ export interface Owner {
   isMultihomed?: true;
   /** Whether packets that its egress policy denies get a TCP reset or an ICMP error. */
   rejectsDenied?: true;
+  /** Whether its runtime has no DNS server in the container, as all but Docker. */
+  lacksResolver?: true;
   /** An identity with narrower rules, whose sets of rules on requests open connections may keep. */
   former?: Pick<Owner, 'identity' | 'labels'>;
   /** Whether denials of its policy are only logged. */
@@ -139,11 +141,12 @@ function defined(...addresses: (string | undefined)[]): string[] {
   return addresses.filter((address) => address !== undefined);
 }
 
-function flagsOf({ noWorld, audit, isRouted, isMultihomed, rejectsDenied }: Owner): number {
+function flagsOf({ noWorld, audit, isRouted, isMultihomed, rejectsDenied, lacksResolver }: Owner): number {
   return (
     (noWorld ? EndpointFlag.ENDPOINT_NO_WORLD : 0) |
     (isMultihomed === true ? EndpointFlag.ENDPOINT_MULTIHOMED : 0) |
     (rejectsDenied === true ? EndpointFlag.ENDPOINT_REJECTS : 0) |
+    (lacksResolver === true ? EndpointFlag.ENDPOINT_NO_RESOLVER : 0) |
     (audit === true ? EndpointFlag.ENDPOINT_AUDIT : 0) |
     (isRouted === true ? EndpointFlag.ENDPOINT_ROUTED : 0)
   );

@@ -140,3 +140,49 @@ test('the agent has all addresses of NAME.NETWORK, also if the map has no room f
   names.setContainer({ name: 'c0.shop', group: 3, addresses: [], isQualified: true });
   assert.deepEqual([names.replicasOf('c0.shop', 3), entries().length], [undefined, 8191]);
 });
+
+test('a container of this host comes before those of others, and after a service', () => {
+  const { names } = setup();
+  const resolve = (): unknown => names.resolve('\x03web', [3]);
+  names.setContainer({ name: 'web', group: 3, addresses: ['10.0.1.1'] });
+  names.setLocal({ name: 'web', group: 3, addresses: ['10.0.0.1'] });
+  assert.deepEqual(resolve(), ['10.0.0.1']);
+  names.set([SHORT]);
+  names.setLocal({ name: 'web', group: 3, addresses: ['10.0.0.2'] });
+  assert.deepEqual(resolve(), SHORT.addresses);
+  names.set([]);
+  names.setContainer({ name: 'web', group: 3, addresses: [] });
+  assert.deepEqual(resolve(), ['10.0.0.2']);
+  names.setContainer({ name: 'web', group: 3, addresses: ['10.0.1.1'] });
+  names.setLocal({ name: 'web', group: 3, addresses: [] });
+  assert.deepEqual(resolve(), ['10.0.1.1']);
+});
+
+test('containers are also NAME.weir while their network group has local names', () => {
+  const { names, entries } = setup();
+  names.setContainer({ name: 'far', group: 3, addresses: ['10.0.1.1'] });
+  names.setLocal({ name: 'db', group: 3, addresses: ['10.0.0.1'] });
+  names.setContainer({ name: 'late', group: 3, addresses: ['10.0.1.2'] });
+  assert.deepEqual(
+    ['\x02db', '\x03far', '\x04late'].flatMap((name) => names.resolve(`${name}\x04weir`, [3])),
+    ['10.0.0.1', '10.0.1.1', '10.0.1.2'],
+  );
+  names.setContainer({ name: 'late', group: 3, addresses: [] });
+  names.setLocal({ name: 'db', group: 3, addresses: [] });
+  assert.deepEqual(entries(), ['3 \x03far 10.0.1.1 ::']);
+});
+
+test('after a pause, names that are restored in any order are never deleted', () => {
+  const { map, names, writes } = setup();
+  const restore = (each: Names): void => {
+    each.setContainer({ name: 'far', group: 3, addresses: ['10.0.1.1'] });
+    each.setLocal({ name: 'db', group: 3, addresses: ['10.0.0.1'] });
+    each.set([WEB]);
+  };
+  restore(names);
+  writes.length = 0;
+  const next = new Names(map);
+  next.pause();
+  restore(next);
+  assert.deepEqual(writes, []);
+});

@@ -1,5 +1,5 @@
 /**
- * Names of services. The datapath answers queries of containers for them, also while the agent is not running. Unknown
+ * Names of services and containers. The datapath answers queries of containers for them, also while the agent is not running. Unknown
  * names below "weir" do not exist; other unknown names are resolved by the host's DNS servers.
  */
 import { BugError, describeError, familyOf, Listeners } from '../../base/index.ts';
@@ -25,10 +25,12 @@ export interface ContainerName extends ServiceName {
   isQualified?: boolean;
 }
 
+type GroupName = Pick<ServiceName, 'name' | 'group'>;
 type Entry = readonly [NameKey, NameEntry];
 
 /** In place of an address that a name does not have. */
 const UNSPECIFIED: ReadonlySet<string> = new Set(['0.0.0.0', '::']);
+const DOMAIN = '.weir';
 const BELOW_WEIR = '\x04weir';
 /** Enough for a label of 63 characters below "weir". */
 const MAX_LENGTH = nameKeySize - nameKeyOffset.name;
@@ -68,6 +70,10 @@ function rootsOf(names: readonly ServiceName[]): Entry[] {
   ]);
 }
 
+function keyOf({ group, name }: GroupName): string {
+  return `${group} ${name}`;
+}
+
 function textOf([{ group, name }]: readonly [Entry[0], ...unknown[]]): string {
   return `${group} ${name}`;
 }
@@ -82,7 +88,12 @@ export class Names {
   readonly onChange = new Listeners();
   readonly #map: Maps['name'];
   #services: readonly ServiceName[] = [];
-  readonly #containers = new Map<string, ServiceName>();
+  /** Names of containers on other hosts, and on this one, by "GROUP NAME". */
+  readonly #remote = new Map<string, ServiceName>();
+  readonly #local = new Map<string, ServiceName>();
+  /** The number of local names in each network group that has some. */
+  readonly #localCounts = new Map<number, number>();
+  #isPaused = false;
   /** "GROUP NAME.NETWORK" → addresses, also of names that are not in the map. */
   readonly #qualified = new Map<string, readonly string[]>();
   /** Names of services, as in `#written`. */
@@ -129,12 +140,18 @@ export class Names {
     return roots.some((root) => this.#written?.has(textOf([root])) ?? this.#map.get(root) !== undefined);
   }
 
+  /** Keeps the names of an earlier process until `set`, so that none is missing while the others are restored. */
+  pause(): void {
+    this.#isPaused = true;
+  }
+
   /**
-   * Replaces all names, including those of an earlier process. Writes only differences. If several services of a
+   * Replaces the names of services, and deletes those of an earlier process. Writes only differences. If several services of a
    * network group have the same name, the first one counts. Throws MapFullError.
    */
   set(names: readonly ServiceName[]): void {
     this.#services = names;
+    this.#isPaused = false;
     this.#attempt(() => this.#write());
   }
 
@@ -149,17 +166,51 @@ export class Names {
     if (isQualified) this.#qualified.set(`${name.group} ${name.name}`, name.addresses);
     else this.#qualified.delete(`${name.group} ${name.name}`);
     if (!isValid(name.name)) return;
-    const entry = entryOf(name);
-    const text = textOf(entry);
-    if (isQualified && this.#qualified.size > MAX_QUALIFIED && !this.#containers.has(text)) return;
-    if (exists) this.#containers.set(text, name);
-    else this.#containers.delete(text);
+    const key = keyOf(name);
+    if (isQualified && this.#qualified.size > MAX_QUALIFIED && !this.#remote.has(key)) return;
+    if (exists) this.#remote.set(key, name);
+    else this.#remote.delete(key);
+    this.#update(name, false);
+  }
+
+  /**
+   * The same for containers of this host, whose addresses come first. In a network group with such names, each container
+   * is also NAME.weir.
+   */
+  setLocal(name: ServiceName): void {
+    if (!isValid(name.name)) return;
+    const [key, { size }, before] = [keyOf(name), this.#local, this.#localCounts.get(name.group) ?? 0];
+    if (name.addresses.length > 0) this.#local.set(key, name);
+    else this.#local.delete(key);
+    const count = before + this.#local.size - size;
+    if (count > 0) this.#localCounts.set(name.group, count);
+    else this.#localCounts.delete(name.group);
+    this.#update(name, before === 0 || count === 0);
+  }
+
+  #update(name: GroupName, hasGroupChanged: boolean): void {
+    if (this.#isPaused) return;
     // the first name of a network group needs an entry for the root, too
     const root = textOf([{ group: name.group, name: '' }]);
     this.#attempt(() => {
-      if (this.#written?.has(root) !== true) this.#write();
-      else if (!this.#ofServices.has(text)) this.#writeOne(this.#written, entry, exists);
+      if (hasGroupChanged || this.#written?.has(root) !== true) this.#write();
+      else for (const form of this.#formsOf(name)) this.#writeOne(this.#written, form);
     });
+  }
+
+  /** A resolver appends its search domains only to a name without dots before it tries the name itself. */
+  #formsOf({ name, group }: GroupName): GroupName[] {
+    const hasDomain = this.#localCounts.has(group) && !name.includes('.');
+    return (hasDomain ? [name, name + DOMAIN] : [name]).map((form) => ({ name: form, group }));
+  }
+
+  /** Returns the addresses of the containers with a name; undefined if the name does not exist. */
+  #addressesOf({ name, group }: GroupName): string[] | undefined {
+    const found = [this.#local, this.#remote].flatMap((names) => names.get(keyOf({ name, group })) ?? []);
+    if (found.length > 0) return found.flatMap(({ addresses }) => addresses);
+    const short = { name: name.slice(0, name.indexOf('.')), group };
+    const isForm = name === short.name + DOMAIN && this.#localCounts.has(group);
+    return isForm ? this.#addressesOf(short) : undefined;
   }
 
   #attempt(write: () => void): void {
@@ -173,9 +224,12 @@ export class Names {
     }
   }
 
-  #writeOne(written: Map<string, Entry>, entry: Entry, isWanted: boolean): void {
+  #writeOne(written: Map<string, Entry>, name: GroupName): void {
+    const addresses = this.#addressesOf(name);
+    const entry = entryOf({ ...name, addresses: addresses ?? [] });
     const text = textOf(entry);
-    if (!isWanted) {
+    if (this.#ofServices.has(text)) return;
+    if (addresses === undefined) {
       this.#map.delete(entry[0]);
       written.delete(text);
     } else if (!isSame(written.get(text), entry)) {
@@ -187,7 +241,9 @@ export class Names {
   #write(): void {
     const services = this.#services.map(entryOf);
     this.#ofServices = new Set(services.map(textOf));
-    const containers = [...this.#containers.values()];
+    const containers = [...this.#local.values(), ...this.#remote.values()]
+      .flatMap((name) => this.#formsOf(name))
+      .map((name) => ({ ...name, addresses: this.#addressesOf(name) ?? [] }));
     const roots = rootsOf([...this.#services, ...containers]);
     const wanted = byKey([...services, ...containers.map(entryOf), ...roots]);
     const written = this.#written ?? byKey([...this.#map.entries()]);

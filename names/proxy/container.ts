@@ -1,5 +1,5 @@
 /**
- * Answers the DNS queries of one container in place of Docker's DNS server. Queries for names of services and of
+ * Answers the DNS queries of one container in place of Docker's DNS server, or at its gateway. Queries for names of services and of
  * containers on other hosts are answered here, all others are sent to one of several servers.
  */
 import type { Socket as Datagrams } from 'node:dgram';
@@ -7,9 +7,17 @@ import type { Server, Socket } from 'node:net';
 import { answerQuery, answerWithAll } from './answer.ts';
 import type { Resolve } from './answer.ts';
 import { send } from './connection.ts';
-import { HEADER, isFailure, questionOf } from './message.ts';
+import { HEADER, isFailure, questionOf, refusalOf } from './message.ts';
 import { MessageSplitter } from './message-splitter.ts';
-import { type ClientPort, type NameRules, orIgnore, passes, refuse, reportAndDeliver } from './name-rules.ts';
+import {
+  type ClientPort,
+  type NameRules,
+  orIgnore,
+  passes,
+  refuse,
+  reportAndDeliver,
+  UNRESTRICTED,
+} from './name-rules.ts';
 import { answerItself } from './own-answer.ts';
 import { Upstreams } from './upstreams.ts';
 
@@ -28,16 +36,16 @@ const PREFIX = 2;
 const PROTOCOL = { TCP: 6, UDP: 17 } as const;
 
 /** A server that can answer a query, and the rules for its answer. */
-interface Route {
+export interface Route {
   server: string;
   rules: NameRules;
 }
 
 export interface ContainerDnsOptions {
   /** Receive the container's queries. They are closed with this object. */
-  sockets: { datagrams: Datagrams; server: Server };
+  sockets?: { datagrams: Datagrams; server: Server };
   /** Whether Docker itself resolves a name for the container. */
-  isOfDocker: (name: string) => boolean;
+  isOfDocker?: (name: string) => boolean;
   resolve: Resolve;
   /** Returns the addresses of all containers with a name if other hosts have some of them, else undefined. */
   replicasOf?: (name: string) => readonly string[] | undefined;
@@ -48,13 +56,13 @@ export interface ContainerDnsOptions {
   isForwardedInside?: () => boolean;
   /** Whether the labels of the container are unknown. Queries that no rule allows wait for `resume` then. */
   isWaiting?: () => boolean;
-  /** Docker's DNS server, and the port of all servers. */
-  docker: string;
+  /** Docker's DNS server, and the port of all servers. Without Docker and without routes, no other name exists. */
+  docker?: string;
   port: number;
   /** Returns the servers for names that the container's DNS rules allow; none if it has no rules. Takes an IANA number. */
   routesOf: (protocol: number) => readonly Route[];
   /** Open a socket for queries to Docker's server, and a connection to either. They throw if the container has ended. */
-  openDatagrams: () => Datagrams;
+  openDatagrams?: () => Datagrams;
   connect: (server: string) => Socket;
   /** Called once for each answered query that is not refused, before the container gets the response. */
   onResponse?: (response: Buffer, client: Client) => void;
@@ -66,7 +74,6 @@ interface Client extends ClientPort {
 
 /** Makes a connection to a server fail, so that the next one is asked. */
 const NO_ANSWER = new Error('the server has not answered');
-const UNRESTRICTED: NameRules = { isAllowed: () => true, onAnswer: () => {} };
 
 export class ContainerDns {
   readonly #options: ContainerDnsOptions;
@@ -84,23 +91,25 @@ export class ContainerDns {
   constructor(options: ContainerDnsOptions) {
     this.#options = options;
     const { docker, openDatagrams, port, sockets } = options;
-    const { datagrams, server } = sockets;
-    const open = (server: string): Datagrams | undefined => (server === docker ? openDatagrams() : undefined);
+    const open = (server: string): Datagrams | undefined =>
+      server === docker ? openDatagrams?.() : undefined;
     this.#upstreams = new Upstreams({ port, open });
+    if (sockets === undefined) return;
+    const { datagrams, server } = sockets;
     datagrams.on('message', (query, { address, port }) => {
       const reply = (response: Buffer): void => datagrams.send(response, port, address, () => {});
-      if (port !== 0) orIgnore(() => this.#handleDatagram(query, port, reply));
+      if (port !== 0) orIgnore(() => this.handleDatagram(query, port, reply));
     });
-    server.on('connection', (socket) => this.#accept(socket)).maxConnections = MAX_CLIENTS;
+    server.on('connection', (socket) => this.accept(socket)).maxConnections = MAX_CLIENTS;
     server.on('error', () => {}); // a connection was not accepted, for example without free descriptors
   }
 
   /** Ends all connections. Docker's DNS server gets the next queries. */
   close(): void {
-    const { datagrams, server } = this.#options.sockets;
+    const { sockets } = this.#options;
     this.#isClosed = true;
-    datagrams.close();
-    server.close();
+    sockets?.datagrams.close();
+    sockets?.server.close();
     this.#upstreams.close();
     for (const socket of [...this.#clients.keys(), ...this.#servers]) socket.destroy();
   }
@@ -114,7 +123,8 @@ export class ContainerDns {
     if (this.#held.push(handle) > MAX_HELD) this.#held.shift();
   }
 
-  #handleDatagram(query: Buffer, port: number, reply: (response: Buffer) => void): void {
+  /** Handles a query from a port of the container. */
+  handleDatagram(query: Buffer, port: number, reply: (response: Buffer) => void): void {
     if (query.length < HEADER) return;
     const client = { port, protocol: PROTOCOL.UDP };
     const result = this.#route(query, client);
@@ -125,7 +135,7 @@ export class ContainerDns {
       isAnswered = true;
       reply(response);
     };
-    if (result === undefined) this.#hold(() => this.#handleDatagram(query, port, reply));
+    if (result === undefined) this.#hold(() => this.handleDatagram(query, port, reply));
     else if (Buffer.isBuffer(result)) reply(result);
     else this.#ask(query, result, pass);
   }
@@ -155,21 +165,21 @@ export class ContainerDns {
   /** Returns the response to a query, or the servers that can answer it, in this order; undefined if it has to wait. */
   #route(query: Buffer, client: Client): Buffer | readonly Route[] | undefined {
     const { docker, routesOf } = this.#options;
-    const toDocker = [{ server: docker, rules: UNRESTRICTED }];
+    const toDocker = docker === undefined ? undefined : [{ server: docker, rules: UNRESTRICTED }];
     const name = questionOf(query)?.name ?? '';
     if (this.#mustWait(name, client)) return undefined;
     const ofReplicas = this.#answerReplicas(query, name, client);
     if (ofReplicas !== undefined) return ofReplicas;
-    if (this.#isForDocker(name)) return toDocker;
+    if (toDocker !== undefined && this.#isForDocker(name)) return toDocker;
     const response = this.#answer(query, client);
     if (response !== undefined) return response;
     const routes = routesOf(client.protocol);
     const allowed = routes.filter(({ rules }) => rules.isAllowed(name));
     const candidates = allowed.length > 0 ? allowed : routes;
     const [route] = candidates;
-    if (route === undefined) return toDocker;
+    if (route === undefined) return toDocker ?? refusalOf(query, questionOf(query)?.end, 'nameError');
     // Docker may know them: links, swarm services. Otherwise, only the host's server and the root servers see them
-    if (/^[^.]+$/.test(name) && allowed.length === 0) return toDocker;
+    if (toDocker !== undefined && /^[^.]+$/.test(name) && allowed.length === 0) return toDocker;
     return refuse(query, route.rules, client) ?? candidates;
   }
 
@@ -180,7 +190,7 @@ export class ContainerDns {
   }
 
   #isForDocker(name: string): boolean {
-    return this.#options.isForwardedInside?.() === true || this.#options.isOfDocker(name);
+    return this.#options.isForwardedInside?.() === true || this.#options.isOfDocker?.(name) === true;
   }
 
   #answerReplicas(query: Buffer, name: string, client: Client): Buffer | undefined {
@@ -202,7 +212,8 @@ export class ContainerDns {
     return route === undefined || !passes(name, route.rules, client);
   }
 
-  #accept(client: Socket): void {
+  /** Serves a connection of the container. */
+  accept(client: Socket): void {
     const queries = new MessageSplitter();
     this.#clients.set(client, 0);
     client

@@ -1,6 +1,7 @@
 /** Forwards DNS queries in datagrams, for containers with DNS rules. */
 import type { Socket } from 'node:dgram';
 import { monotonicClock } from '../../base/index.ts';
+import type { ContainerDns } from './container.ts';
 import { HEADER } from './message.ts';
 import { type NameRules, orIgnore, type QueryEnds, refuse } from './name-rules.ts';
 import { Upstreams } from './upstreams.ts';
@@ -28,6 +29,8 @@ export interface DatagramOptions {
   /** Returns the server of a query that was received by a socket for all servers. */
   serverOf: (client: Client) => string | undefined;
   rulesOf: (client: string, server: string) => NameRules;
+  /** Returns the server for a query to the container's gateway. */
+  gatewayOf?: (client: string, server: string) => Pick<ContainerDns, 'handleDatagram'> | undefined;
   /** Called with each response of a server before the container gets it. */
   onResponse?: (response: Buffer, ends: QueryEnds) => void;
 }
@@ -73,15 +76,20 @@ export class DatagramProxy {
 
   #handle(query: Buffer, client: Client, server: string): void {
     if (query.length < HEADER || client.port === 0) return;
+    const reply = (response: Buffer): void => this.#reply(response, client, server);
+    const gateway = this.#options.gatewayOf?.(client.address, server);
+    if (gateway !== undefined) {
+      this.#use(server);
+      gateway.handleDatagram(query, client.port, reply);
+      return;
+    }
     const rules = this.#options.rulesOf(client.address, server);
     const refusal = refuse(query, rules, { port: client.port, protocol: UDP });
-    const reply = (response: Buffer): void => this.#reply(response, client, server);
     if (refusal !== undefined) {
       if (this.#servers.has(server) || this.#mayRefuse(client.address)) reply(refusal);
       return;
     }
-    this.#listener(server);
-    this.#unused.delete(server);
+    this.#use(server);
     const pass = (response: Buffer): void => {
       this.#options.onResponse?.(response, {
         client: { address: client.address, port: client.port },
@@ -91,6 +99,11 @@ export class DatagramProxy {
       reply(response);
     };
     this.#upstreams.send(query, { client: client.address, server, rules, reply: pass });
+  }
+
+  #use(server: string): void {
+    this.#listener(server);
+    this.#unused.delete(server);
   }
 
   #mayRefuse(client: string): boolean {

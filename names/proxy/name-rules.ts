@@ -28,6 +28,8 @@ export interface NameRules {
   searchDomains?(): readonly string[];
 }
 
+export const UNRESTRICTED: NameRules = { isAllowed: () => true, onAnswer: () => {} };
+
 /** The client's end of a connection to a DNS server. */
 export interface ClientPort {
   port: number;

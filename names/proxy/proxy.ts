@@ -3,6 +3,7 @@ import { connect as connectHere, createServer } from 'node:net';
 import type { AddressInfo, Server, Socket } from 'node:net';
 import type { Resolve } from './answer.ts';
 import { reset, serveConnection } from './connection.ts';
+import type { ContainerDns } from './container.ts';
 import type { NameRules, QueryEnds } from './name-rules.ts';
 
 /** Limits for each container. Further connections are not redirected to the proxy. */
@@ -24,6 +25,8 @@ export interface DnsProxyOptions {
   resolverOf: (client: string) => Resolve;
   /** Returns the DNS rules of a container for a server; undefined if it has none. */
   rulesOf?: (client: string, server: string) => NameRules | undefined;
+  /** Returns the server for a connection to the container's gateway. */
+  gatewayOf?: (client: string, server: string) => Pick<ContainerDns, 'accept'> | undefined;
   /** Opens a connection to a server from the container with the address `client`. May throw, or return undefined. */
   connect: (client: string, server: Address) => Socket | undefined;
   /** Stops or starts to redirect new connections of a container to this proxy. */
@@ -86,6 +89,12 @@ export class DnsProxy {
       client.open -= 1;
       this.#sockets.delete(socket);
     });
+    const gateway = this.#options.gatewayOf?.(address, host);
+    if (gateway === undefined) this.#serve(socket, address, { host, port });
+    else gateway.accept(socket);
+  }
+
+  #serve(socket: Socket, address: string, { host, port }: Address): void {
     const ends = { client: { address, port: socket.remotePort ?? 0 }, server: { address: host, port } };
     serveConnection({
       onResponse: (response) => this.#options.onResponse?.(response, { ...ends, protocol: TCP }),

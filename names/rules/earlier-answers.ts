@@ -16,6 +16,8 @@ interface Options extends Pick<NamesOptions, 'datapath' | 'endpoints' | 'files' 
   learnedNames: Pick<LearnedNames, 'has'>;
   /** Returns the ID of the container that has an address. */
   containerAt: (address: string) => string | undefined;
+  /** Returns the servers that get a client's queries if it sends them to its gateway, else none. */
+  serversBehind: (client: string, server: string) => readonly string[];
 }
 
 type Rules = Pick<DnsRules, 'of' | 'ofForwarded'>;
@@ -67,7 +69,10 @@ export class EarlierAnswers {
   /** Returns undefined for a container without rules on names: its answers must not allow anything for others. */
   #rulesOf(dnsRules: Rules, container: string, client: string, server: string): NameRules | undefined {
     const rules = dnsRules.of(client, server, UDP);
-    if (rules === undefined || server !== DOCKER_DNS) return rules;
+    if (rules === undefined) return undefined;
+    const [behind] = this.#options.serversBehind(client, server);
+    if (behind !== undefined) return dnsRules.ofForwarded(client, behind, UDP);
+    if (server !== DOCKER_DNS) return rules;
     const { endpoints, files, runtime } = this.#options;
     const sandbox = endpoints.sandboxOf(client);
     const path = sandbox === undefined ? undefined : runtime.namespaceOf(sandbox);

@@ -204,8 +204,8 @@ static __always_inline bool proxy_takes_datagram(struct __sk_buff *skb, const st
 #define PROXY_AGENT -1
 
 /*
- * Handles a packet to port 53 of a container with DNS rules. Returns PROXY_AGENT, PROXY_SERVER for packets of the agent
- * itself, or a drop reason.
+ * Handles a packet to port 53 that is for the agent. Returns PROXY_AGENT, PROXY_SERVER for packets of the agent itself,
+ * or a drop reason.
  */
 static __noinline int proxy_require(struct __sk_buff *skb)
 {
@@ -213,7 +213,7 @@ static __noinline int proxy_require(struct __sk_buff *skb)
 	struct client_port key = {};
 	__u32 state;
 
-	if (!context || !proxy_is_required(context))
+	if (!context)
 		return PROXY_SERVER;
 	/* port 0 stands for all connections in weir_direct */
 	if (context->packet.fragment || !is_forwardable(&context->packet.destination) ||

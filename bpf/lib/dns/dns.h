@@ -393,6 +393,40 @@ static __noinline int dns_answer(struct __sk_buff *skb)
 	return dns_respond(skb, context, entry, end, question.type);
 }
 
+/*
+ * Turns a query that no server may get into the response that its name does not exist. A resolver continues with its
+ * next search domain then, and so finds the names of containers. Returns 0 or a drop reason.
+ */
+static __noinline int dns_deny(struct __sk_buff *skb)
+{
+	struct dns_buffers *buffers = dns_buffers_get();
+	struct context *context = context_get();
+	struct dns_datagram *query;
+	__be16 port, before;
+	__u32 l4;
+
+	if (!buffers || !context)
+		return DROP_NO_CONFIGURATION;
+	query = &buffers->query;
+	l4 = context->packet.l4;
+	if (context->packet.fragment || bpf_skb_load_bytes(skb, l4, query, DNS_QUESTION) < 0 ||
+	    !dns_is_query(&query->header))
+		return DROP_INVALID;
+	port = query->udp.source;
+	query->udp.source = query->udp.dest;
+	query->udp.dest = port;
+	before = query->header.flags;
+	query->header.flags &= bpf_htons(DNS_RECURSION_DESIRED | DNS_CHECKING_DISABLED);
+	query->header.flags |= bpf_htons(DNS_RESPONSE | DNS_RECURSION_AVAILABLE | DNS_NAME_ERROR);
+	if (bpf_skb_store_bytes(skb, l4, query, DNS_QUESTION, 0) < 0 ||
+	    bpf_l4_csum_replace(skb, l4 + offsetof(struct udphdr, check), before, query->header.flags,
+				BPF_F_MARK_MANGLED_0 | 2) < 0 ||
+	    dns_turn(skb, context->packet.is6))
+		return DROP_WRITE_ERROR;
+	context->outcome.action = bpf_redirect_peer(skb->ifindex, 0);
+	return 0;
+}
+
 /* Whether a packet may be a query. Nearly all packets need no more than this. */
 static __always_inline bool is_dns(const struct packet *packet)
 {

@@ -20,7 +20,7 @@ struct name_entry {
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
-	/* @limit DNS | names of services, and of containers of other hosts | Further names may not resolve. */
+	/* @limit DNS | names of services, and of containers of other hosts and runtimes | Further names may not resolve. */
 	__uint(max_entries, 32768);
 	__type(key, struct name_key);
 	__type(value, struct name_entry);
