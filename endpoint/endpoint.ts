@@ -123,7 +123,7 @@ export function viewOf(endpoint: Endpoint, networkName: string): EndpointView {
     mac,
     identity: owner?.identity ?? 0,
     labels: [...(owner?.labels ?? [])],
-    ports: ports.map((port) => ({ ...port })),
+    ports: ports.map(({ isHeld: _isHeld, ...port }) => port),
     state: stateOf(endpoint),
     audit: endpoint.audit === true,
     ...problemOf(endpoint),

@@ -61,6 +61,7 @@ export { closeFd, openPinnedLink, openPinnedProgram, pinObject, unpin } from './
 export { rawSocketProtocols } from './host/raw-sockets.ts';
 export { hasChecksumOffload, setChecksumOffload } from './host/offload.ts';
 export { pipeWith } from './host/pipe.ts';
+export { selectTexts } from './host/sqlite.ts';
 export { type SocketOwner, socketOwners } from './host/socket-owners.ts';
 export { listeningSockets, type Transport } from './host/socket-table.ts';
 export * from './host/ssh-connections.ts';

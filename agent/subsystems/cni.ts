@@ -1,6 +1,7 @@
 /** Serves the plugin for CNI and netavark, and removes what their containers leave. */
 import type { Task } from '../../base/index.ts';
 import { Attachments, attachmentsStatus, CniCalls, findWorkload, RelaySocket } from '../../cni/index.ts';
+import { NetavarkCalls, PodmanGuests, PodmanNetworks } from '../../cni/index.ts';
 import { Netlink } from '../../kernel/index.ts';
 import { defineSubsystem, type InputsOf } from '../subsystem.ts';
 import { datapathSubsystem } from './datapath.ts';
@@ -33,9 +34,12 @@ export const cniSubsystem = defineSubsystem({
     const netlink = Netlink.open();
     const attachments = new Attachments({ ...inputs, netlink, log });
     const calls = new CniCalls({ attachments, workloadOf: findWorkload, log });
+    const networks = new PodmanNetworks(inputs);
+    const netavark = new NetavarkCalls({ attachments, networks, imageLabels: config.imageLabels, log });
+    const guests = new PodmanGuests(inputs);
     const socket = new RelaySocket({
       runDir: config.runDir,
-      handle: (...call) => calls.handle(...call),
+      handle: (call, obstacle) => (call.args.length > 0 ? netavark : calls).handle(call, obstacle),
       log,
     });
     const useBackends = followBackends(inputs, attachments);
@@ -44,12 +48,13 @@ export const cniSubsystem = defineSubsystem({
       await socket.drain();
       await attachments.collect();
       await ownNetworks.collect();
+      await guests.check();
       return attachmentTable.all().length > 0 ? COLLECT_MS : undefined;
     };
     attachments.onRemoved.add(() => task?.wake());
     datapath.onLinkChange.add(() => attachmentTable.all().length > 0 && task?.wake());
     return {
-      status: { cni: () => attachmentsStatus(inputs) },
+      status: { cni: () => attachmentsStatus(inputs), podman: () => guests.status() },
       serve: async () => {
         useBackends();
         // before new containers ask for the ports and addresses of those that have ended; the task reports a failure

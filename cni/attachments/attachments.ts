@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { BugError, describeError, KeyedLock, Listeners, type Log, UserError } from '../../base/index.ts';
 import { type Datapath, type Endpoint, SandboxLink } from '../../datapath/index.ts';
-import type { Endpoints, Network, OwnNetworks } from '../../endpoint/index.ts';
+import type { Endpoints, Network, OwnNetworks, PortRequest } from '../../endpoint/index.ts';
 import type { Ipam } from '../../ipam/index.ts';
 import type { Netlink } from '../../kernel/index.ts';
 import { allocate, withPrefixes } from './addresses.ts';
@@ -81,6 +81,19 @@ export class Attachments {
     });
   }
 
+  /** Publishes those of a container's ports that none of its attachments has, unless its networks are internal. */
+  publish(containerId: string, ports: PortRequest[]): Promise<void> {
+    return this.#calls.run(containerId, async () => {
+      const { datapath, endpoints } = this.#options;
+      for (const record of this.#table.all()) {
+        if (record.containerId !== containerId || !this.#isConnected(record)) continue;
+        const networkId = datapath.endpoints.get(record.key)?.networkId;
+        if (networkId !== undefined && !this.network(record.network).internal)
+          await endpoints.publish({ networkId, endpointId: record.key, ports });
+      }
+    });
+  }
+
   list(): AttachmentRecord[] {
     return this.#table.all();
   }
@@ -128,6 +141,7 @@ export class Attachments {
       aliases,
       dns,
       hostDns: hostResolver(),
+      ...(request.store !== undefined && { store: request.store }),
       owner: container.id,
       sandbox: sibling?.sandbox ?? `${runtime}/${randomUUID()}`,
       namespace,

@@ -27,6 +27,8 @@ export interface Workload {
   /** Further DNS names on the network. */
   aliases: string[];
   dns: DnsSettings;
+  /** Podman's database, which has the container. */
+  store?: string;
 }
 
 export interface AttachRequest extends AttachmentName, Workload {

@@ -8,6 +8,8 @@ export interface Call {
   args: string[];
   env: Partial<Record<string, string>>;
   input: string;
+  /** Process ID of the relay, if it waits for the answer. */
+  pid?: number | undefined;
 }
 
 export interface Answer {

@@ -28,5 +28,10 @@ export function cniErrorOf(
 ): { cniVersion: string; code: number; msg: string } {
   const name = error instanceof WeirError ? error.code : undefined;
   const code = CODES[name ?? ''] ?? (error instanceof UserError ? OWN : TRY_LATER);
-  return { cniVersion, code, msg: `weir: ${describeError(error)}${name === undefined ? '' : ` [${name}]`}` };
+  return { cniVersion, code, msg: messageOf(error) };
+}
+
+/** Returns the line that a runtime shows to its user. */
+export function messageOf(error: unknown): string {
+  return `weir: ${describeError(error)}${error instanceof WeirError ? ` [${error.code}]` : ''}`;
 }

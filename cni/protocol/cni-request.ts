@@ -11,7 +11,7 @@ export type Version = (typeof VERSIONS)[number];
 
 const NAME = /^[A-Za-z0-9][A-Za-z0-9_.-]*$/;
 /** As Linux accepts it. */
-const INTERFACE = /^(?!\.\.?$)[!-$&-.0-9;-~]{1,15}$/;
+export const INTERFACE = /^(?!\.\.?$)[!-$&-.0-9;-~]{1,15}$/;
 
 /** What a runtime sends with ADD, apart from the container's labels. */
 export interface CniRequest extends Omit<AttachRequest, 'runtime' | 'container'> {

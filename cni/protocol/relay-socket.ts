@@ -3,6 +3,7 @@ import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { describeError, KeyedLock, listenOn, type Log } from '../../base/index.ts';
+import { peerCredentials } from '../../kernel/index.ts';
 import { type Answer, type Call, decodeCall, encodeAnswer } from './call.ts';
 
 /** Both are in --run-dir, and relay.c has the same names. */
@@ -78,6 +79,7 @@ export class RelaySocket {
       log.warn('cannot remove an unused endpoint yet', { reason: describeError(error) });
       return error;
     });
-    socket.end(encodeAnswer(await handle(decodeCall(bytes), obstacle)));
+    const call = { ...decodeCall(bytes), pid: peerCredentials(socket)?.pid };
+    socket.end(encodeAnswer(await handle(call, obstacle)));
   }
 }

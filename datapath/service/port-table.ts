@@ -13,6 +13,8 @@ export interface PublishedPort {
   /** Address of the container. */
   address: string;
   port: number;
+  /** The container's runtime has bound the port of the host. */
+  isHeld?: true;
 }
 
 export interface Service extends PublishedPort {

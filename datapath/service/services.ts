@@ -22,6 +22,8 @@ export interface PortRequest {
   /** First and last acceptable port of the host; 0: any free port. */
   hostPort: number;
   hostPortEnd: number;
+  /** The container's runtime binds the port of the host, so weir must not. */
+  isHeld?: true;
 }
 
 /** The container of an endpoint, and the endpoint's addresses. */
@@ -110,7 +112,7 @@ export class Services {
   }
 
   list(): Service[] {
-    return this.#table.all().map(({ held: _held, ...service }) => service);
+    return this.#table.all().map(({ held: _held, isHeld: _isHeld, ...service }) => service);
   }
 
   /** Returns the ports of the host, in the order in which they were published. */
@@ -149,7 +151,8 @@ export class Services {
     const isPresent = (port: PublishedPort, hostAddress: string): boolean =>
       names.has(textOf(keyOf({ ...port, hostAddress })));
     const entries = ports.map((port): Entry => {
-      const isHeld = isDirect(port) || (port.hostAddress === ANY[6] && isPresent(port, ANY[4]));
+      const isHeld =
+        port.isHeld ?? (isDirect(port) || (port.hostAddress === ANY[6] && isPresent(port, ANY[4])));
       const hasBothFamilies = port.hostAddress === ANY[4] && isPresent(port, ANY[6]);
       const held = isHeld ? undefined : this.#holdAgain({ ...hostPortOf(port), hasBothFamilies });
       return { ...port, key, held };
@@ -260,13 +263,14 @@ export class Services {
   /** Holds one port at all places, or returns why it is not free. Throws errors that every other port would have too. */
   #try(
     key: string,
-    { protocol }: PortRequest,
+    { protocol, isHeld }: PortRequest,
     { places, port }: { places: Place[]; port: number },
   ): Entry[] | PortTaken {
     const added: Entry[] = [];
     try {
       for (const place of places)
         added.push(...this.#hold(key, { address: place.hostAddress, port, protocol }, place));
+      if (isHeld) for (const entry of added) entry.isHeld = isHeld;
       return added;
     } catch (error) {
       for (const entry of added) this.#release(entry);
@@ -383,7 +387,8 @@ interface Place {
 }
 
 /** An IPv6 address of the host leads to the endpoint's IPv4 address where it has no other. */
-function placesOf({ addresses }: PortOwner, { hostAddress, port }: PortRequest, hasIpv6: boolean): Place[] {
+function placesOf({ addresses }: PortOwner, request: PortRequest, hasIpv6: boolean): Place[] {
+  const { hostAddress, port, isHeld } = request;
   const wanted = hostAddress === '' ? (hasIpv6 ? [ANY[4], ANY[6]] : [ANY[4]]) : [hostAddress];
   const places = wanted.flatMap((frontend) => {
     const family = familyOf(frontend);
@@ -392,7 +397,8 @@ function placesOf({ addresses }: PortOwner, { hostAddress, port }: PortRequest, 
     return address === undefined ? [] : [{ hostAddress: frontend, address, port }];
   });
   const sockets = hostAddress === '' && places.length === 2 ? (['both', 'none'] as const) : [];
-  if (places.length > 0) return places.map((place, at) => ({ ...place, socket: sockets[at] ?? 'own' }));
+  if (places.length > 0)
+    return places.map((place, at) => ({ ...place, socket: isHeld ? 'none' : (sockets[at] ?? 'own') }));
   throw new UserError('PORT_FAMILY', `cannot publish on ${hostAddress}: the container has no IPv4 address`, {
     hint: 'publish on an IPv6 address of the host, or enable IPv4 on the network',
   });

@@ -175,7 +175,7 @@ type Bound<T> = {
   [Name in keyof T]: T[Name] extends (...args: infer _) => unknown ? KoffiFunc<T[Name]> : never;
 };
 
-function bindAll<T>(library: LibraryHandle, prototypes: Record<keyof T & string, string>): Bound<T> {
+export function bindAll<T>(library: LibraryHandle, prototypes: Record<keyof T & string, string>): Bound<T> {
   const entries = Object.entries<string>(prototypes);
   return Object.fromEntries(entries.map(([name, prototype]) => [name, library.func(prototype)])) as Bound<T>;
 }

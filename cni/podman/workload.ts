@@ -1,0 +1,78 @@
+/** Decides which labels a container or a pod of Podman has. */
+import { describeError, UserError } from '../../base/index.ts';
+import type { Container, ImageLabelsMode, Labels } from '../../endpoint/index.ts';
+import { configuresWeir, countedLabels, needsImage, ownKeys } from '../../endpoint/index.ts';
+import type { DnsSettings } from '../attachments/contract.ts';
+import type { PodmanStore, StoredContainer } from './store.ts';
+
+/** Rejects with UserError LABELS_UNKNOWN, LABELS_CONFLICT or LABELS_OF_MEMBER. */
+export async function readWorkload(
+  store: PodmanStore,
+  id: string,
+  mode: ImageLabelsMode,
+): Promise<{ container: Container; dns: DnsSettings }> {
+  const { stored, name, labels, own } = await readLabels(store, id, mode).catch((error: unknown) => {
+    throw new UserError(
+      'LABELS_UNKNOWN',
+      `cannot read the labels of container ${id.slice(0, 12)}: ${describeError(error)}`,
+      { hint: 'weir needs Podman 5 as root, with the databaseBackend sqlite in `podman info`' },
+    );
+  });
+  const given = withOptions(stored, pick(labels, own));
+  const counted = countedLabels({ ...labels, ...given }, Object.keys(given), mode);
+  const container = { id, name, ...counted, networks: [...stored.networks.keys()] };
+  const [idle] = stored.podId === '' ? [] : await idleLabels(store, container);
+  if (idle !== undefined)
+    throw new UserError('LABELS_OF_MEMBER', idle, {
+      hint: 'give it to the pod: `podman pod create --label`',
+    });
+  return { container, dns: stored.dns };
+}
+
+/** Describes weir's labels of the containers that share the network of this one, unless it has the same. */
+export async function idleLabels(store: PodmanStore, { id, name, labels }: Container): Promise<string[]> {
+  const found: string[] = [];
+  for (const guest of await store.guestsOf(id)) {
+    const differing = ownKeys(guest.labels, labels).filter(configuresWeir);
+    if (differing.length === 0) continue;
+    const [key] = ownKeys(pick(guest.labels, differing), await store.imageLabels(guest.imageId));
+    if (key !== undefined)
+      found.push(`the label ${key} of ${guest.name} has no effect, as it uses the network of ${name}`);
+  }
+  return found;
+}
+
+async function readLabels(
+  store: PodmanStore,
+  id: string,
+  mode: ImageLabelsMode,
+): Promise<{ stored: StoredContainer; name: string; labels: Labels; own: string[] }> {
+  const stored = await store.container(id);
+  if (stored.podId !== '') {
+    const { name, labels } = await store.pod(stored.podId);
+    return { stored, name, labels, own: Object.keys(labels) };
+  }
+  const { name, labels, imageId } = stored;
+  const ofImage = needsImage(labels, mode) ? await store.imageLabels(imageId) : {};
+  return { stored, name, labels, own: ownKeys(labels, ofImage) };
+}
+
+/** Adds the options of all its networks: a container has one set of labels. */
+function withOptions({ name, networks }: StoredContainer, own: Labels): Labels {
+  const labels = new Map(Object.entries(own));
+  for (const [network, options] of networks)
+    for (const [key, value] of Object.entries(options)) {
+      if ((labels.get(key) ?? value) !== value)
+        throw new UserError(
+          'LABELS_CONFLICT',
+          `container ${name} has ${key}=${labels.get(key)}, but ${key}=${value} on network ${network}`,
+          { hint: 'set it once: it applies on all its networks' },
+        );
+      labels.set(key, value);
+    }
+  return Object.fromEntries(labels);
+}
+
+function pick(labels: Labels, keys: readonly string[]): Labels {
+  return Object.fromEntries(Object.entries(labels).filter(([key]) => keys.includes(key)));
+}

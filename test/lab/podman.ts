@@ -1,0 +1,65 @@
+/** Debian 13's Podman on a lab machine, in a mount namespace of its own that shares /run with the machine. */
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { RELAY } from './cni.ts';
+import { IMAGE } from './containers.ts';
+import { CHECKOUT, type LabHost } from './host.ts';
+import { attempt, type Result, run, type RunOptions } from './run.ts';
+
+/** crun refuses hybrid cgroups. The store is not in the default place, so the agent has to find it. */
+const SETUP = `
+  mkdir -p "$1"/{etc,etc.work,usr/libexec/netavark,usr.work,storage}
+  cp "$4" "$1/usr/libexec/netavark/weir"
+  cp /etc/resolv.conf "$1/etc/"
+  mount -t overlay overlay -o "lowerdir=/etc:$2/etc,upperdir=$1/etc,workdir=$1/etc.work" /etc
+  mount -t overlay overlay -o "lowerdir=$3/usr:$2/usr:/usr,upperdir=$1/usr,workdir=$1/usr.work" /usr
+  for folder in /var/lib /var/cache /var/tmp /dev/shm; do mount -t tmpfs tmpfs $folder; done
+  if mountpoint -q /sys/fs/cgroup/unified; then umount /sys/fs/cgroup/unified; fi
+  mkdir -p /run/lock
+  printf '[storage]\\ndriver="overlay"\\nrunroot="/run/containers/storage"\\ngraphroot="%s"\\n' "$1/storage" >/etc/containers/storage.conf
+  printf '%s\\n' '[containers]' 'cgroups="disabled"' 'default_ulimits=[]' 'log_driver="k8s-file"' \\
+    '[engine]' 'cgroup_manager="cgroupfs"' 'events_logger="file"' >/etc/containers/containers.conf
+  echo held
+  exec cat`;
+
+const fetchPackage = (name: string): Promise<string> =>
+  run([join(CHECKOUT, 'scripts/fetch-package'), name], { timeoutMs: 300_000 });
+
+export class LabPodman {
+  readonly #pid: number;
+
+  private constructor(pid: number) {
+    this.#pid = pid;
+  }
+
+  /** Gives Podman the image that `importLabImage` has given to Docker. It ends with the host. */
+  static async start(host: LabHost): Promise<LabPodman> {
+    const packages = [await fetchPackage('podman/trixie'), await fetchPackage('catatonit')];
+    const folder = join(host.machine.folder, 'podman');
+    const unshare = ['unshare', '--mount', '--propagation', 'unchanged', 'bash', '-euc', SETUP, 'hold'];
+    const holder = host.machine.background([...unshare, folder, ...packages, RELAY]);
+    holder.stderr?.pipe(process.stderr);
+    await new Promise((resolve, reject) => {
+      holder.stdout?.once('data', resolve);
+      once(holder, 'exit').then(() => reject(new Error('cannot mount the files of Podman')), reject);
+    });
+    const podman = new LabPodman(holder.pid ?? 0);
+    await host.docker('save', '-o', join(folder, 'image.tar'), IMAGE);
+    await podman.run('load', '-i', join(folder, 'image.tar'));
+    return podman;
+  }
+
+  /** Returns the command line that runs any program where Podman is. */
+  enter(...command: string[]): string[] {
+    return ['nsenter', '-t', String(this.#pid), '--net', '--mount', '--', ...command];
+  }
+
+  /** Rejects if the exit code is not 0. */
+  run(...command: string[]): Promise<string> {
+    return run(this.enter('podman', ...command));
+  }
+
+  attempt(command: string[], options?: RunOptions): Promise<Result> {
+    return attempt(this.enter('podman', ...command), options);
+  }
+}
