@@ -62,6 +62,7 @@ shared.test('containers of Podman and Docker share a network under one policy', 
   assert.equal(await gets('client', web), true);
   assert.equal(await gets('other', web), false);
   assert.equal(await gets('locked', web), false);
+  await cli(`run --rm --uidmap 0:100000:65536 --network shop -l role=client ${IMAGE}`, ...CURL, web);
   const { ipv4 } = await endpointOf('client');
   assert.equal(await reaches(host, 'web', ipv4, 81), true);
   assert.equal(await reaches(host, 'web', ipv4, 80), false);
