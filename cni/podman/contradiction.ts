@@ -19,12 +19,14 @@ export function contradiction(
 ): string | undefined {
   if (wanted.Internal && !network.internal) return '--internal';
   if (wanted.EnableIPv6 && network.gateway6 === undefined) return '--ipv6';
-  for (const { Subnet, Gateway, IPRange } of wanted.IPAM.Config) {
-    if (Subnet !== undefined && !network.pools.includes(Subnet)) return `--subnet ${Subnet}`;
-    if (Gateway !== undefined && ![network.gateway4, network.gateway6].includes(Gateway))
-      return `--gateway ${Gateway}`;
-    if (IPRange !== undefined && !ranges.includes(IPRange)) return `--ip-range ${IPRange}`;
-  }
+  const present = [
+    ['Subnet', '--subnet', network.pools],
+    ['Gateway', '--gateway', [network.gateway4, network.gateway6]],
+    ['IPRange', '--ip-range', ranges],
+  ] as const;
+  for (const subnet of wanted.IPAM.Config)
+    for (const [key, flag, values] of present)
+      if (subnet[key] !== undefined && !values.includes(subnet[key])) return `${flag} ${subnet[key]}`;
   const option = Object.entries(wanted.Options).find(([name, value]) => !hasOption(network, name, value));
   return option && `-o ${option.join('=')}`;
 }
