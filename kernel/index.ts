@@ -65,7 +65,7 @@ export { selectTexts } from './host/sqlite.ts';
 export { type SocketOwner, socketOwners } from './host/socket-owners.ts';
 export { listeningSockets, type Transport } from './host/socket-table.ts';
 export * from './host/ssh-connections.ts';
-export { portUser } from './host/port-user.ts';
+export { hasPort, portUser } from './host/port-user.ts';
 export { createNetworkNamespace, inNetworkNamespace } from './namespace.ts';
 export * from './host/inet-socket.ts';
 export { processFolder } from './host/process-folder.ts';

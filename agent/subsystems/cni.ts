@@ -33,10 +33,14 @@ export const cniSubsystem = defineSubsystem({
     const log = inputs.log.child('cni');
     const netlink = Netlink.open();
     const attachments = new Attachments({ ...inputs, netlink, log });
-    const calls = new CniCalls({ attachments, workloadOf: findWorkload, log });
     const networks = new PodmanNetworks(inputs);
     const netavark = new NetavarkCalls({ attachments, networks, imageLabels: config.imageLabels, log });
     const guests = new PodmanGuests(inputs);
+    const calls = new CniCalls({
+      attachments,
+      workloadOf: (request) => findWorkload(request, config.imageLabels),
+      log,
+    });
     const socket = new RelaySocket({
       runDir: config.runDir,
       handle: (call, obstacle) => (call.args.length > 0 ? netavark : calls).handle(call, obstacle),

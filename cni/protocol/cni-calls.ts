@@ -8,6 +8,7 @@ import { cniErrorOf } from './cni-error.ts';
 import { type CniRequest, nameOf, networkOf, parseAdd, type Version, versionOf } from './cni-request.ts';
 import { resultOf } from './cni-result.ts';
 import { Field } from './fields.ts';
+import { withHeldPorts } from './held-ports.ts';
 
 /** The runtime of containers that are known only by what the call contains. */
 export const UNNAMED_RUNTIME = 'cni';
@@ -66,7 +67,7 @@ export class CniCalls {
     const request = parseAdd(call, config);
     const network = attachments.network(request.network);
     const workload = await workloadOf(request);
-    const attached = await attachments.add({ ...request, ...workload });
+    const attached = await attachments.add({ ...request, ...workload, ports: withHeldPorts(request) });
     return resultOf(versionOf(config), request, attached, resolverFor(network, workload.dns));
   }
 

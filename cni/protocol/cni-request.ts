@@ -140,8 +140,10 @@ function dnsOf(config: Field): DnsSettings {
     fields.map((field) => field.list()).find((list) => list.length > 0) ?? [];
   return {
     servers: first(runtime.get('servers'), own.get('nameservers')).map((server) => server.address()),
-    searches: first(runtime.get('searches'), own.get('search')).map((domain) =>
-      domain.text().toLowerCase().replace(/\.$/, ''),
-    ),
+    searches: first(runtime.get('searches'), own.get('search')).map(searchDomainOf),
   };
+}
+
+export function searchDomainOf(domain: Field): string {
+  return domain.text().toLowerCase().replace(/\.$/, '');
 }

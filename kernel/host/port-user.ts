@@ -38,10 +38,19 @@ export function isPortUsed(port: HostPort): boolean {
 
 /** Returns the process that uses a port, such as "nginx (pid 812)", or undefined if there is none. */
 export function portUser(port: HostPort): string | undefined {
-  const wanted = new Set(socketsOn(port).map(({ inode }) => `socket:[${inode}]`));
+  const wanted = filesOn(port);
   for (const pid of readdirSync('/proc').filter((name) => /^\d+$/.test(name)))
     if (opens(pid, wanted)) return `${contentOf(`/proc/${pid}/comm`).trim()} (pid ${pid})`;
   return undefined;
+}
+
+/** Whether a process has a socket on the port. */
+export function hasPort(pid: string, port: HostPort): boolean {
+  return opens(pid, filesOn(port));
+}
+
+function filesOn(port: HostPort): Set<string> {
+  return new Set(socketsOn(port).map(({ inode }) => `socket:[${inode}]`));
 }
 
 function opens(pid: string, wanted: ReadonlySet<string>): boolean {

@@ -27,7 +27,8 @@ function copyInto(root: string, from: string, to: string): void {
   copyFileSync(from, target);
 }
 
-async function fillRoot(root: string, binaries: string[]): Promise<void> {
+/** Fills an empty folder with the files of an image. */
+export async function fillRoot(root: string, binaries: string[]): Promise<void> {
   for (const folder of ['bin', 'etc', 'tmp', 'www']) mkdirSync(join(root, folder));
   writeFileSync(join(root, 'etc/passwd'), 'root:x:0:0::/:/bin/sh\n');
   const busybox = await run(['which', 'busybox']);

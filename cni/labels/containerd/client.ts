@@ -1,0 +1,75 @@
+/** The calls of containerd's API that tell a container's labels. Loads gRPC, so import it only when it is needed. */
+import { Client, credentials, Metadata, type ServiceError, status } from '@grpc/grpc-js';
+import { fromJSON, type ServiceDefinition } from '@grpc/proto-loader';
+import { DEFINITION } from './messages.ts';
+import type { Calls, ContainerMessage, Containerd, ImageMessage } from './messages.ts';
+
+const OPTIONS = {
+  'grpc.enable_channelz': 0,
+  'grpc.enable_http_proxy': 0,
+  // a shared connection would wait before it tries a containerd again that was down
+  'grpc.use_local_subchannel_pool': 1,
+};
+const METHODS = fromJSON(DEFINITION, { longs: Number, defaults: true })['Api'] as ServiceDefinition;
+
+export class ContainerdClient implements Containerd {
+  readonly #client: Client;
+  readonly #deadline: number;
+
+  /** All calls together get `ms` milliseconds. */
+  constructor(socket: string, ms: number) {
+    this.#client = new Client(`unix:${socket}`, credentials.createInsecure(), OPTIONS);
+    this.#deadline = Date.now() + ms;
+  }
+
+  async container(namespace: string, id: string): Promise<ContainerMessage | undefined> {
+    return (await this.#call(namespace, 'containers.v1.Containers/Get', { name: id }))?.[0]?.container;
+  }
+
+  async extend(namespace: string, id: string, name: string, value: Buffer): Promise<void> {
+    await this.#call(namespace, 'containers.v1.Containers/Update', {
+      container: { id, extensions: { [name]: { typeUrl: name, value } } },
+      mask: { paths: [`extensions.${name}`] },
+    });
+  }
+
+  async image(namespace: string, name: string): Promise<ImageMessage | undefined> {
+    return (await this.#call(namespace, 'images.v1.Images/Get', { name }))?.[0]?.image;
+  }
+
+  async content(namespace: string, digest: string, size: number): Promise<Buffer | undefined> {
+    const parts = await this.#call(namespace, 'content.v1.Content/Read', { digest, size });
+    return parts && Buffer.concat(parts.map(({ data }) => data));
+  }
+
+  close(): void {
+    this.#client.close();
+  }
+
+  /** For gRPC, a single answer is a stream of one. Resolves to undefined if containerd does not have the object. */
+  #call<Name extends keyof Calls>(
+    namespace: string,
+    name: Name,
+    request: Calls[Name]['request'],
+  ): Promise<Calls[Name]['answer'][] | undefined> {
+    const { requestSerialize, responseDeserialize } = METHODS[name]!;
+    const metadata = new Metadata();
+    metadata.set('containerd-namespace', namespace);
+    const [path, options] = [`/containerd.services.${name}`, { deadline: this.#deadline }];
+    const answers: Calls[Name]['answer'][] = [];
+    return new Promise((resolve, reject) => {
+      this.#client
+        .makeServerStreamRequest(path, requestSerialize, responseDeserialize, request, metadata, options)
+        .on('data', (answer: Calls[Name]['answer']) => answers.push(answer))
+        .on('error', (error: ServiceError) =>
+          error.code === status.NOT_FOUND ? resolve(undefined) : reject(new Error(reasonOf(error))),
+        )
+        .on('end', () => resolve(answers));
+    });
+  }
+}
+
+function reasonOf({ code, details }: ServiceError): string {
+  if (code === status.DEADLINE_EXCEEDED) return 'it does not answer in time';
+  return code === status.UNAVAILABLE ? (/connect E[A-Z]+/.exec(details)?.[0] ?? details) : details;
+}

@@ -1,0 +1,126 @@
+/** This machine's containerd on a lab machine, in a mount namespace of its own that shares /run with the machine. */
+import { createHash } from 'node:crypto';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { RELAY } from './cni.ts';
+import { fillRoot } from './image.ts';
+import type { LabNamespace } from './namespace.ts';
+import { attempt, type Result, run, until } from './run.ts';
+
+/** CNI has files in three folders of the machine. */
+const START = `
+  mkdir -p "$1"/{etc,opt,var/lib}{,.work}
+  cp /etc/resolv.conf "$1/etc/"
+  for part in etc opt var/lib; do
+    mount -t overlay overlay -o "lowerdir=/$part,upperdir=$1/$part,workdir=$1/$part.work" "/$part"
+  done
+  mount --bind "$1/../var/lib/weir" /var/lib/weir
+  printf '%s\\n' 'version = 2' 'disabled_plugins = ["io.containerd.grpc.v1.cri"]' >"$1/config.toml"
+  exec containerd --config "$1/config.toml" --root "$1/root" --state "$2.state" --address "$2" 2>>"$1/log"`;
+
+export interface CtrOptions {
+  namespace?: string;
+  /** Default: a folder with the files of the lab's image, without an image. */
+  image?: string;
+  labels?: string[];
+  /** Further flags of `ctr run`. */
+  flags?: string[];
+  command: string[];
+}
+
+export class LabContainerd {
+  readonly #machine: LabNamespace;
+  readonly #socket: string;
+  readonly #folder: string;
+  #pid = 0;
+
+  /** A dockerd that starts later would use a containerd at the default socket. */
+  constructor(machine: LabNamespace, socket = '/run/containerd/containerd.sock') {
+    this.#machine = machine;
+    this.#socket = socket;
+    this.#folder = join(machine.folder, 'containerd');
+  }
+
+  get #files(): string {
+    return join(this.#folder, 'files');
+  }
+
+  get isListening(): boolean {
+    return existsSync(`/proc/${this.#machine.pid}/root${this.#socket}`);
+  }
+
+  /** `network` becomes that of `ctr run --cni`. Call it again after a reboot. It ends with the machine. */
+  async start(network: string): Promise<void> {
+    if (!existsSync(this.#files)) {
+      mkdirSync(this.#files, { recursive: true });
+      await fillRoot(this.#files, []);
+    }
+    const unshare = ['unshare', '--mount', '--propagation', 'unchanged', 'bash', '-euc', START, 'start'];
+    this.#pid = this.#machine.background([...unshare, this.#folder, this.#socket]).pid ?? 0;
+    await until('containerd listens', async () => this.isListening);
+    await this.install(network);
+  }
+
+  async install(network: string): Promise<void> {
+    const plugin = {
+      type: 'weir',
+      containerdSocket: this.#socket,
+      capabilities: { portMappings: true, ips: true },
+    };
+    const input = JSON.stringify({ cniVersion: '1.0.0', name: network, plugins: [plugin] });
+    const script =
+      'mkdir -p /etc/cni/net.d /opt/cni/bin; cp "$0" /opt/cni/bin/weir; cat >/etc/cni/net.d/10-$1.conflist';
+    await run(this.enter('sh', '-ec', script, RELAY, network), { input });
+  }
+
+  /** Returns the command line that runs any program where containerd is. */
+  enter(...command: string[]): string[] {
+    return ['nsenter', '-t', String(this.#pid), '--net', '--mount', '--', ...command];
+  }
+
+  /** Rejects if the exit code is not 0. */
+  ctr(...command: string[]): Promise<string> {
+    return run(this.enter('ctr', '--address', this.#socket, ...command));
+  }
+
+  /** Imports the files of the lab's image with these labels. */
+  async importImage(name: string, labels: Record<string, string>, namespace = 'default'): Promise<void> {
+    const folder = mkdtempSync(join(this.#folder, 'image-'));
+    await run(['tar', '-C', this.#files, '-cf', join(folder, 'layer.tar'), '.']);
+    const digest = createHash('sha256')
+      .update(readFileSync(join(folder, 'layer.tar')))
+      .digest('hex');
+    const config = {
+      architecture: process.arch === 'x64' ? 'amd64' : process.arch,
+      os: 'linux',
+      config: { Env: ['PATH=/bin'], Labels: labels },
+      rootfs: { type: 'layers', diff_ids: [`sha256:${digest}`] },
+    };
+    writeFileSync(join(folder, 'config.json'), JSON.stringify(config));
+    const manifest = [{ Config: 'config.json', RepoTags: [name], Layers: ['layer.tar'] }];
+    writeFileSync(join(folder, 'manifest.json'), JSON.stringify(manifest));
+    await run(['tar', '-C', folder, '-cf', `${folder}.tar`, 'manifest.json', 'config.json', 'layer.tar']);
+    await this.ctr('--namespace', namespace, 'images', 'import', `${folder}.tar`);
+  }
+
+  /** Runs `ctr run --cni`. Does not reject for its exit code. */
+  run(name: string, options: CtrOptions): Promise<Result> {
+    const { namespace = 'default', image, labels = [], flags = [], command } = options;
+    const cgroup = `/${basename(this.#machine.folder)}/${namespace}-${name}`;
+    const resolvConf = 'type=bind,src=/etc/resolv.conf,dst=/etc/resolv.conf,options=rbind:ro';
+    const words = [
+      ['ctr', '--address', this.#socket, '--namespace', namespace, 'run', '--cni'],
+      ['--cgroup', cgroup, '--env', 'PATH=/bin', '--mount', resolvConf, ...flags],
+      labels.flatMap((label) => ['--label', label]),
+      image === undefined ? ['--rootfs', this.#files] : [image],
+      [name, ...command],
+    ];
+    return attempt(this.enter(...words.flat()));
+  }
+
+  /** Returns the process ID of a running container of the default namespace. */
+  async pidOf(name: string): Promise<number | undefined> {
+    const pid = new RegExp(`^${name} +(\\d+) +RUNNING`, 'm').exec(await this.ctr('tasks', 'list'))?.[1];
+    return pid === undefined ? undefined : Number(pid);
+  }
+}
