@@ -218,6 +218,24 @@ export const FEATURES: readonly Feature[] = [
     denies: { 'another method': fails('reader', 'https://docs.example/', '-d', 'x') },
   },
   {
+    name: 'containerd',
+    containers: {
+      task: {
+        host: 0,
+        runtime: 'containerd',
+        labels: ['weir.ingress=near:80', 'weir.egress=docs.example:80'],
+      },
+    },
+    allows: {
+      'from a container of Docker': passes('near', 'http://task/'),
+      'HTTP to a name': passes('task', 'http://docs.example/'),
+    },
+    denies: {
+      'another peer on the other host': fails('far', 'http://{task}/'),
+      'an address without a name': fails('task', `http://${OTHER}/`),
+    },
+  },
+  {
     name: 'service',
     allows: { 'a backend on the other host': passes('near', 'http://store:8000/') },
     denies: { 'a client that the backend does not allow': fails('far', 'http://store:8000/') },

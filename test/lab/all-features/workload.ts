@@ -1,6 +1,9 @@
 /** The containers of all features. Their HTTP servers are in the test's process, which so sees each request that arrives. */
 import { readFileSync } from 'node:fs';
-import { identified } from '../api.ts';
+import assert from 'node:assert/strict';
+import type { api } from '../../../base/index.ts';
+import { callApi, identified } from '../api.ts';
+import { LabContainerd } from '../containerd.ts';
 import { IMAGE } from '../containers.ts';
 import type { LabHost } from '../host.ts';
 import { attempt, type Result, type RunOptions, until } from '../run.ts';
@@ -9,6 +12,8 @@ import { Mirror, type Place } from '../sockets.ts';
 export interface Container {
   /** Index of its host. */
   host: 0 | 1;
+  /** Default: Docker. A container of containerd has no `flags` and no `command`. */
+  runtime?: 'containerd';
   /** Besides `app=NAME`. */
   labels?: string[];
   /** Further flags of `docker run`. */
@@ -22,6 +27,9 @@ export interface Container {
 export const NETWORK = 'shop';
 /** An answer waits until the proxy has the name's certificate. A slow machine needs more than a resolver's ten seconds. */
 export const PATIENT_RESOLVER = 'RES_OPTIONS=attempts:5';
+const SLEEP = ['sleep', '1d'];
+/** Not the default, which dockerd would use after its restart. */
+const CONTAINERD_SOCKET = '/run/own-containerd.sock';
 const PORTS = [80, 81];
 const FACTS = `{{.Name}} {{.State.Pid}} {{(index .NetworkSettings.Networks "${NETWORK}").IPAddress}}`;
 
@@ -36,6 +44,7 @@ export class Workload implements Disposable {
   readonly #running = new Map<string, Running>();
   /** Also those of containers that have ended. */
   readonly #servers: Mirror[] = [];
+  readonly #containerds = new Map<LabHost, LabContainerd>();
 
   constructor(hosts: readonly LabHost[], containers: ReadonlyMap<string, Container>) {
     this.#hosts = hosts;
@@ -45,7 +54,7 @@ export class Workload implements Disposable {
   async create(): Promise<void> {
     const always = ['--network', NETWORK, '--restart', 'always', '--stop-signal', 'KILL'];
     const run = async ([name, container]: [string, Container]): Promise<void> => {
-      const { host, labels = [], flags = [], command = ['sleep', '1d'] } = container;
+      const { host, labels = [], flags = [], command = SLEEP } = container;
       const labelFlags = [`app=${name}`, ...labels].flatMap((label) => ['--label', label]);
       await this.#hosts[host]!.docker(
         'run',
@@ -59,7 +68,7 @@ export class Workload implements Disposable {
         ...command,
       );
     };
-    await Promise.all([...this.#containers].map(run));
+    await Promise.all([...this.#containers].filter(([, { runtime }]) => runtime === undefined).map(run));
     await Promise.all(this.#hosts.map(identified));
     await this.follow();
   }
@@ -67,13 +76,16 @@ export class Workload implements Disposable {
   /** Waits until all containers run and listen. Call it after they have restarted. */
   async follow(): Promise<void> {
     for (const [index, host] of this.#hosts.entries()) {
-      const names = [...this.#containers].flatMap(([name, each]) => (each.host === index ? name : []));
+      const own = [...this.#containers].filter(([, each]) => each.host === index);
+      const names = own.flatMap(([name, { runtime }]) => (runtime === undefined ? name : []));
       const lines = await until(`${names.join(', ')} run`, async () => {
         const facts = await host.docker('inspect', '-f', FACTS, ...names);
         return !facts.includes(' 0 ') && facts.split('\n');
       });
       for (const [name = '', pid, address = ''] of lines.map((line) => line.slice(1).split(' ')))
         await this.#adopt(name, Number(pid), address);
+      for (const [name, { runtime }] of own)
+        if (runtime !== undefined) await this.#runInContainerd(host, name);
     }
   }
 
@@ -116,13 +128,35 @@ export class Workload implements Disposable {
 
   /** Closes the servers in the containers of a host. They would keep the namespaces alive after the containers. */
   release(host: LabHost): void {
-    for (const [name, { servers }] of this.#running)
-      if (this.#hosts[this.#containers.get(name)!.host] === host)
-        for (const server of servers) server[Symbol.dispose]();
+    for (const [name, { servers }] of this.#running) {
+      if (this.#hosts[this.#containers.get(name)!.host] !== host) continue;
+      for (const server of servers) server[Symbol.dispose]();
+      this.#running.delete(name);
+    }
   }
 
   [Symbol.dispose](): void {
     for (const server of this.#servers) server[Symbol.dispose]();
+  }
+
+  /** Nothing else starts containerd and its containers after a reboot. */
+  async #runInContainerd(host: LabHost, name: string): Promise<void> {
+    const containerd = this.#containerds.get(host) ?? new LabContainerd(host.machine, CONTAINERD_SOCKET);
+    this.#containerds.set(host, containerd);
+    if (!containerd.isListening) await containerd.start(NETWORK);
+    if ((await containerd.pidOf(name)) === undefined) {
+      if ((await containerd.ctr('containers', 'list', '--quiet')).split('\n').includes(name))
+        await containerd.ctr('containers', 'delete', name);
+      const labels = [`app=${name}`, ...(this.#containers.get(name)!.labels ?? [])];
+      const { code, stderr } = await containerd.run(name, {
+        labels,
+        flags: ['--detach', '--null-io'],
+        command: SLEEP,
+      });
+      assert.equal(code, 0, stderr);
+    }
+    const { ipv4 = '' } = await callApi<api.Endpoint>(host, `/v1/endpoints/${name}`);
+    await this.#adopt(name, (await containerd.pidOf(name))!, ipv4);
   }
 
   async #adopt(name: string, pid: number, address: string): Promise<void> {
