@@ -4,7 +4,7 @@ import type { ImageLabelsMode } from '../../endpoint/index.ts';
 import type { Workload } from '../attachments/contract.ts';
 import type { CniRequest } from '../protocol/cni-request.ts';
 import { workloadOfArgs, workloadOfNomad } from './args.ts';
-import { workloadOfContainerd } from './containerd/workload.ts';
+import { workloadOfContainerd } from '../containerd/workload.ts';
 
 const CNITOOL = /^cnitool-[0-9a-f]{20}$/;
 const CONTAINERD_SOCKET = '/run/containerd/containerd.sock';
@@ -45,7 +45,7 @@ async function askContainerd(request: CniRequest, mode: ImageLabelsMode): Promis
   const configured = request.config.get('containerdSocket');
   const socket = configured.text() || CONTAINERD_SOCKET;
   if (!socket.startsWith('/')) throw configured.invalid('the absolute path of a socket');
-  const { ContainerdClient } = await import('./containerd/client.ts');
+  const { ContainerdClient } = await import('../containerd/client.ts');
   const client = new ContainerdClient(socket, CONTAINERD_MS);
   try {
     return await workloadOfContainerd(client, request, mode);

@@ -3,12 +3,12 @@ import { describeError, type Log, UserError } from '../../base/index.ts';
 import type { Attachments } from '../attachments/attachments.ts';
 import { keyOf, type Workload } from '../attachments/contract.ts';
 import { resolverFor } from '../attachments/resolver.ts';
+import { withHeldPorts } from '../containerd/held-ports.ts';
 import type { Answer, Call } from './call.ts';
 import { cniErrorOf } from './cni-error.ts';
 import { type CniRequest, nameOf, networkOf, parseAdd, type Version, versionOf } from './cni-request.ts';
 import { resultOf } from './cni-result.ts';
 import { Field } from './fields.ts';
-import { withHeldPorts } from './held-ports.ts';
 
 /** The runtime of containers that are known only by what the call contains. */
 export const UNNAMED_RUNTIME = 'cni';

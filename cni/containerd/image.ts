@@ -2,8 +2,8 @@
  * Finds the labels that a container has from its image. containerd merges them with its own, and records only the image's
  * name, which can lead to another image later. So the result is stored in containerd, as an extension of the container.
  */
-import type { Labels } from '../../../endpoint/index.ts';
-import { Field } from '../../protocol/fields.ts';
+import type { Labels } from '../../endpoint/index.ts';
+import { Field } from '../protocol/fields.ts';
 import type { Containerd, ContainerMessage, Timestamp } from './messages.ts';
 
 const EXTENSION = 'weir-image-labels';

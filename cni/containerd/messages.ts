@@ -1,6 +1,6 @@
 /** The fields of containerd's messages that weir uses. Their numbers are the same in containerd 1 and 2. */
 import type { fromJSON } from '@grpc/proto-loader';
-import type { Labels } from '../../../endpoint/index.ts';
+import type { Labels } from '../../endpoint/index.ts';
 
 export interface Timestamp {
   seconds: number;

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import type { PortRequest } from '../../endpoint/index.ts';
 import { hasPort } from '../../kernel/index.ts';
-import type { CniRequest } from './cni-request.ts';
+import type { CniRequest } from '../protocol/cni-request.ts';
 
 const NERDCTL_ID = /^(.+)-([0-9a-f]{64})$/;
 

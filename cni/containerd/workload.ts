@@ -1,10 +1,10 @@
 /** Describes a container of containerd, which `ctr` or nerdctl has created. */
-import { UserError } from '../../../base/index.ts';
-import { countedLabels, needsImage, ownKeys } from '../../../endpoint/index.ts';
-import type { ImageLabelsMode, Labels } from '../../../endpoint/index.ts';
-import { type DnsSettings, hashOf, type Workload } from '../../attachments/contract.ts';
-import { type CniRequest, searchDomainOf } from '../../protocol/cni-request.ts';
-import { Field } from '../../protocol/fields.ts';
+import { UserError } from '../../base/index.ts';
+import { countedLabels, needsImage, ownKeys } from '../../endpoint/index.ts';
+import type { ImageLabelsMode, Labels } from '../../endpoint/index.ts';
+import { type DnsSettings, hashOf, type Workload } from '../attachments/contract.ts';
+import { type CniRequest, searchDomainOf } from '../protocol/cni-request.ts';
+import { Field } from '../protocol/fields.ts';
 import { type Found, inheritedLabels } from './image.ts';
 import type { Containerd } from './messages.ts';
 

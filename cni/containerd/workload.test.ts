@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ImageLabelsMode, Labels } from '../../../endpoint/index.ts';
-import type { Workload } from '../../attachments/contract.ts';
-import { type CniRequest, parseAdd } from '../../protocol/cni-request.ts';
-import { Field } from '../../protocol/fields.ts';
-import { findWorkload } from '../sources.ts';
+import type { ImageLabelsMode, Labels } from '../../endpoint/index.ts';
+import type { Workload } from '../attachments/contract.ts';
+import { type CniRequest, parseAdd } from '../protocol/cni-request.ts';
+import { Field } from '../protocol/fields.ts';
+import { findWorkload } from '../labels/sources.ts';
 import type { Containerd, ContainerMessage, ImageMessage } from './messages.ts';
 import { workloadOfContainerd } from './workload.ts';
 
