@@ -74,7 +74,7 @@ testWith(
   async (host) => {
     await setSecret(host, 'key', 'hidden', '--for', 'api.example', '--header', 'X-Key: {}');
     const web = await endpointOf('web');
-    const address = web.ipv4?.replace(/\d+$/, '77') ?? '';
+    const address = web.ipv4.replace(/\d+$/, '77');
     const labels = ['-l', 'weir.egress=web:80, api.example:443 GET /v1/.*', '-l', 'weir.secrets=key'];
     const client = await start('client', ['--ip', address, '--dns', SITE, '-v', BUNDLE, ...labels]);
     assert.equal(client.ipv4, address);

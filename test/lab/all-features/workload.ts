@@ -1,7 +1,6 @@
 /** The containers of all features. Their HTTP servers are in the test's process, which so sees each request that arrives. */
 import { readFileSync } from 'node:fs';
 import assert from 'node:assert/strict';
-import type { api } from '../../../base/index.ts';
 import { callApi, identified } from '../api.ts';
 import { LabContainerd } from '../containerd.ts';
 import { IMAGE } from '../containers.ts';
@@ -155,7 +154,7 @@ export class Workload implements Disposable {
       });
       assert.equal(code, 0, stderr);
     }
-    const { ipv4 = '' } = await callApi<api.Endpoint>(host, `/v1/endpoints/${name}`);
+    const { ipv4 } = await callApi<{ ipv4: string }>(host, `/v1/endpoints/${name}`);
     await this.#adopt(name, (await containerd.pidOf(name))!, ipv4);
   }
 
