@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { after } from 'node:test';
 import type { api } from '../../base/index.ts';
 import { ClusterLab } from './cluster-lab.ts';
-import { addressIn, type CniCall, CniContainer, type CniResult } from './cni.ts';
+import { addressIn, type CniCall, CniContainer, type CniResult, withResolver } from './cni.ts';
 import { importLabImage, start } from './containers.ts';
 import { debianProgram, MOUNT } from './debian-program.ts';
 import { DRIVERS } from './driver.ts';
@@ -119,6 +119,13 @@ shared.test('rules on names apply with any server, and denied queries fail at on
   const none = await attach(host, 'none', { args: 'weir.egress=none' });
   for (const [index, server] of [SERVER, GATEWAY, GATEWAY6].entries()) {
     assert.equal(await narrow.dig(server, 'db'), db);
+    // the C library first tries the search domain, which no rule allows
+    const lookup = withResolver(`nameserver ${server}\nsearch secret.example\n`, [
+      'getent',
+      'ahostsv4',
+      'db',
+    ]);
+    assert.equal((await narrow.container.run(...lookup)).split(' ')[0], db);
     const named = await attach(host, `named${index}`, { args: `weir.egress=api${index}.example:80` });
     assert.equal(await named.container.reaches(`http://${SERVER}`), false);
     for (const protocol of PROTOCOLS) {

@@ -108,3 +108,9 @@ export class CniContainer {
 export function addressIn({ ips }: CniResult, index = 0): string {
   return ips[index]?.address.replace(/\/.*/, '') ?? '';
 }
+
+/** Returns a command that has this text as its resolv.conf. */
+export function withResolver(text: string, command: string[]): string[] {
+  const script = 'printf %s "$0" >/run/resolver && mount --bind /run/resolver /etc/resolv.conf && exec "$@"';
+  return ['unshare', '-m', 'sh', '-c', script, text, ...command];
+}
