@@ -29,14 +29,10 @@ interface Options
  * While it is not running, queries go directly to the DNS server, and those of containers with DNS rules are dropped.
  */
 export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules; gateways: GatewayDns } {
-  const { datapath, endpoints, publish, runtime, seen } = options;
+  const { datapath, endpoints, runtime, seen } = options;
   const { names, object } = datapath;
   let redirect: DnsRedirect | undefined;
-  const rules = new DnsRules({
-    ...options,
-    onDenied: (query) => publish(deniedQueryEvent(query)),
-    onLimit: (answer) => publish(refusedAnswerEvent(answer)),
-  });
+  const rules = openRules(options);
   const gateways = new GatewayDns({ ...options, dnsRules: rules });
   const datagrams = new DatagramProxy({
     port: DNS_PORT,
@@ -92,4 +88,13 @@ export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules
       stop();
     },
   };
+}
+
+function openRules(options: Options): DnsRules {
+  const { publish } = options;
+  return new DnsRules({
+    ...options,
+    onDenied: (query) => publish(deniedQueryEvent(query)),
+    onLimit: (answer) => publish(refusedAnswerEvent(answer)),
+  });
 }
