@@ -63,9 +63,9 @@ export class LocalNames {
   #describe(endpoint: Endpoint): Named | undefined {
     const { networkId: id = '', owner } = endpoint;
     const { name: network, group = 0 } = this.#options.networks.find(id) ?? {};
-    if (network === undefined || owner === undefined || owner.containerId === '') return undefined;
+    if (network === undefined || !owner?.containerId) return undefined;
     const known = this.#named.get(endpoint);
-    if (known?.container === owner.containerName && known.network === network && !isDue(known)) return known;
+    if (isCurrent(known, owner.containerName, network)) return known;
     const aliases = this.#options.runtime.aliasesOf(owner.containerId, { id, name: network });
     return { group, network, container: owner.containerName, aliases, attempts: (known?.attempts ?? 0) + 1 };
   }
@@ -90,6 +90,10 @@ export class LocalNames {
       this.#changed.set(key, next);
     }
   }
+}
+
+function isCurrent(known: Named | undefined, container: string, network: string): boolean {
+  return known?.container === container && known.network === network && !isDue(known);
 }
 
 function isDue({ aliases, attempts }: Named): boolean {

@@ -164,16 +164,18 @@ export class ContainerDns {
 
   /** Returns the response to a query, or the servers that can answer it, in this order; undefined if it has to wait. */
   #route(query: Buffer, client: Client): Buffer | readonly Route[] | undefined {
-    const { docker, routesOf } = this.#options;
+    const { docker } = this.#options;
     const toDocker = docker === undefined ? undefined : [{ server: docker, rules: UNRESTRICTED }];
     const name = questionOf(query)?.name ?? '';
     if (this.#mustWait(name, client)) return undefined;
     const ofReplicas = this.#answerReplicas(query, name, client);
     if (ofReplicas !== undefined) return ofReplicas;
     if (toDocker !== undefined && this.#isForDocker(name)) return toDocker;
-    const response = this.#answer(query, client);
-    if (response !== undefined) return response;
-    const routes = routesOf(client.protocol);
+    return this.#answer(query, client) ?? this.#routeOutside(query, name, client, toDocker);
+  }
+
+  #routeOutside(query: Buffer, name: string, client: Client, toDocker?: Route[]): Buffer | readonly Route[] {
+    const routes = this.#options.routesOf(client.protocol);
     const allowed = routes.filter(({ rules }) => rules.isAllowed(name));
     const candidates = allowed.length > 0 ? allowed : routes;
     const [route] = candidates;
