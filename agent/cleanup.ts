@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { createLog, HostError, isListening } from '../base/index.ts';
 import { BLOCK_FOLDER } from '../block/index.ts';
 import { ManagedCluster } from '../cluster/index.ts';
+import { InstalledFiles, RELAY_FILES } from '../cni/index.ts';
 import { releasePorts, restoreTcpTracking, tearDownHost } from '../datapath/index.ts';
 import { FIREWALL_FILE, FirewallTable, removeClientTables } from '../firewall/index.ts';
 import { removeFloatingAddresses } from '../floating/index.ts';
@@ -53,11 +54,12 @@ export async function cleanUp(config: AgentConfig): Promise<string[]> {
     restoreTcpTracking(config.runDir);
     for (const path of [pins, config.pluginSocket]) rmSync(path, { recursive: true, force: true });
     await removeDockerSocket(config);
+    const plugins = new InstalledFiles(config.stateDir).removeAll();
     removeFiles(
       config.runDir,
       (name) =>
         ['weir.sock', 'hubble.sock', USER_SOCKET, CALLS_FOLDER, PROXY_FOLDER, BUNDLE_FOLDER].includes(name) ||
-        name.startsWith(NAMES_FILE),
+        [RELAY_FILES.socket, RELAY_FILES.spool, NAMES_FILE].some((file) => name.startsWith(file)),
     );
     removeFiles(
       config.stateDir,
@@ -66,7 +68,7 @@ export async function cleanUp(config: AgentConfig): Promise<string[]> {
         [BLOCK_FOLDER, KEY_FOLDER, SECRETS_FOLDER, HISTORY_FOLDER].includes(name),
     );
     const places = [pins, config.pluginSocket, api, join(config.stateDir, STORE_FILE)];
-    return [...cluster, `${devices.length} devices removed`, ...places.map((path) => `${path} removed`)];
+    return [...cluster, ...plugins, `${devices.length} devices removed`, ...places.map((path) => `${path} removed`)];
   } finally {
     netlink.close();
   }

@@ -342,6 +342,18 @@ paths:
           description: The former network
           content: { application/json: { schema: { $ref: '#/components/schemas/Network' } } }
         default: { $ref: '#/components/responses/Error' }
+  /v1/cni:
+    put:
+      operationId: installCni
+      summary: Install the plugin for CNI and netavark on the agent's host, and a CNI configuration for each network
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: '#/components/schemas/CniInstallRequest' } } }
+      responses:
+        '200':
+          description: The files
+          content: { application/json: { schema: { $ref: '#/components/schemas/CniInstallation' } } }
+        default: { $ref: '#/components/responses/Error' }
   /v1/ipam:
     get:
       operationId: listPools
@@ -1970,6 +1982,38 @@ components:
           type: object
           additionalProperties: { type: string }
           description: 'Network options, such as weir.span'
+    CniInstallRequest:
+      type: object
+      additionalProperties: false
+      properties:
+        networks: { type: array, items: { type: string } }
+        default: { type: boolean, description: Makes the first network the default }
+        cniVersion: { type: string, enum: ['0.4.0', '1.0.0', '1.1.0'] }
+        binDir: { type: string }
+        netavarkDir: { type: string }
+        confDir: { type: string }
+    CniFile:
+      type: object
+      additionalProperties: false
+      required: [path, change]
+      properties:
+        path: { type: string }
+        change: { type: string, enum: [written, none, kept], description: 'kept: the user has edited it' }
+        from: { type: string, description: 'Its former path, if it was renamed' }
+    CniInstallation:
+      type: object
+      additionalProperties: false
+      required: [files]
+      properties:
+        files: { type: array, items: { $ref: '#/components/schemas/CniFile' } }
+        default:
+          type: object
+          description: The first configuration of the folder, which ctr --cni uses
+          additionalProperties: false
+          required: [path, network]
+          properties:
+            path: { type: string }
+            network: { type: string, description: Empty if the file cannot be read }
     Pool:
       type: object
       additionalProperties: false

@@ -722,6 +722,31 @@ export interface NetworkSpec {
     [k: string]: string;
   };
 }
+export interface CniInstallRequest {
+  networks?: string[];
+  /** Makes the first network the default */
+  default?: boolean;
+  cniVersion?: '0.4.0' | '1.0.0' | '1.1.0';
+  binDir?: string;
+  netavarkDir?: string;
+  confDir?: string;
+}
+export interface CniFile {
+  path: string;
+  /** kept: the user has edited it */
+  change: 'written' | 'none' | 'kept';
+  /** Its former path, if it was renamed */
+  from?: string;
+}
+export interface CniInstallation {
+  files: CniFile[];
+  /** The first configuration of the folder, which ctr --cni uses */
+  default?: {
+    path: string;
+    /** Empty if the file cannot be read */
+    network: string;
+  };
+}
 export interface Pool {
   id: string;
   cidr: string;

@@ -7,11 +7,12 @@ let writes = 0;
 /**
  * Replaces the content of `file` atomically. The content is durable when the promise resolves. If it rejects, with the
  * error of the system call, the old file is unchanged. Callers must not write the same file concurrently.
+ * Without `mode`, only the owner can read it.
  */
-export async function writeDurably(file: string, text: string | Uint8Array): Promise<void> {
+export async function writeDurably(file: string, text: string | Uint8Array, mode?: number): Promise<void> {
   const temporary = `${file}.${process.pid}-${++writes}.tmp`;
   try {
-    await writeSynced(temporary, text);
+    await writeSynced(temporary, text, mode);
     await rename(temporary, file);
   } catch (error) {
     await rm(temporary, { force: true });
@@ -20,10 +21,11 @@ export async function writeDurably(file: string, text: string | Uint8Array): Pro
   await syncFolder(path.dirname(file));
 }
 
-async function writeSynced(file: string, text: string | Uint8Array): Promise<void> {
+async function writeSynced(file: string, text: string | Uint8Array, mode: number | undefined): Promise<void> {
   const handle = await open(file, 'wx', 0o600);
   try {
     await handle.writeFile(text);
+    if (mode !== undefined) await handle.chmod(mode);
     await handle.sync();
   } finally {
     await handle.close();

@@ -4,6 +4,7 @@ import { addBlock } from './commands/block.ts';
 import { addBpf } from './commands/bpf.ts';
 import { addCa } from './commands/ca.ts';
 import { addCluster } from './commands/cluster.ts';
+import { addCni } from './commands/cni.ts';
 import { addCompletion } from './commands/completion.ts';
 import { usage } from './command-error.ts';
 import type { Context } from './context.ts';
@@ -77,6 +78,7 @@ export function createProgram(context: Context): Command {
   addMonitor(program, context);
   addMetrics(program, context);
   addInventory(program, context);
+  addCni(program, context);
   addCluster(program, context);
   addBpf(program, context);
   addBugtool(program, context);

@@ -9,9 +9,12 @@
 export { Attachments } from './attachments/attachments.ts';
 export { attachmentsStatus } from './attachments/status.ts';
 export { AttachmentTable } from './attachments/table.ts';
+export { InstalledFiles } from './install/installed-files.ts';
+export { Installer } from './install/installer.ts';
 export { findWorkload } from './labels/sources.ts';
 export { PodmanGuests } from './podman/guests.ts';
 export { NetavarkCalls } from './podman/netavark-calls.ts';
 export { PodmanNetworks } from './podman/networks.ts';
 export { CniCalls } from './protocol/cni-calls.ts';
-export { RelaySocket } from './protocol/relay-socket.ts';
+export { RELAY_FILES, RelaySocket } from './protocol/relay-socket.ts';
+export { RELAY_PROGRAM } from './relay-program.ts';

@@ -35,6 +35,9 @@ need_node() {
     fail "Node $(node --version) is too old" "install Node 20.17 or newer (https://nodejs.org or deb.nodesource.com)"
 }
 
+# has_static_libc: whether cni/relay.c can be linked. Debian has the library in a folder for the architecture.
+has_static_libc() { [[ -e /usr/lib/$(uname -m)-linux-gnu/libc.a || -e /usr/lib64/libc.a || -e /usr/lib/libc.a ]]; }
+
 # need_compiler: sets `clang`. Fails with one line that names all packages that are missing to compile the BPF programs.
 need_compiler() {
   local packages=()
@@ -43,6 +46,8 @@ need_compiler() {
   has "$clang" || packages+=(clang)
   [[ -e /usr/include/linux/bpf.h ]] || packages+=(linux-libc-dev)
   [[ -e /usr/include/bpf/bpf_helpers.h ]] || packages+=(libbpf-dev)
+  has_static_libc || packages+=(libc6-dev)
+  has ld || packages+=(binutils)
   ((${#packages[@]} == 0)) || fail "weir cannot be built without ${packages[*]} (apt-get install ${packages[*]})"
 }
 

@@ -6,6 +6,7 @@ import { allowRoutes } from './allows.ts';
 import { blockRoutes } from './block.ts';
 import { authorityRoutes } from './ca.ts';
 import { clusterRoutes, encryptionRoutes } from './cluster.ts';
+import { cniRoutes } from './cni.ts';
 import { rejectUnknownPath, respondWithError, badRequest } from './error.ts';
 import { firewallRoutes } from './firewall.ts';
 import { floatingRoutes } from './floating.ts';
@@ -356,6 +357,7 @@ export function createApi(state: AgentState, { log, audit }: { log: Log; audit?:
   authorityRoutes(app, state);
   sandboxRoutes(app, state);
   networkRoutes(app, state);
+  cniRoutes(app, state);
   serviceRoutes(app, state);
   floatingRoutes(app, state.floating);
   secretRoutes(app, state.secrets);

@@ -8,6 +8,7 @@ import type { PolicyFile } from '../policy/large-files.ts';
 import type { ChangeOptions } from '../policy/repository.ts';
 import type { AllowCalls } from './allows.ts';
 import type { BlockCalls } from './block.ts';
+import type { CniCalls } from './cni.ts';
 import type { FirewallCalls } from './firewall.ts';
 import type { FloatingCalls } from './floating.ts';
 import type { NetworkCalls } from './networks.ts';
@@ -20,7 +21,7 @@ import type { SecretCalls } from './secrets.ts';
  * The agent's state as the API serves it. Errors reach the client as one line: UserError with status 400, or 404 if the
  * code ends in _NOT_FOUND; HostError and retryable errors with 503; all others with 500, and they are logged.
  */
-export interface AgentState extends NetworkCalls {
+export interface AgentState extends NetworkCalls, CniCalls {
   status(): Awaitable<api.Status>;
   version(): Awaitable<api.Version>;
   config(): Awaitable<api.Setting[]>;

@@ -11,6 +11,7 @@ import { allowsSubsystem } from './allows.ts';
 import { authoritySubsystem } from './authority.ts';
 import { blockSubsystem } from './block.ts';
 import { clusterSubsystem } from './cluster.ts';
+import { cniFilesSubsystem } from './cni-files.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { dockerDnsSubsystem } from './docker-dns.ts';
 import { dockerSubsystem } from './docker.ts';
@@ -65,6 +66,7 @@ export const apiSubsystem = defineSubsystem({
     runtimeSubsystem,
     endpointsSubsystem,
     ownNetworksSubsystem,
+    cniFilesSubsystem,
     monitorSubsystem,
     requestsSubsystem,
     historySubsystem,

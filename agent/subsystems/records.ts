@@ -6,6 +6,7 @@ import { auditAllows } from '../audit/allows.ts';
 import { auditAuditMode } from '../audit/audit-mode.ts';
 import { auditAuthority } from '../audit/authority.ts';
 import { auditBlock } from '../audit/block.ts';
+import { auditCni } from '../audit/cni.ts';
 import { auditFirewallMode } from '../audit/firewall-mode.ts';
 import { auditFloating } from '../audit/floating.ts';
 import { auditClusterCommands, auditMembers } from '../audit/membership.ts';
@@ -72,7 +73,7 @@ export const recordsSubsystem = defineSubsystem({
         ];
         topics.push(...all.map((topic) => topic(inputs, log)), auditAllows(inputs.allows, log));
         topics.push(auditBlock(log));
-        topics.push(auditFloating(log), auditNetworks(log));
+        topics.push(auditFloating(log), auditNetworks(log), auditCni(log));
         watches = auditMembers(inputs, log);
         void flowFile?.flush(); // shows in the status at once if the file cannot be written
       },

@@ -1,10 +1,12 @@
-/** Lists, creates and deletes the networks of all runtimes. */
+/** Lists, creates and deletes the networks of all runtimes, and installs their CNI configurations. */
 import { type api, describeError, HostError, KeyedLock, UserError, WeirError } from '../../base/index.ts';
 import type { Cluster } from '../../cluster/index.ts';
+import type { Installer } from '../../cni/index.ts';
 import { type Datapath, usableMtu } from '../../datapath/index.ts';
 import { DOCKER_RUNTIME, isOfDocker, requestedSpec } from '../../endpoint/index.ts';
 import type { Endpoints, Network, Networks, NetworkSpecs, OwnNetworks } from '../../endpoint/index.ts';
 import { type ClusterContainers, type ConfiguredContainers, hostsUsing } from '../../span/index.ts';
+import type { CniCalls } from '../api/cni.ts';
 import type { NetworkCalls } from '../api/networks.ts';
 import { driverName } from '../sandbox/plan.ts';
 
@@ -16,6 +18,7 @@ interface ViewSources {
 
 interface Sources extends ViewSources {
   ownNetworks: OwnNetworks;
+  cniInstaller: Installer;
   networkSpecs: NetworkSpecs;
   networkUsers: ConfiguredContainers;
   cluster: Cluster | undefined;
@@ -37,13 +40,14 @@ export function networkView({ endpoints, datapath }: ViewSources, network: Netwo
   };
 }
 
-export function networkCalls(parts: Sources): NetworkCalls {
+export function networkCalls(parts: Sources): NetworkCalls & CniCalls {
   const changes = new KeyedLock();
-  const change = (work: () => Promise<api.Network>): Promise<api.Network> =>
+  const change = <T>(work: () => Promise<T>): Promise<T> =>
     changes.run('', () => learnNames(parts).then(work));
   return {
     createNetwork: (request) => change(() => create(parts, request)),
     deleteNetwork: (text) => change(() => remove(parts, text)),
+    installCni: (request) => change(() => parts.cniInstaller.install(request)),
   };
 }
 

@@ -97,6 +97,7 @@ interface Sources {
 
 type OfOtherViews =
   | 'floating'
+  | 'installCni'
   | 'createNetwork'
   | 'deleteNetwork'
   | 'deleteService'
