@@ -68,7 +68,12 @@ export async function cleanUp(config: AgentConfig): Promise<string[]> {
         [BLOCK_FOLDER, KEY_FOLDER, SECRETS_FOLDER, HISTORY_FOLDER].includes(name),
     );
     const places = [pins, config.pluginSocket, api, join(config.stateDir, STORE_FILE)];
-    return [...cluster, ...plugins, `${devices.length} devices removed`, ...places.map((path) => `${path} removed`)];
+    return [
+      ...cluster,
+      ...plugins,
+      `${devices.length} devices removed`,
+      ...places.map((path) => `${path} removed`),
+    ];
   } finally {
     netlink.close();
   }

@@ -28,7 +28,8 @@ function requestOf(request: Request): api.CniInstallRequest {
   const isDefault = body['default'] ?? false;
   if (typeof isDefault !== 'boolean') throw badRequest('$.default must be true or false');
   const cniVersion = VERSIONS.find((version) => version === body['cniVersion']);
-  if (cniVersion !== body['cniVersion']) throw badRequest(`$.cniVersion must be one of ${VERSIONS.join(', ')}`);
+  if (cniVersion !== body['cniVersion'])
+    throw badRequest(`$.cniVersion must be one of ${VERSIONS.join(', ')}`);
   const result: api.CniInstallRequest = { networks, default: isDefault, ...(cniVersion && { cniVersion }) };
   for (const key of FOLDERS) if (body[key] !== undefined) result[key] = folderAt(body[key], `$.${key}`);
   return result;

@@ -14,7 +14,10 @@ const NETWORK: api.Network = {
   ignoredOptions: ['com.docker.network.bridge.name=br0'],
 };
 
-export const SAMPLE_NETWORKS: Pick<AgentState, 'networks' | 'createNetwork' | 'deleteNetwork' | 'installCni'> = {
+export const SAMPLE_NETWORKS: Pick<
+  AgentState,
+  'networks' | 'createNetwork' | 'deleteNetwork' | 'installCni'
+> = {
   networks: () => [NETWORK],
   createNetwork: ({ name, subnets = [] }) => ({ ...NETWORK, name, subnets, runtime: 'weir' }),
   deleteNetwork: (name) => ({ ...NETWORK, name }),

@@ -78,9 +78,13 @@ function networkOfName(path: string): string {
 function requireFree({ network, path }: Placement, foreign: readonly string[]): void {
   const other = foreign.find((each) => each === path || networkIn(each) === network);
   if (other !== undefined)
-    throw new UserError('CNI_FILE_CONFLICT', `network ${network}: ${other} exists, and weir has not written it`, {
-      hint: 'remove that file, or leave out this network',
-    });
+    throw new UserError(
+      'CNI_FILE_CONFLICT',
+      `network ${network}: ${other} exists, and weir has not written it`,
+      {
+        hint: 'remove that file, or leave out this network',
+      },
+    );
 }
 
 function requireDefault(wanted: string | undefined, after: string[], isChosen: boolean): void {
@@ -88,6 +92,9 @@ function requireDefault(wanted: string | undefined, after: string[], isChosen: b
   if (wanted === undefined || first === wanted) return;
   const [message, hint] = isChosen
     ? [`${first} would stay the default network`, 'give that file a name that sorts later']
-    : [`${first} would replace ${wanted} as the default network`, 'add --default, or put 10- before the name of that file'];
+    : [
+        `${first} would replace ${wanted} as the default network`,
+        'add --default, or put 10- before the name of that file',
+      ];
   throw new UserError('CNI_FILE_CONFLICT', message, { hint });
 }

@@ -3,7 +3,13 @@ import { existsSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { type api, HostError, KeyedLock, UserError } from '../../base/index.ts';
 import { RELAY_MARK, RELAY_RUN_DIR } from '../relay-program.ts';
-import { configurationOf, configurationsIn, networkIn, placeConfigurations, type Placement } from './configurations.ts';
+import {
+  configurationOf,
+  configurationsIn,
+  networkIn,
+  placeConfigurations,
+  type Placement,
+} from './configurations.ts';
 import { InstalledFiles } from './installed-files.ts';
 
 const NAME = 'weir';
@@ -45,11 +51,16 @@ export class Installer {
       const result: api.CniFile[] = [];
       for (const path of programs) result.push(await this.#copy(path, files));
       for (const placement of placements) {
-        const text = networks.includes(placement.network) ? configurationOf(placement.network, cniVersion) : undefined;
+        const text = networks.includes(placement.network)
+          ? configurationOf(placement.network, cniVersion)
+          : undefined;
         result.push(await configure(placement, text, files));
       }
       const [path] = configurationsIn(folder);
-      return { files: result, ...(path !== undefined && { default: { path, network: networkIn(path) ?? '' } }) };
+      return {
+        files: result,
+        ...(path !== undefined && { default: { path, network: networkIn(path) ?? '' } }),
+      };
     });
   }
 
@@ -82,9 +93,13 @@ export class Installer {
         hint: 'install the package of weir for other runtimes',
       });
     if (![RELAY_RUN_DIR, `/var${RELAY_RUN_DIR}`].includes(resolve(runDir)))
-      throw new UserError('CNI_UNSUPPORTED', `the CNI plugin cannot find an agent with the run-dir ${runDir}`, {
-        hint: `start the agent with the default, ${RELAY_RUN_DIR}`,
-      });
+      throw new UserError(
+        'CNI_UNSUPPORTED',
+        `the CNI plugin cannot find an agent with the run-dir ${runDir}`,
+        {
+          hint: `start the agent with the default, ${RELAY_RUN_DIR}`,
+        },
+      );
     const missing = networks.find((name) => !hasNetwork(name));
     if (missing !== undefined)
       throw new UserError('NETWORK_NOT_FOUND', `weir has no network ${JSON.stringify(missing)}`, {
@@ -94,7 +109,8 @@ export class Installer {
 
   #programPaths({ binDir, netavarkDir }: api.CniInstallRequest): string[] {
     const isPackaged =
-      existsSync(PACKAGED_NETAVARK) && realpathSync(PACKAGED_NETAVARK) === realpathSync(this.#options.program);
+      existsSync(PACKAGED_NETAVARK) &&
+      realpathSync(PACKAGED_NETAVARK) === realpathSync(this.#options.program);
     const folders = [
       ...(binDir === undefined ? [BIN_DIR, ...OTHER_BIN_DIRS.filter((path) => existsSync(path))] : [binDir]),
       ...(netavarkDir === undefined && isPackaged ? [] : [netavarkDir ?? NETAVARK_DIR]),
@@ -110,7 +126,11 @@ export class Installer {
 }
 
 /** Without `text`, only moves the file. */
-async function configure({ path, from }: Placement, text: string | undefined, files: InstalledFiles): Promise<api.CniFile> {
+async function configure(
+  { path, from }: Placement,
+  text: string | undefined,
+  files: InstalledFiles,
+): Promise<api.CniFile> {
   if (from !== undefined) await files.rename(from, path);
   const file = { path, ...(from !== undefined && { from }) };
   if (text === undefined) return { ...file, change: 'none' };

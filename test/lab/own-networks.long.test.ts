@@ -30,7 +30,12 @@ async function hasNetworks(host: LabHost, ...wanted: string[]): Promise<void> {
     `${host.machine.name} has the networks [${wanted.join()}]`,
     async () => {
       const networks = await host.weirJson<api.Network[]>('network', 'list');
-      return networks.map(({ name, runtime }) => `${name}:${runtime}`).toSorted().join() === wanted.join();
+      return (
+        networks
+          .map(({ name, runtime }) => `${name}:${runtime}`)
+          .toSorted()
+          .join() === wanted.join()
+      );
     },
     WAIT_MS,
   );
@@ -79,7 +84,10 @@ test("weir network creates its own networks beside Docker's, and deletes both ki
   await docker.docker('stop', 'idle');
   await refuses(docker, 'network delete theirs', /stopped containers/);
   await remove(docker, 'idle');
-  await until('both are deleted', async () => (await docker.attemptWeir('network', 'rm', 'theirs', 'own')).code === 0);
+  await until(
+    'both are deleted',
+    async () => (await docker.attemptWeir('network', 'rm', 'theirs', 'own')).code === 0,
+  );
   assert.deepEqual(await docker.weirJson('ipam', 'list'), []);
   assert.match(await docker.run(['cat', '/var/lib/weir/audit.log']), /network\.create.*\n.*network\.delete/s);
 });
@@ -108,11 +116,18 @@ for (const network of ['wide', 'back'])
     await until('the client reaches Docker', () => client.reaches(`http://${web}`), WAIT_MS);
     assert.equal(await other.reaches(`http://${web}`), false);
     for (const index of result.ips.keys()) {
-      await until('Docker reaches the client', () => reaches(docker, 'web', addressIn(result, index)), WAIT_MS);
+      await until(
+        'Docker reaches the client',
+        () => reaches(docker, 'web', addressIn(result, index)),
+        WAIT_MS,
+      );
       assert.equal(await reaches(docker, 'stranger', addressIn(result, index)), false);
     }
     const { endpoints } = await bare.weirJson<api.ClusterEndpoints>('endpoint', 'list', '--all-hosts');
-    assert.deepEqual(endpoints.map(({ runtime }) => runtime === 'docker'), [false, false, true, true]);
+    assert.deepEqual(
+      endpoints.map(({ runtime }) => runtime === 'docker'),
+      [false, false, true, true],
+    );
     await remove(docker);
     await refuses(docker, `network delete ${network}`, /has containers/);
     server.kill();
@@ -121,7 +136,10 @@ for (const network of ['wide', 'back'])
 
 test('a host without Docker keeps its networks over a reboot, and renews the installed plugin', async () => {
   await bare.weir('network', 'create', 'local');
-  assert.match(await bare.weir('cni', 'install', ...folders(bare), 'wide'), /90-weir-wide.conflist \(network wide\)/);
+  assert.match(
+    await bare.weir('cni', 'install', ...folders(bare), 'wide'),
+    /90-weir-wide.conflist \(network wide\)/,
+  );
   const installed = `${bare.machine.folder}/cni/bin/weir`;
   await bare.run(['sh', '-c', 'echo older >>"$0"', installed]);
   await (await CniContainer.create(bare.machine, 'lost')).add({ network: 'wide' });
@@ -137,7 +155,8 @@ test('a host without Docker keeps its networks over a reboot, and renews the ins
 });
 
 test('a spanned network that a host deletes goes on both', async () => {
-  const isDeleted = async (): Promise<boolean> => (await bare.attemptWeir('network', 'delete', 'back')).code === 0;
+  const isDeleted = async (): Promise<boolean> =>
+    (await bare.attemptWeir('network', 'delete', 'back')).code === 0;
   await until('the other host has released it', isDeleted, WAIT_MS);
   await hasNetworks(docker, 'wide:docker');
   await docker.weir('network', 'create', '--span', 'cluster', 'brief');
@@ -150,7 +169,8 @@ test('Docker that is installed later gets the spanned network when its container
   const early = await CniContainer.create(bare.machine, 'early');
   await early.add({ network: 'wide' });
   await bare.startDockerd();
-  const isReported = async (): Promise<boolean> => /no network in Docker.*early/.test((await bare.attemptWeir('status')).stdout);
+  const isReported = async (): Promise<boolean> =>
+    /no network in Docker.*early/.test((await bare.attemptWeir('status')).stdout);
   await until('the status names the container', isReported, WAIT_MS);
   await early.succeed('DEL', { network: 'wide' });
   await hasNetworks(bare, 'local:weir', 'wide:docker');
@@ -159,13 +179,23 @@ test('Docker that is installed later gets the spanned network when its container
 });
 
 test('weir cleanup removes the plugin, its configuration and the interfaces of its containers', async () => {
-  const [running, ended] = [await CniContainer.create(bare.machine, 'running'), await CniContainer.create(bare.machine, 'ended')];
+  const [running, ended] = [
+    await CniContainer.create(bare.machine, 'running'),
+    await CniContainer.create(bare.machine, 'ended'),
+  ];
   for (const each of [running, ended]) await each.add({ network: 'local' });
   await bare.stopDockerd();
   await bare.killAgent();
   await ended.succeed('DEL', { network: 'local' });
   await bare.weir('cleanup');
   assert.doesNotMatch(await running.run('ip', 'link'), /eth0/);
-  const left = await bare.attempt(['find', `${bare.machine.folder}/cni`, '/run/weir', '/var/lib/weir', '-path', '*cni*']);
+  const left = await bare.attempt([
+    'find',
+    `${bare.machine.folder}/cni`,
+    '/run/weir',
+    '/var/lib/weir',
+    '-path',
+    '*cni*',
+  ]);
   assert.equal(left.stdout.trim(), '');
 });

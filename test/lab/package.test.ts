@@ -105,19 +105,23 @@ test(
   },
 );
 
-test('an upgrade restarts the agent and loses no packet', NEEDS_SYSTEMD, async () => {
+test('an upgrade restarts the agent, renews the CNI plugin and loses no packet', NEEDS_SYSTEMD, async () => {
   await startContainers();
   const label = 'weir.ingress=server:80 GET /public/.*';
   await docker('run', '-d', '--restart', 'always', '-l', label, '--network', NETWORK, 'lab', 'sleep', '3600');
   const proxy = await proxyPid();
   const pid = await machine.run(['systemctl', 'show', '-P', 'MainPID', 'weir']);
   const pinging = ping('-q', '-i', '0.02');
+  await machine.run(['weir', 'cni', 'install', NETWORK]);
+  await machine.run(['sh', '-c', 'echo older >>/opt/cni/bin/weir']);
   await machine.run(INSTALL, { timeoutMs: 480_000 });
   await docker('exec', 'client', 'killall', '-INT', 'ping');
   assert.match(await pinging, / 0% packet loss/);
   assert.notEqual(await machine.run(['systemctl', 'show', '-P', 'MainPID', 'weir']), pid);
   assert.match(await machine.run(['weir', 'endpoint', 'list']), /server/);
   assert.equal(await proxyPid(), proxy);
+  await eventually(() => machine.run(['cmp', '/opt/cni/bin/weir', '/usr/libexec/netavark/weir']));
+  assert.match(await machine.run(['/usr/libexec/netavark/weir', 'info']), /api_version/);
 });
 
 test(
@@ -131,7 +135,9 @@ test(
     await docker('exec', 'reader', 'rm', '/read');
     await machine.powerOff();
     await machine.boot();
-    assert.ok((await startOf('weir')) < (await startOf('docker')));
+    for (const runtime of ['containerd', 'docker'])
+      assert.ok((await startOf('weir')) < (await startOf(runtime)), runtime);
+    assert.doesNotMatch(await machine.run(['journalctl', '--boot', '_PID=1']), /ordering cycle/);
     await ping('-c', '1', '-w', '10');
     await until('a container has read the bundle at its start', async () =>
       (await machine.attempt(['docker', 'exec', 'reader', 'cat', '/read'])).stdout.includes(authority),
@@ -191,7 +197,7 @@ test('apt purge removes everything', NEEDS_SYSTEMD, async () => {
     assert.doesNotMatch(await machine.run(['ip', family, 'rule']), /^(?!0:|32766:|32767:)/m);
   assert.equal(await machine.run(['cat', '/proc/sys/net/ipv4/ip_local_reserved_ports']), '');
   assert.equal(await machine.run(['find', '/sys/fs/bpf', '-mindepth', '1', '-not', '-name', '*.debug']), '');
-  const folders = ['/etc', '/run', '/usr', '/var/lib'];
+  const folders = ['/etc', '/opt', '/run', '/usr', '/var/lib'];
   const prune = ['-path', '/var/lib/docker', '-prune', '-o'];
   assert.equal(await machine.run(['find', ...folders, ...prune, '-name', '*weir*', '-print']), '');
 });
