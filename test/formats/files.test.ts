@@ -59,3 +59,27 @@ test('the agent reads a block list of format 1, without the entry that has expir
     { list: 'manual', entry: '2001:db8::/32' },
   ]);
 });
+
+/** The store has the network shop of `weir network create`, with the container web of a CNI call. */
+test("the agent keeps a network without Docker, and removes the endpoint of another runtime's ended container", async () => {
+  await using place = new Place();
+  const stored = join(CHECKOUT, 'test/formats/cni-1');
+  cpSync(join(stored, 'store'), join(place.folder, 'state/store.json'));
+  cpSync(join(stored, 'store.journal'), join(place.folder, 'state/store.json.journal'));
+  assert.equal((await place.start()).isReady, true);
+  const keys = async (): Promise<string> => JSON.stringify(await call(place.api, '/v1/kvstore?local=true'));
+  await until(
+    'the records of the container are gone',
+    async () => !/"(attachments|endpoints)\//.test(await keys()),
+  );
+  const networks = await call<api.Network[]>(place.api, '/v1/networks');
+  assert.deepEqual(
+    networks.map(({ name, runtime, gateways, endpoints }) => [name, runtime, gateways, endpoints]),
+    [['shop', 'weir', ['10.9.0.1', 'fd09::1'], 0]],
+  );
+  const pools = await call<api.Pool[]>(place.api, '/v1/ipam');
+  assert.deepEqual(
+    pools.map(({ cidr, resting }) => `${cidr} ${resting}`),
+    ['10.9.0.0/24 1', 'fd09::/64 1'],
+  );
+});

@@ -3,14 +3,13 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import type { api } from '../../base/index.ts';
 import { ClusterLab } from './cluster-lab.ts';
-import { addressIn, CniContainer, RELAY } from './cni.ts';
+import { addressIn, CniContainer, RELAY, SERVER } from './cni.ts';
 import { importLabImage, reaches, remove, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
 import { type LabHost, WEIR } from './host.ts';
 import { until } from './run.ts';
 
 const WAIT_MS = 40_000;
-const SERVER = ['busybox', 'httpd', '-f', '-p', '80', '-h', '/usr/share'];
 let lab: ClusterLab;
 let docker: LabHost;
 let bare: LabHost;
