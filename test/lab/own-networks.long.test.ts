@@ -122,7 +122,7 @@ for (const network of ['wide', 'back'])
       );
       assert.equal(await reaches(docker, 'stranger', addressIn(result, index)), false);
     }
-    const { endpoints } = await bare.weirJson<api.ClusterEndpoints>('endpoint', 'list', '--all-hosts');
+    const endpoints = await bare.weirJson<api.Endpoint[]>('endpoint', 'list', '--all-hosts');
     assert.deepEqual(
       endpoints.map(({ runtime }) => runtime === 'docker'),
       [false, false, true, true],
