@@ -10,6 +10,12 @@ import type { InstalledFiles } from './installed-files.ts';
 /** Before all others, before those without a number, and after those with one. */
 const PREFIXES = { chosen: '00-', first: '90-', other: '' };
 
+interface Request {
+  folder: string;
+  networks: readonly string[];
+  isDefault: boolean;
+}
+
 export interface Placement {
   network: string;
   path: string;
@@ -42,23 +48,11 @@ export function networkIn(path: string): string | undefined {
  * Returns where the files of the networks belong, and the former default if it has to move. With `isDefault` the first
  * network becomes the default. Throws UserError CNI_FILE_CONFLICT.
  */
-export function placeConfigurations(
-  { folder, networks, isDefault }: { folder: string; networks: readonly string[]; isDefault: boolean },
-  files: InstalledFiles,
-): Placement[] {
+export function placeConfigurations(request: Request, files: InstalledFiles): Placement[] {
+  const { folder, networks, isDefault } = request;
   const present = configurationsIn(folder);
-  const pathOf = (network: string, rank: keyof typeof PREFIXES): string =>
-    join(folder, `${PREFIXES[rank]}weir-${network}.conflist`);
   const own = new Map(present.filter((path) => files.has(path)).map((path) => [networkOfName(path), path]));
-  const paths = new Map<string, string>();
-  if (isDefault)
-    for (const [network, path] of own)
-      if (path === pathOf(network, 'chosen')) paths.set(network, pathOf(network, 'other'));
-  for (const [index, network] of networks.entries()) {
-    const fresh = pathOf(network, index === 0 && present.length === 0 ? 'first' : 'other');
-    const path = paths.get(network) ?? own.get(network) ?? fresh;
-    paths.set(network, isDefault && index === 0 ? pathOf(network, 'chosen') : path);
-  }
+  const paths = choosePaths(request, own, present.length === 0);
   const placements = [...paths].map(([network, path]): Placement => {
     const from = own.get(network);
     return { network, path, ...(from !== undefined && from !== path && { from }) };
@@ -69,6 +63,24 @@ export function placeConfigurations(
   const wanted = isDefault ? paths.get(networks[0] ?? '') : present[0];
   requireDefault(wanted, [...staying, ...paths.values()], isDefault);
   return placements;
+}
+
+/** `own` has the present files of weir, and the result the future ones, by network. */
+function choosePaths(
+  { folder, networks, isDefault }: Request,
+  own: ReadonlyMap<string, string>,
+  isEmpty: boolean,
+): Map<string, string> {
+  const pathOf = (network: string, rank: keyof typeof PREFIXES): string =>
+    join(folder, `${PREFIXES[rank]}weir-${network}.conflist`);
+  const former = [...own].filter(([network, path]) => isDefault && path === pathOf(network, 'chosen'));
+  const paths = new Map(former.map(([network]) => [network, pathOf(network, 'other')]));
+  for (const [index, network] of networks.entries()) {
+    const fresh = pathOf(network, index === 0 && isEmpty ? 'first' : 'other');
+    const path = paths.get(network) ?? own.get(network) ?? fresh;
+    paths.set(network, isDefault && index === 0 ? pathOf(network, 'chosen') : path);
+  }
+  return paths;
 }
 
 function networkOfName(path: string): string {

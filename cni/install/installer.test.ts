@@ -129,8 +129,8 @@ for (const [what, path, text, isDefault] of [
 test('a missing network, another run-dir and the managed plugin are refused', async () => {
   using host = new Host();
   await assert.rejects(host.install({ networks: ['missing'] }), { hint: /weir network create missing/ });
-  await assert.rejects(host.install({}, { runDir: '/run/other' }), { code: 'CNI_UNSUPPORTED' });
-  await assert.rejects(host.install({}, { isManagedPlugin: true }), { code: 'CNI_UNSUPPORTED' });
+  await assert.rejects(host.install({}, { runDir: '/run/other' }), { code: 'CNI_NOT_INSTALLABLE' });
+  await assert.rejects(host.install({}, { isManagedPlugin: true }), { code: 'CNI_NOT_INSTALLABLE' });
   assert.deepEqual(host.list(), []);
 });
 
@@ -148,5 +148,5 @@ test('the refresh replaces the relay of another version, but no other program', 
   await host.installer().refresh();
   assert.ok(readFileSync(host.at('opt/bin/weir')).equals(readFileSync(RELAY_PROGRAM)));
   assert.equal(readFileSync(host.at('netavark/weir'), 'utf8'), 'a wrapper');
-  await assert.rejects(host.installer({ runDir: '/run/other' }).refresh(), { code: 'CNI_UNSUPPORTED' });
+  await assert.rejects(host.installer({ runDir: '/run/other' }).refresh(), { code: 'CNI_NOT_INSTALLABLE' });
 });

@@ -89,12 +89,12 @@ export class Installer {
   #requirePossible(networks: readonly string[]): void {
     const { isManagedPlugin, runDir, hasNetwork } = this.#options;
     if (isManagedPlugin)
-      throw new UserError('CNI_UNSUPPORTED', 'the managed plugin serves only Docker', {
+      throw new UserError('CNI_NOT_INSTALLABLE', 'the managed plugin serves only Docker', {
         hint: 'install the package of weir for other runtimes',
       });
     if (![RELAY_RUN_DIR, `/var${RELAY_RUN_DIR}`].includes(resolve(runDir)))
       throw new UserError(
-        'CNI_UNSUPPORTED',
+        'CNI_NOT_INSTALLABLE',
         `the CNI plugin cannot find an agent with the run-dir ${runDir}`,
         {
           hint: `start the agent with the default, ${RELAY_RUN_DIR}`,
