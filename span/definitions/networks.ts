@@ -134,7 +134,6 @@ export class ClusterNetworks {
   async #compareOne(network: Common, spec: SharedNetwork | undefined): Promise<void> {
     if (spec === undefined) return this.#publish(network);
     const known = this.#common.get(network.name);
-    const isShared = known?.id === network.id;
     const namesakes = this.#options.networks.list().filter(({ name }) => name === network.name);
     if (known !== undefined && namesakes.length > 1) {
       const others = namesakes.filter(({ id }) => id !== known.id).map(({ id }) => id.slice(0, 12));
@@ -145,6 +144,11 @@ export class ClusterNetworks {
     }
     if (this.#options.docker.isMissingInDocker?.(network.id) === true)
       return this.#replace(network, spec, 'no network in Docker');
+    return this.#compareSettings(network, spec, known);
+  }
+
+  async #compareSettings(network: Common, spec: SharedNetwork, known: Common | undefined): Promise<void> {
+    const isShared = known?.id === network.id;
     const own = isShared && known.origin === spec.origin ? spec : await this.#options.docker.read(network.id);
     if (!hasSameOptions(own, spec))
       // the user may have created it with restrictions that the cluster's network lacks
