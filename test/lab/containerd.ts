@@ -2,17 +2,22 @@
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { RELAY } from './cni.ts';
+import { WEIR } from './host.ts';
 import { fillRoot } from './image.ts';
 import type { LabNamespace } from './namespace.ts';
 import { attempt, type Result, run, until } from './run.ts';
 
+const DEFAULT_SOCKET = '/run/containerd/containerd.sock';
 /** CNI has files in three folders of the machine. */
 const START = `
   mkdir -p "$1"/{etc,opt,var/lib}{,.work}
   cp /etc/resolv.conf "$1/etc/"
   for part in etc opt var/lib; do
     mount -t overlay overlay -o "lowerdir=/$part,upperdir=$1/$part,workdir=$1/$part.work" "/$part"
+  done
+  for part in etc/cni opt/cni; do
+    mkdir -p "/$part" "$1/installed/$part"
+    mount --bind "$1/installed/$part" "/$part"
   done
   mount --bind "$1/../var/lib/weir" /var/lib/weir
   printf '%s\\n' 'version = 2' 'disabled_plugins = ["io.containerd.grpc.v1.cri"]' >"$1/config.toml"
@@ -35,7 +40,7 @@ export class LabContainerd {
   #pid = 0;
 
   /** A dockerd that starts later would use a containerd at the default socket. */
-  constructor(machine: LabNamespace, socket = '/run/containerd/containerd.sock') {
+  constructor(machine: LabNamespace, socket = DEFAULT_SOCKET) {
     this.#machine = machine;
     this.#socket = socket;
     this.#folder = join(machine.folder, 'containerd');
@@ -61,16 +66,16 @@ export class LabContainerd {
     await this.install(network);
   }
 
+  /** The agent writes the files where only containerd sees them. */
   async install(network: string): Promise<void> {
-    const plugin = {
-      type: 'weir',
-      containerdSocket: this.#socket,
-      capabilities: { portMappings: true, ips: true },
-    };
-    const input = JSON.stringify({ cniVersion: '1.0.0', name: network, plugins: [plugin] });
-    const script =
-      'mkdir -p /etc/cni/net.d /opt/cni/bin; cp "$0" /opt/cni/bin/weir; cat >/etc/cni/net.d/10-$1.conflist';
-    await run(this.enter('sh', '-ec', script, RELAY, network), { input });
+    const folders = ['--bin-dir', 'opt/cni/bin', '--conf-dir', 'etc/cni/net.d', '--netavark-dir', 'netavark'];
+    const flags = folders.map((word) =>
+      word.startsWith('--') ? word : join(this.#folder, 'installed', word),
+    );
+    await this.#machine.run([WEIR, 'cni', 'install', ...flags, network]);
+    if (this.#socket === DEFAULT_SOCKET) return;
+    const key = `s|"type": "weir",$|& "containerdSocket": "${this.#socket}",|`;
+    await run(this.enter('sh', '-c', 'sed -i "$0" /etc/cni/net.d/*weir*', key));
   }
 
   /** Returns the command line that runs any program where containerd is. */
