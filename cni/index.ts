@@ -12,7 +12,7 @@ export { AttachmentTable } from './attachments/table.ts';
 export { InstalledFiles } from './install/installed-files.ts';
 export { Installer } from './install/installer.ts';
 export { findWorkload } from './labels/sources.ts';
-export { PodmanGuests } from './podman/guests.ts';
+export { Unreported } from './unreported.ts';
 export { NetavarkCalls } from './podman/netavark-calls.ts';
 export { PodmanNetworks } from './podman/networks.ts';
 export { CniCalls } from './protocol/cni-calls.ts';

@@ -1,7 +1,7 @@
 /** Serves the plugin for CNI and netavark, and removes what their containers leave. */
 import type { Task } from '../../base/index.ts';
 import { Attachments, attachmentsStatus, CniCalls, findWorkload, RelaySocket } from '../../cni/index.ts';
-import { NetavarkCalls, PodmanGuests, PodmanNetworks } from '../../cni/index.ts';
+import { NetavarkCalls, Unreported, PodmanNetworks } from '../../cni/index.ts';
 import { Netlink } from '../../kernel/index.ts';
 import { defineSubsystem, type InputsOf } from '../subsystem.ts';
 import { datapathSubsystem } from './datapath.ts';
@@ -35,7 +35,7 @@ export const cniSubsystem = defineSubsystem({
     const attachments = new Attachments({ ...inputs, netlink, log });
     const networks = new PodmanNetworks(inputs);
     const netavark = new NetavarkCalls({ attachments, networks, imageLabels: config.imageLabels, log });
-    const guests = new PodmanGuests(inputs);
+    const unreported = new Unreported(inputs);
     const calls = new CniCalls({
       attachments,
       workloadOf: (request) => findWorkload(request, config.imageLabels),
@@ -52,13 +52,17 @@ export const cniSubsystem = defineSubsystem({
       await socket.drain();
       await attachments.collect();
       await ownNetworks.collect();
-      await guests.check();
+      await unreported.check();
       return attachmentTable.all().length > 0 ? COLLECT_MS : undefined;
     };
     attachments.onRemoved.add(() => task?.wake());
     datapath.onLinkChange.add(() => attachmentTable.all().length > 0 && task?.wake());
     return {
-      status: { cni: () => attachmentsStatus(inputs), podman: () => guests.status() },
+      status: {
+        cni: () => attachmentsStatus(inputs),
+        podman: () => unreported.status('podman'),
+        containerd: () => unreported.status('containerd'),
+      },
       serve: async () => {
         useBackends();
         // before new containers ask for the ports and addresses of those that have ended; the task reports a failure

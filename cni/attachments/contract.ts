@@ -27,8 +27,16 @@ export interface Workload {
   /** Further DNS names on the network. */
   aliases: string[];
   dns: DnsSettings;
-  /** Podman's database, which has the container. */
+  /** Where the runtime has the container: Podman's database, or containerd's socket. */
   store?: string;
+}
+
+/** What a runtime has done to connected containers without a call. */
+export interface Changes {
+  /** New names by container ID. */
+  renamed: Map<string, string>;
+  /** Describes weir's labels of the containers that use the network of another one, which does not have them. */
+  idleLabels: string[];
 }
 
 export interface AttachRequest extends AttachmentName, Workload {

@@ -26,6 +26,11 @@ export class ContainerdClient implements Containerd {
     return (await this.#call(namespace, 'containers.v1.Containers/Get', { name: id }))?.[0]?.container;
   }
 
+  async list(namespace: string, filter: string): Promise<ContainerMessage[]> {
+    const answers = await this.#call(namespace, 'containers.v1.Containers/List', { filters: [filter] });
+    return answers?.[0]?.containers ?? [];
+  }
+
   async extend(namespace: string, id: string, name: string, value: Buffer): Promise<void> {
     await this.#call(namespace, 'containers.v1.Containers/Update', {
       container: { id, extensions: { [name]: { typeUrl: name, value } } },

@@ -23,6 +23,10 @@ export interface ImageMessage {
 
 export interface Calls {
   'containers.v1.Containers/Get': { request: { name: string }; answer: { container: ContainerMessage } };
+  'containers.v1.Containers/List': {
+    request: { filters: string[] };
+    answer: { containers: ContainerMessage[] };
+  };
   'containers.v1.Containers/Update': {
     request: { container: Partial<ContainerMessage>; mask: { paths: string[] } };
     answer: object;
@@ -34,6 +38,8 @@ export interface Calls {
 /** Calls resolve to undefined if the object does not exist, and reject if that is not known. */
 export interface Containerd {
   container(namespace: string, id: string): Promise<ContainerMessage | undefined>;
+  /** Returns the containers that match a filter of containerd. */
+  list(namespace: string, filter: string): Promise<ContainerMessage[]>;
   /** Stores a value with a container, until that is deleted. */
   extend(namespace: string, id: string, name: string, value: Buffer): Promise<void>;
   image(namespace: string, name: string): Promise<ImageMessage | undefined>;
@@ -62,6 +68,7 @@ export const DEFINITION: Parameters<typeof fromJSON>[0] = {
     Api: {
       methods: {
         'containers.v1.Containers/Get': method('Name', 'ContainerAnswer'),
+        'containers.v1.Containers/List': method('Filters', 'ContainerList'),
         'containers.v1.Containers/Update': method('ContainerUpdate', 'ContainerAnswer'),
         'images.v1.Images/Get': method('Name', 'ImageAnswer'),
         'content.v1.Content/Read': method('ContentRequest', 'ContentPart'),
@@ -81,6 +88,8 @@ export const DEFINITION: Parameters<typeof fromJSON>[0] = {
       },
     },
     ContainerAnswer: { fields: { container: field(1, 'Container') } },
+    Filters: { fields: { filters: { ...field(1), rule: 'repeated' } } },
+    ContainerList: { fields: { containers: { ...field(1, 'Container'), rule: 'repeated' } } },
     ContainerUpdate: { fields: { container: field(1, 'Container'), mask: field(2, 'FieldMask') } },
     Descriptor: { fields: { digest: field(2) } },
     Image: { fields: { target: field(3, 'Descriptor'), updatedAt: field(8, 'Timestamp') } },

@@ -31,6 +31,10 @@ class FakeContainerd implements Containerd {
     return this;
   }
 
+  async list(): Promise<ContainerMessage[]> {
+    return [];
+  }
+
   async container(namespace: string, id: string): Promise<ContainerMessage | undefined> {
     return this.containers.get(`${namespace}/${id}`);
   }

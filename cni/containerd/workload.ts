@@ -11,7 +11,8 @@ import type { Containerd } from './messages.ts';
 /** The form of containerd's namespaces and IDs. */
 const IDENTIFIER = /^(?=.{1,76}$)[A-Za-z0-9]+([._-][A-Za-z0-9]+)*$/;
 const RANDOM_ID = /^[0-9a-f]{64}$/;
-const NERDCTL = 'nerdctl/';
+export const NAMESPACE_LABEL = 'containerd.namespace';
+export const NERDCTL = 'nerdctl/';
 /** The labels in which the runtimes keep their state. */
 const BOOKKEEPING = /^(nerdctl\/|containerd\.io\/|io\.(cri-)?containerd\.)/;
 
@@ -26,7 +27,7 @@ export async function workloadOfContainerd(
   const { namespace, container } = found;
   const own = await ownLabels(containerd, found, request, mode);
   const counted = countedLabels(withoutBookkeeping(container.labels), Object.keys(own), mode);
-  const labels: Labels = { ...counted.labels, 'containerd.namespace': namespace };
+  const labels: Labels = { ...counted.labels, [NAMESPACE_LABEL]: namespace };
   const name = own[`${NERDCTL}name`] || container.id;
   const names = [own[`${NERDCTL}hostname`], labels['com.docker.compose.service']];
   const networks = new Set([request.network, ...jsonIn(own, 'networks').texts()]);
@@ -89,7 +90,7 @@ function withoutBookkeeping(labels: Labels): Labels {
   return Object.fromEntries(Object.entries(labels).filter(([key]) => !BOOKKEEPING.test(key)));
 }
 
-function jsonIn(labels: Labels, name: string): Field {
+export function jsonIn(labels: Labels, name: string): Field {
   return new Field(JSON.parse(labels[NERDCTL + name] ?? 'null'), `label ${NERDCTL}${name}`);
 }
 

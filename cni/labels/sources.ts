@@ -4,11 +4,11 @@ import type { ImageLabelsMode } from '../../endpoint/index.ts';
 import type { Workload } from '../attachments/contract.ts';
 import type { CniRequest } from '../protocol/cni-request.ts';
 import { workloadOfArgs, workloadOfNomad } from './args.ts';
+import { withContainerd } from '../containerd/connect.ts';
 import { workloadOfContainerd } from '../containerd/workload.ts';
 
 const CNITOOL = /^cnitool-[0-9a-f]{20}$/;
 const CONTAINERD_SOCKET = '/run/containerd/containerd.sock';
-const CONTAINERD_MS = 10_000;
 
 /** Rejects with UserError. */
 export async function findWorkload(request: CniRequest, mode: ImageLabelsMode): Promise<Workload> {
@@ -45,15 +45,12 @@ async function askContainerd(request: CniRequest, mode: ImageLabelsMode): Promis
   const configured = request.config.get('containerdSocket');
   const socket = configured.text() || CONTAINERD_SOCKET;
   if (!socket.startsWith('/')) throw configured.invalid('the absolute path of a socket');
-  const { ContainerdClient } = await import('../containerd/client.ts');
-  const client = new ContainerdClient(socket, CONTAINERD_MS);
   try {
-    return await workloadOfContainerd(client, request, mode);
+    const workload = await withContainerd(socket, (client) => workloadOfContainerd(client, request, mode));
+    return workload && { ...workload, store: socket };
   } catch (cause) {
     if (cause instanceof UserError && cause.code === 'LABELS_UNKNOWN') throw cause;
     const message = `cannot read the labels of container ${request.containerId} from containerd at ${socket}`;
     throw new UserError('LABELS_UNKNOWN', message, { cause });
-  } finally {
-    client.close();
   }
 }

@@ -2,7 +2,7 @@
 import { describeError, UserError } from '../../base/index.ts';
 import type { Container, ImageLabelsMode, Labels } from '../../endpoint/index.ts';
 import { configuresWeir, countedLabels, needsImage, ownKeys } from '../../endpoint/index.ts';
-import type { DnsSettings } from '../attachments/contract.ts';
+import type { Changes, DnsSettings } from '../attachments/contract.ts';
 import type { PodmanStore, StoredContainer } from './store.ts';
 
 /** Rejects with UserError LABELS_UNKNOWN, LABELS_CONFLICT or LABELS_OF_MEMBER. */
@@ -29,8 +29,20 @@ export async function readWorkload(
   return { container, dns: stored.dns };
 }
 
+export async function changesInPodman(store: PodmanStore, connected: readonly Container[]): Promise<Changes> {
+  const changes: Changes = { renamed: new Map(), idleLabels: [] };
+  for (const container of connected) {
+    // it may just have been removed; a store that cannot be read fails below
+    const stored = await store.container(container.id).catch(() => undefined);
+    if (stored?.podId === '' && stored.name !== container.name)
+      changes.renamed.set(container.id, stored.name);
+    changes.idleLabels.push(...(await idleLabels(store, container)));
+  }
+  return changes;
+}
+
 /** Describes weir's labels of the containers that share the network of this one, unless it has the same. */
-export async function idleLabels(store: PodmanStore, { id, name, labels }: Container): Promise<string[]> {
+async function idleLabels(store: PodmanStore, { id, name, labels }: Container): Promise<string[]> {
   const found: string[] = [];
   for (const guest of await store.guestsOf(id)) {
     const differing = ownKeys(guest.labels, labels).filter(configuresWeir);
@@ -62,6 +74,15 @@ function withOptions({ name, networks }: StoredContainer, own: Labels): Labels {
   const labels = new Map(Object.entries(own));
   for (const [network, options] of networks)
     for (const [key, value] of Object.entries(options)) {
+      // Podman splits options at each comma
+      if (value === '' && Object.keys(options).some(configuresWeir))
+        throw new UserError(
+          'LABEL_INVALID',
+          `option ${JSON.stringify(key)} of container ${name} on network ${network} has no value`,
+          {
+            hint: 'write a rule with commas as a label, with -l',
+          },
+        );
       if ((labels.get(key) ?? value) !== value)
         throw new UserError(
           'LABELS_CONFLICT',

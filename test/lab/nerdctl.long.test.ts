@@ -70,6 +70,40 @@ testWith(
 
 testWith(
   'nerdctl',
+  "a new name applies, and status names the rules of a container in another one's network",
+  async (host) => {
+    await nerdctl(
+      'create',
+      '--name',
+      'guest',
+      '--network',
+      'container:web',
+      '-l',
+      'weir.egress=none',
+      IMAGE,
+      'true',
+    );
+    const message = async (): Promise<string | undefined> =>
+      (await statusOf(host)).components['containerd']?.message;
+    const expected = 'the label weir.egress of guest has no effect, as it uses the network of web';
+    await until('status warns', async () => (await message()) === expected, 30_000);
+    await nerdctl('rm', 'guest');
+    await until('the warning ends', async () => (await message()) === undefined);
+    for (const [former, name] of [
+      ['web', 'was'],
+      ['was', 'web'],
+    ] as const) {
+      await nerdctl('rename', former, name);
+      await until(
+        'the name applies',
+        async () => (await endpointOf(name).catch(() => undefined))?.containerName === name,
+      );
+    }
+  },
+);
+
+testWith(
+  'nerdctl',
   'requests, secrets, services and allows work for a container of nerdctl',
   async (host) => {
     await setSecret(host, 'key', 'hidden', '--for', 'api.example', '--header', 'X-Key: {}');

@@ -69,6 +69,15 @@ shared.test('containers of Podman and Docker share a network under one policy', 
   assert.equal(await cli('inspect client -f {{.NetworkSettings.Networks.shop.IPAddress}}'), ipv4);
   await refuses(`run --rm --network shop:role=a -l role=b ${IMAGE} true`, /LABELS_CONFLICT/);
   await refuses(`run --rm --network shop -l weir.egress=a:b:c ${IMAGE} true`, /weir\.egress/);
+  await refuses(
+    `run --rm --network shop:weir.egress=web:80,db:5432 ${IMAGE} true`,
+    /"db:5432".*has no value/,
+  );
+  await cli('rename other renamed');
+  await until('the new name applies', async () =>
+    (await endpoints()).some((each) => each.containerName === 'renamed'),
+  );
+  await cli('rename renamed other');
 });
 
 shared.test('a container keeps its fixed addresses, and its ports in both families', async (host) => {

@@ -1,0 +1,17 @@
+import type { Containerd } from './messages.ts';
+
+const LIMIT_MS = 10_000;
+
+/** Connects to containerd for the time of `work`, whose calls have a common time limit. */
+export async function withContainerd<T>(
+  socket: string,
+  work: (containerd: Containerd) => Promise<T>,
+): Promise<T> {
+  const { ContainerdClient } = await import('./client.ts');
+  const client = new ContainerdClient(socket, LIMIT_MS);
+  try {
+    return await work(client);
+  } finally {
+    client.close();
+  }
+}
