@@ -7,7 +7,7 @@ import type { TunnelMode } from './overlay/tunnel-use.ts';
 import type { Routing } from './overlay/way.ts';
 import type { PortRange } from './service/reserved-ports.ts';
 import type { SubnetWithOptions } from './network/subnet-options.ts';
-import type { HostRoutingMode } from './stack/host-routing.ts';
+import type { HostRoutingMode, NetworkOwners } from './stack/host-routing.ts';
 import type { Subnet } from './uplink/host-device.ts';
 
 export interface DatapathOptions {
@@ -55,8 +55,8 @@ export interface DatapathOptions {
   tunnel?: TunnelMode;
   /** Unless it is `direct`, traffic to and from the world passes the host's network stack. */
   hostRouting?: HostRoutingMode;
-  /** Whether there are networks for which no dockerd enables IPv4 forwarding. Default: no. */
-  forwardsIpv4?: () => boolean;
+  /** Returns who has networks on this host. Default: Docker. */
+  owners?: () => NetworkOwners;
   /**
    * Whether to attach programs with tcx links. Default: if the kernel supports them. Otherwise they are tc filters.
    */

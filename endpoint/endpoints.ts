@@ -316,6 +316,8 @@ export class Endpoints {
   async #enterSandbox(endpoint: Endpoint, sandbox: string, container?: Container): Promise<void> {
     if (container !== undefined) endpoint.container = container;
     await this.#identify(endpoint, sandbox);
+    const [conflict] = this.#options.networks.nameConflicts(endpoint.networkId);
+    if (conflict !== undefined) throw conflict;
     await this.#steps.withRollback(
       async () => {
         await this.#services.join(endpoint);

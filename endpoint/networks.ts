@@ -2,6 +2,7 @@
  * The networks of weir, in memory and in the store. Docker does not send their names to a driver; they come from its API
  * later.
  */
+import { isDeepStrictEqual } from 'node:util';
 import {
   cidrContains,
   familyOf,
@@ -81,6 +82,8 @@ export class Networks {
   readonly #byId = new Map<string, Network>();
   /** When this process created or loaded each network. */
   readonly #since = new Map<string, number>();
+  /** The names of Docker's networks that cannot have them, by ID. */
+  readonly #taken = new Map<string, string>();
   readonly #locks = new KeyedLock();
 
   constructor(options: NetworksOptions) {
@@ -122,6 +125,7 @@ export class Networks {
       await this.#records.delete(PREFIX + id);
       this.#byId.delete(id);
       this.#since.delete(id);
+      this.#taken.delete(id);
       this.onChange.emit();
     });
   }
@@ -242,10 +246,15 @@ export class Networks {
     });
   }
 
-  /** Sets the name of a network. Returns the IDs of all networks whose name or network group changed. */
+  /** Sets the name of a network, unless it is taken. Returns the IDs of all networks whose name or network group changed. */
   async setName(id: string, name: string): Promise<string[]> {
     const network = this.#byId.get(id);
     if (network === undefined || network.name === name) return [];
+    if (this.#isTaken(name, network)) {
+      this.#taken.set(id, name);
+      return [];
+    }
+    this.#taken.delete(id);
     const groups = new Map(this.list().map((item) => [item, item.group]));
     const oldName = network.name;
     network.name = name;
@@ -261,6 +270,25 @@ export class Networks {
     }
     this.onChange.emit();
     return [...changed].map((item) => item.id);
+  }
+
+  /** Returns why containers cannot join networks of Docker, or this one: another runtime's network has the name. */
+  nameConflicts(id?: string): UserError[] {
+    return [...this.#taken]
+      .filter(([key, name]) => (id ?? key) === key && this.#isTaken(name, this.get(key)))
+      .map(
+        ([, name]) =>
+          new UserError('NETWORK_EXISTS', `Docker's network ${name} has the name of another weir network`, {
+            hint: `remove one of them, with \`docker network rm\` or \`weir network delete\`; other runtimes can join Docker's`,
+          }),
+      );
+  }
+
+  /** Identities and rules go by the name. A network that Docker has removed may share it with an equal successor. */
+  #isTaken(name: string, { policy, isolation }: Network): boolean {
+    const isEqual = (other: Network): boolean =>
+      other.isLeft === true && other.isolation === isolation && isDeepStrictEqual(other.policy, policy);
+    return this.list().some((other) => other.name === name && !isOfDocker(other) && !isEqual(other));
   }
 
   /** Puts all networks with this name into the same network group. It is isolated if one of them is isolated. */

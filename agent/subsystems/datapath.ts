@@ -41,7 +41,10 @@ export const datapathSubsystem = defineSubsystem({
         nativeCidrs: [...config.nativeCidr, ...(config.upstreamProxy ? [config.upstreamProxyRange] : [])],
         nodeAddresses: ipam.nodeAddresses,
         subnets: () => networks.subnets(),
-        forwardsIpv4: () => !networks.list().every(isOfDocker),
+        owners: () => ({
+          docker: networks.list().some(isOfDocker),
+          others: !networks.list().every(isOfDocker),
+        }),
         ...(cluster && { tunnelSources: () => tunnelSources({ config, datapath }, cluster.id) }),
         hostAddress: () => addressOfNode({ config, datapath }),
         context: {

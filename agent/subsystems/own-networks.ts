@@ -1,4 +1,5 @@
 /** Networks without Docker, and what the cluster needs to know about the networks of all runtimes. */
+import { type Checks, describeError } from '../../base/index.ts';
 import { isOfDocker, OwnNetworks, RuntimeNetworks } from '../../endpoint/index.ts';
 import type { ConfiguredContainers } from '../../span/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
@@ -56,6 +57,12 @@ export const ownNetworksSubsystem = defineSubsystem({
         return ofDocker && new Set([...ofDocker, ...others.map(({ networkId }) => networkId)]);
       },
     };
-    return { ownNetworks: own, networkSpecs, networkUsers };
+    const status: Checks = {
+      networks: () => {
+        const message = networks.nameConflicts().map(describeError).join('; ');
+        return message === '' ? undefined : { state: 'warning', message };
+      },
+    };
+    return { ownNetworks: own, networkSpecs, networkUsers, status };
   },
 });

@@ -31,12 +31,14 @@ export interface Workload {
   store?: string;
 }
 
-/** What a runtime has done to connected containers without a call. */
+/** What a runtime has done without a call. */
 export interface Changes {
   /** New names by container ID. */
   renamed: Map<string, string>;
   /** Describes weir's labels of the containers that use the network of another one, which does not have them. */
   idleLabels: string[];
+  /** The networks of the other containers that have rules in their labels, running or not, by their name. */
+  withRules: Map<string, string[]>;
 }
 
 export interface AttachRequest extends AttachmentName, Workload {

@@ -23,12 +23,14 @@ export function hostResolver(read: (path: string) => string = readHostFile): Dns
 
 /**
  * Returns what a runtime must write to resolv.conf for a container that is configured with `own`. Empty lists leave the
- * choice to the runtime: the servers of the host also answer while the agent is not running.
+ * choice to the runtime: the servers of the host also answer while the agent is not running. With `isExplicit`, the
+ * result has those.
  */
 export function resolverFor(
   network: Pick<Network, 'internal' | 'gateway4' | 'gateway6'>,
   own: DnsSettings,
   host = hostResolver(),
+  isExplicit = false,
 ): DnsSettings {
   const { internal, gateway4, gateway6 } = network;
   const isReachable = (server: string): boolean =>
@@ -36,9 +38,11 @@ export function resolverFor(
     !server.includes('%') &&
     (isIP(server) === 4 ? gateway4 : gateway6) !== undefined;
   const gateway = internal || !host.servers.some(isReachable) ? (gateway4 ?? gateway6) : undefined;
+  const ofHost = isExplicit ? host.servers.filter(isReachable) : [];
+  const servers = gateway === undefined ? ofHost : [gateway];
   const searches = own.searches.length > 0 ? own.searches : host.searches;
   return {
-    servers: own.servers.length > 0 || gateway === undefined ? own.servers : [gateway],
+    servers: own.servers.length > 0 ? own.servers : servers,
     // else a machine in a search domain would take precedence over the container with its name
     searches: searches.some((domain) => !['', '.'].includes(domain))
       ? [...new Set([OWN_DOMAIN, ...searches])]

@@ -1,5 +1,6 @@
-/** Finds what nerdctl has done to connected containers without a call. */
-import { configuresWeir, type Container, ownKeys } from '../../endpoint/index.ts';
+/** Finds what nerdctl has done without a call. */
+import { configuresWeir, type Container, type Labels, ownKeys } from '../../endpoint/index.ts';
+import { isPolicyKey } from '../../policy/index.ts';
 import type { Changes } from '../attachments/contract.ts';
 import { type Found, inheritedLabels } from './image.ts';
 import type { Containerd } from './messages.ts';
@@ -11,32 +12,37 @@ export async function changesInContainerd(
   containerd: Containerd,
   connected: readonly Container[],
 ): Promise<Changes> {
-  const changes: Changes = { renamed: new Map(), idleLabels: [] };
+  const changes: Changes = { renamed: new Map(), idleLabels: [], withRules: new Map() };
   const byId = new Map(connected.map((container) => [container.id, container]));
+  const follow = async (found: Found): Promise<void> => {
+    const { id, labels } = found.container;
+    const [name = id, known] = [labels[NAME], byId.get(id)?.name];
+    // a container that is called by its ID is not nerdctl's: the label is that of its image
+    if (known !== undefined && known !== id && known !== name) changes.renamed.set(id, name);
+    if (known !== undefined) return;
+    const networks = jsonIn(labels, 'networks').texts();
+    const host = connected.find((each) => networks.includes(`container:${each.id}`));
+    const keys = await ownWeirKeys(containerd, found, host?.labels);
+    if (host === undefined && keys.some(isPolicyKey)) changes.withRules.set(name, networks);
+    else if (host !== undefined && keys.length > 0)
+      changes.idleLabels.push(
+        `the label ${keys[0]} of ${name} has no effect, as it uses the network of ${host.name}`,
+      );
+  };
   for (const namespace of new Set(connected.flatMap(({ labels }) => labels[NAMESPACE_LABEL] ?? [])))
-    for (const container of await containerd.list(namespace, `labels."${NAME}"`)) {
-      const { id, labels } = container;
-      const [name = id, known = id] = [labels[NAME], byId.get(id)?.name];
-      // a container that is called by its ID is not nerdctl's: the label is that of its image
-      if (known !== id && known !== name) changes.renamed.set(id, name);
-      const [network = ''] = jsonIn(labels, 'networks').texts();
-      const host = byId.get(/^container:(.*)/.exec(network)?.[1] ?? '');
-      const key = host && (await idleKey(containerd, { namespace, container }, host));
-      if (key !== undefined)
-        changes.idleLabels.push(
-          `the label ${key} of ${name} has no effect, as it uses the network of ${host?.name}`,
-        );
-    }
+    for (const container of await containerd.list(namespace, `labels."${NAME}"`))
+      await follow({ namespace, container });
   return changes;
 }
 
-async function idleKey(containerd: Containerd, guest: Found, host: Container): Promise<string | undefined> {
-  const { labels } = guest.container;
-  const differing = ownKeys(labels, host.labels).filter(configuresWeir);
-  if (differing.length === 0) return undefined;
+/** Returns the keys of weir's labels that are neither the image's nor among `others`. */
+async function ownWeirKeys(containerd: Containerd, found: Found, others: Labels = {}): Promise<string[]> {
+  const { labels } = found.container;
+  const differing = ownKeys(labels, others).filter(configuresWeir);
+  if (differing.length === 0) return [];
   const own = ownKeys(
     labels,
-    (await inheritedLabels(containerd, guest, labels[`${NERDCTL}image-digest`])) ?? {},
+    (await inheritedLabels(containerd, found, labels[`${NERDCTL}image-digest`])) ?? {},
   );
-  return differing.find((key) => own.includes(key));
+  return differing.filter((key) => own.includes(key));
 }

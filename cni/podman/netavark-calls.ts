@@ -2,6 +2,7 @@
 import { describeError, type Log, UserError } from '../../base/index.ts';
 import type { ImageLabelsMode } from '../../endpoint/index.ts';
 import type { Attachments } from '../attachments/attachments.ts';
+import type { AttachmentName, Workload } from '../attachments/contract.ts';
 import { resolverFor } from '../attachments/resolver.ts';
 import type { Answer, Call } from '../protocol/call.ts';
 import { messageOf } from '../protocol/cni-error.ts';
@@ -18,6 +19,9 @@ export interface NetavarkCallsOptions {
   imageLabels: ImageLabelsMode;
   log: Log;
 }
+
+/** The steps of `podman build` have IDs with this prefix. */
+const BUILD = 'buildah-';
 
 export class NetavarkCalls {
   readonly #options: NetavarkCallsOptions;
@@ -54,11 +58,19 @@ export class NetavarkCalls {
   async #setUp(input: Field, namespace: string, store: string): Promise<object> {
     const { attachments, networks, imageLabels } = this.#options;
     const request = { ...nameOf(input), ...interfaceOf(input), namespace, runtime: PODMAN, store };
-    const workload = await readWorkload(new PodmanStore(store), request.containerId, imageLabels);
+    const workload = request.containerId.startsWith(BUILD)
+      ? workloadOfBuild(request)
+      : await readWorkload(new PodmanStore(store), request.containerId, imageLabels);
     const network = await networks.ensure(input.get('network'));
     const ports = network.internal ? [] : portsOf(input);
     const { mac, addresses } = await attachments.add({ ...request, ...workload, ports });
-    const { servers, searches } = resolverFor(network, workload.dns);
+    // Podman removes the servers of a network that the container leaves, and has no default then
+    const { servers, searches } = resolverFor(
+      network,
+      workload.dns,
+      undefined,
+      workload.container.networks.length > 1,
+    );
     const subnets = addresses.map(({ prefix, gateway }) => ({ ipnet: prefix, gateway }));
     return {
       dns_server_ips: servers,
@@ -75,4 +87,9 @@ export class NetavarkCalls {
     if (attachments.list().some(({ containerId }) => containerId === name.containerId))
       await attachments.publish(name.containerId, portsOf(input));
   }
+}
+
+/** It is in no store and has no labels, so it gets the rules of the network. */
+function workloadOfBuild({ containerId: id, network }: AttachmentName): Pick<Workload, 'container' | 'dns'> {
+  return { container: { id, name: id, labels: {}, networks: [network] }, dns: { servers: [], searches: [] } };
 }

@@ -21,8 +21,11 @@ export interface StoredContainer {
   labels: Labels;
   /** Empty with --rootfs. */
   imageId: string;
-  /** The pod whose network namespace it holds; empty for other containers. */
+  /** Empty if it is in no pod. */
   podId: string;
+  /** Whether it holds the network namespace of its pod. */
+  isInfra: boolean;
+  annotations: Labels;
   /** The options of `--network NAME:…`, for each of its networks. */
   networks: Map<string, Labels>;
   dns: DnsSettings;
@@ -53,6 +56,14 @@ export class PodmanStore {
       id,
     );
     return rows.filter((row) => Field.parse(row).get('netNsCtr').text() === id).map(containerOf);
+  }
+
+  /** Returns the containers that have a network of their own and may have rules in labels, running or not. */
+  async withRules(): Promise<StoredContainer[]> {
+    const rows = await this.#select(
+      `SELECT JSON FROM ContainerConfig WHERE CAST(JSON AS TEXT) LIKE '%"weir.%'`,
+    );
+    return rows.filter((row) => Field.parse(row).get('netNsCtr').text() === '').map(containerOf);
   }
 
   async pod(id: string): Promise<{ name: string; labels: Labels }> {
@@ -99,7 +110,9 @@ function containerOf(json: string): StoredContainer {
     name: config.get('name').text(),
     labels: labelsIn(config.get('labels')),
     imageId: config.get('rootfsImageID').text(),
-    podId: config.get('pause').value === true ? config.get('pod').text() : '',
+    podId: config.get('pod').text(),
+    isInfra: config.get('pause').value === true,
+    annotations: labelsIn(config.get('spec').get('annotations')),
     networks: new Map(networks.map(([name, network]) => [name, labelsIn(network.get('options'))])),
     dns: {
       servers: config

@@ -2,7 +2,7 @@
 import { describeError, UserError } from '../../base/index.ts';
 import type { Container, ImageLabelsMode, Labels } from '../../endpoint/index.ts';
 import { configuresWeir, countedLabels, needsImage, ownKeys } from '../../endpoint/index.ts';
-import type { Changes, DnsSettings } from '../attachments/contract.ts';
+import type { DnsSettings } from '../attachments/contract.ts';
 import type { PodmanStore, StoredContainer } from './store.ts';
 
 /** Rejects with UserError LABELS_UNKNOWN, LABELS_CONFLICT or LABELS_OF_MEMBER. */
@@ -21,7 +21,9 @@ export async function readWorkload(
   const given = withOptions(stored, pick(labels, own));
   const counted = countedLabels({ ...labels, ...given }, Object.keys(given), mode);
   const container = { id, name, ...counted, networks: [...stored.networks.keys()] };
-  const [idle] = stored.podId === '' ? [] : await idleLabels(store, container);
+  const annotated = [stored, ...(stored.isInfra ? await store.guestsOf(id) : [])];
+  for (const each of annotated) refuseAnnotations(each, container);
+  const [idle] = stored.isInfra ? await idleLabels(store, container) : [];
   if (idle !== undefined)
     throw new UserError('LABELS_OF_MEMBER', idle, {
       hint: 'give it to the pod: `podman pod create --label`',
@@ -29,20 +31,17 @@ export async function readWorkload(
   return { container, dns: stored.dns };
 }
 
-export async function changesInPodman(store: PodmanStore, connected: readonly Container[]): Promise<Changes> {
-  const changes: Changes = { renamed: new Map(), idleLabels: [] };
-  for (const container of connected) {
-    // it may just have been removed; a store that cannot be read fails below
-    const stored = await store.container(container.id).catch(() => undefined);
-    if (stored?.podId === '' && stored.name !== container.name)
-      changes.renamed.set(container.id, stored.name);
-    changes.idleLabels.push(...(await idleLabels(store, container)));
-  }
-  return changes;
+/** An annotation may come from the image, so it cannot count as a label. */
+function refuseAnnotations({ name, annotations }: StoredContainer, { labels }: Container): void {
+  const key = ownKeys(annotations, labels).find(configuresWeir);
+  if (key !== undefined)
+    throw new UserError('LABEL_INVALID', `the annotation ${key} of ${name} has no effect`, {
+      hint: 'write it as a label; for `podman kube play`, in metadata.labels of the pod',
+    });
 }
 
 /** Describes weir's labels of the containers that share the network of this one, unless it has the same. */
-async function idleLabels(store: PodmanStore, { id, name, labels }: Container): Promise<string[]> {
+export async function idleLabels(store: PodmanStore, { id, name, labels }: Container): Promise<string[]> {
   const found: string[] = [];
   for (const guest of await store.guestsOf(id)) {
     const differing = ownKeys(guest.labels, labels).filter(configuresWeir);
@@ -60,13 +59,12 @@ async function readLabels(
   mode: ImageLabelsMode,
 ): Promise<{ stored: StoredContainer; name: string; labels: Labels; own: string[] }> {
   const stored = await store.container(id);
-  if (stored.podId !== '') {
-    const { name, labels } = await store.pod(stored.podId);
-    return { stored, name, labels, own: Object.keys(labels) };
-  }
+  const pod = stored.podId === '' ? { name: '', labels: {} } : await store.pod(stored.podId);
+  if (stored.isInfra) return { stored, ...pod, own: Object.keys(pod.labels) };
   const { name, labels, imageId } = stored;
   const ofImage = needsImage(labels, mode) ? await store.imageLabels(imageId) : {};
-  return { stored, name, labels, own: ownKeys(labels, ofImage) };
+  const own = { ...pod.labels, ...pick(labels, ownKeys(labels, ofImage)) };
+  return { stored, name, labels: { ...labels, ...own }, own: Object.keys(own) };
 }
 
 /** Adds the options of all its networks: a container has one set of labels. */

@@ -39,7 +39,10 @@ test('the relay waits for the agent, passes the call, and prints the answer', as
   await socket.listen();
   assert.deepEqual(await early, [0, '{"a":1}\n']);
   assert.deepEqual(await relay('', '{}', ['setup', '/run/netns/a']), [1, '{"a":1}\n']);
-  assert.deepEqual(calls[0], { args: [], env: { CNI_COMMAND: 'ADD' }, input: '{"name":"é"}' });
+  assert.deepEqual(
+    { ...calls[0], pid: 0 },
+    { pid: 0, args: [], env: { CNI_COMMAND: 'ADD' }, input: '{"name":"é"}' },
+  );
   assert.deepEqual(calls[1]?.args, ['setup', '/run/netns/a']);
 });
 

@@ -20,3 +20,10 @@ export function endOfDockerRules(rules: readonly FirewallRule[]): number {
   );
   return end < 0 ? rules.length : end;
 }
+
+/** Whether FORWARD drops by default, and not because Docker has set that. */
+export function isClosedWithoutDocker(chains: readonly Chain[]): boolean {
+  const forward = chains.filter(isForwardChain);
+  const rules = forward.flatMap((chain) => chain.rules);
+  return forward.some(({ drops }) => drops) && !rules.some(({ jump = '' }) => jump.startsWith('DOCKER'));
+}

@@ -21,6 +21,7 @@ import type { Frontend } from '../service/frontend.ts';
 import type { PortRange } from '../service/reserved-ports.ts';
 import type { Uplinks } from '../uplink/uplinks.ts';
 import { ensureAcceptRule } from './accept-rule.ts';
+import { isClosedWithoutDocker } from './docker-rules.ts';
 import { enableIpv4Forwarding, enableIpv6Forwarding, forwardedForWeir } from './forwarding.ts';
 import { ipv4ForwardingOf, ipv6Forwarding, unforwardedDevices } from './forwarding.ts';
 import { PUBLISHED } from './marks.ts';
@@ -32,6 +33,12 @@ import { takeOver } from './takeover.ts';
 
 /** `direct`: past the host's stack. The others mean the same: through it. */
 export type HostRoutingMode = 'auto' | 'kernel' | 'direct';
+
+/** For the networks of `others`, no dockerd enables IPv4 forwarding, and nobody expects ports to bypass ufw. */
+export interface NetworkOwners {
+  docker: boolean;
+  others: boolean;
+}
 
 export interface HostRoutingOptions extends Pick<StaleOptions, 'isOurs' | 'isLive'> {
   isDirect: boolean;
@@ -46,8 +53,8 @@ export interface HostRoutingOptions extends Pick<StaleOptions, 'isOurs' | 'isLiv
   floating: () => readonly string[];
   /** Returns the subnets of the networks. */
   subnets: () => SubnetWithOptions[];
-  /** Whether there are networks for which no dockerd enables IPv4 forwarding. Default: no. */
-  forwardsIpv4?: () => boolean;
+  /** Returns who has networks on this host. Default: Docker. */
+  owners?: () => NetworkOwners;
   /** Destinations that are reached without masquerading. */
   nativeCidrs: readonly string[];
   masqueradePorts: PortRange;
@@ -60,6 +67,8 @@ export interface HostRoutingState {
   chains: readonly Chain[];
   /** Whether the kernel has refused the chains for input. */
   lacksInput: boolean;
+  /** Whether published ports need a rule in the FORWARD chain. */
+  obeysPolicy?: boolean;
   /** What the last check could not do, as "cannot …". */
   problem?: string;
 }
@@ -264,6 +273,7 @@ export class HostRouting {
     this.#attempt("write weir's tables", () => this.#repairTables(state.chains), before);
     if (this.#deferredSince === undefined)
       this.#attempt("add weir's accept rule", () => ensureAcceptRule(state.chains), before);
+    if (this.#facts !== undefined) this.#state.obeysPolicy = this.#facts.obeysPolicy;
     this.#state.lacksInput = this.#tables.withoutInput.size > 0;
   }
 
@@ -301,11 +311,9 @@ export class HostRouting {
     const forwarded = isDirect ? floating : subnets.map(({ cidr }) => cidr);
     const needsIpv6 = forwarded.some((each) => each.includes(':'));
     const closesIpv6 = forwarding === 'for weir' || (forwarding === 'off' && needsIpv6);
+    const owners = this.#options.owners?.() ?? { docker: true, others: false };
     const exits = uplinks.exits.map(({ name }) => name);
-    const closesIpv4From = forwardedForWeir(
-      exits,
-      forwarded.length > 0 && this.#options.forwardsIpv4?.() === true,
-    );
+    const closesIpv4From = forwardedForWeir(exits, forwarded.length > 0 && owners.others);
     const isInside = (bridge: string): boolean => !uplinks.current.some(({ name }) => name === bridge);
     return {
       isDirect,
@@ -318,6 +326,7 @@ export class HostRouting {
       insideBridges: namedUplinks.length > 0 ? bridges.filter(isInside) : [],
       closesIpv4From,
       closesIpv6,
+      obeysPolicy: owners.others && !owners.docker && isClosedWithoutDocker(chains),
       floating,
       hasFirewalld: chains.some(({ table }) => table === 'firewalld'),
     };

@@ -8,6 +8,8 @@ const PASSES = "traffic to and from the world passes the host's stack";
 const FLOATING_PASSES = "traffic of floating addresses passes the host's stack";
 const NEEDS_DIRECT =
   '; a kernel without nf_tables needs --host-routing direct (docs/reference/host.md#direct-host-routing)';
+const NEEDS_RULE =
+  '; FORWARD drops by default, so each published port needs a rule there (docs/guides/firewalls.md#ufw)';
 const DIRECT =
   "--host-routing direct: the host's firewall and IPsec policies do not apply to traffic to and from the world";
 
@@ -32,7 +34,7 @@ function direct({ problem }: HostRoutingState, floating: api.Component | undefin
 }
 
 function throughStack(
-  { chains, problem, lacksInput, isDirect }: HostRoutingState,
+  { chains, problem, lacksInput, isDirect, obeysPolicy }: HostRoutingState,
   unforwarded: string[],
   { tracked, most }: ReturnType<HostRouting['usage']>,
 ): api.Component {
@@ -65,5 +67,6 @@ function throughStack(
   const notes = closedChains(chains).map(
     (chain) => `; ${chain} drops by default and has no rule for "weir*" (docs/guides/firewalls.md#nftables)`,
   );
+  if (obeysPolicy === true) notes.push(NEEDS_RULE);
   return { state: 'ok', message: `${passes}${notes.join('')}` };
 }

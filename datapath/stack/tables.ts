@@ -30,6 +30,8 @@ export interface HostFacts extends Pick<MasqueradeOptions, 'masqueradePorts' | '
   closesIpv4From: readonly string[];
   /** weir's policy for firewalld accepts all packets to containers. */
   hasFirewalld: boolean;
+  /** Whether the policy of the FORWARD chain closes published ports, as it does for Podman's and CNI's bridges. */
+  obeysPolicy: boolean;
   /** The floating addresses. */
   floating: readonly string[];
 }
@@ -56,7 +58,7 @@ function namedDevices({ namedUplinks, insideBridges }: HostFacts): string[] | un
 
 function toContainers(
   family: Family,
-  { closesIpv6, closesIpv4From, hasFirewalld }: HostFacts,
+  { closesIpv6, closesIpv4From, hasFirewalld, obeysPolicy }: HostFacts,
   hasAffinity: boolean,
 ): nft.Rule[] {
   const published = nft.hasLabel(PUBLISHED);
@@ -64,6 +66,7 @@ function toContainers(
   const admit = [nft.setPriority(StackTag.STACK_PUBLISHED), nft.accept];
   return [
     [nft.isReply, nft.accept],
+    ...(obeysPolicy ? [[published, nft.state('new'), nft.hasMark(RESTRICTED), nft.drop]] : []),
     // until a client has answered, its address may be spoofed
     ...(hasAffinity ? [[published, nft.state('established'), nft.jump(AFFINITY)]] : []),
     [published, ...admit],

@@ -210,6 +210,10 @@ function hasBit(key: number, bit: number): Term {
   return [connection(key), bitwise(word(bit)), compare(word(0), OPERATOR.notEqual)];
 }
 
+export function hasMark(bit: number): Term {
+  return [meta(META.mark), bitwise(word(bit)), compare(word(0), OPERATOR.notEqual)];
+}
+
 export const state = (name: keyof typeof STATE): Term => hasBit(CT.state, STATE[name]);
 export const status = (name: keyof typeof STATUS): Term => hasBit(CT.status, STATUS[name]);
 export const isReply: Term = [connection(CT.direction), compare(Buffer.of(1))];

@@ -66,6 +66,14 @@ test('containers reach the world and get clients, and the host forwards nothing 
   await host.run(['sysctl', '-w', 'net.ipv4.ip_forward=0']);
   await until('the container reaches the world again', () => web.reaches(`http://${OUTSIDE}`));
   assert.equal(await reaches('192.168.142.2'), false);
+  await host.run(['iptables', '-P', 'FORWARD', 'DROP']);
+  await until('the status says so', async () => /needs a rule/.test(await host.run([WEIR, 'status'])));
+  assert.deepEqual(
+    [await web.reaches(`http://${OUTSIDE}`), await reaches(`http://${HOST}:8080`)],
+    [true, false],
+  );
+  await host.run(['iptables', '-I', 'FORWARD', '-p', 'tcp', '--dport', '80', '-j', 'ACCEPT']);
+  await until('a rule opens the port', () => reaches(`http://${HOST}:8080`));
   for (const server of servers) server.kill();
   await web.succeed('DEL', { network });
 });

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { isDeepStrictEqual } from 'node:util';
 import type { api } from '../../base/index.ts';
 import { addressIn, type CniCall, CniContainer, SERVER } from './cni.ts';
-import { importLabImage, reachable, start } from './containers.ts';
+import { IMAGE, importLabImage, reachable, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
 import { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
@@ -188,5 +188,19 @@ shared.test(
     await two.run('busybox', 'ping', '-c', '1', result.ips[0]?.gateway ?? '');
     for (const each of [one, two]) await each.succeed('DEL', { network: 'brief' });
     await returnsTo(host, before);
+  },
+);
+
+shared.test(
+  "Docker's containers do not start on a network with the name of another runtime's",
+  async (host) => {
+    await host.weir('network', 'create', 'twin');
+    await host.docker('network', 'create', ...DRIVERS, '-o', 'weir.egress=none', 'twin');
+    const run = ['run', '--rm', '--network', 'twin', IMAGE, 'true'];
+    assert.match((await host.attemptDocker(...run)).stderr, /NETWORK_EXISTS/);
+    assert.match((await host.attemptWeir('status')).stdout, /Docker's network twin has the name of another/);
+    await host.weir('network', 'delete', 'twin');
+    await host.docker(...run);
+    assert.doesNotMatch((await host.attemptWeir('status')).stdout, /twin/);
   },
 );

@@ -179,6 +179,19 @@ shared.test('the labels of a pod count, and those of its members are not lost si
   await cli('pod stop -t 0 front');
   await refuses('pod start front', /LABELS_OF_MEMBER/);
   await cli('pod rm -f front');
+  await cli('pod create --name loose --share ipc -l weir.egress=none');
+  await serve('apart', '--pod loose --network shop -l role=client');
+  assert.equal(await gets('apart', web), false);
+  await cli('pod rm -f -t 0 loose');
+  await refuses(
+    `run --rm --network shop --annotation weir.egress=none ${IMAGE} true`,
+    /annotation weir\.egress/,
+  );
+  await cli(`create --name bridged -l weir.egress=none ${IMAGE} true`);
+  await until('the status names it', async () =>
+    /rules of bridged do not apply/.test((await host.attemptWeir('status')).stdout),
+  );
+  await cli('rm bridged');
 });
 
 shared.test('`podman kube play` gives a pod its labels', async () => {
@@ -190,6 +203,28 @@ shared.test('`podman kube play` gives a pod its labels', async () => {
   await serve('bystander', '--network shop');
   assert.equal(await gets('played-main', web), true);
   assert.equal(await gets('played-main', (await endpointOf('bystander')).ipv4), false);
+});
+
+shared.test('a build gets the rules of its network', async (host) => {
+  await cli('network create -d weir -o weir.egress=none jail');
+  const folder = join(host.machine.folder, 'build');
+  mkdirSync(folder);
+  const isRefused = `${CURL.join(' ').replace('*', '10.98.0.1')} 10.98.0.1:9; test $? = 7`;
+  writeFileSync(join(folder, 'Containerfile'), `FROM ${IMAGE}\nRUN ${isRefused}\n`);
+  await cli('build --ulimit nofile=1024 --ulimit nproc=1024 --no-cache --network own', folder);
+  await refuses(
+    `build --ulimit nofile=1024 --ulimit nproc=1024 --no-cache --network jail ${folder}`,
+    /at STEP "RUN.*exit status 1/,
+  );
+});
+
+shared.test('a container keeps DNS servers when it leaves one of its networks', async () => {
+  await cli('network create -d weir --internal inner');
+  await serve('both', '--network inner --network shop');
+  await cli('network disconnect inner both');
+  assert.equal(await gets('both', 'http://both'), true);
+  assert.match(await cli('exec both cat /etc/resolv.conf'), /^nameserver/m);
+  await cli('rm -f both');
 });
 
 shared.test('the commands that Quadlet generates create a network and a container', async (host) => {

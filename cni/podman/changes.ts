@@ -1,0 +1,23 @@
+/** Finds what Podman has done without a call. */
+import { type Container, ownKeys } from '../../endpoint/index.ts';
+import { isPolicyKey } from '../../policy/index.ts';
+import type { Changes } from '../attachments/contract.ts';
+import type { PodmanStore } from './store.ts';
+import { idleLabels } from './workload.ts';
+
+export async function changesInPodman(store: PodmanStore, connected: readonly Container[]): Promise<Changes> {
+  const changes: Changes = { renamed: new Map(), idleLabels: [], withRules: new Map() };
+  for (const container of connected) {
+    // it may just have been removed; a store that cannot be read fails below
+    const stored = await store.container(container.id).catch(() => undefined);
+    if (stored?.isInfra === false && stored.name !== container.name)
+      changes.renamed.set(container.id, stored.name);
+    changes.idleLabels.push(...(await idleLabels(store, container)));
+  }
+  for (const { id, name, labels, imageId, networks } of await store.withRules()) {
+    if (connected.some((container) => container.id === id)) continue;
+    const ofImage = await store.imageLabels(imageId).catch(() => ({}));
+    if (ownKeys(labels, ofImage).some(isPolicyKey)) changes.withRules.set(name, [...networks.keys()]);
+  }
+  return changes;
+}
