@@ -27,4 +27,15 @@ export {
   parseLabel,
 } from './label.ts';
 export { LabelFilter } from './label-filter.ts';
+export {
+  isDerivedPodKey,
+  NAMED_PORT_PREFIX,
+  namedPortKey,
+  NAMESPACE_LABEL_PREFIX,
+  POD_NAMESPACE_KEY,
+  POD_NETWORK,
+  POD_SOURCE,
+  podIdentityLabels,
+  SERVICE_ACCOUNT_KEY,
+} from './pod-labels.ts';
 export { RESERVED, type ReservedName } from './reserved.ts';
