@@ -1,9 +1,8 @@
 /** This machine's containerd on a lab machine, in a mount namespace of its own that shares /run with the machine. */
-import { createHash } from 'node:crypto';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { WEIR } from './host.ts';
-import { fillRoot } from './image.ts';
+import { archiveOf, fillRoot } from './image.ts';
 import type { LabNamespace } from './namespace.ts';
 import { attempt, type Result, run, until } from './run.ts';
 
@@ -90,22 +89,9 @@ export class LabContainerd {
 
   /** Imports the files of the lab's image with these labels. */
   async importImage(name: string, labels: Record<string, string>, namespace = 'default'): Promise<void> {
-    const folder = mkdtempSync(join(this.#folder, 'image-'));
-    await run(['tar', '-C', this.#files, '-cf', join(folder, 'layer.tar'), '.']);
-    const digest = createHash('sha256')
-      .update(readFileSync(join(folder, 'layer.tar')))
-      .digest('hex');
-    const config = {
-      architecture: process.arch === 'x64' ? 'amd64' : process.arch,
-      os: 'linux',
-      config: { Env: ['PATH=/bin'], Labels: labels },
-      rootfs: { type: 'layers', diff_ids: [`sha256:${digest}`] },
-    };
-    writeFileSync(join(folder, 'config.json'), JSON.stringify(config));
-    const manifest = [{ Config: 'config.json', RepoTags: [name], Layers: ['layer.tar'] }];
-    writeFileSync(join(folder, 'manifest.json'), JSON.stringify(manifest));
-    await run(['tar', '-C', folder, '-cf', `${folder}.tar`, 'manifest.json', 'config.json', 'layer.tar']);
-    await this.ctr('--namespace', namespace, 'images', 'import', `${folder}.tar`);
+    const folder = join(mkdtempSync(join(this.#folder, 'image-')), 'image');
+    const archive = await archiveOf(this.#files, folder, name, { Labels: labels });
+    await this.ctr('--namespace', namespace, 'images', 'import', archive);
   }
 
   /** Runs `ctr run --cni`. Does not reject for its exit code. */

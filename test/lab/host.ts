@@ -19,6 +19,8 @@ export interface HostOptions {
   /** Connects the host's eth0 to this LAN, with these addresses (such as 192.168.77.1/24) and gateways. */
   lan?: { segment: Lan; address: string; gateway?: string; address6?: string; gateway6?: string };
   dockerdFlags?: string[];
+  /** Starts no dockerd. */
+  isWithoutDocker?: boolean;
   /** Uses containerd's image store, whatever the other tests use. It needs dockerd 28 or newer. */
   hasContainerdStore?: true;
   /** The host's /etc/resolv.conf. Default: that of this machine. */
@@ -66,7 +68,7 @@ export class LabHost implements AsyncDisposable {
     try {
       if (options.lan !== undefined) await host.#join(options.lan);
       if (options.resolvConf !== undefined) await host.setResolvConf(options.resolvConf);
-      await host.startDockerd(options.dockerdFlags);
+      if (options.isWithoutDocker !== true) await host.startDockerd(options.dockerdFlags);
     } catch (error) {
       await host[Symbol.asyncDispose]();
       throw error;
@@ -257,6 +259,7 @@ export class LabHost implements AsyncDisposable {
   }
 
   dockerdLog(lines = 15): string {
+    if (this.#dockerd === undefined) return 'no dockerd was started';
     return readFileSync(join(this.machine.folder, 'dockerd.log'), 'utf8')
       .split('\n')
       .slice(-lines)

@@ -2,12 +2,14 @@
  * Builds images without a registry from this machine's static busybox and further binaries with their libraries. All
  * images contain curl, because the static busybox cannot resolve names without glibc's libraries.
  */
+import { createHash } from 'node:crypto';
 import {
   chmodSync,
   copyFileSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
+  readFileSync,
   rmSync,
   symlinkSync,
   writeFileSync,
@@ -55,4 +57,24 @@ export async function importImage(folder: string, name: string, binaries: string
   } finally {
     rmSync(root, { recursive: true, force: true });
   }
+}
+
+/** Packs the files of `root` for `ctr images import`, by way of the new folder `work`. Returns the archive's path. */
+export async function archiveOf(root: string, work: string, name: string, settings: object): Promise<string> {
+  mkdirSync(work);
+  await run(['tar', '-C', root, '-cf', join(work, 'layer.tar'), '.']);
+  const digest = createHash('sha256')
+    .update(readFileSync(join(work, 'layer.tar')))
+    .digest('hex');
+  const config = {
+    architecture: process.arch === 'x64' ? 'amd64' : process.arch,
+    os: 'linux',
+    config: { Env: ['PATH=/bin'], ...settings },
+    rootfs: { type: 'layers', diff_ids: [`sha256:${digest}`] },
+  };
+  writeFileSync(join(work, 'config.json'), JSON.stringify(config));
+  const manifest = [{ Config: 'config.json', RepoTags: [name], Layers: ['layer.tar'] }];
+  writeFileSync(join(work, 'manifest.json'), JSON.stringify(manifest));
+  await run(['tar', '-C', work, '-cf', `${work}.tar`, 'manifest.json', 'config.json', 'layer.tar']);
+  return `${work}.tar`;
 }
