@@ -5,6 +5,7 @@ import { cniSubsystem } from './cni.ts';
 import { dockerEventsSubsystem } from './docker-events.ts';
 import { dockerLookupsSubsystem } from './docker-lookups.ts';
 import { handoverSubsystem } from './handover.ts';
+import { kubernetesSubsystem } from './kubernetes.ts';
 import { readySubsystem } from './ready.ts';
 import { ruleStatusSubsystem } from './rule-status.ts';
 import { serviceTasksSubsystem } from './service-tasks.ts';
@@ -17,6 +18,7 @@ export const SUBSYSTEMS: readonly SubsystemDefinition[] = [
   dockerEventsSubsystem,
   dockerLookupsSubsystem,
   cniSubsystem,
+  kubernetesSubsystem,
   serviceTasksSubsystem,
   handoverSubsystem,
   clusterSyncSubsystem,

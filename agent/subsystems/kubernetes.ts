@@ -1,0 +1,59 @@
+/** The view of Kubernetes' API server, on a host that has the settings for it. Other hosts load none of its code. */
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { HostError, type Subsystem } from '../../base/index.ts';
+import type * as Code from '../../kubernetes/index.ts';
+import type { AgentConfig } from '../config/config.ts';
+import { defineSubsystem } from '../subsystem.ts';
+import { storeSubsystem } from './store.ts';
+
+export interface KubernetesSettings {
+  /** Path of the file with the server and the credentials. */
+  kubeconfig: string;
+  /** Missing on a host that is no node, and only serves Services. */
+  nodeName?: string;
+}
+
+export interface Kubernetes {
+  view: Code.View;
+  code: typeof Code;
+  nodeName: string | undefined;
+}
+
+export function kubernetesFolder({ stateDir }: Pick<AgentConfig, 'stateDir'>): string {
+  return join(stateDir, 'kubernetes');
+}
+
+export const kubernetesSubsystem = defineSubsystem({
+  name: 'Kubernetes',
+  needs: [storeSubsystem],
+  open: async ({ config, log, supervisor }): Promise<Subsystem & { kubernetes: Kubernetes | undefined }> => {
+    const folder = kubernetesFolder(config);
+    const settings = readSettings(join(folder, 'settings.json'));
+    if (settings === undefined) return { kubernetes: undefined };
+    const { kubeconfig, nodeName } = settings;
+    const code = await import('../../kubernetes/index.ts');
+    const view = new code.View({ folder, kubeconfig, nodeName, supervisor, log: log.child('kubernetes') });
+    return {
+      kubernetes: { view, code, nodeName },
+      status: { kubernetes: () => view.status() },
+      serve: () => view.start(),
+      close: () => view.stop(),
+    };
+  },
+});
+
+/** An agent that ignored a damaged file would remove the policy of running pods. */
+function readSettings(path: string): KubernetesSettings | undefined {
+  if (!existsSync(path)) return undefined;
+  try {
+    const settings = JSON.parse(readFileSync(path, 'utf8')) as KubernetesSettings;
+    if (typeof settings.kubeconfig !== 'string') throw new Error('it names no kubeconfig');
+    return settings;
+  } catch (cause) {
+    throw new HostError('KUBECONFIG_INVALID', `cannot read ${path}`, {
+      cause,
+      hint: 'remove it, and run `weir kubernetes install` again',
+    });
+  }
+}

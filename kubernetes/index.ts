@@ -1,0 +1,9 @@
+/**
+ * Makes a host a node of Kubernetes: its pods, their policy, and Services, from a view of the API server.
+ *
+ * Guarantees: the view has a copy on disk, so pods keep traffic and policy while the API server or the agent is away. An
+ * object that cannot be used blocks no other.
+ *
+ * Caution: the agent loads this folder only on hosts that use it. Other folders import only types from it.
+ */
+export { View } from './client/view.ts';
