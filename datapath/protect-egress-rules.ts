@@ -23,6 +23,7 @@ export function protectEgressRules(datapath: Datapath, interfaces: ContainerInte
     });
   update();
   enforcement.onApplied.add(update);
+  datapath.onRemoving.add(() => queueMicrotask(update)); // when the endpoint is gone
   const started = new WeakSet(endpoints.list());
   datapath.onActivated.add(async () => {
     update();
