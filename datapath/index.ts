@@ -32,7 +32,7 @@ export { usableMtu } from './endpoint/mtu.ts';
 export { Handover } from './floating/handover.ts';
 export { restoreTcpTracking } from './floating/tcp-tracking.ts';
 export { Balancer } from './service/balancer.ts';
-export type { Backend, BalancedPort } from './service/balancer.ts';
+export type { Backend, BalancedPort, PublicPort } from './service/balanced-port.ts';
 export type { PublishedPort, Service } from './service/port-table.ts';
 export type { PortRequest } from './service/services.ts';
 export { PolicyTooLargeError } from './policy/map.ts';

@@ -6,7 +6,7 @@ import { fakeMaps } from '../fake-maps.test-support.ts';
 import type { FakeMaps } from '../fake-maps.test-support.ts';
 import { Ipcache } from '../policy/ipcache.ts';
 import { Balancer } from './balancer.ts';
-import type { BalancedPort } from './balancer.ts';
+import type { BalancedPort } from './balanced-port.ts';
 
 const WEB: BalancedPort = {
   key: 'shop/web:80/tcp',

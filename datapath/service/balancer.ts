@@ -9,46 +9,12 @@ import type { Maps, Service as MapEntry, ServiceKey } from '../../bpf/index.ts';
 import type { HostPort } from '../../kernel/index.ts';
 import type { Ipcache } from '../policy/ipcache.ts';
 import { BackendNumbers, isBalanced } from './backend-numbers.ts';
+import type { Backend, BalancedPort } from './balanced-port.ts';
 import type { Frontend as HostFrontend, Target } from './frontend.ts';
 import { type HeldPorts, holdPorts, releaseHeld } from './held-ports.ts';
 import { ANY } from './port-table.ts';
 import { type Relayed, RelayedBackends } from './relayed-backends.ts';
 import { slotsOf } from './slots.ts';
-
-export interface Backend {
-  address: string;
-  /** 0: the port that the client uses. */
-  port: number;
-  /** Share of new connections, 1 to 100. */
-  weight: number;
-  /** Whether it is a container of another host. */
-  isRemote?: true;
-  /** Whether that host accepts clients of this host's published ports. */
-  acceptsRelay?: true;
-}
-
-/** One port of a service. */
-export interface BalancedPort {
-  /** Stable and unique, for example "shop/web:80/tcp". */
-  key: string;
-  /** `icmp` answers pings. `any` has port 0 and stands for all other ports and protocols. */
-  protocol: 'tcp' | 'udp' | 'sctp' | 'icmp' | 'any';
-  /** The service's own addresses, at most one per family. */
-  addresses: readonly string[];
-  port: number;
-  /** Ports on all addresses of the host that lead to the service. */
-  hostPorts: readonly number[];
-  /** Ports on one ordinary address of this host that lead to the service. */
-  bound?: readonly { address: string; port: number }[];
-  /** Ports on floating addresses, whether this host holds them or not. They lead to backends of their own family. */
-  floating?: readonly { address: string; port: number }[];
-  /** Time for which a client keeps its backend after a connection; 0: none. */
-  affinitySeconds: number;
-  /** Backends that take new connections. Connections to removed ones continue. */
-  backends: readonly Backend[];
-  /** Backends of this host that accept clients of the published ports of other hosts. */
-  relayed?: readonly Pick<Backend, 'address' | 'port'>[];
-}
 
 export interface BalancerOptions {
   maps: Pick<Maps, 'service' | 'backend' | 'relayed'>;
