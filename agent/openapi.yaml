@@ -2189,7 +2189,7 @@ components:
         origin:
           type: array
           description: What declares it; empty if nothing does now
-          items: { type: string, enum: [published, labels, command, swarm] }
+          items: { type: string, enum: [published, labels, command, swarm, kubernetes] }
         addresses: { type: array, items: { type: string }, description: All addresses of the frontend }
         names: { type: array, items: { type: string }, description: Names that lead to it on its network }
         hostPorts: { type: array, items: { type: integer }, description: Ports of this host that lead to it }

@@ -861,7 +861,7 @@ export interface Service {
   /** Number of the endpoint; 0 for services with a name */
   endpoint: number;
   /** What declares it; empty if nothing does now */
-  origin: ('published' | 'labels' | 'command' | 'swarm')[];
+  origin: ('published' | 'labels' | 'command' | 'swarm' | 'kubernetes')[];
   /** All addresses of the frontend */
   addresses: string[];
   /** Names that lead to it on its network */

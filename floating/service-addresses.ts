@@ -101,6 +101,15 @@ export class ServiceAddresses implements FloatingAddresses {
     }
   }
 
+  /** Frees an address if it is reserved for the service. Rejects if the shared store is not reachable. */
+  release({ name, networks }: FloatingService, address: string): Promise<void> {
+    const { table } = this.#options;
+    return table.change(() => {
+      const { service, network = '' } = table.reservations.get(address) ?? {};
+      return service === name && networks.includes(network) ? [{ key: addressKey(address) }] : [];
+    });
+  }
+
   isOfOtherHost(on: string): boolean {
     return this.#ownerOf(on) !== undefined;
   }

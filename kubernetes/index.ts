@@ -7,3 +7,6 @@
  * Caution: the agent loads this folder only on hosts that use it. Other folders import only types from it.
  */
 export { View } from './client/view.ts';
+export type { AddressFacts } from './services/addresses.ts';
+export { specialKindOf } from './services/addresses.ts';
+export { Services } from './services/services.ts';

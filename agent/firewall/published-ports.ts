@@ -5,12 +5,14 @@ import type { DockerClient } from '../../driver/index.ts';
 import type { Endpoints } from '../../endpoint/index.ts';
 import type { PortSources, UsedPort } from '../../firewall/index.ts';
 import { hasIpv6 } from '../../kernel/index.ts';
+import type { Services } from '../../kubernetes/index.ts';
 import type { ServiceRegistry } from '../../service/index.ts';
 
 export interface PublishedSources {
   datapath: Datapath;
   endpoints: Endpoints;
   services: ServiceRegistry;
+  kubernetesServices: Services | undefined;
   docker: DockerClient;
   hasDocker: () => boolean;
 }
@@ -58,16 +60,16 @@ function ofContainers({ datapath, endpoints }: PublishedSources): UsedPort[] {
     );
 }
 
-function ofServices({ services }: PublishedSources): UsedPort[] {
+function ofServices({ services, kubernetesServices }: PublishedSources): UsedPort[] {
   const everywhere = hasIpv6() ? ['0.0.0.0', '::'] : ['0.0.0.0'];
-  return services
-    .list()
-    .flatMap(({ name, protocol, hostPorts, floating = [] }) => [
+  return [...services.list(), ...(kubernetesServices?.list() ?? [])].flatMap(
+    ({ name, protocol, hostPorts, floating = [] }) => [
       ...hostPorts.map((port) => portOf('service', name, { addresses: everywhere, port, protocol })),
       ...floating.map(({ address, port }) =>
         portOf('service', name, { addresses: [address], port, protocol }),
       ),
-    ]);
+    ],
+  );
 }
 
 function portOf(

@@ -3,6 +3,7 @@ import { listenOnSocket } from '../../base/index.ts';
 import { createApi } from '../api/api.ts';
 import { openUserSocket } from '../sandbox/user-socket.ts';
 import { floatingCalls } from '../views/floating.ts';
+import { kubernetesServiceCalls } from '../views/kubernetes-services.ts';
 import { networkCalls } from '../views/networks.ts';
 import { createState } from '../views/state.ts';
 import { apiSocket, listening } from './sockets.ts';
@@ -25,6 +26,7 @@ import { hostFirewallSubsystem } from './host-firewall.ts';
 import { hostFlowsSubsystem } from './host-flows.ts';
 import { identitiesSubsystem } from './identities.ts';
 import { identityLabelsSubsystem } from './identity-labels.ts';
+import { kubernetesServicesSubsystem } from './kubernetes-services.ts';
 import { learnedNamesSubsystem } from './learned-names.ts';
 import { metricsSubsystem } from './metrics.ts';
 import { monitorSubsystem } from './monitor.ts';
@@ -59,6 +61,7 @@ export const apiSubsystem = defineSubsystem({
     policySubsystem,
     identityLabelsSubsystem,
     servicesSubsystem,
+    kubernetesServicesSubsystem,
     floatingSubsystem,
     encryptionSubsystem,
     spanSubsystem,
@@ -82,10 +85,11 @@ export const apiSubsystem = defineSubsystem({
   ],
   open: (inputs) => {
     const { config, log, settings, checks, flowSource, metrics, allows, audit, rollback, firewall } = inputs;
+    const state = { ...createState(inputs, settings, checks), ...floatingCalls(inputs) };
     const app = createApi(
       {
-        ...createState(inputs, settings, checks),
-        ...floatingCalls(inputs),
+        ...state,
+        ...kubernetesServiceCalls(state, inputs.kubernetesServices),
         ...networkCalls(inputs),
         flowSource,
         metrics,

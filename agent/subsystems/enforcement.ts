@@ -9,6 +9,7 @@ import { datapathSubsystem } from './datapath.ts';
 import { endpointsSubsystem } from './endpoints.ts';
 import { hostFirewallSubsystem } from './host-firewall.ts';
 import { floatingSubsystem } from './floating.ts';
+import { kubernetesServicesSubsystem } from './kubernetes-services.ts';
 import { learnedNamesSubsystem } from './learned-names.ts';
 import { policyLabelsSubsystem } from './policy-labels.ts';
 import { policySubsystem } from './policy.ts';
@@ -25,6 +26,7 @@ export const enforcementSubsystem = defineSubsystem({
     learnedNamesSubsystem,
     policySubsystem,
     servicesSubsystem,
+    kubernetesServicesSubsystem,
     spanSubsystem,
     runtimeSubsystem,
     endpointsSubsystem,

@@ -8,6 +8,7 @@ import { dockerSubsystem } from './docker.ts';
 import { endpointsSubsystem } from './endpoints.ts';
 import { hostFirewallSubsystem } from './host-firewall.ts';
 import { identityLabelsSubsystem } from './identity-labels.ts';
+import { kubernetesServicesSubsystem } from './kubernetes-services.ts';
 import { policySubsystem } from './policy.ts';
 import { rollbackSubsystem } from './rollback.ts';
 import { servicesSubsystem } from './services.ts';
@@ -22,6 +23,7 @@ export const firewallCommandsSubsystem = defineSubsystem({
     rollbackSubsystem,
     identityLabelsSubsystem,
     servicesSubsystem,
+    kubernetesServicesSubsystem,
     spanSubsystem,
     dockerSubsystem,
     endpointsSubsystem,

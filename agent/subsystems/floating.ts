@@ -11,12 +11,14 @@ import {
   REPORT_QUESTION,
 } from '../../floating/index.ts';
 import { isContained } from '../../kernel/index.ts';
+import type { FloatingPorts } from '../../service/index.ts';
 import { clusterRanges } from '../cluster/prefixes.ts';
 import { defineSubsystem, type InputsOf } from '../subsystem.ts';
 import { clusterSubsystem } from './cluster.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { floatingTableSubsystem } from './floating-table.ts';
 import { hostHealthSubsystem } from './host-health.ts';
+import { kubernetesServicesSubsystem } from './kubernetes-services.ts';
 import { networksSubsystem } from './networks.ts';
 import { servicesSubsystem } from './services.ts';
 import { spanSubsystem } from './span.ts';
@@ -28,6 +30,7 @@ const NEEDS = [
   hostHealthSubsystem,
   floatingTableSubsystem,
   servicesSubsystem,
+  kubernetesServicesSubsystem,
   spanSubsystem,
 ] as const;
 type Inputs = InputsOf<typeof NEEDS>;
@@ -44,7 +47,7 @@ export const floatingSubsystem = defineSubsystem({
     const common = {
       ...floatingRanges,
       node: config.nodeName,
-      ports: services.floating,
+      ports: portsOf(inputs),
       devices,
       ask,
       supervisor,
@@ -72,7 +75,8 @@ export const floatingSubsystem = defineSubsystem({
     questions.handle(REPORT_QUESTION, floating.exchange.answer.bind(floating.exchange));
     questions.handle(RANGE_QUESTION, check.inspect.bind(check));
     table.onChange.add(() => services.floating.refresh());
-    services.floating.onChange.add(() => floating.notePorts());
+    for (const event of [services.floating.onChange, inputs.kubernetesServices?.onFloating])
+      event?.add(() => floating.notePorts());
     for (const event of [table.onChange, reports.onChange, health?.onChange])
       event?.add(() => floating.wake());
     return {
@@ -91,6 +95,13 @@ export const floatingSubsystem = defineSubsystem({
     };
   },
 });
+
+function portsOf({ services, kubernetesServices }: Inputs): Pick<FloatingPorts, 'list' | 'declared'> {
+  return {
+    list: () => [...services.floating.list(), ...(kubernetesServices?.floatingFrontends() ?? [])],
+    declared: () => services.floating.declared(),
+  };
+}
 
 function containerCidrs({ config, networks }: Inputs): string[] {
   return [...clusterRanges(config).map(({ cidr }) => cidr), ...networks.list().flatMap(({ pools }) => pools)];

@@ -25,6 +25,7 @@ import { defineSubsystem, type InputsOf } from '../subsystem.ts';
 import { clusterSubsystem } from './cluster.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { identityLabelsSubsystem } from './identity-labels.ts';
+import { kubernetesServicesSubsystem } from './kubernetes-services.ts';
 import { learnedNamesSubsystem } from './learned-names.ts';
 import { networksSubsystem } from './networks.ts';
 import { policySubsystem } from './policy.ts';
@@ -48,6 +49,7 @@ const NEEDS = [
   policySubsystem,
   identityLabelsSubsystem,
   servicesSubsystem,
+  kubernetesServicesSubsystem,
   runtimeSubsystem,
   spanSubsystem, // the events that have waited get the names of containers on other hosts
 ] as const;
@@ -155,7 +157,7 @@ function containersOf({ datapath, cluster }: Inputs, node: string): FlowContaine
 }
 
 function namesOf(
-  { datapath, labelsOf, ipam, services, revisions }: Inputs,
+  { datapath, labelsOf, ipam, services, kubernetesServices, revisions }: Inputs,
   { netlink, ...known }: { containers: FlowContainers; resolved: ResolvedNames; netlink: Netlink },
 ): FlowNames {
   return flowNames(
@@ -169,7 +171,7 @@ function namesOf(
       interfaceName: (ifindex) => netlink.link(ifindex)?.name ?? String(ifindex),
       isEncrypted: (address) => isEncryptedPath(datapath.object.maps, address),
       lastOwner: (address) => ipam.lastOwner(address),
-      serviceAt: (address) => services.serviceAt(address),
+      serviceAt: (address) => services.serviceAt(address) ?? kubernetesServices?.serviceAt(address),
       dnsNames: (address) => datapath.enforcement.namesOf(address),
       defaultDeny: (id, direction) => {
         const { compiled, context } = datapath.enforcement;

@@ -74,6 +74,7 @@ const ORIGINS = {
   labels: 'labels of containers',
   command: 'weir service create',
   swarm: 'docker service create',
+  kubernetes: 'Kubernetes',
 };
 
 function block(found: api.Service): string {

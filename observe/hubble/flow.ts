@@ -42,7 +42,8 @@ function endpointOf(peer: api.FlowPeer): Message {
 
 function serviceOf(peer: api.FlowPeer): Message | undefined {
   if (peer.serviceName === undefined) return undefined;
-  return { name: peer.serviceName, namespace: peer.composeProject ?? 'default' };
+  const [name, namespace = peer.composeProject ?? 'default'] = peer.serviceName.split('/').toReversed();
+  return { name, namespace };
 }
 
 function layer4Of({ protocol, source, destination, tcpFlags = [], icmp }: api.Flow): Message | undefined {
