@@ -7,6 +7,7 @@ import type { EarlyLoad } from '../bpf/index.ts';
 import { requireHost } from '../kernel/index.ts';
 import { loadConfig } from './config/config.ts';
 import type { AgentConfig } from './config/config.ts';
+import { mapSizesOf } from './config/map-sizes.ts';
 import { VERSION } from './version.ts';
 
 const USAGE = 2;
@@ -30,10 +31,11 @@ function superviseProcess(log: Log, supervisor: Supervisor): void {
 }
 
 /** Lets the kernel verify the programs while Node loads the agent, because each takes a third of a second. */
-async function loadDatapath({ bpffs, bpfMapSize: maxEntries }: AgentConfig): Promise<EarlyLoad | undefined> {
+async function loadDatapath(config: AgentConfig): Promise<EarlyLoad | undefined> {
   try {
+    const { bpffs } = config;
     requireHost({ bpffs });
-    return await loadEarly({ bpffs, maxEntries });
+    return await loadEarly({ bpffs, maxEntries: mapSizesOf(config) });
   } catch {
     return undefined; // the agent reports the error
   }

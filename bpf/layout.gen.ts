@@ -1344,6 +1344,7 @@ export const ConfigFlag = {
   CONFIG_NAMED_UPLINKS: 32,
   CONFIG_HOST_POLICY: 64,
   CONFIG_HOST_AUDIT: 128,
+  CONFIG_EXTERNAL: 256,
 } as const;
 
 /** enum trace_level */
@@ -1395,11 +1396,14 @@ export const IpcacheFlag = {
   IPCACHE_REMOTE: 8,
   IPCACHE_NAMED: 16,
   IPCACHE_FLOATING: 32,
+  IPCACHE_REFUSING: 64,
 } as const;
 
 /** enum service_flag */
 export const ServiceFlag = {
   SERVICE_BALANCED: 1,
+  SERVICE_KUBERNETES: 2,
+  SERVICE_EXTERNAL: 4,
 } as const;
 
 /** enum relayed_flag */

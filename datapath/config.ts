@@ -7,7 +7,11 @@ import type { PortRange } from './service/reserved-ports.ts';
 
 /** Other parts set these when they are ready. */
 const KEPT_FLAGS =
-  ConfigFlag.CONFIG_ENCRYPTED | ConfigFlag.CONFIG_HOST_STACK | ConfigFlag.CONFIG_HANDED_OVER | HOST_FLAGS;
+  ConfigFlag.CONFIG_ENCRYPTED |
+  ConfigFlag.CONFIG_HOST_STACK |
+  ConfigFlag.CONFIG_HANDED_OVER |
+  ConfigFlag.CONFIG_EXTERNAL |
+  HOST_FLAGS;
 
 /** Returns the masquerade ports that were configured before. */
 export function configure(config: Maps['config'], options: DatapathOptions): PortRange | undefined {
@@ -36,4 +40,12 @@ export function configureHostDevice(
   const current = config.get(0);
   if (current !== undefined && link?.mac !== undefined)
     config.set(0, { ...current, host: link.index, hostMac: link.mac });
+}
+
+/** Tells the programs whether services have external addresses. */
+export function configureExternal(config: Maps['config'], isUsed: boolean): void {
+  const current = config.get(0);
+  if (current === undefined) return;
+  const others = current.flags & ~ConfigFlag.CONFIG_EXTERNAL;
+  config.set(0, { ...current, flags: isUsed ? others | ConfigFlag.CONFIG_EXTERNAL : others });
 }

@@ -139,13 +139,7 @@ export class Datapath {
     const limits = (this.connectionLimits = new ConnectionLimits({ object, endpoints: this.endpoints, log }));
     this.#sweeps = new ConnectionSweeps({ conntrack: this.conntrack, limits, supervisor, log });
     this.services = this.#openServices();
-    this.balancer = new Balancer({
-      maps,
-      ipcache,
-      reserve: (port, service) => this.services.reserve(port, service),
-      hasIpv6: hasIpv6(),
-      isContainer: (address) => this.#isOurs(address),
-    });
+    this.balancer = this.#openBalancer();
     this.names = new Names(maps.name);
     this.redirect = new RequestRedirect(object, netlink);
     this.overlay = new Overlay({
@@ -164,6 +158,19 @@ export class Datapath {
     return new Uplinks({ netlink: this.#netlink, object: this.object, tcx, log, names, ownOf });
   }
 
+  #openBalancer(): Balancer {
+    const balancer = new Balancer({
+      maps: this.object.maps,
+      ipcache: this.ipcache,
+      reserve: (port, service) => this.services.reserve(port, service),
+      hasIpv6: hasIpv6(),
+      isDirect: this.#options.hostRouting === 'direct',
+      isContainer: (address) => this.#isOurs(address),
+    });
+    balancer.onExposed.add((before, now) => this.hostRouting.noteExposed(before, now));
+    return balancer;
+  }
+
   #openServices(): Services {
     const { maps } = this.object;
     const { log } = this.#options;
@@ -171,7 +178,7 @@ export class Datapath {
       map: maps.service,
       frontends: maps.frontend,
       ownerOf: (key) => this.#portOwner(key),
-      hold: (port) => holdPort(this.floating.requireOrdinary(port)),
+      hold: (port) => holdPort(this.balancer.requireUnused(this.floating.requireOrdinary(port))),
       userOf: portUser,
       serviceOf: this.#options.serviceOf ?? ((key) => `service ${key}`),
       range: localPorts,

@@ -6,6 +6,7 @@ import { addressOfNode } from '../../span/index.ts';
 import { tunnelSources } from '../cluster/node.ts';
 import { clusterRanges } from '../cluster/prefixes.ts';
 import { afterPredecessor } from './predecessor.ts';
+import { mapSizesOf } from '../config/map-sizes.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { clusterSubsystem } from './cluster.ts';
 import { networksSubsystem } from './networks.ts';
@@ -31,7 +32,7 @@ export const datapathSubsystem = defineSubsystem({
         supervisor,
         uplinks: config.uplink === undefined ? [] : [config.uplink],
         masqueradePorts: config.masqueradePorts,
-        mapSizes: config.bpfMapSize,
+        mapSizes: mapSizesOf(config),
         localSegments: config.localSegments === 'on',
         routing: config.routing,
         tunnel: config.tunnel,

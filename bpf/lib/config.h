@@ -14,6 +14,7 @@ enum config_flag {
 	CONFIG_NAMED_UPLINKS = 32, /* only the devices in weir_uplink carry traffic of containers */
 	CONFIG_HOST_POLICY = 64,   /* the generation has entries for the host (policy/host.h) */
 	CONFIG_HOST_AUDIT = 128,   /* their denials are only logged */
+	CONFIG_EXTERNAL = 256,	   /* services have external addresses (service/external.h) */
 };
 
 enum trace_level { TRACE_NONE = 0, TRACE_LOW = 1, TRACE_MEDIUM = 2, TRACE_MAX = 3 };

@@ -3,6 +3,7 @@
 #pragma once
 #include "gateway/arp.h"
 #include "dns/dns-proxy.h"
+#include "service/external.h"
 #include "service/family.h"
 #include "gateway/multicast.h"
 #include "connection/multihome.h"
@@ -124,7 +125,7 @@ static __always_inline int container_decide(struct context *context, const struc
 	struct side *destination = &context->destination;
 	struct nat_entry *mapping = 0;
 	const struct endpoint *endpoint;
-	bool found = false;
+	bool found = false, is_external;
 	int reason;
 
 	if (tunnel_is_forged(packet))
@@ -143,9 +144,10 @@ static __always_inline int container_decide(struct context *context, const struc
 			return DROP_UNKNOWN_L3_TARGET;
 		destination->identity = IDENTITY_HOST;
 	}
-	if (destination->identity == IDENTITY_HOST || (destination->ipcache_flags & IPCACHE_SERVICE))
+	is_external = is_for_external(context);
+	if (is_external || destination->identity == IDENTITY_HOST || (destination->ipcache_flags & IPCACHE_SERVICE))
 		endpoint = host_port_find(context, &mapping, &found);
-	if ((destination->ipcache_flags & IPCACHE_SERVICE) ||
+	if ((is_external && !found) || (destination->ipcache_flags & IPCACHE_SERVICE) ||
 	    ((destination->ipcache_flags & IPCACHE_FLOATING) && !is_icmp(packet->tuple.protocol)))
 		return DROP_NO_BACKEND;
 	/* the backend of a service may be outside */

@@ -6,10 +6,10 @@ import type { Family } from '../../base/index.ts';
 import { nft } from '../../kernel/index.ts';
 import type { NftChain, NftSet, TableContent } from '../../kernel/index.ts';
 import type { Frontend, Target } from '../service/frontend.ts';
-import { PUBLISHED } from '../stack/marks.ts';
+import { EXPOSED, PUBLISHED } from '../stack/marks.ts';
 import { onDevices } from '../stack/port-rules.ts';
 import type { PortOptions } from '../stack/port-rules.ts';
-import { clientFields, clientSets, keptRules, matchOf, nameOf } from '../stack/service-rules.ts';
+import { clientFields, clientSets, keptRules, matchOf, nameOf, sourceChain } from '../stack/service-rules.ts';
 import { MAGLEV_SLOTS, maglevTable } from './maglev.ts';
 
 const ICMP = { 4: 1, 6: 58 } as const;
@@ -32,13 +32,17 @@ function slotsOf(family: Family, frontend: Frontend): NftSet {
 /** Also a segment in the middle of a connection gets here, if another host has translated the earlier ones. */
 function portChain(family: Family, frontend: Frontend): NftChain {
   const name = `floating-${nameOf(frontend)}`;
-  if (frontend.targets.length === 0) return { name, rules: [[nft.reject(family)]] };
+  if (frontend.targets.length === 0)
+    return { name, rules: [[frontend.isDropped ? nft.drop : nft.reject(family)]] };
   const choice = [
     nft.protocol(frontend.protocol),
     nft.hashToPriority(clientFields(frontend), MAGLEV_SLOTS),
     nft.dnatByMap(family, slotsOf(family, frontend)),
   ];
-  return { name, rules: [[nft.addLabel(PUBLISHED)], ...keptRules(frontend), choice] };
+  const labels = [PUBLISHED, ...(frontend.isKubernetes ? [EXPOSED] : [])].map((label) => [
+    nft.addLabel(label),
+  ]);
+  return { name, rules: [...labels, ...keptRules(frontend), choice] };
 }
 
 /** `addresses` and the frontends are the floating ones of this family. */
@@ -49,7 +53,10 @@ export function floatingRules(addresses: readonly string[], options: PortOptions
   const set: NftSet = { name: 'floating', key: [nft.DESTINATION[family]], elements };
   const [isFloating, isIcmp] = [nft.inSet(set), nft.protocol(ICMP[family])];
   const isHeld = [...isFloating, ...nft.isLocal(nft.DESTINATION)];
-  const ports = frontends.map((frontend) => portChain(family, frontend));
+  const ports = frontends.map((frontend) => {
+    const chain = portChain(family, frontend);
+    return [...sourceChain(frontend, chain.name), chain];
+  });
   const slots = frontends.filter(({ targets }) => targets.length > 0).map((each) => slotsOf(family, each));
   return {
     sets: [set, ...slots, ...frontends.flatMap(clientSets)],
@@ -65,9 +72,9 @@ export function floatingRules(addresses: readonly string[], options: PortOptions
       },
       {
         name: 'floating-ports',
-        rules: frontends.map((frontend, at) => [...matchOf(frontend), nft.goTo(ports[at]!.name)]),
+        rules: frontends.map((frontend, at) => [...matchOf(frontend), nft.goTo(ports[at]![0]!.name)]),
       },
-      ...ports,
+      ...ports.flat(),
       // sockets of the host that have a backend no longer have this destination
       {
         name: 'floating-output',

@@ -57,6 +57,7 @@ interface Desired {
 const SINGLE = IpcacheFlag.IPCACHE_SERVICE | IpcacheFlag.IPCACHE_REMOTE | IpcacheFlag.IPCACHE_NAMED;
 /** The entry of a service's address. It has no identity: policy applies to the backend. */
 const SERVICE = plainEntry(0, IpcacheFlag.IPCACHE_SERVICE);
+const REFUSING_SERVICE = plainEntry(0, IpcacheFlag.IPCACHE_SERVICE | IpcacheFlag.IPCACHE_REFUSING);
 
 function plainEntry(identity: number, flags: number): IpcacheEntry {
   return { identity, flags, network: 0, tunnel: '::', range: 0, groups: [] };
@@ -160,9 +161,9 @@ export class Ipcache {
     return this.#withFlag(IpcacheFlag.IPCACHE_REMOTE);
   }
 
-  /** Idempotent. */
-  addService(address: string): void {
-    this.#add(address, SERVICE);
+  /** With `refuses`, the host's sockets are refused on ports that the service does not have. Idempotent. */
+  addService(address: string, refuses = false): void {
+    this.#add(address, refuses ? REFUSING_SERVICE : SERVICE);
   }
 
   /** Adds or replaces a container of another host. Idempotent. */
@@ -218,6 +219,7 @@ export class Ipcache {
     this.#map.delete(key);
     this.#single.delete(address);
     this.#present.delete(text);
+    this.#parsed.delete(text);
   }
 
   /** The current sources. Initially the policy's address ranges and the other hosts that an earlier process left in the map. */

@@ -2,6 +2,7 @@
  * Numbers of backends. Connections store the number of their backend, and a number is in the map while its backend takes
  * new connections. So clients with affinity leave a backend that stopped. Numbers survive the process.
  */
+import { UserError } from '../../base/index.ts';
 import { ServiceFlag } from '../../bpf/index.ts';
 import type { Maps, ServiceKey } from '../../bpf/index.ts';
 
@@ -10,6 +11,7 @@ interface Target {
   port: number;
 }
 
+/** @limit services | backends, counted for each port of each service | The change is refused (BACKENDS_EXHAUSTED). */
 const LAST_NUMBER = 65_535;
 
 export function isBalanced(flags: number): boolean {
@@ -54,6 +56,7 @@ export class BackendNumbers {
     this.#byKey.set(key, numbers);
   }
 
+  /** Throws UserError BACKENDS_EXHAUSTED. */
   of(key: string, target: Target): number {
     const numbers = this.#byKey.get(key) ?? new Map<string, number>();
     this.#byKey.set(key, numbers);
@@ -109,13 +112,19 @@ export class BackendNumbers {
 
   /** The numbers of removed backends are used again as late as possible, because old connections still have them. */
   #free(): number {
-    for (let tried = 0; tried < LAST_NUMBER; tried++) {
+    while (this.#used.size < LAST_NUMBER) {
       const number = this.#next;
       this.#next = (this.#next % LAST_NUMBER) + 1;
       if (this.#used.has(number)) continue;
       this.#used.add(number);
       return number;
     }
-    return 0;
+    throw new UserError(
+      'BACKENDS_EXHAUSTED',
+      `the ports of all services have ${LAST_NUMBER} backends already`,
+      {
+        hint: 'remove services, ports or backends',
+      },
+    );
   }
 }

@@ -7,21 +7,26 @@ import type { Family } from '../../base/index.ts';
 import { ServiceFlag } from '../../bpf/index.ts';
 import type { Maps, Service as MapEntry, ServiceKey } from '../../bpf/index.ts';
 import type { HostPort } from '../../kernel/index.ts';
+import { configureExternal } from '../config.ts';
 import type { Ipcache } from '../policy/ipcache.ts';
 import { BackendNumbers, isBalanced } from './backend-numbers.ts';
-import type { Backend, BalancedPort } from './balanced-port.ts';
-import type { Frontend as HostFrontend, Target } from './frontend.ts';
+import type { BalancedPort } from './balanced-port.ts';
+import type { Frontend } from './frontend.ts';
 import { type HeldPorts, holdPorts, releaseHeld } from './held-ports.ts';
-import { ANY } from './port-table.ts';
+import { backendsAt, type Place, placesOf, PROTOCOL, setOf } from './places.ts';
+import { ANY, isWildcard } from './port-table.ts';
+import { PublicPorts } from './public-ports.ts';
 import { type Relayed, RelayedBackends } from './relayed-backends.ts';
 import { slotsOf } from './slots.ts';
 
 export interface BalancerOptions {
-  maps: Pick<Maps, 'service' | 'backend' | 'relayed'>;
+  maps: Pick<Maps, 'service' | 'backend' | 'relayed' | 'config'>;
   ipcache: Pick<Ipcache, 'services' | 'addService' | 'remove'>;
   /** Reserves a port of the host. Throws UserError PORT_IN_USE if a container or process has it. */
   reserve: (port: HostPort, owner: string) => Disposable;
   hasIpv6: boolean;
+  /** Whether the host has `host-routing: direct`. */
+  isDirect?: boolean;
   /** Whether an address belongs to a container of weir's networks. */
   isContainer: (address: string) => boolean;
 }
@@ -33,66 +38,26 @@ interface BackendSet {
   far: number;
   /** Of the backends. */
   family: Family;
-  /** Those of this host, or all if it has none. */
-  nearest: readonly Backend[];
-  usable: readonly Backend[];
-}
-
-interface Frontend {
-  key: ServiceKey;
-  family: Family;
-  /** Whether it is a port of the host that cannot use all backends. */
-  isLimited: boolean;
-  isFloating: boolean;
 }
 
 interface Entry {
   port: BalancedPort;
   id: number;
-  frontends: Frontend[];
+  places: Place[];
   /** The backends in the map, by `setOf`. */
   sets: Map<string, BackendSet>;
   held: HeldPorts;
-  /** The frontends that are not the service's own addresses. */
-  published: HostFrontend[];
+  /** The places that are not the service's own addresses. */
+  published: Frontend[];
 }
 
-const PROTOCOL = { tcp: 6, udp: 17, sctp: 132, any: 0 } as const;
-const ICMP = { 4: 1, 6: 58 } as const;
 /** Published ports have smaller ids. */
 const FIRST_ID = 65_536;
+const NONE_HELD: HeldPorts = new Map();
 const TICK_NS = 2 ** 30;
 
 function ticksOf(seconds: number): number {
   return Math.ceil((seconds * 1e9) / TICK_NS);
-}
-
-/** Returns the same text for frontends with the same backends. */
-function setOf({ family, isLimited, isFloating }: Frontend): string {
-  return `${family} ${isLimited} ${isFloating}`;
-}
-
-function isPublished(entry: Entry | undefined): boolean {
-  return entry !== undefined && entry.published.length > 0;
-}
-
-/** Returns the published frontends. Containers and the host itself use the nearest backends of a floating one too. */
-function publishedOf({ port, frontends, sets }: Entry): HostFrontend[] {
-  const { addresses, affinitySeconds } = port;
-  return frontends.slice(addresses.length).map((frontend) => {
-    const { key, isFloating } = frontend;
-    const { nearest = [], usable = [] } = sets.get(setOf(frontend)) ?? {};
-    const targets = (isFloating ? usable : nearest).map(({ address, port: own, weight }): Target => ({
-      address,
-      port: own || key.port,
-      weight,
-    }));
-    return { ...key, targets, affinitySeconds, ...(isFloating && { isFloating }) };
-  });
-}
-
-function isRelayable({ isRemote, acceptsRelay }: Backend): boolean {
-  return isRemote !== true || acceptsRelay === true;
 }
 
 function relayedOf({ protocol, relayed = [], floating = [] }: BalancedPort): Relayed {
@@ -104,10 +69,15 @@ function relayedOf({ protocol, relayed = [], floating = [] }: BalancedPort): Rel
 export class Balancer {
   /** Called after a port with ports of the host has changed. */
   readonly onPublished = new Listeners();
+  /** Called in its place for a port with Kubernetes' rules, with its former and its new frontends. */
+  readonly onExposed = new Listeners<[before: readonly Frontend[], now: readonly Frontend[]]>();
   readonly #options: BalancerOptions;
   readonly #entries = new Map<string, Entry>();
   readonly #numbers: BackendNumbers;
   readonly #relayed: RelayedBackends;
+  readonly #public: PublicPorts;
+  /** What `frontends` returns, by key. */
+  readonly #ordinary = new Map<string, Frontend[]>();
   /** Number of ports that use an address. */
   readonly #uses = new Map<string, number>();
   #lastId = FIRST_ID - 1;
@@ -117,6 +87,8 @@ export class Balancer {
     this.#options = options;
     this.#numbers = new BackendNumbers(options.maps);
     this.#relayed = new RelayedBackends(options.maps.relayed);
+    const isInternal = (address: string): boolean => this.#uses.has(address) || options.isContainer(address);
+    this.#public = new PublicPorts({ map: options.maps.service, isInternal });
     this.#lastSet = this.#numbers.lastSet;
   }
 
@@ -124,23 +96,40 @@ export class Balancer {
     return [...this.#entries.values()].map(({ port, id }) => ({ ...port, id }));
   }
 
-  /** Returns the ports of the host that lead to services. */
-  frontends(): HostFrontend[] {
-    return [...this.#entries.values()].flatMap(({ published }) => published);
+  /** Returns the ports of the host that lead to services, without node ports and external addresses. */
+  frontends(): Frontend[] {
+    return [...this.#ordinary.values()].flat();
+  }
+
+  /** Returns the node ports of Kubernetes. */
+  nodePorts(): Frontend[] {
+    const all = [...this.#entries.values()].flatMap(({ published }) => published);
+    return all.filter(({ isKubernetes, address }) => isKubernetes && isWildcard(address));
+  }
+
+  /** Returns the port. Throws UserError PORT_IN_USE if a service has it on an external address. */
+  requireUnused(port: HostPort): HostPort {
+    const { address, port: number, protocol } = port;
+    if (!this.#public.isExternal({ address, port: number, protocol: PROTOCOL[protocol] })) return port;
+    throw new UserError(
+      'PORT_IN_USE',
+      `port ${number}/${protocol} of ${address} is in use by a Service of Kubernetes`,
+    );
   }
 
   /**
-   * Writes a new or changed port. Throws UserError PORT_IN_USE if a port of the host is taken; nothing has changed then.
+   * Writes a new or changed port. Throws UserError PORT_IN_USE if a port of the host is taken, SERVICE_ROUTING,
+   * BACKENDS_EXHAUSTED or MapFullError; nothing has changed then.
    */
   set(port: BalancedPort): void {
     const before = this.#entries.get(port.key);
     if (before !== undefined && JSON.stringify(before.port) === JSON.stringify(port)) return;
-    this.#requireFree(port);
+    const places = placesOf(port, this.#options.hasIpv6);
+    this.#requireAccepted(port, places);
     const held = this.#hold(port, before?.held);
     const id = before?.id ?? ++this.#lastId;
-    const frontends = this.#frontendsOf(port);
-    const entry: Entry = { port, id, held, frontends, sets: new Map(), published: [] };
-    const keys = frontends.map(({ key }) => key);
+    const entry: Entry = { port, id, held, places, sets: new Map(), published: [] };
+    const keys = places.map(({ key }) => key);
     if (before === undefined) this.#numbers.adopt(port.key, keys);
     // with new numbers, clients with affinity do not keep these backends when another service gets the port
     else if (before.port.hostPorts.some((each) => !port.hostPorts.includes(each)))
@@ -152,20 +141,20 @@ export class Balancer {
       this.#discard(entry, before);
       throw error;
     }
-    entry.published = publishedOf(entry);
+    entry.published = places.flatMap((place) => (place.kind === 'own' ? [] : this.#frontendOf(place, port)));
     this.#entries.set(port.key, entry);
-    this.#useAddresses(port.addresses, 1);
+    this.#useAddresses(port, 1);
     if (before !== undefined) this.#end(before, entry);
-    if ([entry, before].some(isPublished)) this.onPublished.emit();
+    this.#announce(port.key, before, entry);
   }
 
   /** Removes what an incomplete write has left. `before` stays in force. */
   #discard(entry: Entry, before: Entry | undefined): void {
     const { maps } = this.#options;
     this.#deleteBackends(entry);
-    const kept = new Set(before?.frontends.map(({ key }) => JSON.stringify(key)));
+    const kept = new Set(before?.places.map(({ key }) => JSON.stringify(key)));
     maps.service.deleteAll(
-      entry.frontends.map(({ key }) => key).filter((key) => !kept.has(JSON.stringify(key))),
+      entry.places.map(({ key }) => key).filter((key) => !kept.has(JSON.stringify(key))),
     );
     if (before === undefined) this.#numbers.release(entry.port.key);
     else {
@@ -190,22 +179,24 @@ export class Balancer {
     this.#entries.delete(key);
     this.#end(entry);
     this.#numbers.release(key);
-    if (isPublished(entry)) this.onPublished.emit();
+    this.#announce(key, entry, undefined);
   }
 
   /** Deletes what an earlier process left and nothing has set since. */
   sweep(): void {
     const { maps, ipcache } = this.#options;
     const entries = [...this.#entries.values()];
-    const known = new Set(
-      entries.flatMap(({ frontends }) => frontends.map(({ key }) => JSON.stringify(key))),
-    );
+    const known = new Set(entries.flatMap(({ places }) => places.map(({ key }) => JSON.stringify(key))));
     const isLeaked = ([key, { flags }]: [ServiceKey, MapEntry]): boolean =>
       isBalanced(flags) && !known.has(JSON.stringify(key));
     maps.service.deleteAll([...maps.service.entries()].filter(isLeaked).map(([key]) => key));
     const sets = new Set(entries.flatMap((entry) => [...entry.sets.values()].map(({ id }) => id)));
     this.#numbers.sweep(sets);
     this.#relayed.sweep();
+    configureExternal(
+      maps.config,
+      entries.some(({ port }) => port.external?.[0] !== undefined),
+    );
     for (const address of ipcache.services) if (!this.#uses.has(address)) ipcache.remove(address);
   }
 
@@ -214,34 +205,15 @@ export class Balancer {
     for (const { held } of this.#entries.values()) releaseHeld(held);
   }
 
-  #frontendsOf(balanced: BalancedPort): Frontend[] {
-    const { protocol, addresses, port, hostPorts, bound = [], floating = [], backends } = balanced;
-    const isMixed = !backends.every(isRelayable);
-    const everywhere = this.#options.hasIpv6 ? [ANY[4], ANY[6]] : [ANY[4]];
-    const places = [
-      ...addresses.map((address) => ({ address, port })),
-      ...hostPorts.flatMap((hostPort) => everywhere.map((address) => ({ address, port: hostPort }))),
-      ...bound,
-      ...floating,
-    ];
-    return places.map((place, index) => {
-      const family = familyOf(place.address);
-      const number = protocol === 'icmp' ? ICMP[family] : PROTOCOL[protocol];
-      const key = { address: place.address, port: place.port, protocol: number };
-      const isFloating = index >= places.length - floating.length;
-      return { key, family, isLimited: isMixed && index >= addresses.length, isFloating };
-    });
-  }
-
   /** Writes the backends, then the frontends that refer to them. */
   #write(entry: Entry): void {
     const { maps } = this.#options;
-    const { port, frontends, sets } = entry;
-    for (const frontend of frontends) {
-      if (sets.has(setOf(frontend))) continue;
-      const usable = this.#backendsFor(frontend, port);
-      const all = slotsOf(usable);
-      const family = all[0] === undefined ? frontend.family : familyOf(all[0].address);
+    const { port, places, sets } = entry;
+    if (port.external?.[0] !== undefined) configureExternal(maps.config, true);
+    for (const place of places) {
+      if (sets.has(setOf(place))) continue;
+      const all = slotsOf(backendsAt(place, port, this.#options.isContainer));
+      const family = all[0] === undefined ? place.family : familyOf(all[0].address);
       const [far = [], near = []] = [true, false].map((isFar) =>
         all.filter(({ isRemote = false }) => isRemote === isFar),
       );
@@ -254,57 +226,44 @@ export class Balancer {
           { address, port: target, number },
         ] as const;
       });
-      sets.set(setOf(frontend), {
-        id,
-        slots: slots.length,
-        far: far.length,
-        family,
-        usable,
-        nearest: [...new Set(near.length > 0 ? near : far)],
-      });
+      sets.set(setOf(place), { id, slots: slots.length, far: far.length, family });
       maps.backend.setAll(backends);
     }
     this.#writeFrontends(entry);
     this.#numbers.activate(port.key, port.backends);
   }
 
-  #writeFrontends({ port, frontends, sets }: Entry): void {
+  #writeFrontends({ port, places, sets }: Entry): void {
     this.#options.maps.service.setAll(
-      frontends.map((frontend) => [frontend.key, this.#valueOf(port, sets.get(setOf(frontend))!)]),
+      places.map((place) => [place.key, this.#valueOf(port, place, sets.get(setOf(place))!)]),
     );
   }
 
   /** The address only specifies the family of the backends. */
-  #valueOf(port: BalancedPort, { id, slots, far, family }: BackendSet): MapEntry {
+  #valueOf(port: BalancedPort, { kind }: Place, { id, slots, far, family }: BackendSet): MapEntry {
     const address = ANY[family];
     const affinity = ticksOf(port.affinitySeconds);
-    return { address, port: far, flags: ServiceFlag.SERVICE_BALANCED, id, slots, affinity };
-  }
-
-  /** An IPv6 address that is not floating leads to containers without IPv6 if there are no other backends. */
-  #backendsFor({ family, isLimited, isFloating }: Frontend, port: BalancedPort): readonly Backend[] {
-    const backends = isLimited ? port.backends.filter(isRelayable) : port.backends;
-    const own = backends.filter(({ address }) => familyOf(address) === family);
-    if (own.length > 0 || family === 4 || isFloating) return own;
-    return backends.filter(
-      ({ address, isRemote }) => isRemote !== true && this.#options.isContainer(address),
-    );
+    const flags =
+      ServiceFlag.SERVICE_BALANCED |
+      (port.isKubernetes ? ServiceFlag.SERVICE_KUBERNETES : 0) |
+      (kind === 'external' ? ServiceFlag.SERVICE_EXTERNAL : 0);
+    return { address, port: far, flags, id, slots, affinity };
   }
 
   /** Removes what the port had and `next` does not have. */
   #end(entry: Entry, next?: Entry): void {
     const { maps } = this.#options;
-    const kept = new Set(next?.frontends.map(({ key }) => JSON.stringify(key)));
+    const kept = new Set(next?.places.map(({ key }) => JSON.stringify(key)));
     maps.service.deleteAll(
-      entry.frontends.map(({ key }) => key).filter((key) => !kept.has(JSON.stringify(key))),
+      entry.places.map(({ key }) => key).filter((key) => !kept.has(JSON.stringify(key))),
     );
     this.#deleteBackends(entry);
-    this.#useAddresses(entry.port.addresses, -1);
+    this.#useAddresses(entry.port, -1);
     releaseHeld(entry.held, next?.held);
   }
 
   /** The other ports of a service have the same address. */
-  #useAddresses(addresses: readonly string[], change: 1 | -1): void {
+  #useAddresses({ addresses, isKubernetes }: BalancedPort, change: 1 | -1): void {
     const { ipcache } = this.#options;
     for (const address of addresses) {
       const uses = (this.#uses.get(address) ?? 0) + change;
@@ -314,30 +273,66 @@ export class Balancer {
         continue;
       }
       this.#uses.set(address, uses);
-      if (uses === 1 && change === 1) ipcache.addService(address);
+      if (uses === 1 && change === 1) ipcache.addService(address, isKubernetes);
     }
   }
 
-  /** No socket holds a port of a floating address. */
-  #requireFree({ key, protocol, floating = [] }: BalancedPort): void {
-    for (const { address, port } of floating)
-      for (const { port: other } of this.#entries.values()) {
-        const isSame = other.floating?.some((each) => each.address === address && each.port === port);
-        if (isSame === true && other.protocol === protocol && other.key !== key)
-          throw new UserError(
-            'PORT_IN_USE',
-            `port ${port}/${protocol} of ${address} is in use by another service`,
-          );
-      }
+  #requireAccepted(port: BalancedPort, places: readonly Place[]): void {
+    if (this.#options.isDirect && port.isKubernetes && places.some(({ kind }) => kind !== 'own'))
+      throw new UserError(
+        'SERVICE_ROUTING',
+        'node ports and external addresses do not work with host-routing: direct',
+        {
+          hint: 'start the agent with host-routing: auto',
+        },
+      );
+    this.#public.requireFree(port, places);
+  }
+
+  /** Returns a place other than the service's own addresses, as clients outside find it. */
+  #frontendOf(place: Place, port: BalancedPort): Frontend {
+    const { key, kind, sourceRanges } = place;
+    const { affinitySeconds, isKubernetes, outsideBackends: backends = port.backends } = port;
+    const usable = backendsAt(place, { ...port, backends }, this.#options.isContainer);
+    const near = kind === 'floating' || isKubernetes ? [] : usable.filter(({ isRemote }) => !isRemote);
+    const chosen = near.length > 0 ? near : usable;
+    const ordered = kind === 'floating' ? chosen : [...new Set(slotsOf(chosen))];
+    const targets = ordered.map(({ address, port: own, weight }) => ({
+      address,
+      port: own || key.port,
+      weight,
+    }));
+    const isDropped = targets.length === 0 && backendsAt(place, port, this.#options.isContainer).length > 0;
+    return {
+      ...key,
+      targets,
+      affinitySeconds,
+      ...(kind === 'floating' && { isFloating: true }),
+      ...(isKubernetes && { isKubernetes }),
+      ...(isDropped && { isDropped }),
+      ...(sourceRanges && { sourceRanges }),
+    };
+  }
+
+  /** Tells who writes netfilter's rules. */
+  #announce(key: string, before: Entry | undefined, now: Entry | undefined): void {
+    const [former = [], published = []] = [before?.published, now?.published];
+    const ordinary = published.filter(({ isKubernetes, isFloating }) => !isKubernetes || isFloating);
+    if (ordinary.length > 0) this.#ordinary.set(key, ordinary);
+    else this.#ordinary.delete(key);
+    this.#public.replace(key, before?.places ?? [], now?.places ?? []);
+    const changed = [...former, ...published];
+    if (changed.some(({ isKubernetes }) => isKubernetes)) this.onExposed.emit(former, published);
+    else if (changed.length > 0) this.onPublished.emit();
   }
 
   #hold({ key, protocol, hostPorts, bound = [] }: BalancedPort, before?: HeldPorts): HeldPorts {
-    if (protocol !== 'tcp' && protocol !== 'udp') return new Map();
+    if (protocol !== 'tcp' && protocol !== 'udp') return NONE_HELD;
     const { hasIpv6: hasBothFamilies, reserve } = this.#options;
     const ports = [
       ...hostPorts.map((port) => ({ address: ANY[4], port, protocol, hasBothFamilies })),
       ...bound.map(({ address, port }) => ({ address, port, protocol })),
     ];
-    return holdPorts(ports, (port) => reserve(port, key), before);
+    return ports.length === 0 ? NONE_HELD : holdPorts(ports, (port) => reserve(port, key), before);
   }
 }

@@ -17,4 +17,10 @@ export interface Frontend {
   affinitySeconds?: number;
   /** Whether the address is a floating one. Its targets are those of all hosts. */
   isFloating?: true;
+  /** Whether it follows Kubernetes' rules. */
+  isKubernetes?: true;
+  /** Whether clients get no answer, in place of a refusal, if there are no targets. */
+  isDropped?: true;
+  /** CIDRs of the clients that may use it. Default: all. */
+  sourceRanges?: readonly string[];
 }

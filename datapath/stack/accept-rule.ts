@@ -11,9 +11,9 @@ const ACCEPT_CHAIN = 'WEIR-FORWARD';
 
 /**
  * Adds, moves or repairs the rule in each FORWARD chain of iptables that exists. Writes nothing if the rule is in place.
- * Throws KernelError.
+ * With `hasExposed`, it also accepts what weir's table has marked for backends on other machines. Throws KernelError.
  */
-export function ensureAcceptRule(chains: readonly Chain[]): void {
+export function ensureAcceptRule(chains: readonly Chain[], hasExposed = false): void {
   for (const forward of chains.filter(isForwardChain)) {
     const others = forward.rules.filter(({ jump }) => jump !== ACCEPT_CHAIN);
     const position = positionIn(others);
@@ -22,6 +22,7 @@ export function ensureAcceptRule(chains: readonly Chain[]): void {
       ...(mayDrop ? [{ output: OWN_DEVICES, action: RESTRICTED }] : []),
       { output: OWN_DEVICES, action: 'accept' },
       { input: OWN_DEVICES, action: 'accept' },
+      ...(hasExposed ? [{ mark: RESTRICTED, action: 'accept' } as const] : []),
     ];
     const isReached =
       forward.rules.length === others.length + 1 && forward.rules[position]?.jump === ACCEPT_CHAIN;
@@ -56,6 +57,9 @@ function acceptChainOf(chains: readonly Chain[], { firewall, family, table }: Ch
 /** Whether a chain has these rules, as far as devices and the kind of action tell. */
 function hasRules(chain: Chain | undefined, wanted: readonly NewFirewallRule[]): boolean {
   const present = chain?.rules.map(({ devices, affects }) => [affects, ...devices]);
-  const expected = wanted.map(({ input, output, action }) => [action !== 'accept', input ?? output]);
+  const expected = wanted.map(({ input, output, action }) => [
+    action !== 'accept',
+    ...[input ?? output ?? []].flat(),
+  ]);
   return JSON.stringify(present ?? []) === JSON.stringify(expected);
 }

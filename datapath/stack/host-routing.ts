@@ -107,6 +107,7 @@ export class HostRouting {
   #task: Task | undefined;
   #draining: Task | undefined;
   #fingerprint = '';
+  #hasExposed = false;
   /** Times of `performance.now()`: the earliest check after an event, and the next one without an event. */
   #pauseEnd = 0;
   #due = 0;
@@ -180,6 +181,18 @@ export class HostRouting {
       this.#tables.update(facts, frontends);
       if (this.#stale.follow(frontends)) this.#draining?.wake();
     });
+  }
+
+  /** Call it with the former and the new public frontends of a port with Kubernetes' rules. Does not throw. */
+  noteExposed(former: readonly Frontend[], frontends: readonly Frontend[]): void {
+    const [before = [], now = []] = [former, frontends].map((all) =>
+      all.filter(({ isFloating }) => !isFloating),
+    );
+    this.#tables.expose(before, now);
+    if (this.#stale.followExposed(before, now)) this.#draining?.wake();
+    this.#hasExposed = true;
+    if (this.#facts?.hasExposed === false) this.noteDevices();
+    else this.notePorts();
   }
 
   /** Writes what has changed. Does nothing before `start`. Throws KernelError. */
@@ -272,7 +285,7 @@ export class HostRouting {
     this.#attempt('write the host firewall', () => this.onChains.emit(state.chains), before);
     this.#attempt("write weir's tables", () => this.#repairTables(state.chains), before);
     if (this.#deferredSince === undefined)
-      this.#attempt("add weir's accept rule", () => ensureAcceptRule(state.chains), before);
+      this.#attempt("add weir's accept rule", () => ensureAcceptRule(state.chains, this.#hasExposed), before);
     if (this.#facts !== undefined) this.#state.obeysPolicy = this.#facts.obeysPolicy;
     this.#state.lacksInput = this.#tables.withoutInput.size > 0;
   }
@@ -314,6 +327,7 @@ export class HostRouting {
     const owners = this.#options.owners?.() ?? { docker: true, others: false };
     const exits = uplinks.exits.map(({ name }) => name);
     const closesIpv4From = forwardedForWeir(exits, forwarded.length > 0 && owners.others);
+    const plain = uplinks.current.map(({ name }) => name).filter((name) => !bridges.includes(name));
     const isInside = (bridge: string): boolean => !uplinks.current.some(({ name }) => name === bridge);
     return {
       isDirect,
@@ -328,6 +342,8 @@ export class HostRouting {
       closesIpv6,
       obeysPolicy: owners.others && !owners.docker && isClosedWithoutDocker(chains),
       floating,
+      hasExposed: this.#hasExposed,
+      plainUplinks: this.#hasExposed ? plain : [],
       hasFirewalld: chains.some(({ table }) => table === 'firewalld'),
     };
   }

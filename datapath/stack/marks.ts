@@ -9,9 +9,14 @@ export const HOST_CLIENTS_TABLE = 'weir-clients';
 export const OWN_DEVICES = 'weir+';
 /**
  * The bit of the mark for packets to containers that the host forwards only because of weir's rules. The datapath drops
- * them unless they are for a published port or belong to a connection. Same as STACK_UNWANTED in handover.h.
+ * them unless they are for a published port or belong to a connection. Same as STACK_UNWANTED in handover.h. On
+ * packets to other machines, it asks weir's accept rule to forward them to a backend.
  */
 export const RESTRICTED = 0x4000_0000;
 /** The label of connections that netfilter has led to a published port. Unlike a mark, no rule overwrites it by accident. */
 export const PUBLISHED = 119;
+/** A further label of those to ports with Kubernetes' rules, whose backend may be another machine. */
+export const EXPOSED = 118;
+/** The UDP ports of VXLAN and WireGuard. */
+export const TUNNEL_PORTS = { first: 8472, last: 8474 };
 export const [TCP, UDP, SCTP] = [6, 17, 132];

@@ -5,7 +5,7 @@ import { nft } from '../../kernel/index.ts';
 import type { NftSet, TableContent } from '../../kernel/index.ts';
 import type { Frontend } from '../service/frontend.ts';
 import type { PortRange } from '../service/reserved-ports.ts';
-import { OWN_DEVICES, PUBLISHED, SCTP, TCP, UDP } from './marks.ts';
+import { EXPOSED, OWN_DEVICES, PUBLISHED, SCTP, TCP, TUNNEL_PORTS, UDP } from './marks.ts';
 
 export interface MasqueradeOptions {
   family: Family;
@@ -18,15 +18,17 @@ export interface MasqueradeOptions {
   nativeCidrs: readonly Cidr[];
   /** Conditions, each for some of Docker's bridges as the output device. */
   dockerBridges: readonly nft.Rule[];
+  /** Whether there are ports with Kubernetes' rules. */
+  hasExposed: boolean;
 }
 
 /** The chain that accepts the packets of containers that keep their source address. */
 export const UNMASQUERADED = 'unmasqueraded';
 
+const TO_MACHINE = 'to-machine';
+
 /** RESERVED_LOW and RESERVED_HIGH in config.h. */
 const RESERVED = { first: 512, last: 599 };
-/** The UDP ports of VXLAN and WireGuard. A container that got one would receive packets of other hosts. */
-const TUNNEL_PORTS = { first: 8472, last: 8474 };
 
 /** Returns the source ports that tell containers from the processes of their host. */
 export function masqueradeRanges(masqueradePorts: PortRange): PortRange[] {
@@ -37,7 +39,7 @@ function sizeOf({ first, last }: PortRange): number {
   return last - first + 1;
 }
 
-/** Returns the ranges of a protocol, the largest one last. */
+/** Returns the ranges of a protocol, the largest one last. A container with a tunnel's port would receive packets of other hosts. */
 function rangesOf(protocol: number, all: PortRange): PortRange[] {
   if (protocol !== UDP) return [all];
   const below = { first: all.first, last: Math.min(all.last, TUNNEL_PORTS.first - 1) };
@@ -86,7 +88,7 @@ function translations(
  * Policy needs the client's address, so no later rule may masquerade a connection to a published port, as Docker's do for
  * clients on its bridges. If netfilter has to change the port, a masquerade port stays one.
  */
-function keptClients({ family, masqueradePorts }: MasqueradeOptions): nft.Rule[] {
+function keptClients({ family, masqueradePorts, hasExposed }: MasqueradeOptions): nft.Rule[] {
   const published = nft.hasLabel(PUBLISHED);
   const inRange = [TCP, UDP, SCTP].flatMap((protocol) =>
     masqueradeRanges(masqueradePorts).map((range) => [
@@ -96,7 +98,9 @@ function keptClients({ family, masqueradePorts }: MasqueradeOptions): nft.Rule[]
       nft.snat(family, undefined, range),
     ]),
   );
-  return [...inRange, [published, nft.snat(family)]];
+  // another machine would reply to the client itself
+  const toMachine = [nft.hasLabel(EXPOSED), nft.notOutput(OWN_DEVICES), nft.goTo(TO_MACHINE)];
+  return [...(hasExposed ? [toMachine] : []), ...inRange, [published, nft.snat(family)]];
 }
 
 /** Masquerades after the nat rules of iptables and firewalld, so that those come first. */
@@ -122,6 +126,7 @@ export function masqueradeRules(options: MasqueradeOptions): TableContent {
           ...rule,
         ]),
   );
+  const masquerading = translations(masqueradePorts, map, nft.masquerade);
   return {
     sets: [map],
     chains: [
@@ -137,8 +142,9 @@ export function masqueradeRules(options: MasqueradeOptions): TableContent {
       },
       {
         name: 'leaving',
-        rules: [[nft.jump(UNMASQUERADED)], ...own, ...translations(masqueradePorts, map, nft.masquerade)],
+        rules: [[nft.jump(UNMASQUERADED)], ...own, ...masquerading],
       },
+      ...(options.hasExposed ? [{ name: TO_MACHINE, rules: masquerading }] : []),
       { name: UNMASQUERADED, rules: exceptions.map((rule) => [...rule, nft.accept]) },
     ],
   };

@@ -1,17 +1,20 @@
 /** Keeps weir's tables in nf_tables. */
+import { familyOf } from '../../base/index.ts';
 import type { Family } from '../../base/index.ts';
 import { hasIpv6, NftTable, removeNftTable } from '../../kernel/index.ts';
-import type { Chain, TableContent } from '../../kernel/index.ts';
+import type { Chain } from '../../kernel/index.ts';
 import type { Frontend } from '../service/frontend.ts';
+import { ExposedRules } from './exposed-rules.ts';
 import { TABLE } from './marks.ts';
 import { tableOf } from './tables.ts';
-import type { HostFacts } from './tables.ts';
+import type { HostFacts, TablePorts } from './tables.ts';
 
 /** Methods throw KernelError. */
 export class OwnTables {
   /** The families for which the kernel has refused the chains for input. */
   readonly withoutInput = new Set<Family>();
   readonly #tables = new Map<Family, NftTable>([[4, new NftTable({ family: 'ip', table: TABLE })]]);
+  readonly #exposed = { 4: new ExposedRules(4), 6: new ExposedRules(6) };
 
   constructor() {
     if (hasIpv6()) this.#tables.set(6, new NftTable({ family: 'ip6', table: TABLE }));
@@ -23,22 +26,36 @@ export class OwnTables {
     return tables.reduce((rest, { commits }) => rest - commits, tables[0]!.generation());
   }
 
+  /** Replaces node ports and ports on external addresses. The next write includes them. Does not throw. */
+  expose(before: readonly Frontend[], now: readonly Frontend[]): void {
+    for (const frontend of before) this.#exposed[familyOf(frontend.address)].put(frontend, false);
+    for (const frontend of now) this.#exposed[familyOf(frontend.address)].put(frontend, true);
+  }
+
   /** Writes what has changed since the last call. */
   update(facts: HostFacts, frontends: readonly Frontend[]): void {
-    for (const [family, table] of this.#tables)
-      table.update(tableOf(family, facts, frontends, !this.withoutInput.has(family)));
+    for (const [family, table] of this.#tables) {
+      const ports = this.#portsOf(family, facts, frontends);
+      table.update(tableOf(family, facts, ports, !this.withoutInput.has(family)));
+      this.#exposed[family].settle();
+    }
   }
 
   /** Writes what differs from the kernel's tables. Returns whether they were not as last written. */
   repair(facts: HostFacts, frontends: readonly Frontend[], chains: readonly Chain[]): boolean {
     const results = [...this.#tables].map(([family, table]) => {
-      const content = (takesInput: boolean): TableContent => tableOf(family, facts, frontends, takesInput);
+      const ports = this.#portsOf(family, facts, frontends);
+      const write = (takesInput: boolean): boolean => {
+        const wasDamaged = table.repair(tableOf(family, facts, ports, takesInput), chains);
+        this.#exposed[family].settle();
+        return wasDamaged;
+      };
       try {
-        const wasDamaged = table.repair(content(true), chains);
+        const wasDamaged = write(true);
         this.withoutInput.delete(family);
         return wasDamaged;
       } catch {
-        const wasDamaged = table.repair(content(false), chains);
+        const wasDamaged = write(false);
         const isKnown = this.withoutInput.has(family);
         this.withoutInput.add(family);
         return wasDamaged || !isKnown;
@@ -49,6 +66,10 @@ export class OwnTables {
 
   close(): void {
     for (const table of this.#tables.values()) table.close();
+  }
+
+  #portsOf(family: Family, { hasExposed }: HostFacts, frontends: readonly Frontend[]): TablePorts {
+    return { frontends, exposed: hasExposed ? this.#exposed[family].content() : undefined };
   }
 }
 

@@ -19,7 +19,8 @@ export interface PortOptions {
 
 /** The sets with all published ports. */
 const PORTS = 'published-ports';
-const LINK_LOCAL = parseCidr('fe80::/10');
+/** The client has a link-local IPv6 address, which is valid only on its link. */
+export const FROM_LINK = nft.within(nft.SOURCE, parseCidr('fe80::/10'));
 /** The ICMP message about a packet that is too large. */
 const TOO_BIG = { 4: [nft.protocol(1), nft.icmpType(3)], 6: [nft.protocol(58), nft.icmpType(2)] } as const;
 
@@ -61,7 +62,7 @@ export function translationRules(options: PortOptions, isDirect: boolean): Table
         name: 'prerouting',
         base: { hook: 'prerouting', type: 'nat', priority: -95 },
         rules: [
-          ...(family === 6 ? [[nft.within(nft.SOURCE, LINK_LOCAL), nft.accept]] : []),
+          ...(family === 6 ? [[FROM_LINK, nft.accept]] : []),
           ...onDevices(devices, [nft.isLocal(nft.DESTINATION), nft.goTo('published')]),
         ],
       },

@@ -61,13 +61,45 @@ export function clientFields({ address, affinitySeconds }: Frontend): nft.Field[
   return affinitySeconds ? [client] : [client, nft.SOURCE_PORT];
 }
 
-export function serviceChain(service: Frontend): NftChain {
-  const total = service.targets.reduce((sum, { weight }) => sum + weight, 0);
+/** Returns each target with the condition that selects it, if that of no earlier one has. */
+function choicesOf({ targets, protocol }: Frontend, fields: readonly nft.Field[]): [Target, nft.Rule][] {
+  const total = targets.reduce((sum, { weight }) => sum + weight, 0);
   let below = 0;
-  const chosen = service.targets.map((target) => {
+  return targets.map((target) => {
     below += target.weight;
-    const condition = below < total ? nft.hashed(clientFields(service), below, total) : [];
-    return [nft.protocol(service.protocol), condition, nft.dnat(target)];
+    return [target, [nft.protocol(protocol), below < total ? nft.hashed(fields, below, total) : []]];
   });
+}
+
+/** Returns the chain for a frontend with affinity whose backends may be no containers. Each new connection renews it. */
+export function keepingChain(service: Frontend): NftChain {
+  const lead = ([target, condition]: [Target, nft.Rule]): nft.Rule[] => [
+    // a rule ends where the set is full
+    [...condition, nft.remember(clientsOf(service, target), service.affinitySeconds ?? 0)],
+    [...condition, nft.dnat(target)],
+  ];
+  const kept = service.targets.map((target): [Target, nft.Rule] => [
+    target,
+    [nft.protocol(service.protocol), nft.inSet(clientsOf(service, target))],
+  ]);
+  const chosen = choicesOf(service, [nft.SOURCE[familyOf(service.address)], nft.SOURCE_PORT]);
+  return { name: `keeping-${nameOf(service)}`, rules: [...kept, ...chosen].flatMap(lead) };
+}
+
+/** Returns the chain that lets only the clients in a frontend's source ranges go on to `next`; none if it admits all. */
+export function sourceChain(frontend: Frontend, next: string): NftChain[] {
+  if (frontend.sourceRanges === undefined) return [];
+  const ranges = frontend.sourceRanges
+    .map(parseCidr)
+    .filter(({ family }) => family === familyOf(frontend.address));
+  const rules = [...ranges.map((range) => [nft.within(nft.SOURCE, range), nft.goTo(next)]), [nft.drop]];
+  return [{ name: `sources-${nameOf(frontend)}`, rules }];
+}
+
+export function serviceChain(service: Frontend): NftChain {
+  const chosen = choicesOf(service, clientFields(service)).map(([target, condition]) => [
+    ...condition,
+    nft.dnat(target),
+  ]);
   return { name: `service-${nameOf(service)}`, rules: [...keptRules(service), ...chosen] };
 }

@@ -26,6 +26,10 @@ function keyOf(protocol: number, { address, port }: AddressAndPort): string {
   return `${protocol} ${port} ${address}`;
 }
 
+function byKey(frontends: readonly Frontend[]): Map<string, Frontend> {
+  return new Map(frontends.map((frontend) => [keyOf(frontend.protocol, frontend), frontend]));
+}
+
 function leadsTo({ targets }: Frontend, { address, port }: AddressAndPort): boolean {
   return targets.some((target) => target.address === address && target.port === port);
 }
@@ -35,6 +39,8 @@ export class StaleConnections {
   readonly #tracked: Pick<TrackedConnections, 'delete'>;
   readonly #options: StaleOptions;
   #frontends = new Map<string, Frontend>();
+  /** Node ports and ports on external addresses. */
+  readonly #exposed = new Map<string, Frontend>();
   /** Ports whose entries have to be looked at, by protocol. */
   #pending = new Map<number, Set<number>>();
   /** Addresses of containers that have gone. */
@@ -52,14 +58,26 @@ export class StaleConnections {
   /** Notes the ports that have lost a target, and the new ones for UDP. Returns whether there are any. */
   follow(frontends: readonly Frontend[]): boolean {
     const before = this.#frontends;
-    this.#frontends = new Map(frontends.map((frontend) => [keyOf(frontend.protocol, frontend), frontend]));
+    this.#frontends = byKey(frontends);
+    return this.#compare(before, this.#frontends);
+  }
+
+  /** The same for a change of some node ports and ports on external addresses. */
+  followExposed(former: readonly Frontend[], frontends: readonly Frontend[]): boolean {
+    const [before, after] = [byKey(former), byKey(frontends)];
+    for (const key of before.keys()) this.#exposed.delete(key);
+    for (const [key, frontend] of after) this.#exposed.set(key, frontend);
+    return this.#compare(before, after);
+  }
+
+  #compare(before: ReadonlyMap<string, Frontend>, after: ReadonlyMap<string, Frontend>): boolean {
     const reduced = [...before].filter(([key, { targets, protocol }]) => {
-      const now = this.#frontends.get(key);
+      const now = after.get(key);
       if (now === undefined) return true;
       const drains = now.affinitySeconds !== undefined && protocol !== UDP;
       return !drains && !targets.every((target) => leadsTo(now, target));
     });
-    const opened = [...this.#frontends].filter(
+    const opened = [...after].filter(
       ([key, { protocol }]) => protocol === UDP && !before.get(key)?.targets[0],
     );
     for (const [, { protocol, port }] of [...reduced, ...opened]) this.#note(protocol, port);
@@ -118,14 +136,27 @@ export class StaleConnections {
   #isStale(connection: TrackedConnection, own: ReadonlySet<string>): boolean {
     const { protocol, destination, newDestination, hasLabel } = connection;
     const anywhere = { ...destination, address: ANY[familyOf(destination.address)] };
-    const frontend =
-      this.#frontends.get(keyOf(protocol, destination)) ?? this.#frontends.get(keyOf(protocol, anywhere));
+    const find = (key: string): Frontend | undefined => this.#frontends.get(key) ?? this.#exposed.get(key);
+    const exact = find(keyOf(protocol, destination));
+    const frontend = exact ?? find(keyOf(protocol, anywhere));
+    if (frontend?.isKubernetes && (exact !== undefined || own.has(destination.address)))
+      return this.#hasLeft(connection, frontend);
     if (newDestination === undefined)
       return protocol === UDP && frontend !== undefined && own.has(destination.address);
     if (!hasLabel || (frontend !== undefined && leadsTo(frontend, newDestination))) return false;
     if (frontend?.affinitySeconds === undefined || !this.#isDraining(connection, newDestination)) return true;
     if (protocol === UDP) this.#note(protocol, destination.port);
     return false;
+  }
+
+  /** With Kubernetes' rules, UDP leaves a former backend at once, and the others when its container has gone. */
+  #hasLeft(connection: TrackedConnection, frontend: Frontend): boolean {
+    const { protocol, destination, newDestination, hasLabel } = connection;
+    const { isOurs, isLive } = this.#options;
+    if (!hasLabel) return protocol === UDP && newDestination === undefined;
+    const backend = newDestination ?? destination;
+    if (leadsTo(frontend, backend)) return false;
+    return protocol === UDP || (isOurs(backend.address) && !isLive(backend.address));
   }
 
   /** A former backend keeps its connections. UDP shows no end, so there it keeps them while it replies. */

@@ -6,7 +6,9 @@ import { nft } from '../../kernel/index.ts';
 import type { NftChain, TableContent } from '../../kernel/index.ts';
 import { floatingRules } from '../floating/rules.ts';
 import type { Frontend } from '../service/frontend.ts';
-import { OWN_DEVICES, PUBLISHED, RESTRICTED } from './marks.ts';
+import { exposedRules } from './exposed-hooks.ts';
+import type { ExposedContent } from './exposed-rules.ts';
+import { EXPOSED, OWN_DEVICES, PUBLISHED, RESTRICTED } from './marks.ts';
 import { masqueradeRules, UNMASQUERADED } from './masquerade-rules.ts';
 import type { MasqueradeOptions } from './masquerade-rules.ts';
 import { inputRules, translationRules } from './port-rules.ts';
@@ -34,6 +36,17 @@ export interface HostFacts extends Pick<MasqueradeOptions, 'masqueradePorts' | '
   obeysPolicy: boolean;
   /** The floating addresses. */
   floating: readonly string[];
+  /** Whether there are, or have been, node ports or other public ports with Kubernetes' rules. */
+  hasExposed: boolean;
+  /** Only with these: names of the uplinks that are no bridges. */
+  plainUplinks: readonly string[];
+}
+
+/** The ports of one table. */
+export interface TablePorts {
+  frontends: readonly Frontend[];
+  /** Of the table's family. */
+  exposed: ExposedContent | undefined;
 }
 
 /** The chain that renews the affinity of clients. It is for packets that the host's rules have accepted. */
@@ -93,6 +106,7 @@ function forwardChain(family: Family, facts: HostFacts): NftChain {
   const leave = [nft.input(OWN_DEVICES), nft.goTo('from-containers')];
   const named = namedDevices(facts)?.map((name) => [nft.output(name), ...leave]);
   const bridged = facts.bridges.map((name) => [nft.input(name), nft.output(name), nft.accept]);
+  const exposed = facts.hasExposed ? [[nft.hasLabel(EXPOSED), nft.accept]] : [];
   const closing = {
     4: facts.closesIpv4From.map((name) => [nft.input(name), nft.drop]),
     6: facts.closesIpv6 ? [[nft.drop]] : [],
@@ -103,7 +117,7 @@ function forwardChain(family: Family, facts: HostFacts): NftChain {
     rules: [
       [nft.output(OWN_DEVICES), nft.goTo('to-containers')],
       ...(named ? [...named, [nft.input(OWN_DEVICES), nft.drop]] : [leave]),
-      ...(closing.length > 0 ? [...bridged, ...closing] : []),
+      ...(closing.length > 0 ? [...bridged, ...exposed, ...closing] : []),
     ],
   };
 }
@@ -112,7 +126,7 @@ function forwardChain(family: Family, facts: HostFacts): NftChain {
 export function tableOf(
   family: Family,
   facts: HostFacts,
-  all: readonly Frontend[],
+  { frontends: all, exposed }: TablePorts,
   takesInput = true,
 ): TableContent {
   const ofFamily = all.filter(
@@ -136,6 +150,7 @@ export function tableOf(
       nativeCidrs,
       dockerBridges: dockerBridges(facts),
     }),
+    ...(exposed ? [exposedRules({ ...facts, family, devices }, exposed)] : []),
     ...(takesInput ? [inputRules({ family, frontends, devices })] : []),
   ];
   const affinity = [...translated, ...floating]

@@ -33,6 +33,8 @@ export interface Chain {
 export interface NewFirewallRule {
   input?: string;
   output?: string;
+  /** A bit that the packet's mark must have. */
+  mark?: number;
   /** A verdict, or the bits to set in the packet's mark. */
   action: 'accept' | 'drop' | number;
 }
@@ -51,4 +53,9 @@ export function encodeMarkTarget(bits: number): Buffer {
   data.writeUInt32LE(bits);
   data.writeUInt32LE(bits, 4);
   return data;
+}
+
+/** Returns struct xt_mark_mtinfo1, the data of the match mark in revision 1, with its padding. */
+export function encodeMarkMatch(bit: number): Buffer {
+  return Buffer.concat([encodeMarkTarget(bit), Buffer.alloc(8)]);
 }

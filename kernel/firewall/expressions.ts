@@ -5,7 +5,7 @@
 import { familyOf } from '../../base/index.ts';
 import type { Cidr, Family } from '../../base/index.ts';
 import { bytes, nested, rawAddress, text, u32be, u64be } from '../netlink/attribute.ts';
-import { encodeMarkTarget } from './chain.ts';
+import { encodeMarkMatch, encodeMarkTarget } from './chain.ts';
 
 /** One condition or statement. */
 export type Term = readonly Buffer[];
@@ -212,6 +212,11 @@ function hasBit(key: number, bit: number): Term {
 
 export function hasMark(bit: number): Term {
   return [meta(META.mark), bitwise(word(bit)), compare(word(0), OPERATOR.notEqual)];
+}
+
+/** The same for a table of iptables-nft. */
+export function markMatch(bit: number): Term {
+  return [expression('match', text(1, 'mark'), u32be(2, 1), bytes(3, encodeMarkMatch(bit)))]; // name, revision, data
 }
 
 export const state = (name: keyof typeof STATE): Term => hasBit(CT.state, STATE[name]);

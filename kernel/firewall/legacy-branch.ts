@@ -7,7 +7,7 @@ import { libc, writePointer } from '../ebpf/libbpf.ts';
 import { ERRNO, KernelError } from '../failure.ts';
 import { lockFolder } from '../host/folder-lock.ts';
 import { isContained } from '../host/host-view.ts';
-import { encodeMarkTarget, HOOKS } from './chain.ts';
+import { encodeMarkMatch, encodeMarkTarget, HOOKS } from './chain.ts';
 import type { Branch, Chain, NewFirewallRule } from './chain.ts';
 import {
   callSocket,
@@ -117,9 +117,10 @@ function newChain(table: Table, { name, rules }: Branch, start: number): Block[]
   ];
 }
 
-function newEntry(table: Table, { input, output }: Partial<NewFirewallRule>, target: Buffer): Entry[] {
+function newEntry(table: Table, { input, output, mark }: Partial<NewFirewallRule>, target: Buffer): Entry[] {
   const layout = FAMILIES[table.family];
-  const entry = Buffer.concat([Buffer.alloc(layout.size), target]);
+  const matches = mark === undefined ? [] : [extension('mark', encodeMarkMatch(mark), 1)];
+  const entry = Buffer.concat([Buffer.alloc(layout.size), ...matches, target]);
   for (const [side, device] of [input, output].entries()) {
     if (device === undefined) continue;
     const at = layout.devices + side * DEVICE_NAME;
@@ -143,7 +144,7 @@ function verdictTarget(verdict: number): Buffer {
   return extension('', data);
 }
 
-/** Encodes struct xt_entry_target. */
+/** Encodes struct xt_entry_target or xt_entry_match. */
 function extension(name: string, data: Buffer, revision = 0): Buffer {
   const all = Buffer.concat([Buffer.alloc(TARGET.data), data]);
   all.writeUInt16LE(all.length);

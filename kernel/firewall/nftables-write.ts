@@ -41,10 +41,11 @@ function expressionsOf(rule: nft.Rule): Buffer {
   return nested(RULE.expressions, ...rule.flat());
 }
 
-function iptablesRule({ input, output, action }: NewFirewallRule): nft.Rule {
+function iptablesRule({ input, output, mark, action }: NewFirewallRule): nft.Rule {
   return [
     input === undefined ? [] : nft.input(input),
     output === undefined ? [] : nft.output(output),
+    mark === undefined ? [] : nft.markMatch(mark),
     nft.count,
     typeof action === 'number' ? nft.markTarget(action) : VERDICTS[action],
   ];

@@ -25,6 +25,8 @@ export interface NftSet extends SetKey {
   data?: readonly Field[];
   /** Without them, rules add the elements, each with a timeout. */
   elements?: Elements;
+  /** If `elements` changes in place: the data that each changed key had at the last write. */
+  former?: ReadonlyMap<string, string | undefined>;
   /** Each element begins an interval, or has the data INTERVAL_END and is the first value after one. */
   hasIntervals?: true;
 }
@@ -118,8 +120,9 @@ export function readElements(table: TableName, { name, key, data = [] }: NftSet)
 }
 
 /** Returns the steps that lead from the present elements to those of the set. */
-export function changeElements(set: NftSet, present: Elements): Step[] {
-  const { key, data, elements = present } = set;
+export function changeElements(set: NftSet, written: Elements): Step[] {
+  const { key, data } = set;
+  const [present, elements] = comparedParts(set, written);
   const keyOf = (values: string): Buffer => nested(ELEMENT.key, bytes(1, encode(key, values)));
   const dataOf = (values: string): Buffer[] =>
     data ? [nested(ELEMENT.data, bytes(1, encode(data, values)))] : [];
@@ -131,6 +134,18 @@ export function changeElements(set: NftSet, present: Elements): Step[] {
     nested(1, keyOf(values), ...dataOf(to), ...flagsOf(to)),
   );
   return [...inMessages('deleteElements', set, removed), ...inMessages('newElements', set, added)];
+}
+
+/** Returns the elements that may differ, as they are in the kernel and as they should be. */
+function comparedParts({ elements, former }: NftSet, written: Elements): [Elements, Elements] {
+  if (elements !== undefined && elements !== written) return [written, elements];
+  const [present, wanted] = [new Map<string, string>(), new Map<string, string>()];
+  for (const [key, before] of former ?? []) {
+    const now = written.get(key);
+    if (before !== undefined) present.set(key, before);
+    if (now !== undefined) wanted.set(key, now);
+  }
+  return [present, wanted];
 }
 
 function difference(some: Elements, others: Elements): [string, string][] {

@@ -69,10 +69,11 @@ export class NftTable {
   /** Writes what has changed since the last call. */
   update(content: TableContent): void {
     const steps = this.#steps(content);
-    if (steps.length === 0) return;
-    commit(this.#open(), this.#name, [['newTable', FLAG.create], ...steps]);
-    this.commits++;
-    this.#handle ??= this.#readHandle();
+    if (steps.length > 0) {
+      commit(this.#open(), this.#name, [['newTable', FLAG.create], ...steps]);
+      this.commits++;
+      this.#handle ??= this.#readHandle();
+    }
     this.#chains = new Map(content.chains.map((chain) => [chain.name, chain]));
     this.#sets = new Map(content.sets.map(({ name, elements = NOTHING }) => [name, elements]));
   }
@@ -145,7 +146,7 @@ export class NftTable {
   #steps({ sets, chains }: TableContent): Step[] {
     const changed = chains.filter((chain) => {
       const before = this.#chains.get(chain.name);
-      return before === undefined || !bytesOf(before).equals(bytesOf(chain));
+      return before === undefined || (before !== chain && !bytesOf(before).equals(bytesOf(chain)));
     });
     const formerChains = missingIn(chains, this.#chains);
     return [

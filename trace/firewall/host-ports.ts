@@ -8,7 +8,11 @@ export const isWildcard = (address: string): boolean => address === '0.0.0.0' ||
 export const isLoopback = (address: string): boolean => /^(127\.|::1$)/.test(address);
 
 export function frontendsOf({ datapath }: Pick<TraceSources, 'datapath'>): Frontend[] {
-  return [...datapath.services.frontends(), ...datapath.balancer.frontends()];
+  return [
+    ...datapath.services.frontends(),
+    ...datapath.balancer.frontends(),
+    ...datapath.balancer.nodePorts(),
+  ];
 }
 
 export function hasPort(

@@ -24,6 +24,7 @@ enum ipcache_flag {
 	IPCACHE_REMOTE = 8,	/* a container of another host, whose address is `tunnel` */
 	IPCACHE_NAMED = 16,	/* an external address to which a DNS name of the policy has resolved */
 	IPCACHE_FLOATING = 32,	/* a floating address: the host's, but only for ping and its own ports */
+	IPCACHE_REFUSING = 64,	/* with IPCACHE_SERVICE: no route refuses the host's sockets on the other ports */
 };
 
 /* BPF_MAP_TYPE_LPM_TRIE requires the prefix length first. For an IPv4 prefix of n bits it is 96 + n. */
@@ -92,14 +93,6 @@ static __always_inline bool is_other_host(const struct addr *address)
 	const struct ipcache_entry *entry = ipcache_lookup(address);
 
 	return entry && entry->identity == IDENTITY_REMOTE_NODE;
-}
-
-/* Whether an address is that of a service or a floating one. Ports that are published on all addresses are not on these. */
-static __always_inline bool has_own_ports(const struct addr *address)
-{
-	const struct ipcache_entry *entry = ipcache_lookup(address);
-
-	return entry && (entry->flags & (IPCACHE_SERVICE | IPCACHE_FLOATING));
 }
 
 static __always_inline bool identity_is_world(__u32 identity)

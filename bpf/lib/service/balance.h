@@ -83,9 +83,10 @@ static __always_inline bool balance_is_open(const struct nat_entry *entry)
 
 /*
  * Replaces the flow's destination by the backend of its connection, or of the client if the service has affinity.
- * Returns whether one is stored that can be used: a backend that takes no new connections keeps its existing ones.
+ * Returns whether one is stored that can be used: a backend that takes no new connections keeps its existing ones,
+ * without TCP only if it `drains`.
  */
-__noinline int balance_continue(__u32 has_affinity)
+__noinline int balance_continue(__u32 has_affinity, __u32 drains)
 {
 	struct context *context = context_get();
 	const struct nat_entry *entry;
@@ -101,7 +102,8 @@ __noinline int balance_continue(__u32 has_affinity)
 	entry = bpf_map_lookup_elem(&weir_balance, &key);
 	/* a new connection needs a backend that takes new ones; other flows continue while they have an entry */
 	if (entry && !resumed && (entry->expires < tick_now() || !balance_is_open(entry)) &&
-	    (packet->protocol == IPPROTO_TCP || balance_fit(context, &entry->address, entry->port) != FIT_CONNECTED))
+	    (packet->protocol == IPPROTO_TCP || (!drains && !balance_is_open(entry)) ||
+	     balance_fit(context, &entry->address, entry->port) != FIT_CONNECTED))
 		entry = 0;
 	if (!entry && has_affinity) {
 		key.remote_port = 0;

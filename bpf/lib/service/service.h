@@ -15,7 +15,9 @@ struct service_key {
 };
 
 enum service_flag {
-	SERVICE_BALANCED = 1, /* the backends are in weir_backend; `address` only specifies their family */
+	SERVICE_BALANCED = 1,	/* the backends are in weir_backend; `address` only specifies their family */
+	SERVICE_KUBERNETES = 2, /* `isKubernetes` in balanced-port.ts */
+	SERVICE_EXTERNAL = 4,	/* the address need not be the host's (external.h) */
 };
 
 struct service {
@@ -34,12 +36,12 @@ static __always_inline __u32 service_near_slots(const struct service *service)
 	return service->slots - bpf_ntohs(service->port);
 }
 
-/* Returns the same, or the number of all slots if this host has no backend. */
+/* Returns the same, or the number of all slots if this host has no backend or does not prefer its own. */
 static __always_inline __u32 service_nearest_slots(const struct service *service)
 {
 	const __u32 near = service_near_slots(service);
 
-	return near ? near : service->slots;
+	return near && !(service->flags & SERVICE_KUBERNETES) ? near : service->slots;
 }
 
 /* A published port needs an entry for IPv4 and one for IPv6, so 16,384 ports fit. */

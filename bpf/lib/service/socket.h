@@ -180,36 +180,63 @@ static __always_inline bool socket_target(const struct service *service, struct 
 	return true;
 }
 
+enum socket_result { SOCKET_UNCHANGED, SOCKET_CHANGED, SOCKET_DENIED };
+
 /*
- * Replaces `address` and `port` if the socket sends to a published port or to a service, and returns whether it does.
- * Stores the socket's original destination for replies.
+ * Refuses a socket for which there is no backend. TCP is led to port 0 of the host, where nothing can listen, so that it gets
+ * ECONNREFUSED. A UDP socket would stay connected to that port.
  */
-static __always_inline bool socket_resolve(struct bpf_sock_addr *ctx, struct addr *address, __be16 *port)
+static __always_inline enum socket_result socket_refuse(const struct bpf_sock_addr *ctx, struct addr *address,
+							__be16 *port)
+{
+	if (ctx->protocol != IPPROTO_TCP)
+		return SOCKET_DENIED;
+	if (addr_is4(address))
+		address->word[3] = bpf_htonl(0x7f000001);
+	else
+		*address = (struct addr){ .word = { 0, 0, 0, bpf_htonl(1) } };
+	*port = 0;
+	return SOCKET_CHANGED;
+}
+
+/*
+ * Replaces `address` and `port` if the socket sends to a published port or to a service. Stores the socket's original
+ * destination for replies.
+ */
+static __always_inline enum socket_result socket_resolve(struct bpf_sock_addr *ctx, struct addr *address, __be16 *port)
 {
 	struct peer_key key = { .socket = bpf_get_socket_cookie(ctx) };
 	struct peer peer = { .address = *address, .port = *port };
 	const struct service *service;
+	const struct ipcache_entry *entry;
 	bool is_exact;
+	__u16 flags;
 
 	if (!socket_is_host(ctx))
-		return false;
-	is_exact = has_own_ports(address);
+		return SOCKET_UNCHANGED;
+	entry = ipcache_lookup(address);
+	flags = entry ? entry->flags : 0;
+	/* ports that are published on all addresses are not on these */
+	is_exact = flags & (IPCACHE_SERVICE | IPCACHE_FLOATING);
 	service = service_find(address, *port, ctx->protocol, is_exact);
-	if (!service || !(is_exact || is_local_address(address)))
-		return false;
+	if (!service)
+		return flags & IPCACHE_REFUSING ? socket_refuse(ctx, address, port) : SOCKET_UNCHANGED;
+	if (!is_exact && !(service->flags & SERVICE_EXTERNAL) && !is_local_address(address))
+		return SOCKET_UNCHANGED;
 	if (addr_is4(&service->address) == addr_is4(address)) {
 		if (!socket_target(service, ctx, address, port))
-			return false;
+			return service->flags & SERVICE_KUBERNETES ? socket_refuse(ctx, address, port)
+								   : SOCKET_UNCHANGED;
 	} else if (addr_is_link_local6(address)) {
 		/* a container without IPv6 is reached through from_loopback, which has no link-local addresses */
 		*address = (struct addr){ .word = { 0, 0, 0, bpf_htonl(1) } };
 	} else {
-		return false;
+		return SOCKET_UNCHANGED;
 	}
 	key.address = *address;
 	key.port = *port;
 	bpf_map_update_elem(&weir_peer, &key, &peer, BPF_ANY);
-	return true;
+	return SOCKET_CHANGED;
 }
 
 /* Replaces a container's address by the published one that the socket uses for it. Returns whether there is one. */
@@ -239,16 +266,23 @@ static __always_inline bool socket_is_refused(struct bpf_sock_addr *ctx, const s
 	       is_other_host(address);
 }
 
+static __always_inline enum socket_result socket_translate(struct bpf_sock_addr *ctx, struct addr *address,
+							   __be16 *port)
+{
+	if (socket_is_refused(ctx, address))
+		return SOCKET_DENIED;
+	return docker_dns_replace(ctx, address, port) ? SOCKET_CHANGED : socket_resolve(ctx, address, port);
+}
+
 static __always_inline int socket_translate4(struct bpf_sock_addr *ctx)
 {
 	struct addr address = addr_from4(ctx->user_ip4);
 	__be16 port = ctx->user_port;
+	const enum socket_result result = socket_translate(ctx, &address, &port);
 
-	if (socket_is_refused(ctx, &address))
-		return SOCKET_REFUSE;
-	if (docker_dns_replace(ctx, &address, &port) || socket_resolve(ctx, &address, &port))
+	if (result == SOCKET_CHANGED)
 		socket_rewrite4(ctx, &address, port);
-	return SOCKET_PROCEED;
+	return result == SOCKET_DENIED ? SOCKET_REFUSE : SOCKET_PROCEED;
 }
 
 /* An IPv6 socket uses IPv4-mapped addresses for IPv4, as the maps do. */
@@ -256,12 +290,11 @@ static __always_inline int socket_translate6(struct bpf_sock_addr *ctx)
 {
 	struct addr address = socket_address6(ctx);
 	__be16 port = ctx->user_port;
+	const enum socket_result result = socket_translate(ctx, &address, &port);
 
-	if (socket_is_refused(ctx, &address))
-		return SOCKET_REFUSE;
-	if (docker_dns_replace(ctx, &address, &port) || socket_resolve(ctx, &address, &port))
+	if (result == SOCKET_CHANGED)
 		socket_rewrite6(ctx, &address, port);
-	return SOCKET_PROCEED;
+	return result == SOCKET_DENIED ? SOCKET_REFUSE : SOCKET_PROCEED;
 }
 
 static __always_inline int socket_reverse4(struct bpf_sock_addr *ctx)

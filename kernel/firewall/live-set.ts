@@ -1,0 +1,29 @@
+/** A large set of nf_tables that changes in place. Writing it takes time only for the elements that have changed. */
+import type { Field } from './expressions.ts';
+import type { NftSet } from './sets.ts';
+
+export class LiveSet implements NftSet {
+  readonly name: string;
+  readonly key: readonly Field[];
+  readonly data?: readonly Field[];
+  readonly elements = new Map<string, string>();
+  readonly former = new Map<string, string | undefined>();
+
+  constructor({ name, key, data }: Pick<NftSet, 'name' | 'key' | 'data'>) {
+    this.name = name;
+    this.key = key;
+    if (data !== undefined) this.data = data;
+  }
+
+  /** Without data, removes the element. */
+  put(key: string, data: string | undefined): void {
+    if (!this.former.has(key)) this.former.set(key, this.elements.get(key));
+    if (data === undefined) this.elements.delete(key);
+    else this.elements.set(key, data);
+  }
+
+  /** Call it after each successful write of its table. */
+  settle(): void {
+    this.former.clear();
+  }
+}
