@@ -1364,6 +1364,7 @@ export const EndpointFlag = {
   ENDPOINT_ROUTED: 4,
   ENDPOINT_REJECTS: 32,
   ENDPOINT_NO_RESOLVER: 64,
+  ENDPOINT_POD: 128,
 } as const;
 
 /** enum gateway_mode */

@@ -91,11 +91,16 @@ export interface Container {
   labels: Record<string, string>;
   /** Keys of labels that configure weir but may come from the image, so they have no effect. Missing if there are none. */
   ignoredLabels?: string[];
-  /** Rules in labels that may come from the image, so they can only restrict. Missing if there are none. */
+  /** Rules that can only restrict: labels that may come from the image, or the annotations of a pod. */
   imageRules?: PolicyTexts;
+  /** Set for a pod of Kubernetes. Its labels get the source `k8s`. */
+  pod?: { uid: string; labels: Record<string, string> };
   /** Names of all networks with which the container is configured, of any driver. */
   networks: string[];
 }
+
+/** The part of a pod's container that follows its object. */
+export type PodFacts = Required<Pick<Container, 'pod' | 'imageRules'>>;
 
 /** The network and the container of an endpoint. */
 export interface EndpointFacts {

@@ -1,6 +1,6 @@
 /** An endpoint connects a container to one weir network. */
 import { UserError } from '../base/index.ts';
-import { RESERVED } from '../identity/index.ts';
+import { POD_NAMESPACE_KEY, POD_SOURCE, RESERVED, WORKLOAD_KEY } from '../identity/index.ts';
 import type { Attachment, Container, EndpointSpec, Owner, PublishedPort } from './contract.ts';
 import type { EndpointRequest, Owned } from './requests.ts';
 
@@ -66,7 +66,7 @@ export interface EndpointView extends Owned {
   network: string;
   containerId: string;
   containerName: string;
-  /** Labels set by Docker Compose; empty for other containers. */
+  /** Labels set by Docker Compose, or the namespace and workload of a pod; empty for other containers. */
   project: string;
   service: string;
   /** Empty if the endpoint does not have this address family. */
@@ -116,8 +116,8 @@ export function viewOf(endpoint: Endpoint, networkName: string): EndpointView {
     network: networkName,
     containerId: container.id,
     containerName: container.name,
-    project: container.labels['com.docker.compose.project'] ?? '',
-    service: container.labels['com.docker.compose.service'] ?? '',
+    project: container.pod?.labels[POD_NAMESPACE_KEY] ?? container.labels['com.docker.compose.project'] ?? '',
+    service: container.pod?.labels[WORKLOAD_KEY] ?? container.labels['com.docker.compose.service'] ?? '',
     ipv4,
     ipv6,
     mac,
@@ -153,6 +153,11 @@ export function sameEndpoint(known: Endpoint, { networkId, addresses }: Endpoint
   const hasSameAddresses = addressesOf(known).join() === addressesOf(addresses).join();
   if (known.networkId === networkId && hasSameAddresses) return known.mac;
   throw new UserError('ENDPOINT_BUSY', `endpoint ${known.key.slice(0, 12)} exists with another address`);
+}
+
+/** Returns what is part of a container's identity only if a rule names it: its name, and keys of a pod's labels. */
+export function namesOf({ name, pod }: Container = UNKNOWN): string[] {
+  return [name, ...Object.keys(pod?.labels ?? {}).map((key) => `${POD_SOURCE}:${key}`)];
 }
 
 /** Adds a network of another driver to a container, or removes it. */

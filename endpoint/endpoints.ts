@@ -10,11 +10,12 @@ import type {
   IdentitySource,
   LabelFilter,
   Membership,
+  PodFacts,
   Records,
   Runtime,
   SandboxRouting,
 } from './contract.ts';
-import { addressesOf, sameEndpoint, setAudit, setNetwork, specOf, viewOf } from './endpoint.ts';
+import { addressesOf, namesOf, sameEndpoint, setAudit, setNetwork, specOf, viewOf } from './endpoint.ts';
 import type { Endpoint, EndpointView } from './endpoint.ts';
 import { EndpointTable } from './table.ts';
 import { ContainerRoutes, type FamilyRouting } from './container-routes.ts';
@@ -219,7 +220,9 @@ export class Endpoints {
 
   /** Updates the identities of containers with these names, because their names became part of them. */
   async updateNames(names: readonly string[]): Promise<void> {
-    const named = this.#table.all().filter(({ container }) => names.includes(container?.name ?? ''));
+    const named = this.#table
+      .all()
+      .filter(({ container }) => namesOf(container).some((name) => names.includes(name)));
     for (const sandbox of sandboxesOf(named)) await this.#updateOwners(sandbox);
   }
 
@@ -229,15 +232,13 @@ export class Endpoints {
   }
 
   /** Changes the name of a container. */
-  async rename(containerId: string, name: string): Promise<void> {
-    for (const endpoint of this.#table.all().filter(({ container }) => container?.id === containerId)) {
-      await this.#calls.run(endpoint.key, async () => {
-        // compared here, because an earlier change of the name may have been waiting
-        const { state, container } = endpoint;
-        if (state !== 'joined' || container === undefined || container.name === name) return;
-        await this.#setContainer(endpoint, { ...container, name });
-      });
-    }
+  rename(containerId: string, name: string): Promise<void> {
+    return this.#change(containerId, (known) => (known.name === name ? undefined : { ...known, name }));
+  }
+
+  /** Changes the labels and rules of a pod. Durable and in effect when it resolves. */
+  relabel(containerId: string, facts: PodFacts): Promise<void> {
+    return this.#change(containerId, (known) => ({ ...known, ...facts }));
   }
 
   /**
@@ -383,6 +384,15 @@ export class Endpoints {
       log.warn('container starts without identity', { endpoint: endpoint.key.slice(0, 12), reason });
       return container;
     }
+  }
+
+  /** `change` gets the container after earlier calls have ended, and returns undefined to leave it as it is. */
+  async #change(containerId: string, change: (known: Container) => Container | undefined): Promise<void> {
+    for (const endpoint of this.#table.all().filter(({ container }) => container?.id === containerId))
+      await this.#calls.run(endpoint.key, async () => {
+        const next = endpoint.state === 'joined' && endpoint.container && change(endpoint.container);
+        if (next) await this.#setContainer(endpoint, next);
+      });
   }
 
   async #setContainer(endpoint: Endpoint, container: Container): Promise<void> {

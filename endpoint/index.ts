@@ -16,6 +16,7 @@ export type {
   Membership,
   NetworkSpec,
   Owner,
+  PodFacts,
   PortRequest,
   PublishedPort,
   Records,

@@ -143,7 +143,7 @@ export class PolicyLabels {
     checkExemptNames([...rules, ...this.rulesOf(own)]);
   }
 
-  /** Whether the name of a container is part of its identity. */
+  /** Whether the name of a container, or a changing label of pods (`k8s:KEY`), is part of identities. */
   hasName(name: string): boolean {
     return this.#names.has(name);
   }

@@ -4,7 +4,7 @@
  * sandbox are updated.
  */
 import { UserError } from '../base/index.ts';
-import { NAME_LABEL, networkLabel, RESERVED } from '../identity/index.ts';
+import { NAME_LABEL, networkLabel, podIdentityLabels, RESERVED } from '../identity/index.ts';
 import { imageRuleLabels, inspectLabels, onlyLabels, rejectsDenied, secretLabels } from '../policy/index.ts';
 import { labelledSecrets } from '../secrets/index.ts';
 import type { EndpointDatapath, IdentitySource, LabelFilter, Owner } from './contract.ts';
@@ -64,6 +64,7 @@ export class Sandboxes {
     const { filter, hasName = () => false } = this.#options;
     return [
       ...filter.identityLabels(container.labels),
+      ...podIdentityLabels(container.pod?.labels ?? {}, hasName),
       ...new Set(names.map(networkLabel)),
       ...imageRuleLabels(container.imageRules ?? {}),
       ...secretLabels(labelledSecrets(container.labels)),
@@ -103,6 +104,7 @@ export class Sandboxes {
       ...(member.audit === true && { audit: true }),
       ...(rejectsDenied(member.container?.labels ?? {}) && { rejectsDenied: true }),
       ...(!isOfDocker(member) && { lacksResolver: true }),
+      ...(member.container?.pod && { isPod: true }),
       ...ownOf(networks.get(member.networkId), labels !== undefined),
     };
     if (sameOwner(member.owner, owner)) return;

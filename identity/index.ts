@@ -28,7 +28,9 @@ export {
 } from './label.ts';
 export { LabelFilter } from './label-filter.ts';
 export {
+  isChangingPodKey,
   isDerivedPodKey,
+  isPodName,
   NAMED_PORT_PREFIX,
   namedPortKey,
   NAMESPACE_LABEL_PREFIX,
@@ -37,5 +39,7 @@ export {
   POD_SOURCE,
   podIdentityLabels,
   SERVICE_ACCOUNT_KEY,
+  WORKLOAD_KEY,
+  WORKLOAD_KIND_KEY,
 } from './pod-labels.ts';
 export { RESERVED, type ReservedName } from './reserved.ts';

@@ -10,3 +10,4 @@ export { View } from './client/view.ts';
 export type { AddressFacts } from './services/addresses.ts';
 export { specialKindOf } from './services/addresses.ts';
 export { Services } from './services/services.ts';
+export { Pods } from './pods/pods.ts';

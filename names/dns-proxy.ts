@@ -50,8 +50,8 @@ export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules
     rulesOf: (client, server) => rules.of(client, server, TCP),
     gatewayOf: (client, server) => gateways.of(client, server),
     resolverOf: (client) => {
-      const groups = object.maps.endpoint.get(client)?.groups ?? [];
-      return (name) => names.resolve(name, groups);
+      const { groups = [], flags = 0 } = object.maps.endpoint.get(client) ?? {};
+      return (name) => names.resolve(name, groups, flags);
     },
     connect: (client, server) => {
       const sandbox = endpoints.sandboxOf(client);

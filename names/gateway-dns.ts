@@ -94,7 +94,9 @@ export class GatewayDns {
     const { datapath, networks } = this.#options;
     if (!networks.list().some(({ gateway4, gateway6 }) => server === gateway4 || server === gateway6))
       return undefined;
-    const all = datapath.endpoints.list().filter(({ owner }) => owner?.lacksResolver === true);
+    const all = datapath.endpoints
+      .list()
+      .filter(({ owner }) => owner?.lacksResolver === true && owner.isPod !== true);
     const endpoint = all.find(({ addresses }) => addresses.includes(client));
     const own = all.filter(({ owner }) => owner?.containerId === endpoint?.owner?.containerId);
     return own.some(({ gateways }) => gateways.includes(server)) ? endpoint : undefined;

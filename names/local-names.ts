@@ -4,6 +4,7 @@
  */
 import type { Subsystem, Task } from '../base/index.ts';
 import type { Endpoint, ServiceName } from '../datapath/index.ts';
+import { isPodName } from '../identity/index.ts';
 import type { NamesOptions } from './options.ts';
 
 /** Time between attempts to read the aliases of a container that Docker has not stored yet, and their number. */
@@ -43,6 +44,8 @@ export class LocalNames {
     const wanted = new Map(this.#endpoints().map((endpoint) => [endpoint, this.#describe(endpoint)]));
     for (const endpoint of new Set([...this.#named.keys(), ...wanted.keys()]))
       this.#replace(endpoint, wanted.get(endpoint));
+    const ofPods = [...wanted].flatMap(([{ owner }, named]) => (owner?.isPod && named ? named.group : []));
+    this.#options.datapath.names.setPodGroups([...new Set(ofPods)].toSorted((a, b) => a - b));
     for (const [key, name] of this.#changed) {
       this.#options.datapath.names.setLocal(name);
       this.#changed.delete(key);
@@ -101,7 +104,9 @@ function isDue({ aliases, attempts }: Named): boolean {
 }
 
 function namesOf({ container, aliases = [], network }: Named): Set<string> {
-  const names = [container, ...aliases].flatMap((name) => [name, `${name}.${network}`]);
+  const names = [container, ...aliases]
+    .filter((name) => !isPodName(name))
+    .flatMap((name) => [name, `${name}.${network}`]);
   return new Set(names.map((name) => name.toLowerCase()));
 }
 

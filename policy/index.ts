@@ -12,6 +12,7 @@
 export {
   checkPolicyLabels,
   checkPolicyTexts,
+  checkRestriction,
   DeclaredRules,
   doubtsAbout,
   imageRuleLabels,

@@ -6,6 +6,7 @@ import { Netlink } from '../../kernel/index.ts';
 import { defineSubsystem, type InputsOf } from '../subsystem.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { endpointsSubsystem } from './endpoints.ts';
+import { kubernetesPodsSubsystem } from './kubernetes-pods.ts';
 import { networksSubsystem } from './networks.ts';
 import { ownNetworksSubsystem } from './own-networks.ts';
 import { readySubsystem } from './ready.ts';
@@ -23,6 +24,7 @@ const NEEDS = [
   endpointsSubsystem,
   ownNetworksSubsystem,
   readySubsystem,
+  kubernetesPodsSubsystem,
 ] as const;
 
 export const cniSubsystem = defineSubsystem({
@@ -38,7 +40,7 @@ export const cniSubsystem = defineSubsystem({
     const unreported = new Unreported(inputs);
     const calls = new CniCalls({
       attachments,
-      workloadOf: (request) => findWorkload(request, config.imageLabels),
+      workloadOf: (request) => findWorkload(request, config.imageLabels, inputs.pods),
       log,
     });
     const socket = new RelaySocket({

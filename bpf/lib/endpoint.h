@@ -17,6 +17,8 @@ enum endpoint_flag {
 	ENDPOINT_REJECTS = 32,	 /* packets that its egress policy denies get a TCP reset or an ICMP error */
 	/* its runtime has no DNS server in the container, so the gateway is one */
 	ENDPOINT_NO_RESOLVER = 64,
+	/* a pod of Kubernetes: the cluster's DNS server answers all names but those below "weir" */
+	ENDPOINT_POD = 128,
 };
 
 struct endpoint {

@@ -4,6 +4,7 @@ import type { ImageLabelsMode } from '../../endpoint/index.ts';
 import type { Workload } from '../attachments/contract.ts';
 import type { CniRequest } from '../protocol/cni-request.ts';
 import { workloadOfArgs, workloadOfNomad } from './args.ts';
+import { type PodSource, workloadOfPod } from './pod.ts';
 import { withContainerd } from '../containerd/connect.ts';
 import { workloadOfContainerd } from '../containerd/workload.ts';
 
@@ -11,11 +12,16 @@ const CNITOOL = /^cnitool-[0-9a-f]{20}$/;
 const CONTAINERD_SOCKET = '/run/containerd/containerd.sock';
 
 /** Rejects with UserError. */
-export async function findWorkload(request: CniRequest, mode: ImageLabelsMode): Promise<Workload> {
+export async function findWorkload(
+  request: CniRequest,
+  mode: ImageLabelsMode,
+  pods?: PodSource,
+): Promise<Workload> {
   const { args, config, containerId } = request;
   const source = config.get('labelSource');
   if (!['', 'runtime', 'args'].includes(source.text())) throw source.invalid('"runtime" or "args"');
   if (args.has('NOMAD_ALLOC_ID')) return workloadOfNomad(request);
+  if (args.has('K8S_POD_NAMESPACE')) return workloadOfPod(request, pods);
   refuseUnsupported(request);
   if (source.text() === 'args' || CNITOOL.test(containerId)) return workloadOfArgs(request);
   const workload = containerId.includes('-') ? await askContainerd(request, mode) : undefined;
@@ -27,10 +33,6 @@ export async function findWorkload(request: CniRequest, mode: ImageLabelsMode): 
 
 /** Podman 4 sends the container's name as that of a pod. */
 function refuseUnsupported({ args }: CniRequest): void {
-  if (args.has('K8S_POD_NAMESPACE'))
-    throw new UserError('CNI_UNSUPPORTED', 'pods of Kubernetes are not supported', {
-      hint: "give kubelet's runtime a folder of CNI configurations without weir's",
-    });
   if (args.has('K8S_POD_NAME'))
     throw new UserError(
       'CNI_UNSUPPORTED',

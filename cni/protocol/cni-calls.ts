@@ -68,7 +68,9 @@ export class CniCalls {
     const network = attachments.network(request.network);
     const workload = await workloadOf(request);
     const attached = await attachments.add({ ...request, ...workload, ports: withHeldPorts(request) });
-    return resultOf(versionOf(config), request, attached, resolverFor(network, workload.dns));
+    // kubelet chooses the DNS settings of a pod
+    const dns = workload.container.pod === undefined ? resolverFor(network, workload.dns) : workload.dns;
+    return resultOf(versionOf(config), request, attached, dns);
   }
 
   #check(call: Call, config: Field): void {

@@ -55,6 +55,8 @@ export interface Owner {
   rejectsDenied?: true;
   /** Whether its runtime has no DNS server in the container, as all but Docker. */
   lacksResolver?: true;
+  /** Whether it is a pod of Kubernetes, which has the DNS server of its cluster. */
+  isPod?: true;
   /** An identity with narrower rules, whose sets of rules on requests open connections may keep. */
   former?: Pick<Owner, 'identity' | 'labels'>;
   /** Whether denials of its policy are only logged. */
@@ -141,12 +143,14 @@ function defined(...addresses: (string | undefined)[]): string[] {
   return addresses.filter((address) => address !== undefined);
 }
 
-function flagsOf({ noWorld, audit, isRouted, isMultihomed, rejectsDenied, lacksResolver }: Owner): number {
+function flagsOf(owner: Owner): number {
+  const { noWorld, audit, isRouted, isMultihomed, rejectsDenied, lacksResolver, isPod } = owner;
   return (
     (noWorld ? EndpointFlag.ENDPOINT_NO_WORLD : 0) |
     (isMultihomed === true ? EndpointFlag.ENDPOINT_MULTIHOMED : 0) |
     (rejectsDenied === true ? EndpointFlag.ENDPOINT_REJECTS : 0) |
-    (lacksResolver === true ? EndpointFlag.ENDPOINT_NO_RESOLVER : 0) |
+    (isPod === true ? EndpointFlag.ENDPOINT_POD : 0) |
+    (lacksResolver === true && isPod !== true ? EndpointFlag.ENDPOINT_NO_RESOLVER : 0) |
     (audit === true ? EndpointFlag.ENDPOINT_AUDIT : 0) |
     (isRouted === true ? EndpointFlag.ENDPOINT_ROUTED : 0)
   );

@@ -3,7 +3,7 @@
  * names below "weir" do not exist; other unknown names are resolved by the host's DNS servers.
  */
 import { BugError, describeError, familyOf, Listeners } from '../../base/index.ts';
-import { nameKeyOffset, nameKeySize } from '../../bpf/index.ts';
+import { EndpointFlag, nameKeyOffset, nameKeySize } from '../../bpf/index.ts';
 import type { Maps, NameEntry, NameKey } from '../../bpf/index.ts';
 
 export interface ServiceName {
@@ -93,6 +93,8 @@ export class Names {
   readonly #local = new Map<string, ServiceName>();
   /** The number of local names in each network group that has some. */
   readonly #localCounts = new Map<number, number>();
+  /** The network groups with pods of this host. */
+  #podGroups: readonly number[] = [];
   #isPaused = false;
   /** "GROUP NAME.NETWORK" → addresses, also of names that are not in the map. */
   readonly #qualified = new Map<string, readonly string[]>();
@@ -114,13 +116,15 @@ export class Names {
 
   /**
    * Returns the addresses of a name, as DNS messages contain it, for a container on networks of these groups: undefined if
-   * the name is not weir's, and null if it does not exist. Same as in bpf/lib/dns/dns.h.
+   * the name is not weir's, and null if it does not exist. `flags` are those of its endpoint. Same as in bpf/lib/dns/dns.h.
    */
-  resolve(name: string, groups: readonly number[]): readonly string[] | null | undefined {
+  resolve(name: string, groups: readonly number[], flags = 0): readonly string[] | null | undefined {
+    const isBelowWeir = name.endsWith(BELOW_WEIR) && name !== BELOW_WEIR;
+    if ((flags & EndpointFlag.ENDPOINT_POD) !== 0 && !isBelowWeir) return undefined;
     if (name.length === 0 || name.length >= MAX_LENGTH) return undefined;
     const [found] = groups.flatMap((group) => this.#map.get({ group, name }) ?? []);
     if (found !== undefined) return [found.ip4, found.ip6].filter((address) => !UNSPECIFIED.has(address));
-    return name.endsWith(BELOW_WEIR) && name !== BELOW_WEIR ? null : undefined;
+    return isBelowWeir ? null : undefined;
   }
 
   /** Returns the addresses of all reachable containers of other hosts for NAME.NETWORK; undefined if none has the name. */
@@ -188,6 +192,17 @@ export class Names {
     this.#update(name, before === 0 || count === 0);
   }
 
+  /** Sets the network groups with pods. Pods have no names here, and resolve those of containers as NAME.weir. */
+  setPodGroups(groups: readonly number[]): void {
+    if (groups.join() === this.#podGroups.join()) return;
+    this.#podGroups = groups;
+    if (!this.#isPaused) this.#attempt(() => this.#write());
+  }
+
+  #hasDomain(group: number): boolean {
+    return this.#localCounts.has(group) || this.#podGroups.includes(group);
+  }
+
   #update(name: GroupName, hasGroupChanged: boolean): void {
     if (this.#isPaused) return;
     // the first name of a network group needs an entry for the root, too
@@ -200,7 +215,7 @@ export class Names {
 
   /** A resolver appends its search domains only to a name without dots before it tries the name itself. */
   #formsOf({ name, group }: GroupName): GroupName[] {
-    const hasDomain = this.#localCounts.has(group) && !name.includes('.');
+    const hasDomain = this.#hasDomain(group) && !name.includes('.');
     return (hasDomain ? [name, name + DOMAIN] : [name]).map((form) => ({ name: form, group }));
   }
 
@@ -209,7 +224,7 @@ export class Names {
     const found = [this.#local, this.#remote].flatMap((names) => names.get(keyOf({ name, group })) ?? []);
     if (found.length > 0) return found.flatMap(({ addresses }) => addresses);
     const short = { name: name.slice(0, name.indexOf('.')), group };
-    const isForm = name === short.name + DOMAIN && this.#localCounts.has(group);
+    const isForm = name === short.name + DOMAIN && this.#hasDomain(group);
     return isForm ? this.#addressesOf(short) : undefined;
   }
 

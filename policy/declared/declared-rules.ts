@@ -111,6 +111,16 @@ export function checkPolicyTexts(texts: PolicyTexts, what: string, presets?: Pre
   }
 }
 
+/** Checks a list that can only restrict, as `checkPolicyTexts` does. It also refuses one that is too large for that. */
+export function checkRestriction(direction: Direction, text: string, what: string, presets?: Presets): void {
+  checkPolicyTexts({ [direction]: text }, what, presets);
+  if (isTooLarge(itemsOrNone(text, direction, { presets })))
+    throw invalidItem(
+      `${what} ${POLICY_KEYS[direction]} has too many peers and ports`,
+      'write a policy instead',
+    );
+}
+
 /** Returns a line for each item in the labels of a container that is valid, but probably means something else. */
 export function doubtsAbout(labels: Readonly<Record<string, string>>): string[] {
   return DIRECTIONS.flatMap((direction) => {

@@ -26,6 +26,8 @@ const DNS_NAME = /^([-a-z0-9_*]+\.)+[-a-z0-9_*]+\.?$/i;
 const LIKE_ADDRESS = /^([\d.]+|\d+\.[-\d.*]+)(\/\d*)?$/;
 const OF_PROJECT = /^([-\w.]+)@([-\w.]+)$/;
 const ON_NETWORK = new RegExp(`^${NETWORK_LABEL}=([^+]+)\\+([^+]*[@=].*)$`);
+/** The values of a pod's labels contain no plus sign. */
+const OF_PODS = /^(k8s:[^+=]+=[^+]*)\+(k8s:[^+=]+=.*)$/;
 const LAST_PORT = 65_535;
 
 /** Labels that hold the name of a service. */
@@ -102,17 +104,28 @@ function parsePeer(text: string, stack?: string): PeerItem {
   );
 }
 
-/** Reads `key=value` and `SERVICE@PROJECT`, also after `weir:network=NAME+`. */
+/** Reads `key=value` and `SERVICE@PROJECT`, also after `weir:network=NAME+`, and labels of pods joined by `+`. */
 function selectorOf(text: string): LabelSelector {
   const [, network, peer] = ON_NETWORK.exec(text) ?? [];
   if (network !== undefined && peer !== undefined)
     return { matchLabels: { ...selectorOf(peer).matchLabels, [NETWORK_LABEL]: network } };
+  const [, first, others] = OF_PODS.exec(text) ?? [];
+  if (first !== undefined && others !== undefined) return bothOf(selectorOf(first), selectorOf(others));
   const [, service, project] = OF_PROJECT.exec(text) ?? [];
   if (service !== undefined && project !== undefined)
     return { matchLabels: { [SERVICE_LABELS[0]]: service, [PROJECT_LABEL]: project } };
   if (/^[^=]*!=/.test(text)) throw invalidItem('"!=" is not supported', 'list the peers that are allowed');
   const { source, key, value } = parseLabel(text, 'any');
   return { matchLabels: { [source === 'any' ? key : `${source}:${key}`]: value } };
+}
+
+function bothOf(
+  { matchLabels: first = {} }: LabelSelector,
+  { matchLabels: second = {} }: LabelSelector,
+): LabelSelector {
+  const twice = Object.keys(first).find((key) => Object.hasOwn(second, key));
+  if (twice !== undefined) throw invalidItem(`${twice} is there twice`, 'write an item for each value');
+  return { matchLabels: { ...first, ...second } };
 }
 
 /** A name is that of a Compose or Swarm service, or of a container. */

@@ -7,6 +7,7 @@ import { members } from './shape.ts';
 const OPERATORS: readonly Operator[] = ['In', 'NotIn', 'Exists', 'DoesNotExist'];
 const NAME = /^[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$/;
 const PREFIX = /^[A-Za-z0-9]([-A-Za-z0-9.]{0,251}[A-Za-z0-9])?$/;
+const POD_NAME = /^[-a-z0-9]{1,63}\/[-a-z0-9.]{1,253}$/;
 /** Network names that Docker accepts. */
 const NETWORK_NAME = /^[A-Za-z0-9][A-Za-z0-9_.-]{0,254}$/;
 
@@ -105,7 +106,7 @@ function readKey(text: string): Label | undefined {
 function parseValue(field: Field, { source, key }: Label): string {
   const value = field.text();
   if (source === 'weir' && key === 'network') return parseNetworkName(field);
-  if (isLabelValue(value)) return value;
+  if (isLabelValue(value) || (`${source}:${key}` === NAME_LABEL && POD_NAME.test(value))) return value;
   return field.fail(
     `${quote(value)} is not a valid label value`,
     'write at most 63 letters, digits, - _ . that start and end with a letter or digit',

@@ -1,6 +1,6 @@
 /** Reports how many endpoints each rule selects, and warns about likely mistakes. Warnings never change a verdict. */
 import { cidrContains, parseCidr } from '../../base/index.ts';
-import { NAME_LABEL } from '../../identity/index.ts';
+import { isChangingPodKey, POD_SOURCE, NAME_LABEL } from '../../identity/index.ts';
 import { clusterDnsOf } from '../resolve/cluster-dns.ts';
 import type { CompiledPolicy, CompiledRule } from '../resolve/compile.ts';
 import { authenticationWarnings } from './authentication-warnings.ts';
@@ -103,10 +103,15 @@ export function labelKeysOf(rules: readonly Rule[]): string[] {
   return [...new Set(keys)];
 }
 
-/** Returns the container names by which rules select subjects and peers. */
+/** Returns the container names by which rules select subjects and peers, and the changing labels of pods as `k8s:KEY`. */
 export function containerNamesIn(rules: readonly Rule[]): string[] {
   const named = rules.flatMap(selectorsOf).flatMap(requirementsOf);
-  return named.flatMap(({ name, values }) => (name === NAME_LABEL ? [...values] : []));
+  return named.flatMap(({ name, values }) => (name === NAME_LABEL ? [...values] : changingKeyOf(name)));
+}
+
+function changingKeyOf(name: string): string[] {
+  const key = /^(?:any|k8s):(.*)$/.exec(name)?.[1];
+  return key !== undefined && isChangingPodKey(key) ? [`${POD_SOURCE}:${key}`] : [];
 }
 
 function selectorsOf(rule: Rule): LabelSelector[] {

@@ -1,6 +1,7 @@
 /** Names of containers on other hosts: their own, their aliases and their Compose service, each also as NAME.NETWORK. */
 import { describeError } from '../../base/index.ts';
 import type { ServiceName } from '../../datapath/index.ts';
+import { isPodName } from '../../identity/index.ts';
 import type { ClusterContainersOptions } from './options.ts';
 import type { SharedContainer } from './shared-container.ts';
 
@@ -75,6 +76,7 @@ export class RemoteNames {
  * label but not the alias, and must not get the connections of the service.
  */
 function shortNamesOf({ name, aliases, labels }: SharedContainer): string[] {
+  if (isPodName(name)) return [];
   if (aliases !== undefined) return [name, ...aliases];
   const service = labels.find((label) => label.startsWith(COMPOSE_SERVICE));
   return service === undefined ? [name] : [name, service.slice(COMPOSE_SERVICE.length)];

@@ -82,7 +82,8 @@ static __always_inline bool proxy_has_names(const struct context *context)
 {
 	struct dns_buffers *buffers = dns_buffers_get();
 
-	if (!buffers)
+	/* the connections of a pod to the cluster's DNS server do not depend on the agent */
+	if (!buffers || (context->source.flags & ENDPOINT_POD))
 		return false;
 	__builtin_memset(&buffers->key, 0, sizeof(buffers->key));
 	return name_find(&buffers->key, context->source.groups);

@@ -381,6 +381,8 @@ static __noinline int dns_answer(struct __sk_buff *skb)
 	if (!dns_load(skb, l4, &buffers->query, length) || !dns_is_query(header))
 		return DNS_NOT_ANSWERED;
 	name = dns_name_measure();
+	if ((context->source.flags & ENDPOINT_POD) && !(name & DNS_BELOW_WEIR))
+		return DNS_NOT_ANSWERED;
 	if (!dns_key_fill(skb, l4 + DNS_QUESTION, &buffers->key, name & 0xff))
 		return DNS_NOT_ANSWERED;
 	end = l4 + DNS_QUESTION + (name & 0xff) + sizeof(question);

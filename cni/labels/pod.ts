@@ -1,0 +1,30 @@
+/** Pods of Kubernetes, whose labels the API server has. */
+import { UserError } from '../../base/index.ts';
+import type { Container, PodFacts } from '../../endpoint/index.ts';
+import type { Workload } from '../attachments/contract.ts';
+import type { CniRequest } from '../protocol/cni-request.ts';
+
+export interface PodSource {
+  /** Rejects with UserError if the pod must not start. */
+  find(pod: { namespace: string; name: string; uid: string }): Promise<PodFacts & Pick<Container, 'name'>>;
+}
+
+/** `pods` is undefined on a host that is no node. A pod has no labels that configure weir, and no aliases. */
+export async function workloadOfPod(request: CniRequest, pods: PodSource | undefined): Promise<Workload> {
+  const { containerId: id, network, dns, args } = request;
+  if (pods === undefined)
+    throw new UserError('CNI_UNSUPPORTED', 'this host is no node of Kubernetes, so it cannot start pods', {
+      hint: "run `weir kubernetes install`, or give kubelet's runtime a folder of CNI configurations without weir's",
+    });
+  const found = await pods.find({
+    namespace: args.get('K8S_POD_NAMESPACE') ?? '',
+    name: args.get('K8S_POD_NAME') ?? '',
+    uid: args.get('K8S_POD_UID') ?? '',
+  });
+  return {
+    runtime: 'kubernetes',
+    container: { id, labels: {}, networks: [network], ...found },
+    aliases: [],
+    dns,
+  };
+}

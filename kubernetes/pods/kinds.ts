@@ -1,0 +1,110 @@
+/** What weir keeps of this node's pods, and of namespaces. */
+import { isUnknownLabel, meantLabels } from '../../base/index.ts';
+import type { Kind } from '../client/collection.ts';
+
+type Labels = Record<string, string>;
+
+export interface NamedPort {
+  name: string;
+  protocol: string;
+  number: number;
+}
+
+export interface Pod {
+  uid: string;
+  /** Set for the mirror of a static pod: the UID by which kubelet knows it. */
+  staticUid?: string;
+  nodeName: string;
+  serviceAccount: string;
+  labels: Labels;
+  /** Those that are meant for weir. */
+  annotations: Labels;
+  ports: NamedPort[];
+  /** What has created it, such as a Deployment. */
+  workload?: { kind: string; name: string };
+}
+
+export interface Namespace {
+  labels: Labels;
+}
+
+interface Metadata {
+  uid?: string;
+  labels?: Labels;
+  annotations?: Labels;
+  ownerReferences?: { kind: string; name: string; controller?: boolean }[];
+}
+
+interface ContainerObject {
+  restartPolicy?: string;
+  ports?: { name?: string; protocol?: string; containerPort: number }[];
+}
+
+interface PodObject {
+  metadata?: Metadata;
+  spec?: {
+    nodeName?: string;
+    serviceAccountName?: string;
+    containers?: ContainerObject[];
+    initContainers?: ContainerObject[];
+  };
+}
+
+/** Kubernetes appends the minutes since 1970 to the name of a CronJob's Job. */
+const OF_CRON_JOB = /^(.+)-\d{8,9}$/;
+
+export const NAMESPACES: Kind<Namespace> = {
+  name: 'namespaces',
+  path: '/api/v1/namespaces',
+  reduce: (object) => ({ labels: (object as { metadata?: Metadata }).metadata?.labels ?? {} }),
+};
+
+export function podsOfNode(nodeName: string): Kind<Pod> {
+  return {
+    name: 'pods',
+    path: '/api/v1/pods',
+    fieldSelector: `spec.nodeName=${nodeName}`,
+    reduce: reducePod,
+  };
+}
+
+function reducePod(object: unknown): Pod {
+  const { metadata = {}, spec = {} } = object as PodObject;
+  const { uid = '', labels = {}, annotations = {} } = metadata;
+  const isMirror = 'kubernetes.io/config.mirror' in annotations;
+  const staticUid = isMirror ? annotations['kubernetes.io/config.hash'] : undefined;
+  const workload = isMirror ? undefined : workloadOf(metadata);
+  const sidecars = (spec.initContainers ?? []).filter(({ restartPolicy }) => restartPolicy === 'Always');
+  return {
+    uid,
+    ...(staticUid !== undefined && { staticUid }),
+    nodeName: spec.nodeName ?? '',
+    serviceAccount: spec.serviceAccountName ?? '',
+    labels,
+    annotations: Object.fromEntries(Object.entries(annotations).filter(isForWeir)),
+    ports: [...(spec.containers ?? []), ...sidecars].flatMap(namedPortsOf),
+    ...(workload && { workload }),
+  };
+}
+
+function isForWeir([key, value]: [string, string]): boolean {
+  return key.startsWith('weir.') || isUnknownLabel(key) || meantLabels(key, value, () => false).length > 0;
+}
+
+function namedPortsOf({ ports = [] }: ContainerObject): NamedPort[] {
+  return ports.flatMap(({ name, protocol = 'TCP', containerPort: number }) =>
+    name ? { name, protocol, number } : [],
+  );
+}
+
+/** The owner of a ReplicaSet or a Job shows in its name, so these kinds need no watch. */
+function workloadOf({ ownerReferences = [], labels = {} }: Metadata): Pod['workload'] {
+  const owner = ownerReferences.find(({ controller }) => controller === true);
+  if (owner === undefined) return undefined;
+  const { kind, name } = owner;
+  const hash = `-${labels['pod-template-hash']}`;
+  if (kind === 'ReplicaSet' && name.endsWith(hash))
+    return { kind: 'Deployment', name: name.slice(0, -hash.length) };
+  const cronJob = kind === 'Job' ? OF_CRON_JOB.exec(name)?.[1] : undefined;
+  return cronJob === undefined ? { kind, name } : { kind: 'CronJob', name: cronJob };
+}

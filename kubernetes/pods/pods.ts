@@ -1,0 +1,175 @@
+/** Describes the pods of this node as containers, and keeps the running ones in step with their objects. */
+import { isDeepStrictEqual } from 'node:util';
+import { type api, describeError, Listeners, UserError } from '../../base/index.ts';
+import type { Container, Endpoints, PodFacts } from '../../endpoint/index.ts';
+import type { Presets } from '../../policy/index.ts';
+import type { Collection } from '../client/collection.ts';
+import type { View } from '../client/view.ts';
+import { idleLabelsOf, rulesOfPod } from './annotations.ts';
+import { type Namespace, NAMESPACES, type Pod, podsOfNode } from './kinds.ts';
+import { labelsOfPod } from './labels.ts';
+
+export interface PodsOptions {
+  view: Pick<View, 'watch' | 'event'>;
+  nodeName: string;
+  endpoints: Pick<Endpoints, 'containers' | 'relabel'>;
+  presets: { readonly current: Presets | undefined; refresh(): Promise<void> };
+  /** Whether the rules from the API server are known. */
+  hasPolicy: () => boolean;
+}
+
+/** A pod, as kubelet names it. */
+export interface PodName {
+  namespace: string;
+  name: string;
+  uid: string;
+}
+
+export class Pods {
+  /** Called when `update` may have something to do. */
+  readonly onChange = new Listeners();
+  readonly #options: PodsOptions;
+  readonly #pods: Collection<Pod>;
+  readonly #namespaces: Collection<Namespace>;
+  /** Objects that the API server has sent. Those of the copy on disk may be older than the labels of a container. */
+  readonly #received = new WeakSet<object>();
+  /** Containers whose last change has failed. */
+  readonly #unfinished = new Set<string>();
+  #warnings: string[] = [];
+
+  constructor(options: PodsOptions) {
+    this.#options = options;
+    this.#pods = options.view.watch(podsOfNode(options.nodeName));
+    this.#namespaces = options.view.watch(NAMESPACES);
+    const note = (changes: { now?: object }[]): void => {
+      for (const { now } of changes) if (now !== undefined) this.#received.add(now);
+      this.onChange.emit();
+    };
+    this.#pods.onChange.add(note);
+    this.#namespaces.onChange.add(note);
+  }
+
+  /** Describes a pod that is about to start. Rejects with UserError LABELS_UNKNOWN or POLICY_LABEL_INVALID. */
+  async find(wanted: PodName): Promise<PodFacts & Pick<Container, 'name'>> {
+    const { presets, hasPolicy } = this.#options;
+    const name = keyOf(wanted);
+    const [pod, namespace] = await this.#objectsOf(wanted).catch((cause: unknown) => {
+      throw new UserError('LABELS_UNKNOWN', `cannot find the labels of pod ${name}`, { cause });
+    });
+    if (!hasPolicy())
+      throw new UserError('LABELS_UNKNOWN', `the policy for pod ${name} is not known yet`, {
+        hint: '`weir status` shows what this node cannot read from the API server',
+      });
+    if (pod.annotations['weir.egress']?.includes('@')) await presets.refresh();
+    const [cause] = rulesOfPod(pod, presets.current).mistakes;
+    if (cause !== undefined) throw new UserError('POLICY_LABEL_INVALID', `pod ${name}`, { cause });
+    return { name, ...this.#factsOf(wanted, pod, namespace) };
+  }
+
+  /** Applies changed labels and annotations. A pod whose object is gone keeps its last ones. Can be repeated after a failure. */
+  async update(): Promise<void> {
+    const running = this.#running();
+    for (const id of this.#unfinished) if (!running.has(id)) this.#unfinished.delete(id);
+    const results = await Promise.allSettled([...running.values()].map((each) => this.#updateOne(each)));
+    this.#warnings = [...running.values()].flatMap((each) => this.#warnAbout(nameOf(each)));
+    for (const result of results) if (result.status === 'rejected') throw result.reason;
+  }
+
+  status(): api.Component {
+    const [first, ...others] = this.#warnings;
+    const message = `pods on node ${this.#options.nodeName}: ${this.#running().size}`;
+    if (first === undefined) return { state: 'ok', message };
+    const more = others.length > 0 ? ` (and ${others.length} more)` : '';
+    return { state: 'warning', message: `${message}; ${first}${more}` };
+  }
+
+  #running(): Map<string, Container> {
+    const pods = this.#options.endpoints.containers().filter(({ pod }) => pod !== undefined);
+    return new Map(pods.map((container) => [container.id, container]));
+  }
+
+  async #objectsOf(wanted: PodName): Promise<[Pod, Namespace]> {
+    const { nodeName } = this.#options;
+    if (wanted.uid === '') throw new Error('the runtime sends no K8S_POD_UID');
+    const pod = this.#podOf(wanted) ?? (await this.#pods.fetch(keyOf(wanted)));
+    if (pod === undefined) throw new Error('the API server does not have it');
+    if (!hasUid(pod, wanted.uid))
+      throw new Error(`its UID is ${pod.staticUid ?? pod.uid}, not ${wanted.uid}`);
+    if (pod.nodeName !== nodeName)
+      throw new Error(
+        `it is on node ${JSON.stringify(pod.nodeName)}, and weir was installed for ${nodeName}`,
+      );
+    const namespace =
+      this.#namespaces.get(wanted.namespace) ?? (await this.#namespaces.fetch(wanted.namespace));
+    if (namespace === undefined) throw new Error('the API server does not have its namespace');
+    return [pod, namespace];
+  }
+
+  #podOf(wanted: PodName): Pod | undefined {
+    const pod = this.#pods.get(keyOf(wanted));
+    return pod !== undefined && hasUid(pod, wanted.uid) ? pod : undefined;
+  }
+
+  /** Ignores whether presets exist, so that the list applies again when a missing one is back. */
+  #factsOf({ namespace: namespaceName, uid }: PodName, pod: Pod, namespace: Namespace): PodFacts {
+    return {
+      pod: { uid, labels: labelsOfPod(pod, namespaceName, namespace) },
+      imageRules: rulesOfPod(pod, undefined).rules,
+    };
+  }
+
+  /** Returns undefined if the container needs no change. */
+  #changeOf(container: Container): PodFacts | undefined {
+    const name = nameOf(container);
+    const [pod, namespace] = [this.#podOf(name), this.#namespaces.get(name.namespace)];
+    if (pod === undefined || namespace === undefined) return undefined;
+    const facts = this.#factsOf(name, pod, namespace);
+    const isSame = isDeepStrictEqual(facts, { pod: container.pod, imageRules: container.imageRules });
+    return isSame && !this.#unfinished.has(container.id) ? undefined : facts;
+  }
+
+  async #updateOne(container: Container): Promise<void> {
+    if (this.#changeOf(container) === undefined) return;
+    await this.#confirm(this.#pods, container.name);
+    await this.#confirm(this.#namespaces, nameOf(container).namespace);
+    const facts = this.#changeOf(container);
+    if (facts === undefined) return;
+    this.#unfinished.add(container.id);
+    await this.#options.endpoints.relabel(container.id, facts);
+    this.#unfinished.delete(container.id);
+  }
+
+  async #confirm<T extends object>(collection: Collection<T>, key: string): Promise<void> {
+    const known = collection.get(key);
+    if (known === undefined || this.#received.has(known)) return;
+    await collection.fetch(key);
+    this.#received.add(collection.get(key) ?? known);
+  }
+
+  /** Returns the mistakes of a running pod, and posts them as Events. */
+  #warnAbout(wanted: PodName): string[] {
+    const { view, presets } = this.#options;
+    const pod = this.#podOf(wanted);
+    if (pod === undefined) return [];
+    const object = { apiVersion: 'v1', kind: 'Pod', ...wanted, uid: pod.uid };
+    const mistakes = rulesOfPod(pod, presets.current).mistakes.map((error) => describeError(error));
+    const idle = idleLabelsOf(pod);
+    for (const message of mistakes) view.event(object, 'InvalidAnnotation', message);
+    for (const message of idle) view.event(object, 'IgnoredLabel', message);
+    return [...mistakes, ...idle].map((message) => `pod ${keyOf(wanted)}: ${message}`);
+  }
+}
+
+function hasUid(pod: Pod, uid: string): boolean {
+  return (pod.staticUid ?? pod.uid) === uid;
+}
+
+/** Is also the name of its container. No other container has a slash in its name. */
+function keyOf({ namespace, name }: PodName): string {
+  return `${namespace}/${name}`;
+}
+
+function nameOf(container: Container): PodName {
+  const [namespace = '', name = ''] = container.name.split('/');
+  return { namespace, name, uid: container.pod?.uid ?? '' };
+}
