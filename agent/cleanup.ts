@@ -24,6 +24,7 @@ import {
 import type { AgentConfig } from './config/config.ts';
 import { USER_SOCKET } from './sandbox/user-socket.ts';
 import { removeDockerSocket } from './subsystems/docker-socket.ts';
+import { kubernetesFolder } from './subsystems/kubernetes.ts';
 
 /** Error codes of rmdir for a folder that is not empty or is a mount point. */
 const NOT_REMOVABLE = new Set(['ENOTEMPTY', 'EEXIST', 'EBUSY']);
@@ -55,6 +56,7 @@ export async function cleanUp(config: AgentConfig): Promise<string[]> {
     for (const path of [pins, config.pluginSocket]) rmSync(path, { recursive: true, force: true });
     await removeDockerSocket(config);
     const plugins = new InstalledFiles(config.stateDir).removeAll();
+    rmSync(kubernetesFolder(config), { recursive: true, force: true });
     removeFiles(
       config.runDir,
       (name) =>

@@ -354,6 +354,45 @@ paths:
           description: The files
           content: { application/json: { schema: { $ref: '#/components/schemas/CniInstallation' } } }
         default: { $ref: '#/components/responses/Error' }
+  /v1/kubernetes:
+    get:
+      operationId: getKubernetes
+      summary: Return what this host is in Kubernetes
+      responses:
+        '200':
+          description: Its role
+          content: { application/json: { schema: { $ref: '#/components/schemas/KubernetesState' } } }
+        default: { $ref: '#/components/responses/Error' }
+    put:
+      operationId: installKubernetes
+      summary: Check and store credentials for Kubernetes, and install the CNI plugin. The agent restarts
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: '#/components/schemas/KubernetesInstallRequest' } } }
+      responses:
+        '200':
+          description: What was installed
+          content: { application/json: { schema: { $ref: '#/components/schemas/KubernetesInstallation' } } }
+        default: { $ref: '#/components/responses/Error' }
+    delete:
+      operationId: uninstallKubernetes
+      summary: Remove the credentials and the CNI configuration. The agent restarts
+      responses:
+        '200':
+          description: What was removed
+          content: { application/json: { schema: { $ref: '#/components/schemas/KubernetesRemoval' } } }
+        default: { $ref: '#/components/responses/Error' }
+  /v1/kubernetes/manifest:
+    get:
+      operationId: getKubernetesManifest
+      summary: Return the objects that Kubernetes needs for weir
+      parameters:
+        - { name: servicesOnly, in: query, schema: { type: boolean, enum: [true] } }
+      responses:
+        '200':
+          description: The objects
+          content: { application/json: { schema: { $ref: '#/components/schemas/KubernetesManifest' } } }
+        default: { $ref: '#/components/responses/Error' }
   /v1/ipam:
     get:
       operationId: listPools
@@ -2014,6 +2053,51 @@ components:
           properties:
             path: { type: string }
             network: { type: string, description: Empty if the file cannot be read }
+    KubernetesState:
+      type: object
+      additionalProperties: false
+      required: [role, isRestarting]
+      properties:
+        role: { type: string, enum: [none, node, services] }
+        nodeName: { type: string }
+        isRestarting: { type: boolean, description: Whether a change waits for the agent's restart }
+    KubernetesManifest:
+      type: object
+      additionalProperties: false
+      required: [yaml]
+      properties:
+        yaml: { type: string, description: For kubectl apply }
+    KubernetesInstallRequest:
+      type: object
+      additionalProperties: false
+      properties:
+        kubeconfig: { type: string, description: "A path on the agent's host, in place of server, ca and token" }
+        server: { type: string }
+        ca: { type: string, description: PEM }
+        token: { type: string }
+        servicesOnly: { type: boolean }
+        nodeName: { type: string }
+        subnets: { type: array, items: { type: string } }
+        binDir: { type: string }
+        confDir: { type: string }
+    KubernetesInstallation:
+      type: object
+      additionalProperties: false
+      required: [server, hasOwnToken, subnets, files, warnings]
+      properties:
+        server: { type: string }
+        nodeName: { type: string }
+        hasOwnToken: { type: boolean, description: Whether the credentials were exchanged for the token of weir's account }
+        subnets: { type: array, items: { type: string } }
+        files: { type: array, items: { $ref: '#/components/schemas/CniFile' } }
+        warnings: { type: array, items: { type: string } }
+    KubernetesRemoval:
+      type: object
+      additionalProperties: false
+      required: [role, removed]
+      properties:
+        role: { type: string, enum: [none, node, services], description: The former one }
+        removed: { type: array, items: { type: string }, description: One line for each file }
     Pool:
       type: object
       additionalProperties: false

@@ -747,6 +747,44 @@ export interface CniInstallation {
     network: string;
   };
 }
+export interface KubernetesState {
+  role: 'none' | 'node' | 'services';
+  nodeName?: string;
+  /** Whether a change waits for the agent's restart */
+  isRestarting: boolean;
+}
+export interface KubernetesManifest {
+  /** For kubectl apply */
+  yaml: string;
+}
+export interface KubernetesInstallRequest {
+  /** A path on the agent's host, in place of server, ca and token */
+  kubeconfig?: string;
+  server?: string;
+  /** PEM */
+  ca?: string;
+  token?: string;
+  servicesOnly?: boolean;
+  nodeName?: string;
+  subnets?: string[];
+  binDir?: string;
+  confDir?: string;
+}
+export interface KubernetesInstallation {
+  server: string;
+  nodeName?: string;
+  /** Whether the credentials were exchanged for the token of weir's account */
+  hasOwnToken: boolean;
+  subnets: string[];
+  files: CniFile[];
+  warnings: string[];
+}
+export interface KubernetesRemoval {
+  /** The former one */
+  role: 'none' | 'node' | 'services';
+  /** One line for each file */
+  removed: string[];
+}
 export interface Pool {
   id: string;
   cidr: string;

@@ -16,6 +16,7 @@ import { addHealth } from './commands/health.ts';
 import { addIdentity } from './commands/identity.ts';
 import { addInventory } from './commands/inventory.ts';
 import type { Io } from './io.ts';
+import { addKubernetes } from './commands/kubernetes.ts';
 import { addKvstore } from './commands/kvstore.ts';
 import { addMonitor } from './commands/monitor.ts';
 import { addBugtool } from './commands/bugtool.ts';
@@ -79,6 +80,7 @@ export function createProgram(context: Context): Command {
   addMetrics(program, context);
   addInventory(program, context);
   addCni(program, context);
+  addKubernetes(program, context);
   addCluster(program, context);
   addBpf(program, context);
   addBugtool(program, context);

@@ -47,10 +47,19 @@ export class OwnNetworks {
    * without changing anything.
    */
   create(spec: DockerNetworkSpec, runtime = OWN_RUNTIME): Promise<Network> {
+    return this.#create(spec, runtime, this.#options);
+  }
+
+  /** Like `create`, but accepts `weir.span=cluster` on a single host. The network spans the host's later cluster. */
+  createBeforeCluster(spec: DockerNetworkSpec): Promise<Network> {
+    return this.#create(spec, OWN_RUNTIME, { ...this.#options, isClustered: true });
+  }
+
+  #create(spec: DockerNetworkSpec, runtime: string, conditions: NetworkConditions): Promise<Network> {
     return this.#change(async () => {
       const { networks, log } = this.#options;
       const { Name: name, Internal: internal } = spec;
-      const { wanted, EnableIPv6, options } = await this.#plan(spec);
+      const { wanted, EnableIPv6, options } = await this.#plan(spec, conditions);
       try {
         const Config: Required<Pick<Subnet, 'Subnet' | 'Gateway'>>[] = [];
         for (const { family, subnet } of wanted) Config.push(await this.#allocate(subnet, family, runtime));
@@ -74,7 +83,7 @@ export class OwnNetworks {
 
   /** Rejects with UserError if the name is taken, or this host cannot have a network with these options. */
   async check(spec: DockerNetworkSpec): Promise<void> {
-    await this.#plan(spec);
+    await this.#plan(spec, this.#options);
   }
 
   /** Removes a network. Idempotent. Rejects with UserError NETWORK_IN_USE if it has containers. */
@@ -122,12 +131,12 @@ export class OwnNetworks {
     return this.#changes.run('', work);
   }
 
-  async #plan(spec: DockerNetworkSpec): Promise<Plan> {
+  async #plan(spec: DockerNetworkSpec, conditions: NetworkConditions): Promise<Plan> {
     this.#requireNewName(spec.Name);
     const wanted = subnetsOf(spec);
     const EnableIPv6 = wanted.some(({ family }) => family === 6);
     const options = networkOptionsOf(spec.Options, { hasIpv6: EnableIPv6, internal: spec.Internal });
-    await requireConditions(options, this.#options);
+    await requireConditions(options, conditions);
     return { wanted, EnableIPv6, options };
   }
 

@@ -5,6 +5,7 @@ import { HostError, silentLog } from '../../base/index.ts';
 import { createApi } from './api.ts';
 import { FIREWALL_CASES } from './firewall.test-support.ts';
 import { FLOATING_CASES } from './floating.test-support.ts';
+import { KUBERNETES_CASES } from './kubernetes.test-support.ts';
 import { NETWORK_CASES } from './networks.test-support.ts';
 import { sampleState } from './sample.test-support.ts';
 import type { AgentState } from './state.ts';
@@ -53,6 +54,7 @@ const CASES: { method: Method; path: string; url?: string; body?: object; status
     ...FIREWALL_CASES,
     ...FLOATING_CASES,
     ...NETWORK_CASES,
+    ...KUBERNETES_CASES,
     { method: 'get', path: '/v1/presets' },
     { method: 'get', path: '/v1/presets/{id}', url: '/v1/presets/npm' },
     { method: 'get', path: '/v1/secrets' },

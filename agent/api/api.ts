@@ -7,6 +7,7 @@ import { blockRoutes } from './block.ts';
 import { authorityRoutes } from './ca.ts';
 import { clusterRoutes, encryptionRoutes } from './cluster.ts';
 import { cniRoutes } from './cni.ts';
+import { kubernetesRoutes } from './kubernetes.ts';
 import { rejectUnknownPath, respondWithError, badRequest } from './error.ts';
 import { firewallRoutes } from './firewall.ts';
 import { floatingRoutes } from './floating.ts';
@@ -358,6 +359,7 @@ export function createApi(state: AgentState, { log, audit }: { log: Log; audit?:
   sandboxRoutes(app, state);
   networkRoutes(app, state);
   cniRoutes(app, state);
+  kubernetesRoutes(app, state.kubernetes);
   serviceRoutes(app, state);
   floatingRoutes(app, state.floating);
   secretRoutes(app, state.secrets);

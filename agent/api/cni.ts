@@ -12,7 +12,7 @@ export interface CniCalls {
 const FOLDERS = ['binDir', 'netavarkDir', 'confDir'] as const;
 const VERSIONS = ['0.4.0', '1.0.0', '1.1.0'] as const;
 
-function folderAt(value: unknown, path: string): string {
+export function folderAt(value: unknown, path: string): string {
   const folder = textAt(value, path, 1024);
   if (!/^\/[^\p{Cc}\u2028\u2029]*$/u.test(folder))
     throw badRequest(`${path} must be an absolute path without control characters`);

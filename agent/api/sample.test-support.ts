@@ -7,6 +7,7 @@ import type { Entry, Store } from '../../kvstore/index.ts';
 import type { FlowSink } from '../../observe/index.ts';
 import { firewallSamples } from './firewall.test-support.ts';
 import { SAMPLE_FLOATING } from './floating.test-support.ts';
+import { SAMPLE_KUBERNETES } from './kubernetes.test-support.ts';
 import { SAMPLE_NETWORKS } from './networks.test-support.ts';
 import type { AgentState } from './state.ts';
 
@@ -223,6 +224,7 @@ const inspect: Omit<
     { id: 257, labels: ['container:id=app1', 'weir:network=app-net'], endpoints: 1 },
   ],
   ...SAMPLE_NETWORKS,
+  kubernetes: SAMPLE_KUBERNETES,
   ipam: () => [
     {
       id: 'default',

@@ -11,6 +11,7 @@ import type { BlockCalls } from './block.ts';
 import type { CniCalls } from './cni.ts';
 import type { FirewallCalls } from './firewall.ts';
 import type { FloatingCalls } from './floating.ts';
+import type { KubernetesCalls } from './kubernetes.ts';
 import type { NetworkCalls } from './networks.ts';
 import type { PresetCalls } from './presets.ts';
 import type { Awaitable } from './respond.ts';
@@ -46,6 +47,7 @@ export interface AgentState extends NetworkCalls, CniCalls {
   deletePolicy(which: { labels: string[] } | 'all', options: ChangeOptions): Awaitable<api.Revision>;
   rollback: RollbackCalls;
   firewall: FirewallCalls;
+  kubernetes: KubernetesCalls;
   /** Throws the same errors as `importPolicy`. */
   validatePolicy(files: PolicyFile[]): Awaitable<api.Validation>;
   /** Returns what an import would change. Throws the same errors as `importPolicy`. */

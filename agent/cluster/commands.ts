@@ -49,7 +49,7 @@ import { remainsOf, requireLost, withRecoveryHint } from './recovery.ts';
 import { isUnreadable, openShared, prefixOf, prepare, repeated, SERVER_NAME } from './cluster.ts';
 
 /** Delay before the agent restarts, so that the client gets the response. */
-const RESTART_MS = 100;
+export const RESTART_MS = 100;
 /** Timeout for etcd to answer a new host. */
 const JOIN_MS = 5_000;
 /** Time limit for leaving a cluster that may not answer. */

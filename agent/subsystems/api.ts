@@ -4,6 +4,7 @@ import { createApi } from '../api/api.ts';
 import { openUserSocket } from '../sandbox/user-socket.ts';
 import { floatingCalls } from '../views/floating.ts';
 import { kubernetesServiceCalls } from '../views/kubernetes-services.ts';
+import { kubernetesCalls } from '../views/kubernetes.ts';
 import { networkCalls } from '../views/networks.ts';
 import { createState } from '../views/state.ts';
 import { apiSocket, listening } from './sockets.ts';
@@ -27,6 +28,8 @@ import { hostFlowsSubsystem } from './host-flows.ts';
 import { identitiesSubsystem } from './identities.ts';
 import { identityLabelsSubsystem } from './identity-labels.ts';
 import { kubernetesServicesSubsystem } from './kubernetes-services.ts';
+import { kubernetesNodeSubsystem } from './kubernetes-node.ts';
+import { kubernetesFolder, kubernetesSubsystem } from './kubernetes.ts';
 import { learnedNamesSubsystem } from './learned-names.ts';
 import { metricsSubsystem } from './metrics.ts';
 import { monitorSubsystem } from './monitor.ts';
@@ -70,6 +73,8 @@ export const apiSubsystem = defineSubsystem({
     endpointsSubsystem,
     ownNetworksSubsystem,
     cniFilesSubsystem,
+    kubernetesSubsystem,
+    kubernetesNodeSubsystem,
     monitorSubsystem,
     requestsSubsystem,
     historySubsystem,
@@ -86,11 +91,14 @@ export const apiSubsystem = defineSubsystem({
   open: (inputs) => {
     const { config, log, settings, checks, flowSource, metrics, allows, audit, rollback, firewall } = inputs;
     const state = { ...createState(inputs, settings, checks), ...floatingCalls(inputs) };
+    const networks = networkCalls(inputs);
+    const { createNetwork } = networks;
     const app = createApi(
       {
         ...state,
         ...kubernetesServiceCalls(state, inputs.kubernetesServices),
-        ...networkCalls(inputs),
+        ...networks,
+        kubernetes: kubernetesCalls({ ...inputs, folder: kubernetesFolder(config), createNetwork }),
         flowSource,
         metrics,
         allows,

@@ -12,12 +12,15 @@ export interface KubernetesSettings {
   kubeconfig: string;
   /** Missing on a host that is no node, and only serves Services. */
   nodeName?: string;
+  /** Where the CNI configuration was installed. */
+  confDir?: string;
 }
 
 export interface Kubernetes {
   view: Code.View;
   code: typeof Code;
   nodeName: string | undefined;
+  confDir: string | undefined;
 }
 
 export function kubernetesFolder({ stateDir }: Pick<AgentConfig, 'stateDir'>): string {
@@ -31,11 +34,11 @@ export const kubernetesSubsystem = defineSubsystem({
     const folder = kubernetesFolder(config);
     const settings = readSettings(join(folder, 'settings.json'));
     if (settings === undefined) return { kubernetes: undefined };
-    const { kubeconfig, nodeName } = settings;
+    const { kubeconfig, nodeName, confDir } = settings;
     const code = await import('../../kubernetes/index.ts');
     const view = new code.View({ folder, kubeconfig, nodeName, supervisor, log: log.child('kubernetes') });
     return {
-      kubernetes: { view, code, nodeName },
+      kubernetes: { view, code, nodeName, confDir },
       status: { kubernetes: () => view.status() },
       serve: () => view.start(),
       close: () => view.stop(),

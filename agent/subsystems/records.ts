@@ -7,6 +7,7 @@ import { auditAuditMode } from '../audit/audit-mode.ts';
 import { auditAuthority } from '../audit/authority.ts';
 import { auditBlock } from '../audit/block.ts';
 import { auditCni } from '../audit/cni.ts';
+import { auditKubernetes } from '../audit/kubernetes.ts';
 import { auditFirewallMode } from '../audit/firewall-mode.ts';
 import { auditFloating } from '../audit/floating.ts';
 import { auditClusterCommands, auditMembers } from '../audit/membership.ts';
@@ -73,7 +74,7 @@ export const recordsSubsystem = defineSubsystem({
         ];
         topics.push(...all.map((topic) => topic(inputs, log)), auditAllows(inputs.allows, log));
         topics.push(auditBlock(log));
-        topics.push(auditFloating(log), auditNetworks(log), auditCni(log));
+        topics.push(auditFloating(log), auditNetworks(log), auditCni(log), auditKubernetes(log));
         watches = auditMembers(inputs, log);
         void flowFile?.flush(); // shows in the status at once if the file cannot be written
       },

@@ -98,6 +98,7 @@ interface Sources {
 type OfOtherViews =
   | 'floating'
   | 'installCni'
+  | 'kubernetes'
   | 'createNetwork'
   | 'deleteNetwork'
   | 'deleteService'

@@ -9,7 +9,7 @@ import { type OutputOptions, show, withOutput } from '../output/output.ts';
 
 type InstallOptions = OutputOptions & Omit<api.CniInstallRequest, 'networks'>;
 
-function fileText({ path, change, from }: api.CniFile): string {
+export function fileText({ path, change, from }: api.CniFile): string {
   const moved = from === undefined ? '' : `Renamed ${from} to ${path}\n`;
   if (change === 'none') return moved || `${path} is up to date\n`;
   return (
@@ -28,7 +28,7 @@ function defaultText({ default: first }: api.CniInstallation, networks: string[]
   return networks.includes(first.network) ? `${text}\n` : `${text}; add --default to change that\n`;
 }
 
-function absolute(folder: string): string {
+export function absolute(folder: string): string {
   if (folder === '') throw usage('the name of a folder is empty', 'write a path such as /opt/cni/bin');
   return resolve(folder);
 }

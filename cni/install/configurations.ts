@@ -83,7 +83,7 @@ function choosePaths(
   return paths;
 }
 
-function networkOfName(path: string): string {
+export function networkOfName(path: string): string {
   return basename(path, '.conflist').replace(/^(\d\d-)?weir-/, '');
 }
 

@@ -57,6 +57,14 @@ export class InstalledFiles {
     await this.#save();
   }
 
+  /** Removes one of the files. Resolves to a line about it. */
+  async remove(path: string): Promise<string> {
+    const line = this.#remove(path);
+    this.#hashes.delete(path);
+    await this.#save();
+    return line;
+  }
+
   /** Removes all files, and the folders that weir has created if they are empty. Returns one line for each file. */
   removeAll(): string[] {
     const lines = this.paths().map((path) => this.#remove(path));

@@ -7,6 +7,7 @@ import {
   configurationOf,
   configurationsIn,
   networkIn,
+  networkOfName,
   placeConfigurations,
   type Placement,
 } from './configurations.ts';
@@ -40,12 +41,12 @@ export class Installer {
   }
 
   /** Idempotent. Rejects with UserError before it changes anything, or with HostError CNI_FILE_UNWRITABLE. */
-  install(request: api.CniInstallRequest): Promise<api.CniInstallation> {
+  install(request: api.CniInstallRequest, { hasNetavark = true } = {}): Promise<api.CniInstallation> {
     return this.#change(async (files) => {
       const { cniVersion = CNI_VERSION, default: isDefault = false } = request;
       const [networks, folder] = [[...new Set(request.networks)], resolve(request.confDir ?? CONF_DIR)];
       this.#requirePossible(networks);
-      const programs = this.#programPaths(request);
+      const programs = this.#programPaths(request, hasNetavark);
       for (const path of programs) requireRelay(path);
       const placements = placeConfigurations({ folder, networks, isDefault }, files);
       const result: api.CniFile[] = [];
@@ -62,6 +63,23 @@ export class Installer {
         ...(path !== undefined && { default: { path, network: networkIn(path) ?? '' } }),
       };
     });
+  }
+
+  /** Resolves to one line for each file. The relay stays, because it takes the removals of all networks. */
+  removeConfigurations(network: string): Promise<string[]> {
+    return this.#change(async (files) => {
+      const lines: string[] = [];
+      for (const path of files.paths())
+        if (path.endsWith('.conflist') && networkOfName(path) === network) lines.push(await files.remove(path));
+      return lines;
+    });
+  }
+
+  /** Returns the first configuration of a folder, and whether weir has written it for `network`. */
+  defaultIn(folder: string, network: string): { path: string; isOfWeir: boolean } | undefined {
+    const [path] = configurationsIn(folder);
+    if (path === undefined) return undefined;
+    return { path, isOfWeir: new InstalledFiles(this.#options.stateDir).has(path) && networkIn(path) === network };
   }
 
   /** Replaces the copies of another version of weir. Rejects if they cannot reach this agent. */
@@ -107,13 +125,13 @@ export class Installer {
       });
   }
 
-  #programPaths({ binDir, netavarkDir }: api.CniInstallRequest): string[] {
+  #programPaths({ binDir, netavarkDir }: api.CniInstallRequest, hasNetavark: boolean): string[] {
     const isPackaged =
       existsSync(PACKAGED_NETAVARK) &&
       realpathSync(PACKAGED_NETAVARK) === realpathSync(this.#options.program);
     const folders = [
       ...(binDir === undefined ? [BIN_DIR, ...OTHER_BIN_DIRS.filter((path) => existsSync(path))] : [binDir]),
-      ...(netavarkDir === undefined && isPackaged ? [] : [netavarkDir ?? NETAVARK_DIR]),
+      ...(!hasNetavark || (netavarkDir === undefined && isPackaged) ? [] : [netavarkDir ?? NETAVARK_DIR]),
     ];
     return [...new Set(folders.map((folder) => join(folder, NAME)))];
   }

@@ -137,6 +137,17 @@ export class LabKubernetes {
     writeFileSync(join(folder, 'settings.json'), JSON.stringify({ kubeconfig: this.kubeconfig, nodeName }));
   }
 
+  /** Returns the flags of `weir kubernetes install` for the token of one of weir's accounts. Needs the controllers. */
+  async flagsOfAccount(name: string): Promise<string[]> {
+    const token = await until(`account ${name} has a token`, async () => {
+      const secret = await this.request('GET', `/api/v1/namespaces/kube-system/secrets/${name}`);
+      return (JSON.parse(secret) as { data?: { token?: string } }).data?.token;
+    });
+    const file = join(this.folder, `${name}.token`);
+    writeFileSync(file, Buffer.from(token, 'base64'));
+    return ['--server', this.server, '--ca-file', join(this.folder, 'ca.crt'), '--token-file', file];
+  }
+
   /** Returns the last lines of a program's output. */
   log(name: 'etcd' | 'api-server' | 'controllers' | 'scheduler'): string {
     return readFileSync(join(this.folder, `${name}.log`), 'utf8')
