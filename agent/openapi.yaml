@@ -2071,7 +2071,8 @@ components:
       type: object
       additionalProperties: false
       properties:
-        kubeconfig: { type: string, description: "A path on the agent's host, in place of server, ca and token" }
+        kubeconfig:
+          { type: string, description: "A path on the agent's host, in place of server, ca and token" }
         server: { type: string }
         ca: { type: string, description: PEM }
         token: { type: string }
@@ -2087,7 +2088,11 @@ components:
       properties:
         server: { type: string }
         nodeName: { type: string }
-        hasOwnToken: { type: boolean, description: Whether the credentials were exchanged for the token of weir's account }
+        hasOwnToken:
+          {
+            type: boolean,
+            description: Whether the credentials were exchanged for the token of weir's account,
+          }
         subnets: { type: array, items: { type: string } }
         files: { type: array, items: { $ref: '#/components/schemas/CniFile' } }
         warnings: { type: array, items: { type: string } }

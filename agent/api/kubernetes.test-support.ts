@@ -4,7 +4,13 @@ import type { KubernetesCalls } from './kubernetes.ts';
 export const SAMPLE_KUBERNETES: KubernetesCalls = {
   state: () => ({ role: 'node', nodeName: 'node1', isRestarting: false }),
   manifest: (isServicesOnly) => ({ yaml: isServicesOnly ? 'services' : 'node' }),
-  install: ({ server = 'https://api', subnets = [] }) => ({ server, subnets, hasOwnToken: false, files: [], warnings: [] }),
+  install: ({ server = 'https://api', subnets = [] }) => ({
+    server,
+    subnets,
+    hasOwnToken: false,
+    files: [],
+    warnings: [],
+  }),
   uninstall: () => ({ role: 'node', removed: [] }),
 };
 
@@ -13,7 +19,12 @@ const INSTALL = { method: 'put', path } as const;
 
 export const KUBERNETES_CASES = [
   { method: 'get', path, want: { nodeName: 'node1' } },
-  { method: 'get', path: `${path}/manifest`, url: `${path}/manifest?servicesOnly=true`, want: { yaml: 'services' } },
+  {
+    method: 'get',
+    path: `${path}/manifest`,
+    url: `${path}/manifest?servicesOnly=true`,
+    want: { yaml: 'services' },
+  },
   { method: 'delete', path, want: { role: 'node' } },
   { ...INSTALL, body: { kubeconfig: '/k', subnets: ['fd00::/64'] }, want: { subnets: ['fd00::/64'] } },
   { ...INSTALL, body: { kubeconfig: 'k' }, status: 400 },

@@ -22,7 +22,12 @@ const NODE_FIELDS = ['nodeName', 'binDir', 'confDir', 'subnets'] as const;
 
 function requestOf(request: Request): api.KubernetesInstallRequest {
   queryOf(request, []);
-  const body = objectAt(jsonOf(request).value, '$', ['kubeconfig', 'servicesOnly', ...TOKEN_FIELDS, ...NODE_FIELDS]);
+  const body = objectAt(jsonOf(request).value, '$', [
+    'kubeconfig',
+    'servicesOnly',
+    ...TOKEN_FIELDS,
+    ...NODE_FIELDS,
+  ]);
   const has = (key: string): boolean => body[key] !== undefined;
   if (has('kubeconfig') ? TOKEN_FIELDS.some(has) : !TOKEN_FIELDS.every(has))
     throw badRequest('$ needs either kubeconfig, or server, ca and token');
@@ -30,7 +35,9 @@ function requestOf(request: Request): api.KubernetesInstallRequest {
   if (typeof servicesOnly !== 'boolean') throw badRequest('$.servicesOnly must be true or false');
   const ofNode = NODE_FIELDS.find(has);
   if (servicesOnly && ofNode !== undefined) throw badRequest(`$.${ofNode} is not possible with servicesOnly`);
-  const subnets = arrayAt(body['subnets'] ?? [], '$.subnets', 2).map((text, at) => textAt(text, `$.subnets[${at}]`, 64));
+  const subnets = arrayAt(body['subnets'] ?? [], '$.subnets', 2).map((text, at) =>
+    textAt(text, `$.subnets[${at}]`, 64),
+  );
   const result: api.KubernetesInstallRequest = { servicesOnly, subnets };
   for (const key of PATHS) if (has(key)) result[key] = folderAt(body[key], `$.${key}`);
   for (const key of TOKEN_FIELDS) if (has(key)) result[key] = textAt(body[key], `$.${key}`, 32_768);
@@ -44,9 +51,19 @@ export function kubernetesRoutes(app: Express, calls: KubernetesCalls): void {
       queryOf(request, []);
       return call();
     });
-  app.get(PATH, withoutQuery(() => calls.state()));
-  app.put(PATH, smallBody, respond((request) => calls.install(requestOf(request))));
-  app.delete(PATH, withoutQuery(() => calls.uninstall()));
+  app.get(
+    PATH,
+    withoutQuery(() => calls.state()),
+  );
+  app.put(
+    PATH,
+    smallBody,
+    respond((request) => calls.install(requestOf(request))),
+  );
+  app.delete(
+    PATH,
+    withoutQuery(() => calls.uninstall()),
+  );
   app.get(
     `${PATH}/manifest`,
     respond((request) => calls.manifest(flag(queryOf(request, ['servicesOnly']), 'servicesOnly'))),

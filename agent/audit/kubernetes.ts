@@ -7,7 +7,12 @@ export function auditKubernetes(log: AuditLog): Topic {
   const install: Finish = (source, result) => {
     if (result === undefined) return;
     const { server, nodeName, files } = result as api.KubernetesInstallation;
-    log.write(source, { event: 'kubernetes.install', server, nodeName, files: files.map(({ path }) => path) });
+    log.write(source, {
+      event: 'kubernetes.install',
+      server,
+      nodeName,
+      files: files.map(({ path }) => path),
+    });
   };
   const uninstall: Finish = (source, result) => {
     const role = (result as api.KubernetesRemoval | undefined)?.role ?? 'none';

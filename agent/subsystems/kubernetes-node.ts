@@ -15,7 +15,8 @@ export const kubernetesNodeSubsystem = defineSubsystem({
     const kubernetesFacts = (confDir?: string): HostFacts => ({
       hosts: cluster?.nodes.list(),
       network: ownNetworks.named(POD_NETWORK),
-      configuration: confDir === undefined ? undefined : (cniInstaller.defaultIn(confDir, POD_NETWORK) ?? 'none'),
+      configuration:
+        confDir === undefined ? undefined : (cniInstaller.defaultIn(confDir, POD_NETWORK) ?? 'none'),
     });
     const status: Checks = {};
     if (kubernetes !== undefined) {
@@ -23,7 +24,12 @@ export const kubernetesNodeSubsystem = defineSubsystem({
       const watched = nodeName === undefined ? undefined : view.watch(code.NODES);
       status['kubernetes-node'] = () => {
         const nodes = watched?.isKnown === true ? [...watched.entries()].map(([, node]) => node) : undefined;
-        return code.nodeStatus({ ...kubernetesFacts(confDir), nodeName, nodes, kubeProxy: code.findKubeProxy() });
+        return code.nodeStatus({
+          ...kubernetesFacts(confDir),
+          nodeName,
+          nodes,
+          kubeProxy: code.findKubeProxy(),
+        });
       };
     }
     return { kubernetesFacts, status };

@@ -31,7 +31,9 @@ export function kubernetesCalls(parts: Sources): KubernetesCalls {
   const change = <T>(work: () => Promise<T>): Promise<T> =>
     changes.run('', async () => {
       if (isRestarting)
-        throw new UserError('KUBERNETES_IN_USE', 'the agent restarts after another change', { hint: 'try again' });
+        throw new UserError('KUBERNETES_IN_USE', 'the agent restarts after another change', {
+          hint: 'try again',
+        });
       const result = await work();
       isRestarting = true;
       setTimeout(() => parts.restart?.(), RESTART_MS);
@@ -41,7 +43,9 @@ export function kubernetesCalls(parts: Sources): KubernetesCalls {
   const nodeName = parts.kubernetes?.nodeName;
   return {
     state: () => ({ role, ...(nodeName !== undefined && { nodeName }), isRestarting }),
-    manifest: async (isServicesOnly) => ({ yaml: (await load()).manifestOf(isServicesOnly ? 'services' : 'node') }),
+    manifest: async (isServicesOnly) => ({
+      yaml: (await load()).manifestOf(isServicesOnly ? 'services' : 'node'),
+    }),
     install: (request) => change(() => install(parts, request)),
     uninstall: () => (role === 'none' ? { role, removed: [] } : change(() => uninstall(parts))),
   };
@@ -60,7 +64,10 @@ function load(): Promise<typeof import('../../kubernetes/index.ts')> {
   return import('../../kubernetes/index.ts');
 }
 
-async function install(parts: Sources, request: api.KubernetesInstallRequest): Promise<api.KubernetesInstallation> {
+async function install(
+  parts: Sources,
+  request: api.KubernetesInstallRequest,
+): Promise<api.KubernetesInstallation> {
   const host = {
     folder: parts.folder,
     nodeName: parts.kubernetes?.nodeName,
@@ -88,9 +95,13 @@ async function uninstall(parts: Sources): Promise<api.KubernetesRemoval> {
   const role = roleOf(parts);
   const pods = endpoints.list().filter((each) => each.network === POD_NETWORK && !isOfDocker(each));
   if (role === 'node' && pods.length > 0)
-    throw new UserError('KUBERNETES_IN_USE', `pods would lose their policy, such as ${pods[0]?.containerName}`, {
-      hint: 'drain this node, and remove the remaining pods with `kubeadm reset` or `crictl rmp --all --force`',
-    });
+    throw new UserError(
+      'KUBERNETES_IN_USE',
+      `pods would lose their policy, such as ${pods[0]?.containerName}`,
+      {
+        hint: 'drain this node, and remove the remaining pods with `kubeadm reset` or `crictl rmp --all --force`',
+      },
+    );
   const removed = role === 'node' ? await cniInstaller.removeConfigurations(POD_NETWORK) : [];
   rmSync(folder, { recursive: true, force: true, maxRetries: 3 });
   return { role, removed: [...removed, `${folder} removed`] };

@@ -53,7 +53,12 @@ async function requestOf(options: InstallOptions): Promise<api.KubernetesInstall
   if ((server ?? caFile ?? tokenFile) === undefined) return undefined;
   if (server === undefined || caFile === undefined || tokenFile === undefined)
     throw usage('--server, --ca-file and --token-file belong together', 'give all three, or --kubeconfig');
-  return { ...settings, server, ca: await read('--ca-file', caFile), token: await read('--token-file', tokenFile) };
+  return {
+    ...settings,
+    server,
+    ca: await read('--ca-file', caFile),
+    token: await read('--token-file', tokenFile),
+  };
 }
 
 function nextSteps({ servicesOnly }: InstallOptions): string {
@@ -74,7 +79,9 @@ The agent stores only the token of its own service account. For a host that shou
 function installedText(result: api.KubernetesInstallation): string {
   const { server, nodeName, subnets, files, hasOwnToken, warnings } = result;
   const lines = [
-    hasOwnToken ? "Stored the token of weir's service account, not the given credentials" : 'Stored the credentials',
+    hasOwnToken
+      ? "Stored the token of weir's service account, not the given credentials"
+      : 'Stored the credentials',
     nodeName === undefined
       ? `This host serves the Services of ${server} now`
       : `This host is node ${nodeName} of ${server} now; new pods get addresses of ${subnets.join(', ')}`,
@@ -89,33 +96,42 @@ function addInstall(group: Command, context: Context): void {
     .command('install')
     .description('print the objects for kubectl apply; with credentials, also make this host a node')
     .addOption(
-      new Option('--kubeconfig <file>', "API server and credentials; an administrator's are not stored").conflicts([
-        'server',
-        'caFile',
-        'tokenFile',
-      ]),
+      new Option(
+        '--kubeconfig <file>',
+        "API server and credentials; an administrator's are not stored",
+      ).conflicts(['server', 'caFile', 'tokenFile']),
     )
     .option('--server <url>', 'address of the API server, not its ClusterIP')
     .option('--ca-file <file>', "certificate of the cluster's authority")
     .option('--token-file <file>', "token of weir's service account")
     .option('--node-name <name>', 'name of this node (default: the node with an address of this host)')
-    .option('--subnet <cidr>', 'for all pods; once for IPv4 and once for IPv6 (default: 10.244.0.0/16)', collect)
-    .option('--bin-dir <folder>', 'for CNI plugins (default: /opt/cni/bin, and /usr/lib/cni if it exists)', absolute)
+    .option(
+      '--subnet <cidr>',
+      'for all pods; once for IPv4 and once for IPv6 (default: 10.244.0.0/16)',
+      collect,
+    )
+    .option(
+      '--bin-dir <folder>',
+      'for CNI plugins (default: /opt/cni/bin, and /usr/lib/cni if it exists)',
+      absolute,
+    )
     .option('--conf-dir <folder>', 'for CNI configurations (default: /etc/cni/net.d)', absolute)
     .addOption(
-      new Option('--services-only', 'for a Docker host that is no node: let its containers use Services').conflicts([
-        'nodeName',
-        'subnet',
-        'binDir',
-        'confDir',
-      ]),
+      new Option(
+        '--services-only',
+        'for a Docker host that is no node: let its containers use Services',
+      ).conflicts(['nodeName', 'subnet', 'binDir', 'confDir']),
     )
     .action(async (options: InstallOptions, command: Command) => {
       const [client, body] = [context.client(command), await requestOf(options)];
       const query = { servicesOnly: options.servicesOnly && 'true' };
       io.out((await client.get<api.KubernetesManifest>(`${PATH}/manifest`, query)).yaml);
       if (body === undefined) return io.err(nextSteps(options));
-      const result = await client.call<api.KubernetesInstallation>(PATH, { method: 'PUT', body, outcomeHint });
+      const result = await client.call<api.KubernetesInstallation>(PATH, {
+        method: 'PUT',
+        body,
+        outcomeHint,
+      });
       await restarted(client);
       io.err(installedText(result));
     });
@@ -129,7 +145,10 @@ export function addKubernetes(program: Command, context: Context): void {
     .description('remove the credentials and the CNI configuration; fails while this host has pods')
     .action(async (_options: object, command: Command) => {
       const client = context.client(command);
-      const { role, removed } = await client.call<api.KubernetesRemoval>(PATH, { method: 'DELETE', outcomeHint });
+      const { role, removed } = await client.call<api.KubernetesRemoval>(PATH, {
+        method: 'DELETE',
+        outcomeHint,
+      });
       if (role === 'none') return context.io.out('This host does not use Kubernetes\n');
       await restarted(client);
       context.io.out(removed.map((line) => `${printable(line)}\n`).join(''));

@@ -70,7 +70,8 @@ export class Installer {
     return this.#change(async (files) => {
       const lines: string[] = [];
       for (const path of files.paths())
-        if (path.endsWith('.conflist') && networkOfName(path) === network) lines.push(await files.remove(path));
+        if (path.endsWith('.conflist') && networkOfName(path) === network)
+          lines.push(await files.remove(path));
       return lines;
     });
   }
@@ -79,7 +80,10 @@ export class Installer {
   defaultIn(folder: string, network: string): { path: string; isOfWeir: boolean } | undefined {
     const [path] = configurationsIn(folder);
     if (path === undefined) return undefined;
-    return { path, isOfWeir: new InstalledFiles(this.#options.stateDir).has(path) && networkIn(path) === network };
+    return {
+      path,
+      isOfWeir: new InstalledFiles(this.#options.stateDir).has(path) && networkIn(path) === network,
+    };
   }
 
   /** Replaces the copies of another version of weir. Rejects if they cannot reach this agent. */

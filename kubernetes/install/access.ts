@@ -91,9 +91,13 @@ async function requirePermissions(credentials: Credentials, role: Role): Promise
 }
 
 function isClusterIp({ origin }: URL): UserError {
-  return new UserError('KUBERNETES_UNREACHABLE', `${origin} is a ClusterIP, which works only after weir has started`, {
-    hint: REAL_ADDRESS,
-  });
+  return new UserError(
+    'KUBERNETES_UNREACHABLE',
+    `${origin} is a ClusterIP, which works only after weir has started`,
+    {
+      hint: REAL_ADDRESS,
+    },
+  );
 }
 
 function failureOf(error: unknown, { origin }: URL): UserError {

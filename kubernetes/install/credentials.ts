@@ -4,7 +4,12 @@ import { type api, UserError } from '../../base/index.ts';
 import { type Credentials, readKubeconfig } from '../client/kubeconfig.ts';
 
 /** Throws UserError KUBECONFIG_INVALID. */
-export function credentialsIn({ kubeconfig, server = '', ca = '', token = '' }: api.KubernetesInstallRequest): Credentials {
+export function credentialsIn({
+  kubeconfig,
+  server = '',
+  ca = '',
+  token = '',
+}: api.KubernetesInstallRequest): Credentials {
   if (kubeconfig !== undefined) return readKubeconfig(kubeconfig);
   const url = URL.canParse(server) ? new URL(server) : undefined;
   if (url?.protocol !== 'https:' || url.username + url.password + url.search + url.hash !== '')

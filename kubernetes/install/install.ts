@@ -30,8 +30,12 @@ export async function install(
   const isNode = request.servicesOnly !== true;
   const access = await checkAccess(given, isNode ? 'node' : 'services');
   const { credentials, nodes } = access;
-  const addresses = Object.values(networkInterfaces()).flatMap((all = []) => all.map(({ address }) => address));
-  const nodeName = isNode ? chooseNodeName(nodes, { name: hostname(), addresses }, request.nodeName) : undefined;
+  const addresses = Object.values(networkInterfaces()).flatMap((all = []) =>
+    all.map(({ address }) => address),
+  );
+  const nodeName = isNode
+    ? chooseNodeName(nodes, { name: hostname(), addresses }, request.nodeName)
+    : undefined;
   requireSameNode(host.nodeName, nodeName);
   const { files = [], default: first } = isNode ? await installPlugin(host, request, access) : {};
   const confDir = first && dirname(first.path);
@@ -71,7 +75,11 @@ async function store(folder: string, credentials: string, settings: object): Pro
   const kubeconfig = join(folder, 'kubeconfig');
   mkdirSync(folder, { recursive: true, mode: 0o700 });
   await writeDurably(kubeconfig, credentials, 0o600);
-  await writeDurably(join(folder, 'settings.json'), `${JSON.stringify({ kubeconfig, ...settings })}\n`, 0o600);
+  await writeDurably(
+    join(folder, 'settings.json'),
+    `${JSON.stringify({ kubeconfig, ...settings })}\n`,
+    0o600,
+  );
 }
 
 function missingLoopback(files: readonly api.CniFile[]): string[] {

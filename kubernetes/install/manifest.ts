@@ -14,7 +14,9 @@ export function manifestOf(role: Role): string {
     definitionOf('CiliumClusterwideNetworkPolicy', 'Cluster', 'ccnp'),
   ];
   const objects = [...accountOf(role), ...(role === 'node' ? definitions : [])];
-  return objects.map((object) => `---\n${yaml().stringify(object, { aliasDuplicateObjects: false })}`).join('');
+  return objects
+    .map((object) => `---\n${yaml().stringify(object, { aliasDuplicateObjects: false })}`)
+    .join('');
 }
 
 /** Returns the command that creates the objects. */
@@ -25,7 +27,11 @@ export function applyCommand(role: Role): string {
 function accountOf(role: Role): object[] {
   const name = ACCOUNTS[role];
   const account = { name, namespace: ACCOUNT_NAMESPACE };
-  const rules = PERMISSIONS[role].map(({ group, resources, verbs }) => ({ apiGroups: [group], resources, verbs }));
+  const rules = PERMISSIONS[role].map(({ group, resources, verbs }) => ({
+    apiGroups: [group],
+    resources,
+    verbs,
+  }));
   return [
     { apiVersion: 'v1', kind: 'ServiceAccount', metadata: account },
     {

@@ -14,20 +14,31 @@ export function planNetwork(
 ): api.NetworkSpec | undefined {
   const wanted = given.map((text) => parseCidr(text).text);
   if (present !== undefined && !wanted.every((subnet) => present.includes(subnet)))
-    throw new UserError('SUBNET_INVALID', `network ${POD_NETWORK} exists already, with ${present.join(', ')}`, {
-      hint: `leave out --subnet, or remove all pods and run: weir network delete ${POD_NETWORK}`,
-    });
-  const subnets = present ?? (wanted.some((subnet) => familyOf(subnet) === 4) ? wanted : [DEFAULT_SUBNET, ...wanted]);
+    throw new UserError(
+      'SUBNET_INVALID',
+      `network ${POD_NETWORK} exists already, with ${present.join(', ')}`,
+      {
+        hint: `leave out --subnet, or remove all pods and run: weir network delete ${POD_NETWORK}`,
+      },
+    );
+  const subnets =
+    present ?? (wanted.some((subnet) => familyOf(subnet) === 4) ? wanted : [DEFAULT_SUBNET, ...wanted]);
   const taken = [
     ...clusterIps.map((address) => ({ address, owner: 'a Service' })),
-    ...nodes.flatMap(({ name, addresses }) => addresses.map((address) => ({ address, owner: `node ${name}` }))),
+    ...nodes.flatMap(({ name, addresses }) =>
+      addresses.map((address) => ({ address, owner: `node ${name}` })),
+    ),
   ];
   for (const subnet of subnets) {
     const found = taken.find(({ address }) => cidrContains(parseCidr(subnet), address));
     if (found !== undefined)
-      throw new UserError('SUBNET_INVALID', `the pods' subnet ${subnet} contains ${found.address} of ${found.owner}`, {
-        hint: 'choose another one with --subnet',
-      });
+      throw new UserError(
+        'SUBNET_INVALID',
+        `the pods' subnet ${subnet} contains ${found.address} of ${found.owner}`,
+        {
+          hint: 'choose another one with --subnet',
+        },
+      );
   }
   return present === undefined ? specOf(subnets) : undefined;
 }

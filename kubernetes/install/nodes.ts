@@ -10,7 +10,10 @@ export interface KubernetesNode {
 
 interface NodeObject {
   metadata: { name: string };
-  status?: { addresses?: { type: string; address: string }[]; conditions?: { type: string; status: string }[] };
+  status?: {
+    addresses?: { type: string; address: string }[];
+    conditions?: { type: string; status: string }[];
+  };
 }
 
 export const NODES: Kind<KubernetesNode> = {
@@ -37,7 +40,9 @@ export function chooseNodeName(
   host: { name: string; addresses: readonly string[] },
   given: string | undefined,
 ): string {
-  const own = nodes.flatMap(({ name, addresses }) => (addresses.some((each) => host.addresses.includes(each)) ? name : []));
+  const own = nodes.flatMap(({ name, addresses }) =>
+    addresses.some((each) => host.addresses.includes(each)) ? name : [],
+  );
   const name = given ?? (own.length === 1 ? own[0] : undefined) ?? host.name.toLowerCase();
   const refuse = (message: string): UserError =>
     new UserError('KUBERNETES_NODE_NAME', message, {
@@ -52,5 +57,7 @@ export function chooseNodeName(
   if (node === undefined) throw refuse(`Kubernetes has no node ${name}`);
   // kubelet reports no address until a cloud provider has initialized the node
   if (node.addresses.length === 0 && own.length === 0) return name;
-  throw refuse(`node ${name} is another host${node.addresses.length > 0 ? `, at ${node.addresses.join(', ')}` : ''}`);
+  throw refuse(
+    `node ${name} is another host${node.addresses.length > 0 ? `, at ${node.addresses.join(', ')}` : ''}`,
+  );
 }

@@ -21,6 +21,9 @@ export const PERMISSIONS: Record<Role, Permission[]> = {
   node: [
     ...OF_SERVICES,
     { group: '', resources: ['pods', 'namespaces'], verbs: ['get', ...FOLLOW] },
+    // a LoadBalancer gets its floating address
+    { group: '', resources: ['services'], verbs: ['get'] },
+    { group: '', resources: ['services/status'], verbs: ['patch'] },
     { group: '', resources: ['nodes'], verbs: FOLLOW },
     { group: '', resources: ['events'], verbs: ['create'] },
     { group: 'networking.k8s.io', resources: ['networkpolicies'], verbs: FOLLOW },

@@ -41,7 +41,10 @@ export function nodeStatus(facts: NodeFacts): api.Component {
 export function problemsOf(facts: NodeFacts): Problem[] {
   const { kubeProxy, nodeName } = facts;
   const checks = nodeName === undefined ? [wayToPods] : [network, configuration, ownNode, otherNodes];
-  const problems = [kubeProxy === undefined ? undefined : failure(kubeProxy), ...checks.map((check) => check(facts))];
+  const problems = [
+    kubeProxy === undefined ? undefined : failure(kubeProxy),
+    ...checks.map((check) => check(facts)),
+  ];
   return problems.filter((problem) => problem !== undefined);
 }
 
@@ -51,11 +54,14 @@ function failure(message: string): Problem {
 
 function wayToPods(facts: NodeFacts): Problem | undefined {
   if (facts.hosts !== undefined && facts.network?.isSpanned === true) return undefined;
-  return failure("this host cannot reach pods: run `weir cluster join` with a token of a node's `weir cluster token`");
+  return failure(
+    "this host cannot reach pods: run `weir cluster join` with a token of a node's `weir cluster token`",
+  );
 }
 
 function network(facts: NodeFacts): Problem | undefined {
-  if (facts.network === undefined) return failure(`no pod can start without the network ${POD_NETWORK}: ${INSTALL}`);
+  if (facts.network === undefined)
+    return failure(`no pod can start without the network ${POD_NETWORK}: ${INSTALL}`);
   if (facts.network.isSpanned === true || (facts.nodes?.length ?? 0) < 2) return undefined;
   return failure(
     `the network ${POD_NETWORK} does not span the cluster: drain this node, run \`weir network delete ${POD_NETWORK}\`, and ${INSTALL}`,

@@ -74,7 +74,9 @@ export class KubeCluster implements AsyncDisposable {
   /** Returns the last lines of the agents and kubelets. */
   logs(): string {
     const agents = this.hosts.map((host, at) => `--- agent ${at + 1}\n${host.agentLog(25)}`);
-    return [...agents, ...this.nodes.map((node) => `--- kubelet ${node.name}\n${node.log('kubelet')}`)].join('\n');
+    return [...agents, ...this.nodes.map((node) => `--- kubelet ${node.name}\n${node.log('kubelet')}`)].join(
+      '\n',
+    );
   }
 
   async #startNodes({ name, nodes, hasDns }: KubeClusterOptions): Promise<void> {
@@ -83,7 +85,9 @@ export class KubeCluster implements AsyncDisposable {
       const { machine } = await this.addHost(`${name}${number}`, true);
       const address = `192.168.80.${number}`;
       this.#kubernetes ??= await LabKubernetes.start(machine, { address, hasControllers: true });
-      this.nodes.push(await LabNode.start(machine, this.kubernetes, { name: `node${number}`, address, binaries }));
+      this.nodes.push(
+        await LabNode.start(machine, this.kubernetes, { name: `node${number}`, address, binaries }),
+      );
     }
   }
 

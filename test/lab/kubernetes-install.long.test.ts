@@ -40,7 +40,10 @@ async function shows(host: LabHost, line: string, wanted: RegExp): Promise<void>
 }
 
 async function addNode(name: string, address: string): Promise<void> {
-  const status = { addresses: [{ type: 'InternalIP', address }], conditions: [{ type: 'Ready', status: 'True' }] };
+  const status = {
+    addresses: [{ type: 'InternalIP', address }],
+    conditions: [{ type: 'Ready', status: 'True' }],
+  };
   await kube.request('POST', '/api/v1/nodes', { metadata: { name }, status });
 }
 
@@ -63,9 +66,15 @@ describe('weir kubernetes install', { skip: NO_KUBERNETES }, () => {
     await kube.apply(await host.weir('kubernetes', 'install', '--services-only'));
     const account = await kube.flagsOfAccount('weir');
     writeFileSync(pathIn(host, 'token'), 'wrong');
-    await refuses(install(host, ...account, '--token-file', pathIn(host, 'token')), /does not accept the credentials/);
+    await refuses(
+      install(host, ...account, '--token-file', pathIn(host, 'token')),
+      /does not accept the credentials/,
+    );
     await refuses(install(host, ...account, '--ca-file', pathIn(host, 'token')), /has no certificate/);
-    await refuses(install(host, ...account, '--server', `https://${ADDRESS}:1`), /ECONNREFUSED.*cluster-info/);
+    await refuses(
+      install(host, ...account, '--server', `https://${ADDRESS}:1`),
+      /ECONNREFUSED.*cluster-info/,
+    );
     await refuses(install(host, ...account, '--server', 'https://127.0.0.1:6443'), /certificate/);
     await refuses(install(host, ...(await kube.flagsOfAccount('weir-services'))), /may not .*pods/);
     await refuses(install(host, ...account, '--node-name', 'other'), /no node other.*--node-name node1/);
@@ -106,7 +115,12 @@ describe('weir kubernetes install', { skip: NO_KUBERNETES }, () => {
     test(`kube-proxy with ${mode} is a failure until its rules are gone`, async (host) => {
       const program = join(KUBE_BIN, 'kube-proxy');
       const flags = [`--kubeconfig=${kube.kubeconfig}`, '--hostname-override=node1', `--proxy-mode=${mode}`];
-      const proxy = host.machine.background([program, ...flags, '--conntrack-max-per-core=0', '--oom-score-adj=0']);
+      const proxy = host.machine.background([
+        program,
+        ...flags,
+        '--conntrack-max-per-core=0',
+        '--oom-score-adj=0',
+      ]);
       proxy.stderr?.resume();
       await shows(host, 'kubernetes-node', /^failure: kube-proxy runs/);
       const rules = ['sh', '-c', 'iptables-save; nft list ruleset'];
@@ -120,7 +134,10 @@ describe('weir kubernetes install', { skip: NO_KUBERNETES }, () => {
 
   test('a second node needs a cluster of weir, and pods keep running when it is created', async (host) => {
     const spec = { nodeName: 'node1', containers: [{ name: 'web', image: 'none' }] };
-    const created = await kube.request('POST', '/api/v1/namespaces/default/pods', { metadata: { name: 'web' }, spec });
+    const created = await kube.request('POST', '/api/v1/namespaces/default/pods', {
+      metadata: { name: 'web' },
+      spec,
+    });
     const { uid } = (JSON.parse(created) as { metadata: { uid: string } }).metadata;
     POD.args = `K8S_POD_NAMESPACE=default;K8S_POD_NAME=web;K8S_POD_UID=${uid}`;
     pod = await CniContainer.create(host.machine, 'web');
@@ -145,7 +162,12 @@ describe('weir kubernetes install', { skip: NO_KUBERNETES }, () => {
     assert.deepEqual(readdirSync(pathIn(host, 'cni/net.d')), []);
     assert.ok(!existsSync(pathIn(host, 'var/lib/weir/kubernetes')));
     assert.doesNotMatch((await host.attemptWeir('status')).stdout, /^kubernetes/im);
-    await host.weir('kubernetes', 'install', '--services-only', ...(await kube.flagsOfAccount('weir-services')));
+    await host.weir(
+      'kubernetes',
+      'install',
+      '--services-only',
+      ...(await kube.flagsOfAccount('weir-services')),
+    );
     await shows(host, 'kubernetes', /^ok/);
     await shows(host, 'kubernetes-node', /^ok: no node/);
     assert.equal((await install(host, '--kubeconfig', kube.kubeconfig)).code, 0);
