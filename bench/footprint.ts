@@ -18,7 +18,7 @@ const KIB_PER_MB = 1024;
 const BYTES_PER_MB = 1024 * 1024;
 const TICKS_PER_SECOND = 100;
 
-function memory(pid: number, field: 'VmRSS' | 'VmHWM'): number {
+export function memory(pid: number, field: 'VmRSS' | 'VmHWM'): number {
   const status = readFileSync(`/proc/${pid}/status`, 'utf8');
   return Number(new RegExp(`^${field}:\\s+(\\d+) kB$`, 'm').exec(status)?.[1]) / KIB_PER_MB;
 }
@@ -49,7 +49,7 @@ async function mapMemory({ host }: Testbed): Promise<Map<string, number>> {
   return sizes;
 }
 
-function row(what: string, unit: string, value: number, bar?: Bar): FigureRow {
+export function row(what: string, unit: string, value: number, bar?: Bar): FigureRow {
   return { what, unit, value: spread([value]), rounds: 1, ...(bar === undefined ? {} : { bar }) };
 }
 

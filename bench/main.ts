@@ -2,6 +2,7 @@
 import { parseArgs } from 'node:util';
 import { describeError } from '../base/index.ts';
 import type { Family } from '../base/index.ts';
+import { NO_KUBERNETES } from '../test/index.ts';
 import type { Bench } from './bench.ts';
 import { betweenHosts } from './between-hosts.ts';
 import { blockImport } from './block-import.ts';
@@ -24,6 +25,8 @@ import { clusterFootprint, footprint } from './footprint.ts';
 import { history } from './history.ts';
 import { hostStack } from './host-stack.ts';
 import { https } from './https.ts';
+import { kubernetesMemory } from './kubernetes/memory.ts';
+import { podStart } from './kubernetes/pod-start.ts';
 import { outsideStream } from './outside-stream.ts';
 import { pluginCalls } from './plugin-calls.ts';
 import { policyImport } from './policy-import.ts';
@@ -74,10 +77,17 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   'policy-size': { run: policySize, rounds: 11 },
   footprint: { run: footprint, rounds: 1 },
   'cluster-footprint': { run: clusterFootprint, rounds: 1 },
+  'kubernetes-pod-start': { run: podStart, rounds: 15 },
+  'kubernetes-memory': { run: kubernetesMemory(1), rounds: 1 },
+  'kubernetes-memory-10': { run: kubernetesMemory(10), rounds: 1 },
 };
+
+/** They run only when they are named. */
+const OF_KUBERNETES = Object.keys(BENCHES).filter((name) => name.startsWith('kubernetes-'));
 
 /** Benchmarks that do not depend on the address family, or use IPv4 from outside. */
 const IPV4_ONLY = new Set([
+  ...OF_KUBERNETES,
   'floating-failover',
   'block-import',
   'block-xdp',
@@ -124,7 +134,9 @@ function readArguments(): { names: string[]; rounds: number | undefined; family:
   const usual = Object.keys(BENCHES).filter((name) => values.ipv6 !== true || !IPV4_ONLY.has(name));
   const [other] = positionals.filter((name) => !usual.includes(name));
   if (other !== undefined) fail(`${other} does not support IPv6; supported are ${usual.join(', ')}`);
-  const names = positionals.length > 0 ? positionals : usual;
+  if (NO_KUBERNETES !== false && positionals.some((name) => OF_KUBERNETES.includes(name)))
+    fail(NO_KUBERNETES);
+  const names = positionals.length > 0 ? positionals : usual.filter((name) => !OF_KUBERNETES.includes(name));
   return { names, rounds, family: values.ipv6 === true ? 6 : 4 };
 }
 

@@ -13,4 +13,7 @@ export { run, sleep, until } from './lab/run.ts';
 export { CLANG } from './support/clang.ts';
 export { pidsOfProxy } from './lab/proxies.ts';
 export { MACHINE_PROGRAMS } from './lab/sandbox-lab.ts';
-export { RELAY } from './lab/cni.ts';
+export { CniContainer, RELAY } from './lab/cni.ts';
+export { KubeCluster } from './lab/kube-cluster.ts';
+export { POD_IMAGE } from './lab/kube-node.ts';
+export { LabKubernetes, NO_KUBERNETES } from './lab/kube.ts';

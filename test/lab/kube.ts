@@ -111,6 +111,17 @@ export class LabKubernetes {
     return this.#machine.run(command.flat(), { input: JSON.stringify(body ?? {}) });
   }
 
+  /** Creates thousands of objects below one path with a single curl. */
+  async createAll(path: string, objects: readonly object[]): Promise<void> {
+    const common = [
+      `url = "${this.server}${path}"\nnoproxy = "*"\nfail\noutput = /dev/null`,
+      `cacert = "${join(this.folder, 'ca.crt')}"\noauth2-bearer = "${this.#token}"`,
+    ].join('\n');
+    const calls = objects.map((object) => `${common}\njson = ${JSON.stringify(JSON.stringify(object))}\n`);
+    const command = ['curl', '-sS', '--fail-early', '--parallel', '--parallel-max', '8', '--config', '-'];
+    await this.#machine.run(command, { input: calls.join('next\n'), timeoutMs: 1_800_000 });
+  }
+
   /** Rejects if the exit code is not 0. */
   kubectl(...words: string[]): Promise<string> {
     return this.#machine.run(this.#kubectl(words));
