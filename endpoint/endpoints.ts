@@ -42,6 +42,7 @@ export interface EndpointsOptions {
   /** Whether the name of a container is part of its identity. Default: never. */
   hasName?: (name: string) => boolean;
   allowIn?: NonNullable<SandboxOptions['allowIn']>;
+  addressLabels?: NonNullable<SandboxOptions['addressLabels']>;
   /** Called for each address when its container is known. */
   onOwner?: (address: string, container: { id: string; name: string }) => void;
 }
@@ -226,7 +227,7 @@ export class Endpoints {
     for (const sandbox of sandboxesOf(named)) await this.#updateOwners(sandbox);
   }
 
-  /** Updates the identity of a container after a change of `allowIn`. */
+  /** Updates the identity of a container after a change of `allowIn` or `addressLabels`. */
   updateSandbox(sandbox: string): Promise<void> {
     return this.#updateOwners(sandbox);
   }

@@ -8,7 +8,7 @@ import { NAME_LABEL, networkLabel, podIdentityLabels, RESERVED } from '../identi
 import { imageRuleLabels, inspectLabels, onlyLabels, rejectsDenied, secretLabels } from '../policy/index.ts';
 import { labelledSecrets } from '../secrets/index.ts';
 import type { EndpointDatapath, IdentitySource, LabelFilter, Owner } from './contract.ts';
-import type { Endpoint } from './endpoint.ts';
+import { addressesOf, type Endpoint } from './endpoint.ts';
 import type { Network, Networks } from './networks.ts';
 import { isOfDocker } from './requests.ts';
 
@@ -21,6 +21,8 @@ export interface SandboxOptions {
   identities: IdentitySource;
   filter: LabelFilter;
   hasName?: (name: string) => boolean;
+  /** Returns the labels that a container with these labels gets for its addresses. Default: none. */
+  addressLabels?: (labels: readonly string[], addresses: readonly string[]) => string[];
   /** Returns the identity label of a container that has had an allow, and whether it keeps its former identity too. */
   allowIn?: (sandbox: string) => { label: string; keepsFormer: boolean } | undefined;
 }
@@ -45,7 +47,8 @@ export class Sandboxes {
    */
   async update(members: Endpoint[]): Promise<void> {
     const networks = members.map((member) => this.#options.networks.get(member.networkId));
-    const labels = this.#labelsOf(members, networks);
+    const own = this.#labelsOf(members, networks);
+    const labels = own && [...own, ...(this.#options.addressLabels?.(own, members.flatMap(addressesOf)) ?? [])];
     const open = networks.filter((network) => network.isClosed !== true).map((network) => network.group);
     const shared = {
       groups: labels === undefined ? [] : [...new Set(open)].sort((a, b) => a - b),

@@ -32,7 +32,7 @@ export {
   presetVersion,
 } from './declared/presets.ts';
 export { ENTITIES, isPeerName, PROJECT_LABEL, SERVICE_LABELS, STACK_LABEL } from './declared/peer-text.ts';
-export { type CompiledPolicy, compile, withCidrs, withoutRules, withRules } from './resolve/compile.ts';
+export { type CompiledPolicy, compacted, compile, withCidrs, withoutRules, withRules } from './resolve/compile.ts';
 export { authenticationModeOf } from './resolve/authentication.ts';
 export { clusterDnsOf } from './resolve/cluster-dns.ts';
 export { EndpointIndex } from './resolve/endpoint-index.ts';
@@ -67,6 +67,12 @@ export { acceptsQuery, isResolvable, resolvableNames, verdictWithoutSecrets } fr
 export { METADATA } from './resolve/metadata.ts';
 export { deleteRules, mergeRules, selectRules } from './merge.ts';
 export { FRAMING } from './parse/header-match.ts';
+export { type ApiObject, type ApiPolicy, parseApiObject } from './parse/api-object.ts';
+export { ALL_PODS, podsIn } from './parse/api-selector.ts';
+export { API_VERSIONS } from './parse/kubernetes-object.ts';
+export { intersectSelectors } from './parse/kubernetes-selector.ts';
+export { Selector } from './resolve/selector.ts';
+export type { CidrRange, EgressItem, Entity, IngressItem, LabelSelector, PortSpec, ServiceSelector } from './rule.ts';
 export { parsePolicy } from './parse/parse.ts';
 export { PeerIndex, type Resolution, resolver } from './resolve/resolve.ts';
 export { rulesNeedingEncryption } from './report/authentication-warnings.ts';
@@ -99,7 +105,7 @@ export {
 } from './declared/sandbox-labels.ts';
 export { firewallLabel, firewallRuleOf } from './declared/firewall-rule.ts';
 export { isDeclared } from './declared/origin.ts';
-export { sharesTcpPort } from './parse/ports.ts';
+export { isPortName, sharesTcpPort } from './parse/ports.ts';
 export { AMBIGUOUS_PATH, mayShareAPath, SECRET_PORT, secretEgressItems } from './secret-target.ts';
 export { secretNames, secretPaths, type SecretTarget, secretTarget } from './secret-target.ts';
 export { secretLabels } from './declared/secret-label.ts';

@@ -43,7 +43,7 @@ export type Entity =
 export type Protocol = 'TCP' | 'UDP' | 'SCTP' | 'ANY';
 
 export interface PortSpec {
-  /** A number or an IANA service name. "0" means every port. */
+  /** A number or an IANA service name; in an `ApiPolicy`, a number or the name of a pod's port. "0" means every port. */
   port: string;
   /** Last port of the range that starts at `port`. */
   endPort?: number;
@@ -155,6 +155,14 @@ export interface IngressItem {
   authentication?: { mode: AuthenticationMode };
 }
 
+/** Services of Kubernetes. All fields that are set must match. */
+export interface ServiceSelector {
+  namespace?: string;
+  name?: string;
+  /** Its keys have the source `k8s:`. */
+  labels?: LabelSelector;
+}
+
 export interface EgressItem {
   /** Only in rules of labels: the preset that the item is from, for traces. */
   preset?: string;
@@ -165,6 +173,8 @@ export interface EgressItem {
   toEntities?: Entity[];
   /** External addresses to which these names have resolved on this host. */
   toFQDNs?: NameSelector[];
+  /** Only in an `ApiPolicy`, beside an empty `toEndpoints`. It matches nothing until it is replaced by the backends. */
+  toServices?: ServiceSelector[];
   toPorts?: PortRule[];
   icmps?: IcmpRule[];
   authentication?: { mode: AuthenticationMode };
@@ -204,4 +214,6 @@ export interface Rule {
   inspect?: Inspection;
   /** The label `weir.only-labels`. As `layer`. */
   onlyLabels?: true;
+  /** The rule comes from the API server of Kubernetes. As `layer`. */
+  isOfKubernetes?: true;
 }

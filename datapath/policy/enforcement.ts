@@ -3,10 +3,11 @@
  * the ipcache. It updates both maps in an order that prevents packets from matching a rule whose peers are not in the
  * ipcache yet.
  */
-import { Listeners } from '../../base/index.ts';
+import { Listeners, UserError } from '../../base/index.ts';
 import type { CidrIdentities, CidrIdentity } from '../../identity/index.ts';
 import {
   allowsDns,
+  compacted,
   compile,
   isDeclared,
   PEER_DNS,
@@ -43,13 +44,18 @@ export class Enforcement {
   readonly onDeclared = new Listeners();
   /** Called after `apply`. */
   readonly onApplied = new Listeners();
+  /** Called with the labels of a new identity of any host, before it is added. A listener may change the rules. */
+  readonly onIdentity = new Listeners<[labels: readonly string[]]>();
+  /** Called if the maps have no space for an identity or for `commit`. A listener returns whether it has made some. */
+  readonly onFull = new Listeners<[added: Peer | undefined], boolean>();
   readonly #options: EnforcementOptions;
   readonly #subjects: Subjects;
   /** The `onDisplaced` of each identity of other hosts. */
   readonly #onDisplaced = new Map<number, () => void>();
   readonly #named: NamedAddresses;
-  /** The imported rules, followed by those that the identities on this host declare. */
+  /** The imported rules, followed by those of Kubernetes and those that the identities on this host declare. */
   #compiled: CompiledPolicy = compile([]);
+  #ofKubernetes: readonly Rule[] = [];
   /** Address ranges with identities. Outside of an update these are the ranges of the policy in force. */
   #ranges: CidrIdentity[];
   /** While restoring, the policy of the earlier process stays in force unchanged. */
@@ -85,6 +91,16 @@ export class Enforcement {
     return [...new Set(this.#subjects.list().flatMap(({ labels }) => this.#declaredBy(labels)))];
   }
 
+  /** The rules from the API server of Kubernetes. */
+  get ofKubernetes(): readonly Rule[] {
+    return this.#ofKubernetes;
+  }
+
+  /** The identities of containers on this host, and those on all hosts. */
+  get identities(): { local: Peer[]; all: Iterable<Peer> } {
+    return { local: this.#subjects.list(), all: this.#subjects.endpoints };
+  }
+
   /** Address ranges with identities. */
   get ranges(): readonly CidrIdentity[] {
     return this.#ranges;
@@ -115,7 +131,7 @@ export class Enforcement {
    * POLICY_TOO_LARGE if the policy map has no space for it.
    */
   apply(rules: readonly Rule[]): void {
-    const compiled = compile([...rules, ...this.declared]);
+    const compiled = compile([...rules, ...this.#ofKubernetes, ...this.declared]);
     if (this.#isRestoring) this.#compiled = compiled;
     else this.#subjects.change(() => this.#enforce(compiled));
     this.onApplied.emit();
@@ -124,20 +140,36 @@ export class Enforcement {
   /** Follows a change of the rules that labels stand for, such as the names of a secret. Throws as `apply`. */
   redeclare(): void {
     if (this.#undeclared(this.declared).length === 0) return;
-    this.apply(this.rules.filter((rule) => !isDeclared(rule)));
+    this.apply(this.rules.filter((rule) => !isDeclared(rule) && !rule.isOfKubernetes));
     this.onDeclared.emit();
+  }
+
+  /**
+   * Replaces the rules from the API server of Kubernetes, which have `isOfKubernetes`. Throws as `apply`. The other rules
+   * keep their numbers, by which earlier flows refer to them, until many are retired.
+   */
+  setKubernetes(rules: readonly Rule[]): void {
+    const used = new Set(rules);
+    const kept = withoutRules(this.#compiled, (rule) => !rule.isOfKubernetes || used.has(rule));
+    const compiled = compacted(withRules(kept, this.#undeclared(rules)), this.#isRestoring ? 0 : MAX_RETIRED);
+    if (this.#isRestoring) this.#compiled = compiled;
+    else this.#subjects.change(() => this.#enforce(compiled));
+    this.#ofKubernetes = rules;
+    if (this.#isRestoring) return;
+    this.onDeclared.emit();
+    this.onApplied.emit();
   }
 
   /** Throws UserError POLICY_TOO_LARGE if the policy map has no space for `rules`. Changes nothing. */
   check(rules: readonly Rule[]): void {
-    const compiled = compile([...rules, ...this.declared]);
+    const compiled = compile([...rules, ...this.#ofKubernetes, ...this.declared]);
     const peers = this.#peers(compiled.cidrs.map((cidr, index) => ({ id: -1 - index, cidr })));
     this.#subjects.check(compiled, peers);
   }
 
   /** Ends restoring: puts the applied policy and all added identities into force at once. */
   commit(): void {
-    this.#subjects.change(() => {
+    this.#changeWithSpace(undefined, () => {
       this.#enforce(withRules(this.#compiled, this.#undeclared(this.declared)));
       this.#isRestoring = false;
     });
@@ -154,8 +186,9 @@ export class Enforcement {
       this.#onDisplaced.get(identity)?.();
       this.removePeer(identity);
     }
+    this.onIdentity.emit(labels);
     if (this.#isRestoring) return this.#subjects.add(added);
-    this.#subjects.change(() => {
+    this.#changeWithSpace(added, () => {
       try {
         this.#declare(this.#undeclared(this.#declaredBy(labels)));
         this.#subjects.addPeers(this.#compiled, [added]);
@@ -178,15 +211,21 @@ export class Enforcement {
     if (this.#subjects.isAmbiguous(added))
       throw new Error(`containers with other labels have identity ${identity}`);
     if (this.#subjects.isRemote(identity)) return;
-    this.#subjects.addRemote(added);
-    this.#onDisplaced.set(identity, onDisplaced);
-    if (this.#isRestoring || this.#subjects.has(identity)) return;
-    try {
-      this.#subjects.change(() => this.#subjects.addPeers(this.#compiled, [added]));
-    } catch (error) {
-      this.removePeer(identity);
-      throw error;
-    }
+    this.onIdentity.emit(labels);
+    const add = (): void => {
+      this.#subjects.addRemote(added);
+      this.#onDisplaced.set(identity, onDisplaced);
+    };
+    if (this.#isRestoring || this.#subjects.has(identity)) return add();
+    this.#changeWithSpace(added, () => {
+      try {
+        add();
+        this.#subjects.addPeers(this.#compiled, [added]);
+      } catch (error) {
+        this.removePeer(identity);
+        throw error;
+      }
+    });
   }
 
   /** Removes an identity of other hosts. Its entries stay if this host has it too. */
@@ -250,6 +289,17 @@ export class Enforcement {
       throw error;
     }
     if (!this.#isRestoring) this.onDeclared.emit(); // the generation is new
+  }
+
+  /** Repeats a change, which must undo itself if it fails, as long as `onFull` makes space for it. */
+  #changeWithSpace(added: Peer | undefined, run: () => void): void {
+    try {
+      this.#subjects.change(run);
+    } catch (error) {
+      const isFull = error instanceof UserError && error.code === 'POLICY_TOO_LARGE';
+      if (!isFull || !this.onFull.emit(added).includes(true)) throw error;
+      this.#changeWithSpace(added, run);
+    }
   }
 
   #remove(identity: number): void {

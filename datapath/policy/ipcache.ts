@@ -117,6 +117,8 @@ function rangesOf({ policy }: IpcacheSources): Map<number, string> {
 export class Ipcache {
   /** Called after `sources.nodes` was set. A listener must not throw. */
   readonly onNodes = new Listeners();
+  /** Called after `sources.host` was set. A listener must not throw. */
+  readonly onHost = new Listeners();
   readonly #map: Maps['ipcache'];
   readonly #parsed = new Map<string, Cidr>();
   /** Entries in the map, by canonical prefix. */
@@ -255,6 +257,7 @@ export class Ipcache {
       this.#parsed.delete(text);
     }
     if (sources.nodes !== undefined) this.onNodes.emit();
+    if (sources.host !== undefined) this.onHost.emit();
   }
 
   #add(address: string, entry: IpcacheEntry): void {

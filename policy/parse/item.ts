@@ -6,7 +6,7 @@ import { parseNameSelector } from './names.ts';
 import { parsePortRules, type PortPlace } from './port-rule.ts';
 import { DNS_NAMES, DNS_NAMESPACES, isClusterDns } from '../resolve/cluster-dns.ts';
 import { selectorName } from '../resolve/dns-name.ts';
-import type { EgressItem, IcmpRule, IngressItem, LabelSelector, PortRule } from '../rule.ts';
+import type { EgressItem, IcmpRule, IngressItem, LabelSelector, PortRule, ServiceSelector } from '../rule.ts';
 import { type Shape, members } from './shape.ts';
 
 const INGRESS = {
@@ -33,32 +33,46 @@ const REQUIRES = ['fromRequires', 'toRequires'];
 /** Parses a label selector in the format of the policy file. */
 export type SelectorParser = (field: Field) => LabelSelector;
 
-export function parseIngress(field: Field, peer: SelectorParser): IngressItem {
+/** How to parse the parts of an item that depend on the format. */
+export interface ItemDialect {
+  peer: SelectorParser;
+  /** Default: names are those of IANA. */
+  port?: (field: Field) => string;
+  /** Default: only the service of the cluster's DNS server is accepted. */
+  service?: (field: Field) => ServiceSelector;
+  /** Default: host bits are a mistake. */
+  cidr?: (field: Field) => string;
+}
+
+export function parseIngress(field: Field, { peer, port, cidr = parseCidrText }: ItemDialect): IngressItem {
   const parts = itemMembers(field, INGRESS);
   const item: IngressItem = {
     ...(parts.fromEndpoints && { fromEndpoints: parts.fromEndpoints.list().map(peer) }),
     ...(parts.fromRequires && { fromRequires: parts.fromRequires.list().map(peer) }),
-    ...(parts.fromCIDR && { fromCIDR: parts.fromCIDR.list().map(parseCidrText) }),
-    ...(parts.fromCIDRSet && { fromCIDRSet: parts.fromCIDRSet.list().map(parseCidrRange) }),
+    ...(parts.fromCIDR && { fromCIDR: parts.fromCIDR.list().map(cidr) }),
+    ...(parts.fromCIDRSet && { fromCIDRSet: parts.fromCIDRSet.list().map((each) => parseCidrRange(each, cidr)) }),
     ...(parts.fromEntities && { fromEntities: parts.fromEntities.list().map(parseEntity) }),
-    ...portsAndTypes(parts, { direction: 'ingress' }),
+    ...portsAndTypes(parts, { direction: 'ingress', port }),
   };
   return withMode(item, parts.authentication);
 }
 
-export function parseEgress(field: Field, peer: SelectorParser): EgressItem {
+export function parseEgress(field: Field, { peer, port, service, cidr = parseCidrText }: ItemDialect): EgressItem {
   const parts = itemMembers(field, EGRESS);
-  const toEndpoints = parseToEndpoints(parts, peer);
+  const toServices = service && parts.toServices?.list().map(service);
+  const toEndpoints = toServices ? [] : parseToEndpoints(parts, peer);
   const toFQDNs = parts.toFQDNs?.list().map(parseNameSelector);
   const item: EgressItem = {
     ...(toEndpoints && { toEndpoints }),
     ...(parts.toRequires && { toRequires: parts.toRequires.list().map(peer) }),
-    ...(parts.toCIDR && { toCIDR: parts.toCIDR.list().map(parseCidrText) }),
-    ...(parts.toCIDRSet && { toCIDRSet: parts.toCIDRSet.list().map(parseCidrRange) }),
+    ...(parts.toCIDR && { toCIDR: parts.toCIDR.list().map(cidr) }),
+    ...(parts.toCIDRSet && { toCIDRSet: parts.toCIDRSet.list().map((each) => parseCidrRange(each, cidr)) }),
     ...(parts.toEntities && { toEntities: parts.toEntities.list().map(parseEntity) }),
     ...(toFQDNs && { toFQDNs }),
+...(toServices && { toServices }),
     ...portsAndTypes(parts, {
       direction: 'egress',
+port,
       isToDns: toEndpoints?.every(isClusterDns),
       names: toFQDNs?.map(selectorName),
     }),

@@ -1,16 +1,16 @@
 import { type Field, quote } from './field.ts';
 import { hasScope, onAnyNetwork, onNetwork, readPodSelector, readSubjects } from './kubernetes-selector.ts';
 import { suggest } from '../nearest-name.ts';
-import { parseNetworkPolicy } from './network-policy.ts';
+import { dialectOfFile, parseNetworkPolicy } from './network-policy.ts';
 import { type Dialect, parseRule } from './rule.ts';
 import { parseNetworkName } from './selector.ts';
 import { type Origin, withOrigin } from '../origin.ts';
 import type { LabelSelector, Rule } from '../rule.ts';
 import { members } from './shape.ts';
 
-type Kind = 'CiliumNetworkPolicy' | 'CiliumClusterwideNetworkPolicy' | 'NetworkPolicy';
+export type Kind = 'CiliumNetworkPolicy' | 'CiliumClusterwideNetworkPolicy' | 'NetworkPolicy';
 
-const API_VERSIONS: Record<Kind, string> = {
+export const API_VERSIONS: Record<Kind, string> = {
   CiliumNetworkPolicy: 'cilium.io/v2',
   CiliumClusterwideNetworkPolicy: 'cilium.io/v2',
   NetworkPolicy: 'networking.k8s.io/v1',
@@ -76,7 +76,7 @@ function parseKubernetes(field: Field): Rule {
   const origin = parseOrigin(field, metadata, 'NetworkPolicy');
   if (spec === undefined)
     return field.fail('has no spec', 'write {podSelector, policyTypes, ingress, egress}');
-  return withOrigin(parseNetworkPolicy(spec, origin.network), origin);
+  return withOrigin(parseNetworkPolicy(spec, dialectOfFile(origin.network)), origin);
 }
 
 function parseCilium(field: Field, kind: Kind): Rule[] {

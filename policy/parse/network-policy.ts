@@ -1,4 +1,5 @@
 import { type Field, quote } from './field.ts';
+import type { ItemDialect, SelectorParser } from './item.ts';
 import {
   intersectSelectors,
   onAnyNetwork,
@@ -16,21 +17,38 @@ import { members } from './shape.ts';
 const TYPES = ['Ingress', 'Egress'] as const;
 type PolicyType = (typeof TYPES)[number];
 
+/** How to parse the parts of a NetworkPolicy that differ between files and the API server. */
+export interface NetworkPolicyDialect extends Pick<ItemDialect, 'port' | 'cidr'> {
+  subject: SelectorParser;
+  /** At least one of both selectors is given. */
+  peer: (pods: Field | undefined, namespaces: Field | undefined) => LabelSelector;
+  /** Rules of a direction that policyTypes omits are no mistake. */
+  ignoresOmitted?: true;
+}
+
+/** In a file, the namespace is a network. Without one, the policy applies to each network separately. */
+export function dialectOfFile(network: string | undefined): NetworkPolicyDialect {
+  return {
+    subject: (field) => (field.isEmpty() ? inNamespaces({}, undefined, network) : readSubjects(field, network)),
+    peer: (pods, namespaces) => inNamespaces(pods === undefined ? {} : readPodSelector(pods), namespaces, network),
+  };
+}
+
 /**
  * Translates the spec of a Kubernetes NetworkPolicy to a rule. In contrast to weir's rules, an empty item there
- * allows all peers and ports. `network` is the namespace; without one, the policy applies to each network separately.
+ * allows all peers and ports.
  */
-export function parseNetworkPolicy(spec: Field, network: string | undefined): Rule {
+export function parseNetworkPolicy(spec: Field, dialect: NetworkPolicyDialect): Rule {
   const parts = members(spec, { known: ['podSelector', 'policyTypes', 'ingress', 'egress'] });
   if (parts.podSelector === undefined) {
     return spec.fail('has no podSelector', 'add one; {} selects every container of the network');
   }
-  const endpointSelector = parts.podSelector.isEmpty()
-    ? inNamespaces({}, undefined, network)
-    : readSubjects(parts.podSelector, network);
+  const endpointSelector = dialect.subject(parts.podSelector);
   const types = parseTypes(parts.policyTypes) ?? defaultTypes(parts.egress);
-  const ingress = sectionOf('Ingress', parts.ingress, types, (item) => parseIngress(item, network));
-  const egress = sectionOf('Egress', parts.egress, types, (item) => parseEgress(item, network));
+  const used = (type: PolicyType, field: Field | undefined): Field | undefined =>
+ dialect.ignoresOmitted && !types.includes(type) ? undefined : field;
+  const ingress = sectionOf('Ingress', used('Ingress', parts.ingress), types, (item) => parseIngress(item, dialect));
+  const egress = sectionOf('Egress', used('Egress', parts.egress), types, (item) => parseEgress(item, dialect));
   return {
     endpointSelector,
     ...(ingress && { ingress }),
@@ -69,10 +87,10 @@ function sectionOf<Item>(
   );
 }
 
-function parseIngress(field: Field, network: string | undefined): IngressItem[] {
+function parseIngress(field: Field, dialect: NetworkPolicyDialect): IngressItem[] {
   const { from, ports } = members(field, { known: ['from', 'ports'] });
-  const { selectors, ranges } = parsePeers(from, network);
-  const toPorts = parsePorts(ports);
+  const { selectors, ranges } = parsePeers(from, dialect);
+  const toPorts = parsePorts(ports, dialect);
   if (selectors.length + ranges.length === 0) return [{ fromEntities: ['all'], ...toPorts }];
   return [
     ...(selectors.length > 0 ? [{ fromEndpoints: selectors, ...toPorts }] : []),
@@ -80,10 +98,10 @@ function parseIngress(field: Field, network: string | undefined): IngressItem[] 
   ];
 }
 
-function parseEgress(field: Field, network: string | undefined): EgressItem[] {
+function parseEgress(field: Field, dialect: NetworkPolicyDialect): EgressItem[] {
   const { to, ports } = members(field, { known: ['to', 'ports'] });
-  const { selectors, ranges } = parsePeers(to, network);
-  const toPorts = parsePorts(ports);
+  const { selectors, ranges } = parsePeers(to, dialect);
+  const toPorts = parsePorts(ports, dialect);
   if (selectors.length + ranges.length === 0) return [{ toEntities: ['all'], ...toPorts }];
   return [
     ...(selectors.length > 0 ? [{ toEndpoints: selectors, ...toPorts }] : []),
@@ -96,7 +114,7 @@ interface Peers {
   ranges: CidrRange[];
 }
 
-function parsePeers(field: Field | undefined, network: string | undefined): Peers {
+function parsePeers(field: Field | undefined, dialect: NetworkPolicyDialect): Peers {
   const peers: Peers = { selectors: [], ranges: [] };
   for (const each of field?.list() ?? []) {
     const parts = members(each, { known: ['podSelector', 'namespaceSelector', 'ipBlock'] });
@@ -104,10 +122,9 @@ function parsePeers(field: Field | undefined, network: string | undefined): Peer
     const selects = podSelector !== undefined || namespaceSelector !== undefined;
     if (ipBlock !== undefined) {
       if (selects) ipBlock.fail('cannot be combined with selectors', 'write two peers, which are ORed');
-      peers.ranges.push(parseCidrRange(ipBlock));
+      peers.ranges.push(parseCidrRange(ipBlock, dialect.cidr));
     } else if (selects) {
-      const pods = podSelector === undefined ? {} : readPodSelector(podSelector);
-      peers.selectors.push(inNamespaces(pods, namespaceSelector, network));
+peers.selectors.push(dialect.peer(podSelector, namespaceSelector));
     } else {
       each.fail(
         'is empty',
@@ -129,12 +146,12 @@ function inNamespaces(
   return Object.keys(networks).length === 0 ? onAnyNetwork(pods) : intersectSelectors(pods, networks);
 }
 
-function parsePorts(field: Field | undefined): { toPorts?: PortRule[] } {
-  const ports = (field?.list() ?? []).map(parsePort);
+function parsePorts(field: Field | undefined, { port }: NetworkPolicyDialect): { toPorts?: PortRule[] } {
+  const ports = (field?.list() ?? []).map((each) => parsePort(each, port));
   return ports.length === 0 ? {} : { toPorts: [{ ports }] };
 }
 
-function parsePort(field: Field): PortSpec {
+function parsePort(field: Field, readPort = parsePortText): PortSpec {
   const parts = members(field, { known: ['port', 'endPort', 'protocol'] });
   const protocol = parts.protocol === undefined ? 'TCP' : parseProtocol(parts.protocol);
   if (protocol === 'ANY') parts.protocol?.fail('is not allowed in a NetworkPolicy', 'write TCP, UDP or SCTP');
@@ -142,7 +159,7 @@ function parsePort(field: Field): PortSpec {
     parts.endPort?.fail('has no port for the start of the range', 'add port');
     return { port: '0', protocol };
   }
-  const port = parsePortText(parts.port);
+  const port = readPort(parts.port);
   if (port === '0') parts.port.fail('0 is not a valid port', 'remove port to match all ports');
   const endPort = parts.endPort === undefined ? 0 : parseEndPort(parts.endPort, port);
   return { port, ...(endPort !== 0 && { endPort }), protocol };

@@ -1,4 +1,4 @@
-import { UserError, cidrContains, parseCidr, tryAddress } from '../../base/index.ts';
+import { UserError, addressBits, familyOf, cidrContains, parseCidr, prefixAround, tryAddress } from '../../base/index.ts';
 import { type Field, quote } from './field.ts';
 import { suggest } from '../nearest-name.ts';
 import type { CidrRange, Entity } from '../rule.ts';
@@ -39,25 +39,34 @@ export function parseCidrText(field: Field): string {
   return tryCidr(field, text).text;
 }
 
-export function parseCidrRange(field: Field): CidrRange {
-  const parts = members(field, { known: ['cidr', 'except'], unsupported: UNSUPPORTED });
-  if (parts.cidr === undefined) return field.fail('has no cidr', 'write {cidr, except}');
-  const cidr = withLength(parts.cidr);
-  if (parts.except === undefined) return { cidr };
-  return { cidr, except: parts.except.list().map((except) => parseExcept(except, cidr)) };
+/** Also accepts host bits, as Kubernetes does, and clears them. */
+export function parseLooseCidr(field: Field): string {
+  const [, text = '', length] = /^(.+)\/(\d{1,3})$/.exec(field.text()) ?? [];
+  const address = tryAddress(text);
+  if (address === undefined || MAPPED_IPV4.test(address) || Number(length) > addressBits(familyOf(address)))
+    return parseCidrText(field);
+  return prefixAround(address, Number(length)).text;
 }
 
-function parseExcept(field: Field, cidr: string): string {
-  const except = withLength(field);
+export function parseCidrRange(field: Field, read = parseCidrText): CidrRange {
+  const parts = members(field, { known: ['cidr', 'except'], unsupported: UNSUPPORTED });
+  if (parts.cidr === undefined) return field.fail('has no cidr', 'write {cidr, except}');
+  const cidr = read(withLength(parts.cidr));
+  if (parts.except === undefined) return { cidr };
+  return { cidr, except: parts.except.list().map((except) => parseExcept(except, cidr, read)) };
+}
+
+function parseExcept(field: Field, cidr: string, read: (field: Field) => string): string {
+  const except = read(withLength(field));
   if (cidrContains(parseCidr(cidr), parseCidr(except))) return except;
   return field.fail(`${except} is not within ${cidr}`, 'except must be inside cidr');
 }
 
-function withLength(field: Field): string {
+function withLength(field: Field): Field {
   const text = field.text();
   if (!text.includes('/'))
     field.fail(`${quote(text)} has no prefix length`, `write ${quote(`${text}/32`)}, address/length`);
-  return parseCidrText(field);
+  return field;
 }
 
 function tryCidr(field: Field, text: string): ReturnType<typeof parseCidr> {

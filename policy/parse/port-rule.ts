@@ -8,7 +8,7 @@ import type { Field } from './field.ts';
 import { parseHttpRule } from './http-rule.ts';
 import { parseKafkaRule } from './kafka-rule.ts';
 import { parseNameSelector, parseServerName } from './names.ts';
-import { parsePort, sharesTcpPort } from './ports.ts';
+import { isPortName, parsePort, sharesTcpPort } from './ports.ts';
 import { parseTlsContext } from './secret.ts';
 import { members } from './shape.ts';
 
@@ -25,6 +25,8 @@ export interface PortPlace {
   isToDns?: boolean | undefined;
   /** The DNS names among the peers. */
   names?: string[] | undefined;
+  /** See `ItemDialect`. */
+  port?: ((field: Field) => string) | undefined;
 }
 
 export function parsePortRules(field: Field, place: PortPlace): PortRule[] {
@@ -45,7 +47,7 @@ function parsePortRule(field: Field, place: PortPlace): PortRule {
     known: ['ports', 'rules', 'serverNames', 'terminatingTLS', 'originatingTLS'],
     unsupported: UNSUPPORTED,
   });
-  const ports = parsePorts(parts.ports, field);
+  const ports = parsePorts(parts.ports, field, place);
   const tls = parts.terminatingTLS ?? parts.originatingTLS;
   // the proxy understands only HTTP inside TLS
   const rules = (parts.rules && parseRules(parts.rules, ports, place)) ?? (tls && { http: [{}] });
@@ -55,8 +57,8 @@ function parsePortRule(field: Field, place: PortPlace): PortRule {
   return { ...rule, ports: ports.map((port, at) => asTcp(port, () => parts.ports?.list()[at] ?? field)) };
 }
 
-function parsePorts(field: Field | undefined, rule: Field): PortSpec[] {
-  const ports = field?.list().map(parsePort) ?? [];
+function parsePorts(field: Field | undefined, rule: Field, { port }: PortPlace): PortSpec[] {
+  const ports = field?.list().map((each) => parsePort(each, port)) ?? [];
   if (ports.length > 0) return ports;
   return (field ?? rule).fail('has no ports', 'list ports as {port, protocol}, or remove toPorts');
 }
@@ -89,7 +91,7 @@ function checkTls(field: Field, rule: PortRule, { names = [] }: PortPlace): void
 function parseRules(
   field: Field,
   ports: readonly PortSpec[],
-  { direction, isToDns }: PortPlace,
+  { direction, isToDns, port: readPort }: PortPlace,
 ): PortRule['rules'] {
   const parts = members(field, { known: ['dns', 'http', 'kafka'], unsupported: UNSUPPORTED_RULES });
   const [first, second] = Object.keys(parts);
@@ -101,7 +103,8 @@ function parseRules(
   if (kafka.length > 0) return { kafka: kafka.map(parseKafkaRule) };
   if (parts.dns === undefined) return undefined;
   const allowed = isToDns ? [...DNS_PORTS, String(DNS_POD_PORT)] : DNS_PORTS;
-  if (ports.some(({ port, endPort }) => endPort !== undefined || !allowed.includes(port)))
+  const isAllowed = (port: string): boolean => allowed.includes(port) || (readPort !== undefined && isPortName(port));
+  if (ports.some(({ port, endPort }) => endPort !== undefined || !isAllowed(port)))
     parts.dns.fail('DNS rules need port 53', 'write other ports in an item of their own');
   if (direction === 'ingress') field.fail('DNS rules apply to egress only', 'move them to egress');
   return { dns: parts.dns.list().map(parseNameSelector) };

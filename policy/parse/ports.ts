@@ -7,6 +7,7 @@ import { members } from './shape.ts';
 const PROTOCOLS: readonly Protocol[] = ['TCP', 'UDP', 'SCTP', 'ANY'];
 const UNSUPPORTED_PROTOCOLS = ['VRRP', 'IGMP'];
 const PORT_NUMBER = /^(0|[1-9]\d{0,4})$/;
+const POD_PORT_NAME = /^(?=.*[a-z])[a-z\d-]{1,15}$/;
 /** Names of the ports of a Kubernetes cluster's DNS server. */
 const DNS_PORT_NAMES = ['dns', 'dns-tcp'];
 
@@ -44,11 +45,11 @@ function rangesOf(specs: readonly PortSpec[], wanted: Protocol): [first: number,
     });
 }
 
-export function parsePort(field: Field): PortSpec {
+export function parsePort(field: Field, readPort = parsePortText): PortSpec {
   const parts = members(field, { known: ['port', 'endPort', 'protocol'] });
   if (parts.port === undefined)
     return field.fail('has no port', 'write {port, protocol}; port "0" means all ports');
-  const port = parsePortText(parts.port);
+  const port = readPort(parts.port);
   const protocol = parts.protocol === undefined ? 'ANY' : parseProtocol(parts.protocol);
   const endPort = parts.endPort === undefined ? 0 : parseEndPort(parts.endPort, port);
   return { port, ...(endPort !== 0 && { endPort }), protocol };
@@ -74,6 +75,16 @@ export function parsePortText(field: Field): string {
   const hint =
     near === undefined ? 'write the number' : `did you mean ${quote(near)}? Otherwise write the number`;
   return field.fail(`${quote(text)} is not a known service name`, hint);
+}
+
+/** Returns a number, or the name that a pod gives to one of its ports. */
+export function parsePodPort(field: Field): string {
+  const text = field.numberOrText().toLowerCase();
+  return POD_PORT_NAME.test(text) ? text : parsePortText(field);
+}
+
+export function isPortName(port: string): boolean {
+  return !PORT_NUMBER.test(port);
 }
 
 export function parseProtocol(field: Field): Protocol {

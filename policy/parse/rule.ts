@@ -2,7 +2,7 @@ import { UserError } from '../../base/index.ts';
 import { canonicalLabels, formatLabel, isLabelSource } from '../../identity/index.ts';
 import { type Field, quote } from './field.ts';
 import { checkHostRule, parseNodeSelector } from './host-rule.ts';
-import { type SelectorParser, parseEgress, parseIngress } from './item.ts';
+import { type ItemDialect, type SelectorParser, parseEgress, parseIngress } from './item.ts';
 import { requestKindOf } from '../requests/kinds.ts';
 import type { IngressItem, LabelSelector, PortRule, Rule } from '../rule.ts';
 import { members } from './shape.ts';
@@ -24,9 +24,8 @@ const RULE = {
 const MAX_LOG_VALUE = 32;
 
 /** How to parse selectors, which depends on the format of the policy file. */
-export interface Dialect {
+export interface Dialect extends ItemDialect {
   subject: SelectorParser;
-  peer: SelectorParser;
   /** Selector for rules without an endpointSelector, as in a Compose service. */
   fixedSubject?: LabelSelector;
   /** The rules belong to a kind of object that cannot select hosts. */
@@ -38,8 +37,8 @@ export function parseRule(field: Field, dialect: Dialect): Rule {
   const subjects = parts.nodeSelector
     ? { nodeSelector: parseHosts(field, parts.nodeSelector, dialect) }
     : { endpointSelector: parseSubjects(field, parts.endpointSelector, dialect) };
-  const readIngress = (item: Field): object => parseIngress(item, dialect.peer);
-  const readEgress = (item: Field): object => parseEgress(item, dialect.peer);
+  const readIngress = (item: Field): object => parseIngress(item, dialect);
+  const readEgress = (item: Field): object => parseEgress(item, dialect);
   const sections = {
     ...section('ingress', parts.ingress, readIngress),
     ...section('ingressDeny', parts.ingressDeny, readIngress),

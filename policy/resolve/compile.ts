@@ -119,6 +119,13 @@ export function withoutRules(policy: CompiledPolicy, isUsed: (rule: Rule) => boo
   return { ...policy, rules };
 }
 
+/** Numbers the rules anew, without the retired ones, if these and their address ranges are more than `most`. */
+export function compacted(policy: CompiledPolicy, most: number): CompiledPolicy {
+  const retired = policy.rules.filter(({ isRetired }) => isRetired);
+  if (retired.length + cidrsOf(retired).length <= most) return policy;
+  return compile(policy.rules.flatMap(({ rule, isRetired }) => (isRetired ? [] : rule)));
+}
+
 /** Returns a rule with other egress items in force. */
 export function withEgress(compiled: CompiledRule, egress: EgressItem[]): CompiledRule {
   return { ...compiled, items: compileNew({ ...compiled.rule, egress }, compiled.number).items };
@@ -142,8 +149,8 @@ function compileNew(rule: Rule, number: number): CompiledRule {
       ...(rule.ingress ?? []).map((item) => compileItem('allow', fromIngress(item), item)),
     ],
     egress: [
-      ...(rule.egressDeny ?? []).flatMap((item) => compileEgress('deny', item)),
-      ...(rule.egress ?? []).flatMap((item) => compileEgress('allow', item)),
+      ...(rule.egressDeny ?? []).flatMap((item) => compileEgress('deny', item, rule)),
+      ...(rule.egress ?? []).flatMap((item) => compileEgress('allow', item, rule)),
     ],
   };
   const enforces = {
@@ -179,10 +186,10 @@ function fromEgress(item: EgressItem): PeerFields {
   return { endpoints: item.toEndpoints, cidrs, entities: item.toEntities, names: item.toFQDNs };
 }
 
-/** An item for the DNS server of a Kubernetes cluster gets a second one for the DNS servers of the container. */
-function compileEgress(verdict: Verdict, item: EgressItem): CompiledItem[] {
+/** An item for the DNS server of a Kubernetes cluster gets a second one for the DNS servers of the container, unless that is a pod. */
+function compileEgress(verdict: Verdict, item: EgressItem, { isOfKubernetes }: Rule): CompiledItem[] {
   const compiled = compileItem(verdict, fromEgress(item), item);
-  if (clusterDnsOf(item).length === 0) return [compiled];
+  if (isOfKubernetes || clusterDnsOf(item).length === 0) return [compiled];
   const names = compiled.dns === undefined && { dns: ['*'], isPlain: true as const };
   return [
     compiled,

@@ -36,8 +36,8 @@ export interface ImportPlan {
 /** Compares the verdicts before and after an import, without changing anything. Yields regularly to other tasks. */
 export async function previewOf(sources: PreviewSources, plan: ImportPlan): Promise<api.PolicyPreview> {
   const snapshot = new HostSnapshot(sources);
-  const { declared } = sources.datapath.enforcement;
-  const policies = { before: [...plan.before, ...declared], after: [...plan.after, ...declared] };
+  const { declared, ofKubernetes } = sources.datapath.enforcement;
+  const policies = { before: [...plan.before, ...ofKubernetes, ...declared], after: [...plan.after, ...ofKubernetes, ...declared] };
   const comparison = new PolicyComparison(policies, {
     peers: snapshot.peers,
     context: sources.datapath.enforcement.context,

@@ -1,0 +1,159 @@
+/** Parses policy objects from the API server of Kubernetes, with the meaning that they have there. */
+import { UserError } from '../../base/index.ts';
+import { withOrigin } from '../origin.ts';
+import type { Direction } from '../resolve/entry.ts';
+import type { EgressItem, IngressItem, LabelSelector, PortRule, Rule } from '../rule.ts';
+import { excludesPods, podsIn, readCiliumPeer, readCiliumSubject, readPods, readService } from './api-selector.ts';
+import { Field, Source } from './field.ts';
+import type { Kind } from './kubernetes-object.ts';
+import { parseNetworkPolicy } from './network-policy.ts';
+import { parseLooseCidr } from './peers.ts';
+import { parsePodPort } from './ports.ts';
+import { parseRule } from './rule.ts';
+
+export interface ApiObject {
+  kind: Kind;
+  name: string;
+  /** Undefined for the clusterwide kind. */
+  namespace?: string;
+  uid: string;
+  spec?: unknown;
+  specs?: unknown;
+}
+
+/** The rules of an object. They still have names of ports, services and the entity kube-apiserver. */
+export interface ApiPolicy {
+  /** With a `problem`, they allow nothing, and deny at least what the object would. */
+  rules: Rule[];
+  problem?: string;
+}
+
+type Spec = Record<string, unknown>;
+
+const DIRECTIONS: readonly Direction[] = ['ingress', 'egress'];
+const SECTIONS = ['ingress', 'ingressDeny', 'egress', 'egressDeny'];
+const OTHER_FIELDS = ['podSelector', 'policyTypes', 'endpointSelector', 'enableDefaultDeny', 'labels', 'description', 'log'];
+/** Fields of allowing items that restrict what other rules allow. */
+const RESTRICTING = /"(fromRequires|toRequires|authentication)":/;
+/** Labels of a rule that say where it is from. */
+const OWN_LABEL = /^weir:|^\w+:io\.cilium\.k8s\.policy\./;
+
+/** An object has paths, but no lines. */
+class ObjectSource extends Source {
+  override error(_offset: number, path: string, text: string): UserError {
+    return new UserError('POLICY_INVALID', `${path}: ${text}`.replace(/[\s\p{Cc}]+/gu, ' '));
+  }
+}
+const SOURCE = new ObjectSource('');
+
+/** Never throws for what an object contains. `refusal` is a reason to treat it as invalid, such as its size. */
+export function parseApiObject(object: ApiObject, refusal?: { problem: string; keepsDenials: boolean }): ApiPolicy {
+  const { kind, name, namespace, uid } = object;
+  const finish = ({ labels = [], ...rule }: Rule): Rule => {
+    const own = { ...rule, labels: labels.filter((label) => !OWN_LABEL.test(label)), isOfKubernetes: true as const };
+    return withOrigin(own, { kind, name, network: namespace, uid });
+  };
+  const specs = specsOf(object);
+  const parsed = refusal?.problem ?? attempt(() => specs.map(([path, spec]) => parseSpec(object, spec, path)));
+  if (typeof parsed !== 'string') return { rules: parsed.map(finish) };
+  const closed = specs.flatMap(([, spec]) => closedRules(object, spec, refusal?.keepsDenials ?? true));
+  return { rules: closed.map(finish), problem: parsed };
+}
+
+/** Returns the message of a mistake in place of the result. */
+function attempt<T extends object>(parse: () => T): T | string {
+  try {
+    return parse();
+  } catch (error) {
+    if (error instanceof UserError) return error.message;
+    throw error;
+  }
+}
+
+function specsOf({ spec, specs }: ApiObject): [path: string, spec: Spec][] {
+  const all = [specs ?? []].flat().map((each, at): [string, Spec] => [`specs[${at}]`, asSpec(each)]);
+  return spec === undefined || spec === null ? all : [['spec', asSpec(spec)], ...all];
+}
+
+function asSpec(value: unknown): Spec {
+  return Object.fromEntries(Object.entries(value ?? {}).filter(([, each]) => each !== null));
+}
+
+function fieldOf(node: unknown, path = 'spec'): Field {
+  return new Field({ source: SOURCE, node, path, offset: 0, depth: 0 });
+}
+
+function isEmptyList(value: unknown): boolean {
+  return value === undefined || (Array.isArray(value) && value.length === 0);
+}
+
+function parseSpec({ kind, namespace }: ApiObject, spec: Spec, path: string): Rule {
+  const shared = { port: parsePodPort, cidr: parseLooseCidr };
+  if (kind === 'NetworkPolicy') {
+    return parseNetworkPolicy(fieldOf({ podSelector: {}, ...spec }), {
+      ...shared,
+      subject: (field) => readPods(namespace, field),
+      peer: (pods, namespaces) => readPods(namespace, pods, namespaces),
+      ignoresOmitted: true,
+    });
+  }
+  const field = fieldOf(Object.fromEntries(Object.entries(spec).filter(([, value]) => !isEmptyList(value))), path);
+  if (field.names().includes('nodeselector'))
+    field.fail('has a nodeSelector', 'write rules of the host firewall for `weir policy import`');
+  const rule = parseRule(field, {
+    ...shared,
+    subject: (each) => readCiliumSubject(each, namespace),
+    peer: (each) => readCiliumPeer(each, namespace),
+    service: readService,
+  });
+  for (const item of [...(rule.ingress ?? []), ...(rule.egress ?? [])]) checkItem(field, item);
+  return rule;
+}
+
+function checkItem(field: Field, { fromRequires, toRequires, toPorts = [] }: IngressItem & EgressItem): void {
+  if (fromRequires ?? toRequires)
+    field.fail('has fromRequires or toRequires, which would keep out the probes of the node', 'write a deny rule');
+  if (toPorts.some(usesSecret))
+    field.fail("refers to a secret, and weir's secrets are not offered to pods", 'remove terminatingTLS, originatingTLS and secret');
+}
+
+function usesSecret({ terminatingTLS, originatingTLS, rules }: PortRule): boolean {
+  const inHeader = rules?.http?.some(({ headerMatches }) => headerMatches?.some(({ secret }) => secret));
+  return (terminatingTLS ?? originatingTLS) !== undefined || inHeader === true;
+}
+
+/** Returns what stands for a spec that cannot be enforced: default deny, and its deny rules or else one for all peers. */
+function closedRules(object: ApiObject, spec: Spec, keepsDenials: boolean): Rule[] {
+  const endpointSelector = closedSubject(object, spec);
+  if (endpointSelector === undefined) return [];
+  const defaults = asSpec(spec['enableDefaultDeny']);
+  return directionsOf(object, spec).map((direction): Rule => {
+    const section = `${direction}Deny` as const;
+    const own = { endpointSelector: {}, [section]: spec[section] };
+    const isRestricting = RESTRICTING.test(JSON.stringify(spec[direction] ?? []));
+    const enableDefaultDeny = { [direction]: defaults[direction] !== false };
+    const rule = { endpointSelector, [direction]: [{}], enableDefaultDeny };
+    if (isEmptyList(spec[section]) && !isRestricting) return rule;
+    const parsed = keepsDenials && !isRestricting ? attempt(() => parseSpec(object, own, 'spec')) : '';
+    const all = direction === 'ingress' ? { fromEntities: ['all'] } : { toEntities: ['all'] };
+    return { ...rule, [section]: typeof parsed === 'string' ? [all] : parsed[section] };
+  });
+}
+
+/** Returns undefined if the spec is not for pods, and all pods within its reach if its selector is unreadable. */
+function closedSubject({ kind, namespace }: ApiObject, spec: Spec): LabelSelector | undefined {
+  const selector = spec[kind === 'NetworkPolicy' ? 'podSelector' : 'endpointSelector'];
+  if (selector === undefined) return 'nodeSelector' in spec ? undefined : podsIn(namespace);
+  const field = fieldOf(selector);
+  const read = attempt(() => (kind === 'NetworkPolicy' ? readPods(namespace, field) : readCiliumSubject(field, namespace)));
+  if (typeof read !== 'string') return read;
+  return excludesPods(field) ? undefined : podsIn(namespace);
+}
+
+/** Returns both directions if they are unknown. */
+function directionsOf({ kind }: ApiObject, spec: Spec): readonly Direction[] {
+  if (Object.keys(spec).some((key) => !SECTIONS.includes(key) && !OTHER_FIELDS.includes(key))) return DIRECTIONS;
+  const named = kind === 'NetworkPolicy' ? [spec['policyTypes'] ?? []].flat() : Object.keys(spec);
+  const found = DIRECTIONS.filter((direction) => named.some((name) => String(name).toLowerCase().startsWith(direction)));
+  return found.length > 0 ? found : DIRECTIONS;
+}
