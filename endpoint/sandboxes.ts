@@ -48,7 +48,10 @@ export class Sandboxes {
   async update(members: Endpoint[]): Promise<void> {
     const networks = members.map((member) => this.#options.networks.get(member.networkId));
     const own = this.#labelsOf(members, networks);
-    const labels = own && [...own, ...(this.#options.addressLabels?.(own, members.flatMap(addressesOf)) ?? [])];
+    const labels = own && [
+      ...own,
+      ...(this.#options.addressLabels?.(own, members.flatMap(addressesOf)) ?? []),
+    ];
     const open = networks.filter((network) => network.isClosed !== true).map((network) => network.group);
     const shared = {
       groups: labels === undefined ? [] : [...new Set(open)].sort((a, b) => a - b),

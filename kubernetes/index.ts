@@ -16,3 +16,4 @@ export { findKubeProxy } from './install/kube-proxy.ts';
 export { manifestOf } from './install/manifest.ts';
 export { NODES } from './install/nodes.ts';
 export { type HostFacts, nodeStatus } from './install/status.ts';
+export { Policies } from './policy/policies.ts';

@@ -32,7 +32,14 @@ export {
   presetVersion,
 } from './declared/presets.ts';
 export { ENTITIES, isPeerName, PROJECT_LABEL, SERVICE_LABELS, STACK_LABEL } from './declared/peer-text.ts';
-export { type CompiledPolicy, compacted, compile, withCidrs, withoutRules, withRules } from './resolve/compile.ts';
+export {
+  type CompiledPolicy,
+  compacted,
+  compile,
+  withCidrs,
+  withoutRules,
+  withRules,
+} from './resolve/compile.ts';
 export { authenticationModeOf } from './resolve/authentication.ts';
 export { clusterDnsOf } from './resolve/cluster-dns.ts';
 export { EndpointIndex } from './resolve/endpoint-index.ts';
@@ -72,7 +79,15 @@ export { ALL_PODS, podsIn } from './parse/api-selector.ts';
 export { API_VERSIONS } from './parse/kubernetes-object.ts';
 export { intersectSelectors } from './parse/kubernetes-selector.ts';
 export { Selector } from './resolve/selector.ts';
-export type { CidrRange, EgressItem, Entity, IngressItem, LabelSelector, PortSpec, ServiceSelector } from './rule.ts';
+export type {
+  CidrRange,
+  EgressItem,
+  Entity,
+  IngressItem,
+  LabelSelector,
+  PortSpec,
+  ServiceSelector,
+} from './rule.ts';
 export { parsePolicy } from './parse/parse.ts';
 export { PeerIndex, type Resolution, resolver } from './resolve/resolve.ts';
 export { rulesNeedingEncryption } from './report/authentication-warnings.ts';

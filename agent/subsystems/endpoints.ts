@@ -7,6 +7,7 @@ import { defineSubsystem } from '../subsystem.ts';
 import { allowTableSubsystem } from './allow-table.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { identitiesSubsystem } from './identities.ts';
+import { kubernetesPolicySubsystem } from './kubernetes-policy.ts';
 import { networksSubsystem } from './networks.ts';
 import { policyLabelsSubsystem } from './policy-labels.ts';
 import { policySubsystem } from './policy.ts';
@@ -26,6 +27,7 @@ export const endpointsSubsystem = defineSubsystem({
     policyLabelsSubsystem,
     datapathSubsystem,
     policySubsystem, // restored containers get the stored rules
+    kubernetesPolicySubsystem,
     servicesSubsystem,
     spanSubsystem,
     allowTableSubsystem,
@@ -33,7 +35,7 @@ export const endpointsSubsystem = defineSubsystem({
   ],
   open: (inputs) => {
     const { config, store, networks, ipam, identities, datapath, services, containers } = inputs;
-    const { policyLabels, allowTable, runtime } = inputs;
+    const { policyLabels, allowTable, runtime, kubernetesPolicy } = inputs;
     const log = inputs.log.child('driver');
     const sourceClaims = new Claims(datapath.object.maps.claim);
     const ifindexOf = (key: string): number | undefined => datapath.endpoints.get(key)?.ifindex;
@@ -51,6 +53,7 @@ export const endpointsSubsystem = defineSubsystem({
       ),
       hasName: (name) => policyLabels.hasName(name),
       allowIn: (sandbox) => allowTable.identityIn(sandbox),
+      addressLabels: (labels, addresses) => kubernetesPolicy?.addressLabels(labels, addresses) ?? [],
       onOwner: (address, container) => ipam.assign(address, container),
       log,
       now: () => monotonicClock.now(),

@@ -4,12 +4,15 @@
  */
 import { changeEach, ContainerInterfaces, protectEgressRules } from '../../datapath/index.ts';
 import type { Datapath } from '../../datapath/index.ts';
+import type { Endpoints } from '../../endpoint/index.ts';
+import { POD_NETWORK } from '../../identity/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { endpointsSubsystem } from './endpoints.ts';
 import { hostFirewallSubsystem } from './host-firewall.ts';
 import { floatingSubsystem } from './floating.ts';
 import { kubernetesServicesSubsystem } from './kubernetes-services.ts';
+import { kubernetesPolicySubsystem } from './kubernetes-policy.ts';
 import { learnedNamesSubsystem } from './learned-names.ts';
 import { policyLabelsSubsystem } from './policy-labels.ts';
 import { policySubsystem } from './policy.ts';
@@ -25,6 +28,7 @@ export const enforcementSubsystem = defineSubsystem({
     hostFirewallSubsystem,
     learnedNamesSubsystem,
     policySubsystem,
+    kubernetesPolicySubsystem,
     servicesSubsystem,
     kubernetesServicesSubsystem,
     spanSubsystem,
@@ -38,6 +42,7 @@ export const enforcementSubsystem = defineSubsystem({
       await services.open();
       sourceClaims.commit();
       await inputs.hostFirewall.commit();
+      inputs.kubernetesPolicy?.review();
       await datapath.commit();
       const interfaces = new ContainerInterfaces(({ addresses: [address = ''] }) => {
         const sandbox = endpoints.sandboxOf(address);
@@ -46,11 +51,19 @@ export const enforcementSubsystem = defineSubsystem({
       protectEgressRules(datapath, interfaces);
       renewNeighbours(datapath, interfaces);
       revisions.add(datapath.policyMap.generation, policy.revision, datapath.enforcement.rules);
+      inputs.kubernetesPolicy?.onBlocks.add(() => updatePods(endpoints));
       policyLabels.onNames.add((names) => endpoints.updateNames(names));
     };
     return { restore };
   },
 });
+
+/** One that fails does not hold up the others. */
+async function updatePods(endpoints: Endpoints): Promise<void> {
+  const pods = endpoints.list().filter(({ network }) => network === POD_NETWORK);
+  const sandboxes = pods.flatMap(({ ipv4, ipv6 }) => endpoints.sandboxOf(ipv4 || ipv6) ?? []);
+  await Promise.all(sandboxes.map((sandbox) => endpoints.updateSandbox(sandbox)));
+}
 
 function renewNeighbours({ endpoints, problems }: Datapath, interfaces: ContainerInterfaces): void {
   problems.attempt('renew the neighbours of containers', () => {

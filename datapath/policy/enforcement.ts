@@ -3,7 +3,7 @@
  * the ipcache. It updates both maps in an order that prevents packets from matching a rule whose peers are not in the
  * ipcache yet.
  */
-import { Listeners, UserError } from '../../base/index.ts';
+import { Listeners } from '../../base/index.ts';
 import type { CidrIdentities, CidrIdentity } from '../../identity/index.ts';
 import {
   allowsDns,
@@ -16,7 +16,7 @@ import {
   withoutRules,
   withRules,
 } from '../../policy/index.ts';
-import type { CompiledPolicy, Peer, PolicyContext, Rule } from '../../policy/index.ts';
+import type { CompiledPolicy, EndpointIndex, Peer, PolicyContext, Rule } from '../../policy/index.ts';
 import type { HostSubject } from './host-subject.ts';
 import type { Ipcache } from './ipcache.ts';
 import { NamedAddresses, type NamedPeers } from './named-addresses.ts';
@@ -46,7 +46,7 @@ export class Enforcement {
   readonly onApplied = new Listeners();
   /** Called with the labels of a new identity of any host, before it is added. A listener may change the rules. */
   readonly onIdentity = new Listeners<[labels: readonly string[]]>();
-  /** Called if the maps have no space for an identity or for `commit`. A listener returns whether it has made some. */
+  /** Called if the policy map has no space for an identity or for `commit`. A listener returns whether it has made some. */
   readonly onFull = new Listeners<[added: Peer | undefined], boolean>();
   readonly #options: EnforcementOptions;
   readonly #subjects: Subjects;
@@ -97,7 +97,7 @@ export class Enforcement {
   }
 
   /** The identities of containers on this host, and those on all hosts. */
-  get identities(): { local: Peer[]; all: Iterable<Peer> } {
+  get identities(): { local: Peer[]; all: EndpointIndex } {
     return { local: this.#subjects.list(), all: this.#subjects.endpoints };
   }
 
@@ -296,8 +296,7 @@ export class Enforcement {
     try {
       this.#subjects.change(run);
     } catch (error) {
-      const isFull = error instanceof UserError && error.code === 'POLICY_TOO_LARGE';
-      if (!isFull || !this.onFull.emit(added).includes(true)) throw error;
+      if (!(error instanceof PolicyTooLargeError) || !this.onFull.emit(added).includes(true)) throw error;
       this.#changeWithSpace(added, run);
     }
   }

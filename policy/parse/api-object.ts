@@ -3,7 +3,14 @@ import { UserError } from '../../base/index.ts';
 import { withOrigin } from '../origin.ts';
 import type { Direction } from '../resolve/entry.ts';
 import type { EgressItem, IngressItem, LabelSelector, PortRule, Rule } from '../rule.ts';
-import { excludesPods, podsIn, readCiliumPeer, readCiliumSubject, readPods, readService } from './api-selector.ts';
+import {
+  excludesPods,
+  podsIn,
+  readCiliumPeer,
+  readCiliumSubject,
+  readPods,
+  readService,
+} from './api-selector.ts';
 import { Field, Source } from './field.ts';
 import type { Kind } from './kubernetes-object.ts';
 import { parseNetworkPolicy } from './network-policy.ts';
@@ -32,7 +39,15 @@ type Spec = Record<string, unknown>;
 
 const DIRECTIONS: readonly Direction[] = ['ingress', 'egress'];
 const SECTIONS = ['ingress', 'ingressDeny', 'egress', 'egressDeny'];
-const OTHER_FIELDS = ['podSelector', 'policyTypes', 'endpointSelector', 'enableDefaultDeny', 'labels', 'description', 'log'];
+const OTHER_FIELDS = [
+  'podSelector',
+  'policyTypes',
+  'endpointSelector',
+  'enableDefaultDeny',
+  'labels',
+  'description',
+  'log',
+];
 /** Fields of allowing items that restrict what other rules allow. */
 const RESTRICTING = /"(fromRequires|toRequires|authentication)":/;
 /** Labels of a rule that say where it is from. */
@@ -47,14 +62,22 @@ class ObjectSource extends Source {
 const SOURCE = new ObjectSource('');
 
 /** Never throws for what an object contains. `refusal` is a reason to treat it as invalid, such as its size. */
-export function parseApiObject(object: ApiObject, refusal?: { problem: string; keepsDenials: boolean }): ApiPolicy {
+export function parseApiObject(
+  object: ApiObject,
+  refusal?: { problem: string; keepsDenials: boolean },
+): ApiPolicy {
   const { kind, name, namespace, uid } = object;
   const finish = ({ labels = [], ...rule }: Rule): Rule => {
-    const own = { ...rule, labels: labels.filter((label) => !OWN_LABEL.test(label)), isOfKubernetes: true as const };
+    const own = {
+      ...rule,
+      labels: labels.filter((label) => !OWN_LABEL.test(label)),
+      isOfKubernetes: true as const,
+    };
     return withOrigin(own, { kind, name, network: namespace, uid });
   };
   const specs = specsOf(object);
-  const parsed = refusal?.problem ?? attempt(() => specs.map(([path, spec]) => parseSpec(object, spec, path)));
+  const parsed =
+    refusal?.problem ?? attempt(() => specs.map(([path, spec]) => parseSpec(object, spec, path)));
   if (typeof parsed !== 'string') return { rules: parsed.map(finish) };
   const closed = specs.flatMap(([, spec]) => closedRules(object, spec, refusal?.keepsDenials ?? true));
   return { rules: closed.map(finish), problem: parsed };
@@ -97,7 +120,10 @@ function parseSpec({ kind, namespace }: ApiObject, spec: Spec, path: string): Ru
       ignoresOmitted: true,
     });
   }
-  const field = fieldOf(Object.fromEntries(Object.entries(spec).filter(([, value]) => !isEmptyList(value))), path);
+  const field = fieldOf(
+    Object.fromEntries(Object.entries(spec).filter(([, value]) => !isEmptyList(value))),
+    path,
+  );
   if (field.names().includes('nodeselector'))
     field.fail('has a nodeSelector', 'write rules of the host firewall for `weir policy import`');
   const rule = parseRule(field, {
@@ -112,9 +138,15 @@ function parseSpec({ kind, namespace }: ApiObject, spec: Spec, path: string): Ru
 
 function checkItem(field: Field, { fromRequires, toRequires, toPorts = [] }: IngressItem & EgressItem): void {
   if (fromRequires ?? toRequires)
-    field.fail('has fromRequires or toRequires, which would keep out the probes of the node', 'write a deny rule');
+    field.fail(
+      'has fromRequires or toRequires, which would keep out the probes of the node',
+      'write a deny rule',
+    );
   if (toPorts.some(usesSecret))
-    field.fail("refers to a secret, and weir's secrets are not offered to pods", 'remove terminatingTLS, originatingTLS and secret');
+    field.fail(
+      "refers to a secret, and weir's secrets are not offered to pods",
+      'remove terminatingTLS, originatingTLS and secret',
+    );
 }
 
 function usesSecret({ terminatingTLS, originatingTLS, rules }: PortRule): boolean {
@@ -145,15 +177,20 @@ function closedSubject({ kind, namespace }: ApiObject, spec: Spec): LabelSelecto
   const selector = spec[kind === 'NetworkPolicy' ? 'podSelector' : 'endpointSelector'];
   if (selector === undefined) return 'nodeSelector' in spec ? undefined : podsIn(namespace);
   const field = fieldOf(selector);
-  const read = attempt(() => (kind === 'NetworkPolicy' ? readPods(namespace, field) : readCiliumSubject(field, namespace)));
+  const read = attempt(() =>
+    kind === 'NetworkPolicy' ? readPods(namespace, field) : readCiliumSubject(field, namespace),
+  );
   if (typeof read !== 'string') return read;
   return excludesPods(field) ? undefined : podsIn(namespace);
 }
 
 /** Returns both directions if they are unknown. */
 function directionsOf({ kind }: ApiObject, spec: Spec): readonly Direction[] {
-  if (Object.keys(spec).some((key) => !SECTIONS.includes(key) && !OTHER_FIELDS.includes(key))) return DIRECTIONS;
+  if (Object.keys(spec).some((key) => !SECTIONS.includes(key) && !OTHER_FIELDS.includes(key)))
+    return DIRECTIONS;
   const named = kind === 'NetworkPolicy' ? [spec['policyTypes'] ?? []].flat() : Object.keys(spec);
-  const found = DIRECTIONS.filter((direction) => named.some((name) => String(name).toLowerCase().startsWith(direction)));
+  const found = DIRECTIONS.filter((direction) =>
+    named.some((name) => String(name).toLowerCase().startsWith(direction)),
+  );
   return found.length > 0 ? found : DIRECTIONS;
 }

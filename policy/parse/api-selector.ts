@@ -2,7 +2,13 @@
  * Selectors of objects from the API server. They name the source `k8s:` and require the label of the namespace, so that
  * no container of another runtime matches them, whatever its labels are.
  */
-import { NAMESPACE_LABEL_PREFIX, NETWORK_LABEL, parseLabel, POD_NAMESPACE_KEY, POD_SOURCE } from '../../identity/index.ts';
+import {
+  NAMESPACE_LABEL_PREFIX,
+  NETWORK_LABEL,
+  parseLabel,
+  POD_NAMESPACE_KEY,
+  POD_SOURCE,
+} from '../../identity/index.ts';
 import type { LabelSelector, ServiceSelector } from '../rule.ts';
 import { type Field, quote } from './field.ts';
 import { intersectSelectors } from './kubernetes-selector.ts';
@@ -25,13 +31,18 @@ const ALL_CONTAINERS: LabelSelector = {
 /** Selects the pods of a namespace, or of all, that have these labels. */
 export function podsIn(namespace: string | undefined, labels: Record<string, string> = {}): LabelSelector {
   const scope = namespace === undefined ? ALL_PODS : { matchLabels: { [NAMESPACE]: namespace } };
-  return intersectSelectors(withKeys({ matchLabels: labels }, (key) => SOURCE + key), scope);
+  return intersectSelectors(
+    withKeys({ matchLabels: labels }, (key) => SOURCE + key),
+    scope,
+  );
 }
 
 /** Parses `podSelector` and `namespaceSelector` of a NetworkPolicy in a namespace. */
 export function readPods(namespace: string | undefined, pods?: Field, namespaces?: Field): LabelSelector {
   const scope =
-    namespaces === undefined ? podsIn(namespace) : intersectSelectors(readPlain(namespaces, NAMESPACE_LABELS), ALL_PODS);
+    namespaces === undefined
+      ? podsIn(namespace)
+      : intersectSelectors(readPlain(namespaces, NAMESPACE_LABELS), ALL_PODS);
   return intersectSelectors(pods === undefined ? {} : readPlain(pods, SOURCE), scope);
 }
 
@@ -53,7 +64,10 @@ export function readCiliumPeer(field: Field, namespace: string | undefined): Lab
     return intersectSelectors(selector, podsIn(hasScope ? undefined : namespace));
   }
   if (!keys.every((key) => key.startsWith('container:') || key === NETWORK_LABEL))
-    field.fail('selects neither pods nor containers', `write only labels of pods, or only container: labels and ${NETWORK_LABEL}`);
+    field.fail(
+      'selects neither pods nor containers',
+      `write only labels of pods, or only container: labels and ${NETWORK_LABEL}`,
+    );
   if (namespace !== undefined)
     field.fail('selects containers outside of Kubernetes', 'write a CiliumClusterwideNetworkPolicy');
   return intersectSelectors(selector, ALL_CONTAINERS);
@@ -69,7 +83,10 @@ export function readService(field: Field): ServiceSelector {
   const parts = members(given, { known: [key, 'namespace'] });
   const value = parts[key] ?? given.fail(`has no ${key}`, `write {${key}, namespace}`);
   const namespace = parts.namespace?.text() ?? '';
-  return { ...(namespace !== '' && { namespace }), ...(k8sService ? { name: value.text() } : { labels: readCilium(value) }) };
+  return {
+    ...(namespace !== '' && { namespace }),
+    ...(k8sService ? { name: value.text() } : { labels: readCilium(value) }),
+  };
 }
 
 /** Whether a selector of Cilium's kinds needs a label that no pod has. It may be invalid otherwise. */
@@ -87,7 +104,8 @@ function readPlain(field: Field, prefix: string): LabelSelector {
 function readCilium(field: Field): LabelSelector {
   return readSelector(field, (value, written) => {
     const key = written.replace(/^(k8s|any):/, '');
-    if (key === CLUSTER) value.fail(`${quote(written)} matches nothing: pods have no label of their cluster`, 'remove it');
+    if (key === CLUSTER)
+      value.fail(`${quote(written)} matches nothing: pods have no label of their cluster`, 'remove it');
     return key === written && key.includes(':') ? key : SOURCE + key;
   });
 }
@@ -100,7 +118,10 @@ function keysOf({ matchLabels = {}, matchExpressions = [] }: LabelSelector): str
   return [...Object.keys(matchLabels), ...matchExpressions.map(({ key }) => key)];
 }
 
-function withKeys({ matchLabels = {}, matchExpressions = [] }: LabelSelector, keyOf: (key: string) => string): LabelSelector {
+function withKeys(
+  { matchLabels = {}, matchExpressions = [] }: LabelSelector,
+  keyOf: (key: string) => string,
+): LabelSelector {
   return {
     matchLabels: Object.fromEntries(Object.entries(matchLabels).map(([key, value]) => [keyOf(key), value])),
     matchExpressions: matchExpressions.map((each) => ({ ...each, key: keyOf(each.key) })),

@@ -50,14 +50,19 @@ export function parseIngress(field: Field, { peer, port, cidr = parseCidrText }:
     ...(parts.fromEndpoints && { fromEndpoints: parts.fromEndpoints.list().map(peer) }),
     ...(parts.fromRequires && { fromRequires: parts.fromRequires.list().map(peer) }),
     ...(parts.fromCIDR && { fromCIDR: parts.fromCIDR.list().map(cidr) }),
-    ...(parts.fromCIDRSet && { fromCIDRSet: parts.fromCIDRSet.list().map((each) => parseCidrRange(each, cidr)) }),
+    ...(parts.fromCIDRSet && {
+      fromCIDRSet: parts.fromCIDRSet.list().map((each) => parseCidrRange(each, cidr)),
+    }),
     ...(parts.fromEntities && { fromEntities: parts.fromEntities.list().map(parseEntity) }),
     ...portsAndTypes(parts, { direction: 'ingress', port }),
   };
   return withMode(item, parts.authentication);
 }
 
-export function parseEgress(field: Field, { peer, port, service, cidr = parseCidrText }: ItemDialect): EgressItem {
+export function parseEgress(
+  field: Field,
+  { peer, port, service, cidr = parseCidrText }: ItemDialect,
+): EgressItem {
   const parts = itemMembers(field, EGRESS);
   const toServices = service && parts.toServices?.list().map(service);
   const toEndpoints = toServices ? [] : parseToEndpoints(parts, peer);
@@ -69,10 +74,10 @@ export function parseEgress(field: Field, { peer, port, service, cidr = parseCid
     ...(parts.toCIDRSet && { toCIDRSet: parts.toCIDRSet.list().map((each) => parseCidrRange(each, cidr)) }),
     ...(parts.toEntities && { toEntities: parts.toEntities.list().map(parseEntity) }),
     ...(toFQDNs && { toFQDNs }),
-...(toServices && { toServices }),
+    ...(toServices && { toServices }),
     ...portsAndTypes(parts, {
       direction: 'egress',
-port,
+      port,
       isToDns: toEndpoints?.every(isClusterDns),
       names: toFQDNs?.map(selectorName),
     }),

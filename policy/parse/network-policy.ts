@@ -29,8 +29,10 @@ export interface NetworkPolicyDialect extends Pick<ItemDialect, 'port' | 'cidr'>
 /** In a file, the namespace is a network. Without one, the policy applies to each network separately. */
 export function dialectOfFile(network: string | undefined): NetworkPolicyDialect {
   return {
-    subject: (field) => (field.isEmpty() ? inNamespaces({}, undefined, network) : readSubjects(field, network)),
-    peer: (pods, namespaces) => inNamespaces(pods === undefined ? {} : readPodSelector(pods), namespaces, network),
+    subject: (field) =>
+      field.isEmpty() ? inNamespaces({}, undefined, network) : readSubjects(field, network),
+    peer: (pods, namespaces) =>
+      inNamespaces(pods === undefined ? {} : readPodSelector(pods), namespaces, network),
   };
 }
 
@@ -46,9 +48,13 @@ export function parseNetworkPolicy(spec: Field, dialect: NetworkPolicyDialect): 
   const endpointSelector = dialect.subject(parts.podSelector);
   const types = parseTypes(parts.policyTypes) ?? defaultTypes(parts.egress);
   const used = (type: PolicyType, field: Field | undefined): Field | undefined =>
- dialect.ignoresOmitted && !types.includes(type) ? undefined : field;
-  const ingress = sectionOf('Ingress', used('Ingress', parts.ingress), types, (item) => parseIngress(item, dialect));
-  const egress = sectionOf('Egress', used('Egress', parts.egress), types, (item) => parseEgress(item, dialect));
+    dialect.ignoresOmitted && !types.includes(type) ? undefined : field;
+  const ingress = sectionOf('Ingress', used('Ingress', parts.ingress), types, (item) =>
+    parseIngress(item, dialect),
+  );
+  const egress = sectionOf('Egress', used('Egress', parts.egress), types, (item) =>
+    parseEgress(item, dialect),
+  );
   return {
     endpointSelector,
     ...(ingress && { ingress }),
@@ -124,7 +130,7 @@ function parsePeers(field: Field | undefined, dialect: NetworkPolicyDialect): Pe
       if (selects) ipBlock.fail('cannot be combined with selectors', 'write two peers, which are ORed');
       peers.ranges.push(parseCidrRange(ipBlock, dialect.cidr));
     } else if (selects) {
-peers.selectors.push(dialect.peer(podSelector, namespaceSelector));
+      peers.selectors.push(dialect.peer(podSelector, namespaceSelector));
     } else {
       each.fail(
         'is empty',

@@ -1,4 +1,12 @@
-import { UserError, addressBits, familyOf, cidrContains, parseCidr, prefixAround, tryAddress } from '../../base/index.ts';
+import {
+  UserError,
+  addressBits,
+  familyOf,
+  cidrContains,
+  parseCidr,
+  prefixAround,
+  tryAddress,
+} from '../../base/index.ts';
 import { type Field, quote } from './field.ts';
 import { suggest } from '../nearest-name.ts';
 import type { CidrRange, Entity } from '../rule.ts';

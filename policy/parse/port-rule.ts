@@ -103,7 +103,8 @@ function parseRules(
   if (kafka.length > 0) return { kafka: kafka.map(parseKafkaRule) };
   if (parts.dns === undefined) return undefined;
   const allowed = isToDns ? [...DNS_PORTS, String(DNS_POD_PORT)] : DNS_PORTS;
-  const isAllowed = (port: string): boolean => allowed.includes(port) || (readPort !== undefined && isPortName(port));
+  const isAllowed = (port: string): boolean =>
+    allowed.includes(port) || (readPort !== undefined && isPortName(port));
   if (ports.some(({ port, endPort }) => endPort !== undefined || !isAllowed(port)))
     parts.dns.fail('DNS rules need port 53', 'write other ports in an item of their own');
   if (direction === 'ingress') field.fail('DNS rules apply to egress only', 'move them to egress');

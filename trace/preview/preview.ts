@@ -37,7 +37,10 @@ export interface ImportPlan {
 export async function previewOf(sources: PreviewSources, plan: ImportPlan): Promise<api.PolicyPreview> {
   const snapshot = new HostSnapshot(sources);
   const { declared, ofKubernetes } = sources.datapath.enforcement;
-  const policies = { before: [...plan.before, ...ofKubernetes, ...declared], after: [...plan.after, ...ofKubernetes, ...declared] };
+  const policies = {
+    before: [...plan.before, ...ofKubernetes, ...declared],
+    after: [...plan.after, ...ofKubernetes, ...declared],
+  };
   const comparison = new PolicyComparison(policies, {
     peers: snapshot.peers,
     context: sources.datapath.enforcement.context,
