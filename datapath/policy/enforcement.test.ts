@@ -405,3 +405,42 @@ test('containers of other hosts are refused or displaced if this host has their 
   assert.throws(() => enforcement.addPeer(700, labelsOf(700)), /other labels have identity 700/);
   close();
 });
+
+function ofKubernetes(cidr: string): Rule {
+  return { endpointSelector: {}, egress: [{ toCIDR: [cidr] }], isOfKubernetes: true };
+}
+
+test('rules of Kubernetes outlast an import, and keep their numbers when another one is removed', () => {
+  const own = rig();
+  const { enforcement } = own;
+  const [first, second] = [ofKubernetes('192.0.2.0/24'), ofKubernetes('198.51.100.0/24')];
+  const numbers = (): number[] =>
+    enforcement.ranges.flatMap(({ id }) => own.policyMap.entriesFor(300, [id]).map(({ rule }) => rule));
+  enforcement.setKubernetes([first, second]);
+  enforcement.addIdentity(300, labelsOf(300));
+  enforcement.commit();
+  enforcement.apply(rulesOf({ endpointSelector: {}, ingress: [{}] }));
+  assert.deepEqual(numbers(), [2, 3]);
+  enforcement.setKubernetes([second]);
+  assert.deepEqual(numbers(), [3]);
+  own.close();
+});
+
+test('an identity is added after a listener has made space for it', () => {
+  const own = rig();
+  const { enforcement } = own;
+  const ports = Array.from({ length: 100 }, (_, at) => ({ port: String(at + 1), protocol: 'TCP' as const }));
+  own.fake.raw('weir_policy').maxEntries = 100;
+  enforcement.commit();
+  enforcement.setKubernetes([
+    { endpointSelector: {}, egress: [{ toPorts: [{ ports }] }], isOfKubernetes: true },
+  ]);
+  assert.throws(() => enforcement.addIdentity(300, labelsOf(300)), { code: 'POLICY_TOO_LARGE' });
+  enforcement.onFull.add(() => {
+    enforcement.setKubernetes([ofKubernetes('192.0.2.0/24')]);
+    return true;
+  });
+  enforcement.addIdentity(300, labelsOf(300));
+  assert.equal(enforcement.enforced(300).egress, true);
+  own.close();
+});
