@@ -5,6 +5,7 @@ import { defineSubsystem } from '../subsystem.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { endpointsSubsystem } from './endpoints.ts';
 import { enforcementSubsystem } from './enforcement.ts';
+import { kubernetesPolicySubsystem } from './kubernetes-policy.ts';
 import { kubernetesSubsystem } from './kubernetes.ts';
 import { presetsSubsystem } from './presets.ts';
 
@@ -12,12 +13,20 @@ const MAX_RETRY_MS = 5_000;
 
 export const kubernetesPodsSubsystem = defineSubsystem({
   name: 'pods of Kubernetes',
-  needs: [kubernetesSubsystem, presetsSubsystem, datapathSubsystem, endpointsSubsystem, enforcementSubsystem],
+  needs: [
+    kubernetesSubsystem,
+    kubernetesPolicySubsystem,
+    presetsSubsystem,
+    datapathSubsystem,
+    endpointsSubsystem,
+    enforcementSubsystem,
+  ],
   open: (inputs): Subsystem & { pods: Pods | undefined } => {
     const { kubernetes, supervisor, datapath, endpoints, presets } = inputs;
     if (kubernetes?.nodeName === undefined) return { pods: undefined };
     const { code, view, nodeName } = kubernetes;
-    const pods = new code.Pods({ view, nodeName, endpoints, presets, hasPolicy: () => true });
+    const hasPolicy = (): boolean => inputs.kubernetesPolicy?.isKnown === true;
+    const pods = new code.Pods({ view, nodeName, endpoints, presets, hasPolicy });
     let task: Task | undefined;
     pods.onChange.add(() => task?.wake());
     // an object may change while its pod starts
