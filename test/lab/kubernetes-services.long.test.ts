@@ -17,7 +17,7 @@ import {
 import { LabKubernetes, NO_KUBERNETES } from './kube.ts';
 import { until } from './run.ts';
 
-const WAIT_MS = Number(process.env['S_WAIT'] ?? 40_000);
+const WAIT_MS = 40_000;
 const [NODE1, NODE2, OUTSIDE] = ['192.168.80.1', '192.168.80.2', '192.168.80.20'];
 const SERVICES = '/api/v1/namespaces/default/services';
 const options = { skip: NO_KUBERNETES };
@@ -91,7 +91,7 @@ after(() => lab?.[Symbol.asyncDispose]());
 /** Waits until the client gets exactly these answers. */
 async function gets(client: Client, place: string, wanted: string): Promise<void> {
   let last = '';
-  const count = wanted === 'silent' ? 1 : 20;
+  const count = ['silent', 'refused'].includes(wanted) ? 1 : 20;
   const isWanted = async (): Promise<boolean> =>
     wanted.split(',').includes((last = await client.answers(place))) &&
     (last = await client.answers(place, count)) === wanted;
@@ -153,7 +153,7 @@ test('commands and flows name a Service, and commands refuse to change it', opti
     );
   await until(
     'a flow has the name',
-    async () => (await node1.weir('observe', '-o', 'json')).includes('"default/web"'),
+    async () => (await node1.weir('observe', '--last', '500', '-o', 'json')).includes('"default/web"'),
     WAIT_MS,
   );
 });
