@@ -55,6 +55,8 @@ EXPORT(struct, name_entry);
 EXPORT(struct, proxy);
 EXPORT(struct, client_port);
 EXPORT(struct, socket_probe);
+EXPORT(struct, peer_key);
+EXPORT(struct, peer);
 EXPORT(struct, event);
 EXPORT(struct, answer);
 EXPORT(struct, metric);

@@ -35,6 +35,7 @@ import { Names } from './service/names.ts';
 import { localPorts, reservePorts } from './service/reserved-ports.ts';
 import type { PortRange } from './service/reserved-ports.ts';
 import { Balancer } from './service/balancer.ts';
+import { ConnectedSockets } from './service/connected-sockets.ts';
 import { Services } from './service/services.ts';
 import type { PortOwner, PortRequest } from './service/services.ts';
 import type { PublishedPort } from './service/port-table.ts';
@@ -168,6 +169,8 @@ export class Datapath {
       isContainer: (address) => this.#isOurs(address),
     });
     balancer.onExposed.add((before, now) => this.hostRouting.noteExposed(before, now));
+    const sockets = new ConnectedSockets(this.#options);
+    balancer.onReplaced.add((before, now) => sockets.follow(before, now));
     return balancer;
   }
 

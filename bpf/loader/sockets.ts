@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { HostError } from '../../base/index.ts';
 import {
   attachCgroup,
+  BpfMap,
   BpfObject,
   CGROUP_HOOKS,
   closeFd,
@@ -17,7 +18,8 @@ import {
   updateLink,
 } from '../../kernel/index.ts';
 import type { CgroupHook } from '../../kernel/index.ts';
-import { decodeSocketProbe, encodeSocketProbe } from '../layout.gen.ts';
+import { decodePeer, decodeSocketProbe, encodePeerKey, encodeSocketProbe } from '../layout.gen.ts';
+import type { Peer, PeerKey } from '../layout.gen.ts';
 import { SOCKET_ELF } from '../object-files.ts';
 import { pinnedSizes } from './map-sizes.ts';
 
@@ -68,6 +70,17 @@ export function attachSockets(bpffs: string, setNetns: (netns: bigint) => void):
     }
   } finally {
     object.close();
+  }
+}
+
+/** Returns the destination that a socket of the host has asked for, if the programs have led it to this backend. */
+export function frontendOfSocket(bpffs: string, key: PeerKey): Peer | undefined {
+  const map = BpfMap.openPinned(join(bpffs, 'weir', 'sockets', PEER));
+  try {
+    const value = map?.lookup(encodePeerKey(key));
+    return value && decodePeer(value);
+  } finally {
+    map?.close();
   }
 }
 

@@ -53,6 +53,8 @@ interface Entry {
 
 /** Published ports have smaller ids. */
 const FIRST_ID = 65_536;
+/** Port 0 stands for all. */
+const DNS_PORTS = [53, 0];
 const NONE_HELD: HeldPorts = new Map();
 const TICK_NS = 2 ** 30;
 
@@ -71,6 +73,8 @@ export class Balancer {
   readonly onPublished = new Listeners();
   /** Called in its place for a port with Kubernetes' rules, with its former and its new frontends. */
   readonly onExposed = new Listeners<[before: readonly Frontend[], now: readonly Frontend[]]>();
+  /** Called after any port has changed or was removed. */
+  readonly onReplaced = new Listeners<[before: BalancedPort, now: BalancedPort | undefined]>();
   readonly #options: BalancerOptions;
   readonly #entries = new Map<string, Entry>();
   readonly #numbers: BackendNumbers;
@@ -78,6 +82,8 @@ export class Balancer {
   readonly #public: PublicPorts;
   /** What `frontends` returns, by key. */
   readonly #ordinary = new Map<string, Frontend[]>();
+  /** What `forDns` returns, by key. */
+  readonly #forDns = new Map<string, BalancedPort>();
   /** Number of ports that use an address. */
   readonly #uses = new Map<string, number>();
   #lastId = FIRST_ID - 1;
@@ -99,6 +105,11 @@ export class Balancer {
   /** Returns the ports of the host that lead to services, without node ports and external addresses. */
   frontends(): Frontend[] {
     return [...this.#ordinary.values()].flat();
+  }
+
+  /** Returns the ports that a query to port 53 of some address may reach. */
+  forDns(): BalancedPort[] {
+    return [...this.#forDns.values()];
   }
 
   /** Returns the node ports of Kubernetes. */
@@ -314,13 +325,16 @@ export class Balancer {
     };
   }
 
-  /** Tells who writes netfilter's rules. */
+  /** Notes the new frontends, and calls the listeners. */
   #announce(key: string, before: Entry | undefined, now: Entry | undefined): void {
     const [former = [], published = []] = [before?.published, now?.published];
     const ordinary = published.filter(({ isKubernetes, isFloating }) => !isKubernetes || isFloating);
     if (ordinary.length > 0) this.#ordinary.set(key, ordinary);
     else this.#ordinary.delete(key);
+    if (now?.places.some((place) => DNS_PORTS.includes(place.key.port))) this.#forDns.set(key, now.port);
+    else this.#forDns.delete(key);
     this.#public.replace(key, before?.places ?? [], now?.places ?? []);
+    if (before !== undefined) this.onReplaced.emit(before.port, now?.port);
     const changed = [...former, ...published];
     if (changed.some(({ isKubernetes }) => isKubernetes)) this.onExposed.emit(former, published);
     else if (changed.length > 0) this.onPublished.emit();

@@ -90,3 +90,17 @@ test('after a gap in the tables, only the entries without a translation go', () 
   stale.sweepAll(() => false);
   assert.deepEqual(state.entries, kept);
 });
+
+test('a node port keeps TCP with a removed backend while that exists, and moves UDP at once', () => {
+  const ports = (...addresses: string[]): Frontend[] =>
+    [TCP, UDP].map((protocol) => ({ ...frontend(protocol, addresses, 0), isKubernetes: true }));
+  const kept = [client(TCP, FIRST), client(TCP, '192.0.2.99'), client(UDP, SECOND)];
+  const { stale, state } = rigOf([], ...kept, client(UDP, FIRST), client(UDP), client(TCP, '10.210.0.99'));
+  stale.followExposed([], ports(FIRST, SECOND));
+  stale.followExposed(ports(FIRST, SECOND), ports(SECOND));
+  stale.sweep();
+  assert.deepEqual(state.entries, kept);
+  stale.followExposed(ports(SECOND), []);
+  stale.sweep();
+  assert.deepEqual(state.entries, []);
+});

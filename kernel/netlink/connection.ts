@@ -13,7 +13,7 @@ const PROTOCOLS = [6, 17] as const;
 const CONNECTED = 0x6;
 const LISTENING = 0x400;
 /** Offset and size of struct inet_diag_sockid in struct inet_diag_msg, and offsets of the addresses in it. */
-const ID = { at: 4, size: 48, local: 4, remote: 20 } as const;
+const ID = { at: 4, size: 48, local: 4, remote: 20, cookie: 40 } as const;
 /** Offset of the inode in struct inet_diag_msg, and its size. */
 const MESSAGE = { inode: 68, size: 72 } as const;
 const SKV6ONLY = 11; // INET_DIAG_SKV6ONLY
@@ -53,18 +53,18 @@ export interface ConnectionEnd {
   port: number;
 }
 
-/** Calls `shouldEnd` for each TCP connection of this network namespace, and ends those as `endConnections` does. */
-export function selectConnections(shouldEnd: (local: ConnectionEnd, remote: ConnectionEnd) => boolean): void {
+/** Calls `shouldEnd` for each connected socket of this network namespace, and ends those as `endConnections` does. */
+export function selectConnections(shouldEnd: (local: ConnectionEnd, remote: ConnectionEnd, cookie: bigint) => boolean, transport: 'tcp' | 'udp' = 'tcp'): void {
   const socket = new NetlinkSocket(NETLINK_SOCK_DIAG);
-  const [[tcp], action] = [PROTOCOLS, 'end connections'];
+  const [protocol, action] = [PROTOCOLS[transport === 'tcp' ? 0 : 1], 'end connections'];
   try {
     for (const family of [AF_INET, AF_INET6])
       for (const found of orNone(() =>
-        socket.dump({ type: REQUEST.list, body: encode(family, tcp), action }),
+        socket.dump({ type: REQUEST.list, body: encode(family, protocol), action }),
       )) {
         const id = found.subarray(ID.at, ID.at + ID.size);
-        if (shouldEnd(...endsOf(family, id)))
-          orNone(() => socket.request({ type: REQUEST.destroy, body: encode(family, tcp, id), action }));
+        if (shouldEnd(...endsOf(family, id), id.readBigUInt64LE(ID.cookie)))
+          orNone(() => socket.request({ type: REQUEST.destroy, body: encode(family, protocol, id), action }));
       }
   } finally {
     socket.close();
