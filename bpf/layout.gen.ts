@@ -1088,6 +1088,53 @@ export function encodeSocketProbe(value: SocketProbe, bytes: Buffer = Buffer.all
   return bytes;
 }
 
+/** struct peer_key */
+export interface PeerKey {
+  socket: bigint;
+  address: string;
+  port: number;
+}
+export const peerKeySize = 32;
+export const peerKeyOffset = { socket: 0, address: 8, port: 24 } as const;
+export function decodePeerKey(bytes: Buffer, at = 0): PeerKey {
+  return {
+    socket: bytes.readBigUInt64LE(at),
+    address: addressFromBytes(bytes, at + 8),
+    port: bytes.readUInt16BE(at + 24),
+  };
+}
+export function encodePeerKey(value: PeerKey, bytes: Buffer = Buffer.alloc(32), at = 0): Buffer {
+  bytes.writeBigUInt64LE(value.socket, at);
+  addressBytes(value.address).copy(bytes, at + 8);
+  bytes.writeUInt16BE(value.port, at + 24);
+  return bytes;
+}
+
+/** struct peer */
+export interface Peer {
+  address: string;
+  port: number;
+  backend: number;
+  expires: number;
+}
+export const peerSize = 24;
+export const peerOffset = { address: 0, port: 16, backend: 18, expires: 20 } as const;
+export function decodePeer(bytes: Buffer, at = 0): Peer {
+  return {
+    address: addressFromBytes(bytes, at),
+    port: bytes.readUInt16BE(at + 16),
+    backend: bytes.readUInt16LE(at + 18),
+    expires: bytes.readUInt32LE(at + 20),
+  };
+}
+export function encodePeer(value: Peer, bytes: Buffer = Buffer.alloc(24), at = 0): Buffer {
+  addressBytes(value.address).copy(bytes, at);
+  bytes.writeUInt16BE(value.port, at + 16);
+  bytes.writeUInt16LE(value.backend, at + 18);
+  bytes.writeUInt32LE(value.expires, at + 20);
+  return bytes;
+}
+
 /** struct event */
 export interface Event {
   time: bigint;

@@ -288,7 +288,13 @@ test('a port on one address of the host is held on that address until it is remo
 
 const EXTERNAL = { address: '198.51.100.1', port: 80 };
 const FAR = { address: '10.210.2.2', port: 8080, weight: 1, isRemote: true, acceptsRelay: true } as const;
-const EXPOSED: BalancedPort = { ...WEB, addresses: [], external: [EXTERNAL], backends: [FAR], isKubernetes: true };
+const EXPOSED: BalancedPort = {
+  ...WEB,
+  addresses: [],
+  external: [EXTERNAL],
+  backends: [FAR],
+  isKubernetes: true,
+};
 
 test('clients outside are dropped if only they have no backend, and refused if nobody has one', () => {
   const { fake, balancer: services } = balancer();
@@ -298,13 +304,21 @@ test('clients outside are dropped if only they have no backend, and refused if n
   services.set({ ...EXPOSED, outsideBackends: [] });
   assert.deepEqual(leads(fake), { '198.51.100.1:80/6': '10.210.2.2:8080' });
   services.set({ ...EXPOSED, outsideBackends: [], backends: [] });
-  assert.deepEqual(seen, [[1, undefined], [0, true], [0, undefined]]);
+  assert.deepEqual(seen, [
+    [1, undefined],
+    [0, true],
+    [0, undefined],
+  ]);
   assert.deepEqual(services.frontends(), []);
 });
 
 test('a port of an external address has one owner, and the address is none of a container or service', () => {
   const { balancer: services } = balancer();
-  const other = (address: string): BalancedPort => ({ ...EXPOSED, key: 'other', external: [{ address, port: 80 }] });
+  const other = (address: string): BalancedPort => ({
+    ...EXPOSED,
+    key: 'other',
+    external: [{ address, port: 80 }],
+  });
   services.set(EXPOSED);
   services.set({ ...WEB, key: 'own', addresses: ['10.96.0.9'] });
   for (const address of [EXTERNAL.address, '10.96.0.9', '10.210.1.2'])

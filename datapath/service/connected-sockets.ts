@@ -12,7 +12,11 @@ import type { BalancedPort } from './balanced-port.ts';
 const GATHER_MS = 50;
 
 function portsOf({ addresses, port, hostPorts, external = [], floating = [] }: BalancedPort): number[] {
-  return [...(addresses.length > 0 ? [port] : []), ...hostPorts, ...[...external, ...floating].map((each) => each.port)];
+  return [
+    ...(addresses.length > 0 ? [port] : []),
+    ...hostPorts,
+    ...[...external, ...floating].map((each) => each.port),
+  ];
 }
 
 export class ConnectedSockets {
@@ -44,7 +48,10 @@ export class ConnectedSockets {
       selectConnections((_, remote, socket) => {
         const address = remote.address.replace(/^::ffff:(?=.*\.)/, '');
         const ports = this.#removed.get(`${address} ${remote.port}`);
-        return ports?.includes(frontendOfSocket(this.#bpffs, { socket, address, port: remote.port })?.port ?? 0) ?? false;
+        return (
+          ports?.includes(frontendOfSocket(this.#bpffs, { socket, address, port: remote.port })?.port ?? 0) ??
+          false
+        );
       }, 'udp');
     } catch (error) {
       this.#log.warn('sockets of the host keep a removed backend', { reason: describeError(error) });

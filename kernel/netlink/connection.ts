@@ -54,7 +54,10 @@ export interface ConnectionEnd {
 }
 
 /** Calls `shouldEnd` for each connected socket of this network namespace, and ends those as `endConnections` does. */
-export function selectConnections(shouldEnd: (local: ConnectionEnd, remote: ConnectionEnd, cookie: bigint) => boolean, transport: 'tcp' | 'udp' = 'tcp'): void {
+export function selectConnections(
+  shouldEnd: (local: ConnectionEnd, remote: ConnectionEnd, cookie: bigint) => boolean,
+  transport: 'tcp' | 'udp' = 'tcp',
+): void {
   const socket = new NetlinkSocket(NETLINK_SOCK_DIAG);
   const [protocol, action] = [PROTOCOLS[transport === 'tcp' ? 0 : 1], 'end connections'];
   try {

@@ -47,7 +47,7 @@ function rig({ rule, ingress, noWorld, audit, hasSecret }: Setup) {
         list: () => [{ protocol: 'udp', hostAddress: '0.0.0.0', hostPort: 53, address: LOCAL, port: 5353 }],
       },
       balancer: {
-        list: () => [
+        forDns: () => [
           {
             protocol: 'udp',
             addresses: [SERVICE],

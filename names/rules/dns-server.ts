@@ -44,9 +44,14 @@ function targetsOf({ balancer, ipcache, services }: Datapath, to: string, protoc
       each.hostPort === DNS_PORT &&
       [to, ANY[familyOf(to)]].includes(each.hostAddress),
   );
-  const candidates = balancer.forDns().filter((each) => each.protocol === protocol || each.protocol === 'any');
-  const external = candidates.find((each) => each.external?.some(({ address, port }) => address === to && port === DNS_PORT));
-  if (external !== undefined) return external.backends.map(({ address, port }) => ({ address, port, published: true }));
+  const candidates = balancer
+    .forDns()
+    .filter((each) => each.protocol === protocol || each.protocol === 'any');
+  const external = candidates.find((each) =>
+    each.external?.some(({ address, port }) => address === to && port === DNS_PORT),
+  );
+  if (external !== undefined)
+    return external.backends.map(({ address, port }) => ({ address, port, published: true }));
   const balanced = candidates.filter(({ addresses, hostPorts, port }) =>
     published ? hostPorts.includes(DNS_PORT) : addresses.includes(to) && [DNS_PORT, 0].includes(port),
   );

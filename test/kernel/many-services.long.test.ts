@@ -22,9 +22,24 @@ function portsOf(index: number, backendPort = 8080): BalancedPort[] {
   return [80, 443].flatMap((port, offset): BalancedPort[] => {
     const backends = [241, 242, 243].map((each) => ({ address: at(each), port: backendPort, weight: 1 }));
     const key = `kubernetes/default/service-${index}:${port}/tcp`;
-    const own: BalancedPort = { key, protocol: 'tcp', addresses: [at(96)], port, hostPorts: [], affinitySeconds: 0, backends, isKubernetes: true };
+    const own: BalancedPort = {
+      key,
+      protocol: 'tcp',
+      addresses: [at(96)],
+      port,
+      hostPorts: [],
+      affinitySeconds: 0,
+      backends,
+      isKubernetes: true,
+    };
     const hostPorts = [30_000 + index / 5 + offset];
-    const exposed = { ...own, key: `${key}/external`, addresses: [], hostPorts, external: [{ address: at(97), port }] };
+    const exposed = {
+      ...own,
+      key: `${key}/external`,
+      addresses: [],
+      hostPorts,
+      external: [{ address: at(97), port }],
+    };
     return index % 10 === 0 ? [own, exposed] : [own];
   });
 }
@@ -72,7 +87,9 @@ test('5,000 Services fit, and a later process takes them over', async (context) 
   for (const next of [10, 1000, SERVICES]) {
     const each = (fill(first, count, next) / (next - count)).toFixed(2);
     const changes = `${changeMs(first, 0)} ms for a ClusterIP, ${changeMs(first, 1)} ms for a node port`;
-    context.diagnostic(`${next} Services: ${each} ms to add one; a change ${changes}; ${(heapMb() - empty).toFixed(1)} MB`);
+    context.diagnostic(
+      `${next} Services: ${each} ms to add one; a change ${changes}; ${(heapMb() - empty).toFixed(1)} MB`,
+    );
     count = next;
   }
   expectAll(first);

@@ -23,11 +23,17 @@ type Dual = Record<4 | 6, string>;
 type Target = Dual & { node?: string };
 
 const onLan = (number: number): Dual => ({ 4: `192.168.80.${number}`, 6: `fd80::${number}` });
-const [NODE1, NODE2] = [{ ...onLan(1), node: 'node1' }, { ...onLan(2), node: 'node2' }];
+const [NODE1, NODE2] = [
+  { ...onLan(1), node: 'node1' },
+  { ...onLan(2), node: 'node2' },
+];
 const [CLIENT, MACHINE] = [onLan(20), onLan(21)];
 const CLUSTER_IP: Dual = { 4: '10.96.1.1', 6: 'fd96::101' };
 /** The client routes the first one to the first node, and the second one to the second node. */
-const [EXTERNAL1, EXTERNAL2] = [{ 4: '198.51.100.1', 6: '2001:db8::1' }, { 4: '198.51.100.2', 6: '2001:db8::2' }];
+const [EXTERNAL1, EXTERNAL2] = [
+  { 4: '198.51.100.1', 6: '2001:db8::1' },
+  { 4: '198.51.100.2', 6: '2001:db8::2' },
+];
 const SERVICE = '/api/v1/namespaces/default/services/web';
 
 let lab: ClusterLab;
@@ -46,7 +52,12 @@ async function startPod(host: LabHost, name: string, node: string): Promise<type
   const pod = await CniContainer.create(host.machine, name);
   const result = await pod.add({ network: 'kubernetes' });
   host.machine.background(pod.command(...serverNamed(name)));
-  return { 4: addressIn(result), 6: addressIn(result, 1), node, client: new Client(host.machine, pod.command()) };
+  return {
+    4: addressIn(result),
+    6: addressIn(result, 1),
+    node,
+    client: new Client(host.machine, pod.command()),
+  };
 }
 
 before(async () => {
@@ -61,10 +72,16 @@ before(async () => {
   kubernetes = await LabKubernetes.start(machine, { address: MACHINE[4] });
   await node1.run(['sh', '-c', 'iptables -P FORWARD DROP && ip6tables-legacy -P FORWARD DROP']);
   await node2.run(['sysctl', 'net.ipv4.ip_forward=0']);
-  for (const [index, [own, external]] of ([[NODE1, EXTERNAL1], [NODE2, EXTERNAL2]] as const).entries()) {
+  for (const [index, [own, external]] of (
+    [
+      [NODE1, EXTERNAL1],
+      [NODE2, EXTERNAL2],
+    ] as const
+  ).entries()) {
     const host = lab.hosts[index]!;
     await host.run(['ip', 'address', 'add', `${own[6]}/64`, 'dev', 'eth0', 'nodad']);
-    for (const family of FAMILIES) await router.run(['ip', 'route', 'add', external[family], 'via', own[family]]);
+    for (const family of FAMILIES)
+      await router.run(['ip', 'route', 'add', external[family], 'via', own[family]]);
     host.machine.background(serverNamed(own.node));
     kubernetes.connect(host, own.node);
     await lab.startAgent(index);
@@ -83,9 +100,18 @@ async function serve(targets: readonly Target[], spec: object = {}): Promise<voi
     { name: 'dns', protocol: 'UDP', port: 53, nodePort: 30_053 },
   ];
   const clusterIPs = Object.values(CLUSTER_IP);
-  const own = { type: 'LoadBalancer', clusterIP: clusterIPs[0], clusterIPs, ipFamilyPolicy: 'RequireDualStack' };
+  const own = {
+    type: 'LoadBalancer',
+    clusterIP: clusterIPs[0],
+    clusterIPs,
+    ipFamilyPolicy: 'RequireDualStack',
+  };
   const slices = FAMILIES.map((family) =>
-    sliceObject('web', targets.map(({ node, [family]: address }) => ({ address, ...(node && { node }) })), family),
+    sliceObject(
+      'web',
+      targets.map(({ node, [family]: address }) => ({ address, ...(node && { node }) })),
+      family,
+    ),
   );
   await kubernetes.apply([serviceObject('web', { ...own, ports, ...spec }), ...slices]);
   const ingress = [EXTERNAL1, EXTERNAL2].flatMap((each) => FAMILIES.map((family) => ({ ip: each[family] })));
@@ -165,29 +191,59 @@ test('a port without backends, and another port of a ClusterIP, are refused', op
   await gets(outside, PUBLIC1, 'refused');
 });
 
-test('a node that forwards all packets does not route other ports of an external address', options, async () => {
-  await serve([a]);
-  await machine.run(['ip', 'address', 'add', EXTERNAL1[4], 'dev', 'eth0']);
-  await node1.run(['sh', '-c', `ip route add ${EXTERNAL1[4]} via ${MACHINE[4]} && iptables -P FORWARD ACCEPT`]);
-  await gets(outside, at(EXTERNAL1), 'a');
-  await gets(outside, [`${EXTERNAL1[4]}:8080`], 'silent');
-  for (const client of [a.client, host1]) await gets(client, [`${EXTERNAL1[4]}:8080`], 'machine');
-  await node1.run(['sh', '-c', `ip route delete ${EXTERNAL1[4]} && iptables -P FORWARD DROP`]);
-});
+test(
+  'a node that forwards all packets does not route other ports of an external address',
+  options,
+  async () => {
+    await serve([a]);
+    await machine.run(['ip', 'address', 'add', EXTERNAL1[4], 'dev', 'eth0']);
+    await node1.run([
+      'sh',
+      '-c',
+      `ip route add ${EXTERNAL1[4]} via ${MACHINE[4]} && iptables -P FORWARD ACCEPT`,
+    ]);
+    await gets(outside, at(EXTERNAL1), 'a');
+    await gets(outside, [`${EXTERNAL1[4]}:8080`], 'silent');
+    for (const client of [a.client, host1]) await gets(client, [`${EXTERNAL1[4]}:8080`], 'machine');
+    await node1.run(['sh', '-c', `ip route delete ${EXTERNAL1[4]} && iptables -P FORWARD DROP`]);
+  },
+);
 
-test('source ranges close only the addresses of the load balancer, and affinity outlasts new backends', options, async () => {
-  const sticky = { sessionAffinity: 'ClientIP' };
-  await serve([MACHINE], { ...sticky, loadBalancerSourceRanges: ['192.168.80.64/26'] });
-  await gets(outside, at(EXTERNAL1), 'silent');
-  await gets(outside, at(NODE1, 30_080), 'machine');
-  const open = { ...sticky, loadBalancerSourceRanges: ['192.168.80.0/26', 'fd80::/64'] };
-  await serve([MACHINE], open);
-  await gets(outside, PUBLIC1, 'machine');
-  await serve([MACHINE, a, b], open);
-  await until('the node has the backends', async () => (await node1.run(['nft', 'list', 'ruleset'])).includes(b[6]));
-  for (const place of PUBLIC1) assert.equal(await outside.answers(place, 20), 'machine');
-  await serve([b], open);
-  await gets(outside, PUBLIC1, 'b');
+test(
+  'source ranges close only the addresses of the load balancer, and affinity outlasts new backends',
+  options,
+  async () => {
+    const sticky = { sessionAffinity: 'ClientIP' };
+    await serve([MACHINE], { ...sticky, loadBalancerSourceRanges: ['192.168.80.64/26'] });
+    await gets(outside, at(EXTERNAL1), 'silent');
+    await gets(outside, at(NODE1, 30_080), 'machine');
+    const open = { ...sticky, loadBalancerSourceRanges: ['192.168.80.0/26', 'fd80::/64'] };
+    await serve([MACHINE], open);
+    await gets(outside, PUBLIC1, 'machine');
+    await serve([MACHINE, a, b], open);
+    await until('the node has the backends', async () =>
+      (await node1.run(['nft', 'list', 'ruleset'])).includes(b[6]),
+    );
+    for (const place of PUBLIC1) assert.equal(await outside.answers(place, 20), 'machine');
+    await serve([b], open);
+    await gets(outside, PUBLIC1, 'b');
+  },
+);
+
+test('a floating address leads to a machine outside, and has source ranges', options, async () => {
+  const address = onLan(240)[4];
+  const apply = (...loadBalancerSourceRanges: string[]): Promise<void> =>
+    kubernetes.apply([
+      serviceObject('edge', { type: 'LoadBalancer', loadBalancerSourceRanges }, { 'weir.floating': address }),
+      sliceObject('edge', [{ address: MACHINE[4] }]),
+    ]);
+  await node1.weir('floating', 'add', 'lan', address);
+  await apply('192.168.80.0/26');
+  await gets(outside, [address], 'machine');
+  await apply('192.168.80.64/26');
+  await gets(outside, [address], 'silent');
+  await gets(a.client, [address], 'machine');
+  await kubernetes.request('DELETE', '/api/v1/namespaces/default/services/edge');
 });
 
 test('the host firewall and block lists apply to clients outside', options, async () => {
@@ -197,7 +253,10 @@ test('the host firewall and block lists apply to clients outside', options, asyn
     writeFileSync(file, JSON.stringify([hostRule({ toPorts }, { fromEntities: ['cluster'] })]));
     return node1.weir('policy', 'import', '--replace-all', file);
   };
-  for (const [name, target] of [['b', b], ['machine', MACHINE]] as const) {
+  for (const [name, target] of [
+    ['b', b],
+    ['machine', MACHINE],
+  ] as const) {
     await serve([target]);
     await allow('22');
     await gets(outside, PUBLIC1, 'silent');
@@ -210,25 +269,35 @@ test('the host firewall and block lists apply to clients outside', options, asyn
   await node1.weir('block', 'delete', CLIENT[4], CLIENT[6]);
 });
 
-test('UDP leaves a removed backend that still answers, and a connected socket of the host is told', options, async () => {
-  const flows = [[outside, EXTERNAL1], [a.client, CLUSTER_IP], [host1, CLUSTER_IP]] as const;
-  const expect = async (name: string): Promise<void> => {
-    for (const [client, address] of flows) await becomes('UDP', () => client.run(datagramTo(address[4])), name);
-  };
-  await serve([b]);
-  await expect('b');
-  const script = `
+test(
+  'UDP leaves a removed backend that still answers, and a connected socket of the host is told',
+  options,
+  async () => {
+    const flows = [
+      [outside, EXTERNAL1],
+      [a.client, CLUSTER_IP],
+      [host1, CLUSTER_IP],
+    ] as const;
+    const expect = async (name: string): Promise<void> => {
+      for (const [client, address] of flows)
+        await becomes('UDP', () => client.run(datagramTo(address[4])), name);
+    };
+    await serve([b]);
+    await expect('b');
+    const script = `
     const socket = require('dgram').createSocket('udp4');
     socket.on('message', (data) => console.log(String(data))).on('error', ({ code }) => console.log(code));
     socket.connect(Number(process.argv[2]), process.argv[1], () => socket.send('?'));`;
-  const [balanced = [], direct = []] = [[CLUSTER_IP[4], '53'], [b[4], '8080']].map((to) =>
-    linesOf(node1.machine, [process.execPath, '-e', script, ...to]),
-  );
-  await becomes('connected', async () => [...balanced, ...direct].join(), 'b,b');
-  await serve([MACHINE]);
-  await expect('machine');
-  await becomes('connected', async () => [...balanced, ...direct].join(), 'b,ECONNABORTED,b');
-});
+    const [balanced = [], direct = []] = [
+      [CLUSTER_IP[4], '53'],
+      [b[4], '8080'],
+    ].map((to) => linesOf(node1.machine, [process.execPath, '-e', script, ...to]));
+    await becomes('connected', async () => [...balanced, ...direct].join(), 'b,b');
+    await serve([MACHINE]);
+    await expect('machine');
+    await becomes('connected', async () => [...balanced, ...direct].join(), 'b,ECONNABORTED,b');
+  },
+);
 
 test('TCP connections to a terminating backend continue', options, async () => {
   await serve([b]);
@@ -246,35 +315,59 @@ test('TCP connections to a terminating backend continue', options, async () => {
   ];
   await until('all are connected', async () => streams.every((lines) => lines.length > 0), WAIT_MS);
   const conditions = { ready: false, serving: true, terminating: true };
-  await kubernetes.apply([sliceObject('web', [{ address: b[4], node: 'node2', conditions }, { address: MACHINE[4] }])]);
+  await kubernetes.apply([
+    sliceObject('web', [{ address: b[4], node: 'node2', conditions }, { address: MACHINE[4] }]),
+  ]);
   await becomes('UDP', () => outside.run(datagramTo(EXTERNAL1[4])), 'machine');
   await node1.run(['nft', 'flush', 'chain', 'ip', 'weir', 'resets']); // makes the agent look at all connections
-  await until('the repair', async () => /priority set/.test(await node1.run(['nft', 'list', 'chain', 'ip', 'weir', 'resets'])));
+  await until('the repair', async () =>
+    /priority set/.test(await node1.run(['nft', 'list', 'chain', 'ip', 'weir', 'resets'])),
+  );
   const counts = streams.map(({ length }) => length);
   await until('all go on', async () => streams.every(({ length }, at) => length > counts[at]! + 5), WAIT_MS);
   assert.deepEqual([...new Set(streams.flat())], ['b']);
 });
 
-test('the rules outlast the agent, return after a flush, and nft can save and load them', options, async () => {
-  await serve([b, MACHINE]);
-  await gets(outside, PUBLIC1, 'b,machine');
-  await node1.killAgent();
-  await node1.run(['sh', '-c', 'for f in ip ip6; do { echo delete table $f weir; nft list table $f weir; } >/run/saved && nft -f /run/saved || exit; done']);
-  for (const client of [outside, a.client, host1]) await gets(client, PUBLIC1, 'b,machine');
-  await serve([a]);
-  await lab.startAgent(0);
-  await gets(outside, PUBLIC1, 'a');
-  await node1.run(['nft', 'delete', 'table', 'ip', 'weir']);
-  await gets(outside, PUBLIC1, 'a');
-  assert.match(await node1.run(['iptables', '-S', 'WEIR-FORWARD']), /--mark 0x40000000\/0x40000000 -j ACCEPT/);
-});
+test(
+  'the rules outlast the agent, return after a flush, and nft can save and load them',
+  options,
+  async () => {
+    await serve([b, MACHINE]);
+    await gets(outside, PUBLIC1, 'b,machine');
+    await node1.killAgent();
+    await node1.run([
+      'sh',
+      '-c',
+      'for f in ip ip6; do { echo delete table $f weir; nft list table $f weir; } >/run/saved && nft -f /run/saved || exit; done',
+    ]);
+    for (const client of [outside, a.client, host1]) await gets(client, PUBLIC1, 'b,machine');
+    await serve([a]);
+    await lab.startAgent(0);
+    await gets(outside, PUBLIC1, 'a');
+    await node1.run(['nft', 'delete', 'table', 'ip', 'weir']);
+    await gets(outside, PUBLIC1, 'a');
+    assert.match(
+      await node1.run(['iptables', '-S', 'WEIR-FORWARD']),
+      /--mark 0x40000000\/0x40000000 -j ACCEPT/,
+    );
+  },
+);
 
-test('with host-routing: direct, a ClusterIP works, and status names the refused ports', options, async () => {
-  await node1.killAgent();
-  await lab.startAgent(0, [...lab.flags, '--host-routing', 'direct']);
-  for (const [name, target] of [['b', b], ['node1', NODE1], ['node2', NODE2], ['machine', MACHINE]] as const) {
-    await serve([target]);
-    for (const client of [a.client, host1]) await gets(client, at(CLUSTER_IP), name);
-  }
-  assert.match((await node1.attemptWeir('status')).stdout, /do not work with host-routing: direct/);
-});
+test(
+  'with host-routing: direct, a ClusterIP works, and status names the refused ports',
+  options,
+  async () => {
+    await node1.killAgent();
+    await lab.startAgent(0, [...lab.flags, '--host-routing', 'direct']);
+    for (const [name, target] of [
+      ['b', b],
+      ['node1', NODE1],
+      ['node2', NODE2],
+      ['machine', MACHINE],
+    ] as const) {
+      await serve([target]);
+      for (const client of [a.client, host1]) await gets(client, at(CLUSTER_IP), name);
+    }
+    assert.match((await node1.attemptWeir('status')).stdout, /do not work with host-routing: direct/);
+  },
+);

@@ -11,7 +11,11 @@ const UDP = 17;
 for (const cast of CASTS) {
   const { family, web, db, world } = cast;
   const own = serviceAddress(cast);
-  const serve = (rig: Rig, targets: Target[], frontend: Frontend & { address: string; protocol: number }): void => {
+  const serve = (
+    rig: Rig,
+    targets: Target[],
+    frontend: Frontend & { address: string; protocol: number },
+  ): void => {
     const key = { address: frontend.address, port: 80, protocol: frontend.protocol };
     balance(rig, cast, targets, frontend);
     const entry = rig.maps.service.get(key)!;
@@ -19,7 +23,10 @@ for (const cast of CASTS) {
     rig.maps.service.set(key, { ...entry, flags: entry.flags | ServiceFlag.SERVICE_KUBERNETES | external });
     rig.configure({ flags: rig.maps.config.get(0)!.flags | ConfigFlag.CONFIG_EXTERNAL });
   };
-  const [first, second] = [{ address: db.ip, port: 8080 }, { address: db.ip, port: 8081, number: 2 }];
+  const [first, second] = [
+    { address: db.ip, port: 8080 },
+    { address: db.ip, port: 8081, number: 2 },
+  ];
   const syn = packetFrom(web, world.ip).tcp({ sourcePort: 40000, destinationPort: 80 });
   const query = packetFrom(web, own).udp({ sourcePort: 40000, destinationPort: 80 });
   const reply = packetFrom(db, web.ip).tcp({ sourcePort: 8080, destinationPort: 40000, flags: 'SA' });
@@ -56,7 +63,10 @@ for (const cast of CASTS) {
         },
         packet: query,
         verdict: 'redirect',
-        becomes: delivered(query.ip({ destination: db.ip }).udp({ sourcePort: 40000, destinationPort: 8081 }), db),
+        becomes: delivered(
+          query.ip({ destination: db.ip }).udp({ sourcePort: 40000, destinationPort: 8081 }),
+          db,
+        ),
       },
     ],
     family,
