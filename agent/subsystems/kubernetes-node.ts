@@ -13,7 +13,7 @@ export const kubernetesNodeSubsystem = defineSubsystem({
   needs: [kubernetesSubsystem, clusterSubsystem, ownNetworksSubsystem, cniFilesSubsystem],
   open: ({ kubernetes, cluster, ownNetworks, cniInstaller }) => {
     const kubernetesFacts = (confDir?: string): HostFacts => ({
-      hosts: cluster?.nodes.list(),
+      hosts: cluster && (cluster.nodes.isKnown ? cluster.nodes.list() : 'unknown'),
       network: ownNetworks.named(POD_NETWORK),
       configuration:
         confDir === undefined ? undefined : (cniInstaller.defaultIn(confDir, POD_NETWORK) ?? 'none'),

@@ -9,7 +9,7 @@ const MAX_NAMED = 5;
 
 export interface HostFacts {
   /** The running hosts of weir's cluster; undefined without one. */
-  hosts: readonly { name: string; address: string }[] | undefined;
+  hosts: readonly { name: string; address: string }[] | 'unknown' | undefined;
   network: { pools: readonly string[]; isSpanned?: true } | undefined;
   /** The configuration that containerd uses in the folder of the installation; undefined if that folder is unknown. */
   configuration: { path: string; isOfWeir: boolean } | 'none' | undefined;
@@ -81,6 +81,7 @@ function ownNode({ nodes, nodeName }: NodeFacts): Problem | undefined {
 
 /** A node is a host of weir's cluster if it has its address or its name. */
 function otherNodes({ nodes = [], nodeName, hosts }: NodeFacts): Problem | undefined {
+  if (hosts === 'unknown') return undefined; // the line `kvstore` reports if that lasts
   const known = new Set(hosts?.flatMap(({ name, address }) => [name, address]));
   const missing = nodes.filter(
     ({ name, addresses }) => name !== nodeName && ![name, ...addresses].some((each) => known.has(each)),
