@@ -35,11 +35,13 @@ export {
   namedPortKey,
   NAMESPACE_LABEL_PREFIX,
   POD_NAMESPACE_KEY,
+  POD_NAMESPACE_LABEL,
   POD_NETWORK,
   POD_SOURCE,
   podIdentityLabels,
   SERVICE_ACCOUNT_KEY,
   WORKLOAD_KEY,
   WORKLOAD_KIND_KEY,
+  WORKLOAD_LABEL,
 } from './pod-labels.ts';
 export { RESERVED, type ReservedName } from './reserved.ts';

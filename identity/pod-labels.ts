@@ -38,6 +38,10 @@ export function isChangingPodKey(key: string): boolean {
   return CHANGING.has(key);
 }
 
+/** The same with their source, as identities and selectors have them. */
+export const POD_NAMESPACE_LABEL = `${POD_SOURCE}:${POD_NAMESPACE_KEY}`;
+export const WORKLOAD_LABEL = `${POD_SOURCE}:${WORKLOAD_KEY}`;
+
 /** Whether a container is a pod, whose name is NAMESPACE/POD. No runtime allows a slash in the name of another one. */
 export function isPodName(containerName: string): boolean {
   return containerName.includes('/');

@@ -1,8 +1,14 @@
-import { NAME_LABEL, NETWORK_LABEL } from '../identity/index.ts';
+import {
+  isPodName,
+  NAME_LABEL,
+  NETWORK_LABEL,
+  POD_NAMESPACE_LABEL,
+  WORKLOAD_LABEL,
+} from '../identity/index.ts';
 import type { Named } from '../observe/index.ts';
 import { PROJECT_LABEL, SERVICE_LABELS, STACK_LABEL } from '../policy/index.ts';
 
-/** Returns how rules name a container: as its service, if it has one. */
+/** Returns how rules name a container: as its service, if it has one. A pod's service is its workload, and its project its namespace. */
 export function namedBy(containerName: string, labels: readonly string[]): Named {
   const valuesOf = (key: string): string[] =>
     labels
@@ -12,11 +18,24 @@ export function namedBy(containerName: string, labels: readonly string[]): Named
   for (const [serviceKey, projectKey] of [
     [SERVICE_LABELS[0], PROJECT_LABEL],
     [SERVICE_LABELS[1], STACK_LABEL],
+    [WORKLOAD_LABEL, POD_NAMESPACE_LABEL],
   ] as const) {
     const [[subject], [project]] = [valuesOf(serviceKey), valuesOf(projectKey)];
     if (subject === undefined) continue;
     const selector = { [serviceKey]: subject, ...(project !== undefined && { [projectKey]: project }) };
     return { subject, isService: true, selector, networks, ...(project !== undefined && { project }) };
   }
-  return { subject: containerName, isService: false, selector: { [NAME_LABEL]: containerName }, networks };
+  const [project] = valuesOf(POD_NAMESPACE_LABEL);
+  const selector = { [NAME_LABEL]: containerName };
+  return {
+    subject: containerName,
+    isService: false,
+    selector,
+    networks,
+    ...(project !== undefined && { project }),
+  };
+}
+
+export function isPod({ subject, selector }: Named): boolean {
+  return WORKLOAD_LABEL in selector || (NAME_LABEL in selector && isPodName(subject));
 }

@@ -1,11 +1,12 @@
 /** Writes a container as a peer in suggested rules. */
-import { NETWORK_LABEL } from '../identity/index.ts';
+import { NETWORK_LABEL, POD_NAMESPACE_LABEL, WORKLOAD_LABEL } from '../identity/index.ts';
 import type { Named } from '../observe/index.ts';
 import { SERVICE_LABELS, STACK_LABEL } from '../policy/index.ts';
+import { isPod } from './named-by.ts';
 
 /** Is the same for the containers of one service. */
-export function keyOf({ isService, project, subject }: Named): string {
-  return `${isService} ${project} ${subject}`;
+export function keyOf(named: Named): string {
+  return `${named.isService} ${isPod(named)} ${named.project} ${named.subject}`;
 }
 
 function sharesNetwork(a: Named, b: Named): boolean {
@@ -16,7 +17,8 @@ function isElsewhere(peer: Named, own: Named): boolean {
   return peer.networks.length > 0 && !sharesNetwork(peer, own);
 }
 
-function asLabel({ subject, selector }: Named): string {
+function asLabel({ subject, project, selector }: Named): string {
+  if (WORKLOAD_LABEL in selector) return `${POD_NAMESPACE_LABEL}=${project}+${WORKLOAD_LABEL}=${subject}`;
   return `${Object.keys(selector)[0]}=${subject}`;
 }
 
@@ -26,7 +28,7 @@ function asLabel({ subject, selector }: Named): string {
  */
 export function shortPeer(peer: Named, own: Named): string {
   if (isElsewhere(peer, own)) return `${NETWORK_LABEL}=${peer.networks[0]}`;
-  return /\.|^(\d+|world|host|remote-node|cluster|all|none)$/.test(peer.subject)
+  return isPod(peer) || /\.|^(\d+|world|host|remote-node|cluster|all|none)$/.test(peer.subject)
     ? asLabel(peer)
     : peer.subject;
 }
@@ -43,7 +45,7 @@ export function exactPeer(peer: Named, own: Named): string {
 /** Returns a function for the short text where that selects no other of the known containers, else the exact one. */
 export function clearPeers(known: readonly Named[]): (peer: Named, own: Named) => string {
   const byName = new Map<string, Map<string, Named>>();
-  for (const each of known)
+  for (const each of known.filter((named) => !isPod(named)))
     for (const name of [each.subject, each.containerName ?? each.subject]) {
       const same = byName.get(name) ?? new Map<string, Named>();
       byName.set(name, same.set(`${keyOf(each)} ${each.networks.join()}`, each));

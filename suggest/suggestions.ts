@@ -3,6 +3,7 @@ import type { api } from '../base/index.ts';
 import type { Named, SeenConnection } from '../observe/index.ts';
 import { isPeerName, type Rule, ruleOfTexts, STACK_LABEL } from '../policy/index.ts';
 import { isUnnamed, withUnseenLookups } from './lookups.ts';
+import { isPod } from './named-by.ts';
 import { goneAmong, notesOn } from './notes.ts';
 import { clearPeers, exactPeer, keyOf, shortPeer } from './peers.ts';
 import { labelItemsOf, type RequestRules, requestRulesOf } from './requests.ts';
@@ -49,13 +50,14 @@ export interface SuggestionScope {
 
 /**
  * Returns a suggestion for each container or service with connections, sorted by name. If a network or project is given
- * and has some, also for its other running ones.
+ * and has some, also for its other running ones. Pods appear only as peers: their rules belong in a NetworkPolicy.
  */
 export function suggestionsFor(
   seen: readonly SeenConnection[],
   { network, project, running = [], hasEarlierRelease = false }: SuggestionScope = {},
 ): api.PolicySuggestion[] {
   const isWanted = (each: Named): boolean =>
+    !isPod(each) &&
     (network === undefined || each.networks.includes(network)) &&
     (project === undefined || each.project === project);
   const found = seen.filter(isWanted);

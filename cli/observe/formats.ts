@@ -26,7 +26,10 @@ function timeOf({ time }: api.Flow): string {
 
 function nameOf({ containerName, composeProject, serviceName, dnsNames }: api.FlowPeer): string | undefined {
   if (containerName === undefined) return serviceName ?? dnsNames?.[0];
-  return composeProject === undefined ? containerName : `${composeProject}/${containerName}`;
+  // the name of a pod begins with its namespace
+  return composeProject === undefined || containerName.includes('/')
+    ? containerName
+    : `${composeProject}/${containerName}`;
 }
 
 function peerOf(peer: api.FlowPeer, { numeric }: Style): string {

@@ -56,7 +56,7 @@ function isSite(name: string): boolean {
 /** Returns the destination as a peer of `weir.egress`. */
 function peerOf({ containerName, dnsNames, labels, ip }: api.FlowPeer): string {
   if (containerName !== undefined)
-    return /\.|^(\d+|world|host|remote-node|cluster|all|none)$/.test(containerName)
+    return /[./]|^(\d+|world|host|remote-node|cluster|all|none)$/.test(containerName)
       ? `weir:name=${containerName}`
       : containerName;
   const entity = ['host', 'remote-node'].find((each) => labels.includes(`reserved:${each}`));

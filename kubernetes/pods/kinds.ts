@@ -20,6 +20,8 @@ export interface Pod {
   /** Those that are meant for weir. */
   annotations: Labels;
   ports: NamedPort[];
+  /** Set while it runs in a network namespace of its own. */
+  isRunning?: true;
   /** What has created it, such as a Deployment. */
   workload?: { kind: string; name: string };
 }
@@ -44,10 +46,12 @@ interface PodObject {
   metadata?: Metadata;
   spec?: {
     nodeName?: string;
+    hostNetwork?: boolean;
     serviceAccountName?: string;
     containers?: ContainerObject[];
     initContainers?: ContainerObject[];
   };
+  status?: { phase?: string };
 }
 
 /** Kubernetes appends the minutes since 1970 to the name of a CronJob's Job. */
@@ -69,7 +73,7 @@ export function podsOfNode(nodeName: string): Kind<Pod> {
 }
 
 function reducePod(object: unknown): Pod {
-  const { metadata = {}, spec = {} } = object as PodObject;
+  const { metadata = {}, spec = {}, status = {} } = object as PodObject;
   const { uid = '', labels = {}, annotations = {} } = metadata;
   const isMirror = 'kubernetes.io/config.mirror' in annotations;
   const staticUid = isMirror ? annotations['kubernetes.io/config.hash'] : undefined;
@@ -83,6 +87,7 @@ function reducePod(object: unknown): Pod {
     labels,
     annotations: Object.fromEntries(Object.entries(annotations).filter(isForWeir)),
     ports: [...(spec.containers ?? []), ...sidecars].flatMap(namedPortsOf),
+    ...(status.phase === 'Running' && spec.hostNetwork !== true && { isRunning: true }),
     ...(workload && { workload }),
   };
 }

@@ -35,6 +35,8 @@ export class Pods {
   readonly #received = new WeakSet<object>();
   /** Containers whose last change has failed. */
   readonly #unfinished = new Set<string>();
+  /** UIDs of the pods that have had an endpoint. An object says Running for a moment after its pod has ended. */
+  #attached = new Set<string>();
   #warnings: string[] = [];
 
   constructor(options: PodsOptions) {
@@ -69,6 +71,7 @@ export class Pods {
   /** Applies changed labels and annotations. A pod whose object is gone keeps its last ones. Can be repeated after a failure. */
   async update(): Promise<void> {
     const running = this.#running();
+    this.#noteAttached();
     for (const id of this.#unfinished) if (!running.has(id)) this.#unfinished.delete(id);
     const results = await Promise.allSettled([...running.values()].map((each) => this.#updateOne(each)));
     this.#warnings = [...running.values()].flatMap((each) => this.#warnAbout(nameOf(each)));
@@ -78,9 +81,34 @@ export class Pods {
   status(): api.Component {
     const [first, ...others] = this.#warnings;
     const message = `pods on node ${this.#options.nodeName}: ${this.#running().size}`;
+    const foreign = this.#foreign();
+    if (foreign.length > 0) {
+      const names =
+        foreign.slice(0, 3).join(', ') + (foreign.length > 3 ? ` and ${foreign.length - 3} more` : '');
+      const remedy = 'delete them, so that they start again with weir';
+      return {
+        state: 'failure',
+        message: `${message}; no policy applies to pods of another network plugin (${names}): ${remedy}`,
+      };
+    }
     if (first === undefined) return { state: 'ok', message };
     const more = others.length > 0 ? ` (and ${others.length} more)` : '';
     return { state: 'warning', message: `${message}; ${first}${more}` };
+  }
+
+  #noteAttached(): void {
+    const existing = [...this.#pods.entries()].map(([, pod]) => uidOf(pod));
+    const running = [...this.#running().values()].map((container) => nameOf(container).uid);
+    this.#attached = new Set([...running, ...existing.filter((uid) => this.#attached.has(uid))]);
+  }
+
+  /** Returns the names of the pods that run on this node without an endpoint. */
+  #foreign(): string[] {
+    const { nodeName } = this.#options;
+    this.#noteAttached();
+    return [...this.#pods.entries()]
+      .filter(([, pod]) => pod.isRunning && pod.nodeName === nodeName && !this.#attached.has(uidOf(pod)))
+      .map(([key]) => key);
   }
 
   #running(): Map<string, Container> {
@@ -93,8 +121,7 @@ export class Pods {
     if (wanted.uid === '') throw new Error('the runtime sends no K8S_POD_UID');
     const pod = this.#podOf(wanted) ?? (await this.#pods.fetch(keyOf(wanted)));
     if (pod === undefined) throw new Error('the API server does not have it');
-    if (!hasUid(pod, wanted.uid))
-      throw new Error(`its UID is ${pod.staticUid ?? pod.uid}, not ${wanted.uid}`);
+    if (uidOf(pod) !== wanted.uid) throw new Error(`its UID is ${uidOf(pod)}, not ${wanted.uid}`);
     if (pod.nodeName !== nodeName)
       throw new Error(
         `it is on node ${JSON.stringify(pod.nodeName)}, and weir was installed for ${nodeName}`,
@@ -107,7 +134,7 @@ export class Pods {
 
   #podOf(wanted: PodName): Pod | undefined {
     const pod = this.#pods.get(keyOf(wanted));
-    return pod !== undefined && hasUid(pod, wanted.uid) ? pod : undefined;
+    return pod !== undefined && uidOf(pod) === wanted.uid ? pod : undefined;
   }
 
   /** Ignores whether presets exist, so that the list applies again when a missing one is back. */
@@ -160,8 +187,9 @@ export class Pods {
   }
 }
 
-function hasUid(pod: Pod, uid: string): boolean {
-  return (pod.staticUid ?? pod.uid) === uid;
+/** Returns the UID by which kubelet knows a pod. */
+function uidOf(pod: Pod): string {
+  return pod.staticUid ?? pod.uid;
 }
 
 /** Is also the name of its container. No other container has a slash in its name. */

@@ -1,6 +1,6 @@
 /** Names the ends of an edge, and writes what tells edges apart as one text. Files and other hosts have it in this form. */
 import type { api } from '../../base/index.ts';
-import { NETWORK_LABEL } from '../../identity/index.ts';
+import { NETWORK_LABEL, POD_NAMESPACE_LABEL, WORKLOAD_LABEL } from '../../identity/index.ts';
 import { PROJECT_LABEL, SERVICE_LABELS, STACK_LABEL } from '../../policy/index.ts';
 import type { Named } from '../seen-connection.ts';
 
@@ -55,9 +55,13 @@ function serviceEnd(service: string, project: string | undefined, isStack: boole
 }
 
 export function endOfNamed({ subject, isService, project, selector }: Named): string {
-  return isService
-    ? serviceEnd(subject, project, STACK_LABEL in selector)
-    : endText({ kind: 'container', name: subject });
+  return isService ? serviceEnd(subject, project, STACK_LABEL in selector) : containerEnd(subject);
+}
+
+/** The namespace of a pod is its project. */
+function containerEnd(fullName: string): string {
+  const [name = '', project] = fullName.split('/').toReversed();
+  return endText({ kind: 'container', name, ...(project !== undefined && { project }) });
 }
 
 /** The flows of a container share its list of labels. */
@@ -68,9 +72,10 @@ function serviceOf(labels: readonly string[]): string | undefined {
   const valueOf = (key: string): string | undefined =>
     labels.find((label) => label.startsWith(`${key}=`))?.slice(key.length + 1);
   const [ofCompose, ofSwarm] = SERVICE_LABELS.map(valueOf);
-  const service = ofCompose ?? ofSwarm;
-  const isStack = ofCompose === undefined;
-  const end = service && serviceEnd(service, valueOf(isStack ? STACK_LABEL : PROJECT_LABEL), isStack);
+  const service = ofCompose ?? ofSwarm ?? valueOf(WORKLOAD_LABEL);
+  const isStack = ofCompose === undefined && ofSwarm !== undefined;
+  const project = valueOf(POD_NAMESPACE_LABEL) ?? valueOf(isStack ? STACK_LABEL : PROJECT_LABEL);
+  const end = service && serviceEnd(service, project, isStack);
   services.set(labels, end);
   return end;
 }
@@ -86,5 +91,5 @@ export function endOfPeer(peer: api.FlowPeer): string | undefined {
   if (service) return service;
   const name =
     peer.containerName || peer.serviceName || peer.lastContainer?.name || (isContainer(peer) ? peer.ip : '');
-  return name === '' ? undefined : endText({ kind: 'container', name });
+  return name === '' ? undefined : containerEnd(name);
 }

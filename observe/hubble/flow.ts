@@ -1,5 +1,6 @@
 /** Converts a flow to Hubble's JSON form. The command line uses this file too, so it imports neither gRPC nor the kernel. */
 import type { api } from '../../base/index.ts';
+import { podNameOf, workloadKindOf } from '../peer-names.ts';
 import { DROP_REASON_NAMES, EVENT_TYPES, MATCH_TYPES, TRACE_POINTS } from './enums.ts';
 import { summaryOf, urlOf } from './summary.ts';
 
@@ -35,8 +36,8 @@ function endpointOf(peer: api.FlowPeer): Message {
     identity: peer.identity,
     namespace: namespaceOf(peer),
     labels: peer.labels,
-    pod_name: peer.containerName,
-    workloads: peer.composeService && [{ name: peer.composeService, kind: 'Service' }],
+    pod_name: podNameOf(peer),
+    workloads: peer.composeService && [{ name: peer.composeService, kind: workloadKindOf(peer) }],
   });
 }
 

@@ -36,9 +36,9 @@ type Convert = (value: never) => string | undefined;
 const named = (value: string | number): string | undefined =>
   typeof value === 'string' && !value.endsWith('_UNKNOWN') ? value : undefined;
 
-function workload({ name, kind }: { name?: string; kind?: string }): string | undefined {
-  if (!name) throw refusal('a filter by workload needs the name of a Compose service');
-  return !kind || kind === 'Service' ? name : undefined;
+function workload({ name, kind }: { name?: string; kind?: string }): string {
+  if (!name) throw refusal('a filter by workload needs the name of a Compose service or a workload');
+  return kind ? `${kind}/${name}` : name;
 }
 
 function interfaceName({ index, name }: { index?: number; name?: string }): string {

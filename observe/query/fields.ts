@@ -8,6 +8,7 @@ import {
   tryAddress,
 } from '../../base/index.ts';
 import { RESERVED } from '../../identity/index.ts';
+import { podNameOf, workloadKindOf } from '../peer-names.ts';
 import { selectorTest } from './label-selector.ts';
 import { globTest, invalidValue, patternTest } from './text-match.ts';
 
@@ -48,7 +49,7 @@ const PEER = {
     const cidr = parseCidr(value);
     return ({ ip }) => tryAddress(ip) !== undefined && cidrContains(cidr, ip);
   },
-  Pod: named((peer) => peer.containerName),
+  Pod: named(podNameOf),
   Service: named((peer) => peer.serviceName),
   Fqdn: (value) => {
     if (!/^[\w*.-]+$/.test(value)) throw invalidValue(value, 'a DNS name', 'write api.test or "*.test"');
@@ -65,8 +66,9 @@ const PEER = {
     return ({ port }) => port === wanted;
   },
   Workload: (value) => {
-    const name = value.toLowerCase().replace(/^(service)?\//, '');
-    return ({ composeService }) => composeService?.toLowerCase() === name;
+    const [name, kind = ''] = value.toLowerCase().split('/').toReversed();
+    return (peer) =>
+      peer.composeService?.toLowerCase() === name && ['', workloadKindOf(peer).toLowerCase()].includes(kind);
   },
   Identity: (value) => {
     const hint = `write a number or one of ${Object.keys(RESERVED).join(', ')}`;

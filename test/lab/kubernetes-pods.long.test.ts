@@ -1,6 +1,7 @@
 /** Pods on a node with a real API server and without kubelet, in one cluster with a Docker host. */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
+import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import type { api } from '../../base/index.ts';
@@ -73,7 +74,8 @@ async function expectVerdict(host: LabHost, from: LabPod, to: LabPod, isAllowed:
 }
 
 async function traces(host: LabHost, from: string, to: string): Promise<boolean> {
-  const { stdout } = await host.attemptWeir('policy', 'trace', '-s', from, '-d', to, '--dport', '80/tcp');
+  const ends = [isIP(from) === 0 ? '--src-endpoint' : '--src', from, '--dst-endpoint', to];
+  const { stdout } = await host.attemptWeir('policy', 'trace', ...ends, '--dport', '80/tcp');
   assert.match(stdout, /Final verdict: /);
   return stdout.includes('Final verdict: ALLOWED');
 }
@@ -245,6 +247,17 @@ else {
     const observed = await other.weir('observe', '--from-namespace', 'shop', '--from-pod', 'shop/web');
     assert.match(observed, / shop\/web-5d9-x:\d+ .* legacy:80 .*DROPPED/);
     await reachable(other, 'legacy', [web.urls[0]]);
+    await eventually(async () => {
+      const history = await other.run([
+        'curl',
+        '-s',
+        '--unix-socket',
+        '/run/weir/weir.sock',
+        'http://weir/v1/history',
+      ]);
+      assert.ok(history.includes('{"kind":"service","name":"web","project":"shop"}'), history);
+      assert.ok(history.includes('{"kind":"container","name":"client","project":"shop"}'), history);
+    });
     await eventually(async () => {
       const suggested = await other.weir('policy', 'suggest');
       assert.match(suggested, /--name legacy -l weir.ingress=.?weir:name=shop\/client:80/);

@@ -12,7 +12,7 @@ import type { api } from '../../base/index.ts';
 import { allowanceOf, crossesNetworks, type Direction } from './allowance.ts';
 import { DNS_PORT, hasProxyReason, outcomeOf, portOf, requestOf, ruleName } from './flow-text.ts';
 import { hostAdviceFor } from './host-advice.ts';
-import { partiesOf, refusedName, selectorOf, titleOf, valuesOf } from './party.ts';
+import { isPod, partiesOf, refusedName, selectorOf, titleOf, valuesOf } from './party.ts';
 
 /** Drop reasons. */
 const NO_RULE_ALLOWS = new Set([DROP_POLICY_DENIED, DROP_DNS_NAME]);
@@ -139,6 +139,10 @@ export function adviceFor(flow: api.Flow): Advice {
   const subject = subjectOf(flow, direction);
   const [present, item] = [presentLabel(subject, direction), allowanceOf(flow, direction)?.item];
   const notes = notesOn(flow, direction, item);
+  if (isPod(subject)) {
+    const note = `The pod's annotation weir.${direction} must allow it too${item ? `, with ${item}` : ''}.`;
+    return { rules, notes: present === undefined ? notes : [...notes, note] };
+  }
   if (valuesOf(subject.labels, `weir:image-${direction}`).length > 0)
     notes.push(
       `The image's label weir.${direction} restricts the container until you replace it with your own.`,

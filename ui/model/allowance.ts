@@ -1,6 +1,6 @@
 /** Describes the least that allows a flow, as an item of a label and as items of a rule. */
 import type { api } from '../../base/index.ts';
-import { hostEntity, isContainer, refusedName, selectorOf, siteOf, valuesOf } from './party.ts';
+import { hostEntity, isContainer, isPod, refusedName, selectorOf, siteOf, valuesOf } from './party.ts';
 
 export type Direction = 'ingress' | 'egress';
 
@@ -41,6 +41,12 @@ function containerPart(flow: api.Flow, peer: api.FlowPeer, prefix: string): Part
   if (crossesNetworks(flow)) {
     const matchLabels = { ...selector, 'weir:network': networksOf(peer)[0] };
     return { text: undefined, fields: { [`${prefix}Endpoints`]: [{ matchLabels }] } };
+  }
+  if (isPod(peer)) {
+    const text = Object.entries(selector)
+      .map((label) => label.join('='))
+      .join('+');
+    return { text, fields: { [`${prefix}Endpoints`]: [{ matchLabels: selector }] } };
   }
   const text = SIMPLE_NAME.test(name) ? name : `${key}=${name}`;
   return {

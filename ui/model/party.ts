@@ -6,7 +6,7 @@ export interface Party {
   /** A `fold` stands for all members of a group. */
   kind: 'service' | 'container' | 'host' | 'outside' | 'fold';
   name: string;
-  /** Its Compose project or Swarm stack. */
+  /** Its Compose project, Swarm stack or namespace. */
   project?: string;
 }
 
@@ -15,6 +15,7 @@ export type Container = Pick<api.FlowPeer, 'labels' | 'containerName'>;
 const SERVICES = [
   ['container:com.docker.compose.service', 'container:com.docker.compose.project'],
   ['container:com.docker.swarm.service.name', 'container:com.docker.stack.namespace'],
+  ['k8s:weir.workload', 'k8s:io.kubernetes.pod.namespace'],
 ] as const;
 
 export function valuesOf(labels: readonly string[], key: string): string[] {
@@ -31,12 +32,27 @@ export function selectorOf({ labels, containerName }: Container): Record<string,
   return containerName ? { 'weir:name': containerName } : undefined;
 }
 
+/** A pod is called NAMESPACE/POD. */
+function namedParty(id: string): Party {
+  const slash = id.indexOf('/');
+  return {
+    id,
+    kind: 'container',
+    name: id.slice(slash + 1),
+    ...(slash > 0 && { project: id.slice(0, slash) }),
+  };
+}
+
+export function isPod({ labels }: Container): boolean {
+  return labels.some((label) => label.startsWith('k8s:'));
+}
+
 export function containerParty(container: Container): Party | undefined {
   const selector = selectorOf(container);
   if (selector === undefined) return undefined;
   const [full = '', project] = Object.values(selector);
-  if (project === undefined)
-    return { id: full, kind: 'weir:name' in selector ? 'container' : 'service', name: full };
+  if ('weir:name' in selector) return namedParty(full);
+  if (project === undefined) return { id: full, kind: 'service', name: full };
   const name = SERVICES[1][0] in selector ? full.replace(`${project}_`, '') : full;
   return { id: `${project}/${name}`, kind: 'service', name, project };
 }

@@ -1,0 +1,14 @@
+/** The names of a flow's end in Hubble's terms. The command line uses this file too, so it imports only types. */
+import type { api } from '../base/index.ts';
+
+const WORKLOAD_KIND = 'k8s:weir.workload-kind=';
+
+/** Returns the name of a container; that of a pod without its namespace. */
+export function podNameOf({ containerName }: api.FlowPeer): string | undefined {
+  return containerName?.slice(containerName.indexOf('/') + 1);
+}
+
+/** Returns what has created a pod, such as Deployment, or Service for a container. */
+export function workloadKindOf({ labels }: api.FlowPeer): string {
+  return labels.find((label) => label.startsWith(WORKLOAD_KIND))?.slice(WORKLOAD_KIND.length) ?? 'Service';
+}
