@@ -9,6 +9,14 @@ function fields(change: Partial<api.Flow>, ...names: string[]): unknown[] {
   return names.map((name) => flow[name]);
 }
 
+test('a pod has its namespace, its own name and the kind of its workload', () => {
+  const labels = ['k8s:weir.workload-kind=StatefulSet'];
+  const names = { containerName: 'shop/db-0', composeProject: 'shop', composeService: 'db' };
+  assert.deepEqual(fields({ source: { ip: '10.244.0.2', identity: 300, labels, ...names } }, 'source'), [
+    { identity: 300, namespace: 'shop', labels, pod_name: 'db-0', workloads: [{ name: 'db', kind: 'StatefulSet' }] },
+  ]);
+});
+
 test('a connection has the names of the protocol and no zero values', () => {
   assert.deepEqual(toHubbleFlow(sampleFlow()), {
     time: '2026-01-01T00:00:00.000000123Z',

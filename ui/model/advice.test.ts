@@ -13,6 +13,7 @@ import { container, denied, service, site } from './sample.test-support.ts';
 
 const IN = 'container:weir.ingress=';
 const OUT = 'container:weir.egress=';
+const IN_SHOP = 'k8s:io.kubernetes.pod.namespace=shop';
 const EGRESS = { direction: 'egress' } as const;
 const tool = container('tool');
 const db = container('db', `${IN}api:80`);
@@ -53,6 +54,12 @@ const CASES: [title: string, flow: api.Flow, label: string | undefined][] = [
   ['a label of several lines', denied(tool, container('db', `${IN}a:1,\nb:2\n`)), 'a:1, b:2, tool:80'],
   ['a name that is an entity', denied(container('world'), db), 'api:80, weir:name=world:80'],
   ['a name with a dot', denied(container('a.b'), db), 'api:80, weir:name=a.b:80'],
+  ['a pod', denied(container('shop/job', IN_SHOP), db), 'api:80, weir:name=shop/job:80'],
+  [
+    'a workload',
+    denied(container('shop/web-0', IN_SHOP, 'k8s:weir.workload=web'), db),
+    `api:80, k8s:weir.workload=web+${IN_SHOP}:80`,
+  ],
   ['a client outside', denied(site('192.0.2.1'), db), 'api:80, 192.0.2.1:80'],
   ['the host', denied({ ...site(''), labels: ['reserved:host'] }, db), 'api:80, host:80'],
   ['an IPv6 site', denied(job, site('2001:db8::1'), EGRESS), '[2001:db8::1]:80'],
