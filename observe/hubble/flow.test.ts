@@ -13,7 +13,13 @@ test('a pod has its namespace, its own name and the kind of its workload', () =>
   const labels = ['k8s:weir.workload-kind=StatefulSet'];
   const names = { containerName: 'shop/db-0', composeProject: 'shop', composeService: 'db' };
   assert.deepEqual(fields({ source: { ip: '10.244.0.2', identity: 300, labels, ...names } }, 'source'), [
-    { identity: 300, namespace: 'shop', labels, pod_name: 'db-0', workloads: [{ name: 'db', kind: 'StatefulSet' }] },
+    {
+      identity: 300,
+      namespace: 'shop',
+      labels,
+      pod_name: 'db-0',
+      workloads: [{ name: 'db', kind: 'StatefulSet' }],
+    },
   ]);
 });
 

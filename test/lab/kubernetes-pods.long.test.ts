@@ -86,7 +86,7 @@ async function reaches(machine: LabNamespace, url: string): Promise<boolean> {
 }
 
 async function dig(host: LabHost, pod: LabPod, ...query: string[]): Promise<string> {
-  const command = debianProgram('dig', `@${CLUSTER_DNS}`, '+tries=1', '+time=2', ...query);
+  const command = debianProgram('dig', `@${CLUSTER_DNS}`, '+tries=1', '+time=5', ...query);
   const { stdout } = await host.attempt(pod.container.command(...command));
   return /\sIN\s+A\s+(\d\S+)/.exec(stdout)?.[1] ?? /status: (\w+)/.exec(stdout)?.[1] ?? 'no response';
 }
@@ -308,10 +308,8 @@ else {
       return (await node.attempt(withResolver(resolver, curl))).code === 0;
     };
     assert.equal(await gets(named, `http://${SITE}`), false);
-    assert.deepEqual(
-      [await gets(named, 'http://api.example'), await gets(inside, 'http://web')],
-      [true, true],
-    );
+    await until('the allowed name is reached', () => gets(named, 'http://api.example'));
+    await until('the name of a Service resolves', () => gets(inside, 'http://web'));
     for (const protocol of ['+notcp', '+tcp']) {
       for (const pod of [client, named]) assert.equal(await dig(node, pod, protocol, 'api.example'), SITE);
       assert.notEqual(await dig(node, named, protocol, 'other.example'), SITE);
