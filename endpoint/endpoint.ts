@@ -101,6 +101,13 @@ export function ownedBy({ runtime }: Owned): Owned {
 
 const UNKNOWN: Container = { id: '', name: '', labels: {}, networks: [] };
 
+function serviceOf({ labels, pod }: Container): Pick<EndpointView, 'project' | 'service'> {
+  return {
+    project: pod?.labels[POD_NAMESPACE_KEY] ?? labels['com.docker.compose.project'] ?? '',
+    service: pod?.labels[WORKLOAD_KEY] ?? labels['com.docker.compose.service'] ?? '',
+  };
+}
+
 export function viewOf(endpoint: Endpoint, networkName: string): EndpointView {
   const { key, networkId, ipv4 = '', ipv6 = '', mac, attachment, owner, ports } = endpoint;
   const container = endpoint.container ?? UNKNOWN;
@@ -116,8 +123,7 @@ export function viewOf(endpoint: Endpoint, networkName: string): EndpointView {
     network: networkName,
     containerId: container.id,
     containerName: container.name,
-    project: container.pod?.labels[POD_NAMESPACE_KEY] ?? container.labels['com.docker.compose.project'] ?? '',
-    service: container.pod?.labels[WORKLOAD_KEY] ?? container.labels['com.docker.compose.service'] ?? '',
+    ...serviceOf(container),
     ipv4,
     ipv6,
     mac,

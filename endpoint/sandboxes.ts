@@ -109,8 +109,7 @@ export class Sandboxes {
       ...shared,
       ...(member.audit === true && { audit: true }),
       ...(rejectsDenied(member.container?.labels ?? {}) && { rejectsDenied: true }),
-      ...(!isOfDocker(member) && { lacksResolver: true }),
-      ...(member.container?.pod && { isPod: true }),
+      ...resolverOf(member),
       ...ownOf(networks.get(member.networkId), labels !== undefined),
     };
     if (sameOwner(member.owner, owner)) return;
@@ -118,6 +117,10 @@ export class Sandboxes {
     if (labels === undefined) await identities.release(member.key);
     member.owner = owner;
   }
+}
+
+function resolverOf(member: Endpoint): Pick<Owner, 'lacksResolver' | 'isPod'> {
+  return isOfDocker(member) ? {} : { lacksResolver: true, ...(member.container?.pod && { isPod: true }) };
 }
 
 /** Returns the properties that depend only on the endpoint's own network. */

@@ -73,23 +73,38 @@ export function podsOfNode(nodeName: string): Kind<Pod> {
 }
 
 function reducePod(object: unknown): Pod {
-  const { metadata = {}, spec = {}, status = {} } = object as PodObject;
+  const { metadata = {}, spec = {}, status } = object as PodObject;
+  return {
+    ...ofMetadata(metadata),
+    nodeName: spec.nodeName ?? '',
+    serviceAccount: spec.serviceAccountName ?? '',
+    ports: lastingContainersOf(spec).flatMap(namedPortsOf),
+    ...(status?.phase === 'Running' && spec.hostNetwork !== true && { isRunning: true }),
+  };
+}
+
+function ofMetadata(
+  metadata: Metadata,
+): Pick<Pod, 'uid' | 'staticUid' | 'labels' | 'annotations' | 'workload'> {
   const { uid = '', labels = {}, annotations = {} } = metadata;
   const isMirror = 'kubernetes.io/config.mirror' in annotations;
   const staticUid = isMirror ? annotations['kubernetes.io/config.hash'] : undefined;
   const workload = isMirror ? undefined : workloadOf(metadata);
-  const sidecars = (spec.initContainers ?? []).filter(({ restartPolicy }) => restartPolicy === 'Always');
   return {
     uid,
     ...(staticUid !== undefined && { staticUid }),
-    nodeName: spec.nodeName ?? '',
-    serviceAccount: spec.serviceAccountName ?? '',
     labels,
     annotations: Object.fromEntries(Object.entries(annotations).filter(isForWeir)),
-    ports: [...(spec.containers ?? []), ...sidecars].flatMap(namedPortsOf),
-    ...(status.phase === 'Running' && spec.hostNetwork !== true && { isRunning: true }),
     ...(workload && { workload }),
   };
+}
+
+/** Includes sidecars. */
+function lastingContainersOf({
+  containers = [],
+  initContainers = [],
+}: NonNullable<PodObject['spec']>): ContainerObject[] {
+  return [...containers, ...initContainers.filter(({ restartPolicy }) => restartPolicy === 'Always')];
 }
 
 function isForWeir([key, value]: [string, string]): boolean {

@@ -91,6 +91,12 @@ function notesOn(flow: api.Flow, direction: Direction, item: string | undefined)
   return notes;
 }
 
+function restrictionNote(subject: api.FlowPeer, direction: Direction, item: string | undefined): string {
+  return isPod(subject)
+    ? `The pod's annotation weir.${direction} must allow it too${item ? `, with ${item}` : ''}.`
+    : `The image's label weir.${direction} restricts the container until you replace it with your own.`;
+}
+
 /** An import replaces the rule with the same labels, so each case has its own. */
 function ruleLabel(flow: api.Flow, direction: Direction): string {
   const words = [...partiesOf(flow).map(titleOf), portOf(flow), requestOf(flow), direction];
@@ -139,14 +145,8 @@ export function adviceFor(flow: api.Flow): Advice {
   const subject = subjectOf(flow, direction);
   const [present, item] = [presentLabel(subject, direction), allowanceOf(flow, direction)?.item];
   const notes = notesOn(flow, direction, item);
-  if (isPod(subject)) {
-    const note = `The pod's annotation weir.${direction} must allow it too${item ? `, with ${item}` : ''}.`;
-    return { rules, notes: present === undefined ? notes : [...notes, note] };
-  }
   if (valuesOf(subject.labels, `weir:image-${direction}`).length > 0)
-    notes.push(
-      `The image's label weir.${direction} restricts the container until you replace it with your own.`,
-    );
-  if (present === undefined || item === undefined) return { rules, notes };
+    notes.push(restrictionNote(subject, direction, item));
+  if (present === undefined || isPod(subject) || item === undefined) return { rules, notes };
   return { label: { key: `weir.${direction}`, value: extended(present, item) }, rules, notes };
 }
