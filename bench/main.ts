@@ -26,6 +26,7 @@ import { history } from './history.ts';
 import { hostStack } from './host-stack.ts';
 import { https } from './https.ts';
 import { kubernetesMemory } from './kubernetes/memory.ts';
+import { policyChange } from './kubernetes/policy-change.ts';
 import { podStart } from './kubernetes/pod-start.ts';
 import { outsideStream } from './outside-stream.ts';
 import { pluginCalls } from './plugin-calls.ts';
@@ -78,6 +79,8 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   footprint: { run: footprint, rounds: 1 },
   'cluster-footprint': { run: clusterFootprint, rounds: 1 },
   'kubernetes-pod-start': { run: podStart, rounds: 15 },
+  'kubernetes-policy': { run: policyChange(200), rounds: 15 },
+  'kubernetes-policy-10': { run: policyChange(2000), rounds: 15 },
   'kubernetes-memory': { run: kubernetesMemory(1), rounds: 1 },
   'kubernetes-memory-10': { run: kubernetesMemory(10), rounds: 1 },
 };

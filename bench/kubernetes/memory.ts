@@ -12,7 +12,7 @@ const TIMEOUT_MS = 600_000;
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index);
 
 /** Each Service has two endpoints on other nodes. Each policy lets one application reach another. */
-async function createObjects(
+export async function createObjects(
   kubernetes: LabKubernetes,
   { pods, services, policies }: typeof COUNTS,
 ): Promise<void> {
@@ -56,7 +56,19 @@ async function createObjects(
   }));
 }
 
-async function startPods(host: LabHost, kubernetes: LabKubernetes): Promise<void> {
+/** Starts the API server and the agent. */
+export async function makeNode(host: LabHost): Promise<LabKubernetes> {
+  const card =
+    'ip link add eth0 up type veth peer name far && ip link set far up && ip addr add 192.168.80.1/24 dev eth0';
+  await host.run(['sh', '-c', `${card} && ip route add default via 192.168.80.9`]);
+  const kubernetes = await LabKubernetes.start(host.machine, { address: '192.168.80.1' });
+  kubernetes.connect(host, 'node1');
+  await host.agent();
+  await host.weir('network', 'create', '--subnet', '10.244.0.0/16', 'kubernetes');
+  return kubernetes;
+}
+
+export async function startPods(host: LabHost, kubernetes: LabKubernetes): Promise<void> {
   const list = await kubernetes.request('GET', '/api/v1/pods');
   for (const { metadata } of (JSON.parse(list) as { items: { metadata: Record<string, string> }[] }).items) {
     const { name = '', uid } = metadata;
@@ -88,13 +100,7 @@ export function kubernetesMemory(scale: number): Bench {
   const bar = scale === 1 ? { atMost: 160 } : undefined;
   return async () => {
     await using host = await LabHost.start({ name: 'kube-memory', isWithoutDocker: true });
-    const card =
-      'ip link add eth0 up type veth peer name far && ip link set far up && ip addr add 192.168.80.1/24 dev eth0';
-    await host.run(['sh', '-c', `${card} && ip route add default via 192.168.80.9`]);
-    const kubernetes = await LabKubernetes.start(host.machine);
-    kubernetes.connect(host, 'node1');
-    await host.agent();
-    await host.weir('network', 'create', '--subnet', '10.244.0.0/16', 'kubernetes');
+    const kubernetes = await makeNode(host);
     const empty = await settled(host);
     await createObjects(kubernetes, counts);
     await startPods(host, kubernetes);
