@@ -20,6 +20,11 @@ const PATHS = ['kubeconfig', 'binDir', 'confDir'] as const;
 const TOKEN_FIELDS = ['server', 'ca', 'token'] as const;
 const NODE_FIELDS = ['nodeName', 'binDir', 'confDir', 'subnets'] as const;
 
+function requireCredentials(has: (key: string) => boolean): void {
+  if (has('kubeconfig') ? TOKEN_FIELDS.some(has) : !TOKEN_FIELDS.every(has))
+    throw badRequest('$ needs either kubeconfig, or server, ca and token');
+}
+
 function requestOf(request: Request): api.KubernetesInstallRequest {
   queryOf(request, []);
   const body = objectAt(jsonOf(request).value, '$', [
@@ -29,8 +34,7 @@ function requestOf(request: Request): api.KubernetesInstallRequest {
     ...NODE_FIELDS,
   ]);
   const has = (key: string): boolean => body[key] !== undefined;
-  if (has('kubeconfig') ? TOKEN_FIELDS.some(has) : !TOKEN_FIELDS.every(has))
-    throw badRequest('$ needs either kubeconfig, or server, ca and token');
+  requireCredentials(has);
   const servicesOnly = body['servicesOnly'] ?? false;
   if (typeof servicesOnly !== 'boolean') throw badRequest('$.servicesOnly must be true or false');
   const ofNode = NODE_FIELDS.find(has);

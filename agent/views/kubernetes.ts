@@ -6,7 +6,7 @@ import type { Installer } from '../../cni/index.ts';
 import { type Endpoints, isOfDocker, type OwnNetworks, requestedSpec } from '../../endpoint/index.ts';
 import { POD_NETWORK } from '../../identity/index.ts';
 import { isContained } from '../../kernel/index.ts';
-import type { HostFacts } from '../../kubernetes/index.ts';
+import type * as Code from '../../kubernetes/index.ts';
 import type { KubernetesCalls } from '../api/kubernetes.ts';
 import type { NetworkCalls } from '../api/networks.ts';
 import { RESTART_MS } from '../cluster/commands.ts';
@@ -16,7 +16,7 @@ interface Sources {
   /** For the credentials, the settings and the copies of objects. */
   folder: string;
   kubernetes: { nodeName: string | undefined } | undefined;
-  kubernetesFacts: (confDir?: string) => HostFacts;
+  kubernetesFacts: (confDir?: string) => Code.HostFacts;
   cluster: Cluster | undefined;
   ownNetworks: OwnNetworks;
   endpoints: Endpoints;
@@ -56,7 +56,7 @@ function roleOf({ kubernetes }: Sources): api.KubernetesState['role'] {
   return kubernetes.nodeName === undefined ? 'services' : 'node';
 }
 
-function load(): Promise<typeof import('../../kubernetes/index.ts')> {
+function load(): Promise<typeof Code> {
   if (isContained())
     throw new UserError('CNI_NOT_INSTALLABLE', 'the managed plugin does not support Kubernetes', {
       hint: 'install the package of weir',
