@@ -44,10 +44,7 @@ export class Expansion {
 
   #expand(rule: Rule): Rule {
     const { ingress, ingressDeny, egress, egressDeny } = rule;
-    const enableDefaultDeny = {
-      ingress: rule.enableDefaultDeny?.ingress ?? (ingress ?? ingressDeny) !== undefined,
-      egress: rule.enableDefaultDeny?.egress ?? (egress ?? egressDeny) !== undefined,
-    };
+    const enableDefaultDeny = defaultDenyOf(rule);
     // kubelet's probes come from the host
     const allowed = [...(ingress ?? []), ...(enableDefaultDeny.ingress ? [FROM_HOST] : [])];
     return {
@@ -136,5 +133,15 @@ function merged(all: readonly Peers[]): Required<Peers> {
     pods: [...new Set(all.flatMap(({ pods = [] }) => pods))],
     ranges: all.flatMap(({ ranges = [] }) => ranges),
     entities: [...new Set(all.flatMap(({ entities = [] }) => entities))],
+  };
+}
+
+function defaultDenyOf({ enableDefaultDeny, ingress, ingressDeny, egress, egressDeny }: Rule): {
+  ingress: boolean;
+  egress: boolean;
+} {
+  return {
+    ingress: enableDefaultDeny?.ingress ?? (ingress ?? ingressDeny) !== undefined,
+    egress: enableDefaultDeny?.egress ?? (egress ?? egressDeny) !== undefined,
   };
 }

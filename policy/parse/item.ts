@@ -64,32 +64,34 @@ export function parseEgress(
   { peer, port, service, cidr = parseCidrText }: ItemDialect,
 ): EgressItem {
   const parts = itemMembers(field, EGRESS);
-  const toServices = service && parts.toServices?.list().map(service);
-  const toEndpoints = toServices ? [] : parseToEndpoints(parts, peer);
+  const selected = parseSelected(parts, peer, service);
   const toFQDNs = parts.toFQDNs?.list().map(parseNameSelector);
   const item: EgressItem = {
-    ...(toEndpoints && { toEndpoints }),
+    ...selected,
     ...(parts.toRequires && { toRequires: parts.toRequires.list().map(peer) }),
     ...(parts.toCIDR && { toCIDR: parts.toCIDR.list().map(cidr) }),
     ...(parts.toCIDRSet && { toCIDRSet: parts.toCIDRSet.list().map((each) => parseCidrRange(each, cidr)) }),
     ...(parts.toEntities && { toEntities: parts.toEntities.list().map(parseEntity) }),
     ...(toFQDNs && { toFQDNs }),
-    ...(toServices && { toServices }),
     ...portsAndTypes(parts, {
       direction: 'egress',
       port,
-      isToDns: toEndpoints?.every(isClusterDns),
+      isToDns: selected.toEndpoints?.every(isClusterDns),
       names: toFQDNs?.map(selectorName),
     }),
   };
   return withMode(item, parts.authentication);
 }
 
-function parseToEndpoints(
+function parseSelected(
   { toEndpoints, toServices }: { toEndpoints?: Field; toServices?: Field },
   peer: SelectorParser,
-): LabelSelector[] | undefined {
-  return toEndpoints?.list().map(peer) ?? (toServices && parseServices(toServices));
+  service: ItemDialect['service'],
+): Pick<EgressItem, 'toEndpoints' | 'toServices'> {
+  if (toEndpoints !== undefined) return { toEndpoints: toEndpoints.list().map(peer) };
+  if (toServices === undefined) return {};
+  if (service === undefined) return { toEndpoints: parseServices(toServices) };
+  return { toEndpoints: [], toServices: toServices.list().map(service) };
 }
 
 /** Accepts only the service of the cluster's DNS server, and returns the selector of its pods. */
