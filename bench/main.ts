@@ -25,6 +25,7 @@ import { clusterFootprint, footprint } from './footprint.ts';
 import { history } from './history.ts';
 import { hostStack } from './host-stack.ts';
 import { https } from './https.ts';
+import { clusterIp } from './kubernetes/cluster-ip.ts';
 import { kubernetesMemory } from './kubernetes/memory.ts';
 import { policyChange } from './kubernetes/policy-change.ts';
 import { podStart } from './kubernetes/pod-start.ts';
@@ -81,6 +82,8 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   'kubernetes-pod-start': { run: podStart, rounds: 15 },
   'kubernetes-policy': { run: policyChange(200), rounds: 15 },
   'kubernetes-policy-10': { run: policyChange(2000), rounds: 15 },
+  'kubernetes-cluster-ip': { run: clusterIp(10), rounds: 31 },
+  'kubernetes-cluster-ip-5000': { run: clusterIp(5_000), rounds: 31 },
   'kubernetes-memory': { run: kubernetesMemory(1), rounds: 1 },
   'kubernetes-memory-10': { run: kubernetesMemory(10), rounds: 1 },
 };

@@ -15,5 +15,5 @@ export { pidsOfProxy } from './lab/proxies.ts';
 export { MACHINE_PROGRAMS } from './lab/sandbox-lab.ts';
 export { CniContainer, RELAY } from './lab/cni.ts';
 export { KubeCluster } from './lab/kube-cluster.ts';
-export { POD_IMAGE } from './lab/kube-node.ts';
+export { kubeProxyCommand, POD_IMAGE } from './lab/kube-node.ts';
 export { LabKubernetes, NO_KUBERNETES } from './lab/kube.ts';

@@ -43,6 +43,19 @@ export interface NodeOptions {
   binaries?: string[];
 }
 
+/** Run it on a lab machine. It needs a Node with this name, but no kubelet, and writes its log into `folder`. */
+export function kubeProxyCommand(
+  { kubeconfig }: LabKubernetes,
+  { name, mode, folder }: { name: string; mode: 'iptables' | 'nftables'; folder: string },
+): string[] {
+  return [
+    ['sh', '-c', 'exec env -i PATH="$PATH" "$@" >>"$0" 2>&1', join(folder, 'kube-proxy.log')],
+    [join(KUBE_BIN, 'kube-proxy'), `--kubeconfig=${kubeconfig}`, `--proxy-mode=${mode}`],
+    [`--hostname-override=${name}`, '--oom-score-adj=0'],
+    ['--conntrack-max-per-core=0'], // the size of the table belongs to the whole machine
+  ].flat();
+}
+
 export class LabNode {
   readonly name: string;
   /** Has a log for each program. */
@@ -129,13 +142,8 @@ export class LabNode {
 
   /** Returns the function that kills it, which leaves its rules. */
   startKubeProxy(mode: 'iptables' | 'nftables' = 'iptables'): () => void {
-    const command = [
-      ['sh', '-c', 'exec env -i PATH="$PATH" "$@" >>"$0" 2>&1', join(this.folder, 'kube-proxy.log')],
-      [join(KUBE_BIN, 'kube-proxy'), `--kubeconfig=${this.#kubernetes.kubeconfig}`, `--proxy-mode=${mode}`],
-      [`--hostname-override=${this.name}`, '--oom-score-adj=0'],
-      ['--conntrack-max-per-core=0'], // the size of the table belongs to the whole machine
-    ];
-    const child = this.#machine.background(command.flat());
+    const command = kubeProxyCommand(this.#kubernetes, { name: this.name, mode, folder: this.folder });
+    const child = this.#machine.background(command);
     return () => child.kill('SIGKILL');
   }
 
