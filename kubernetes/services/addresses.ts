@@ -1,5 +1,5 @@
 /** Tells whose an address is, so that a Service takes none that is not its own. */
-import { type Cidr, cidrContains, parseCidr } from '../../base/index.ts';
+import { type Cidr, cidrContains, cidrsOverlap, familyOf, parseCidr } from '../../base/index.ts';
 import { METADATA } from '../../policy/index.ts';
 
 const SPECIAL = Object.entries({
@@ -9,6 +9,10 @@ const SPECIAL = Object.entries({
   'a multicast address': ['224.0.0.0/4', 'ff00::/8'],
   'a reserved address': ['0.0.0.0/8', '240.0.0.0/4', '::/8'],
 }).flatMap(([what, cidrs]) => cidrs.map((cidr) => ({ what, cidr: parseCidr(cidr) })));
+/** For each first byte of IPv4, whether it has such addresses. Every endpoint is checked, and this rules out most. */
+const HAS_SPECIAL = Array.from({ length: 256 }, (_, byte) => parseCidr(`${byte}.0.0.0/8`)).map((block) =>
+  SPECIAL.some(({ cidr }) => cidrsOverlap(cidr, block)),
+);
 
 export interface AddressFacts {
   /** The addresses of this host, and those of the other hosts of the cluster. */
@@ -36,6 +40,7 @@ const OWNERS: Record<Place, string | undefined> = {
 
 /** Returns what an address is if no Service can have it or lead to it. */
 export function specialKindOf(address: string): string | undefined {
+  if (familyOf(address) === 4 && !HAS_SPECIAL[Number.parseInt(address, 10)]) return undefined;
   const parsed = parseCidr(address);
   return SPECIAL.find(({ cidr }) => cidrContains(cidr, parsed))?.what;
 }
