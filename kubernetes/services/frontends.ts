@@ -81,19 +81,27 @@ function without(all: readonly string[], others: readonly string[]): string[] {
 /** A controller may give a load balancer the addresses of nodes. Ports that the node uses itself stay its own. */
 function refusalOf(
   wish: { key: string; service: Service; port: ServicePort; address: string; mayBeOfNode: boolean },
-  { addresses, claims, isFloating, isFree }: FrontendSources,
+  sources: FrontendSources,
 ): string | undefined {
+  const { addresses, claims, isFloating } = sources;
   const { key, service, port, address, mayBeOfNode } = wish;
   const isOfNode = mayBeOfNode && ['host', 'node'].includes(addresses.placeOf(address));
-  if (isOfNode && port.port === SSH_PORT) return `port ${SSH_PORT} of a node is kept for SSH`;
-  if (isOfNode && addresses.placeOf(address) === 'host' && !isFree(address, port))
-    return `the node uses port ${port.port}/${port.protocol} itself`;
-  const owner = isOfNode ? undefined : addresses.ownerOf(address);
-  if (owner !== undefined) return `it is ${owner}`;
+  const refusal = isOfNode ? refusalOnNode(address, port, sources) : addresses.ownerOf(address);
+  if (refusal !== undefined) return isOfNode ? refusal : `it is ${refusal}`;
   if (isFloating(address))
     return `it is a floating address, which a LoadBalancer gets by the annotation ${FLOATING_ANNOTATION}`;
   if (!service.clusterIps.map(familyOf).includes(familyOf(address)))
     return `ipFamilies lacks IPv${familyOf(address)}`;
   const other = claims.ownerOf(address, port) ?? key;
   return other === key ? undefined : `Service ${other} has it on port ${port.port}/${port.protocol}`;
+}
+
+function refusalOnNode(
+  address: string,
+  port: ServicePort,
+  { addresses, isFree }: FrontendSources,
+): string | undefined {
+  if (port.port === SSH_PORT) return `port ${SSH_PORT} of a node is kept for SSH`;
+  if (addresses.placeOf(address) !== 'host' || isFree(address, port)) return undefined;
+  return `the node uses port ${port.port}/${port.protocol} itself`;
 }

@@ -145,9 +145,7 @@ function servicePortOf(port: ApiPort): ServicePort {
 
 function serviceOf(object: ApiService): Service {
   const { metadata: { uid = '', creationTimestamp = '', labels = {} } = {}, spec = {} } = object;
-  const { type, selector = {}, ports = [], sessionAffinityConfig } = spec;
-  const externalIps = addressesOf(spec.externalIPs);
-  const affinitySeconds = sessionAffinityConfig?.clientIP?.timeoutSeconds ?? DEFAULT_AFFINITY_SECONDS;
+  const { type, selector = {}, ports = [] } = spec;
   return {
     uid,
     createdAt: creationTimestamp,
@@ -155,29 +153,43 @@ function serviceOf(object: ApiService): Service {
     ...(type !== 'ExternalName' && Object.keys(selector).length > 0 && { selector }),
     clusterIps: addressesOf(spec.clusterIPs),
     ports: ports.map(servicePortOf),
-    ...(externalIps.length > 0 && { externalIps }),
+    ...settingsOf(spec),
     ...(type === 'LoadBalancer' && { loadBalancer: loadBalancerOf(object) }),
-    ...(spec.sessionAffinity === 'ClientIP' && { affinitySeconds }),
-    ...(spec.internalTrafficPolicy === 'Local' && { isInternalLocal: true }),
-    ...(spec.externalTrafficPolicy === 'Local' && { isExternalLocal: true }),
     ...(OTHER_PROXY in labels && { hasOtherProxy: true }),
   };
 }
 
-function loadBalancerOf({ metadata, spec = {}, status }: ApiService): LoadBalancer {
-  const { loadBalancerClass, loadBalancerSourceRanges = [], healthCheckNodePort } = spec;
-  const { [FLOATING_ANNOTATION]: floating, [SOURCE_RANGES]: annotated = '' } = metadata?.annotations ?? {};
+function settingsOf(spec: NonNullable<ApiService['spec']>): Partial<Service> {
+  const externalIps = addressesOf(spec.externalIPs);
+  const affinitySeconds = spec.sessionAffinityConfig?.clientIP?.timeoutSeconds ?? DEFAULT_AFFINITY_SECONDS;
+  return {
+    ...(externalIps.length > 0 && { externalIps }),
+    ...(spec.sessionAffinity === 'ClientIP' && { affinitySeconds }),
+    ...(spec.internalTrafficPolicy === 'Local' && { isInternalLocal: true }),
+    ...(spec.externalTrafficPolicy === 'Local' && { isExternalLocal: true }),
+  };
+}
+
+function loadBalancerOf(object: ApiService): LoadBalancer {
+  const { metadata, spec: { loadBalancerClass, healthCheckNodePort } = {}, status } = object;
+  const floating = metadata?.annotations?.[FLOATING_ANNOTATION];
   const ingress = status?.loadBalancer?.ingress ?? [];
   const addresses = addressesOf(ingress.flatMap(({ ip = '', ipMode }) => (ipMode === 'Proxy' ? [] : ip)));
-  const ranges = loadBalancerSourceRanges.length > 0 ? loadBalancerSourceRanges : annotated.split(',');
   return {
     addresses,
     ...(ingress.length > addresses.length && { hasOthers: true }),
-    sourceRanges: ranges.map((range) => range.trim()).filter(Boolean),
+    sourceRanges: sourceRangesOf(object),
     ...(loadBalancerClass !== undefined && { class: loadBalancerClass }),
     ...(floating !== undefined && { floating }),
     ...(healthCheckNodePort && { healthCheckNodePort }),
   };
+}
+
+/** The field comes before the older annotation. */
+function sourceRangesOf({ metadata, spec }: ApiService): string[] {
+  const field = spec?.loadBalancerSourceRanges ?? [];
+  const ranges = field.length > 0 ? field : (metadata?.annotations?.[SOURCE_RANGES] ?? '').split(',');
+  return ranges.map((range) => range.trim()).filter(Boolean);
 }
 
 function sliceOf({ metadata = {}, addressType, ports, endpoints }: ApiSlice): EndpointSlice {
@@ -193,13 +205,16 @@ function sliceOf({ metadata = {}, addressType, ports, endpoints }: ApiSlice): En
 function endpointOf({ addresses = [], conditions = {}, nodeName, targetRef }: ApiEndpoint): SliceEndpoint[] {
   const address = tryAddress(addresses[0] ?? '');
   if (address === undefined) return [];
-  const { ready = true, serving = true, terminating = false } = conditions;
   return [
     {
       address,
-      ...(!ready && { state: serving && terminating ? 'terminating' : 'unready' }),
+      ...stateOf(conditions),
       ...(nodeName !== undefined && { node: nodeName }),
       ...(targetRef?.kind === 'Pod' && targetRef.name !== undefined && { pod: targetRef.name }),
     },
   ];
+}
+
+function stateOf({ ready = true, serving = true, terminating = false }): Pick<SliceEndpoint, 'state'> {
+  return ready ? {} : { state: serving && terminating ? 'terminating' : 'unready' };
 }
