@@ -325,15 +325,20 @@ export class Balancer {
     };
   }
 
-  /** Notes the new frontends, and calls the listeners. */
-  #announce(key: string, before: Entry | undefined, now: Entry | undefined): void {
-    const [former = [], published = []] = [before?.published, now?.published];
+  #index(key: string, before: Entry | undefined, now: Entry | undefined): void {
+    const { places = [], published = [] } = now ?? {};
     const ordinary = published.filter(({ isKubernetes, isFloating }) => !isKubernetes || isFloating);
     if (ordinary.length > 0) this.#ordinary.set(key, ordinary);
     else this.#ordinary.delete(key);
-    if (now?.places.some((place) => DNS_PORTS.includes(place.key.port))) this.#forDns.set(key, now.port);
+    if (now && places.some((place) => DNS_PORTS.includes(place.key.port))) this.#forDns.set(key, now.port);
     else this.#forDns.delete(key);
-    this.#public.replace(key, before?.places ?? [], now?.places ?? []);
+    this.#public.replace(key, before?.places ?? [], places);
+  }
+
+  /** Notes the new frontends, and calls the listeners. */
+  #announce(key: string, before: Entry | undefined, now: Entry | undefined): void {
+    const [former = [], published = []] = [before?.published, now?.published];
+    this.#index(key, before, now);
     if (before !== undefined) this.onReplaced.emit(before.port, now?.port);
     const changed = [...former, ...published];
     if (changed.some(({ isKubernetes }) => isKubernetes)) this.onExposed.emit(former, published);

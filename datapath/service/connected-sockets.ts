@@ -24,7 +24,6 @@ export class ConnectedSockets {
   readonly #log: Log;
   /** "ADDRESS PORT" of removed backends → the ports that have led to them. */
   readonly #removed = new Map<string, number[]>();
-  #timer: NodeJS.Timeout | undefined;
 
   constructor({ bpffs, log }: { bpffs: string; log: Log }) {
     this.#bpffs = bpffs;
@@ -34,16 +33,16 @@ export class ConnectedSockets {
   /** Call it after a port has changed or was removed. */
   follow(before: BalancedPort, now: BalancedPort | undefined): void {
     if (!before.isKubernetes || before.protocol !== 'udp') return;
+    const isWaiting = this.#removed.size > 0;
     const kept = new Set(now?.backends.map(({ address, port }) => `${address} ${port}`));
     for (const { address, port } of before.backends) {
       const name = `${address} ${port}`;
       if (!kept.has(name)) this.#removed.set(name, [...(this.#removed.get(name) ?? []), ...portsOf(before)]);
     }
-    if (this.#removed.size > 0) this.#timer ??= setTimeout(() => this.#end(), GATHER_MS).unref();
+    if (!isWaiting && this.#removed.size > 0) setTimeout(() => this.#end(), GATHER_MS).unref();
   }
 
   #end(): void {
-    this.#timer = undefined;
     try {
       selectConnections((_, remote, socket) => {
         const address = remote.address.replace(/^::ffff:(?=.*\.)/, '');

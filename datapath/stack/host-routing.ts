@@ -327,7 +327,9 @@ export class HostRouting {
     const owners = this.#options.owners?.() ?? { docker: true, others: false };
     const exits = uplinks.exits.map(({ name }) => name);
     const closesIpv4From = forwardedForWeir(exits, forwarded.length > 0 && owners.others);
-    const plain = uplinks.current.map(({ name }) => name).filter((name) => !bridges.includes(name));
+    const plain = uplinks.current
+      .map(({ name }) => name)
+      .filter((name) => this.#hasExposed && !bridges.includes(name));
     const isInside = (bridge: string): boolean => !uplinks.current.some(({ name }) => name === bridge);
     return {
       isDirect,
@@ -343,7 +345,7 @@ export class HostRouting {
       obeysPolicy: owners.others && !owners.docker && isClosedWithoutDocker(chains),
       floating,
       hasExposed: this.#hasExposed,
-      plainUplinks: this.#hasExposed ? plain : [],
+      plainUplinks: plain,
       hasFirewalld: chains.some(({ table }) => table === 'firewalld'),
     };
   }

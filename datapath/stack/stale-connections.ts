@@ -133,14 +133,28 @@ export class StaleConnections {
     this.#pending.set(protocol, (this.#pending.get(protocol) ?? new Set<number>()).add(port));
   }
 
+  #frontendOf({ protocol, destination }: TrackedConnection, own: ReadonlySet<string>): Frontend | undefined {
+    const exact = keyOf(protocol, destination);
+    const anywhere = keyOf(protocol, { ...destination, address: ANY[familyOf(destination.address)] });
+    const nodePort = own.has(destination.address) ? this.#exposed.get(anywhere) : undefined;
+    return (
+      this.#frontends.get(exact) ?? this.#exposed.get(exact) ?? this.#frontends.get(anywhere) ?? nodePort
+    );
+  }
+
   #isStale(connection: TrackedConnection, own: ReadonlySet<string>): boolean {
+    const frontend = this.#frontendOf(connection, own);
+    return frontend?.isKubernetes
+      ? this.#hasLeft(connection, frontend)
+      : this.#isOutdated(connection, frontend, own);
+  }
+
+  #isOutdated(
+    connection: TrackedConnection,
+    frontend: Frontend | undefined,
+    own: ReadonlySet<string>,
+  ): boolean {
     const { protocol, destination, newDestination, hasLabel } = connection;
-    const anywhere = { ...destination, address: ANY[familyOf(destination.address)] };
-    const find = (key: string): Frontend | undefined => this.#frontends.get(key) ?? this.#exposed.get(key);
-    const exact = find(keyOf(protocol, destination));
-    const frontend = exact ?? find(keyOf(protocol, anywhere));
-    if (frontend?.isKubernetes && (exact !== undefined || own.has(destination.address)))
-      return this.#hasLeft(connection, frontend);
     if (newDestination === undefined)
       return protocol === UDP && frontend !== undefined && own.has(destination.address);
     if (!hasLabel || (frontend !== undefined && leadsTo(frontend, newDestination))) return false;
