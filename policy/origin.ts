@@ -44,3 +44,8 @@ export function originLabels({ labels = [] }: Rule): string[] {
   });
   return named.some((text) => parseLabel(text).key === DERIVED_FROM) ? named : [];
 }
+
+/** Whether the API server of Kubernetes has the rule in a namespace, whose authors are not the host's administrators. */
+export function isOfNamespace({ isOfKubernetes, labels = [] }: Rule): boolean {
+  return isOfKubernetes === true && labels.some((label) => label.startsWith(`k8s:${PREFIX}namespace=`));
+}

@@ -26,7 +26,14 @@ export const kubernetesPodsSubsystem = defineSubsystem({
     if (kubernetes?.nodeName === undefined) return { pods: undefined };
     const { code, view, nodeName } = kubernetes;
     const hasPolicy = (): boolean => inputs.kubernetesPolicy?.isKnown === true;
-    const pods = new code.Pods({ view, nodeName, endpoints, presets, hasPolicy });
+    const pods = new code.Pods({
+      view,
+      nodeName,
+      endpoints,
+      presets,
+      hasPolicy,
+      ignoresRules: inputs.config.policyLabels === 'off',
+    });
     let task: Task | undefined;
     pods.onChange.add(() => task?.wake());
     // an object may change while its pod starts

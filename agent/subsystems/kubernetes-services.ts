@@ -130,6 +130,6 @@ function canBind(port: Parameters<typeof holdPort>[0]): boolean {
   }
 }
 
-function isSizableMapFull(error: unknown): boolean {
+function isSizableMapFull(error: unknown): error is MapFullError {
   return error instanceof MapFullError && SIZABLE.some((name) => error.map === `weir_${name}`);
 }

@@ -46,8 +46,8 @@ export class Follower<T> {
       await this.#watch(signal);
       return FIRST_RETRY_MS;
     } catch (error) {
-      // the version is too old, or too new for a restored server
-      if (error instanceof ApiError) this.#version = undefined;
+      // the version may be too old, or too new for a server that comes back from a backup and does not say so
+      this.#version = undefined;
       if (this.objects.kind.isOptional === true && hasStatus(error, 404)) return this.#noteMissing();
       if (!hasStatus(error, 410) || this.#retryMs > FIRST_RETRY_MS) this.problem = describeError(error);
       this.#retryMs = Math.min(2 * this.#retryMs, MAX_RETRY_MS);

@@ -21,7 +21,7 @@ export function manifestOf(role: Role): string {
 
 /** Returns the command that creates the objects. */
 export function applyCommand(role: Role): string {
-  return `weir kubernetes install${role === 'node' ? '' : ' --services-only'} | kubectl apply -f -`;
+  return `sudo weir kubernetes install${role === 'node' ? '' : ' --services-only'} | kubectl apply -f -`;
 }
 
 function accountOf(role: Role): object[] {

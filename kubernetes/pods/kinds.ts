@@ -20,6 +20,8 @@ export interface Pod {
   /** Those that are meant for weir. */
   annotations: Labels;
   ports: NamedPort[];
+  /** The DNS servers that its author has chosen. */
+  nameservers?: string[];
   /** Set while it runs in a network namespace of its own. */
   isRunning?: true;
   /** What has created it, such as a Deployment. */
@@ -47,6 +49,7 @@ interface PodObject {
   spec?: {
     nodeName?: string;
     hostNetwork?: boolean;
+    dnsConfig?: { nameservers?: string[] };
     serviceAccountName?: string;
     containers?: ContainerObject[];
     initContainers?: ContainerObject[];
@@ -79,6 +82,7 @@ function reducePod(object: unknown): Pod {
     nodeName: spec.nodeName ?? '',
     serviceAccount: spec.serviceAccountName ?? '',
     ports: lastingContainersOf(spec).flatMap(namedPortsOf),
+    ...nameserversOf(spec),
     ...(status?.phase === 'Running' && spec.hostNetwork !== true && { isRunning: true }),
   };
 }
@@ -97,6 +101,10 @@ function ofMetadata(
     annotations: Object.fromEntries(Object.entries(annotations).filter(isForWeir)),
     ...(workload && { workload }),
   };
+}
+
+function nameserversOf({ dnsConfig }: NonNullable<PodObject['spec']>): Pick<Pod, 'nameservers'> {
+  return dnsConfig?.nameservers === undefined ? {} : { nameservers: dnsConfig.nameservers };
 }
 
 /** Includes sidecars. */

@@ -16,6 +16,8 @@ export interface PodsOptions {
   presets: { readonly current: Presets | undefined; refresh(): Promise<void> };
   /** Whether the rules from the API server are known. */
   hasPolicy: () => boolean;
+  /** Whether the setting `policy-labels` is off. */
+  ignoresRules?: boolean;
 }
 
 /** A pod, as kubelet names it. */
@@ -52,7 +54,7 @@ export class Pods {
   }
 
   /** Describes a pod that is about to start. Rejects with UserError LABELS_UNKNOWN or POLICY_LABEL_INVALID. */
-  async find(wanted: PodName): Promise<PodFacts & Pick<Container, 'name'>> {
+  async find(wanted: PodName): Promise<PodFacts & Pick<Container, 'name'> & Pick<Pod, 'nameservers'>> {
     const { presets, hasPolicy } = this.#options;
     const name = keyOf(wanted);
     const [pod, namespace] = await this.#objectsOf(wanted).catch((cause: unknown) => {
@@ -65,7 +67,8 @@ export class Pods {
     if (pod.annotations['weir.egress']?.includes('@')) await presets.refresh();
     const [cause] = rulesOfPod(pod, presets.current).mistakes;
     if (cause !== undefined) throw new UserError('POLICY_LABEL_INVALID', `pod ${name}`, { cause });
-    return { name, ...this.#factsOf(wanted, pod, namespace) };
+    const { nameservers } = pod;
+    return { name, ...this.#factsOf(wanted, pod, namespace), ...(nameservers && { nameservers }) };
   }
 
   /** Applies changed labels and annotations. A pod whose object is gone keeps its last ones. Can be repeated after a failure. */
@@ -181,6 +184,10 @@ export class Pods {
     const object = { apiVersion: 'v1', kind: 'Pod', ...wanted, uid: pod.uid };
     const mistakes = rulesOfPod(pod, presets.current).mistakes.map((error) => describeError(error));
     const idle = idleLabelsOf(pod);
+    if (this.#options.ignoresRules === true)
+      mistakes.push(
+        ...Object.keys(pod.annotations).map((key) => `annotation ${key} has no effect: policy-labels is off`),
+      );
     for (const message of mistakes) view.event(object, 'InvalidAnnotation', message);
     for (const message of idle) view.event(object, 'IgnoredLabel', message);
     return [...mistakes, ...idle].map((message) => `pod ${keyOf(wanted)}: ${message}`);

@@ -1,4 +1,5 @@
 /** The metadata services of clouds, and exceptions to the default rules that deny them. */
+import { isOfNamespace } from '../origin.ts';
 import type { CompiledItem, CompiledRule } from './compile.ts';
 import { DNS_PORT, entryCovers, portSet } from './entry.ts';
 
@@ -23,7 +24,8 @@ const CREDENTIALS = [80, 443, 8080].map((port) => portSet(6, { port, bits: 16 })
 
 /**
  * Removes default rules if another rule allows one of their addresses by name. If it allows other ports only, such as that of
- * the time server, those for credentials stay denied. Labels that only restrict do not count. If networks have
+ * the time server, those for credentials stay denied. Labels that only restrict do not count, nor do objects
+ * of a namespace of Kubernetes. If networks have
  * rules, each of them must allow the address by name.
  */
 export function withoutOverridden(rules: CompiledRule[]): CompiledRule[] {
@@ -34,7 +36,7 @@ export function withoutOverridden(rules: CompiledRule[]): CompiledRule[] {
   const sources =
     ofNetworks.length > 0
       ? ofNetworks.map((rule) => [rule])
-      : [rules.filter(({ rule }) => rule.layer === undefined)];
+      : [rules.filter(({ rule }) => rule.layer === undefined && !isOfNamespace(rule))];
   const allowing = sources.map(allowedRanges);
   return rules.flatMap((rule) =>
     rule.rule.isDefault === true ? [...new Set(allowing.flatMap((items) => remainderOf(rule, items)))] : rule,
