@@ -17,3 +17,5 @@ export { manifestOf } from './install/manifest.ts';
 export { NODES } from './install/nodes.ts';
 export { type HostFacts, nodeStatus } from './install/status.ts';
 export { Policies } from './policy/policies.ts';
+export { NAMESPACES } from './pods/kinds.ts';
+export { EXTERNAL_IPS_LABEL } from './services/frontends.ts';

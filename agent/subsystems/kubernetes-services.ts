@@ -43,8 +43,13 @@ export const kubernetesServicesSubsystem = defineSubsystem({
       log: inputs.log.child('kubernetes'),
     });
     let [known, tasks] = ['', [] as Task[]];
-    const stateOf = (): string => JSON.stringify([factsOf(inputs, kubernetes), floatingRanges.table.ranges]);
-    const allFacts = (): AddressFacts => ({ ...factsOf(inputs, kubernetes), bridges: bridgesOf(inputs) });
+    const trusted = followTrusted(kubernetes);
+    const facts = (): Omit<AddressFacts, 'bridges'> => ({
+      ...factsOf(inputs, kubernetes),
+      trustedNamespaces: trusted(),
+    });
+    const stateOf = (): string => JSON.stringify([facts(), floatingRanges.table.ranges]);
+    const allFacts = (): AddressFacts => ({ ...facts(), bridges: bridgesOf(inputs) });
     const check = (): void => {
       const state = stateOf();
       if (state === known) return services.retry();
@@ -97,8 +102,20 @@ function keepFloating({ config, supervisor, floatingRanges }: Inputs, services: 
   return task;
 }
 
+/** Returns a function that lists the namespaces that may use `externalIPs`. Only nodes serve those. */
+function followTrusted({ view, code, nodeName }: Kubernetes): () => string[] {
+  const namespaces = nodeName === undefined ? undefined : view.watch(code.NAMESPACES);
+  return () =>
+    [...(namespaces?.entries() ?? [])].flatMap(([name, { labels }]) =>
+      labels[code.EXTERNAL_IPS_LABEL] === 'allow' ? name : [],
+    );
+}
+
 /** Leaves out link-local addresses, which come and go with containers. */
-function factsOf({ datapath, networks }: Inputs, { code }: Kubernetes): Omit<AddressFacts, 'bridges'> {
+function factsOf(
+  { datapath, networks }: Inputs,
+  { code }: Kubernetes,
+): Omit<AddressFacts, 'bridges' | 'trustedNamespaces'> {
   const { host, nodes, cluster, external } = datapath.ipcache.sources;
   return {
     host: host.filter((address) => code.specialKindOf(address) === undefined),

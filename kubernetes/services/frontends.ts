@@ -6,7 +6,11 @@ import type { Addresses } from './addresses.ts';
 import type { Claims } from './claims.ts';
 import { FLOATING_ANNOTATION, type Service, type ServicePort } from './kinds.ts';
 
+/** With `externalIPs`, a Service gets the connections of all pods and nodes to any address (CVE-2020-8554). */
+export const EXTERNAL_IPS_LABEL = 'weir.external-ips';
+
 export interface FrontendSources {
+  trustedNamespaces: readonly string[];
   nodeName: string | undefined;
   addresses: Addresses;
   claims: Pick<Claims, 'ownerOf'>;
@@ -52,10 +56,27 @@ export function frontendsOf(
   const ranges = sourceRangesOf(service, problems);
   const restricted = (address: string): PublicPort => ({ address, port: port.port, ...ranges });
   const external = [
-    ...admit('externalIP', externalIps).map((address) => ({ address, port: port.port })),
+    ...admit('externalIP', ifTrusted(key, externalIps, sources, problems)).map((address) => ({
+      address,
+      port: port.port,
+    })),
     ...ofBalancer.filter((address) => addresses.placeOf(address) !== 'node').map(restricted),
   ];
   return { clusterIps, external, floating: (floating ?? []).map(restricted), problems };
+}
+
+function ifTrusted(
+  key: string,
+  externalIps: string[],
+  sources: FrontendSources,
+  problems: string[],
+): string[] {
+  const [namespace = ''] = key.split('/');
+  if (externalIps.length === 0 || sources.trustedNamespaces.includes(namespace)) return externalIps;
+  problems.push(
+    `externalIPs can take the traffic of others, so they need \`kubectl label namespace ${namespace} ${EXTERNAL_IPS_LABEL}=allow\``,
+  );
+  return [];
 }
 
 /** Kubernetes accepts host bits. A range that is not valid admits no client. */

@@ -7,6 +7,7 @@ import { ENDPOINT_SLICES, SERVICES } from './kinds.ts';
 import { Services } from './services.ts';
 
 export const FACTS: AddressFacts = {
+  trustedNamespaces: ['default', 'shop'],
   host: ['192.168.1.1'],
   nodes: ['192.168.1.2'],
   cluster: ['10.210.0.0/16', 'fd10::/48'],

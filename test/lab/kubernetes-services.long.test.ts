@@ -256,6 +256,13 @@ test(
     const spec = { type: 'LoadBalancer', externalIPs: ['198.51.100.1'] };
     await kubernetes.apply([serviceObject('public', spec), sliceObject('public', [a, b])]);
     await setAddresses('public', [{ ip: '198.51.100.2' }, { ip: NODE1 }]);
+    await gets(outside, '198.51.100.2', 'a,b');
+    await gets(c.client, '198.51.100.1', 'silent');
+    assert.match(
+      (await node1.attemptWeir('status')).stdout,
+      /kubectl label namespace \S+ weir.external-ips=allow/,
+    );
+    await kubernetes.kubectl('label', 'namespace', '--all', 'weir.external-ips=allow');
     for (const place of ['198.51.100.1', '198.51.100.2', NODE1])
       for (const client of [outside, c.client]) await gets(client, place, 'a,b');
     await kubernetes.apply([
