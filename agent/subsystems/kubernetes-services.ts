@@ -46,6 +46,7 @@ export const kubernetesServicesSubsystem = defineSubsystem({
     const trusted = followTrusted(kubernetes);
     const facts = (): Omit<AddressFacts, 'bridges'> => ({
       ...factsOf(inputs, kubernetes),
+      server: kubernetes.view.server,
       trustedNamespaces: trusted(),
     });
     const stateOf = (): string => JSON.stringify([facts(), floatingRanges.table.ranges]);

@@ -33,9 +33,13 @@ export class ApiClient {
     this.#read = credentials;
   }
 
-  /** Undefined until a request has read the credentials. */
-  get server(): string | undefined {
-    return this.#known?.credentials.server.origin;
+  /** Undefined if the credentials were never readable. Requests report why. */
+  get server(): URL | undefined {
+    try {
+      return this.#credentials().server;
+    } catch {
+      return this.#known?.credentials.server;
+    }
   }
 
   /** Returns the JSON of the answer. PATCH sends a merge patch. */

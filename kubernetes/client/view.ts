@@ -1,6 +1,13 @@
 /** What this host knows of the API server's objects, and how current that is. */
 import { join } from 'node:path';
-import { type api, describeError, type Log, type Supervisor, type Task } from '../../base/index.ts';
+import {
+  type api,
+  describeError,
+  type Log,
+  type Supervisor,
+  type Task,
+  tryAddress,
+} from '../../base/index.ts';
 import { ApiClient, ApiError } from './api.ts';
 import { type Collection, type Kind, Objects } from './collection.ts';
 import { DiskCopy } from './disk-copy.ts';
@@ -51,6 +58,13 @@ export class View {
     return watched.follower.objects as Objects<T>;
   }
 
+  /** Undefined if the credentials have no address, but a name. */
+  get server(): { address: string; port: number } | undefined {
+    const { hostname = '', port } = this.#api.server ?? {};
+    const address = tryAddress(hostname.replaceAll(/[[\]]/g, ''));
+    return address === undefined ? undefined : { address, port: Number(port || 443) };
+  }
+
   /** Posts a warning about an object, once. */
   event(object: ObjectReference, reason: string, message: string): void {
     if (this.#events.add(object, reason, message)) this.#sending?.wake();
@@ -90,7 +104,7 @@ export class View {
 
   status(): api.Component {
     const all = [...this.#watched.values()].map(({ follower }) => follower);
-    const server = this.#api.server ?? 'the API server';
+    const server = this.#api.server?.origin ?? 'the API server';
     const stale = all.filter(({ problem }) => problem !== undefined);
     if (stale.length === 0) {
       const counts = all.map(({ objects }) => `${objects.size} ${objects.kind.name}`).join(', ');

@@ -3,6 +3,7 @@ import { describeError, UserError } from '../../base/index.ts';
 import { type Datapath, PolicyTooLargeError } from '../../datapath/index.ts';
 import { MapFullError } from '../../kernel/index.ts';
 import type { Peer, Rule } from '../../policy/index.ts';
+import { withClusterDns } from './cluster-dns.ts';
 import { type Size, sizeOf } from './size.ts';
 import { isSameList, type Translation } from './translation.ts';
 
@@ -73,7 +74,9 @@ export class Admission {
 
   #enforce(): void {
     const { enforcement, translations, others } = this.#options;
-    const rules = [...new Set([...others(), ...translations().flatMap((each) => each.rules)])];
+    const rules = withClusterDns([
+      ...new Set([...others(), ...translations().flatMap((each) => each.rules)]),
+    ]);
     if (!isSameList(rules, enforcement.ofKubernetes)) enforcement.setKubernetes(rules);
   }
 

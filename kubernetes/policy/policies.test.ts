@@ -257,3 +257,20 @@ test('of many small objects, as many as fit are in force', async () => {
   const open = firsts.filter((port) => node.allows(DB, 'ingress', WEB, `TCP/${port}`));
   assert.deepEqual([open.length, node.events.length], [16, 4]);
 });
+
+test("the cluster's DNS server admits the queries of other agents while there are DNS rules", async () => {
+  const node = shop();
+  const dns = node.addPod({
+    namespace: 'kube-system',
+    address: '10.1.0.9',
+    labels: { 'k8s-app': 'kube-dns' },
+  });
+  const spec = { podSelector: {}, ingress: [{ from: [{ namespaceSelector: {} }] }] };
+  await node.set({ networkpolicies: [{ metadata: { name: 'pods', namespace: 'kube-system' }, spec }] });
+  const admitted = (): boolean[] =>
+    ['UDP/53', 'TCP/9153'].map((port) => node.allows(dns, 'ingress', OTHER_HOST, port));
+  assert.deepEqual(admitted(), [false, false]);
+  const egress = [{ toFQDNs: [{ matchName: 'api.example' }] }];
+  await node.set({ ciliumnetworkpolicies: [inShop('names', { endpointSelector: {}, egress })] });
+  assert.deepEqual(admitted(), [true, false]);
+});

@@ -15,6 +15,8 @@ const HAS_SPECIAL = Array.from({ length: 256 }, (_, byte) => parseCidr(`${byte}.
 );
 
 export interface AddressFacts {
+  /** Where this agent reaches the API server. */
+  server?: { address: string; port: number } | undefined;
   /** The namespaces whose Services may have `externalIPs`. */
   trustedNamespaces: readonly string[];
   /** The addresses of this host, and those of the other hosts of the cluster. */

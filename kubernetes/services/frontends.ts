@@ -2,15 +2,14 @@
 import { addressBits, familyOf, prefixAround, tryAddress } from '../../base/index.ts';
 import type { PublicPort } from '../../datapath/index.ts';
 import { SSH_PORT } from '../../kernel/index.ts';
-import type { Addresses } from './addresses.ts';
+import type { Addresses, AddressFacts } from './addresses.ts';
 import type { Claims } from './claims.ts';
 import { FLOATING_ANNOTATION, type Service, type ServicePort } from './kinds.ts';
 
 /** With `externalIPs`, a Service gets the connections of all pods and nodes to any address (CVE-2020-8554). */
 export const EXTERNAL_IPS_LABEL = 'weir.external-ips';
 
-export interface FrontendSources {
-  trustedNamespaces: readonly string[];
+export interface FrontendSources extends Pick<AddressFacts, 'server' | 'trustedNamespaces'> {
   nodeName: string | undefined;
   addresses: Addresses;
   claims: Pick<Claims, 'ownerOf'>;
@@ -38,6 +37,8 @@ export function frontendsOf(
   const problems: string[] = [];
   const admit = (field: string, given: readonly string[], mayBeOfNode = false): string[] =>
     given.filter((address) => {
+      // otherwise the agent could not even learn that the Service is gone
+      if (address === sources.server?.address && port.port === sources.server.port) return false;
       const reason = refusalOf({ key, service, port, address, mayBeOfNode }, sources);
       if (reason !== undefined) problems.push(`${field} ${address} is not served: ${reason}`);
       return reason === undefined;

@@ -213,3 +213,12 @@ test('two Services exchange their node ports in one batch', () => {
     });
   assert.deepEqual([node.port('one', '/external')?.hostPorts, node.events], [[30002], []]);
 });
+
+test('serves externalIPs only in a trusted namespace, and never the way to the API server', () => {
+  const node = nodeWith(service({ externalIPs: ['198.51.100.1', '198.51.100.2'] }));
+  node.services.review({ ...FACTS, server: { address: '198.51.100.2', port: 80 } });
+  assert.deepEqual(node.port('web', '/external')?.external, [{ address: '198.51.100.1', port: 80 }]);
+  node.services.review({ ...FACTS, trustedNamespaces: [] });
+  assert.equal(node.port('web', '/external'), undefined);
+  assert.match(node.events.at(-1) ?? '', /weir.external-ips=allow/);
+});

@@ -149,6 +149,7 @@ export class Services {
       isFree,
       addresses: new Addresses(facts),
       claims: this.#claims,
+      server: facts.server,
       trustedNamespaces: facts.trustedNamespaces,
       isFloating: (address) => floating.table.rangeOf(address) !== undefined,
       floatingOf: (key, service) => this.floating.of(key, service),
