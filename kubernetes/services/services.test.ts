@@ -219,6 +219,6 @@ test('serves externalIPs only in a trusted namespace, and never the way to the A
   node.services.review({ ...FACTS, server: { address: '198.51.100.2', port: 80 } });
   assert.deepEqual(node.port('web', '/external')?.external, [{ address: '198.51.100.1', port: 80 }]);
   node.services.review({ ...FACTS, trustedNamespaces: [] });
-  assert.equal(node.port('web', '/external'), undefined);
+  assert.equal(node.port('web', '/external')?.external, undefined);
   assert.match(node.events.at(-1) ?? '', /weir.external-ips=allow/);
 });

@@ -113,6 +113,7 @@ export class LabKubernetes {
 
   /** Creates thousands of objects below one path with a single curl. */
   async createAll(path: string, objects: readonly object[]): Promise<void> {
+    if (objects.length === 0) return;
     const common = [
       `url = "${this.server}${path}"\nnoproxy = "*"\nfail\noutput = /dev/null`,
       `cacert = "${join(this.folder, 'ca.crt')}"\noauth2-bearer = "${this.#token}"`,
