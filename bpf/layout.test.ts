@@ -95,6 +95,8 @@ const CODECS: Record<string, Codec> = {
   event: { size: l.eventSize, decode: l.decodeEvent, encode: l.encodeEvent, unused: 1 },
   answer: { size: l.answerSize, decode: l.decodeAnswer, encode: l.encodeAnswer, unused: 4 },
   metric: { size: l.metricSize, decode: l.decodeMetric, encode: l.encodeMetric, unused: 0 },
+  peerKey: { size: l.peerKeySize, decode: l.decodePeerKey, encode: l.encodePeerKey, unused: 6 },
+  peer: { size: l.peerSize, decode: l.decodePeer, encode: l.encodePeer, unused: 0 },
   blockKey: { size: l.blockKeySize, decode: l.decodeBlockKey, encode: l.encodeBlockKey, unused: 0 },
   blockEntry: { size: l.blockEntrySize, decode: l.decodeBlockEntry, encode: l.encodeBlockEntry, unused: 0 },
 };

@@ -65,6 +65,7 @@ function sourcesWith(connections: Connection[]): PreviewSources {
       ipcache: { sources: { cluster: ['10.210.0.0/16'], nodes: [] } },
       enforcement: {
         declared: [],
+        ofKubernetes: [],
         namesOf: () => ['api.example'],
         context: { mode: 'default', groupOf: (name: string) => groups[name] ?? 0 },
       },
