@@ -55,17 +55,15 @@ export class Workload implements Disposable {
     const run = async ([name, container]: [string, Container]): Promise<void> => {
       const { host, labels = [], flags = [], command = SLEEP } = container;
       const labelFlags = [`app=${name}`, ...labels].flatMap((label) => ['--label', label]);
-      await this.#hosts[host]!.docker(
-        'run',
-        '-d',
-        '--name',
-        name,
-        ...always,
-        ...labelFlags,
-        ...flags,
-        IMAGE,
-        ...command,
-      );
+      const machine = this.#hosts[host]!;
+      await machine.docker('create', '--name', name, ...always, ...labelFlags, ...flags, IMAGE, ...command);
+      // a new floating address needs etcd, which may be late on a busy machine
+      const starts = async (): Promise<boolean> => {
+        const { code, stderr } = await machine.attemptDocker('start', name);
+        assert.ok(code === 0 || stderr.includes('[STORE_UNREACHABLE]'), stderr);
+        return code === 0;
+      };
+      await until(`${name} starts`, starts, 180_000);
     };
     await Promise.all([...this.#containers].filter(([, { runtime }]) => runtime === undefined).map(run));
     await Promise.all(this.#hosts.map(identified));
