@@ -40,6 +40,7 @@ const allow = (egress: SlotSide): Promise<void> => rig.engine.apply([{ number: S
 beforeEach(async () => {
   await allow(side(['a.example', '*.b.example']));
   connections = 0;
+  rig.records.length = 0; // a new client may get the port of an earlier one
 });
 
 /** Returns the first message of a real TLS client. Names of protocols make it as large as a post-quantum key does. */
