@@ -1412,6 +1412,7 @@ export const EndpointFlag = {
   ENDPOINT_REJECTS: 32,
   ENDPOINT_NO_RESOLVER: 64,
   ENDPOINT_POD: 128,
+  ENDPOINT_MESH: 256,
 } as const;
 
 /** enum gateway_mode */

@@ -5,10 +5,19 @@
  */
 export { BACKED_UP } from './backup.ts';
 export { checkFormat, FORMAT_VERSION, formatProblem, markFormat, watchFormat } from './format.ts';
-export type { ProbedHost, Reachability } from './health/probed-host.ts';
+export { ProbedHost, type ProbeReply, type Reachability } from './health/probed-host.ts';
+export { PathMtu } from './health/path-mtu.ts';
 export { Prober, type ProbeTransport } from './health/prober.ts';
 export { Rotation } from './health/rotation.ts';
 export { type PortState, probePort } from './managed/ports.ts';
+export {
+  MESH_KEYS,
+  MESH_PORTS,
+  type MeshMember,
+  type MeshPeer,
+  meshRanges,
+  MeshSettings,
+} from './mesh-settings.ts';
 export { Claims } from './slots/claims.ts';
 export { Confirmations } from './nodes/confirmations.ts';
 export { CONTAINERS, evict, HOSTS, isEvicted, readmit, watchEviction } from './nodes/eviction.ts';

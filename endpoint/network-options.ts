@@ -104,7 +104,9 @@ const OWN_SETTERS: Record<NetworkOptionKey, Setter> = {
   'weir.isolation': (options, value, name) => (options.isolation = oneOf(name, value, ['network', 'none'])),
   'weir.mtu': setMtu,
   'weir.span': (options, value, name) => {
-    if (oneOf(name, value, ['host', 'cluster']) === 'cluster') options.isSpanned = true;
+    const span = oneOf(name, value, ['host', 'cluster', 'mesh']);
+    if (span !== 'host') options.isSpanned = true;
+    if (span === 'mesh') options.isMesh = true;
   },
   'weir.ingress': setPolicy('ingress'),
   'weir.egress': setPolicy('egress'),

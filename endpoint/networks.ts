@@ -25,7 +25,7 @@ export interface Network
     OutsideOptions,
     Pick<
       NetworkOptions,
-      'hostBinding' | 'isClosed' | 'isRouted' | 'isSpanned' | 'isOfSwarm' | 'policy' | 'ignored'
+      'hostBinding' | 'isClosed' | 'isRouted' | 'isSpanned' | 'isMesh' | 'isOfSwarm' | 'policy' | 'ignored'
     > {
   id: string;
   /** Undefined until Docker's API has returned it. */
@@ -203,6 +203,11 @@ export class Networks {
   /** Returns the rules in the options of the network with this name. */
   policyOf(name: string): PolicyTexts {
     return this.list().find((network) => network.name === name && network.policy !== undefined)?.policy ?? {};
+  }
+
+  /** Returns whether other clusters see the containers on a network with this name. */
+  isMesh(name: string): boolean {
+    return this.list().some((network) => network.name === name && network.isMesh === true);
   }
 
   /** Returns whether a network with this name connects containers of several hosts. */

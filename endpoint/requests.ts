@@ -38,6 +38,8 @@ export interface NetworkOptions {
   trustedDevices?: string[];
   /** The network exists on all hosts of the cluster, and connects their containers. */
   isSpanned?: true;
+  /** Other clusters see its containers. Only with `isSpanned`. */
+  isMesh?: true;
   /** The network belongs to a swarm, whose managers allocate its addresses and create it on other hosts. */
   isOfSwarm?: true;
   /** Rules that all containers of the network need in addition to their own. */

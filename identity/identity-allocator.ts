@@ -4,6 +4,7 @@ import {
   type Identity,
   LAST_ENDPOINT_IDENTITY,
   isEndpointIdentity,
+  isMeshIdentity,
   isReserved,
 } from './identity.ts';
 import { canonicalLabels } from './label.ts';
@@ -320,7 +321,12 @@ function keyOf(labels: string[]): string {
 function readRecord(key: string, number: string, value: unknown): Identity {
   const labels = (value as { labels?: unknown } | null)?.labels;
   const id = /^\d{1,8}$/.test(number) ? Number(number) : 0;
-  if (isEndpointIdentity(id) && Array.isArray(labels) && labels.every((label) => typeof label === 'string')) {
+  if (
+    isEndpointIdentity(id) &&
+    !isMeshIdentity(id) &&
+    Array.isArray(labels) &&
+    labels.every((label) => typeof label === 'string')
+  ) {
     return { id, labels: canonicalLabels(labels) };
   }
   throw new HostError('IDENTITY_RECORD_INVALID', `store entry ${key} is not an identity`, {

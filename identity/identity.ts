@@ -11,6 +11,10 @@ export const LAST_ENDPOINT_IDENTITY = 65_535;
 /** Lowest number for CIDRs. Bit 24 marks identities that are valid on this host only. */
 export const FIRST_CIDR_IDENTITY = 0x100_0001;
 
+/** Other clusters have an index from 1 to this one, in the bits from 25 on. */
+export const LAST_MESH_INDEX = 126;
+const MESH_STEP = 0x200_0000;
+
 export function isReserved(id: number): boolean {
   return id < FIRST_ENDPOINT_IDENTITY;
 }
@@ -20,7 +24,18 @@ export function isCidrIdentity(id: number): boolean {
   return id >= FIRST_CIDR_IDENTITY && id < 0x200_0000;
 }
 
-/** Whether the number is the identity of containers. */
+/** Whether the number is the identity of containers, of this cluster or of another one. */
 export function isEndpointIdentity(id: number): boolean {
-  return id >= FIRST_ENDPOINT_IDENTITY && id < 0x100_0000;
+  const number = id % MESH_STEP;
+  return number >= FIRST_ENDPOINT_IDENTITY && number < 0x100_0000 && id < (LAST_MESH_INDEX + 1) * MESH_STEP;
+}
+
+/** Returns the identity of containers in the cluster with this index. `number` has 24 bits. */
+export function meshIdentity(index: number, number: number): number {
+  return index * MESH_STEP + number;
+}
+
+/** Whether the number is the identity of containers in another cluster. */
+export function isMeshIdentity(id: number): boolean {
+  return id >= MESH_STEP && isEndpointIdentity(id);
 }

@@ -9,7 +9,15 @@
  * frees unused numbers.
  */
 export { type CidrIdentity, CidrIdentities } from './cidr-identities.ts';
-export { FIRST_ENDPOINT_IDENTITY, type Identity, isCidrIdentity, isEndpointIdentity } from './identity.ts';
+export {
+  FIRST_ENDPOINT_IDENTITY,
+  type Identity,
+  isCidrIdentity,
+  isEndpointIdentity,
+  isMeshIdentity,
+  LAST_MESH_INDEX,
+  meshIdentity,
+} from './identity.ts';
 export {
   type IdentityRecords,
   type HeldIdentity,
@@ -17,6 +25,8 @@ export {
   type Numbers,
 } from './identity-allocator.ts';
 export {
+  CLUSTER_LABEL,
+  clusterOf,
   type Label,
   NAME_LABEL,
   NETWORK_LABEL,

@@ -30,6 +30,9 @@ export const NETWORK_LABEL = 'weir:network';
 /** Key of the label with the name of a container. Only containers whose name a rule contains have it. */
 export const NAME_LABEL = 'weir:name';
 
+/** Key of the label with the name of another cluster. Only containers of that cluster have it. */
+export const CLUSTER_LABEL = 'weir:cluster';
+
 const FORBIDDEN_IN_KEY = /[=\s\p{Cc}]/u;
 
 /**
@@ -70,6 +73,11 @@ export function formatLabel(label: Label): string {
 /** Returns the label of the containers on a network. */
 export function networkLabel(network: string): string {
   return `${NETWORK_LABEL}=${network}`;
+}
+
+/** Returns the other cluster that has containers with these labels; undefined for those of this cluster. */
+export function clusterOf(labels: readonly string[]): string | undefined {
+  return labels.find((label) => label.startsWith(`${CLUSTER_LABEL}=`))?.slice(CLUSTER_LABEL.length + 1);
 }
 
 /** Returns the labels with their sources, sorted and without duplicates. Throws LABEL_INVALID. */

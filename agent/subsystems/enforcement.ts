@@ -14,6 +14,7 @@ import { floatingSubsystem } from './floating.ts';
 import { kubernetesServicesSubsystem } from './kubernetes-services.ts';
 import { kubernetesPolicySubsystem } from './kubernetes-policy.ts';
 import { learnedNamesSubsystem } from './learned-names.ts';
+import { meshSubsystem } from './mesh.ts';
 import { policyLabelsSubsystem } from './policy-labels.ts';
 import { policySubsystem } from './policy.ts';
 import { runtimeSubsystem } from './runtime.ts';
@@ -32,6 +33,7 @@ export const enforcementSubsystem = defineSubsystem({
     servicesSubsystem,
     kubernetesServicesSubsystem,
     spanSubsystem,
+    meshSubsystem,
     runtimeSubsystem,
     endpointsSubsystem,
     floatingSubsystem, // addresses on devices stay closed when the services are written

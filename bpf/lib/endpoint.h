@@ -19,6 +19,7 @@ enum endpoint_flag {
 	ENDPOINT_NO_RESOLVER = 64,
 	/* a pod of Kubernetes: the cluster's DNS server answers all names but those below "weir" */
 	ENDPOINT_POD = 128,
+	ENDPOINT_MESH = 256, /* its network is visible to other clusters */
 };
 
 struct endpoint {

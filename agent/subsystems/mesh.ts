@@ -1,0 +1,85 @@
+/** The connections with other clusters. Their code is loaded as soon as this cluster has a name in a mesh. */
+import { join } from 'node:path';
+import { KeyedLock } from '../../base/index.ts';
+import type { Subsystem, Task } from '../../base/index.ts';
+import type { Mesh, MeshOptions } from '../../mesh/index.ts';
+import { addressOfNode } from '../../span/index.ts';
+import { defineSubsystem } from '../subsystem.ts';
+import { clusterSubsystem } from './cluster.ts';
+import { datapathSubsystem } from './datapath.ts';
+import { meshSettingsSubsystem } from './mesh-settings.ts';
+import { networksSubsystem } from './networks.ts';
+import { servicesSubsystem } from './services.ts';
+import { spanSubsystem } from './span.ts';
+import { storeSubsystem } from './store.ts';
+
+/** Folder of the private key, in the state folder. */
+export const MESH_FOLDER = 'mesh';
+
+export interface MeshAccess {
+  /** Undefined until this cluster has a name in a mesh. */
+  current: Mesh | undefined;
+  /** The same, but waits for the start if `meshSettings` has a name. */
+  started(): Promise<Mesh | undefined>;
+}
+
+export const meshSubsystem = defineSubsystem({
+  name: 'other clusters',
+  needs: [
+    storeSubsystem,
+    clusterSubsystem,
+    meshSettingsSubsystem,
+    networksSubsystem,
+    datapathSubsystem,
+    servicesSubsystem,
+    spanSubsystem,
+  ],
+  open: (inputs): Subsystem & { mesh: MeshAccess } => {
+    const { config, datapath, meshSettings: settings, cluster, containers, hosts } = inputs;
+    const folder = join(config.stateDir, MESH_FOLDER);
+    if (settings === undefined || cluster === undefined || containers === undefined || hosts === undefined)
+      return { mesh: { current: undefined, started: async () => undefined } };
+    const address = (): string | undefined => addressOfNode({ config, datapath });
+    return openMesh({
+      ...inputs,
+      settings,
+      cluster,
+      containers,
+      hosts,
+      folder,
+      address,
+      log: inputs.log.child('mesh'),
+    });
+  },
+});
+
+function openMesh(options: MeshOptions): Subsystem & { mesh: MeshAccess } {
+  const { settings, supervisor } = options;
+  const starts = new KeyedLock();
+  let phase: 'restoring' | 'serving' | 'closed' = 'restoring';
+  let task: Task | undefined;
+  const start = async (): Promise<Mesh | undefined> => {
+    if (mesh.current !== undefined || settings.self === undefined || phase === 'closed') return mesh.current;
+    const opened = new (await import('../../mesh/index.ts')).Mesh(options);
+    await opened.restore();
+    mesh.current = opened;
+    if (phase === 'serving') opened.serve();
+    return opened;
+  };
+  const mesh: MeshAccess = { current: undefined, started: () => starts.run('', start) };
+  settings.onChange.add(() => task?.wake());
+  return {
+    mesh,
+    restore: async () => void (await mesh.started()),
+    serve: () => {
+      phase = 'serving';
+      mesh.current?.serve();
+      task = supervisor.start({ name: 'start the mesh', run: async () => void (await mesh.started()) });
+    },
+    close: async () => {
+      phase = 'closed';
+      await task?.stop();
+      await (await mesh.started())?.close();
+    },
+  };
+}

@@ -1,0 +1,29 @@
+/** This host's part in the mesh. */
+import { Listeners } from '../base/index.ts';
+import type { MeshOptions } from './options.ts';
+import type { PeerState, PeerView } from './peer-view.ts';
+
+export class Mesh {
+  readonly view: PeerView = {
+    containers: new Map(),
+    onChange: new Listeners(),
+    onHealth: new Listeners(),
+    isLost: () => false,
+    isStopped: () => false,
+  };
+  readonly options: MeshOptions;
+
+  constructor(options: MeshOptions) {
+    this.options = options;
+  }
+
+  async restore(): Promise<void> {}
+
+  serve(): void {}
+
+  async close(): Promise<void> {}
+
+  states(): PeerState[] {
+    return [];
+  }
+}

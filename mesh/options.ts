@@ -1,0 +1,26 @@
+import type { Log, Supervisor } from '../base/index.ts';
+import type { Cluster, MeshSettings } from '../cluster/index.ts';
+import type { Datapath } from '../datapath/index.ts';
+import type { Networks } from '../endpoint/index.ts';
+import type { Store } from '../kvstore/index.ts';
+import type { ServiceRegistry } from '../service/index.ts';
+import type { ClusterContainers, ClusterHosts } from '../span/index.ts';
+
+/** What this folder needs from the rest of the agent. */
+export interface MeshOptions {
+  settings: MeshSettings;
+  cluster: Cluster;
+  /** The store of this host. */
+  store: Store;
+  datapath: Datapath;
+  networks: Networks;
+  services: ServiceRegistry;
+  containers: ClusterContainers;
+  hosts: ClusterHosts;
+  /** Returns the address at which other clusters reach this host, or undefined if it has none. */
+  address: () => string | undefined;
+  /** For the private key. */
+  folder: string;
+  supervisor: Supervisor;
+  log: Log;
+}
