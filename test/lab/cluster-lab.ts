@@ -13,43 +13,53 @@ const SEGMENTS = {
   6: { start: 'fd80::', bits: 64 },
 } as const;
 
+export interface ClusterLabOptions {
+  /** The addresses of the segment without their last number, and their prefix length. */
+  addresses: { start: string; bits: number };
+  isWithoutDocker?: boolean;
+  /** Starts no etcd server. */
+  isWithoutEtcd?: boolean;
+}
+
 export class ClusterLab implements AsyncDisposable {
   readonly hosts: LabHost[] = [];
   readonly segment: Lan;
   /** Flags of an agent that uses the etcd server. */
   readonly flags: readonly string[];
-  readonly #store: LabNamespace;
+  /** The machine of the etcd server, which is also the router of the hosts. */
+  readonly router: LabNamespace;
   readonly #url: string;
   #etcd: ReturnType<LabNamespace['background']> | undefined;
 
   private constructor(segment: Lan, store: LabNamespace, etcd: string) {
     this.segment = segment;
-    this.#store = store;
+    this.router = store;
     this.#url = `http://${etcd.includes(':') ? `[${etcd}]` : etcd}:2379`;
     this.flags = ['--kvstore', 'etcd', '--etcd', this.#url];
   }
 
   /** Starts hosts with these names, at 192.168.80.1 and following, without agents. */
   static start(...names: string[]): Promise<ClusterLab> {
-    return ClusterLab.#start(4, names);
+    return ClusterLab.startWith(names, { addresses: SEGMENTS[4] });
   }
 
   /** Starts hosts that have only IPv6 addresses: fd80::1 and following. */
   static startIpv6(...names: string[]): Promise<ClusterLab> {
-    return ClusterLab.#start(6, names);
+    return ClusterLab.startWith(names, { addresses: SEGMENTS[6] });
   }
 
-  static async #start(family: 4 | 6, names: string[]): Promise<ClusterLab> {
-    const { start, bits } = SEGMENTS[family];
+  static async startWith(names: string[], options: ClusterLabOptions): Promise<ClusterLab> {
+    const { addresses, isWithoutDocker = false, isWithoutEtcd = false } = options;
+    const { start, bits } = addresses;
     const etcd = `${start}9`;
     const segment = await Lan.start(`${names[0]}-lan`);
     const store = await segment.neighbour(`${names[0]}-store`, `${etcd}/${bits}`);
     const cluster = new ClusterLab(segment, store, etcd);
-    cluster.startEtcd();
+    if (!isWithoutEtcd) cluster.startEtcd();
     try {
       for (const [index, name] of names.entries()) {
         const lan = { segment, address: `${start}${index + 1}/${bits}`, gateway: etcd };
-        cluster.hosts.push(await LabHost.start({ name, lan }));
+        cluster.hosts.push(await LabHost.start({ name, lan, isWithoutDocker }));
       }
       return cluster;
     } catch (error) {
@@ -94,7 +104,7 @@ export class ClusterLab implements AsyncDisposable {
       '--log-level',
       'error',
     ];
-    this.#etcd = this.#store.background(['etcd', '--data-dir', `${this.#store.folder}/etcd`, ...flags]);
+    this.#etcd = this.router.background(['etcd', '--data-dir', `${this.router.folder}/etcd`, ...flags]);
   }
 
   killEtcd(): void {

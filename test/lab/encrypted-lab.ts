@@ -48,11 +48,15 @@ export async function openConnection(
   };
 }
 
-/** Captures the packets on a host's network card that match a filter. The result ends that, and returns the file. */
-export async function capture(host: LabHost, filter: string): Promise<() => Promise<Buffer>> {
+/** Captures the packets on a network card that match a filter. The result ends that, and returns the file. */
+export async function capture(
+  host: Pick<LabHost, 'machine'>,
+  filter: string,
+  device = 'eth0',
+): Promise<() => Promise<Buffer>> {
   const file = join(host.machine.folder, 'capture.pcap');
   // with the default sizes, tcpdump would miss packets of a burst
-  const flags = ['-Z', 'root', '--immediate-mode', '-s', '2000', '-B', '32768', '-i', 'eth0'];
+  const flags = ['-Z', 'root', '--immediate-mode', '-s', '2000', '-B', '32768', '-i', device];
   const child = host.machine.background(['tcpdump', ...flags, '-w', file, filter]);
   await new Promise((resolve) => child.stderr?.once('data', resolve));
   return async () => {
