@@ -37,6 +37,7 @@ export {
   compacted,
   compile,
   withCidrs,
+  withCluster,
   withoutRules,
   withRules,
 } from './resolve/compile.ts';
@@ -47,11 +48,14 @@ export {
   type Peer,
   type PolicyContext,
   type PolicyMode,
+  isOnAny,
   isOtherMachine,
   isOutside,
+  meshNetworksOf,
   shareOpenNetwork,
 } from './resolve/isolation.ts';
 export {
+  byPeer,
   CONNECTIONS,
   type Direction,
   type Match,

@@ -5,10 +5,12 @@ import { describeService } from '../../service/index.ts';
 import { addressOfNode } from '../../span/index.ts';
 import { tunnelSources } from '../cluster/node.ts';
 import { clusterRanges } from '../cluster/prefixes.ts';
+import { followMesh } from '../policy/follow-mesh.ts';
 import { afterPredecessor } from './predecessor.ts';
 import { mapSizesOf } from '../config/map-sizes.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { clusterSubsystem } from './cluster.ts';
+import { meshSettingsSubsystem } from './mesh-settings.ts';
 import { networksSubsystem } from './networks.ts';
 import { policyLabelsSubsystem } from './policy-labels.ts';
 import { presetsSubsystem } from './presets.ts';
@@ -17,10 +19,17 @@ import { secretsSubsystem } from './secrets.ts';
 /** Throws HostError DATAPATH_IN_USE if another agent uses the datapath. */
 export const datapathSubsystem = defineSubsystem({
   name: 'datapath',
-  needs: [clusterSubsystem, policyLabelsSubsystem, secretsSubsystem, networksSubsystem, presetsSubsystem],
+  needs: [
+    clusterSubsystem,
+    meshSettingsSubsystem,
+    policyLabelsSubsystem,
+    secretsSubsystem,
+    networksSubsystem,
+    presetsSubsystem,
+  ],
   open: async (inputs) => {
     const { config, log, supervisor, enlargedMaps, loading } = inputs;
-    const { cluster, policyLabels, secrets, networks, ipam, presets } = inputs;
+    const { cluster, policyLabels, secrets, networks, ipam, presets, meshSettings } = inputs;
     const clusterCidrs = clusterRanges(config).map(({ cidr }) => cidr);
     const subnetsInUse = (): string[] => networks.list().flatMap((network) => network.pools);
     const early = await loading;
@@ -53,6 +62,8 @@ export const datapathSubsystem = defineSubsystem({
           groupOf: (name) => networks.groupOf(name) ?? 0,
           isClosed: (name) => networks.isClosed(name),
           isSpanned: (name) => networks.isSpanned(name),
+          isMesh: (name) => networks.isMesh(name),
+          cluster: () => meshSettings?.self?.name,
         },
         declaredRules: (labels) => policyLabels.rulesOf(labels),
         serviceOf: (key) => describeService(key, networks),
@@ -61,6 +72,7 @@ export const datapathSubsystem = defineSubsystem({
       });
     const datapath: Datapath = await afterPredecessor(open);
     networks.onChange.add(() => datapath.updateNetworks());
+    followMesh(datapath, inputs);
     secrets.onChanged.add(() => datapath.enforcement.redeclare());
     presets.onChanged.add(() => {
       datapath.enforcement.redeclare();

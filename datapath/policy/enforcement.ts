@@ -4,7 +4,7 @@
  * ipcache yet.
  */
 import { Listeners } from '../../base/index.ts';
-import type { CidrIdentities, CidrIdentity } from '../../identity/index.ts';
+import { type CidrIdentities, type CidrIdentity, isMeshIdentity } from '../../identity/index.ts';
 import {
   allowsDns,
   compacted,
@@ -13,6 +13,7 @@ import {
   PEER_DNS,
   PeerIndex,
   withCidrs,
+  withCluster,
   withoutRules,
   withRules,
 } from '../../policy/index.ts';
@@ -44,7 +45,7 @@ export class Enforcement {
   readonly onDeclared = new Listeners();
   /** Called after `apply`. */
   readonly onApplied = new Listeners();
-  /** Called with the labels of a new identity of any host, before it is added. A listener may change the rules. */
+  /** Called with the labels of a new identity of this cluster, before it is added. A listener may change the rules. */
   readonly onIdentity = new Listeners<[labels: readonly string[]]>();
   /** Called if the policy map has no space for an identity or for `commit`. A listener returns whether it has made some. */
   readonly onFull = new Listeners<[added: Peer | undefined], boolean>();
@@ -54,7 +55,7 @@ export class Enforcement {
   readonly #onDisplaced = new Map<number, () => void>();
   readonly #named: NamedAddresses;
   /** The imported rules, followed by those of Kubernetes and those that the identities on this host declare. */
-  #compiled: CompiledPolicy = compile([]);
+  #compiled: CompiledPolicy;
   #ofKubernetes: readonly Rule[] = [];
   /** Address ranges with identities. Outside of an update these are the ranges of the policy in force. */
   #ranges: CidrIdentity[];
@@ -64,6 +65,7 @@ export class Enforcement {
   constructor(options: EnforcementOptions) {
     this.#options = options;
     this.#subjects = new Subjects(options.policyMap, options.context);
+    this.#compiled = compile([], options.context.cluster?.());
     this.#ranges = options.cidrs.list();
     this.#named = new NamedAddresses(options.ipcache, options.cidrs);
   }
@@ -131,7 +133,7 @@ export class Enforcement {
    * POLICY_TOO_LARGE if the policy map has no space for it.
    */
   apply(rules: readonly Rule[]): void {
-    const compiled = compile([...rules, ...this.#ofKubernetes, ...this.declared]);
+    const compiled = this.#compile(rules);
     if (this.#isRestoring) this.#compiled = compiled;
     else this.#subjects.change(() => this.#enforce(compiled));
     this.onApplied.emit();
@@ -162,7 +164,7 @@ export class Enforcement {
 
   /** Throws UserError POLICY_TOO_LARGE if the policy map has no space for `rules`. Changes nothing. */
   check(rules: readonly Rule[]): void {
-    const compiled = compile([...rules, ...this.#ofKubernetes, ...this.declared]);
+    const compiled = this.#compile(rules);
     const peers = this.#peers(compiled.cidrs.map((cidr, index) => ({ id: -1 - index, cidr })));
     this.#subjects.check(compiled, peers);
   }
@@ -211,7 +213,7 @@ export class Enforcement {
     if (this.#subjects.isAmbiguous(added))
       throw new Error(`containers with other labels have identity ${identity}`);
     if (this.#subjects.isRemote(identity)) return;
-    this.onIdentity.emit(labels);
+    if (!isMeshIdentity(identity)) this.onIdentity.emit(labels);
     const add = (): void => {
       this.#subjects.addRemote(added);
       this.#onDisplaced.set(identity, onDisplaced);
@@ -273,9 +275,12 @@ export class Enforcement {
     return this.#named.namesOf(address);
   }
 
-  /** Computes all entries again, for example after a change of network groups. */
+  /** Computes all entries again, for example after a change of network groups or of the cluster's name. */
   refresh(): void {
-    if (!this.#isRestoring) this.#subjects.change(() => this.#replace(this.#compiled));
+    const compiled = withCluster(this.#compiled, this.context.cluster?.());
+    if (!this.#isRestoring) this.#subjects.change(() => this.#replace(compiled));
+    this.#compiled = compiled;
+    if (!this.#isRestoring) this.onDeclared.emit(); // the generation is new
   }
 
   /** Turns the rules for this host on or off, also for open connections. Throws as `apply`. */
@@ -288,7 +293,6 @@ export class Enforcement {
       this.#subjects.host = before;
       throw error;
     }
-    if (!this.#isRestoring) this.onDeclared.emit(); // the generation is new
   }
 
   /** Repeats a change, which must undo itself if it fails, as long as `onFull` makes space for it. */
@@ -299,6 +303,10 @@ export class Enforcement {
       if (!(error instanceof PolicyTooLargeError) || !this.onFull.emit(added).includes(true)) throw error;
       this.#changeWithSpace(added, run);
     }
+  }
+
+  #compile(imported: readonly Rule[]): CompiledPolicy {
+    return compile([...imported, ...this.#ofKubernetes, ...this.declared], this.context.cluster?.());
   }
 
   #remove(identity: number): void {
@@ -352,7 +360,12 @@ export class Enforcement {
     const active = this.#compiled.rules.filter(({ isRetired }) => isRetired !== true);
     if (this.#isRestoring || this.#compiled.rules.length - active.length < MAX_RETIRED) return;
     try {
-      this.#enforce(compile(active.map(({ rule }) => rule)));
+      this.#enforce(
+        compile(
+          active.map(({ rule }) => rule),
+          this.#compiled.cluster,
+        ),
+      );
       this.onDeclared.emit();
     } catch (error) {
       if (!(error instanceof PolicyTooLargeError)) throw error; // tried again when the next rule is removed

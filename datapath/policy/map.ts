@@ -18,7 +18,7 @@ import {
   PolicyVerdict,
 } from '../../bpf/index.ts';
 import type { Maps, PolicyEntry as MapEntry } from '../../bpf/index.ts';
-import { CONNECTIONS, type PolicyEntry, type RequestEntry } from '../../policy/index.ts';
+import { byPeer, CONNECTIONS, type PolicyEntry, type RequestEntry } from '../../policy/index.ts';
 import { HOST_FLAGS } from './host-subject.ts';
 import { GENERATIONS, keyOf } from './policy-key.ts';
 import type { NextPolicy } from './renumber.ts';
@@ -82,16 +82,6 @@ function encodeValues(entries: readonly Owned[]): Buffer {
   const values = Buffer.alloc(entries.length * policyEntrySize);
   entries.forEach(([, entry], at) => encodePolicyEntry(valueOf(entry), values, at * policyEntrySize));
   return values;
-}
-
-function byPeer(entries: readonly PolicyEntry[]): ByPeer {
-  const groups: ByPeer = new Map();
-  for (const entry of entries) {
-    const group = groups.get(entry.peer);
-    if (group === undefined) groups.set(entry.peer, [entry]);
-    else group.push(entry);
-  }
-  return groups;
 }
 
 function* entriesOf(bySubject: ReadonlyMap<number, ByPeer>): Generator<Owned, undefined> {

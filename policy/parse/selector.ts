@@ -1,6 +1,6 @@
-import { type Label, NAME_LABEL, NETWORK_LABEL, parseLabel } from '../../identity/index.ts';
+import { CLUSTER_LABEL, type Label, NAME_LABEL, NETWORK_LABEL, parseLabel } from '../../identity/index.ts';
 import { type Field, quote } from './field.ts';
-import { suggest } from '../nearest-name.ts';
+import { nearestName, suggest } from '../nearest-name.ts';
 import type { LabelExpression, LabelSelector, Operator } from '../rule.ts';
 import { members } from './shape.ts';
 
@@ -81,8 +81,9 @@ function parseKey(field: Field, text: string): Label {
       `use an entity, such as fromEntities: [world]`,
     );
   }
-  if (label.source === 'weir' && name !== NETWORK_LABEL && name !== NAME_LABEL) {
-    return field.fail(`${quote(text)} is not a label that weir sets`, 'did you mean "weir:network"?');
+  if (label.source === 'weir' && ![NETWORK_LABEL, NAME_LABEL, CLUSTER_LABEL].includes(name)) {
+    const meant = nearestName(name, [CLUSTER_LABEL]) ?? NETWORK_LABEL;
+    return field.fail(`${quote(text)} is not a label that weir sets`, `did you mean "${meant}"?`);
   }
   if (!['any', 'container', 'k8s', 'reserved', 'weir'].includes(label.source)) {
     return field.fail(

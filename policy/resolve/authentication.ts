@@ -6,6 +6,7 @@
 import type { AuthenticationMode } from '../rule.ts';
 import type { CompiledItem, CompiledRule, PeerSpec } from './compile.ts';
 import {
+  byPeer,
   type Direction,
   entryCovers,
   PEER_ANY,
@@ -122,14 +123,4 @@ function withClaim(entry: PolicyEntry, claims: readonly Claim[]): PolicyEntry {
   if (claim === undefined || entry.verdict === 'deny') return entry;
   const { authentication, rule } = claim;
   return { ...entry, authentication, ...(requirementOf(authentication) !== undefined && { rule }) };
-}
-
-function byPeer<T extends { peer: number }>(items: readonly T[]): Map<number, T[]> {
-  const groups = new Map<number, T[]>();
-  for (const item of items) {
-    const group = groups.get(item.peer);
-    if (group === undefined) groups.set(item.peer, [item]);
-    else group.push(item);
-  }
-  return groups;
 }

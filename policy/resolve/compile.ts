@@ -18,7 +18,7 @@ import type {
 } from '../rule.ts';
 import { secretNames } from '../secret-target.ts';
 import { hasRequestRules, partsOf, type PortPart } from '../requests/port-rule.ts';
-import { endpointSelectorOf, Selector } from './selector.ts';
+import { endpointSelectorOf, Selector, type SelectorScope } from './selector.ts';
 
 /** The peers that an item matches, independent of which endpoints exist. */
 export interface PeerSpec {
@@ -26,7 +26,7 @@ export interface PeerSpec {
   ids: number[];
   /** Matches every endpoint on a network of the subject. */
   allOnNetwork: boolean;
-  /** Matches every endpoint on every network. */
+  /** Matches every endpoint of this cluster, on every network. */
   allEndpoints: boolean;
   selectors: Selector[];
   ranges: Required<CidrRange>[];
@@ -60,6 +60,8 @@ export interface CompiledRule {
   requires: Record<Direction, Selector[]>;
   /** Whether the rule turns on default deny. */
   enforces: Record<Direction, boolean>;
+  /** The name that this cluster has for its selectors. */
+  cluster: string | undefined;
   /** The rule selects no endpoint any more. It keeps its number until the next revision. */
   isRetired?: true;
 }
@@ -67,6 +69,8 @@ export interface CompiledRule {
 /** A rule list prepared for `resolve`. */
 export interface CompiledPolicy {
   rules: CompiledRule[];
+  /** The name of this cluster in a mesh. */
+  cluster: string | undefined;
   /** All CIDRs in the rules, canonical and without duplicates. Each needs an identity and an ipcache entry. */
   cidrs: string[];
   /** For each CIDR the CIDRs inside it, including itself. */
@@ -75,11 +79,12 @@ export interface CompiledPolicy {
   names: NameSelectors;
 }
 
-export function compile(rules: readonly Rule[]): CompiledPolicy {
-  const compiled = rules.map((rule, at) => compileRule(rule, at + 1));
+export function compile(rules: readonly Rule[], cluster?: string): CompiledPolicy {
+  const compiled = rules.map((rule, at) => compileRule(rule, at + 1, cluster));
   const cidrs = cidrsOf(compiled);
   return {
     rules: compiled,
+    cluster,
     cidrs,
     nested: nestedRanges(cidrs.map(parseCidr)),
     names: new NameSelectors(namesOf(compiled)),
@@ -106,7 +111,7 @@ export function withRules(policy: CompiledPolicy, added: readonly Rule[]): Compi
     const { isRetired = false, ...active } = rule;
     return isRetired && missing.delete(rule.rule) ? active : rule;
   });
-  const rules = [...missing].map((rule, at) => compileRule(rule, before.length + at + 1));
+  const rules = [...missing].map((rule, at) => compileRule(rule, before.length + at + 1, policy.cluster));
   const names = new NameSelectors([...policy.names, ...namesOf(rules)]);
   return withCidrs({ ...policy, names, rules: [...before, ...rules] }, cidrsOf(rules));
 }
@@ -119,38 +124,53 @@ export function withoutRules(policy: CompiledPolicy, isUsed: (rule: Rule) => boo
   return { ...policy, rules };
 }
 
+/** Returns the policy for another name of this cluster. The numbers of the rules stay. */
+export function withCluster(policy: CompiledPolicy, cluster: string | undefined): CompiledPolicy {
+  if (policy.cluster === cluster) return policy;
+  const rules = policy.rules.map((each) => ({ ...each, ...compileRule(each.rule, each.number, cluster) }));
+  return { ...policy, cluster, rules };
+}
+
 /** Numbers the rules anew, without the retired ones, if these and their address ranges are more than `most`. */
 export function compacted(policy: CompiledPolicy, most: number): CompiledPolicy {
   const retired = policy.rules.filter(({ isRetired }) => isRetired);
   if (retired.length + cidrsOf(retired).length <= most) return policy;
-  return compile(policy.rules.flatMap(({ rule, isRetired }) => (isRetired ? [] : rule)));
+  return compile(
+    policy.rules.flatMap(({ rule, isRetired }) => (isRetired ? [] : rule)),
+    policy.cluster,
+  );
 }
 
 /** Returns a rule with other egress items in force. */
 export function withEgress(compiled: CompiledRule, egress: EgressItem[]): CompiledRule {
-  return { ...compiled, items: compileNew({ ...compiled.rule, egress }, compiled.number).items };
+  return {
+    ...compiled,
+    items: compileNew({ ...compiled.rule, egress }, compiled.number, compiled.cluster).items,
+  };
 }
 
 const compiledRules = new WeakMap<Rule, CompiledRule>();
 
 /** Compiles each rule once, because most rules stay when a policy changes. */
-export function compileRule(rule: Rule, number: number): CompiledRule {
+export function compileRule(rule: Rule, number: number, cluster?: string): CompiledRule {
   const known = compiledRules.get(rule);
-  if (known !== undefined) return known.number === number ? known : { ...known, number };
-  const compiled = compileNew(rule, number);
+  if (known !== undefined && known.cluster === cluster)
+    return known.number === number ? known : { ...known, number };
+  const compiled = compileNew(rule, number, cluster);
   compiledRules.set(rule, compiled);
   return compiled;
 }
 
-function compileNew(rule: Rule, number: number): CompiledRule {
+function compileNew(rule: Rule, number: number, cluster: string | undefined): CompiledRule {
+  const scope = { cluster };
   const items: CompiledRule['items'] = {
     ingress: [
-      ...(rule.ingressDeny ?? []).map((item) => compileItem('deny', fromIngress(item), item)),
-      ...(rule.ingress ?? []).map((item) => compileItem('allow', fromIngress(item), item)),
+      ...(rule.ingressDeny ?? []).map((item) => compileItem('deny', fromIngress(item, scope), item)),
+      ...(rule.ingress ?? []).map((item) => compileItem('allow', fromIngress(item, scope), item)),
     ],
     egress: [
-      ...(rule.egressDeny ?? []).flatMap((item) => compileEgress('deny', item, rule)),
-      ...(rule.egress ?? []).flatMap((item) => compileEgress('allow', item, rule)),
+      ...(rule.egressDeny ?? []).flatMap((item) => compileEgress('deny', item, rule, scope)),
+      ...(rule.egress ?? []).flatMap((item) => compileEgress('allow', item, rule, scope)),
     ],
   };
   const enforces = {
@@ -158,37 +178,56 @@ function compileNew(rule: Rule, number: number): CompiledRule {
     egress: rule.enableDefaultDeny?.egress ?? items.egress.length > 0,
   };
   const requires = {
-    ingress: requirementsOf(rule.ingress?.map((item) => item.fromRequires)),
-    egress: requirementsOf(rule.egress?.map((item) => item.toRequires)),
+    ingress:
+      selectorsOf(
+        rule.ingress?.flatMap((item) => item.fromRequires ?? []),
+        scope,
+      ) ?? [],
+    egress:
+      selectorsOf(
+        rule.egress?.flatMap((item) => item.toRequires ?? []),
+        scope,
+      ) ?? [],
   };
-  return { number, rule, subject: new Selector(endpointSelectorOf(rule)), items, requires, enforces };
+  const subject = new Selector(endpointSelectorOf(rule), { cluster, isOfSubjects: true });
+  return { number, rule, subject, items, requires, enforces, cluster };
 }
 
-function requirementsOf(requires: (LabelSelector[] | undefined)[] = []): Selector[] {
-  return requires.flatMap((each = []) => each).map((selector) => new Selector(selector));
+function selectorsOf(selectors: LabelSelector[] | undefined, scope: SelectorScope): Selector[] | undefined {
+  return selectors?.map((selector) => new Selector(selector, scope));
 }
 
 /** The peer fields of an ingress or egress item. */
 interface PeerFields {
-  endpoints: LabelSelector[] | undefined;
+  selectors: Selector[] | undefined;
   cidrs: CidrRange[] | undefined;
   entities: Entity[] | undefined;
   names?: NameSelector[] | undefined;
 }
 
-function fromIngress(item: IngressItem): PeerFields {
+function fromIngress(item: IngressItem, scope: SelectorScope): PeerFields {
   const cidrs = item.fromCIDRSet ?? item.fromCIDR?.map((cidr) => ({ cidr }));
-  return { endpoints: item.fromEndpoints, cidrs, entities: item.fromEntities };
+  return { selectors: selectorsOf(item.fromEndpoints, scope), cidrs, entities: item.fromEntities };
 }
 
-function fromEgress(item: EgressItem): PeerFields {
+function fromEgress(item: EgressItem, scope: SelectorScope): PeerFields {
   const cidrs = item.toCIDRSet ?? item.toCIDR?.map((cidr) => ({ cidr }));
-  return { endpoints: item.toEndpoints, cidrs, entities: item.toEntities, names: item.toFQDNs };
+  return {
+    selectors: selectorsOf(item.toEndpoints, scope),
+    cidrs,
+    entities: item.toEntities,
+    names: item.toFQDNs,
+  };
 }
 
 /** An item for the DNS server of a Kubernetes cluster gets a second one for the DNS servers of the container, unless that is a pod. */
-function compileEgress(verdict: Verdict, item: EgressItem, { isOfKubernetes }: Rule): CompiledItem[] {
-  const compiled = compileItem(verdict, fromEgress(item), item);
+function compileEgress(
+  verdict: Verdict,
+  item: EgressItem,
+  { isOfKubernetes }: Rule,
+  scope: SelectorScope,
+): CompiledItem[] {
+  const compiled = compileItem(verdict, fromEgress(item, scope), item);
   if (isOfKubernetes || clusterDnsOf(item).length === 0) return [compiled];
   const names = compiled.dns === undefined && { dns: ['*'], isPlain: true as const };
   return [
@@ -228,8 +267,7 @@ const NO_PEERS: PeerSpec = {
   names: [],
 };
 
-function compilePeers({ endpoints = [], cidrs = [], entities = [], names = [] }: PeerFields): PeerSpec {
-  const selectors = endpoints.map((selector) => new Selector(selector));
+function compilePeers({ selectors = [], cidrs = [], entities = [], names = [] }: PeerFields): PeerSpec {
   const all = [...cidrs, ...entities.flatMap((entity) => ENTITY_RANGES[entity] ?? [])];
   return {
     ids: entities.flatMap((entity) => ENTITY_IDS[entity]),

@@ -1,4 +1,4 @@
-import { RESERVED, isEndpointIdentity } from '../../identity/index.ts';
+import { RESERVED, isEndpointIdentity, isMeshIdentity } from '../../identity/index.ts';
 import type { Peer } from './isolation.ts';
 import { LabelIndex } from './label-index.ts';
 import type { Selector } from './selector.ts';
@@ -9,10 +9,11 @@ const INIT: Peer = { id: RESERVED.init, labels: ['reserved:init'] };
 
 /**
  * The endpoints among some peers. Finds those that a selector matches, and checks only those that have a label which the
- * selector needs.
+ * selector needs. Iterating yields those of this cluster.
  */
 export class EndpointIndex implements Iterable<Peer> {
   readonly #all = new Set<Peer>();
+  readonly #ofMesh = new Set<Peer>();
   readonly #byId = new Map<number, Peer>();
   /** By "name=value". */
   readonly #byLabel = new Map<string, Set<Peer>>();
@@ -26,6 +27,11 @@ export class EndpointIndex implements Iterable<Peer> {
     return this.#all[Symbol.iterator]();
   }
 
+  /** The endpoints of other clusters, the oldest first. */
+  get ofMesh(): ReadonlySet<Peer> {
+    return this.#ofMesh;
+  }
+
   get(id: number): Peer | undefined {
     return this.#byId.get(id);
   }
@@ -36,7 +42,7 @@ export class EndpointIndex implements Iterable<Peer> {
   }
 
   #insert(endpoint: Peer): void {
-    this.#all.add(endpoint);
+    this.#setOf(endpoint).add(endpoint);
     this.#byId.set(endpoint.id, endpoint);
     for (const label of LabelIndex.of(endpoint.labels).texts()) {
       const present = this.#byLabel.get(label);
@@ -45,9 +51,13 @@ export class EndpointIndex implements Iterable<Peer> {
     }
   }
 
+  #setOf({ id }: Peer): Set<Peer> {
+    return isMeshIdentity(id) ? this.#ofMesh : this.#all;
+  }
+
   /** Removes a peer that was added, the same object. */
   delete(endpoint: Peer): void {
-    if (!this.#all.delete(endpoint)) return;
+    if (!this.#setOf(endpoint).delete(endpoint)) return;
     if (this.#byId.get(endpoint.id) === endpoint) this.#byId.delete(endpoint.id);
     for (const label of LabelIndex.of(endpoint.labels).texts()) {
       const present = this.#byLabel.get(label);
@@ -57,8 +67,8 @@ export class EndpointIndex implements Iterable<Peer> {
 
   /** Returns the endpoints that match a selector. An endpoint may occur twice. */
   matching(selector: Selector): Peer[] {
-    let candidates = [this.#all as ReadonlySet<Peer>];
-    let fewest = this.#all.size;
+    let candidates: ReadonlySet<Peer>[] = [this.#all, selector.reachesMesh ? this.#ofMesh : NONE];
+    let fewest = candidates.reduce((sum, { size }) => sum + size, 0);
     for (const labels of selector.neededLabels) {
       const sets = labels.map((label) => this.#byLabel.get(label) ?? NONE);
       const count = sets.reduce((sum, { size }) => sum + size, 0);

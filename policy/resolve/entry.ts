@@ -77,6 +77,16 @@ export function portSet(protocol: number, { port, bits }: PortPrefix): PortSet {
   return { protocol, port, portBits: bits };
 }
 
+export function byPeer<T extends { peer: number }>(items: readonly T[]): Map<number, T[]> {
+  const groups = new Map<number, T[]>();
+  for (const item of items) {
+    const group = groups.get(item.peer);
+    if (group === undefined) groups.set(item.peer, [item]);
+    else group.push(item);
+  }
+  return groups;
+}
+
 export function matchOf(entry: PolicyEntry): Match {
   if (entry.portBits > 0) return entry.peer === PEER_ANY ? 'L4-Only' : 'L3-L4';
   if (entry.protocol > 0) return entry.peer === PEER_ANY ? 'Proto-Only' : 'L3-Proto';

@@ -1,5 +1,6 @@
-import { isCidrIdentity, RESERVED } from '../../identity/index.ts';
+import { isCidrIdentity, isMeshIdentity, RESERVED } from '../../identity/index.ts';
 import {
+  byPeer,
   CONNECTIONS,
   EntryTable,
   PEER_ANY,
@@ -24,9 +25,13 @@ export function intersect(
   const isDeny = ({ verdict }: PolicyEntry): boolean => verdict === 'deny';
   const table = new EntryTable([...entries, ...restricting].filter(isDeny));
   const limits = restricting.filter((entry) => !isDeny(entry));
+  const limitsFor = byPeer(limits);
+  // other clusters can have thousands of identities, which are in no class
+  const candidatesOf = (peer: number): PolicyEntry[] =>
+    isMeshIdentity(peer) ? [peer, PEER_ANY].flatMap((each) => limitsFor.get(each) ?? []) : limits;
   for (const entry of entries) {
     if (isDeny(entry)) continue;
-    for (const limit of limits) {
+    for (const limit of candidatesOf(entry.peer)) {
       const common = commonPeer(entry.peer, limit.peer, isOnNetwork);
       const ports = entryCovers(limit, entry) ? entry : entryCovers(entry, limit) ? limit : undefined;
       if (common === undefined || ports === undefined) continue;

@@ -1,4 +1,4 @@
-import { RESERVED, isCidrIdentity } from '../../identity/index.ts';
+import { RESERVED, isCidrIdentity, isMeshIdentity } from '../../identity/index.ts';
 import {
   CONNECTIONS,
   type Direction,
@@ -34,16 +34,22 @@ export interface PolicyContext {
   isClosed?(network: string): boolean;
   /** Whether the network connects containers of several hosts. */
   isSpanned?(network: string): boolean;
+  /** Whether this cluster's network with this name is visible to other clusters. */
+  isMesh?(network: string): boolean;
+  /** Returns the name of this cluster in a mesh. */
+  cluster?(): string | undefined;
 }
 
-/** Returns the network groups of a peer. */
+/** Returns the network groups of a peer. Containers of other clusters have none. */
 export function groupsOf(peer: Peer, context: PolicyContext): number[] {
+  if (isMeshIdentity(peer.id)) return [];
   const networks = [...LabelIndex.of(peer.labels).networks];
   return networks.map((network) => context.groupOf(network)).filter((group) => group !== 0);
 }
 
 /** Returns the network groups in which a peer reaches others without a rule: `groupsOf` without closed networks. */
 export function openGroupsOf(peer: Peer, context: PolicyContext): number[] {
+  if (isMeshIdentity(peer.id)) return [];
   const networks = [...LabelIndex.of(peer.labels).networks].filter((network) => !context.isClosed?.(network));
   return networks.map((network) => context.groupOf(network)).filter((group) => group !== 0);
 }
@@ -61,6 +67,16 @@ export function isOnNetwork(client: Peer, network: string, context: PolicyContex
 export function shareOpenNetwork(a: Peer, b: Peer, context: PolicyContext): boolean {
   const groups = openGroupsOf(a, context);
   return openGroupsOf(b, context).some((group) => groups.includes(group));
+}
+
+/** Returns the networks of a container of this cluster that other clusters see. */
+export function meshNetworksOf(subject: Peer, context: PolicyContext): string[] {
+  return [...LabelIndex.of(subject.labels).networks].filter((network) => context.isMesh?.(network));
+}
+
+export function isOnAny(peer: Peer, networks: readonly string[]): boolean {
+  const own = LabelIndex.of(peer.labels).networks;
+  return networks.some((network) => own.has(network));
 }
 
 /** Whether an identity stands for external addresses: the world or a CIDR. */
@@ -82,20 +98,24 @@ export function isOtherMachine(id: number): boolean {
 export function classOf(peer: Peer, isSameNetwork: boolean): number {
   if (isOutside(peer.id)) return PEER_WORLD;
   if (peer.range !== undefined) return peer.range;
-  return isSameNetwork ? PEER_NETWORK : PEER_ANY;
+  return isSameNetwork && !isMeshIdentity(peer.id) ? PEER_NETWORK : PEER_ANY;
 }
 
 /**
  * Returns the entries of the default isolation. They allow the endpoint's own networks and the host in both directions,
  * egress to other hosts and the world, and published ports for every client. Other hosts can connect to endpoints on
  * networks of the cluster. For endpoints with only `--internal` networks the datapath drops traffic from and to the world
- * before it looks up policy.
+ * before it looks up policy. `ofMesh` are the identities of other clusters on its open networks, which have no class.
  */
-export function defaultEntries(direction: Direction, isOnSpanned: boolean): PolicyEntry[] {
+export function defaultEntries(
+  direction: Direction,
+  isOnSpanned: boolean,
+  ofMesh: readonly number[] = [],
+): PolicyEntry[] {
   const entry = (peer: number): PolicyEntry => {
     return { direction, peer, protocol: 0, port: 0, portBits: 0, verdict: 'allow', rule: 0 };
   };
-  const peers = [PEER_NETWORK, RESERVED.host];
+  const peers = [PEER_NETWORK, RESERVED.host, ...ofMesh];
   if (direction === 'egress') peers.push(PEER_WORLD);
   if (direction === 'egress' || isOnSpanned) peers.push(RESERVED['remote-node']);
   return [...peers.map(entry), { ...entry(PEER_ANY), only: CONNECTIONS.published }];

@@ -1,5 +1,5 @@
 /** Entries of the request map, and the datapath's lookups in it. */
-import { RESERVED } from '../../identity/index.ts';
+import { isMeshIdentity, RESERVED } from '../../identity/index.ts';
 import type { RequestFilter } from '../requests/filter.ts';
 import type { Query } from './decide.ts';
 import { type Direction, PEER_ANY, PEER_NETWORK, PEER_WORLD, TCP } from './entry.ts';
@@ -27,7 +27,12 @@ export interface RequestEntry extends RequestKey, Partial<Record<Distance, Reque
  */
 export function lookupOrder(peer: number, distance: Distance): number[] {
   if (peer === PEER_ANY) return [peer];
-  if (peer === PEER_NETWORK || peer === PEER_WORLD || peer === RESERVED['remote-node'])
+  if (
+    peer === PEER_NETWORK ||
+    peer === PEER_WORLD ||
+    peer === RESERVED['remote-node'] ||
+    isMeshIdentity(peer)
+  )
     return [peer, PEER_ANY];
   if (isOutside(peer)) return [peer, distance === 'near' ? RESERVED['remote-node'] : PEER_WORLD, PEER_ANY];
   return distance === 'near' ? [peer, PEER_NETWORK, PEER_ANY] : [peer, PEER_ANY];

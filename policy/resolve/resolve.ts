@@ -1,4 +1,4 @@
-import { RESERVED } from '../../identity/index.ts';
+import { isMeshIdentity, RESERVED } from '../../identity/index.ts';
 import { withAuthentication } from './authentication.ts';
 import type { CompiledItem, CompiledPolicy, CompiledRule, PeerSpec } from './compile.ts';
 import {
@@ -25,6 +25,8 @@ import {
   type PolicyContext,
   defaultEntries,
   groupsOf,
+  isOnAny,
+  meshNetworksOf,
   openGroupsOf,
   shareOpenNetwork,
 } from './isolation.ts';
@@ -159,6 +161,7 @@ export class SubjectPolicy {
   readonly #context: PolicyContext;
   readonly #peers: PeerIndex;
   readonly #networks: readonly string[];
+  readonly #meshNetworks: readonly string[];
   readonly #groups: readonly number[];
   readonly #isOnClosedNetwork: boolean;
   readonly #requirements = new Map<string, readonly Selector[]>();
@@ -184,6 +187,7 @@ export class SubjectPolicy {
         ? rules.filter(isOfSecret)
         : withInspection(withoutOverridden(withOnlyLabels(rules)));
     this.#networks = [...LabelIndex.of(subject.labels).networks];
+    this.#meshNetworks = meshNetworksOf(subject, context);
     this.isOnSpanned = this.#networks.some((network) => context.isSpanned?.(network));
   }
 
@@ -266,6 +270,13 @@ export class SubjectPolicy {
     return peer !== undefined && shareOpenNetwork(peer, this.#subject, this.#context);
   }
 
+  /** Returns the identities of other clusters that are on an open mesh network of the subject. */
+  meshNeighbours(): number[] {
+    const open = this.#meshNetworks.filter((network) => this.#context.isClosed?.(network) !== true);
+    if (open.length === 0) return [];
+    return [...this.#peers.endpoints.ofMesh].filter((peer) => isOnAny(peer, open)).map(({ id }) => id);
+  }
+
   /** Returns the identities and peer classes that an item of a rule matches. */
   peersOf(direction: Direction, { peers, verdict }: CompiledItem, { rule }: CompiledRule): Set<number> {
     const requires = verdict === 'allow' ? this.#requirementsOf(direction, rule.layer) : [];
@@ -330,25 +341,29 @@ export class SubjectPolicy {
 
   /** Yields the endpoints that `#selects` accepts. */
   *#selected(spec: PeerSpec): Generator<Peer> {
-    if (spec.allEndpoints) {
-      for (const peer of this.#peers.endpoints) if (this.#selects(spec, peer)) yield peer;
-      return;
-    }
+    if (spec.allEndpoints)
+      for (const peer of this.#peers.endpoints) if (peer.id !== RESERVED.init) yield peer;
     for (const selector of spec.selectors)
       for (const peer of this.#peers.matching(selector)) if (this.#reaches(selector, peer)) yield peer;
   }
 
   #selects(spec: PeerSpec, peer: Peer): boolean {
-    if (spec.allEndpoints && peer.id !== RESERVED.init) return true;
+    if (spec.allEndpoints && peer.id !== RESERVED.init && !isMeshIdentity(peer.id)) return true;
     return spec.selectors.some((selector) => selector.matches(peer) && this.#reaches(selector, peer));
   }
 
   /** Selectors are limited to the networks of the subject unless they name networks. */
   #reaches(selector: Selector, peer: Peer): boolean {
+    if (isMeshIdentity(peer.id))
+      return (
+        this.#subject.id !== RESERVED.host && (selector.namesNetwork || isOnAny(peer, this.#meshNetworks))
+      );
     return selector.namesNetwork || peer.id === RESERVED.init || this.#sharesNetwork(peer);
   }
 
+  /** False for containers of other clusters. */
   #sharesNetwork(peer: Peer): boolean {
+    if (isMeshIdentity(peer.id)) return false;
     if (this.#subject.id === RESERVED.host) return true;
     for (const network of LabelIndex.of(peer.labels).networks) {
       const group = this.#context.groupOf(network);
@@ -361,7 +376,9 @@ export class SubjectPolicy {
 function resolveDirection(direction: Direction, policy: SubjectPolicy): PolicyEntry[] {
   const rules = policy.rules.filter(({ rule }) => rule.layer === undefined);
   const entries = new EntryTable(
-    policy.isEnforced(direction, rules) ? [] : defaultEntries(direction, policy.isOnSpanned),
+    policy.isEnforced(direction, rules)
+      ? []
+      : defaultEntries(direction, policy.isOnSpanned, policy.meshNeighbours()),
   );
   addRules(entries, { direction, policy, rules });
   const resolved = policy.layersOf(direction).reduce((allowed, layer) => {

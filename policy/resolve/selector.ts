@@ -1,8 +1,10 @@
 import {
+  CLUSTER_LABEL,
   FIRST_ENDPOINT_IDENTITY,
   NETWORK_LABEL,
   RESERVED,
   isEndpointIdentity,
+  isMeshIdentity,
   parseLabel,
 } from '../../identity/index.ts';
 import type { Peer } from './isolation.ts';
@@ -17,7 +19,17 @@ export interface Requirement {
   values: ReadonlySet<string>;
 }
 
-/** A label selector prepared for matching. */
+export interface SelectorScope {
+  /** The name of this cluster in a mesh. */
+  cluster?: string | undefined;
+  /** The selector is for the subjects of a rule, which are never in another cluster. */
+  isOfSubjects?: boolean;
+}
+
+/**
+ * A label selector prepared for matching. It matches containers of other clusters only if it has a condition on
+ * `weir:cluster`. Those of this cluster lack that label, and meet the condition as if they had it.
+ */
 export class Selector {
   readonly text: string;
   /** The selector has no conditions and matches every endpoint. */
@@ -26,15 +38,24 @@ export class Selector {
   readonly namesNetwork: boolean;
   /** A matching endpoint has at least one label of each list, as "name=value". */
   readonly neededLabels: readonly (readonly string[])[];
+  /** The selector can match containers of other clusters. */
+  readonly reachesMesh: boolean;
+  readonly #reachesOwn: boolean;
   readonly #namesInit: boolean;
+  readonly #onCluster: Requirement[];
+  /** All other conditions. */
   readonly #requirements: Requirement[];
 
-  constructor(selector: LabelSelector) {
-    this.#requirements = requirementsOf(selector);
+  constructor(selector: LabelSelector, { cluster, isOfSubjects = false }: SelectorScope = {}) {
+    const all = requirementsOf(selector);
+    this.#onCluster = all.filter(({ name }) => name === CLUSTER_LABEL);
+    this.#requirements = all.filter(({ name }) => name !== CLUSTER_LABEL);
+    this.reachesMesh = this.#onCluster.length > 0 && !isOfSubjects;
+    this.#reachesOwn = this.#onCluster.every((requirement) => includesOwn(requirement, cluster));
     this.text = JSON.stringify(selector);
-    this.isEmpty = this.#requirements.length === 0;
+    this.isEmpty = all.length === 0;
     this.namesNetwork = this.#requirements.some(({ name }) => name === NETWORK_LABEL);
-    this.neededLabels = this.#requirements
+    this.neededLabels = (this.#reachesOwn ? this.#requirements : all)
       .filter(({ operator }) => operator === 'In')
       .map(({ name, values }) => [...values].map((value) => `${name}=${value}`));
     this.#namesInit = this.#requirements.some(({ name }) => name === 'reserved:init');
@@ -47,14 +68,28 @@ export class Selector {
    */
   matches(peer: Peer): boolean {
     if (peer.id === RESERVED.init ? !this.#namesInit : !isEndpointIdentity(peer.id)) return false;
-    return this.matchesLabels(peer.labels);
+    return (this.reachesMesh || !isMeshIdentity(peer.id)) && this.matchesLabels(peer.labels);
   }
 
   /** Whether these labels match, whatever has them. */
   matchesLabels(all: readonly string[]): boolean {
     const labels = LabelIndex.of(all);
-    return this.#requirements.every((requirement) => isMet(requirement, labels.values(requirement.name)));
+    return (
+      this.#includes(labels.values(CLUSTER_LABEL)) &&
+      this.#requirements.every((requirement) => isMet(requirement, labels.values(requirement.name)))
+    );
   }
+
+  #includes(cluster: ReadonlySet<string> | undefined): boolean {
+    if (cluster === undefined) return this.#reachesOwn;
+    return this.reachesMesh && this.#onCluster.every((requirement) => isMet(requirement, cluster));
+  }
+}
+
+/** Exists stands for all clusters, and DoesNotExist for this one alone, also before it has a name. */
+function includesOwn(requirement: Requirement, name: string | undefined): boolean {
+  if (requirement.operator === 'Exists' || requirement.operator === 'DoesNotExist') return true;
+  return isMet(requirement, name === undefined ? undefined : new Set([name]));
 }
 
 const NO_ENDPOINT: LabelSelector = { matchExpressions: [{ key: NETWORK_LABEL, operator: 'In', values: [] }] };
@@ -97,7 +132,7 @@ export function requirementsOf({ matchLabels = {}, matchExpressions = [] }: Labe
 /** Creates a peer with labels that match the selector, to check rules that select no endpoint yet. */
 export function matchingPeer(selector: LabelSelector): Peer {
   const expected = requirementsOf(selector).filter(
-    ({ operator }) => operator === 'In' || operator === 'Exists',
+    ({ name, operator }) => name !== CLUSTER_LABEL && (operator === 'In' || operator === 'Exists'),
   );
   const labels = expected.map(
     ({ name, values: [value = ''] }) => `${name.replace(/^any:/, 'container:')}=${value}`,
