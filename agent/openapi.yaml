@@ -1993,6 +1993,10 @@ components:
           type: string
           enum: [network, none, container]
           description: 'container: containers of the network reach each other only if policy allows it (enable_icc=false)'
+        span:
+          type: string
+          enum: [host, cluster, mesh]
+          description: 'Where its containers are reachable. Earlier versions omit it'
         internal: { type: boolean }
         mtu: { type: integer }
         endpoints: { type: integer }

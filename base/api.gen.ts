@@ -701,6 +701,8 @@ export interface Network {
   gateways: string[];
   /** container: containers of the network reach each other only if policy allows it (enable_icc=false) */
   isolation: 'network' | 'none' | 'container';
+  /** Where its containers are reachable. Earlier versions omit it */
+  span?: 'host' | 'cluster' | 'mesh';
   internal: boolean;
   mtu: number;
   endpoints: number;

@@ -51,8 +51,9 @@ const ROWS = [
   {
     key: 'weir.span',
     places: ['network'],
-    syntax: 'host|cluster',
-    summary: 'With `cluster`, the network is cluster-wide: it exists on all hosts. The default is `host`.',
+    syntax: 'host|cluster|mesh',
+    summary:
+      'With `cluster`, the network is cluster-wide: it exists on all hosts. With `mesh`, connected clusters also see its containers. The default is `host`.',
     example: 'cluster',
     page: 'guides/cluster.md',
   },

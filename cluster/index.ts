@@ -54,3 +54,4 @@ export { Slices } from './slots/slices.ts';
 export type { Access, Certificates, Cluster } from './cluster.ts';
 export { ClusterMembers } from './managed/members.ts';
 export { watchHosts } from './slots/watch-hosts.ts';
+export { type ForeignRange, MeshPrefixes } from './mesh-prefixes.ts';

@@ -135,7 +135,7 @@ export class Datapath {
       needsAddresses: () => this.hostRouting.hasRedirects,
       problems: this.problems,
     });
-    const mtu = (isSpanned: boolean): number => this.hosts.mtu(isSpanned);
+    const mtu = this.hosts.mtuOf.bind(this.hosts);
     this.endpoints = new EndpointTable({ devices: this.#devices, maps, mtu, log });
     const limits = (this.connectionLimits = new ConnectionLimits({ object, endpoints: this.endpoints, log }));
     this.#sweeps = new ConnectionSweeps({ conntrack: this.conntrack, limits, supervisor, log });

@@ -26,3 +26,4 @@ export { OwnLabels } from './labels/own-labels.ts';
 export * from './socket/index.ts';
 export { DockerRuntime } from './runtime.ts';
 export { dockerStatus } from './status.ts';
+export { poolUse } from './plugin/pool-use.ts';

@@ -25,6 +25,8 @@ export interface NetworkSpec {
   mtu?: number;
   /** Whether it connects containers of several hosts. */
   isSpanned?: true;
+  /** Whether other clusters see its containers. */
+  isMesh?: true;
 }
 
 /** Manages endpoints and their published ports in the kernel. */

@@ -197,8 +197,27 @@ export interface NetworkConditions {
 /** Rejects with UserError if this host cannot have a network with these options. */
 export async function requireConditions(options: NetworkOptions, host: NetworkConditions): Promise<void> {
   if (options.policy !== undefined) checkPolicyTexts(options.policy, 'option', await host.presets?.());
-  if (options.isSpanned === true && host.isClustered !== true)
-    throw new UserError('NO_CLUSTER', 'weir.span=cluster: this host belongs to no cluster', {
-      hint: 'run `weir cluster init` or `weir cluster join`, see docs/guides/cluster.md',
-    });
+  if (options.isSpanned !== true || host.isClustered === true) return;
+  const next = options.isMesh === true ? ', then `weir mesh init`' : '';
+  throw new UserError('NO_CLUSTER', `weir.span=${spanOf(options)}: this host belongs to no cluster`, {
+    hint: `run \`weir cluster init\` or \`weir cluster join\`${next}, see docs/guides/cluster.md`,
+  });
+}
+
+/** Returns the value of the option weir.span. */
+export function spanOf({
+  isSpanned,
+  isMesh,
+}: Pick<NetworkOptions, 'isSpanned' | 'isMesh'>): 'host' | 'cluster' | 'mesh' {
+  if (isMesh === true) return 'mesh';
+  return isSpanned === true ? 'cluster' : 'host';
+}
+
+/** Whether options, as the user has written them, ask for a network on all hosts. */
+export function asksForSpan(given: Record<string, unknown>): boolean {
+  return given['weir.span'] === 'cluster' || asksForMesh(given);
+}
+
+export function asksForMesh(given: Record<string, unknown>): boolean {
+  return given['weir.span'] === 'mesh';
 }

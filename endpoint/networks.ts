@@ -75,7 +75,11 @@ export interface NetworksOptions {
 export class Networks {
   /** Called after a network was created, extended, renamed or removed, before Docker gets the response. */
   readonly onChange = new Listeners();
-  /** Called before a network with `weir.span=cluster` is created. A listener refuses it by rejecting. */
+  /** Called before any network is created. A listener refuses it by throwing. */
+  readonly onRequest = new Listeners<[NetworkSettings]>();
+  /** Called with a new network. A listener returns whether it is the copy of one that the cluster has. */
+  readonly onCopyCheck = new Listeners<[NetworkSettings], boolean>();
+  /** Called before a network that spans the cluster is created. A listener refuses it by rejecting. */
   readonly onSpanRequest = new Listeners<[NetworkSettings], Promise<void>>();
   readonly #records: Records;
   readonly #now: () => number;
@@ -205,9 +209,10 @@ export class Networks {
     return this.list().find((network) => network.name === name && network.policy !== undefined)?.policy ?? {};
   }
 
-  /** Returns whether other clusters see the containers on a network with this name. */
+  /** Returns whether other clusters see the containers on a network with this name. A namesake without a mesh hides them. */
   isMesh(name: string): boolean {
-    return this.list().some((network) => network.name === name && network.isMesh === true);
+    const namesakes = this.list().filter((network) => network.name === name);
+    return namesakes.length > 0 && namesakes.every((network) => network.isMesh === true);
   }
 
   /** Returns whether a network with this name connects containers of several hosts. */
@@ -227,12 +232,13 @@ export class Networks {
   }
 
   spec(id: string): NetworkSpec {
-    const { name, internal, gateway4, gateway6, mtu, isSpanned } = this.get(id);
+    const { name, internal, gateway4, gateway6, mtu, isSpanned, isMesh } = this.get(id);
     const spec: NetworkSpec = { id, name: name ?? id.slice(0, 12), internal };
     if (gateway4 !== undefined) spec.gateway4 = gateway4;
     if (gateway6 !== undefined) spec.gateway6 = gateway6;
     if (mtu !== undefined) spec.mtu = mtu;
     if (isSpanned !== undefined) spec.isSpanned = isSpanned;
+    if (isMesh !== undefined) spec.isMesh = isMesh;
     return spec;
   }
 

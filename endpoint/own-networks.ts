@@ -1,7 +1,7 @@
 /** Creates and removes networks that Docker does not have, with their pools. */
 import { randomBytes } from 'node:crypto';
 import { familyOf, KeyedLock, type Log, UserError } from '../base/index.ts';
-import type { Ipam } from '../ipam/index.ts';
+import type { Ipam, PoolRequest } from '../ipam/index.ts';
 import type { EndpointView } from './endpoint.ts';
 import type { Endpoints } from './endpoints.ts';
 import { type NetworkConditions, networkOptionsOf, requireConditions } from './network-options.ts';
@@ -62,10 +62,13 @@ export class OwnNetworks {
       const { wanted, EnableIPv6, options } = await this.#plan(spec, conditions);
       try {
         const Config: Required<Pick<Subnet, 'Subnet' | 'Gateway'>>[] = [];
-        for (const { family, subnet } of wanted) Config.push(await this.#allocate(subnet, family, runtime));
+        const use = options.isMesh === true ? 'mesh' : 'other';
+        for (const { family, subnet } of wanted)
+          Config.push(await this.#allocate(subnet, { ipv6: family === 6, runtime, use }));
         const pools = Config.map(({ Subnet }) => Subnet);
-        if (options.isSpanned === true)
-          await Promise.all(networks.onSpanRequest.emit({ pools, internal, options: spec.Options }));
+        const settings = { pools, internal, options: spec.Options };
+        networks.onRequest.emit(settings);
+        if (options.isSpanned === true) await Promise.all(networks.onSpanRequest.emit(settings));
         const gateways = Object.fromEntries(
           Config.map(({ Gateway }) => [`ipv${familyOf(Gateway)}`, Gateway]),
         );
@@ -162,18 +165,11 @@ export class OwnNetworks {
   /** Allocates a pool with its gateway and its auxiliary addresses. */
   async #allocate(
     given: Subnet,
-    family: 4 | 6,
-    runtime: string,
+    request: Pick<PoolRequest, 'ipv6' | 'runtime' | 'use'>,
   ): Promise<Subnet & { Subnet: string; Gateway: string }> {
     const { ipam } = this.#options;
     const { Subnet: subnet = '', IPRange: range = '', Gateway = '', AuxiliaryAddresses = {} } = given;
-    const pool = await ipam.requestPool({
-      addressSpace: 'local',
-      subnet,
-      range,
-      ipv6: family === 6,
-      runtime,
-    });
+    const pool = await ipam.requestPool({ ...request, addressSpace: 'local', subnet, range });
     const gateway = await ipam.requestAddress({ poolId: pool.id, address: Gateway, isGateway: true });
     for (const address of Object.values(AuxiliaryAddresses))
       await ipam.requestAddress({ poolId: pool.id, address, isGateway: false });

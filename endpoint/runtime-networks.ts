@@ -3,6 +3,8 @@
  * runtimes can join Docker's networks, but not the reverse.
  */
 import { cidrsOverlap, parseCidr } from '../base/index.ts';
+import type { ExpectedNetworks } from './expected-networks.ts';
+import { asksForMesh, spanOf } from './network-options.ts';
 import type { DockerNetworkSpec, NetworkSpecs } from './network-specs.ts';
 import type { Network, Networks } from './networks.ts';
 import type { OwnNetworks } from './own-networks.ts';
@@ -12,6 +14,7 @@ export interface RuntimeNetworksOptions {
   networks: Networks;
   own: OwnNetworks;
   docker: NetworkSpecs;
+  expected?: ExpectedNetworks;
   hasDocker: () => boolean;
   /** Whether Docker answers now. */
   isDockerRunning: () => boolean;
@@ -30,8 +33,13 @@ export class RuntimeNetworks implements NetworkSpecs {
   }
 
   async create(spec: DockerNetworkSpec): Promise<string> {
-    const { docker, hasDocker, own } = this.#options;
-    return hasDocker() ? docker.create(spec) : (await own.create(spec)).id;
+    const { docker, hasDocker, own, expected } = this.#options;
+    if (!hasDocker()) return (await own.create(spec)).id;
+    // the copy of a network has all its subnets
+    if (spec.IPAM.Config.length > (spec.EnableIPv6 ? 1 : 0)) return docker.create(spec);
+    const isMesh = asksForMesh(spec.Options);
+    await expected?.add(isMesh);
+    return docker.create(spec).finally(() => expected?.remove(isMesh));
   }
 
   async overlapping(subnets: readonly string[]): Promise<string[]> {
@@ -63,7 +71,8 @@ export class RuntimeNetworks implements NetworkSpecs {
 }
 
 /** Returns what is still known of a network that Docker has removed. */
-function specOfLeft({ id, name = id, internal, pools, gateway6, isSpanned }: Network): DockerNetworkSpec {
+function specOfLeft(network: Network): DockerNetworkSpec {
+  const { id, name = id, internal, pools, gateway6, isSpanned } = network;
   return {
     Name: name,
     Driver: 'weir',
@@ -71,7 +80,7 @@ function specOfLeft({ id, name = id, internal, pools, gateway6, isSpanned }: Net
     Internal: internal,
     Attachable: false,
     IPAM: { Driver: 'weir', Config: pools.map((Subnet) => ({ Subnet })) },
-    Options: isSpanned === true ? { 'weir.span': 'cluster' } : {},
+    Options: isSpanned === true ? { 'weir.span': spanOf(network) } : {},
     Labels: {},
   };
 }

@@ -2,6 +2,7 @@
 import type { Cidr, Clock } from '../base/index.ts';
 import type { Store } from '../kvstore/index.ts';
 import type { AddressOwner, ClaimsSource } from './address-claims.ts';
+import type { MeshRanges, PoolUse } from './mesh-subnet.ts';
 import type { ClusterRange, HostRoute, RouteConflict } from './pool-registry.ts';
 
 export interface IpamOptions {
@@ -26,6 +27,10 @@ export interface IpamOptions {
   slices?: SubnetSlices;
   /** Returns the subnets of other hosts, which automatic subnets must not overlap. */
   elsewhere?: () => readonly string[];
+  /** The ranges of a mesh, which change. Default: none. */
+  mesh?: MeshRanges;
+  /** Called in a mesh, for a pool whose request has no subnet and no `use`. */
+  useOfPool?: () => PoolUse;
   clock?: Clock;
 }
 
@@ -49,6 +54,7 @@ export interface PoolRequest {
   ipv6: boolean;
   /** The owner of the pool; missing for Docker. */
   runtime?: string;
+  use?: PoolUse;
 }
 
 export interface PoolResponse {

@@ -20,3 +20,4 @@ export type {
 export { Ipam } from './ipam.ts';
 export type { ClusterRange, HostRoute, RouteConflict } from './pool-registry.ts';
 export { ipamStatus } from './status.ts';
+export type { PoolUse } from './mesh-subnet.ts';

@@ -16,6 +16,7 @@ import type {
   SubnetSlices,
 } from './contract.ts';
 import { Leaks } from './leaks.ts';
+import { NO_MESH, type PoolUse } from './mesh-subnet.ts';
 import { unknownPool } from './pool-error.ts';
 import { allocationKey, newPool, parsePoolId } from './pool-id.ts';
 import { PoolRegistry } from './pool-registry.ts';
@@ -41,6 +42,7 @@ export class Ipam {
   slices: SubnetSlices;
   /** Returns the prefixes that the host routes, without weir's own routes. */
   readonly hostRoutes: () => Cidr[];
+  readonly #useOfPool: () => PoolUse;
   readonly #book: AddressBook;
   readonly #pools: PoolRegistry;
   readonly #replay: SwarmReplay;
@@ -49,6 +51,8 @@ export class Ipam {
 
   private constructor(options: IpamOptions) {
     const { store, clusters, hostRoutes = () => [], onConflict, elsewhere, clock = systemClock } = options;
+    const { mesh = NO_MESH, useOfPool = () => 'other' } = options;
+    this.#useOfPool = () => (mesh.own.length === 0 ? 'other' : useOfPool());
     this.claims = options.claims ?? (() => Promise.resolve(undefined));
     this.reclaim = options.reclaim ?? (() => Promise.resolve(false));
     this.dockerVersion = options.dockerVersion ?? (() => Promise.resolve(0));
@@ -56,7 +60,15 @@ export class Ipam {
     this.slices = options.slices ?? NO_SLICES;
     this.hostRoutes = hostRoutes;
     this.#book = new AddressBook(store, clock);
-    this.#pools = new PoolRegistry({ store, book: this.#book, clusters, hostRoutes, onConflict, elsewhere });
+    this.#pools = new PoolRegistry({
+      store,
+      book: this.#book,
+      clusters,
+      hostRoutes,
+      onConflict,
+      elsewhere,
+      mesh,
+    });
     this.#replay = new SwarmReplay(this.#book, this.#pools);
     this.#leaks = new Leaks(this.#book, this.#pools);
     this.#allocator = new Allocator({
@@ -101,7 +113,9 @@ export class Ipam {
     const takesSizes = async (): Promise<boolean> =>
       runtime !== undefined || (await this.dockerVersion()) >= SIZES_SINCE;
     const length = wanted !== undefined && (await takesSizes()) ? wanted : undefined;
-    const pool = newPool(parsePoolRequest(request, this.#pools, length));
+    const isOpen = request.addressSpace === 'local' && (request.subnet === '' || length !== undefined);
+    const use = request.use ?? (isOpen ? this.#useOfPool() : 'other');
+    const pool = newPool(parsePoolRequest({ ...request, use }, this.#pools, length));
     const { cidr } = pool;
     if (this.#pools.isShared(pool))
       return {
@@ -220,6 +234,11 @@ export class Ipam {
       .all()
       .filter((pool) => pool.addressSpace === 'local' && !this.#pools.isShared(pool))
       .map((pool) => ({ id: pool.id, subnet: pool.cidr.text, isOfDocker: this.#pools.isOfDocker(pool) }));
+  }
+
+  /** Whether a subnet is that of a pool whose request named neither subnet nor size. */
+  isAutomatic(subnet: string): boolean {
+    return this.#pools.all().some((pool) => pool.cidr.text === subnet && this.#pools.isAutomatic(pool));
   }
 
   /** Returns the allocated addresses of a container. */

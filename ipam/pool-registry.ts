@@ -5,7 +5,9 @@ import type { Store } from '../kvstore/index.ts';
 import type { AddressBlock } from './address-block.ts';
 import type { AddressBook } from './address-book.ts';
 import { addressOf, numberOf, rangeOf } from './address-number.ts';
+import type { NumberRange } from './address-number.ts';
 import { freeSubnet, freeSubnetOfLength } from './free-subnet.ts';
+import { type MeshRanges, meshSubnet, requireNotForeign, type SubnetWish } from './mesh-subnet.ts';
 import { parsePoolId } from './pool-id.ts';
 import type { Pool } from './pool-id.ts';
 import { POOLS } from './records.ts';
@@ -51,6 +53,7 @@ export interface PoolRegistryOptions {
   onConflict?: ((conflict: RouteConflict) => void) | undefined;
   /** Returns the subnets of other hosts. Automatic subnets do not overlap them, so that a network can span all hosts. */
   elsewhere?: (() => readonly string[]) | undefined;
+  mesh: MeshRanges;
 }
 
 export class PoolRegistry {
@@ -121,6 +124,10 @@ export class PoolRegistry {
     return this.#records.get(pool.id)?.runtime === undefined;
   }
 
+  isAutomatic(pool: Pool): boolean {
+    return this.#recordOf(pool)?.grows === true;
+  }
+
   async setGateway(pool: Pool, gateway: string): Promise<void> {
     const record = this.#records.get(pool.id);
     if (record !== undefined) await this.#write(pool, { ...record, gateway });
@@ -152,9 +159,11 @@ export class PoolRegistry {
   }
 
   /** Returns a free subnet, with this prefix length if one is given. Throws UserError POOL_OVERLAP or POOLS_EXHAUSTED, or HostError IPV6_UNAVAILABLE. */
-  freeSubnet(family: Family, length?: number): Cidr {
+  freeSubnet(wish: SubnetWish): Cidr {
+    const { family, length } = wish;
     const { cidr } = this.#clusterOf(family);
-    const found = this.#findSubnet(family, length);
+    const found =
+      meshSubnet(this.#options.mesh, wish, this.#taken(family)) ?? this.#findSubnet(family, length);
     if (found !== undefined) return found;
     const route = this.#options.hostRoutes().find((other) => other.length > 0 && cidrContains(other, cidr));
     const flag = clusterFlag(family);
@@ -181,6 +190,7 @@ export class PoolRegistry {
     const { store } = this.#options;
     const unused = this.all().find((other) => this.#isUnfinished(other, pool));
     const before = unused && this.#records.get(unused.id);
+    requireNotForeign(this.#options.mesh, pool.cidr);
     requireNoOverlap(pool.cidr, this.#usedPrefixes(pool, unused));
     this.#add(pool, record);
     if (unused !== undefined) this.#forget(unused);
@@ -209,8 +219,7 @@ export class PoolRegistry {
   }
 
   canGrow(pool: Pool): boolean {
-    const mayGrow =
-      this.#recordOf(pool)?.grows === true && pool.range === undefined && pool.addressSpace === 'local';
+    const mayGrow = this.isAutomatic(pool) && pool.range === undefined && pool.addressSpace === 'local';
     return mayGrow && this.#findSubnet(pool.cidr.family) !== undefined;
   }
 
@@ -241,16 +250,22 @@ export class PoolRegistry {
   #findSubnet(family: Family, length?: number): Cidr | undefined {
     const cluster = this.#clusters.find(({ cidr }) => cidr.family === family);
     if (cluster === undefined) return undefined;
+    const own = this.#options.mesh.own.map(parseCidr).filter((range) => range.family === family);
+    const taken = [...this.#taken(family), ...own.map(rangeOf)];
+    if (length !== undefined) return freeSubnetOfLength(cluster.cidr, length, taken);
+    return freeSubnet(cluster.cidr, cluster.subnetLength, taken);
+  }
+
+  #taken(family: Family): NumberRange[] {
     const routes = this.#options.hostRoutes().filter((route) => route.length > 0);
     const subnets = [
       ...this.all().flatMap((pool) => this.subnetsOf(pool)),
       ...(this.#options.elsewhere?.() ?? []).map(parseCidr),
+      ...this.#options.mesh.foreign.map(({ cidr }) => parseCidr(cidr)),
       ...routes,
       ...this.#nodePrefixes(),
     ];
-    const taken = subnets.filter((other) => other.family === family).map(rangeOf);
-    if (length !== undefined) return freeSubnetOfLength(cluster.cidr, length, taken);
-    return freeSubnet(cluster.cidr, cluster.subnetLength, taken);
+    return subnets.filter((other) => other.family === family).map(rangeOf);
   }
 
   async #grow(pool: Pool): Promise<boolean> {

@@ -10,7 +10,7 @@ import { parseRange, parseSubnet, requireSpace } from './subnet.ts';
  * UserError.
  */
 export function parsePoolRequest(
-  { addressSpace, subnet, range, ipv6 }: PoolRequest,
+  { addressSpace, subnet, range, ipv6, use }: PoolRequest,
   pools: PoolRegistry,
   length?: number,
 ): Omit<Pool, 'id'> {
@@ -23,7 +23,9 @@ export function parsePoolRequest(
   const family = ipv6 ? 6 : subnet === '' ? 4 : familyOf(subnet);
   pools.requireFamily(family);
   if (length !== undefined) requireSpace(parseCidr(subnet));
-  const cidr = isFree ? pools.freeSubnet(family, length === 0 ? undefined : length) : parseSubnet(subnet);
+  const cidr = isFree
+    ? pools.freeSubnet({ family, length: length === 0 ? undefined : length, use })
+    : parseSubnet(subnet);
   if (cidr.family !== family)
     throw new UserError('SUBNET_INVALID', `subnet ${cidr.text} is not an IPv6 subnet`);
   const part = parseRange(range, cidr);

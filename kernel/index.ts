@@ -63,7 +63,7 @@ export { rawSocketProtocols } from './host/raw-sockets.ts';
 export { hasChecksumOffload, setChecksumOffload } from './host/offload.ts';
 export { pipeWith } from './host/pipe.ts';
 export { selectTexts } from './host/sqlite.ts';
-export { type SocketOwner, socketOwners } from './host/socket-owners.ts';
+export { argumentsOfProgram, type SocketOwner, socketOwners } from './host/socket-owners.ts';
 export { listeningSockets, type Transport } from './host/socket-table.ts';
 export * from './host/ssh-connections.ts';
 export { hasPort, portUser } from './host/port-user.ts';

@@ -22,7 +22,7 @@ test('a task that waits for a lost etcd does not keep the others running when th
     cluster: { store, nodes: { open: () => {} }, confirmations: { onReport: event, report: () => {} } },
     containers: { beforeStart: [] },
     managed: {},
-    networks: { onChange: event, onSpanRequest: event },
+    networks: { onChange: event, onSpanRequest: event, onCopyCheck: event },
     policy: { onChange: event },
     services: { onChange: event },
   });

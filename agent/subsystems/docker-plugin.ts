@@ -37,7 +37,17 @@ export const dockerPluginSubsystem = defineSubsystem({
     dockerAddressesSubsystem,
     dockerSocketSubsystem, // dockerd creates a folder in place of a mounted socket that is missing
   ],
-  open: ({ config, log, cluster, networks, ipam, presets, endpoints, prepareDns: onStarting }) => {
+  open: ({
+    config,
+    log,
+    cluster,
+    networks,
+    expectedNetworks,
+    ipam,
+    presets,
+    endpoints,
+    prepareDns: onStarting,
+  }) => {
     const driverLog = log.child('driver');
     const folder = join(config.runDir, CALLS_FOLDER);
     // with a descriptor store, an interrupted call is not repeated
@@ -49,6 +59,7 @@ export const dockerPluginSubsystem = defineSubsystem({
     const app = createPluginApp({
       networkDriver: createNetworkDriver({
         ...driver,
+        expected: expectedNetworks,
         presets: () => presets.refresh().then(() => presets.current),
       }),
       ipamDriver: createIpamDriver(ipam, { log: log.child('ipam'), calls }),

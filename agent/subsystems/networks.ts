@@ -1,13 +1,16 @@
 /** The networks of weir, with their subnets and addresses. */
 import { Listeners, monotonicClock } from '../../base/index.ts';
-import { Networks } from '../../endpoint/index.ts';
-import type { ClaimsSource, IpamOptions } from '../../ipam/index.ts';
+import { poolUse } from '../../driver/index.ts';
+import { asksForMesh, ExpectedNetworks, Networks, requireMeshSubnets } from '../../endpoint/index.ts';
+import type { ClaimsSource, Ipam, IpamOptions } from '../../ipam/index.ts';
 import { ipamStatus } from '../../ipam/index.ts';
-import { Netlink } from '../../kernel/index.ts';
-import type { Cluster } from '../../cluster/index.ts';
+import { argumentsOfProgram, Netlink } from '../../kernel/index.ts';
+import { type Cluster, MeshPrefixes } from '../../cluster/index.ts';
+import { overlapOf } from '../cluster/mesh-overlap.ts';
 import { clusterRanges, hostRoutes, openIpam } from '../cluster/prefixes.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { clusterSubsystem } from './cluster.ts';
+import { meshSettingsSubsystem } from './mesh-settings.ts';
 import { storeSubsystem } from './store.ts';
 
 /** What IPAM asks the subsystems that use it. The first listener answers. */
@@ -24,11 +27,14 @@ export class AddressEvents {
 
 export const networksSubsystem = defineSubsystem({
   name: 'networks',
-  needs: [storeSubsystem, clusterSubsystem],
-  open: async ({ config, log, store, cluster }) => {
+  needs: [storeSubsystem, clusterSubsystem, meshSettingsSubsystem],
+  open: async ({ config, log, store, cluster, meshSettings }) => {
     const addressEvents = new AddressEvents();
     const networks = new Networks({ records: store, now: () => monotonicClock.now() });
     await networks.load();
+    const meshPrefixes = new MeshPrefixes({ settings: meshSettings, local: store });
+    await meshPrefixes.load();
+    const expectedNetworks = new ExpectedNetworks(monotonicClock, () => meshPrefixes.own.length > 0);
     const netlink = Netlink.open();
     try {
       const ipam = await openIpam({
@@ -41,10 +47,24 @@ export const networksSubsystem = defineSubsystem({
         reclaim: async (subnet) => addressEvents.onFull.emit(subnet)[0] ?? false,
         isNeeded: async (subnet) => addressEvents.onRelease.emit(subnet)[0] ?? false,
         dockerVersion: async () => addressEvents.onSizedSubnet.emit()[0] ?? 0,
+        mesh: meshPrefixes,
+        useOfPool: () => poolUse(expectedNetworks, () => argumentsOfProgram('docker')),
         ...(cluster && sharedSubnets(cluster, networks)),
       });
+      checkMeshSubnets(networks, ipam, meshPrefixes);
+      /** Names what a range overlaps on this host, other than the ranges of the mesh. */
+      const meshOverlap = (range: string): string | undefined =>
+        overlapOf(range, {
+          config,
+          networks: networks.list(),
+          elsewhere: subnetsElsewhere(cluster),
+          routes: ipam.hostRoutes(),
+        });
       return {
         networks,
+        expectedNetworks,
+        meshPrefixes,
+        meshOverlap,
         ipam,
         addressEvents,
         status: { ipam: () => ipamStatus(ipam) },
@@ -57,14 +77,27 @@ export const networksSubsystem = defineSubsystem({
   },
 });
 
+/** The host that has created a network has checked it. This one may not know the range yet. */
+function checkMeshSubnets(networks: Networks, ipam: Ipam, prefixes: MeshPrefixes): void {
+  networks.onRequest.add((request) => {
+    if (networks.onCopyCheck.emit(request).includes(true)) return;
+    requireMeshSubnets(
+      { pools: request.pools, isMesh: asksForMesh(request.options) },
+      { ranges: prefixes.own, isAutomatic: (subnet) => ipam.isAutomatic(subnet) },
+    );
+  });
+}
+
+function subnetsElsewhere(cluster: Cluster | undefined): string[] {
+  return cluster?.nodes.others().flatMap(({ subnets }) => subnets) ?? [];
+}
+
 /**
  * On networks that span several hosts, containers get addresses of this host's slices. The managers of a swarm allocate those
  * of its networks.
  */
-function sharedSubnets(
-  { nodes, slices }: Cluster,
-  networks: Networks,
-): Pick<IpamOptions, 'slices' | 'elsewhere'> {
+function sharedSubnets(cluster: Cluster, networks: Networks): Pick<IpamOptions, 'slices' | 'elsewhere'> {
+  const { slices } = cluster;
   const hasSlices = (subnet: string): boolean =>
     networks
       .list()
@@ -79,6 +112,6 @@ function sharedSubnets(
       extendTo: (subnet, address) => slices.extendTo(subnet, address),
       otherOwners: (subnet) => slices.otherOwners(subnet),
     },
-    elsewhere: () => nodes.others().flatMap(({ subnets }) => subnets),
+    elsewhere: () => subnetsElsewhere(cluster),
   };
 }

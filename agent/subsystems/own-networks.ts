@@ -24,6 +24,7 @@ export const ownNetworksSubsystem = defineSubsystem({
     log,
     cluster,
     networks,
+    expectedNetworks,
     ipam,
     addressEvents,
     presets,
@@ -46,6 +47,7 @@ export const ownNetworksSubsystem = defineSubsystem({
       networks,
       own,
       docker: docker.networkSpecs,
+      expected: expectedNetworks,
       hasDocker,
       isDockerRunning,
     });

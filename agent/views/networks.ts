@@ -3,7 +3,7 @@ import { type api, describeError, HostError, KeyedLock, UserError, WeirError } f
 import type { Cluster } from '../../cluster/index.ts';
 import type { Installer } from '../../cni/index.ts';
 import { type Datapath, usableMtu } from '../../datapath/index.ts';
-import { DOCKER_RUNTIME, isOfDocker, requestedSpec } from '../../endpoint/index.ts';
+import { asksForSpan, DOCKER_RUNTIME, isOfDocker, requestedSpec, spanOf } from '../../endpoint/index.ts';
 import type { Endpoints, Network, Networks, NetworkSpecs, OwnNetworks } from '../../endpoint/index.ts';
 import { type ClusterContainers, type ConfiguredContainers, hostsUsing } from '../../span/index.ts';
 import type { CniCalls } from '../api/cni.ts';
@@ -33,8 +33,9 @@ export function networkView({ endpoints, datapath }: ViewSources, network: Netwo
     subnets: network.pools,
     gateways: [network.gateway4, network.gateway6].filter((gateway) => gateway !== undefined),
     isolation: network.isClosed === true ? 'container' : network.isolation,
+    span: spanOf(network),
     internal: network.internal,
-    mtu: network.mtu ?? usableMtu(datapath.hosts.mtu(network.isSpanned === true), network.pools),
+    mtu: network.mtu ?? usableMtu(datapath.hosts.mtuOf(network), network.pools),
     endpoints: endpoints.list().filter((endpoint) => endpoint.networkId === network.id).length,
     ignoredOptions: network.ignored ?? [],
   };
@@ -63,7 +64,7 @@ async function learnNames({ networks, networkSpecs, endpoints }: Sources): Promi
 async function create(parts: Sources, request: api.NetworkSpec): Promise<api.Network> {
   const { ownNetworks, networkSpecs, networks, endpoints } = parts;
   const spec = requestedSpec(request, driverName());
-  if (spec.Options['weir.span'] !== 'cluster') return networkView(parts, await ownNetworks.create(spec));
+  if (!asksForSpan(spec.Options)) return networkView(parts, await ownNetworks.create(spec));
   await ownNetworks.check(spec);
   const id = await explained(`create network ${spec.Name}`, networkSpecs.create(spec));
   await endpoints.setNetworkName(id, spec.Name);

@@ -10,6 +10,7 @@ const network: api.Network = {
   subnets: ['10.210.0.0/24', 'fd00::/64'],
   gateways: ['169.254.1.1'],
   isolation: 'network',
+  span: 'cluster',
   ignoredOptions: ['com.docker.network.bridge.name=br0'],
   internal: false,
   mtu: 1500,
@@ -99,8 +100,8 @@ prints(ANSWERS, [
   {
     line: 'network list',
     out: `
-NAME      ID             SUBNETS         GATEWAYS      ISOLATION   INTERNAL   MTU    ENDPOINTS
-app-net   a1b2c3d4e5f6   10.210.0.0/24   169.254.1.1   network     no         1500   2
+NAME      ID             SUBNETS         GATEWAYS      ISOLATION   INTERNAL   MTU    ENDPOINTS   SPAN
+app-net   a1b2c3d4e5f6   10.210.0.0/24   169.254.1.1   network     no         1500   2           cluster
                          fd00::/64
 Warning: network app-net: option com.docker.network.bridge.name=br0 has no effect`,
   },

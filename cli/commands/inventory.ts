@@ -31,7 +31,7 @@ const networks: List<api.Network> = {
   description: 'list the networks of weir',
   human: (items) =>
     table(
-      ['NAME', 'ID', 'SUBNETS', 'GATEWAYS', 'ISOLATION', 'INTERNAL', 'MTU', 'ENDPOINTS'],
+      ['NAME', 'ID', 'SUBNETS', 'GATEWAYS', 'ISOLATION', 'INTERNAL', 'MTU', 'ENDPOINTS', 'SPAN'],
       items.map((network) => [
         network.name,
         network.id.slice(0, 12),
@@ -41,6 +41,7 @@ const networks: List<api.Network> = {
         network.internal ? 'yes' : 'no',
         network.mtu,
         network.endpoints,
+        network.span ?? '',
       ]),
     ) + items.flatMap(ignoredOptions).join(''),
 };

@@ -63,7 +63,7 @@ function requireName(name: string): string {
 export function addNetworkChanges(group: Command, context: Context): void {
   withOutput(group.command('create'))
     .description(
-      'create a network for containerd, Podman and Nomad; Docker can use it only with --span cluster',
+      'create a network for containerd, Podman and Nomad; Docker can use it only with --span cluster or mesh',
     )
     .argument('<name>', 'name of the network')
     .option('--subnet <cidr>', 'its subnet; once for IPv4 and once for IPv6 (default: a free one)', collect)
@@ -72,7 +72,12 @@ export function addNetworkChanges(group: Command, context: Context): void {
     .option('--ipv6', 'give it an IPv6 subnet too')
     .option('--internal', 'no traffic to or from the outside')
     .option('--opt <key=value>', 'network option, such as weir.egress=none; can be repeated', collect)
-    .addOption(new Option('--span <scope>', 'cluster creates it on all hosts').choices(['host', 'cluster']))
+    .addOption(
+      new Option(
+        '--span <scope>',
+        'cluster creates it on all hosts; mesh also shows it to other clusters',
+      ).choices(['host', 'cluster', 'mesh']),
+    )
     .action(async (name: string, options: CreateOptions, command: Command) => {
       const body = specOf(requireName(name), options);
       const client = context.client(command);

@@ -1,9 +1,8 @@
 import { isDeepStrictEqual } from 'node:util';
-import { type DockerNetworkSpec, type Network, parseNetworkOptions } from '../../endpoint/index.ts';
+import { type DockerNetworkSpec, type Network, parseNetworkOptions, spanOf } from '../../endpoint/index.ts';
 
 /** Options that say nothing if they have their default, and what a network must lack then. */
 const DEFAULTS: Partial<Record<string, keyof Network>> = {
-  'weir.span': 'isSpanned',
   'com.docker.network.bridge.enable_icc': 'isClosed',
   'com.docker.network.bridge.enable_ip_masquerade': 'isRouted',
 };
@@ -34,6 +33,7 @@ export function contradiction(
 function hasOption(network: Network, name: string, value: string): boolean {
   const { isolation, ports, ignored: _ignored, ...set } = parseNetworkOptions({ [name]: value });
   if (name === 'weir.isolation') return network.isolation === isolation;
+  if (name === 'weir.span') return spanOf(network) === value;
   if (name === 'weir.ports') return (network.ports === 'ignore') === (ports === 'ignore');
   const flag = DEFAULTS[name];
   if (flag !== undefined && !(flag in set)) return network[flag] === undefined;

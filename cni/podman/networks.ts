@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { KeyedLock, UserError } from '../../base/index.ts';
 import type { DockerNetworkSpec, Endpoints, Network, Networks, NetworkSpecs } from '../../endpoint/index.ts';
-import { networkOptionsOf, type OwnNetworks } from '../../endpoint/index.ts';
+import { asksForSpan, networkOptionsOf, type OwnNetworks } from '../../endpoint/index.ts';
 import type { Field } from '../protocol/fields.ts';
 import { contradiction } from './contradiction.ts';
 import { definitionOf, isShared, specOf } from './network-definition.ts';
@@ -65,7 +65,7 @@ export class PodmanNetworks {
 
   async #create(spec: DockerNetworkSpec): Promise<void> {
     const { ownNetworks, networkSpecs, networks } = this.#options;
-    if (spec.Options['weir.span'] !== 'cluster') return void (await ownNetworks.create(spec, PODMAN));
+    if (!asksForSpan(spec.Options)) return void (await ownNetworks.create(spec, PODMAN));
     await networks.setName(await networkSpecs.create(spec), spec.Name);
   }
 

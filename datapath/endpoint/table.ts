@@ -16,7 +16,14 @@ import { MulticastRings } from './multicast-rings.ts';
 export interface EndpointSpec {
   /** Docker's endpoint id. */
   key: string;
-  network: { id?: string; gateway4?: string; gateway6?: string; mtu?: number; isSpanned?: true };
+  network: {
+    id?: string;
+    gateway4?: string;
+    gateway6?: string;
+    mtu?: number;
+    isSpanned?: true;
+    isMesh?: true;
+  };
   /** At least one of both addresses is set. */
   ipv4?: string;
   ipv6?: string;
@@ -80,6 +87,8 @@ export interface Endpoint extends Attachment {
   gateways: readonly string[];
   /** Whether its network spans several hosts. */
   isSpanned: boolean;
+  /** Whether other clusters see it. */
+  isMesh?: true;
   owner?: Owner;
 }
 
@@ -100,8 +109,8 @@ export interface EndpointTableOptions {
     | 'sweep'
   >;
   maps: Pick<Maps, 'endpoint' | 'device'>;
-  /** Returns the default MTU of a network that is only on this host, or that spans several hosts. */
-  mtu: (isSpanned: boolean) => number;
+  /** Returns the default MTU of a network. */
+  mtu: (network: EndpointSpec['network']) => number;
   log: Log;
 }
 
@@ -297,7 +306,7 @@ export class EndpointTable {
     const gatewayMac = randomMac();
     let endpoint: Endpoint | undefined;
     try {
-      const { isSpanned = false, mtu: fixed = mtu(isSpanned) } = spec.network;
+      const { isSpanned = false, mtu: fixed = mtu(spec.network) } = spec.network;
       const usable = usableMtu(fixed, defined(spec.ipv4, spec.ipv6));
       const pair = {
         name: names.hostInterface,
@@ -351,8 +360,8 @@ export class EndpointTable {
     const { key, mac, ipv4, ipv6, network } = spec;
     const addresses = defined(ipv4, ipv6);
     const gateways = defined(network.gateway4, network.gateway6);
-    const isSpanned = network.isSpanned === true;
-    return { key, networkId: network.id, mac, addresses, gateways, isSpanned, ...names, ...device };
+    const span = { isSpanned: network.isSpanned === true, ...(network.isMesh && { isMesh: network.isMesh }) };
+    return { key, networkId: network.id, mac, addresses, gateways, ...span, ...names, ...device };
   }
 
   #write(endpoint: Endpoint): void {
@@ -383,9 +392,12 @@ export class EndpointTable {
   }
 
   #valueOf(endpoint: Endpoint): MapEndpoint {
-    const { key, ifindex, endpointId: id, mac, gatewayMac, isSpanned, owner = NO_OWNER } = endpoint;
+    const { key, ifindex, endpointId: id, mac, gatewayMac, isSpanned, isMesh, owner = NO_OWNER } = endpoint;
     const { identity, network, groups } = owner;
-    const flags = flagsOf(owner) | (isSpanned ? EndpointFlag.ENDPOINT_SPANNED : 0);
+    const flags =
+      flagsOf(owner) |
+      (isSpanned ? EndpointFlag.ENDPOINT_SPANNED : 0) |
+      (isMesh ? EndpointFlag.ENDPOINT_MESH : 0);
     const container = owner === NO_OWNER ? 0 : this.#containers.assign(key, owner.containerId);
     return { ifindex, identity, container, id, flags, mac, gatewayMac, network, groups };
   }

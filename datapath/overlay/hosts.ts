@@ -120,12 +120,17 @@ export class Hosts {
     return isNative ? this.cardOf(this.#options.hostAddress?.()).mtu : this.tunnelMtu();
   }
 
+  /** Like `mtu`. Packets to other clusters are always encrypted. */
+  mtuOf({ isSpanned, isMesh }: { isSpanned?: true; isMesh?: true }): number {
+    return isMesh === true ? this.tunnelMtu(true) : this.mtu(isSpanned === true);
+  }
+
   /** Returns the MTU of the tunnel on the uplink that has the address of this host. */
-  tunnelMtu(): number {
+  tunnelMtu(isEncrypted = this.isEncrypting): number {
     const address = this.#options.hostAddress?.();
     const { mtu, ipv4, ipv6 } = this.cardOf(address);
     const own = address ?? ipv4 ?? ipv6;
-    return this.isEncrypting ? encryptedMtu(mtu, own) : mtu - tunnelBytes(own);
+    return isEncrypted ? encryptedMtu(mtu, own) : mtu - tunnelBytes(own);
   }
 
   /** Returns the uplink that has an address, or else the default one. */

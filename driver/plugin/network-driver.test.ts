@@ -18,7 +18,11 @@ test('reports that a container starts before Docker gets the response and starts
 });
 
 test('refuses a network of the cluster whose addresses come from another IPAM driver', async () => {
-  const networks = { create: async () => ({}), onSpanRequest: new Listeners() } as unknown as Networks;
+  const networks = {
+    create: async () => ({}),
+    onRequest: new Listeners(),
+    onSpanRequest: new Listeners(),
+  } as unknown as Networks;
   const hasPool = (subnet: string): boolean => subnet === '10.210.1.0/24';
   const driver = { networks, endpoints: {} as Endpoints, log: silentLog, isClustered: true, hasPool };
   const app = express().use(createNetworkDriver(driver));

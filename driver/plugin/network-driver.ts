@@ -7,8 +7,14 @@ import {
   pluginHandler,
   UserError,
 } from '../../base/index.ts';
-import { isOfDocker, requireConditions } from '../../endpoint/index.ts';
-import type { Endpoints, EndpointView, NetworkConditions, Networks } from '../../endpoint/index.ts';
+import { asksForMesh, isOfDocker, requireConditions, spanOf } from '../../endpoint/index.ts';
+import type {
+  Endpoints,
+  EndpointView,
+  ExpectedNetworks,
+  NetworkConditions,
+  Networks,
+} from '../../endpoint/index.ts';
 import { checkEndpointOptions } from './options.ts';
 import { joinResponse } from './join-response.ts';
 import { parsePortRequests } from './port-request.ts';
@@ -23,6 +29,7 @@ import {
 export interface NetworkDriverOptions extends PluginContext, NetworkConditions {
   networks: Networks;
   endpoints: Endpoints;
+  expected?: ExpectedNetworks;
   /** Local: each host has its own networks. Global: swarm managers create networks and allocate their addresses. */
   scope?: 'local' | 'global';
   /** Whether a subnet is a pool of weir's IPAM driver. Default: every subnet is. */
@@ -47,28 +54,17 @@ export function createNetworkDriver(options: NetworkDriverOptions): Router {
 type Methods = Record<string, (body: PluginBody) => object | Promise<object>>;
 
 function networkMethods(options: NetworkDriverOptions): Methods {
-  const { networks, endpoints, scope = 'local', isClustered = false, hasPool = () => true, log } = options;
+  const { networks, endpoints, scope = 'local', expected } = options;
   return {
-    GetCapabilities: () => ({ Scope: scope, ConnectivityScope: 'global' }),
+    GetCapabilities: () => ({ Scope: scope, ConnectivityScope: 'global', GwAllocChecker: true }),
+    // Since Docker 28, the only call with the options of a network that comes before the requests for its pools.
+    GwAllocCheck: async (body) => {
+      await expected?.add(asksForMesh(driverOptionsOf(body)));
+      return { SkipIPv4: false, SkipIPv6: false };
+    },
     CreateNetwork: async (body) => {
-      const request = parseNetworkRequest(body);
-      await requireConditions(request.options, options);
-      if (request.options.isSpanned === true && scope === 'local' && !request.pools.every(hasPool))
-        throw new UserError(
-          'IPAM_REQUIRED',
-          'weir.span=cluster: another IPAM driver would assign the same addresses on each host',
-          {
-            hint: 'create the network with --ipam-driver weir',
-          },
-        );
-      if (request.options.isSpanned === true && scope === 'local')
-        await Promise.all(networks.onSpanRequest.emit({ ...request, options: driverOptionsOf(body) }));
-      // all networks of the global scope belong to the swarm, and the hosts of the cluster connect them
-      if (scope === 'global' && isClustered)
-        request.options = { ...request.options, isSpanned: true, isOfSwarm: true };
-      const network = await networks.create(request);
-      for (const option of network.ignored ?? [])
-        log.warn('network option has no effect', { network: network.id, option });
+      expected?.remove(asksForMesh(driverOptionsOf(body)));
+      await createNetwork(options, body);
       return {};
     },
     DeleteNetwork: async (body) => {
@@ -82,6 +78,34 @@ function networkMethods(options: NetworkDriverOptions): Methods {
     DiscoverNew: () => ({}),
     DiscoverDelete: () => ({}),
   };
+}
+
+async function createNetwork(options: NetworkDriverOptions, body: PluginBody): Promise<void> {
+  const { networks, scope = 'local', isClustered = false, hasPool = () => true, log } = options;
+  const request = parseNetworkRequest(body);
+  if (request.options.isMesh === true && scope === 'global')
+    throw new UserError('OPTION_INVALID', 'weir.span=mesh: a network of Swarm cannot be a mesh network', {
+      hint: 'leave the option out, or start the agent with --scope local',
+    });
+  await requireConditions(request.options, options);
+  if (request.options.isSpanned === true && scope === 'local' && !request.pools.every(hasPool))
+    throw new UserError(
+      'IPAM_REQUIRED',
+      `weir.span=${spanOf(request.options)}: another IPAM driver would assign the same addresses on each host`,
+      {
+        hint: 'create the network with --ipam-driver weir',
+      },
+    );
+  const settings = { ...request, options: driverOptionsOf(body) };
+  networks.onRequest.emit(settings);
+  if (request.options.isSpanned === true && scope === 'local')
+    await Promise.all(networks.onSpanRequest.emit(settings));
+  // all networks of the global scope belong to the swarm, and the hosts of the cluster connect them
+  if (scope === 'global' && isClustered)
+    request.options = { ...request.options, isSpanned: true, isOfSwarm: true };
+  const network = await networks.create(request);
+  for (const option of network.ignored ?? [])
+    log.warn('network option has no effect', { network: network.id, option });
 }
 
 function endpointMethods({ endpoints, log, onStarting }: NetworkDriverOptions): Methods {

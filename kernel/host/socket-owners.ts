@@ -21,6 +21,14 @@ export function socketsOfPrograms(names: readonly string[]): Set<number> {
   return new Set(pids.flatMap((pid) => descriptorsOf(pid).flatMap((fd) => socketAt(pid, fd) ?? [])));
 }
 
+/** Returns the arguments of each process of this network namespace that has this name. */
+export function argumentsOfProgram(name: string): string[][] {
+  return processes()
+    .filter((pid) => nameOf(pid) === name)
+    .filter(namespaceTest())
+    .map((pid) => tryRead(() => readFileSync(pathOf(pid, 'cmdline'), 'utf8').split('\0')) ?? []);
+}
+
 /**
  * Returns a process of this network namespace for each socket, by inode. Sockets of the kernel have none. If several
  * processes have a socket, the lowest pid wins, but a server wins over the init process that listens for it.
@@ -28,10 +36,8 @@ export function socketsOfPrograms(names: readonly string[]): Set<number> {
 export async function socketOwners(inodes: Iterable<number>): Promise<Map<number, SocketOwner>> {
   const missing = new Set(inodes);
   const owners = new Map<number, SocketOwner>();
-  const namespace = readlinkSync('/proc/thread-self/ns/net');
-  const isHere = (pid: number): boolean => tryRead(() => readlinkSync(pathOf(pid, 'ns/net'))) === namespace;
   const pids = processes()
-    .filter(isHere)
+    .filter(namespaceTest())
     .toSorted((a, b) => Number(a === 1) - Number(b === 1) || a - b);
   let read = 0;
   for (const range of [[0, FIRST_DESCRIPTORS], [FIRST_DESCRIPTORS]])
@@ -43,6 +49,12 @@ export async function socketOwners(inodes: Iterable<number>): Promise<Map<number
         if (++read % DESCRIPTORS_PER_TURN === 0) await yieldToLoop();
       }
   return owners;
+}
+
+/** Returns a test for whether a process is in this network namespace. */
+function namespaceTest(): (pid: number) => boolean {
+  const namespace = readlinkSync('/proc/thread-self/ns/net');
+  return (pid) => tryRead(() => readlinkSync(pathOf(pid, 'ns/net'))) === namespace;
 }
 
 function ownerOf(pid: number): SocketOwner {

@@ -41,6 +41,7 @@ export function openDefinitions(
     containers.publishSoon();
   });
   networks.onChange.add(() => tasks.get('networks')?.wake());
+  networks.onCopyCheck.add((request) => sharedNetworks.isCopy(request));
   networks.onSpanRequest.add((request) => sharedNetworks.check(request));
   options.claimants?.onRemoved.add(() => tasks.get('networks')?.wake());
   return {

@@ -103,9 +103,14 @@ export class ClusterNetworks {
     this.#watch?.close();
   }
 
+  /** Whether a new network has the subnets and options of one that the cluster has. */
+  isCopy(request: NetworkSettings): boolean {
+    return [...(this.#wanted?.values() ?? [])].some((spec) => isRequestFor(request, spec));
+  }
+
   /** Rejects with UserError NETWORK_IN_USE if a new network may replace one that other hosts use. */
   async check(request: NetworkSettings): Promise<void> {
-    if ([...(this.#wanted?.values() ?? [])].some((spec) => isRequestFor(request, spec))) return;
+    if (this.isCopy(request)) return;
     const removed = [...this.#common.values()].filter(
       ({ id }) => this.#options.networks.find(id) === undefined,
     );

@@ -23,7 +23,8 @@ const ID = /^[0-9a-z]{25,64}$/;
 
 /** Checks the format of each response. */
 const FORMS: Record<string, (response: Json, body: Json) => void> = {
-  GetCapabilities: (response) => assert.deepEqual(response, { Scope: 'local', ConnectivityScope: 'global' }),
+  GetCapabilities: (response) =>
+    assert.deepEqual(response, { Scope: 'local', ConnectivityScope: 'global', GwAllocChecker: true }),
   AllocateNetwork: (response) => assert.deepEqual(response, { Options: {} }),
   EndpointOperInfo: (response) => assert.deepEqual(response, { Value: {} }),
   CreateEndpoint: (response, body) => {
