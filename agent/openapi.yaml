@@ -1519,6 +1519,11 @@ components:
           type: string
           description: 'Outside: a DNS name, an address, `world` for all clients, or `other` for ends that had no room'
         project: { type: string, description: Compose project or Swarm stack of a service }
+        cluster:
+          {
+            type: string,
+            description: 'The other cluster that has the container; absent for those of this one',
+          }
     OpenConnections:
       type: object
       additionalProperties: false
@@ -1556,8 +1561,14 @@ components:
         ip: { type: string }
         labels:
           type: array
-          description: The reserved label of a host or the world; empty for a container
+          description: The reserved label of a host or the world; empty for a container of this cluster
           items: { type: string }
+        containerName: { type: string, description: Only for a container of another cluster }
+        cluster:
+          {
+            type: string,
+            description: 'The other cluster that has the container; absent for those of this one',
+          }
     UnavailableHost:
       type: object
       additionalProperties: false
@@ -1575,6 +1586,11 @@ components:
         endpoints: { type: integer, description: Number of endpoints on this host with this identity }
         nodes:
           { type: array, items: { type: string }, description: 'In a cluster, the hosts of its containers' }
+        cluster:
+          {
+            type: string,
+            description: 'The other cluster that has its containers; absent for those of this one',
+          }
     Rule:
       type: object
       description: A policy rule as docs/reference/policy.md describes it
@@ -2192,6 +2208,11 @@ components:
         containerName: { type: string, description: Empty if it is not a container on this host }
         endpoint: { type: integer, description: 0 if it is not an endpoint on this host }
         node: { type: string, description: 'In a cluster, the host of the container' }
+        cluster:
+          {
+            type: string,
+            description: 'The other cluster that has the container; absent for those of this one',
+          }
     ObservedTime:
       type: object
       additionalProperties: false
@@ -2712,7 +2733,16 @@ components:
       properties:
         cidr: { type: string }
         identity: { type: integer }
-        tunnelEndpoint: { type: string, description: Empty if the address is on this host or in the world }
+        tunnelEndpoint:
+          {
+            type: string,
+            description: 'Empty if the address is on this host, in another cluster or in the world',
+          }
+        cluster:
+          {
+            type: string,
+            description: 'The other cluster that has the container; absent for those of this one',
+          }
     BpfEndpoint:
       type: object
       additionalProperties: false
@@ -2780,7 +2810,13 @@ components:
           items: { type: string }
           description: 'Up to ten names that have resolved to an external address for containers with DNS rules; absent if none'
         lastContainer: { $ref: '#/components/schemas/LastContainer' }
-        node: { type: string, description: Host of the container; absent if it is no container }
+        node:
+          { type: string, description: Host of the container; absent if it is no container of this cluster }
+        cluster:
+          {
+            type: string,
+            description: 'The other cluster that has the container; absent for those of this one',
+          }
         composeProject: { type: string, description: Compose project or Swarm stack of the container }
         composeService: { type: string, description: Compose or Swarm service of the container }
         process: { $ref: '#/components/schemas/FlowProcess' }
@@ -2934,6 +2970,7 @@ components:
         request: { $ref: '#/components/schemas/FlowRequest' }
         dns: { $ref: '#/components/schemas/FlowDns' }
         egress: { $ref: '#/components/schemas/FlowDecision' }
+        cluster: { type: string, description: 'In a mesh, the name of the cluster that has recorded it' }
         node: { type: string, description: The host that has recorded the flow; absent in the monitor }
         ctState: { type: string, enum: [new, established, reply, related] }
         rule: { type: integer, description: 'Position in the rule list, starting at 1; 0 means no rule' }
@@ -2986,6 +3023,13 @@ components:
         sourceWorkload: { type: array, items: { type: string }, description: 'Compose service' }
         sourceIdentity:
           { type: array, items: { type: string }, description: 'Number, or a reserved name such as world' }
+        sourceClusterName:
+          {
+            type: array,
+            items: { type: string },
+            description: 'Name of a cluster, or * for each other one. Without it, names of containers and workloads match only in this cluster',
+          }
+        destinationClusterName: { type: array, items: { type: string } }
         destinationIp: { type: array, items: { type: string } }
         destinationPod: { type: array, items: { type: string } }
         destinationFqdn: { type: array, items: { type: string } }

@@ -190,6 +190,8 @@ export interface EdgeEnd {
   name: string;
   /** Compose project or Swarm stack of a service */
   project?: string;
+  /** The other cluster that has the container; absent for those of this one */
+  cluster?: string;
 }
 export interface Flow {
   /** RFC 3339 in UTC, with nanoseconds */
@@ -216,6 +218,8 @@ export interface Flow {
   request?: FlowRequest;
   dns?: FlowDns;
   egress?: FlowDecision;
+  /** In a mesh, the name of the cluster that has recorded it */
+  cluster?: string;
   /** The host that has recorded the flow; absent in the monitor */
   node?: string;
   ctState: 'new' | 'established' | 'reply' | 'related';
@@ -252,8 +256,10 @@ export interface FlowPeer {
   /** Up to ten names that have resolved to an external address for containers with DNS rules; absent if none */
   dnsNames?: string[];
   lastContainer?: LastContainer;
-  /** Host of the container; absent if it is no container */
+  /** Host of the container; absent if it is no container of this cluster */
   node?: string;
+  /** The other cluster that has the container; absent for those of this one */
+  cluster?: string;
   /** Compose project or Swarm stack of the container */
   composeProject?: string;
   /** Compose or Swarm service of the container */
@@ -368,8 +374,12 @@ export interface OpenConnection {
 }
 export interface OpenEnd {
   ip: string;
-  /** The reserved label of a host or the world; empty for a container */
+  /** The reserved label of a host or the world; empty for a container of this cluster */
   labels: string[];
+  /** Only for a container of another cluster */
+  containerName?: string;
+  /** The other cluster that has the container; absent for those of this one */
+  cluster?: string;
 }
 export interface Identity {
   id: number;
@@ -378,6 +388,8 @@ export interface Identity {
   endpoints: number;
   /** In a cluster, the hosts of its containers */
   nodes?: string[];
+  /** The other cluster that has its containers; absent for those of this one */
+  cluster?: string;
 }
 /** A policy rule as docs/reference/policy.md describes it */
 export interface Rule {
@@ -857,6 +869,8 @@ export interface Address {
   endpoint: number;
   /** In a cluster, the host of the container */
   node?: string;
+  /** The other cluster that has the container; absent for those of this one */
+  cluster?: string;
 }
 export interface PolicySuggestion {
   name: string;
@@ -1249,8 +1263,10 @@ export interface BpfConnection {
 export interface BpfIpcacheEntry {
   cidr: string;
   identity: number;
-  /** Empty if the address is on this host or in the world */
+  /** Empty if the address is on this host, in another cluster or in the world */
   tunnelEndpoint: string;
+  /** The other cluster that has the container; absent for those of this one */
+  cluster?: string;
 }
 export interface BpfEndpoint {
   address: string;
@@ -1310,6 +1326,9 @@ export interface FlowFilter {
   sourceWorkload?: string[];
   /** Number, or a reserved name such as world */
   sourceIdentity?: string[];
+  /** Name of a cluster, or * for each other one. Without it, names of containers and workloads match only in this cluster */
+  sourceClusterName?: string[];
+  destinationClusterName?: string[];
   destinationIp?: string[];
   destinationPod?: string[];
   destinationFqdn?: string[];

@@ -11,7 +11,7 @@ export function hintOf(flow: api.Flow): string | undefined {
     return reasonCode === DROP_HOST_POLICY_DENIED ? HOST_HINT : undefined;
   // no rule decides on a request that is not HTTP
   const origins = request !== undefined && flow.rule === 0 ? source.labels : ruleLabels;
-  if (reasonCode === 0 || origins.length === 0) return undefined;
+  if (reasonCode === 0 || origins.length === 0 || source.cluster !== undefined) return undefined;
   return denialHint(origins, {
     names: namesOf(flow),
     port: dnsName === undefined ? destination.port : undefined,

@@ -1,6 +1,7 @@
 /** Turns a raw datapath event into a flow with names, labels, reason and rule. */
 import type { api } from '../base/index.ts';
 import { CtState, DropReason, EventType } from '../bpf/index.ts';
+import { clusterOf, isMeshIdentity } from '../identity/index.ts';
 import { CT_STATES, DIRECTIONS, OBSERVATION_POINTS, POLICY_MATCHES } from './event.ts';
 import type { EventEnds, FlowEvent } from './event.ts';
 import { type FlowKind, flowOf, type Occurrence } from './occurrence.ts';
@@ -8,8 +9,11 @@ import { hasPorts, icmpName, isIcmp, protocolName, tcpFlagNames } from './protoc
 
 const NO_LABELS: string[] = [];
 
-/** A container of this host or of another one. */
-export interface FlowContainer extends Pick<api.FlowPeer, 'node' | 'composeProject' | 'composeService'> {
+/** A container of this host, of another one, or of another cluster. */
+export interface FlowContainer extends Pick<
+  api.FlowPeer,
+  'node' | 'cluster' | 'composeProject' | 'composeService'
+> {
   name: string;
   identity: number;
   labels: string[];
@@ -56,6 +60,9 @@ function namedPeer(ip: string, endpoint: number, identity: number, names: FlowNa
   const labels = container?.identity === identity ? container.labels : names.identityLabels(identity);
   const peer: api.FlowPeer = { ip, identity, labels };
   if (endpoint !== 0) peer.endpointId = endpoint;
+  const cluster =
+    container === undefined && isMeshIdentity(identity) ? clusterOf(labels) : container?.cluster;
+  if (cluster !== undefined) peer.cluster = cluster;
   if (container === undefined) return peer;
   peer.containerName = container.name;
   if (container.node !== undefined) peer.node = container.node;

@@ -15,6 +15,7 @@ export type { FlowContainer, FlowNames } from './flow.ts';
 export { CLIENTS_PER_RANGE, type HostClient, privateRangeOf } from './host-clients.ts';
 export { isGeneratedName } from './generated-names.ts';
 export { flowOf } from './occurrence.ts';
+export { inCluster } from './peer-names.ts';
 export { Monitor } from './monitor/monitor.ts';
 export { hasPorts, protocolName } from './protocol.ts';
 export type { FlowSink, FlowSubscription } from './monitor/subscription.ts';

@@ -12,3 +12,13 @@ export function podNameOf({ containerName }: api.FlowPeer): string | undefined {
 export function workloadKindOf({ labels }: api.FlowPeer): string {
   return labels.find((label) => label.startsWith(WORKLOAD_KIND))?.slice(WORKLOAD_KIND.length) ?? 'Service';
 }
+
+/** Returns NAME@CLUSTER for a name in another cluster. */
+export function inCluster(name: string, cluster: string | undefined): string {
+  return cluster === undefined ? name : `${name}@${cluster}`;
+}
+
+/** Returns the cluster of a container, also of an own one if the flow was recorded in a mesh. */
+export function clusterNameOf(peer: api.FlowPeer, flow: api.Flow): string | undefined {
+  return peer.cluster ?? (peer.containerName === undefined ? undefined : flow.cluster);
+}

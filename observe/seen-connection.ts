@@ -8,6 +8,8 @@ export interface Named {
   isService: boolean;
   /** Its Compose project or Swarm stack. */
   project?: string;
+  /** The other cluster that has it. */
+  cluster?: string;
   /** Labels that select it and no other one. */
   selector: Record<string, string>;
   /** Networks of the container. */

@@ -27,6 +27,7 @@ import { datapathSubsystem } from './datapath.ts';
 import { identityLabelsSubsystem } from './identity-labels.ts';
 import { kubernetesServicesSubsystem } from './kubernetes-services.ts';
 import { learnedNamesSubsystem } from './learned-names.ts';
+import { meshSettingsSubsystem } from './mesh-settings.ts';
 import { networksSubsystem } from './networks.ts';
 import { policySubsystem } from './policy.ts';
 import { runtimeSubsystem } from './runtime.ts';
@@ -43,6 +44,7 @@ const MAX_CONNECTIONS = 100_000;
 
 const NEEDS = [
   clusterSubsystem,
+  meshSettingsSubsystem,
   networksSubsystem,
   datapathSubsystem,
   learnedNamesSubsystem,
@@ -69,6 +71,7 @@ export const monitorSubsystem = defineSubsystem({
       log: flowLog,
       names,
       node: config.nodeName,
+      cluster: () => inputs.meshSettings?.self?.name,
       revision: () => revisions.revisionOf(Infinity),
       onQuery: ({ client, dns }) => {
         const owner = containers.endpointAt(client.address)?.owner;

@@ -4,6 +4,7 @@ import type { api } from '../../base/index.ts';
 import { dropReason, EndpointFlag, PolicyDirection, PolicyVerdict } from '../../bpf/index.ts';
 import type { PolicyEntry, PolicyKey } from '../../bpf/index.ts';
 import type { Connection, Datapath } from '../../datapath/index.ts';
+import { clusterOf, isMeshIdentity } from '../../identity/index.ts';
 import { prefixText } from '../../datapath/index.ts';
 import { authenticationModeOf } from '../../policy/index.ts';
 
@@ -101,11 +102,12 @@ export function bpfViews(datapath: Datapath, labelsOf: (id: number) => string[])
         .map(([key, entry]) => policyEntry(key, entry, labelsOf)),
     ct: async (): Promise<api.BpfConnection[]> => (await datapath.conntrack.list()).map(connection),
     ipcache: (): api.BpfIpcacheEntry[] =>
-      [...maps.ipcache.entries()].map(([key, { identity, tunnel }]) => ({
-        cidr: prefixText(key),
-        identity,
-        tunnelEndpoint: tunnel === '::' ? '' : tunnel,
-      })),
+      [...maps.ipcache.entries()].map(([key, { identity, tunnel }]) => {
+        // the address of a host in another cluster is derived from its key, and means nothing to users
+        const tunnelEndpoint = tunnel === '::' || isMeshIdentity(identity) ? '' : tunnel;
+        const cluster = isMeshIdentity(identity) ? clusterOf(labelsOf(identity)) : undefined;
+        return { cidr: prefixText(key), identity, tunnelEndpoint, ...(cluster !== undefined && { cluster }) };
+      }),
     endpoint: (): api.BpfEndpoint[] => endpointEntries(datapath),
     lb: (): api.BpfService[] =>
       [...maps.service.entries()].map(([key, service]) => ({

@@ -1,13 +1,15 @@
 import type { Datapath } from '../../datapath/index.ts';
+import { clusterOf } from '../../identity/index.ts';
+import { inCluster } from '../../observe/index.ts';
 
 interface Sources {
   datapath: Datapath;
 }
 
-/** Returns the names of the containers on all hosts. */
+/** Returns the names of the containers on all hosts, and those of other clusters as NAME@CLUSTER. */
 export function containerNames({ datapath }: Sources): Set<string> {
   return new Set([
     ...datapath.endpoints.list().flatMap(({ owner }) => owner?.containerName ?? []),
-    ...Array.from(datapath.overlay.list().values(), ({ name }) => name),
+    ...Array.from(datapath.overlay.list().values(), ({ name, labels }) => inCluster(name, clusterOf(labels))),
   ]);
 }

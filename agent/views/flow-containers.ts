@@ -1,6 +1,7 @@
 /** Finds the containers of flows, on this host and on others. Events are read late, so it keeps those that have ended. */
 import { labelWithoutCredentials } from '../../base/index.ts';
 import type { Datapath, Endpoint } from '../../datapath/index.ts';
+import { clusterOf } from '../../identity/index.ts';
 import type { FlowContainer } from '../../observe/index.ts';
 import { namedBy } from '../../suggest/index.ts';
 
@@ -27,11 +28,13 @@ export interface FlowContainerSources {
 
 function describe({ name, identity, labels }: Omit<Remote, 'host'>, node: string | undefined): FlowContainer {
   const { isService, subject, project } = namedBy(name, labels);
+  const cluster = clusterOf(labels);
   return {
     name,
     identity,
     labels: labels.map(labelWithoutCredentials),
     ...(node !== undefined && { node }),
+    ...(cluster !== undefined && { cluster }),
     ...(project !== undefined && { composeProject: project }),
     ...(isService && { composeService: subject }),
   };
@@ -115,7 +118,7 @@ export class FlowContainers {
     const remote = this.#remotes.get(address);
     if (remote === undefined || (current === undefined && remote.identity !== identity)) return undefined;
     const known = this.#described.get(remote);
-    if (known?.node !== undefined) return known;
+    if (known !== undefined && (known.node ?? known.cluster) !== undefined) return known;
     const node = this.#sources.nodeAt(remote.host);
     if (known !== undefined && node === undefined) return known;
     const container = describe(remote, node);

@@ -1,6 +1,7 @@
 /** Reduces the connection tables of all hosts to what the map of `weir ui` draws. */
-import { type api, describeError } from '../../base/index.ts';
+import { type api, describeError, labelWithoutCredentials } from '../../base/index.ts';
 import type { Datapath } from '../../datapath/index.ts';
+import { clusterOf, isCidrIdentity } from '../../identity/index.ts';
 import type { Questions } from '../../span/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import { bpfViews } from './bpf.ts';
@@ -19,7 +20,6 @@ const ENTITIES = new Map([
   [9, WORLD],
   [10, WORLD],
 ]);
-const FIRST_CIDR_IDENTITY = 2 ** 24;
 const WITH_PORTS = new Set(['TCP', 'UDP', 'SCTP']);
 
 interface Sources {
@@ -29,30 +29,41 @@ interface Sources {
   labelsOf: (identity: number) => string[];
 }
 
-function endOf(ip: string, identity: number): api.OpenEnd {
-  const entity = identity >= FIRST_CIDR_IDENTITY ? WORLD : ENTITIES.get(identity);
+/** The containers of other hosts, by address. */
+type Remotes = ReadonlyMap<string, { name: string; labels: readonly string[] }>;
+
+function endOf(ip: string, identity: number, remotes: Remotes): api.OpenEnd {
+  const { name: containerName = '', labels = [] } = remotes.get(ip) ?? {};
+  const cluster = clusterOf(labels);
+  // the page has no list of their endpoints
+  if (cluster !== undefined)
+    return { ip, labels: labels.map(labelWithoutCredentials), containerName, cluster };
+  const entity = isCidrIdentity(identity) ? WORLD : ENTITIES.get(identity);
   return { ip, labels: entity === undefined ? [] : [entity] };
 }
 
 /** Returns one for each client, server and port. All outside clients count as one. */
-export function openConnections(table: readonly api.BpfConnection[]): api.OpenConnection[] {
+export function openConnections(
+  table: readonly api.BpfConnection[],
+  remotes: Remotes = new Map(),
+): api.OpenConnection[] {
   const found = new Map<string, api.OpenConnection>();
   for (const entry of table) {
     const [protocol, port] = [entry.protocol.toUpperCase(), entry.destinationPort];
     if (entry.state !== 'established' || !WITH_PORTS.has(protocol)) continue;
-    const source = endOf(entry.source, entry.sourceIdentity);
-    const destination = endOf(entry.destination, entry.destinationIdentity);
+    const source = endOf(entry.source, entry.sourceIdentity, remotes);
+    const destination = endOf(entry.destination, entry.destinationIdentity, remotes);
     const client = source.labels.includes(WORLD) ? WORLD : source.ip;
     found.set(`${client} ${destination.ip} ${protocol} ${port}`, { source, destination, protocol, port });
   }
-  // a client of many sites must not displace the connections between containers
-  const isOutbound = ({ destination }: api.OpenConnection): number =>
-    Number(destination.labels.includes(WORLD));
-  return [...found.values()].toSorted((a, b) => isOutbound(a) - isOutbound(b)).slice(0, MAX_CONNECTIONS);
+  // neither a client of many sites nor another cluster may displace the connections between containers
+  const rank = ({ source, destination }: api.OpenConnection): number =>
+    Number(destination.labels.includes(WORLD) || source.cluster !== undefined);
+  return [...found.values()].toSorted((a, b) => rank(a) - rank(b)).slice(0, MAX_CONNECTIONS);
 }
 
 export async function hostConnections({ datapath, labelsOf }: Sources): Promise<api.OpenConnection[]> {
-  return openConnections(await bpfViews(datapath, labelsOf).ct());
+  return openConnections(await bpfViews(datapath, labelsOf).ct(), datapath.overlay.list());
 }
 
 /** Returns those of this host, then those of the others. */

@@ -3,7 +3,7 @@ import { release } from 'node:os';
 import { addressBits, familyOf } from '../../base/index.ts';
 import type { api, Checks, Log, Supervisor } from '../../base/index.ts';
 import type { Datapath } from '../../datapath/index.ts';
-import { type IdentityAllocator } from '../../identity/index.ts';
+import { clusterOf as otherClusterOf, type IdentityAllocator } from '../../identity/index.ts';
 import { compile, selectRules } from '../../policy/index.ts';
 import type { Rule } from '../../policy/index.ts';
 import type { ServiceView, ServiceCommands, ServiceRegistry } from '../../service/index.ts';
@@ -255,16 +255,18 @@ async function nodeViews(parts: Sources): Promise<api.Node[]> {
 }
 
 /** Returns the identities of this host, and those of containers on other hosts. */
-function identityViews({ identities, datapath }: Sources): ReturnType<IdentityAllocator['list']> {
+function identityViews({ identities, datapath }: Sources): api.Identity[] {
   const remote = new Map<number, { labels: string[]; endpoints: Set<string> }>();
   for (const { identity, labels, name, network, host } of datapath.overlay.list().values()) {
     const found = remote.get(identity) ?? { labels: [...labels], endpoints: new Set() };
     found.endpoints.add(`${host} ${name} ${network}`);
     remote.set(identity, found);
   }
-  const all = new Map(identities.list().map((identity) => [identity.id, identity]));
-  for (const [id, { labels, endpoints }] of remote)
-    all.set(id, { id, labels, endpoints: endpoints.size + (all.get(id)?.endpoints ?? 0) });
+  const all = new Map<number, api.Identity>(identities.list().map((identity) => [identity.id, identity]));
+  for (const [id, { labels, endpoints }] of remote) {
+    const [count, cluster] = [endpoints.size + (all.get(id)?.endpoints ?? 0), otherClusterOf(labels)];
+    all.set(id, { id, labels, endpoints: count, ...(cluster !== undefined && { cluster }) });
+  }
   return [...all.values()].toSorted((a, b) => a.id - b.id);
 }
 
@@ -311,12 +313,13 @@ function addressViews({ datapath, labelsOf }: Sources): api.Address[] {
   );
   const others = bpfViews(datapath, labelsOf)
     .ipcache()
-    .map(({ cidr, identity }) => ({
+    .map(({ cidr, identity, cluster }) => ({
       cidr,
       identity,
       labels: labelsOf(identity),
       containerName: datapath.overlay.list().get(cidr.replace(/\/.*/, ''))?.name ?? '',
       endpoint: 0,
+      ...(cluster !== undefined && { cluster }),
     }));
   return [...local, ...others];
 }

@@ -37,18 +37,22 @@ function connectionTable(connections: api.BpfConnection[]): string {
   );
 }
 
+function tunnelOf({ tunnelEndpoint, cluster }: api.BpfIpcacheEntry): string {
+  return cluster === undefined ? tunnelEndpoint : `cluster ${cluster}`;
+}
+
 function ipcacheTable(entries: api.BpfIpcacheEntry[]): string {
   return table(
     ['IP PREFIX/ADDRESS', 'IDENTITY', 'TUNNEL'],
-    entries.map(({ cidr, identity, tunnelEndpoint }) => [cidr, identity, tunnelEndpoint]),
+    entries.map((entry) => [entry.cidr, entry.identity, tunnelOf(entry)]),
   );
 }
 
 function tunnelTable(entries: api.BpfIpcacheEntry[]): string {
-  const remote = entries.filter(({ tunnelEndpoint }) => tunnelEndpoint !== '');
+  const remote = entries.filter((entry) => tunnelOf(entry) !== '');
   return table(
     ['TUNNEL', 'VALUE'],
-    remote.map(({ cidr, tunnelEndpoint }) => [cidr, tunnelEndpoint]),
+    remote.map((entry) => [entry.cidr, tunnelOf(entry)]),
   );
 }
 

@@ -14,7 +14,12 @@ function list(identities: api.Identity[]): string {
   const inCluster = identities.some(({ nodes }) => nodes !== undefined);
   return table(
     ['ID', 'LABELS', 'ENDPOINTS', ...(inCluster ? ['HOST'] : [])],
-    identities.map(({ id, labels, endpoints, nodes = [] }) => [id, labels, endpoints, nodes]),
+    identities.map(({ id, labels, endpoints, nodes = [], cluster }) => [
+      id,
+      labels,
+      endpoints,
+      cluster === undefined ? nodes : `cluster ${cluster}`,
+    ]),
   );
 }
 

@@ -98,15 +98,15 @@ const addresses: List<api.Address> = {
         'LABELS',
         'ENDPOINT',
         'CONTAINER',
-        ...(items.some(({ node }) => node !== undefined) ? ['HOST'] : []),
+        ...(items.some(({ node, cluster }) => (node ?? cluster) !== undefined) ? ['HOST'] : []),
       ],
-      items.map(({ cidr, identity, labels, endpoint, containerName, node = '' }) => [
+      items.map(({ cidr, identity, labels, endpoint, containerName, node = '', cluster }) => [
         cidr,
         identity,
         labels,
         endpoint === 0 ? '' : endpoint,
         containerName,
-        node,
+        cluster === undefined ? node : `cluster ${cluster}`,
       ]),
     ),
 };

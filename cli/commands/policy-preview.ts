@@ -1,5 +1,6 @@
 /** Formats the result of weir policy import --dry-run. */
 import type { api } from '../../base/index.ts';
+import { inCluster } from '../output/in-cluster.ts';
 import { reportText } from './policy-report.ts';
 import { table } from '../output/table.ts';
 
@@ -27,10 +28,10 @@ function portsOf({
   return except.length === 0 ? traffic : `${traffic} except ${except.join(', ')}`;
 }
 
-function endOf({ ip, port, containerName }: api.FlowPeer): string {
+function endOf({ ip, port, containerName, cluster }: api.FlowPeer): string {
   const address = ip.includes(':') && port !== undefined ? `[${ip}]` : ip;
   const place = port === undefined ? address : `${address}:${port}`;
-  return containerName === undefined ? place : `${place} (${containerName})`;
+  return containerName === undefined ? place : `${place} (${inCluster(containerName, { cluster })})`;
 }
 
 /** Returns a table with a last column for the labels of the rules, if there are any. */

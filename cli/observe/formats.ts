@@ -1,5 +1,6 @@
 /** The output formats of `weir observe`, which follow those of `hubble observe`. */
 import type { api } from '../../base/index.ts';
+import { inCluster } from '../output/in-cluster.ts';
 import { hostPort } from '../output/table.ts';
 import { summaryOf, toHubbleFlow } from './shared.ts';
 import { isUnmatched } from '../output/unmatched.ts';
@@ -33,7 +34,7 @@ function nameOf({ containerName, composeProject, serviceName, dnsNames }: api.Fl
 }
 
 function peerOf(peer: api.FlowPeer, { numeric }: Style): string {
-  const name = (numeric ? undefined : nameOf(peer)) ?? peer.ip;
+  const name = numeric ? peer.ip : inCluster(nameOf(peer) ?? peer.ip, peer);
   return peer.port === undefined ? name : hostPort(name, peer.port);
 }
 

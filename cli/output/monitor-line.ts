@@ -1,6 +1,7 @@
 /** Formats a flow as one line, like Cilium's monitor. */
 import type { api } from '../../base/index.ts';
 import { printable } from '../io.ts';
+import { inCluster } from './in-cluster.ts';
 import { isUnmatched } from './unmatched.ts';
 
 export interface LineOptions {
@@ -11,11 +12,12 @@ export interface LineOptions {
 }
 
 /** Returns the name of the container or service, a DNS name, the name of a reserved identity, or the address. */
-function nameOf({ containerName, serviceName, dnsNames = [], labels, ip }: api.FlowPeer): string {
+function nameOf(peer: api.FlowPeer): string {
+  const { containerName, serviceName, dnsNames = [], labels, ip } = peer;
   const reserved = labels.find((label) => label.startsWith('reserved:'));
   const [dnsName, ...others] = dnsNames;
   if (dnsName !== undefined) return others.length === 0 ? dnsName : `${dnsName} and others`;
-  const name = containerName ?? reserved?.slice('reserved:'.length) ?? ip;
+  const name = inCluster(containerName ?? reserved?.slice('reserved:'.length) ?? ip, peer);
   if (serviceName === undefined) return name;
   return containerName === undefined ? `service ${serviceName}` : `${name} of service ${serviceName}`;
 }

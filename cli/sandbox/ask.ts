@@ -31,7 +31,7 @@ class Offers {
   add(flow: api.Flow): void {
     this.#lookups.add(flow);
     const [denial, container] = [denialOf(this.#lookups.withOwnNames(flow)), flow.source.containerName];
-    if (denial === undefined || container === undefined) return;
+    if (denial === undefined || container === undefined || flow.source.cluster !== undefined) return;
     const key = `${container} ${flow.source.endpointId} ${denial.allow ?? JSON.stringify(denial)}`;
     if (this.#offered.has(key)) return;
     if (this.#waiting.filter((offer) => offer.container === container).length >= MAX_WAITING) return;

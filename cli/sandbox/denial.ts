@@ -9,6 +9,7 @@ import {
   POLICY_DROP_REASONS,
 } from '../../base/drop-reasons.ts';
 import type { api } from '../../base/index.ts';
+import { inCluster } from '../output/in-cluster.ts';
 
 export interface Denial {
   kind: 'dns' | 'connection' | 'tls' | 'request';
@@ -54,11 +55,12 @@ function isSite(name: string): boolean {
 }
 
 /** Returns the destination as a peer of `weir.egress`. */
-function peerOf({ containerName, dnsNames, labels, ip }: api.FlowPeer): string {
-  if (containerName !== undefined)
-    return /[./]|^(\d+|world|host|remote-node|cluster|all|none)$/.test(containerName)
-      ? `weir:name=${containerName}`
-      : containerName;
+function peerOf(peer: api.FlowPeer): string {
+  const { containerName, dnsNames, labels, ip } = peer;
+  if (containerName !== undefined) {
+    const needsKey = /[./]|^(\d+|world|host|remote-node|cluster|all|none)$/.test(containerName);
+    return inCluster(needsKey ? `weir:name=${containerName}` : containerName, peer);
+  }
   const entity = ['host', 'remote-node'].find((each) => labels.includes(`reserved:${each}`));
   return entity ?? dnsNames?.find(isSite) ?? (ip.includes(':') ? `[${ip}]` : ip);
 }

@@ -2,6 +2,7 @@
 import type { api } from '../../base/index.ts';
 import { durationText } from '../duration.ts';
 import { printable } from '../io.ts';
+import { inCluster } from '../output/in-cluster.ts';
 
 export interface View {
   /** For rates, the seconds by which totals are divided. */
@@ -20,9 +21,10 @@ export interface Column {
 
 const BYTE_UNITS = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'];
 
-export function titleOf({ kind, name, project }: api.EdgeEnd): string {
+export function titleOf(end: api.EdgeEnd): string {
+  const { kind, name, project } = end;
   if (kind === 'host') return printable(`host:${name}`);
-  return printable(project === undefined ? name : `${project}/${name}`);
+  return printable(inCluster(project === undefined ? name : `${project}/${name}`, end));
 }
 
 const rounded = (value: number): string => (value < 9.95 ? value.toFixed(1) : value.toFixed(0));

@@ -1,6 +1,7 @@
 /** The options of `weir top` that choose edges and their order. */
 import type { api } from '../../base/index.ts';
 import { usage } from '../command-error.ts';
+import { inCluster } from '../output/in-cluster.ts';
 import { type Column, COLUMNS, titleOf } from './columns.ts';
 
 export interface Selection {
@@ -43,7 +44,8 @@ function matches({ client, server, verdict }: api.Edge, selection: Selection): b
   const titles = `${titleOf(client)}\n${titleOf(server)}`.toLowerCase();
   return (
     (selection.verdict?.includes(verdict) ?? true) &&
-    (project === undefined || client.project === project || server.project === project) &&
+    (project === undefined ||
+      [client, server].some((end) => end.project !== undefined && inCluster(end.project, end) === project)) &&
     names.every((name) => titles.includes(name.toLowerCase()))
   );
 }

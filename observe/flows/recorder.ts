@@ -21,6 +21,8 @@ export interface FlowRecorderOptions {
   names: FlowNames;
   /** Name of this host. */
   node: string;
+  /** Returns the name of this cluster in a mesh. */
+  cluster?: () => string | undefined;
   /** Returns the policy revision in force. */
   revision: () => number;
   /** Called for each query, before its flow is recorded. */
@@ -130,6 +132,8 @@ export class FlowRecorder {
 
   #withNode(kind: FlowKind): FlowKind {
     kind.node = this.#options.node;
+    const cluster = this.#options.cluster?.();
+    if (cluster !== undefined) kind.cluster = cluster;
     return kind;
   }
 }

@@ -63,7 +63,9 @@ function causeOf({ reasonCode, direction, request }: FlowKind, path = ''): strin
 
 const siteOf = ({ dnsNames, ip }: api.FlowPeer): string => dnsNames?.[0] ?? ip;
 
+/** Whether it is on another host of this cluster, which counts too. */
 function isElsewhere(peer: api.FlowPeer): boolean {
+  if (peer.cluster !== undefined) return false;
   return peer.endpointId === undefined && (isContainer(peer) || peer.labels.includes('reserved:remote-node'));
 }
 

@@ -31,9 +31,19 @@ export function endText({ kind, name, project }: api.EdgeEnd): string {
   return project === undefined ? `${kind}\n${plain(name)}` : `${kind}\n${plain(name)}\n${plain(project)}`;
 }
 
+/** Returns the text of the same end in another cluster. Its name is the fourth line, so the project may be empty. */
+export function endIn(end: string, cluster: string | undefined): string {
+  if (cluster === undefined) return end;
+  const [kind, name, project = ''] = end.split('\n');
+  return [kind, name, project, cluster].join('\n');
+}
+
 export function parseEnd(text: string): api.EdgeEnd {
-  const [kind, name = '', project] = text.split('\n');
-  return { kind: kind as api.EdgeEnd['kind'], name, ...(project !== undefined && { project }) };
+  const [kind, name = '', project, cluster] = text.split('\n');
+  const end: api.EdgeEnd = { kind: kind as api.EdgeEnd['kind'], name };
+  if (project !== undefined && (project !== '' || cluster === undefined)) end.project = project;
+  if (cluster !== undefined) end.cluster = cluster;
+  return end;
 }
 
 export const outside = (name: string): string => endText({ kind: 'outside', name });
@@ -54,8 +64,11 @@ function serviceEnd(service: string, project: string | undefined, isStack: boole
   return endText({ kind: 'service', name: isStack ? service.replace(`${project}_`, '') : service, project });
 }
 
-export function endOfNamed({ subject, isService, project, selector }: Named): string {
-  return isService ? serviceEnd(subject, project, STACK_LABEL in selector) : containerEnd(subject);
+export function endOfNamed({ subject, isService, project, selector, cluster }: Named): string {
+  return endIn(
+    isService ? serviceEnd(subject, project, STACK_LABEL in selector) : containerEnd(subject),
+    cluster,
+  );
 }
 
 /** The namespace of a pod is its project. */
@@ -88,8 +101,8 @@ export function isContainer({ labels }: api.FlowPeer): boolean {
 /** Returns undefined if it is neither a container nor a service. */
 export function endOfPeer(peer: api.FlowPeer): string | undefined {
   const service = serviceOf(peer.labels);
-  if (service) return service;
+  if (service) return endIn(service, peer.cluster);
   const name =
     peer.containerName || peer.serviceName || peer.lastContainer?.name || (isContainer(peer) ? peer.ip : '');
-  return name === '' ? undefined : containerEnd(name);
+  return name === '' ? undefined : endIn(containerEnd(name), peer.cluster);
 }

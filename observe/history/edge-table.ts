@@ -1,5 +1,5 @@
 /** The totals of edges in one period. Without room, an edge joins a less exact one, so sums stay right. */
-import { edgeKey, OTHER, parseKey, TAB } from './edge-key.ts';
+import { edgeKey, endIn, endText, OTHER, parseEnd, parseKey, TAB } from './edge-key.ts';
 
 /** The places of the numbers in a row. Files have them, so new ones go to the end. */
 export const Column = {
@@ -31,6 +31,9 @@ const MAX_CAUSES = 32;
 const MAX_PORTS = 100;
 /** One client gets this part of a table. */
 const CLIENT_SHARE = 0.1;
+/** All clients of another cluster get this part, because it chooses their names. */
+const CLUSTER_SHARE = 0.25;
+const OTHER_CONTAINERS = endText({ kind: 'container', name: 'other' });
 
 export function addTotals(sum: number[], more: readonly number[]): void {
   for (let at = 0; at < FIRST_SUM; at++) sum[at] = Math.max(sum[at]!, more[at] ?? 0);
@@ -44,6 +47,8 @@ export class EdgeTable {
   readonly #rows = new Map<string, Row>();
   /** Number of rows by client, and by client and server. */
   readonly #counts = new Map<string, number>();
+  /** Number of rows by the other cluster of the client. */
+  readonly #ofClusters = new Map<string, number>();
 
   /** The row that came after another one. Files are sorted, and comparing a key costs less than looking it up. */
   readonly #next = new Map<Row | undefined, Row>();
@@ -62,7 +67,7 @@ export class EdgeTable {
 
   /** Returns the row in which an edge is counted. */
   rowOf(key: string): Row {
-    return this.#rows.get(key) ?? this.#admit(key);
+    return this.#rows.get(key) ?? this.#admit(this.#withinShare(key));
   }
 
   merge(rows: Iterable<Row>): void {
@@ -81,6 +86,15 @@ export class EdgeTable {
     }
   }
 
+  /** Returns the key without its ends if the cluster of the client has used up its share. */
+  #withinShare(key: string): string {
+    const { cluster } = parseEnd(key.slice(0, key.indexOf(TAB)));
+    if (cluster === undefined) return key;
+    if ((this.#ofClusters.get(cluster) ?? 0) < this.#capacity * CLUSTER_SHARE) return key;
+    const client = endIn(OTHER_CONTAINERS, cluster);
+    return edgeKey({ ...parseKey(key), client, server: OTHER, port: '', cause: '' });
+  }
+
   #admit(wanted: string): Row {
     const afterClient = wanted.indexOf(TAB);
     const [client, pair] = [
@@ -89,11 +103,13 @@ export class EdgeTable {
     ];
     const [ofClient, ofPair] = [this.#counts.get(client) ?? 0, this.#counts.get(pair) ?? 0];
     const key = this.#fitting(wanted, ofClient, ofPair);
-    const known = key === wanted ? undefined : this.#rows.get(key);
+    const known = this.#rows.get(key);
     if (known !== undefined) return known;
     const row: Row = [key, noTotals()];
     this.#rows.set(key, row);
     if (this.size <= this.#capacity) this.#counts.set(client, ofClient + 1);
+    const { cluster } = parseEnd(client);
+    if (cluster !== undefined) this.#ofClusters.set(cluster, (this.#ofClusters.get(cluster) ?? 0) + 1);
     if (key.startsWith(pair)) this.#counts.set(pair, ofPair + 1);
     return row;
   }

@@ -1,7 +1,8 @@
 /** Joins the totals of several hosts. Between two hosts, both may have counted a connection or a request. */
 import type { api } from '../../base/index.ts';
 import { isGeneratedName } from '../generated-names.ts';
-import { type EdgeKey, endText, parseEnd, parseKey, TAB } from './edge-key.ts';
+import { inCluster } from '../peer-names.ts';
+import { type EdgeKey, endIn, endText, parseEnd, parseKey, TAB } from './edge-key.ts';
 import { addTotals, Column, noTotals } from './edge-table.ts';
 import type { HostHistory } from './host-history.ts';
 
@@ -40,8 +41,9 @@ const UNNAMED = endText({ kind: 'container', name: '(unnamed)' });
 function joinerOf(running: ReadonlySet<string>): (end: string) => string {
   const known = new Map<string, string>();
   const join = (end: string): string => {
-    const { kind, name } = parseEnd(end);
-    return kind === 'container' && isGeneratedName(name) && !running.has(name) ? UNNAMED : end;
+    const { kind, name, cluster } = parseEnd(end);
+    const hasEnded = kind === 'container' && isGeneratedName(name) && !running.has(inCluster(name, cluster));
+    return hasEnded ? endIn(UNNAMED, cluster) : end;
   };
   return (end) => known.get(end) ?? known.set(end, join(end)).get(end)!;
 }

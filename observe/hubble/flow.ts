@@ -1,6 +1,6 @@
 /** Converts a flow to Hubble's JSON form. The command line uses this file too, so it imports neither gRPC nor the kernel. */
 import type { api } from '../../base/index.ts';
-import { podNameOf, workloadKindOf } from '../peer-names.ts';
+import { clusterNameOf, podNameOf, workloadKindOf } from '../peer-names.ts';
 import { DROP_REASON_NAMES, EVENT_TYPES, MATCH_TYPES, TRACE_POINTS } from './enums.ts';
 import { summaryOf, urlOf } from './summary.ts';
 
@@ -30,7 +30,7 @@ export function namespaceOf(peer: api.FlowPeer): string | undefined {
   return peer.composeProject ?? (peer.containerName === undefined ? undefined : 'default');
 }
 
-function endpointOf(peer: api.FlowPeer): Message {
+function endpointOf(peer: api.FlowPeer, flow: api.Flow): Message {
   return message({
     ID: peer.endpointId,
     identity: peer.identity,
@@ -38,6 +38,7 @@ function endpointOf(peer: api.FlowPeer): Message {
     labels: peer.labels,
     pod_name: podNameOf(peer),
     workloads: peer.composeService && [{ name: peer.composeService, kind: workloadKindOf(peer) }],
+    cluster_name: clusterNameOf(peer, flow),
   });
 }
 
@@ -127,8 +128,8 @@ export function toHubbleFlow(flow: api.Flow): Message {
       ...(flow.encrypted === true && { encrypted: true }),
     },
     l4: layer4Of(flow),
-    source: endpointOf(source),
-    destination: endpointOf(destination),
+    source: endpointOf(source, flow),
+    destination: endpointOf(destination, flow),
     node_name: flow.node,
     source_names: source.dnsNames,
     destination_names: destination.dnsNames,

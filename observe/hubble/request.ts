@@ -50,8 +50,9 @@ const SIDE_FIELDS = { ip: String, pod: String, fqdn: String, label: String, serv
 
 /** In `api.FlowFilter`, the fields have the same names in camel case. */
 const FIELDS = new Map<string, Convert>([
-  ...Object.entries({ ...SIDE_FIELDS, identity: String, workload }).flatMap(([name, convert]) =>
-    ['source', 'destination'].map((side): [string, Convert] => [`${side}_${name}`, convert]),
+  ...Object.entries({ ...SIDE_FIELDS, identity: String, workload, cluster_name: String }).flatMap(
+    ([name, convert]) =>
+      ['source', 'destination'].map((side): [string, Convert] => [`${side}_${name}`, convert]),
   ),
   ...Object.entries<Convert>({
     protocol: String,

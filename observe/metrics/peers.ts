@@ -1,6 +1,7 @@
 /** The values of the labels `source` and `destination`, and how long they last. */
 import type { api } from '../../base/index.ts';
 import { isCidrIdentity, RESERVED } from '../../identity/index.ts';
+import { inCluster } from '../peer-names.ts';
 import { OTHER } from './series.ts';
 
 /** A service lasts this long without containers: Prometheus gets its last values, and Compose can replace a container. */
@@ -40,15 +41,16 @@ export class Peers {
   readonly #services = new Map<string, Use>();
   readonly #names = new Map<string, Use>();
 
-  /** Returns PROJECT/SERVICE, the container's name, a DNS name, `world`, `host`, `remote-node` or `unknown`. */
+  /** Returns PROJECT/SERVICE, the container's name, either with @CLUSTER, a DNS name, `world`, `host`, `remote-node` or `unknown`. */
   labelOf(peer: api.FlowPeer): string {
     if (peer.containerName) return this.#service(peer, peer.containerName);
+    if (peer.cluster !== undefined) return inCluster('unknown', peer.cluster);
     const name = peer.serviceName ?? peer.dnsNames?.[0];
     if (name !== undefined && this.#admits(name)) return name;
     return isWorld(peer) ? 'world' : (RESERVED_PEERS.get(peer.identity) ?? 'unknown');
   }
 
-  /** Forgets and returns the values that have ended. `running` has the names of all containers of the cluster. */
+  /** Forgets and returns the values that have ended. `running` has the names of all containers. */
   expire(running: ReadonlySet<string>, now: number): Set<string> {
     for (const use of this.#services.values()) {
       for (const name of use.containers) if (!running.has(name)) use.containers.delete(name);
@@ -58,25 +60,26 @@ export class Peers {
     return new Set(ended.filter((label) => !this.#services.has(label) && !this.#names.has(label)));
   }
 
-  #service({ composeProject, composeService }: api.FlowPeer, container: string): string {
-    const label = composeProject && composeService ? `${composeProject}/${composeService}` : container;
+  #service({ composeProject, composeService, cluster }: api.FlowPeer, container: string): string {
+    const name = composeProject && composeService ? `${composeProject}/${composeService}` : container;
+    if (!VALID.test(name)) return inCluster(OTHER, cluster);
+    const label = inCluster(name, cluster);
     const use = this.#services.get(label) ?? added(this.#services, label);
-    if (use === undefined) return OTHER;
     use.isUsed = true;
-    use.containers.add(container);
+    use.containers.add(inCluster(container, cluster));
     return label;
   }
 
   #admits(name: string): boolean {
     const use =
-      this.#names.get(name) ?? (this.#names.size < MAX_NAMES ? added(this.#names, name) : undefined);
+      this.#names.get(name) ??
+      (this.#names.size < MAX_NAMES && VALID.test(name) ? added(this.#names, name) : undefined);
     if (use !== undefined) use.isUsed = true;
     return use !== undefined;
   }
 }
 
-function added(uses: Map<string, Use>, label: string): Use | undefined {
-  if (!VALID.test(label)) return undefined;
+function added(uses: Map<string, Use>, label: string): Use {
   const use = { containers: new Set<string>(), isUsed: true, usedAt: 0 };
   uses.set(label, use);
   return use;

@@ -20,14 +20,25 @@ interface Entry {
   buckets: number[];
 }
 
+/** Returns `@CLUSTER` for a source or destination in another cluster. */
+function clusterSuffix(peer: string): string | undefined {
+  const at = peer.indexOf('@');
+  return at < 0 ? undefined : peer.slice(at);
+}
+
+/** Returns whose share a series uses. Another cluster chooses its names, so it has one share for all of them. */
+function ownerOf([source = '', destination = '']: readonly string[]): string {
+  return clusterSuffix(source) ?? clusterSuffix(destination) ?? source;
+}
+
 /** Beyond a limit, events are counted in series with the value `other`, so that sums stay correct. */
 export class Series {
   readonly #head: Omit<Metric, 'values'>;
   readonly #labels: readonly string[];
   readonly #limit: number;
   readonly #entries = new Map<string, Entry>();
-  /** Number of series by the value of the first label. */
-  readonly #bySource = new Map<string, number>();
+  /** Number of series by `ownerOf`. */
+  readonly #byOwner = new Map<string, number>();
   #overflows = 0;
 
   /** If there are labels for the source and the destination, they are the first two. */
@@ -64,9 +75,8 @@ export class Series {
       const [source = '', destination = ''] = values;
       if (!peers.has(source) && !peers.has(destination)) continue;
       this.#entries.delete(key);
-      this.#bySource.set(source, (this.#bySource.get(source) ?? 1) - 1);
+      this.#countOwn(values, -1);
     }
-    for (const peer of peers) this.#bySource.delete(peer);
   }
 
   read(): Metric {
@@ -98,11 +108,21 @@ export class Series {
 
   #withinLimits(values: readonly string[], events: number): readonly string[] {
     const isFull = this.#entries.size >= this.#limit;
-    if (!isFull && (this.#bySource.get(values[0] ?? '') ?? 0) < this.#limit * SOURCE_SHARE) return values;
+    if (!isFull && (this.#byOwner.get(ownerOf(values)) ?? 0) < this.#limit * SOURCE_SHARE) return values;
     this.#overflows += events;
-    return this.#labels.map((label, i) =>
-      OPEN_LABELS.has(label) || (isFull && label === 'source') ? OTHER : (values[i] ?? ''),
-    );
+    return this.#labels.map((label, i) => {
+      const value = values[i] ?? '';
+      if (OPEN_LABELS.has(label) || (isFull && label === 'source')) return OTHER;
+      const cluster = label === 'source' ? clusterSuffix(value) : undefined;
+      return cluster === undefined ? value : OTHER + cluster;
+    });
+  }
+
+  #countOwn(values: readonly string[], change: number): void {
+    const owner = ownerOf(values);
+    const count = (this.#byOwner.get(owner) ?? 0) + change;
+    if (count > 0) this.#byOwner.set(owner, count);
+    else this.#byOwner.delete(owner);
   }
 
   #create(values: readonly string[]): Entry {
@@ -112,8 +132,7 @@ export class Series {
     const buckets = this.#head.type === 'histogram' ? BUCKETS.map(() => 0) : [];
     const entry = { values, count: 0, sum: 0, buckets };
     this.#entries.set(key, entry);
-    const [source = ''] = values;
-    this.#bySource.set(source, (this.#bySource.get(source) ?? 0) + 1);
+    this.#countOwn(values, 1);
     return entry;
   }
 }

@@ -1,6 +1,7 @@
 /** Counts the bytes and connections of the datapath by source and destination service. */
 import type { api } from '../../base/index.ts';
 import { CtState } from '../../bpf/index.ts';
+import { isMeshIdentity } from '../../identity/index.ts';
 import type { EventEnds } from '../event.ts';
 import { type FlowNames, peerOf } from '../flow.ts';
 import { protocolName } from '../protocol.ts';
@@ -33,8 +34,10 @@ export class TrafficMetrics {
   }
 
   add(traffic: EdgeTraffic, names: FlowNames): void {
-    // the host of the client counts a connection between two hosts
-    if (traffic.sourceEndpoint === 0 && isContainerIdentity(traffic.sourceIdentity)) return;
+    // the host of the client counts a connection between two hosts of this cluster
+    const { sourceEndpoint, sourceIdentity } = traffic;
+    if (sourceEndpoint === 0 && isContainerIdentity(sourceIdentity) && !isMeshIdentity(sourceIdentity))
+      return;
     const ends = endsOf(traffic, names).map((peer) => this.#peers.labelOf(peer));
     const values = [...ends, protocolOf(protocolName(traffic.protocol))];
     for (const direction of DIRECTIONS) this.bytes.count([...values, direction], traffic[direction]);

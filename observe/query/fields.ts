@@ -8,14 +8,14 @@ import {
   tryAddress,
 } from '../../base/index.ts';
 import { RESERVED } from '../../identity/index.ts';
-import { podNameOf, workloadKindOf } from '../peer-names.ts';
+import { clusterNameOf, podNameOf, workloadKindOf } from '../peer-names.ts';
 import { selectorTest } from './label-selector.ts';
 import { globTest, invalidValue, patternTest } from './text-match.ts';
 
 export type FlowTest = (flow: api.Flow) => boolean;
 export type FieldName = keyof api.FlowFilter;
 type Field = (value: string) => FlowTest;
-type PeerField = (value: string) => (peer: api.FlowPeer) => boolean;
+type PeerField = (value: string) => (peer: api.FlowPeer, flow: api.Flow) => boolean;
 
 /** Looks a word up in any letter case. */
 function choose<T>(value: string, what: string, choices: Readonly<Record<string, T>>, hint?: string): T {
@@ -75,6 +75,13 @@ const PEER = {
     const wanted = numberUpTo(2 ** 32 - 1, value) ?? choose(value, 'an identity', RESERVED, hint);
     return ({ identity }) => identity === wanted;
   },
+  ClusterName: (value) => {
+    if (value === '*') return ({ cluster }) => cluster !== undefined;
+    if (!/^[\w.-]+$/.test(value))
+      throw invalidValue(value, 'the name of a cluster', 'write us, or "*" for each other one');
+    const wanted = value.toLowerCase();
+    return (peer, flow) => clusterNameOf(peer, flow) === wanted;
+  },
 } satisfies Record<string, PeerField>;
 
 function peerFields<Side extends 'source' | 'destination'>(
@@ -84,7 +91,7 @@ function peerFields<Side extends 'source' | 'destination'>(
     side + name,
     (value) => {
       const test = compile(value);
-      return (flow) => test(flow[side]);
+      return (flow) => test(flow[side], flow);
     },
   ]);
   return Object.fromEntries(fields) as Record<`${Side}${keyof typeof PEER}`, Field>;
@@ -210,7 +217,7 @@ export const FIELDS: Record<FieldName, Field> = {
     return ({ tcpFlags }) => wanted.every((flag) => tcpFlags?.includes(flag));
   },
   nodeName: (value) => {
-    // Hubble may put the name of a cluster first; weir has only one
+    // Hubble may put the name of a cluster first; all flows are from this one
     const test = globTest(value.slice(value.indexOf('/') + 1) || '*');
     return ({ node }) => node !== undefined && test(node);
   },

@@ -30,6 +30,14 @@ function checkFields(value: unknown, name: string, known: readonly string[]): vo
   if (extra !== undefined) throw invalidValue(extra, `a field of ${name}`, `known: ${known.join(', ')}`);
 }
 
+/** A name stands for containers of this cluster, unless the filter has a cluster for the same end. */
+function ownClusterTests(filter: api.FlowFilter): FlowTest[][] {
+  const has = (field: FieldName): boolean => (filter[field]?.length ?? 0) > 0;
+  return (['source', 'destination'] as const)
+    .filter((end) => (has(`${end}Pod`) || has(`${end}Workload`)) && !has(`${end}ClusterName`))
+    .map((end) => [(flow) => flow[end].cluster === undefined]);
+}
+
 function filterTest(filter: api.FlowFilter): FlowTest {
   checkFields(filter, 'a filter', Object.keys(FIELDS));
   const fields = Object.entries(filter)
@@ -40,7 +48,8 @@ function filterTest(filter: api.FlowFilter): FlowTest {
         return FIELDS[name as FieldName](value);
       }),
     )
-    .filter((tests) => tests.length > 0);
+    .filter((tests) => tests.length > 0)
+    .concat(ownClusterTests(filter));
   return (flow) => fields.every((tests) => tests.some((test) => test(flow)));
 }
 

@@ -11,7 +11,8 @@ export type PeerKind =
   | 'Workload'
   | 'Service'
   | 'Pod'
-  | 'Project';
+  | 'Project'
+  | 'ClusterName';
 
 export interface FilterFlag {
   name: string;
@@ -55,6 +56,7 @@ export const FILTER_FLAGS: readonly FilterFlag[] = [
   ...peer('pod', 'name', 'Pod', 'a pod or a container'),
   ...peer('namespace', 'name', 'Project', 'a namespace or a project'),
   ...peer('workload', 'name', 'Workload', 'a workload or a Compose service'),
+  ...peer('cluster', 'name', 'ClusterName', 'containers of a cluster of the mesh; "*" is each other one'),
   flag('process', 'command', 'process', 'connections that this command has opened'),
   flag('http-method', 'method', 'httpMethod', 'requests with this method'),
   flag('http-status', 'status', 'httpStatusCode', 'requests with this status: 404, or 4+'),

@@ -34,8 +34,22 @@ function serviceFilters(end: End, name: string): Filter[] {
   return [{ [`${end}Service`]: [inAnyProject(name)] }, ofCompose];
 }
 
-/** Returns filters of which one must match. */
-function filtersAt(end: End, { flag: { field }, values }: Condition): Filter[] {
+/** Returns filters of which one must match. A name may end with @CLUSTER. */
+function filtersAt(end: End, { flag, values }: Condition): Filter[] {
+  const qualified = NAMES.has(flag.field) ? values.filter((value) => value.includes('@')) : [];
+  const plain = values.filter((value) => !qualified.includes(value));
+  const elsewhere = qualified.flatMap((value) => {
+    const at = value.lastIndexOf('@');
+    const [name, cluster] = [value.slice(0, at), value.slice(at + 1)];
+    if (name === '' || cluster === '')
+      throw invalidValue(value, 'a name in a cluster', 'write api@us, or --cluster us');
+    const filters = fieldFilters(end, { flag, values: [name] });
+    return filters.map((filter) => ({ ...filter, [`${end}ClusterName`]: [cluster] }));
+  });
+  return [...(plain.length === 0 ? [] : fieldFilters(end, { flag, values: plain })), ...elsewhere];
+}
+
+function fieldFilters(end: End, { flag: { field }, values }: Condition): Filter[] {
   if (field === 'Service') return values.flatMap((name) => serviceFilters(end, name));
   if (field === 'Project') return [{ [`${end}Pod`]: values.map((name) => `${name}/`) }];
   return [{ [end + field]: field === 'Pod' ? values.map(inAnyProject) : values }];
@@ -50,6 +64,11 @@ function commonPod(one: string, other: string): string[] {
   return differ || !long.startsWith(short) ? [] : [`${project || otherProject}/${long}`];
 }
 
+function commonCluster(one: string, other: string): string[] {
+  if (one === '*') return [other];
+  return other === '*' || one.toLowerCase() === other.toLowerCase() ? [one] : [];
+}
+
 /** Returns the filter that matches what both match; none if they exclude each other. */
 function both(one: Filter, other: Filter): Filter[] {
   const joined = { ...one, ...other };
@@ -58,6 +77,8 @@ function both(one: Filter, other: Filter): Filter[] {
     if (others === undefined) continue;
     if (field.endsWith('Pod')) joined[field] = values.flatMap((a) => others.flatMap((b) => commonPod(a, b)));
     else if (field.endsWith('Label')) joined[field] = values.flatMap((a) => others.map((b) => `${a},${b}`));
+    else if (field.endsWith('ClusterName'))
+      joined[field] = values.flatMap((a) => others.flatMap((b) => commonCluster(a, b)));
     else if (/(Port|Workload)$/.test(field)) joined[field] = values.filter((value) => others.includes(value));
     else
       throw invalid(

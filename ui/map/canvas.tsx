@@ -5,7 +5,7 @@ import { counted } from '../model/flow-text.ts';
 import type { Fold, Folded, Wire } from '../model/fold.ts';
 import type { Graph } from '../model/graph.ts';
 import { type Reading, readingOf } from '../model/measure.ts';
-import { type Party, titleOf } from '../model/party.ts';
+import { nameOf, type Party, titleOf } from '../model/party.ts';
 import { MARKS } from '../parts.tsx';
 import { type Camera, useCamera } from './camera.ts';
 import { type Drawing, Layout, pathOf, type Route, type Size } from './layout.ts';
@@ -123,24 +123,26 @@ type PartyProps = Pressable & {
   hasErrors: boolean;
 };
 
-function captionOf({ party: { kind }, running, fold, hasErrors }: PartyProps): string {
+function captionOf({ party: { kind, cluster }, running, fold, hasErrors }: PartyProps): string {
   if (fold !== undefined) {
     const mark = fold.denied > 0 ? `, ${MARKS.denied} ${fold.denied}` : '';
     return `${fold.members} folded${mark}${hasErrors ? `, ${FAILING}` : ''}`;
   }
   if (kind === 'host' || kind === 'outside') return kind;
+  if (cluster !== undefined) return 'other cluster';
   return running === 0 ? 'not running' : counted(running, 'container');
 }
 
-function partyClass({ party: { kind }, state, running, fold, hasErrors }: PartyProps): string {
-  const gone = running === 0 && (kind === 'service' || kind === 'container');
-  return `party ${kind} ${state} ${classes({ gone, troubled: fold?.denied, failing: hasErrors })}`;
+function partyClass({ party: { kind, cluster }, state, running, fold, hasErrors }: PartyProps): string {
+  const remote = cluster !== undefined;
+  const gone = running === 0 && !remote && (kind === 'service' || kind === 'container');
+  return `party ${kind} ${state} ${classes({ gone, remote, troubled: fold?.denied, failing: hasErrors })}`;
 }
 
 function PartyShape(props: PartyProps): JSX.Element {
   const { party, at, size, fold } = props;
   const { width, height } = size.node;
-  const [name, caption] = [shortened(party.name, size.isCompact ? 16 : 20), captionOf(props)];
+  const [name, caption] = [shortened(nameOf(party), size.isCompact ? 16 : 20), captionOf(props)];
   const where = party.project === undefined ? '' : `${party.project}: `;
   const hasCaption = !size.isCompact || fold !== undefined;
   const [nameY, captionY] = size.isCompact ? [hasCaption ? -1 : 5, 12] : [-2, 14];
@@ -158,7 +160,7 @@ function PartyShape(props: PartyProps): JSX.Element {
         height={height}
         rx={party.kind === 'outside' ? height / 2 : 8}
       />
-      <text class={party.name.length > (size.isCompact ? 12 : 14) ? 'name long' : 'name'} y={nameY}>
+      <text class={nameOf(party).length > (size.isCompact ? 12 : 14) ? 'name long' : 'name'} y={nameY}>
         {name}{' '}
       </text>
       {hasCaption && (

@@ -4,7 +4,7 @@
  */
 import { Graph, layout } from '@dagrejs/dagre';
 import { groupOf, OTHERS } from '../model/fold.ts';
-import type { Party } from '../model/party.ts';
+import { type Party, projectOf } from '../model/party.ts';
 import { type Area, CELL, type Extent, pathAround, type Point, Router } from './router.ts';
 
 export interface Size {
@@ -122,9 +122,10 @@ function layered(parties: readonly Party[], links: readonly Link[], hasGroups: b
   });
   // dagre keeps names as keys of objects, where not every name is safe
   const keys = new Map(parties.map(({ id }, index) => [id, `n${index}`]));
-  const projects = hasGroups ? [...new Set(parties.flatMap(({ project }) => project ?? []))] : [];
+  const projects = hasGroups ? [...new Set(parties.flatMap((party) => projectOf(party) ?? []))] : [];
   for (const index of projects.keys()) graph.setNode(`g${index}`, {});
-  for (const { id, project } of parties) {
+  for (const party of parties) {
+    const [{ id }, project] = [party, projectOf(party)];
     graph.setNode(keys.get(id)!, { ...node });
     if (hasGroups && project !== undefined) graph.setParent(keys.get(id)!, `g${projects.indexOf(project)}`);
   }

@@ -57,6 +57,12 @@ export function decisionsOf(flow: api.Flow): Decision[] {
     outcomeOf(flow) === 'allowed'
       ? passed(flow, side)
       : { text: denialText(flow, side), rules: flow.ruleLabels.map(ruleName) };
+  const { cluster } = flow.destination;
+  if (cluster !== undefined && outcomeOf(flow) !== 'denied')
+    return [
+      last,
+      { text: `Cluster ${cluster} decides on the ${ingress}, and has its own flows.`, rules: [] },
+    ];
   return flow.egress === undefined ? [last] : [passed(flow.egress, egress), last];
 }
 
@@ -84,6 +90,8 @@ function notesOn(flow: api.Flow, direction: Direction, item: string | undefined)
     notes.push(
       'With port 53, the container can resolve every name. For one site, allow its name instead, as in example.com:443.',
     );
+  else if (direction === 'egress' && flow.destination.cluster !== undefined)
+    notes.push(`The policy of cluster ${flow.destination.cluster} must allow it too.`);
   else if (crossesNetworks(flow))
     notes.push('The containers share no network, so each of them needs a rule.');
   else if (direction === 'egress' && presentLabel(flow.destination, 'ingress') !== undefined)
@@ -121,8 +129,9 @@ const subjectOf = (flow: api.Flow, direction: Direction): api.FlowPeer =>
   direction === 'egress' ? flow.source : flow.destination;
 
 function rulesFor(flow: api.Flow, direction: Direction): api.Rule[] {
-  const [matchLabels, allowance] = [selectorOf(subjectOf(flow, direction)), allowanceOf(flow, direction)];
-  if (matchLabels === undefined || allowance === undefined) return [];
+  const subject = subjectOf(flow, direction);
+  const [matchLabels, allowance] = [selectorOf(subject), allowanceOf(flow, direction)];
+  if (matchLabels === undefined || allowance === undefined || subject.cluster !== undefined) return [];
   const rule = { labels: [ruleLabel(flow, direction)], endpointSelector: { matchLabels } };
   return [{ ...rule, enableDefaultDeny: { [direction]: false }, [direction]: allowance.items }];
 }

@@ -38,6 +38,15 @@ function containerPart(flow: api.Flow, peer: api.FlowPeer, prefix: string): Part
   const selector = selectorOf(peer);
   if (selector === undefined) return undefined;
   const [[key, name]] = Object.entries(selector) as [[string, string]];
+  if (peer.cluster !== undefined) {
+    const network = crossesNetworks(flow) ? { 'weir:network': networksOf(peer)[0] } : {};
+    const matchLabels = { ...selector, ...network, 'weir:cluster': peer.cluster };
+    const isSimple = SIMPLE_NAME.test(name) && !isPod(peer) && !crossesNetworks(flow);
+    return {
+      text: isSimple ? `${name}@${peer.cluster}` : undefined,
+      fields: { [`${prefix}Endpoints`]: [{ matchLabels }] },
+    };
+  }
   if (crossesNetworks(flow)) {
     const matchLabels = { ...selector, 'weir:network': networksOf(peer)[0] };
     return { text: undefined, fields: { [`${prefix}Endpoints`]: [{ matchLabels }] } };

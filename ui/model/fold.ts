@@ -1,7 +1,7 @@
 /** Draws the members of a project as one box, and joins their edges. */
 import type { Outcome } from './flow-text.ts';
 import type { Graph } from './graph.ts';
-import type { Party } from './party.ts';
+import { type Party, projectOf } from './party.ts';
 import type { Edge } from './edge.ts';
 
 /** With more boxes, names are too small to read. */
@@ -41,8 +41,8 @@ export interface FoldChoices {
   unfolded: readonly string[];
 }
 
-export function groupOf({ project, kind }: Party): string {
-  return project ?? OTHERS[kind === 'outside' || kind === 'host' ? 1 : 0]!;
+export function groupOf(party: Party): string {
+  return projectOf(party) ?? OTHERS[party.kind === 'outside' || party.kind === 'host' ? 1 : 0]!;
 }
 
 function foldedTitles(parties: readonly Party[], { folded, unfolded }: FoldChoices): Set<string> {

@@ -1,6 +1,6 @@
 /** Selects the parties and edges that the map shows. */
 import type { api } from '../../base/index.ts';
-import { containerParty, type Party, titleOf } from './party.ts';
+import { containerParty, type Party, projectOf, titleOf } from './party.ts';
 import type { Edge } from './edge.ts';
 
 export interface Graph {
@@ -48,7 +48,7 @@ export function graphOf(endpoints: readonly api.Endpoint[], all: Iterable<Edge>,
     !filter.hidden?.includes(party.id) &&
     !words.some((word) => /^-./.test(word) && has(party, word.slice(1)));
   const matches = (party: Party): boolean =>
-    (filter.project === '' || party.project === filter.project) &&
+    (filter.project === '' || projectOf(party) === filter.project) &&
     words.every((word) => word.startsWith('-') || has(party, word));
   const containers = byContainer(endpoints).flatMap(([first]) => endpointParty(first) ?? []);
   const running = new Map<string, number>();
@@ -68,7 +68,7 @@ export function graphOf(endpoints: readonly api.Endpoint[], all: Iterable<Edge>,
     edges: edges.toSorted(byId),
     running,
     projects: [
-      ...new Set([...containers, ...endsOf(recent)].flatMap(({ project }) => project ?? [])),
+      ...new Set([...containers, ...endsOf(recent)].flatMap((party) => projectOf(party) ?? [])),
     ].toSorted(),
   };
 }

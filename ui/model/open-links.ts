@@ -20,7 +20,7 @@ export function openLinks(
     end.labels.length === 0 ? containers.get(end.ip) : (knownParty(end, node) ?? outside(site));
   return connections.flatMap(({ source, destination, protocol, port }) => {
     const [from, to] = [partyOf(source, 'world'), partyOf(destination, destination.ip)];
-    const isQuery = port === DNS_PORT && destination.labels.length > 0;
+    const isQuery = port === DNS_PORT && destination.labels.length > 0 && destination.cluster === undefined;
     return from === undefined || to === undefined || isQuery
       ? []
       : { from, to, port: portText(port, protocol) };

@@ -8,6 +8,8 @@ export interface Party {
   name: string;
   /** Its Compose project, Swarm stack or namespace. */
   project?: string;
+  /** The other cluster that has it. */
+  cluster?: string;
 }
 
 export type Container = Pick<api.FlowPeer, 'labels' | 'containerName'>;
@@ -43,6 +45,11 @@ function namedParty(id: string): Party {
   };
 }
 
+/** Returns the party of the same name in another cluster. */
+function partyIn(party: Party, cluster: string | undefined): Party {
+  return cluster === undefined ? party : { ...party, id: `${party.id}@${cluster}`, cluster };
+}
+
 export function isPod({ labels }: Container): boolean {
   return labels.some((label) => label.startsWith('k8s:'));
 }
@@ -67,9 +74,11 @@ export const outside = (name: string): Party => ({ id: `outside:${name}`, kind: 
 export const OTHER_SITES = 'other sites';
 
 /** Returns the party that the flows of this end of an edge have. */
-export function partyOfEnd({ kind, name, project }: api.EdgeEnd): Party {
+export function partyOfEnd({ kind, name, project, cluster }: api.EdgeEnd): Party {
   if (kind === 'host' || kind === 'outside') return { id: `${kind}:${name}`, kind, name };
-  return project === undefined ? { id: name, kind, name } : { id: `${project}/${name}`, kind, name, project };
+  const party =
+    project === undefined ? { id: name, kind, name } : { id: `${project}/${name}`, kind, name, project };
+  return partyIn(party, cluster);
 }
 
 /** Whether it is a container, though its name may not be known. */
@@ -84,7 +93,11 @@ export function knownParty(peer: Omit<api.FlowPeer, 'identity'>, node = 'host'):
     return { id: `host:${name}`, kind: 'host', name };
   }
   const name = peer.containerName || peer.serviceName || peer.lastContainer?.name;
-  return containerParty({ labels: peer.labels, containerName: name ?? (isContainer(peer) ? peer.ip : '') });
+  const party = containerParty({
+    labels: peer.labels,
+    containerName: name ?? (isContainer(peer) ? peer.ip : ''),
+  });
+  return party && partyIn(party, peer.cluster);
 }
 
 /** Returns the name in a DNS query that was not allowed. */
@@ -104,6 +117,17 @@ export function partiesOf(flow: api.Flow): [from: Party, to: Party] {
   return [knownParty(source, node) ?? outside('world'), known ?? outside(siteOf(flow) ?? destination.ip)];
 }
 
-export function titleOf({ name, project }: Party): string {
-  return project === undefined ? name : `${project}/${name}`;
+/** Returns NAME@CLUSTER for a party of another cluster. */
+export function nameOf({ name, cluster }: Party): string {
+  return cluster === undefined ? name : `${name}@${cluster}`;
+}
+
+export function titleOf(party: Party): string {
+  return party.project === undefined ? nameOf(party) : `${party.project}/${nameOf(party)}`;
+}
+
+/** Returns the title of the frame around it: its project, its other cluster, or both. */
+export function projectOf({ project, cluster }: Party): string | undefined {
+  if (cluster === undefined) return project;
+  return project === undefined ? `Cluster ${cluster}` : `${project}@${cluster}`;
 }

@@ -63,7 +63,7 @@ function PartyDetails({
           Hide
         </a>
         <a href={linkTo({ view: 'flows', search: titleOf(party) })}>Its flows</a>
-        {(party.kind === 'service' || party.kind === 'container') && (
+        {(party.kind === 'service' || party.kind === 'container') && party.cluster === undefined && (
           <a href={linkTo({ view: 'containers', search: titleOf(party) })}>Its containers</a>
         )}
       </p>
