@@ -29,6 +29,8 @@ import { clusterIp } from './kubernetes/cluster-ip.ts';
 import { kubernetesMemory } from './kubernetes/memory.ts';
 import { policyChange } from './kubernetes/policy-change.ts';
 import { podStart } from './kubernetes/pod-start.ts';
+import { meshNewContainer } from './mesh-new-container.ts';
+import { meshRoundTrip, meshStream } from './mesh-traffic.ts';
 import { outsideStream } from './outside-stream.ts';
 import { pluginCalls } from './plugin-calls.ts';
 import { policyImport } from './policy-import.ts';
@@ -65,6 +67,9 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   'service-count': { run: serviceCount, rounds: 11 },
   'between-hosts': { run: betweenHosts, rounds: 21 },
   encrypted: { run: encrypted, rounds: 15 },
+  'mesh-stream': { run: meshStream, rounds: 15 },
+  'mesh-round-trip': { run: meshRoundTrip, rounds: 21 },
+  'mesh-new-container': { run: meshNewContainer, rounds: 21 },
   convergence: { run: convergence, rounds: 100 },
   'floating-failover': { run: floatingFailover, rounds: 5 },
   'dns-denial': { run: dnsDenial, rounds: 9 },
@@ -105,6 +110,7 @@ const IPV4_ONLY = new Set([
   'https',
   'sandbox',
   'encrypted',
+  ...Object.keys(BENCHES).filter((name) => name.startsWith('mesh-')),
   'egress-stream',
   'host-stack',
   'edge-firewall',

@@ -7,6 +7,7 @@ export { FLOATING, onlyHolder, startFloatingSite } from './lab/floating-lab.ts';
 export { LabHost, WEIR } from './lab/host.ts';
 export { makeCertificate, serveNames } from './lab/https-sites.ts';
 export { Lan } from './lab/lan.ts';
+export { MeshLab } from './lab/mesh-lab.ts';
 export type { LabNamespace } from './lab/namespace.ts';
 export { createOnAll } from './lab/network-tests.ts';
 export { run, sleep, until } from './lab/run.ts';
