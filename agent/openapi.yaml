@@ -528,6 +528,60 @@ paths:
       responses:
         '200': { $ref: '#/components/responses/Encryption' }
         default: { $ref: '#/components/responses/Error' }
+  /v1/mesh:
+    get:
+      operationId: getMesh
+      summary: Get the state of the connected clusters, as all hosts of this cluster see it
+      responses:
+        '200':
+          description: The mesh
+          content: { application/json: { schema: { $ref: '#/components/schemas/MeshStatus' } } }
+        default: { $ref: '#/components/responses/Error' }
+    put:
+      operationId: initMesh
+      summary: Give this cluster a name and a range in a mesh, and create a token
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: '#/components/schemas/MeshMember' } } }
+      responses:
+        '200':
+          description: The token
+          content: { application/json: { schema: { $ref: '#/components/schemas/MeshToken' } } }
+        default: { $ref: '#/components/responses/Error' }
+  /v1/mesh/tokens:
+    post:
+      operationId: createMeshToken
+      summary: Create a token with which other clusters can connect within 24 hours
+      parameters:
+        - { name: rotate, in: query, description: Make all earlier tokens invalid, schema: { type: boolean } }
+      responses:
+        '200':
+          description: The token
+          content: { application/json: { schema: { $ref: '#/components/schemas/MeshToken' } } }
+        default: { $ref: '#/components/responses/Error' }
+  /v1/mesh/peers:
+    post:
+      operationId: connectCluster
+      summary: Connect with the cluster that has created a token
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: '#/components/schemas/MeshConnectRequest' } } }
+      responses:
+        '200':
+          description: The other cluster, as this host sees it
+          content: { application/json: { schema: { $ref: '#/components/schemas/MeshConnection' } } }
+        default: { $ref: '#/components/responses/Error' }
+  /v1/mesh/peers/{id}:
+    delete:
+      operationId: disconnectCluster
+      summary: End the connection with a cluster, by its name
+      parameters:
+        - { name: id, in: path, required: true, schema: { type: string } }
+      responses:
+        '200':
+          description: The former peer
+          content: { application/json: { schema: { $ref: '#/components/schemas/MeshDisconnection' } } }
+        default: { $ref: '#/components/responses/Error' }
   /v1/sandbox:
     post:
       operationId: planSandbox
@@ -569,7 +623,7 @@ paths:
   /v1/kvstore:
     get:
       operationId: listKeys
-      summary: List entries of the store. The values of keys that start with "trust/" are secret, and null
+      summary: List entries of the store. The values of keys with secrets, such as "trust/", are null
       parameters:
         - { $ref: '#/components/parameters/KeyPrefix' }
         - { $ref: '#/components/parameters/LocalStore' }
@@ -2391,6 +2445,97 @@ components:
           type: array
           items: { type: string }
           description: After a recovery, the hosts whose addresses are reserved until they join or are evicted
+    MeshMember:
+      type: object
+      additionalProperties: false
+      required: [name, cidr]
+      properties:
+        name: { type: string }
+        cidr: { type: string, description: IPv4 range of its mesh networks }
+    UncheckedHosts:
+      type: array
+      description: Hosts of this cluster that did not answer
+      items: { type: string }
+    MeshToken:
+      type: object
+      additionalProperties: false
+      required: [name, cidr, token, expires]
+      properties:
+        name: { type: string }
+        cidr: { type: string, description: IPv4 range of its mesh networks }
+        token: { type: string }
+        expires: { type: string, description: Time in RFC 3339 }
+        unchecked: { $ref: '#/components/schemas/UncheckedHosts' }
+    MeshConnectRequest:
+      type: object
+      additionalProperties: false
+      required: [token]
+      properties:
+        token: { type: string, maxLength: 8192 }
+    MeshHost:
+      type: object
+      additionalProperties: false
+      required: [name, address, isReachable]
+      properties:
+        name: { type: string }
+        address: { type: string }
+        isReachable: { type: boolean, description: From this host }
+        latencyMs: { type: number }
+    MeshFault:
+      type: object
+      additionalProperties: false
+      required: [from, message]
+      properties:
+        from: { type: string, description: The host of this cluster that has the fault }
+        host: { type: string, description: The host of the other cluster }
+        port: { type: integer }
+        protocol: { type: string, enum: [TCP, UDP] }
+        message: { type: string }
+    MeshCluster:
+      type: object
+      additionalProperties: false
+      required: [name, cidr, state, hosts, containers, hostDetails, faults]
+      properties:
+        name: { type: string }
+        cidr: { type: string, description: IPv4 range of its mesh networks }
+        state: { type: string, enum: [connected, partial, unreachable] }
+        hosts: { type: integer }
+        containers: { type: integer, description: On its mesh networks }
+        hostDetails: { type: array, items: { $ref: '#/components/schemas/MeshHost' } }
+        faults: { type: array, items: { $ref: '#/components/schemas/MeshFault' } }
+    MeshConnection:
+      type: object
+      additionalProperties: false
+      required: [name, cidr, state, hosts, containers, hostDetails, faults, isNew, unchecked]
+      properties:
+        name: { type: string }
+        cidr: { type: string, description: IPv4 range of its mesh networks }
+        state: { type: string, enum: [connected, partial, unreachable] }
+        hosts: { type: integer }
+        containers: { type: integer, description: On its mesh networks }
+        hostDetails: { type: array, items: { $ref: '#/components/schemas/MeshHost' } }
+        faults: { type: array, items: { $ref: '#/components/schemas/MeshFault' } }
+        isNew: { type: boolean, description: False if the clusters were connected before }
+        unchecked: { $ref: '#/components/schemas/UncheckedHosts' }
+    MeshDisconnection:
+      type: object
+      additionalProperties: false
+      required: [name, cidr, self, isMutual, validTokens]
+      properties:
+        name: { type: string }
+        cidr: { type: string, description: IPv4 range of its mesh networks }
+        self: { type: string, description: Name of this cluster }
+        isMutual: { type: boolean, description: Whether the other cluster has removed this one too }
+        validTokens: { type: integer, description: Tokens of this cluster with which it could connect again }
+    MeshStatus:
+      type: object
+      additionalProperties: false
+      required: [healthy, clusters, unchecked]
+      properties:
+        self: { $ref: '#/components/schemas/MeshMember' }
+        healthy: { type: boolean }
+        clusters: { type: array, items: { $ref: '#/components/schemas/MeshCluster' } }
+        unchecked: { $ref: '#/components/schemas/UncheckedHosts' }
     JoinRequest:
       type: object
       additionalProperties: false

@@ -12,6 +12,8 @@ export type ChangedVerdict = 'allowed' | 'denied';
 export type DirectionVerdict = 'allowed' | 'denied' | 'audited' | 'none';
 /** ANY, with port 0: all protocols and ports */
 export type ServiceProtocol = 'TCP' | 'UDP' | 'SCTP' | 'ANY';
+/** Hosts of this cluster that did not answer */
+export type UncheckedHosts = string[];
 export type MonitorRecord = Flow | Lost;
 export type FlowRecord = Flow | Lost | HostEvent;
 
@@ -991,6 +993,81 @@ export interface JoinToken {
   address?: string;
   /** After a recovery, the hosts whose addresses are reserved until they join or are evicted */
   formerHosts?: string[];
+}
+export interface MeshMember {
+  name: string;
+  /** IPv4 range of its mesh networks */
+  cidr: string;
+}
+export interface MeshToken {
+  name: string;
+  /** IPv4 range of its mesh networks */
+  cidr: string;
+  token: string;
+  /** Time in RFC 3339 */
+  expires: string;
+  unchecked?: UncheckedHosts;
+}
+export interface MeshConnectRequest {
+  token: string;
+}
+export interface MeshHost {
+  name: string;
+  address: string;
+  /** From this host */
+  isReachable: boolean;
+  latencyMs?: number;
+}
+export interface MeshFault {
+  /** The host of this cluster that has the fault */
+  from: string;
+  /** The host of the other cluster */
+  host?: string;
+  port?: number;
+  protocol?: 'TCP' | 'UDP';
+  message: string;
+}
+export interface MeshCluster {
+  name: string;
+  /** IPv4 range of its mesh networks */
+  cidr: string;
+  state: 'connected' | 'partial' | 'unreachable';
+  hosts: number;
+  /** On its mesh networks */
+  containers: number;
+  hostDetails: MeshHost[];
+  faults: MeshFault[];
+}
+export interface MeshConnection {
+  name: string;
+  /** IPv4 range of its mesh networks */
+  cidr: string;
+  state: 'connected' | 'partial' | 'unreachable';
+  hosts: number;
+  /** On its mesh networks */
+  containers: number;
+  hostDetails: MeshHost[];
+  faults: MeshFault[];
+  /** False if the clusters were connected before */
+  isNew: boolean;
+  unchecked: UncheckedHosts;
+}
+export interface MeshDisconnection {
+  name: string;
+  /** IPv4 range of its mesh networks */
+  cidr: string;
+  /** Name of this cluster */
+  self: string;
+  /** Whether the other cluster has removed this one too */
+  isMutual: boolean;
+  /** Tokens of this cluster with which it could connect again */
+  validTokens: number;
+}
+export interface MeshStatus {
+  self?: MeshMember;
+  healthy: boolean;
+  clusters: MeshCluster[];
+  unchecked: UncheckedHosts;
 }
 export interface JoinRequest {
   token: string;

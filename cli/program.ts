@@ -18,6 +18,7 @@ import { addInventory } from './commands/inventory.ts';
 import type { Io } from './io.ts';
 import { addKubernetes } from './commands/kubernetes.ts';
 import { addKvstore } from './commands/kvstore.ts';
+import { addMesh } from './commands/mesh.ts';
 import { addMonitor } from './commands/monitor.ts';
 import { addBugtool } from './commands/bugtool.ts';
 import { addMetrics } from './commands/metrics.ts';
@@ -82,6 +83,7 @@ export function createProgram(context: Context): Command {
   addCni(program, context);
   addKubernetes(program, context);
   addCluster(program, context);
+  addMesh(program, context);
   addBpf(program, context);
   addBugtool(program, context);
   addAgentCommands(program);

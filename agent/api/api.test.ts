@@ -6,6 +6,7 @@ import { createApi } from './api.ts';
 import { FIREWALL_CASES } from './firewall.test-support.ts';
 import { FLOATING_CASES } from './floating.test-support.ts';
 import { KUBERNETES_CASES } from './kubernetes.test-support.ts';
+import { MESH_CASES } from './mesh.test-support.ts';
 import { NETWORK_CASES } from './networks.test-support.ts';
 import { sampleState } from './sample.test-support.ts';
 import type { AgentState } from './state.ts';
@@ -55,6 +56,7 @@ const CASES: { method: Method; path: string; url?: string; body?: object; status
     ...FLOATING_CASES,
     ...NETWORK_CASES,
     ...KUBERNETES_CASES,
+    ...MESH_CASES,
     { method: 'get', path: '/v1/presets' },
     { method: 'get', path: '/v1/presets/{id}', url: '/v1/presets/npm' },
     { method: 'get', path: '/v1/secrets' },

@@ -13,6 +13,7 @@ import { firewallRoutes } from './firewall.ts';
 import { floatingRoutes } from './floating.ts';
 import { flowRoutes } from './flows.ts';
 import { kvstoreRoutes } from './kvstore.ts';
+import { meshRoutes } from './mesh.ts';
 import { streamFlows } from './monitor.ts';
 import { networkRoutes } from './networks.ts';
 import { presetRoutes } from './presets.ts';
@@ -352,6 +353,7 @@ export function createApi(state: AgentState, { log, audit }: { log: Log; audit?:
   endpointRoutes(app, state);
   clusterRoutes(app, state);
   encryptionRoutes(app, state);
+  meshRoutes(app, state.mesh);
   kvstoreRoutes(app, state);
   allowRoutes(app, state.allows);
   blockRoutes(app, state.blockLists);

@@ -5,8 +5,8 @@ import type { Entry, Store, WatchEvent } from '../../kvstore/index.ts';
 import { flag, queryOf, single } from './request.ts';
 import type { AgentState } from './state.ts';
 
-/** Private keys and join tokens of the cluster. They allow admitting hosts. */
-const SECRET = /^(cluster\/)?trust\//;
+/** Private keys and tokens of the cluster, and the secrets of a mesh. They allow admitting hosts and clusters. */
+const SECRET = /^(cluster\/)?(trust\/|mesh\/(peers\/|tokens\/|settings$))/;
 /** Maximum number of unsent bytes. A client that reads too slowly is disconnected. */
 const MAX_BACKLOG = 16 * 1024 * 1024;
 

@@ -8,6 +8,7 @@ import type { FlowSink } from '../../observe/index.ts';
 import { firewallSamples } from './firewall.test-support.ts';
 import { SAMPLE_FLOATING } from './floating.test-support.ts';
 import { SAMPLE_KUBERNETES } from './kubernetes.test-support.ts';
+import { SAMPLE_MESH } from './mesh.test-support.ts';
 import { SAMPLE_NETWORKS } from './networks.test-support.ts';
 import type { AgentState } from './state.ts';
 
@@ -225,6 +226,7 @@ const inspect: Omit<
   ],
   ...SAMPLE_NETWORKS,
   kubernetes: SAMPLE_KUBERNETES,
+  mesh: SAMPLE_MESH,
   ipam: () => [
     {
       id: 'default',

@@ -12,6 +12,7 @@ import type { CniCalls } from './cni.ts';
 import type { FirewallCalls } from './firewall.ts';
 import type { FloatingCalls } from './floating.ts';
 import type { KubernetesCalls } from './kubernetes.ts';
+import type { MeshCalls } from './mesh.ts';
 import type { NetworkCalls } from './networks.ts';
 import type { PresetCalls } from './presets.ts';
 import type { Awaitable } from './respond.ts';
@@ -48,6 +49,7 @@ export interface AgentState extends NetworkCalls, CniCalls {
   rollback: RollbackCalls;
   firewall: FirewallCalls;
   kubernetes: KubernetesCalls;
+  mesh: MeshCalls;
   /** Throws the same errors as `importPolicy`. */
   validatePolicy(files: PolicyFile[]): Awaitable<api.Validation>;
   /** Returns what an import would change. Throws the same errors as `importPolicy`. */

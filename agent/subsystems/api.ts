@@ -31,6 +31,7 @@ import { kubernetesServicesSubsystem } from './kubernetes-services.ts';
 import { kubernetesNodeSubsystem } from './kubernetes-node.ts';
 import { kubernetesFolder, kubernetesSubsystem } from './kubernetes.ts';
 import { learnedNamesSubsystem } from './learned-names.ts';
+import { meshCommandsSubsystem } from './mesh-commands.ts';
 import { metricsSubsystem } from './metrics.ts';
 import { monitorSubsystem } from './monitor.ts';
 import { networksSubsystem } from './networks.ts';
@@ -87,6 +88,7 @@ export const apiSubsystem = defineSubsystem({
     recordsSubsystem,
     rollbackSubsystem,
     firewallCommandsSubsystem,
+    meshCommandsSubsystem,
   ],
   open: (inputs) => {
     const { config, log, settings, checks, flowSource, metrics, allows, audit, rollback, firewall } = inputs;
@@ -105,6 +107,7 @@ export const apiSubsystem = defineSubsystem({
         blockLists: inputs.blockLists,
         rollback,
         firewall,
+        mesh: inputs.meshCalls,
       },
       { log: log.child('api'), audit },
     );

@@ -7,6 +7,7 @@ import type { Metric } from '../../observe/index.ts';
 import { lostEvents } from '../views/bpf.ts';
 import { containerNames } from '../views/container-names.ts';
 import { floatingMetrics } from '../views/floating.ts';
+import { meshMetrics } from '../views/mesh.ts';
 import { agentMetrics } from '../views/metrics.ts';
 import { statusOf } from '../views/status.ts';
 import { defineSubsystem, type InputsOf } from '../subsystem.ts';
@@ -19,6 +20,7 @@ import { hostFirewallSubsystem } from './host-firewall.ts';
 import { identitiesSubsystem } from './identities.ts';
 import { identityLabelsSubsystem } from './identity-labels.ts';
 import { learnedNamesSubsystem } from './learned-names.ts';
+import { meshSubsystem } from './mesh.ts';
 import { monitorSubsystem } from './monitor.ts';
 import { networksSubsystem } from './networks.ts';
 import { policySubsystem } from './policy.ts';
@@ -42,6 +44,7 @@ const NEEDS = [
   policySubsystem,
   identityLabelsSubsystem,
   spanSubsystem,
+  meshSubsystem,
   floatingSubsystem,
   endpointsSubsystem,
   monitorSubsystem,
@@ -62,6 +65,7 @@ export const metricsSubsystem = defineSubsystem({
     const read = async (): Promise<Metric[]> => [
       ...(await agentMetrics(inputs, checks)),
       ...floatingMetrics(inputs),
+      ...meshMetrics(inputs.mesh.current?.states() ?? []),
       ...events(),
       ...firewallMetrics(inputs.hostFirewall),
       gauge(

@@ -11,6 +11,7 @@ import { auditKubernetes } from '../audit/kubernetes.ts';
 import { auditFirewallMode } from '../audit/firewall-mode.ts';
 import { auditFloating } from '../audit/floating.ts';
 import { auditClusterCommands, auditMembers } from '../audit/membership.ts';
+import { auditMesh } from '../audit/mesh.ts';
 import { auditNetworks } from '../audit/networks.ts';
 import { auditPolicy } from '../audit/policy.ts';
 import { auditSecrets, auditSecretUses } from '../audit/secrets.ts';
@@ -23,6 +24,7 @@ import { clusterSubsystem } from './cluster.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { endpointsSubsystem } from './endpoints.ts';
 import { hostFirewallSubsystem } from './host-firewall.ts';
+import { meshSettingsSubsystem } from './mesh-settings.ts';
 import { monitorSubsystem } from './monitor.ts';
 import { networksSubsystem } from './networks.ts';
 import { policySubsystem } from './policy.ts';
@@ -35,6 +37,7 @@ const MEGABYTE = 1_000_000;
 const NEEDS = [
   authoritySubsystem,
   clusterSubsystem,
+  meshSettingsSubsystem,
   networksSubsystem,
   datapathSubsystem,
   policySubsystem,
@@ -70,6 +73,7 @@ export const recordsSubsystem = defineSubsystem({
           auditAuthority,
           auditFirewallMode,
           auditClusterCommands,
+          auditMesh,
           auditSecrets,
         ];
         topics.push(...all.map((topic) => topic(inputs, log)), auditAllows(inputs.allows, log));

@@ -99,6 +99,7 @@ type OfOtherViews =
   | 'floating'
   | 'installCni'
   | 'kubernetes'
+  | 'mesh'
   | 'createNetwork'
   | 'deleteNetwork'
   | 'deleteService'

@@ -5,7 +5,7 @@ import type { api, Checks, Supervisor } from '../../base/index.ts';
 /** Order of the lines of `weir status`. Other components follow. */
 const ORDER = `
   node kvstore health docker datapath maps uplink firewall host-firewall services floating ipam endpoints policy requests monitor
-  ca secrets presets history upstream-proxy metrics audit-log flow-file encryption`
+  ca secrets presets history upstream-proxy metrics audit-log flow-file encryption mesh`
   .trim()
   .split(/\s+/);
 const RANK = { ok: 0, warning: 1, failure: 2 } as const;

@@ -5,7 +5,7 @@ import { MAX_BYTES, parseLines, type Source } from './source.ts';
 
 const PATHS = [
   ...['version', 'status', 'config', 'endpoints', 'identities', 'networks', 'ipam', 'ips', 'names'],
-  ...['policy', 'services', 'nodes', 'health', 'cluster', 'metrics', 'secrets', 'presets'],
+  ...['policy', 'services', 'nodes', 'health', 'cluster', 'mesh', 'metrics', 'secrets', 'presets'],
   ...['policy', 'ct', 'ipcache', 'endpoint', 'lb', 'metrics'].map((map) => `bpf/${map}`),
 ];
 const FLOWS: api.FlowQuery = { last: 2000, scope: 'local' };
