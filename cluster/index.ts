@@ -42,6 +42,7 @@ export {
 export type { Admitted } from './managed/managed-cluster.ts';
 export { CLIENT_PORT, hasEtcd, PEER_PORT } from './managed/etcd-process.ts';
 export { addressIn, closedPorts, obstacleOf } from './managed/member-checks.ts';
+export { MESH_PREFIX as MESH_TOKEN_PREFIX } from './managed/token.ts';
 export { Turn } from './managed/turn.ts';
 export type { Membership, Place } from './managed/membership.ts';
 export { CERTIFICATE_FILES } from './managed/membership.ts';

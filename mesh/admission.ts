@@ -13,7 +13,7 @@ export interface HostQuery {
 }
 
 export interface HostAnswer {
-  /** The first range that is in use on the host. `used` is such as "the route 10.0.0.0/8". */
+  /** The first range that is in use on the host. `used` is such as "route 10.0.0.0/8". */
   overlap?: { cluster: string; range: string; used: string };
   /** Why it cannot use WireGuard. */
   noWireguard?: string;
@@ -81,7 +81,7 @@ function requireFit(answer: HostAnswer | undefined, host: string): void {
   const { overlap, noWireguard } = answer;
   if (overlap !== undefined) {
     const { range, cluster, used } = overlap;
-    throw overlapError(`the range ${range} of cluster ${cluster} overlaps ${used} on ${host}`, cluster);
+    throw overlapError(`on ${host}, the range ${range} of cluster ${cluster} overlaps ${used}`, cluster);
   }
   if (noWireguard !== undefined)
     throw new HostError('NO_WIREGUARD', `${host} cannot encrypt traffic to other clusters: ${noWireguard}`);

@@ -1,5 +1,6 @@
 /** This host's part in the mesh. */
 import { Listeners } from '../base/index.ts';
+import type { Joining } from './joining.ts';
 import type { MeshOptions } from './options.ts';
 import type { PeerState, PeerView } from './peer-view.ts';
 
@@ -12,6 +13,7 @@ export class Mesh {
     isStopped: () => false,
   };
   readonly options: MeshOptions;
+  joining: Pick<Joining, 'secretOf' | 'accept'> | undefined;
 
   constructor(options: MeshOptions) {
     this.options = options;
@@ -22,6 +24,14 @@ export class Mesh {
   serve(): void {}
 
   async close(): Promise<void> {}
+
+  addresses(): string[] {
+    return [this.options.address() ?? []].flat();
+  }
+
+  async farewell(_peer: string): Promise<boolean> {
+    return false;
+  }
 
   states(): PeerState[] {
     return [];

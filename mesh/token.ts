@@ -1,7 +1,7 @@
 /** The token with which another cluster connects to this one. It is accepted only on the mesh's TCP port. */
 import { createHash } from 'node:crypto';
 import { UserError } from '../base/index.ts';
-import type { MeshMember } from '../cluster/index.ts';
+import { MESH_TOKEN_PREFIX as PREFIX, type MeshMember } from '../cluster/index.ts';
 import { parseAddresses, parseMember } from './member.ts';
 
 /** What the cluster that has made a token stores under its id. */
@@ -17,7 +17,6 @@ export interface Token extends MeshMember, StoredToken {
   addresses: string[];
 }
 
-const PREFIX = 'weirmesh1-';
 const CHECK_LENGTH = 8;
 const FORM = new RegExp(`${PREFIX}([\\w-]+)\\.([0-9a-f]{${CHECK_LENGTH}})`);
 const JOIN_TOKEN = /weir1-[\w-]{20}/;

@@ -30,7 +30,7 @@ export async function checkHost(sources: MeshSources, { self, peer: member = sel
   for (const range of meshRanges(member)) {
     const hasAddress = address !== undefined && cidrContains(parseCidr(range), address);
     const used = sources.meshOverlap(range) ?? (hasAddress ? `the address ${address}` : undefined);
-    if (used !== undefined) return { overlap: { cluster: member.name, range, used } };
+    if (used !== undefined) return { overlap: { cluster: member.name, range, used: used.replace(/ of this host$/, '') } };
   }
   try {
     await sources.encryption?.check();

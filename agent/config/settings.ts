@@ -25,6 +25,7 @@ import {
   socketPath,
   type Reader,
 } from './value.ts';
+import { MESH } from './mesh.ts';
 import { nodeLabels } from './node-labels.ts';
 import { BLOCK } from './block.ts';
 import { uniqueLocalPrefix } from './unique-local.ts';
@@ -371,6 +372,7 @@ const OBSERVATION = {
 export const SETTINGS = {
   ...HOST,
   ...CLUSTER,
+  ...MESH,
   ...ROUTING,
   ...SYSTEM,
   ...POLICY,
@@ -385,6 +387,7 @@ export const SETTINGS = {
 export const TOPICS = {
   'Addresses and this host': HOST,
   Cluster: CLUSTER,
+  'Several clusters': MESH,
   Routing: ROUTING,
   'Files, Docker and BPF maps': SYSTEM,
   Policy: POLICY,

@@ -1,6 +1,6 @@
 /** The connections with other clusters. Their code is loaded as soon as this cluster has a name in a mesh. */
 import { join } from 'node:path';
-import { KeyedLock } from '../../base/index.ts';
+import { KeyedLock, Listeners } from '../../base/index.ts';
 import type { Subsystem, Task } from '../../base/index.ts';
 import type { Mesh, MeshOptions } from '../../mesh/index.ts';
 import { addressOfNode } from '../../span/index.ts';
@@ -21,6 +21,8 @@ export interface MeshAccess {
   current: Mesh | undefined;
   /** The same, but waits for the start if `meshSettings` has a name. */
   started(): Promise<Mesh | undefined>;
+  /** Called with the restored mesh, which serves when the listeners have resolved. */
+  readonly onStart: Listeners<[Mesh], Promise<void>>;
 }
 
 export const meshSubsystem = defineSubsystem({
@@ -38,8 +40,8 @@ export const meshSubsystem = defineSubsystem({
     const { config, datapath, meshSettings: settings, cluster, containers, hosts } = inputs;
     const folder = join(config.stateDir, MESH_FOLDER);
     if (settings === undefined || cluster === undefined || containers === undefined || hosts === undefined)
-      return { mesh: { current: undefined, started: async () => undefined } };
-    const address = (): string | undefined => addressOfNode({ config, datapath });
+      return { mesh: { current: undefined, started: async () => undefined, onStart: new Listeners() } };
+    const address = (): string | undefined => config.meshAddress ?? addressOfNode({ config, datapath });
     return openMesh({
       ...inputs,
       settings,
@@ -62,11 +64,12 @@ function openMesh(options: MeshOptions): Subsystem & { mesh: MeshAccess } {
     if (mesh.current !== undefined || settings.self === undefined || phase === 'closed') return mesh.current;
     const opened = new (await import('../../mesh/index.ts')).Mesh(options);
     await opened.restore();
+    await Promise.all(mesh.onStart.emit(opened));
     mesh.current = opened;
     if (phase === 'serving') opened.serve();
     return opened;
   };
-  const mesh: MeshAccess = { current: undefined, started: () => starts.run('', start) };
+  const mesh: MeshAccess = { current: undefined, started: () => starts.run('', start), onStart: new Listeners() };
   settings.onChange.add(() => task?.wake());
   return {
     mesh,

@@ -17,6 +17,8 @@ export interface Token {
 }
 
 const PREFIX = 'weir1-';
+/** Begins the tokens with which clusters connect. */
+export const MESH_PREFIX = 'weirmesh1-';
 
 export function encodeToken({ cluster, hosts, authority, secret }: Token): string {
   return PREFIX + Buffer.from(JSON.stringify([cluster, hosts, authority, secret])).toString('base64url');
@@ -27,6 +29,10 @@ export function decodeToken(text: string): Token {
   const invalid = new UserError('TOKEN_INVALID', 'this is not a join token', {
     hint: 'copy the whole line that `weir cluster token` prints',
   });
+  if (text.startsWith(MESH_PREFIX))
+    throw new UserError('TOKEN_INVALID', 'this is a token for `weir mesh connect`, not a join token', {
+      hint: 'to add this host to that cluster, run `weir cluster token` there',
+    });
   if (!text.startsWith(PREFIX)) throw invalid;
   try {
     const parts: unknown = JSON.parse(Buffer.from(text.slice(PREFIX.length), 'base64url').toString());

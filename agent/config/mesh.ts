@@ -1,0 +1,11 @@
+/** The settings of a mesh of clusters. */
+import { address, optional } from './value.ts';
+
+export const MESH = {
+  meshAddress: {
+    placeholder: '<ip>',
+    help: 'address at which other clusters reach this host, if it is behind NAT (default: its node address)',
+    fallback: '',
+    read: optional(address),
+  },
+};
