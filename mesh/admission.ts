@@ -41,9 +41,13 @@ export function requireDistinct(peer: MeshMember, self: MeshMember, peers: Regis
       hint: 'give one of them another name with `weir mesh init NAME --cidr RANGE`',
     });
   if (peers.some(({ name }) => name === peer.name))
-    throw new UserError('MESH_NAME', `cluster ${self.name} is connected with a cluster named ${peer.name} already`, {
-      hint: `run \`weir mesh disconnect ${peer.name}\` in cluster ${self.name}, or use another name`,
-    });
+    throw new UserError(
+      'MESH_NAME',
+      `cluster ${self.name} is connected with a cluster named ${peer.name} already`,
+      {
+        hint: `run \`weir mesh disconnect ${peer.name}\` in cluster ${self.name}, or use another name`,
+      },
+    );
   for (const other of [self, ...peers]) {
     const via = other === self ? '' : `, which is connected with ${self.name}`;
     for (const range of meshRanges(peer)) {
@@ -62,7 +66,9 @@ export function requireDistinct(peer: MeshMember, self: MeshMember, peers: Regis
 export async function checkHosts(hosts: OwnHosts, query: HostQuery): Promise<string[]> {
   const { questions, checkQuestion } = hosts;
   const { others } = questions;
-  const asked = Promise.allSettled(others.map((name) => questions.askIfKnown(name, checkQuestion, query, ANSWER_MS)));
+  const asked = Promise.allSettled(
+    others.map((name) => questions.askIfKnown(name, checkQuestion, query, ANSWER_MS)),
+  );
   requireFit(await hosts.check(query), `host ${hosts.node} of cluster ${query.self.name}`);
   const answers = await asked;
   return others.filter((name, at) => {

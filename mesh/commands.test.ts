@@ -56,7 +56,8 @@ test('of three callers at once, overlapping ones do not both connect, and the ot
 });
 
 test('indexes go round, skip those in use, and end when all are in use', () => {
-  const peers = (...indexes: number[]) => indexes.map((index) => ({ name: '', cidr: '', secret: '', addresses: [], index }));
+  const peers = (...indexes: number[]) =>
+    indexes.map((index) => ({ name: '', cidr: '', secret: '', addresses: [], index }));
   const self = (lastIndex: number) => ({ name: 'eu', cidr: EU, lastIndex });
   assert.equal(nextIndex({ self: self(5), peers: [] }), 6);
   assert.equal(nextIndex({ self: self(LAST_MESH_INDEX), peers: peers(1, 2) }), 3);
@@ -67,7 +68,10 @@ test('indexes go round, skip those in use, and end when all are in use', () => {
 test('equal names and overlapping ranges are refused', async (context) => {
   const eu = await startSite(context, 'eu', EU);
   await refuses(await startSite(context, 'EU', US), eu, { code: 'MESH_NAME', message: /both clusters/ });
-  await refuses(await startSite(context, 'us', '10.221.128.0/20'), eu, { code: 'MESH_OVERLAP', hint: /weir mesh init/ });
+  await refuses(await startSite(context, 'us', '10.221.128.0/20'), eu, {
+    code: 'MESH_OVERLAP',
+    hint: /weir mesh init/,
+  });
 });
 
 test('a peer is never replaced by another cluster with its name and range', async (context) => {
@@ -143,11 +147,17 @@ test('a caller with an invalid name, range or version gets a refusal', async (co
   const eu = await startSite(context, 'eu', EU);
   const { id: name, secret } = decodeToken(await eu.token());
   const valid = { version: 1, name: 'us', cidr: US };
-  for (const hello of [{ ...valid, name: 'a/b' }, { ...valid, cidr: '0.0.0.0/0' }, { ...valid, cidr: 1 }, []]) {
+  for (const hello of [
+    { ...valid, name: 'a/b' },
+    { ...valid, cidr: '0.0.0.0/0' },
+    { ...valid, cidr: 1 },
+    [],
+  ]) {
     const link = await dial({ address: '127.0.0.1', port: eu.port }, { kind: 'token', name }, secret);
     assert.ok(link instanceof Link);
     link.send(hello);
-    for await (const answer of link.messages(60_000)) assert.deepEqual(Object.keys(answer as object), ['refusal']);
+    for await (const answer of link.messages(60_000))
+      assert.deepEqual(Object.keys(answer as object), ['refusal']);
   }
   assert.deepEqual(await eu.store.list(MESH_KEYS.peers), []);
 });

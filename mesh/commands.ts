@@ -78,7 +78,10 @@ export class MeshCommands {
     const token = decodeToken(text);
     const mesh = await started();
     const connected = await registry.locked(LOCK_WAIT_MS, (registered) =>
-      connect(this.#options, token, { ...registered, self: { ...registered.self, ...requireSelf(registered) } }),
+      connect(this.#options, token, {
+        ...registered,
+        self: { ...registered.self, ...requireSelf(registered) },
+      }),
     );
     const stateOf = (): PeerState | undefined => mesh?.states().find(({ name }) => name === token.name);
     for (let waited = 0; waited < connectWaitMs && stateOf()?.state !== 'connected'; waited += POLL_MS)
@@ -109,8 +112,12 @@ export class MeshCommands {
       ...(await this.#options.meshNetworks()).map((network) => `\`weir network delete ${network}\``),
     ];
     if (steps.length === 0) return;
-    throw new UserError('MESH_IN_USE', `this cluster is ${name} with the range ${cidr}, and both are in use`, {
-      hint: `to change them, first run ${steps.join(', ')}`,
-    });
+    throw new UserError(
+      'MESH_IN_USE',
+      `this cluster is ${name} with the range ${cidr}, and both are in use`,
+      {
+        hint: `to change them, first run ${steps.join(', ')}`,
+      },
+    );
   }
 }

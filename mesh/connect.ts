@@ -2,7 +2,14 @@
 import { HostError, UserError } from '../base/index.ts';
 import { MESH_KEYS, type MeshMember, type MeshPeer } from '../cluster/index.ts';
 import { checkHosts, requireDistinct } from './admission.ts';
-import { fingerprintOf, type Hello, JOIN_MS, JOIN_VERSION, type JoiningOptions, REFUSALS } from './joining.ts';
+import {
+  fingerprintOf,
+  type Hello,
+  JOIN_MS,
+  JOIN_VERSION,
+  type JoiningOptions,
+  REFUSALS,
+} from './joining.ts';
 import { dial, type DialFailure, Link } from './link.ts';
 import { fieldsOf, isSameMember, parseAddresses } from './member.ts';
 import { nextIndex, type Registered } from './registry.ts';
@@ -63,17 +70,30 @@ function requireUnexpired({ name, expires }: Token): void {
 }
 
 /** Returns false if the token's cluster lacks the pair's secret: it has disconnected, or is another one with that name. */
-async function mayBeConnected(options: ConnectOptions, token: Token, hello: Hello, known: MeshPeer): Promise<boolean> {
+async function mayBeConnected(
+  options: ConnectOptions,
+  token: Token,
+  hello: Hello,
+  known: MeshPeer,
+): Promise<boolean> {
   try {
     const question = { ...hello, known: fingerprintOf(known.secret) };
-    return await exchange(await reach(options, token), question, async (answer) => fieldsOf(answer)['isKnown'] !== false);
+    return await exchange(
+      await reach(options, token),
+      question,
+      async (answer) => fieldsOf(answer)['isKnown'] !== false,
+    );
   } catch {
     return true; // the state of the connection shows the fault
   }
 }
 
 /** Sends `hello`, and calls `use` with the answer, which is undefined if the link breaks. Closes the link. */
-async function exchange<T>(link: Link, hello: Hello, use: (answer: unknown, link: Link) => Promise<T>): Promise<T> {
+async function exchange<T>(
+  link: Link,
+  hello: Hello,
+  use: (answer: unknown, link: Link) => Promise<T>,
+): Promise<T> {
   const deadline = setTimeout(() => link.close(), JOIN_MS);
   const messages = link.messages(JOIN_MS);
   try {
@@ -82,13 +102,16 @@ async function exchange<T>(link: Link, hello: Hello, use: (answer: unknown, link
   } finally {
     clearTimeout(deadline);
     link.end();
+    messages.next().catch(() => {}); // reading the end stops the timer of the messages
   }
 }
 
 /** Returns a link to the first host that accepts the token. */
 async function reach(options: ConnectOptions, token: Token): Promise<Link> {
   const { port } = options;
-  const attempts = token.addresses.map((address) => dial({ address, port }, { kind: 'token', name: token.id }, token.secret));
+  const attempts = token.addresses.map((address) =>
+    dial({ address, port }, { kind: 'token', name: token.id }, token.secret),
+  );
   const links = attempts.map(async (attempt) => {
     const result = await attempt;
     if (result instanceof Link) return result;
@@ -108,9 +131,13 @@ function unreached(options: ConnectOptions, { name, addresses }: Token, failures
       hint: 'run `weir mesh token` there for a new one',
     });
   const reasons = failures.map((failure, at) => `${addresses[at]} ${FAILURES[failure]}`).join(', ');
-  return new HostError('MESH_UNREACHABLE', `cannot reach cluster ${name} on TCP port ${options.port}: ${reasons}`, {
-    hint: 'open the port there, and set mesh-address on hosts behind NAT; or run `weir mesh token` here and connect there, since one direction is enough',
-  });
+  return new HostError(
+    'MESH_UNREACHABLE',
+    `cannot reach cluster ${name} on TCP port ${options.port}: ${reasons}`,
+    {
+      hint: 'open the port there, and set mesh-address on hosts behind NAT; or run `weir mesh token` here and connect there, since one direction is enough',
+    },
+  );
 }
 
 /** Throws the other cluster's refusal, if the answer is one. */
@@ -118,7 +145,12 @@ function peerOf(answer: unknown, token: Token, link: Link): Omit<MeshPeer, 'inde
   const { name, cidr } = token;
   const { refusal, secret, addresses, ...member } = fieldsOf(answer);
   if (refusal !== undefined) throw refusalError(name, refusal);
-  if (member['name'] !== name || member['cidr'] !== cidr || typeof secret !== 'string' || !SECRET.test(secret))
+  if (
+    member['name'] !== name ||
+    member['cidr'] !== cidr ||
+    typeof secret !== 'string' ||
+    !SECRET.test(secret)
+  )
     throw new HostError('MESH_REFUSED', `host ${link.address} of cluster ${name} has sent no valid answer`, {
       hint: 'see `weir status` and the log there, then try again',
     });

@@ -62,7 +62,11 @@ export function fingerprintOf(secret: string): string {
 function refusalOf(error: unknown): Refusal {
   if (error instanceof WeirError && REFUSALS.includes(error.code))
     return { code: error.code, message: error.message, hint: error.hint };
-  return { code: 'MESH_REFUSED', message: 'its agent has failed', hint: 'see `weir status` and the log there' };
+  return {
+    code: 'MESH_REFUSED',
+    message: 'its agent has failed',
+    hint: 'see `weir status` and the log there',
+  };
 }
 
 export class Joining {
@@ -95,6 +99,7 @@ export class Joining {
       this.#callers--;
       clearTimeout(deadline);
       link.end();
+      void next(); // reading the end stops the timer of the messages
     }
   }
 

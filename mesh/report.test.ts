@@ -21,7 +21,9 @@ test('a fault of another host makes the cluster partial, and names that host', a
   const fault = { host: 'us1', port: { number: 8475, protocol: 'UDP' }, message: 'blocked' } as const;
   const { healthy, clusters } = await reportWith(() => [{ ...WELL, state: 'unreachable', faults: [fault] }]);
   assert.deepEqual([healthy, clusters[0]?.state, clusters[0]?.hosts], [false, 'partial', 1]);
-  assert.deepEqual(clusters[0]?.faults, [{ from: 'two', host: 'us1', port: 8475, protocol: 'UDP', message: 'blocked' }]);
+  assert.deepEqual(clusters[0]?.faults, [
+    { from: 'two', host: 'us1', port: 8475, protocol: 'UDP', message: 'blocked' },
+  ]);
 });
 
 test('a host with an older weir is a fault', async () => {

@@ -17,7 +17,11 @@ export interface ReportSources {
 }
 
 /** Describes a peer as the host `node` sees it. `seen` is undefined until that host has tried to reach it. */
-export function clusterOf({ name, cidr }: MeshMember, seen: PeerState | undefined, node: string): api.MeshCluster {
+export function clusterOf(
+  { name, cidr }: MeshMember,
+  seen: PeerState | undefined,
+  node: string,
+): api.MeshCluster {
   const { state = 'unreachable', hosts = [], containers = 0 } = seen ?? {};
   const faults = seen?.faults ?? [{ message: `no connection with cluster ${name} yet` }];
   return {
@@ -48,14 +52,21 @@ function merged(own: api.MeshCluster, others: readonly api.MeshCluster[]): api.M
 export async function reportOf(sources: ReportSources): Promise<Omit<api.MeshStatus, 'self'>> {
   const { node, peers, questions, statesQuestion } = sources;
   const others = peers.length === 0 ? [] : questions.others;
-  const answers = await Promise.allSettled(others.map((name) => questions.askIfKnown(name, statesQuestion, {}, ANSWER_MS)));
+  const answers = await Promise.allSettled(
+    others.map((name) => questions.askIfKnown(name, statesQuestion, {}, ANSWER_MS)),
+  );
   const unchecked = others.filter((_, at) => answers[at]?.status === 'rejected');
   const clusters = peers.map((peer) => {
-    const among = (states: readonly PeerState[]): PeerState | undefined => states.find(({ name }) => name === peer.name);
+    const among = (states: readonly PeerState[]): PeerState | undefined =>
+      states.find(({ name }) => name === peer.name);
     const seen = others.flatMap((host, at) => {
       const answer = answers[at];
       if (answer?.status !== 'fulfilled') return [];
-      return clusterOf(peer, answer.value === undefined ? outdated(peer) : among(answer.value as PeerState[]), host);
+      return clusterOf(
+        peer,
+        answer.value === undefined ? outdated(peer) : among(answer.value as PeerState[]),
+        host,
+      );
     });
     return merged(clusterOf(peer, among(sources.states()), node), seen);
   });

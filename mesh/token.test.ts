@@ -28,6 +28,12 @@ test('a join token is refused with the command that it is for', () => {
 });
 
 test('a token with a right checksum and invalid fields is refused', () => {
-  for (const fields of [{ name: 'a b' }, { cidr: '0.0.0.0/0' }, { id: 'a b' }, { addresses: ['host'] }, { expires: 1e20 }])
+  for (const fields of [
+    { name: 'a b' },
+    { cidr: '0.0.0.0/0' },
+    { id: 'a b' },
+    { addresses: ['host'] },
+    { expires: 1e20 },
+  ])
     assert.throws(() => decodeToken(encodeToken({ ...TOKEN, ...fields })), { code: 'TOKEN_INVALID' });
 });

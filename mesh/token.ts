@@ -26,7 +26,9 @@ function checksumOf(body: string): string {
 }
 
 export function encodeToken({ name, cidr, id, secret, expires, addresses }: Token): string {
-  const body = Buffer.from(JSON.stringify([name, cidr, id, secret, expires, addresses])).toString('base64url');
+  const body = Buffer.from(JSON.stringify([name, cidr, id, secret, expires, addresses])).toString(
+    'base64url',
+  );
   return `${PREFIX}${body}.${checksumOf(body)}`;
 }
 
@@ -37,7 +39,8 @@ export function decodeToken(pasted: string): Token {
   const token = checksum === checksumOf(body) ? tokenOf(body) : undefined;
   if (token !== undefined) return token;
   const hint = 'copy the whole line that `weir mesh token` prints in the other cluster';
-  if (text.includes(PREFIX)) throw new UserError('TOKEN_INVALID', 'the token is incomplete or changed', { hint });
+  if (text.includes(PREFIX))
+    throw new UserError('TOKEN_INVALID', 'the token is incomplete or changed', { hint });
   const message = JOIN_TOKEN.test(text)
     ? 'this is a token for `weir cluster join`, not for a mesh'
     : 'this is not a token of a mesh';

@@ -11,7 +11,10 @@ const EVENTS: Partial<Record<string, string>> = {
   'DELETE /v1/mesh/peers/:id': 'mesh.disconnect',
 };
 
-export function auditMesh({ meshSettings }: { meshSettings: MeshSettings | undefined }, log: AuditLog): Topic {
+export function auditMesh(
+  { meshSettings }: { meshSettings: MeshSettings | undefined },
+  log: AuditLog,
+): Topic {
   if (meshSettings !== undefined) auditPeers(meshSettings, log);
   return (route, request) => {
     const event = EVENTS[route.replace(/\/peers\/[^/]+$/, '/peers/:id')];
@@ -19,7 +22,12 @@ export function auditMesh({ meshSettings }: { meshSettings: MeshSettings | undef
     return (source, result) => {
       if (result === undefined) return;
       const { name: cluster, cidr } = result as api.MeshMember;
-      log.write(source, { event, cluster, cidr, ...(request.query['rotate'] === 'true' && { rotate: true }) });
+      log.write(source, {
+        event,
+        cluster,
+        cidr,
+        ...(request.query['rotate'] === 'true' && { rotate: true }),
+      });
     };
   };
 }
@@ -29,7 +37,8 @@ function auditPeers(settings: MeshSettings, log: AuditLog): void {
   let before = settings.peers;
   const logMissing = (event: string, peers: MeshSettings['peers'], others: MeshSettings['peers']): void => {
     for (const { name, cidr, secret } of peers.values())
-      if (others.get(name)?.secret !== secret) log.write({ origin: 'cluster' }, { event, cluster: name, cidr });
+      if (others.get(name)?.secret !== secret)
+        log.write({ origin: 'cluster' }, { event, cluster: name, cidr });
   };
   settings.onChange.add(() => {
     logMissing('mesh.peer-removed', before, settings.peers);

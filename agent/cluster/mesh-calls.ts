@@ -25,12 +25,16 @@ export interface MeshSources extends AddressSources {
 }
 
 /** Checks the range that is new to this cluster, and WireGuard. */
-export async function checkHost(sources: MeshSources, { self, peer: member = self }: HostQuery): Promise<HostAnswer> {
+export async function checkHost(
+  sources: MeshSources,
+  { self, peer: member = self }: HostQuery,
+): Promise<HostAnswer> {
   const address = addressOfNode(sources);
   for (const range of meshRanges(member)) {
     const hasAddress = address !== undefined && cidrContains(parseCidr(range), address);
     const used = sources.meshOverlap(range) ?? (hasAddress ? `the address ${address}` : undefined);
-    if (used !== undefined) return { overlap: { cluster: member.name, range, used: used.replace(/ of this host$/, '') } };
+    if (used !== undefined)
+      return { overlap: { cluster: member.name, range, used: used.replace(/ of this host$/, '') } };
   }
   try {
     await sources.encryption?.check();
@@ -42,7 +46,9 @@ export async function checkHost(sources: MeshSources, { self, peer: member = sel
 
 /** The store also has those that this host has not created yet. */
 async function meshNetworks({ store }: Cluster, networks: Networks): Promise<string[]> {
-  const specs = (await store.list('networks/')).map(({ value }) => value as Partial<DockerNetworkSpec> | undefined);
+  const specs = (await store.list('networks/')).map(
+    ({ value }) => value as Partial<DockerNetworkSpec> | undefined,
+  );
   const shared = specs.flatMap((spec) => (spec?.Options?.['weir.span'] === 'mesh' ? (spec.Name ?? []) : []));
   const own = networks.list().flatMap(({ isMesh, name, id }) => (isMesh === true ? (name ?? id) : []));
   return [...new Set([...shared, ...own])];
@@ -57,7 +63,12 @@ export async function commandsOptions(sources: MeshSources): Promise<CommandsOpt
   return {
     settings,
     registry: new Registry(cluster.store, settings),
-    hosts: { node: cluster.node, questions, checkQuestion: CHECK_QUESTION, check: (query) => checkHost(sources, query) },
+    hosts: {
+      node: cluster.node,
+      questions,
+      checkQuestion: CHECK_QUESTION,
+      check: (query) => checkHost(sources, query),
+    },
     addresses: () => mesh.current?.addresses() ?? [],
     started: () => mesh.started(),
     meshNetworks: () => meshNetworks(cluster, networks),
@@ -68,7 +79,8 @@ export async function commandsOptions(sources: MeshSources): Promise<CommandsOpt
 }
 
 async function statusOf({ cluster, meshSettings, mesh, questions }: MeshSources): Promise<api.MeshStatus> {
-  if (cluster === undefined || meshSettings?.self === undefined) return { healthy: true, clusters: [], unchecked: [] };
+  if (cluster === undefined || meshSettings?.self === undefined)
+    return { healthy: true, clusters: [], unchecked: [] };
   const { name, cidr } = meshSettings.self;
   const { reportOf } = await import('../../mesh/index.ts');
   const report = await reportOf({

@@ -1,7 +1,13 @@
 /** The commands and the status of the mesh, and the reception of clusters that have a token. */
 import type { Task } from '../../base/index.ts';
 import type { HostQuery } from '../../mesh/index.ts';
-import { CHECK_QUESTION, checkHost, commandsOptions, meshCalls, STATES_QUESTION } from '../cluster/mesh-calls.ts';
+import {
+  CHECK_QUESTION,
+  checkHost,
+  commandsOptions,
+  meshCalls,
+  STATES_QUESTION,
+} from '../cluster/mesh-calls.ts';
 import { meshStatus } from '../views/mesh.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { clusterSubsystem } from './cluster.ts';

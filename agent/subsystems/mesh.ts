@@ -69,7 +69,11 @@ function openMesh(options: MeshOptions): Subsystem & { mesh: MeshAccess } {
     if (phase === 'serving') opened.serve();
     return opened;
   };
-  const mesh: MeshAccess = { current: undefined, started: () => starts.run('', start), onStart: new Listeners() };
+  const mesh: MeshAccess = {
+    current: undefined,
+    started: () => starts.run('', start),
+    onStart: new Listeners(),
+  };
   settings.onChange.add(() => task?.wake());
   return {
     mesh,

@@ -7,19 +7,28 @@ import { gauge, type Metric } from '../../observe/index.ts';
 const MAX_FAULTS = 3;
 
 /** Returns undefined without a mesh. */
-export function meshStatus(self: MeshMember | undefined, states: readonly PeerState[]): api.Component | undefined {
+export function meshStatus(
+  self: MeshMember | undefined,
+  states: readonly PeerState[],
+): api.Component | undefined {
   if (self === undefined) return undefined;
   const details = Object.fromEntries(
-    states.map(({ name, state, hosts, containers }) => [name, `${state}, ${hosts.length} hosts, ${containers} containers`]),
+    states.map(({ name, state, hosts, containers }) => [
+      name,
+      `${state}, ${hosts.length} hosts, ${containers} containers`,
+    ]),
   );
   const faults = states.flatMap(({ name, state, faults: own }) =>
-    own.length === 0 && state !== 'connected' ? `cluster ${name} is ${state}` : own.map(({ message }) => message),
+    own.length === 0 && state !== 'connected'
+      ? `cluster ${name} is ${state}`
+      : own.map(({ message }) => message),
   );
   if (faults.length === 0) {
     const peers = states.map(({ name }) => name).join(', ') || 'no other cluster; see `weir mesh token`';
     return { state: 'ok', message: `${self.name}, connected with ${peers}`, details };
   }
-  const more = faults.length > MAX_FAULTS ? [`${faults.length - MAX_FAULTS} more, see \`weir mesh status\``] : [];
+  const more =
+    faults.length > MAX_FAULTS ? [`${faults.length - MAX_FAULTS} more, see \`weir mesh status\``] : [];
   return { state: 'warning', message: [...faults.slice(0, MAX_FAULTS), ...more].join('; '), details };
 }
 
@@ -36,7 +45,11 @@ export function meshMetrics(states: readonly PeerState[]): Metric[] {
       'Whether all hosts of another cluster are reachable',
       ofClusters(({ state }) => Number(state === 'connected')),
     ),
-    gauge('weir_mesh_containers', 'Containers of another cluster on mesh networks', ofClusters(({ containers }) => containers)),
+    gauge(
+      'weir_mesh_containers',
+      'Containers of another cluster on mesh networks',
+      ofClusters(({ containers }) => containers),
+    ),
     gauge(
       'weir_mesh_host_reachable',
       'Whether a host of another cluster is reachable',
@@ -45,7 +58,9 @@ export function meshMetrics(states: readonly PeerState[]): Metric[] {
     gauge(
       'weir_mesh_host_latency_seconds',
       'Round trip to a host of another cluster',
-      hosts.flatMap(({ labels, latencyMs }) => (latencyMs === undefined ? [] : [[labels, latencyMs / 1000] as const])),
+      hosts.flatMap(({ labels, latencyMs }) =>
+        latencyMs === undefined ? [] : [[labels, latencyMs / 1000] as const],
+      ),
     ),
     gauge('weir_mesh_fault', 'A fault of the connection with another cluster', states.flatMap(faultSeries)),
   ];

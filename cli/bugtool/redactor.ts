@@ -13,7 +13,10 @@ const QUERY = /(\/[^\s?"]{0,2000}\?)[^\s"]+/g;
 const PATTERNS: [RegExp, string][] = [
   [/-----BEGIN [A-Z ]*PRIVATE KEY-----[^]*?(?:-----END [A-Z ]*-----|$)/g, HIDDEN],
   // tokens of weir, Swarm and well-known services, JSON web tokens, and hashes of passwords
-  [/\b(?:weir(?:mesh)?1-|SWMTKN-|gh[pousr]_|github_pat_|glpat-|xox[a-z]-|sk[-_]|AKIA|eyJ)[\w.-]{12,}/g, HIDDEN],
+  [
+    /\b(?:weir(?:mesh)?1-|SWMTKN-|gh[pousr]_|github_pat_|glpat-|xox[a-z]-|sk[-_]|AKIA|eyJ)[\w.-]{12,}/g,
+    HIDDEN,
+  ],
   [/\$(?:apr1|2[aby]|[156y]|argon2\w*)\$[^\s"]+/g, HIDDEN],
   // credentials in URLs, and in addresses of proxies without a scheme
   [/(upstream[-_]proxy\b['"]?[:=] *(?:['"]?\w+:\/\/)?).{1,500}@/gi, `$1${HIDDEN}@`],

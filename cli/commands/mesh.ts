@@ -17,14 +17,18 @@ function tokenText({ token }: api.MeshToken): string {
 
 function warnOfUnchecked(io: Io, hosts: readonly string[] = []): void {
   if (hosts.length > 0)
-    io.err(`Warning: these hosts of this cluster do not answer, and were not checked: ${printable(hosts.join(', '))}\n`);
+    io.err(
+      `Warning: these hosts of this cluster do not answer, and were not checked: ${printable(hosts.join(', '))}\n`,
+    );
 }
 
 /** One line for each fault, with the hosts of this cluster that have it. */
 function problemsText(faults: readonly api.MeshFault[]): string {
   const seen = new Map<string, string[]>();
   for (const { message, from } of faults) seen.set(message, [...(seen.get(message) ?? []), from]);
-  return [...seen].map(([message, hosts]) => `${printable(`Problem on ${hosts.join(', ')}: ${message}`)}\n`).join('');
+  return [...seen]
+    .map(([message, hosts]) => `${printable(`Problem on ${hosts.join(', ')}: ${message}`)}\n`)
+    .join('');
 }
 
 function connectionText({ name, cidr, state, hosts, containers, isNew, faults }: api.MeshConnection): string {
@@ -47,7 +51,13 @@ function statusText({ self, clusters }: api.MeshStatus): string {
   const start = `This cluster is ${self.name}, with the range ${self.cidr}`;
   if (clusters.length === 0)
     return `${start}. It is connected with no other: run \`weir mesh token\` here, and the command that it prints there.\n`;
-  const rows = clusters.map(({ name, cidr, state, hosts, containers }) => [name, cidr, state, hosts, containers]);
+  const rows = clusters.map(({ name, cidr, state, hosts, containers }) => [
+    name,
+    cidr,
+    state,
+    hosts,
+    containers,
+  ]);
   const problems = problemsText(clusters.flatMap(({ faults }) => faults));
   return `${start}\n\n${table(['CLUSTER', 'RANGE', 'STATE', 'HOSTS', 'CONTAINERS'], rows)}${problems && `\n${problems}`}`;
 }
@@ -108,7 +118,9 @@ function addDisconnect(group: Command, context: Context): void {
     .argument('<name>', 'name of the other cluster')
     .action(async (name: string, options: OutputOptions, command: Command) => {
       const path = `${PATH}/peers/${encodeURIComponent(name)}`;
-      const ended = await context.client(command).call<api.MeshDisconnection>(path, { method: 'DELETE', outcomeHint });
+      const ended = await context
+        .client(command)
+        .call<api.MeshDisconnection>(path, { method: 'DELETE', outcomeHint });
       await show(context.io, options, ended, disconnectionText);
     });
 }
