@@ -49,6 +49,8 @@ export class Enforcement {
   readonly onIdentity = new Listeners<[labels: readonly string[]]>();
   /** Called if the policy map has no space for an identity or for `commit`. A listener returns whether it has made some. */
   readonly onFull = new Listeners<[added: Peer | undefined], boolean>();
+  /** Called after an identity of another cluster has had to give way. `addPeer` accepts it again when there is space. */
+  readonly onMeshDisplaced = new Listeners<[identity: number]>();
   readonly #options: EnforcementOptions;
   readonly #subjects: Subjects;
   /** The `onDisplaced` of each identity of other hosts. */
@@ -64,7 +66,10 @@ export class Enforcement {
 
   constructor(options: EnforcementOptions) {
     this.#options = options;
-    this.#subjects = new Subjects(options.policyMap, options.context);
+    this.#subjects = new Subjects(options.policyMap, options.context, (identity) => {
+      this.#displace(identity);
+      this.onMeshDisplaced.emit(identity);
+    });
     this.#compiled = compile([], options.context.cluster?.());
     this.#ranges = options.cidrs.list();
     this.#named = new NamedAddresses(options.ipcache, options.cidrs);
@@ -184,10 +189,7 @@ export class Enforcement {
   addIdentity(identity: number, labels: readonly string[]): void {
     if (this.#subjects.has(identity)) return;
     const added: Peer = { id: identity, labels };
-    if (this.#subjects.isAmbiguous(added)) {
-      this.#onDisplaced.get(identity)?.();
-      this.removePeer(identity);
-    }
+    if (this.#subjects.isAmbiguous(added)) this.#displace(identity);
     this.onIdentity.emit(labels);
     if (this.#isRestoring) return this.#subjects.add(added);
     this.#changeWithSpace(added, () => {
@@ -206,7 +208,8 @@ export class Enforcement {
   /**
    * Adds an identity of other hosts, as a peer of all identities of this host. In force when this returns. Idempotent.
    * Throws UserError POLICY_TOO_LARGE without adding it, and an error if containers with other labels have the number. If a
-   * container of this host gets it later with other labels, `onDisplaced` has to disconnect those of other hosts.
+   * container of this host gets it later with other labels, `onDisplaced` has to disconnect those of other hosts. It is also
+   * called if this cluster needs the space of another one's identity.
    */
   addPeer(identity: number, labels: readonly string[], onDisplaced = (): void => {}): void {
     const added: Peer = { id: identity, labels };
@@ -222,7 +225,8 @@ export class Enforcement {
     this.#changeWithSpace(added, () => {
       try {
         add();
-        this.#subjects.addPeers(this.#compiled, [added]);
+        if (isMeshIdentity(identity)) this.#subjects.addMeshPeer(this.#compiled, added);
+        else this.#subjects.addPeers(this.#compiled, [added]);
       } catch (error) {
         this.removePeer(identity);
         throw error;
@@ -303,6 +307,11 @@ export class Enforcement {
       if (!(error instanceof PolicyTooLargeError) || !this.onFull.emit(added).includes(true)) throw error;
       this.#changeWithSpace(added, run);
     }
+  }
+
+  #displace(identity: number): void {
+    this.#onDisplaced.get(identity)?.();
+    this.removePeer(identity);
   }
 
   #compile(imported: readonly Rule[]): CompiledPolicy {

@@ -20,6 +20,7 @@ import {
 import type { Maps, PolicyEntry as MapEntry } from '../../bpf/index.ts';
 import { byPeer, CONNECTIONS, type PolicyEntry, type RequestEntry } from '../../policy/index.ts';
 import { HOST_FLAGS } from './host-subject.ts';
+import { meshSizeOf, type PeerTable } from './mesh-room.ts';
 import { GENERATIONS, keyOf } from './policy-key.ts';
 import type { NextPolicy } from './renumber.ts';
 import { RequestMap } from './request-map.ts';
@@ -89,13 +90,14 @@ function* entriesOf(bySubject: ReadonlyMap<number, ByPeer>): Generator<Owned, un
     for (const entries of peers.values()) for (const entry of entries) yield [subject, entry];
 }
 
-export class PolicyMap {
+export class PolicyMap implements PeerTable {
   readonly requests: RequestMap;
   readonly #maps: PolicyMaps;
   readonly #supervisor: Supervisor;
   /** Entries of the generation in force. */
   #bySubject = new Map<number, ByPeer>();
   #size = 0;
+  #meshSize = 0;
   #generation: number;
   /** Entries of the previous generation that are not deleted yet. */
   #retired: { generation: number; entries: Iterator<Owned, undefined> } | undefined;
@@ -118,6 +120,14 @@ export class PolicyMap {
   /** Number of entries in force. */
   get size(): number {
     return this.#size;
+  }
+
+  get meshSize(): number {
+    return this.#meshSize;
+  }
+
+  *entries(): Generator<PolicyEntry> {
+    for (const [, entry] of entriesOf(this.#bySubject)) yield entry;
   }
 
   /** Maximum number of entries of a policy. */
@@ -160,6 +170,7 @@ export class PolicyMap {
     this.#isInherited = false;
     this.#bySubject = bySubject;
     this.#size = entries.length;
+    this.#meshSize = meshSizeOf(this.entries());
   }
 
   /** Adds entries of a subject for new peers. Entries for peers that it already has are ignored. */
@@ -172,6 +183,7 @@ export class PolicyMap {
     for (const [peer, group] of byPeer(fresh)) present.set(peer, group);
     this.#bySubject.set(subject, present);
     this.#size += fresh.length;
+    this.#meshSize += meshSizeOf(fresh);
   }
 
   /** Deletes all entries that have one of the identities as subject, or one of `peers` as peer. */
@@ -191,6 +203,7 @@ export class PolicyMap {
       }
     }
     this.#size -= removed.length;
+    this.#meshSize -= meshSizeOf(removed.map(([, entry]) => entry));
     this.#maps.policy.map.deleteBatch(encodeKeys(this.#generation, removed), removed.length);
     this.requests.remove(this.#generation, identities, peers);
   }

@@ -5,6 +5,7 @@
 import { Listeners, UserError } from '../../base/index.ts';
 import type { Maps, PolicyKey } from '../../bpf/index.ts';
 import { filterText, type RequestEntry, type RequestFilter, TCP } from '../../policy/index.ts';
+import { meshSizeOf, type PeerTable } from './mesh-room.ts';
 import { entryOf, GENERATIONS, keyOf } from './policy-key.ts';
 import { type NextPolicy, type Numbering, renumber } from './renumber.ts';
 import { allEntries, entriesOf, insert, type RequestTable, type SetEntry } from './request-table.ts';
@@ -30,7 +31,7 @@ export interface RequestSets {
 
 type Owned = readonly [subject: number, entry: SetEntry];
 
-export class RequestMap implements RequestSets {
+export class RequestMap implements RequestSets, PeerTable {
   readonly onChanged = new Listeners();
   readonly #maps: Pick<Maps, 'request' | 'released'>;
   readonly #numbers = new SetNumbers();
@@ -56,6 +57,26 @@ export class RequestMap implements RequestSets {
 
   get released(): ReadonlySet<number> {
     return this.#released;
+  }
+
+  get capacity(): number {
+    return Math.floor(this.#maps.request.map.maxEntries / GENERATIONS);
+  }
+
+  get size(): number {
+    return this.#size;
+  }
+
+  get meshSize(): number {
+    return meshSizeOf(this.entries());
+  }
+
+  entries(): SetEntry[] {
+    return allEntries(this.#table).map(([, entry]) => entry);
+  }
+
+  hasPeer(subject: number, peer: number): boolean {
+    return this.#table.get(subject)?.has(peer) === true;
   }
 
   pairs(): SetPair[] {
@@ -106,7 +127,7 @@ export class RequestMap implements RequestSets {
 
   /** Writes the entries of a subject for new peers, then calls `allow`. If either fails, nothing has changed. */
   add(generation: number, subject: number, requests: readonly RequestEntry[], allow: () => void): void {
-    const fresh = requests.filter(({ peer }) => this.#table.get(subject)?.has(peer) !== true);
+    const fresh = requests.filter(({ peer }) => !this.hasPeer(subject, peer));
     if (fresh.length === 0) return allow();
     this.requireSpace(this.#size + fresh.length);
     const sets = new Map(this.#sets);
@@ -147,7 +168,7 @@ export class RequestMap implements RequestSets {
 
   /** Throws UserError POLICY_TOO_LARGE if the map has no space for so many entries. */
   requireSpace(size: number): void {
-    const capacity = Math.floor(this.#maps.request.map.maxEntries / GENERATIONS);
+    const { capacity } = this;
     if (size <= capacity) return;
     throw new UserError(
       'POLICY_TOO_LARGE',

@@ -12,6 +12,7 @@ import {
 import type { CompiledPolicy, Peer, PolicyContext, PolicyEntry, Resolution } from '../../policy/index.ts';
 import { hostFlagsOf, type HostSubject } from './host-subject.ts';
 import type { PolicyMap } from './map.ts';
+import { displacedBy, meshSizeOf, type PeerTable, requireMeshRoom } from './mesh-room.ts';
 import type { NextPolicy } from './renumber.ts';
 
 const SHARED = { sharesFilters: true };
@@ -20,6 +21,8 @@ export interface Enforced {
   ingress: boolean;
   egress: boolean;
 }
+
+type Entries = Pick<Resolution, 'entries' | 'requests'>;
 
 export class Subjects {
   /** All identities of containers, also of other hosts. It is updated with each change, because there may be thousands. */
@@ -35,7 +38,11 @@ export class Subjects {
   readonly #enforced = new Map<number, Enforced>();
   readonly #restricted = new Set<number>();
 
-  constructor(policyMap: PolicyMap, context: PolicyContext) {
+  readonly #displace: (identity: number) => void;
+
+  /** `displace` has to disconnect and remove an identity of another cluster, whose space this one needs. */
+  constructor(policyMap: PolicyMap, context: PolicyContext, displace: (identity: number) => void) {
+    this.#displace = displace;
     this.#policyMap = policyMap;
     this.#context = context;
   }
@@ -92,17 +99,17 @@ export class Subjects {
     if (!this.#local.has(identity)) this.#forget(identity);
   }
 
-  /** Throws UserError POLICY_TOO_LARGE if the maps have no space for a policy. */
+  /** Throws UserError POLICY_TOO_LARGE if the maps have no space for a policy, even without other clusters. */
   check(policy: CompiledPolicy, peers: PeerIndex): void {
     const resolutions = this.list().map(resolver(policy, peers, this.#snapshot(), SHARED));
     this.#policyMap.requireSpace(
       resolutions.reduce(
-        (sum, { entries }) => sum + entries.length,
+        (sum, { entries }) => sum + entries.length - meshSizeOf(entries),
         this.#hostEntries(policy, peers)?.length ?? 0,
       ),
     );
     this.#policyMap.requests.requireSpace(
-      resolutions.reduce((sum, { requests }) => sum + requests.length, 0),
+      resolutions.reduce((sum, { requests }) => sum + requests.length - meshSizeOf(requests), 0),
     );
   }
 
@@ -113,14 +120,15 @@ export class Subjects {
     formerPeers: NonNullable<NextPolicy['formerPeers']>,
   ): void {
     const resolveOne = resolver(policy, peers, this.#snapshot(), SHARED);
-    const subjects = new Map(this.list().map((subject) => [subject.id, resolveOne(subject)]));
+    const planned = new Map(this.list().map((subject) => [subject.id, resolveOne(subject)]));
+    const ofHost = this.#hostEntries(policy, peers);
+    const subjects = this.#withRoom(planned, ofHost ?? [], { areAdded: false });
     const outside = new Set([...peers.cidrIds.values(), ...peers.named.map(({ id }) => id)]);
     const hasPeer = (peer: number): boolean => {
       if (isCidrIdentity(peer)) return outside.has(peer);
       return peer === PEER_NETWORK || !isEndpointIdentity(peer) || this.endpoints.get(peer) !== undefined;
     };
     const desired = new Map([...subjects].map(([id, { entries }]) => [id, entries]));
-    const ofHost = this.#hostEntries(policy, peers);
     if (ofHost !== undefined) desired.set(RESERVED.host, ofHost);
     this.#policyMap.replace(
       desired,
@@ -132,14 +140,76 @@ export class Subjects {
 
   /** Adds the entries of subjects for new peers. Default: of all subjects and the host. */
   addPeers(policy: CompiledPolicy, peers: readonly Peer[] | PeerIndex, subjects?: readonly Peer[]): void {
+    const hasHost = subjects === undefined && this.#policyMap.hasSubject(RESERVED.host);
+    const ofHost = (hasHost ? (this.#hostEntries(policy, peers) ?? []) : []).filter(
+      ({ peer }) => !this.#policyMap.hasPeer(RESERVED.host, peer),
+    );
+    this.#add(this.#withRoom(this.#missing(policy, peers, subjects), ofHost, { areAdded: true }));
+    if (hasHost) this.#policyMap.add(RESERVED.host, ofHost);
+  }
+
+  /** Adds the entries for an identity of another cluster. Throws UserError POLICY_TOO_LARGE beyond their share. */
+  addMeshPeer(policy: CompiledPolicy, peer: Peer): void {
+    const missing = this.#missing(policy, [peer]);
+    const { entries, requests } = joined(missing);
+    requireMeshRoom('policy map', this.#policyMap, entries);
+    requireMeshRoom('request map', this.#policyMap.requests, requests);
+    this.#add(missing);
+  }
+
+  /** Returns the entries that the maps do not have yet. */
+  #missing(
+    policy: CompiledPolicy,
+    peers: readonly Peer[] | PeerIndex,
+    subjects: readonly Peer[] = this.list(),
+  ): Map<number, Resolution> {
     const resolveOne = resolver(policy, peers, this.#snapshot(), SHARED);
-    for (const subject of subjects ?? this.list()) {
+    const missingOf = (subject: Peer): Resolution => {
       const resolution = resolveOne(subject);
-      this.#policyMap.add(subject.id, resolution.entries, resolution.requests);
-      this.#note(subject.id, resolution);
+      return {
+        ...resolution,
+        entries: resolution.entries.filter(({ peer }) => !this.#policyMap.hasPeer(subject.id, peer)),
+        requests: resolution.requests.filter(
+          ({ peer }) => !this.#policyMap.requests.hasPeer(subject.id, peer),
+        ),
+      };
+    };
+    return new Map(subjects.map((subject) => [subject.id, missingOf(subject)]));
+  }
+
+  #add(resolutions: ReadonlyMap<number, Resolution>): void {
+    for (const [subject, resolution] of resolutions) {
+      this.#policyMap.add(subject, resolution.entries, resolution.requests);
+      this.#note(subject, resolution);
     }
-    if (subjects === undefined && this.#policyMap.hasSubject(RESERVED.host))
-      this.#policyMap.add(RESERVED.host, this.#hostEntries(policy, peers) ?? []);
+  }
+
+  /** Displaces identities of other clusters if the entries fit only without them, and returns the remaining entries. */
+  #withRoom(
+    planned: Map<number, Resolution>,
+    ofHost: readonly PolicyEntry[],
+    { areAdded }: { areAdded: boolean },
+  ): Map<number, Resolution> {
+    const { ofMesh } = this.endpoints;
+    if (ofMesh.size === 0) return planned;
+    const displacedIn = (table: PeerTable, next: readonly { peer: number }[]): number[] => {
+      if (next.length + (areAdded ? table.size : 0) <= table.capacity) return [];
+      return displacedBy([...(areAdded ? table.entries() : []), ...next], table.capacity, ofMesh);
+    };
+    const { entries, requests } = joined(planned);
+    const displaced = new Set([
+      ...displacedIn(this.#policyMap, [...entries, ...ofHost]),
+      ...displacedIn(this.#policyMap.requests, requests),
+    ]);
+    if (displaced.size === 0) return planned;
+    for (const identity of displaced) this.#displace(identity);
+    const isKept = ({ peer }: { peer: number }): boolean => !displaced.has(peer);
+    const kept = (each: Resolution): Resolution => ({
+      ...each,
+      entries: each.entries.filter(isKept),
+      requests: each.requests.filter(isKept),
+    });
+    return new Map([...planned].map(([subject, resolution]) => [subject, kept(resolution)]));
   }
 
   /** Runs a change, then tells the listeners of the request sets about it, also if it fails halfway. */
@@ -183,4 +253,12 @@ export class Subjects {
     };
     return { ...context, groupOf };
   }
+}
+
+function joined(bySubject: ReadonlyMap<number, Entries>): Entries {
+  const all = [...bySubject.values()];
+  return {
+    entries: all.flatMap(({ entries }) => entries),
+    requests: all.flatMap(({ requests }) => requests),
+  };
 }
