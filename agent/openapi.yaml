@@ -1797,6 +1797,7 @@ components:
             [
               selects-nothing,
               unknown-network,
+              unknown-cluster,
               unknown-label,
               no-name-resolution,
               container-addresses,
@@ -1976,6 +1977,8 @@ components:
       properties:
         containerName: { type: string }
         node: { type: string, description: 'In a cluster, its host, which gave the verdict of this side' }
+        cluster:
+          { type: string, description: 'Only for a container of another cluster, whose host was not asked' }
     TraceRequestRule:
       type: object
       description: A clause of the rules on requests. A request passes a side if a clause of each layer matches.
@@ -2020,6 +2023,14 @@ components:
             description: 'The verdict in each network, if the destination is on several',
           }
         firewall: { $ref: '#/components/schemas/TraceFirewall' }
+        otherCluster:
+          type: object
+          description: Set if one end is in another cluster. That decides on its side too; the path is encrypted.
+          additionalProperties: false
+          required: [name, direction]
+          properties:
+            name: { type: string }
+            direction: { type: string, enum: [ingress, egress] }
         source: { $ref: '#/components/schemas/TraceEnd' }
         destination: { $ref: '#/components/schemas/TraceEnd' }
         pairs:

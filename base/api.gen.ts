@@ -448,6 +448,7 @@ export interface RuleWarning {
   kind:
     | 'selects-nothing'
     | 'unknown-network'
+    | 'unknown-cluster'
     | 'unknown-label'
     | 'no-name-resolution'
     | 'container-addresses'
@@ -654,6 +655,8 @@ export interface TraceEnd {
   containerName: string;
   /** In a cluster, its host, which gave the verdict of this side */
   node?: string;
+  /** Only for a container of another cluster, whose host was not asked */
+  cluster?: string;
 }
 /** A clause of the rules on requests. A request passes a side if a clause of each layer matches. */
 export interface TraceRequestRule {
@@ -684,6 +687,11 @@ export interface TraceResult {
   /** The verdict in each network, if the destination is on several */
   networks?: NetworkVerdict[];
   firewall?: TraceFirewall;
+  /** Set if one end is in another cluster. That decides on its side too; the path is encrypted. */
+  otherCluster?: {
+    name: string;
+    direction: 'ingress' | 'egress';
+  };
   source?: TraceEnd;
   destination?: TraceEnd;
   /** Number of different pairs of containers that fit, if several do. The result is the strictest. */

@@ -11,6 +11,7 @@ export { Prober, type ProbeTransport } from './health/prober.ts';
 export { Rotation } from './health/rotation.ts';
 export { type PortState, probePort } from './managed/ports.ts';
 export {
+  clusterNames,
   MESH_KEYS,
   MESH_PORTS,
   type MeshMember,

@@ -34,6 +34,11 @@ export function meshRanges({ name, cidr }: MeshMember): [ipv4: string, ipv6: str
   return [cidr, parseCidr(`fd${hex.slice(0, 2)}:${hex.slice(2, 6)}:${hex.slice(6, 10)}::/48`).text];
 }
 
+/** Returns the name of this cluster, then those of the connected ones. */
+export function clusterNames(settings: Pick<MeshSettings, 'self' | 'peers'> | undefined): string[] {
+  return settings?.self === undefined ? [] : [settings.self.name, ...settings.peers.keys()];
+}
+
 export class MeshSettings {
   /** Called after `self`, `peers` or a token has changed. A listener must not throw. */
   readonly onChange = new Listeners();

@@ -1,5 +1,6 @@
 /** Explains a denial that the spelling of a label has probably caused, or that no label can change. */
 import { type api, DROP_HOST_POLICY_DENIED, HOST_DROP_REASONS } from '../base/index.ts';
+import { clusterOf } from '../identity/index.ts';
 import { denialHint } from '../policy/index.ts';
 
 const HOST_HINT = '`weir firewall status` shows to whom the host firewall opens each port';
@@ -17,6 +18,7 @@ export function hintOf(flow: api.Flow): string | undefined {
     port: dnsName === undefined ? destination.port : undefined,
     request: request?.kind === 'http' ? request : undefined,
     labels: source.labels,
+    peer: [source, destination].find(({ labels }) => clusterOf(labels) !== undefined)?.labels,
   });
 }
 

@@ -48,7 +48,7 @@ export {
   type Peer,
   type PolicyContext,
   type PolicyMode,
-  isOnAny,
+  hasPolicy,
   isOtherMachine,
   isOutside,
   meshNetworksOf,
@@ -110,6 +110,7 @@ export {
 } from './requests/server-name.ts';
 export { exampleOf, hostPattern, selectsName } from './resolve/dns-name.ts';
 export { bindingProblem, secretProblem, type SecretUse } from './secret-use.ts';
+export { type ProjectClash, projectClash } from './declared/project-clash.ts';
 export { checkOtherKeys } from './declared/label-keys.ts';
 export { denialHint } from './declared/denial-hint.ts';
 export { mistakesIn, type RuleMistake, ruleMistake } from './declared/rule-mistake.ts';

@@ -13,6 +13,13 @@ export { HOST_TRACE_QUESTION, tracePolicy, traceToHost } from './firewall/trace-
 export { type HostQuery, traceHere } from './host/trace-here.ts';
 export { previewOf } from './preview/preview.ts';
 export { reportInSteps } from './preview/report.ts';
-export type { EdgeSources, ParsedTrace, PreviewSources, ReportSources, TraceSources } from './sources.ts';
+export type {
+  EdgeSources,
+  MeshTraceSources,
+  ParsedTrace,
+  PreviewSources,
+  ReportSources,
+  TraceSources,
+} from './sources.ts';
 export type { TracePort, TraceResult } from './verdict/query.ts';
 export { trace } from './verdict/trace.ts';

@@ -70,6 +70,7 @@ function sourcesWith(connections: Connection[]): PreviewSources {
         context: { mode: 'default', groupOf: (name: string) => groups[name] ?? 0 },
       },
     },
+    meshSettings: undefined,
     hostFirewall: {
       host: HOST,
       policyOf: (rules: readonly Rule[]) => hostPolicyOf(rules, HOST),

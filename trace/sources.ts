@@ -1,6 +1,7 @@
 /** What this folder reads of a running agent. */
 import type { api } from '../base/index.ts';
 import type { BlockLists } from '../block/index.ts';
+import type { MeshSettings } from '../cluster/index.ts';
 import type { Datapath } from '../datapath/index.ts';
 import type { Endpoints, Networks } from '../endpoint/index.ts';
 import type { HostConnection, HostFirewall } from '../firewall/index.ts';
@@ -27,10 +28,11 @@ export interface ReportSources {
   identities: Pick<IdentityAllocator, 'list'>;
   networks: Pick<Networks, 'list'>;
   secrets: { get: SecretLookup };
+  meshSettings: Pick<MeshSettings, 'self' | 'peers'> | undefined;
 }
 
 export interface SnapshotSources {
-  datapath: Pick<Datapath, 'endpoints' | 'ipcache' | 'services'>;
+  datapath: Pick<Datapath, 'endpoints' | 'ipcache' | 'overlay' | 'services'>;
   endpoints: Pick<Endpoints, 'list'>;
   labelsOf: (identity: number) => string[];
 }
@@ -51,11 +53,28 @@ export interface EdgeSources {
   hosts: Pick<ClusterHosts, 'peers'> | undefined;
 }
 
+/** A container of another cluster. */
+export interface MeshContainer {
+  cluster: string;
+  node: string;
+  name: string;
+  aliases?: readonly string[];
+  labels: readonly string[];
+}
+
 export interface TraceSources extends EndpointSources, EdgeSources {
   config: EndpointSources['config'] & AddressSources['config'];
   datapath: Pick<
     Datapath,
-    'audit' | 'balancer' | 'endpoints' | 'enforcement' | 'ipcache' | 'object' | 'services' | 'uplinks'
+    | 'audit'
+    | 'balancer'
+    | 'endpoints'
+    | 'enforcement'
+    | 'ipcache'
+    | 'object'
+    | 'overlay'
+    | 'services'
+    | 'uplinks'
   >;
   learnedNames: Pick<LearnedNames, 'list' | 'refused'>;
   secrets: { get: SecretLookup };
@@ -63,4 +82,10 @@ export interface TraceSources extends EndpointSources, EdgeSources {
   services: Pick<ServiceRegistry, 'list'>;
   /** Undefined on a single host. */
   containers: Pick<ClusterContainers, 'others' | 'servicesElsewhere'> | undefined;
+}
+
+export interface MeshTraceSources extends TraceSources {
+  meshSettings: ReportSources['meshSettings'];
+  /** `containers` are by address. */
+  mesh: { current: { view: { containers: ReadonlyMap<string, MeshContainer> } } | undefined };
 }

@@ -1,4 +1,5 @@
 import type { api } from '../../base/index.ts';
+import type { MeshSettings } from '../../cluster/index.ts';
 import type { Datapath } from '../../datapath/index.ts';
 import type { DockerFiles } from '../../driver/index.ts';
 import type { Endpoints, Networks, PolicyLabels } from '../../endpoint/index.ts';
@@ -8,6 +9,7 @@ import type { PolicyRepository } from './repository.ts';
 import type { Rollback } from './rollback.ts';
 import { allowedProxies } from './allowed-proxies.ts';
 import { excludedLabels } from './excluded-labels.ts';
+import { ambiguousClusters } from './project-clashes.ts';
 
 interface Sources {
   config: AgentConfig;
@@ -19,6 +21,7 @@ interface Sources {
   learnedNames: LearnedNames;
   endpoints: Endpoints;
   files: DockerFiles;
+  meshSettings: MeshSettings | undefined;
 }
 
 export function policyStatus(parts: Sources): api.Component {
@@ -32,6 +35,7 @@ export function policyStatus(parts: Sources): api.Component {
     unconfirmed(parts),
     parts.policyLabels.problem,
     ...parts.policyLabels.mistakes,
+    ...ambiguousClusters(parts),
     excluded,
     unprotected(parts),
     refusedNames(parts),

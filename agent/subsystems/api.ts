@@ -32,6 +32,8 @@ import { kubernetesNodeSubsystem } from './kubernetes-node.ts';
 import { kubernetesFolder, kubernetesSubsystem } from './kubernetes.ts';
 import { learnedNamesSubsystem } from './learned-names.ts';
 import { meshCommandsSubsystem } from './mesh-commands.ts';
+import { meshSettingsSubsystem } from './mesh-settings.ts';
+import { meshSubsystem } from './mesh.ts';
 import { metricsSubsystem } from './metrics.ts';
 import { monitorSubsystem } from './monitor.ts';
 import { networksSubsystem } from './networks.ts';
@@ -69,6 +71,8 @@ export const apiSubsystem = defineSubsystem({
     floatingSubsystem,
     encryptionSubsystem,
     spanSubsystem,
+    meshSettingsSubsystem,
+    meshSubsystem,
     dockerSubsystem,
     runtimeSubsystem,
     endpointsSubsystem,

@@ -7,6 +7,7 @@ import { datapathSubsystem } from './datapath.ts';
 import { dockerSubsystem } from './docker.ts';
 import { endpointsSubsystem } from './endpoints.ts';
 import { learnedNamesSubsystem } from './learned-names.ts';
+import { meshSettingsSubsystem } from './mesh-settings.ts';
 import { networksSubsystem } from './networks.ts';
 import { policyLabelsSubsystem } from './policy-labels.ts';
 import { policySubsystem } from './policy.ts';
@@ -27,6 +28,7 @@ export const ruleStatusSubsystem = defineSubsystem({
     rollbackSubsystem,
     endpointsSubsystem,
     dockerSubsystem,
+    meshSettingsSubsystem,
   ],
   open: (inputs) => ({
     status: {

@@ -38,7 +38,7 @@ import type { Lockout } from '../firewall/lockout.ts';
 import type { PolicyRepository } from '../policy/repository.ts';
 import type { HostPresets } from '../presets/host-presets.ts';
 import type { PolicyFile } from '../policy/large-files.ts';
-import { previewOf, reportInSteps, tracePolicy } from '../../trace/index.ts';
+import { type MeshTraceSources, previewOf, reportInSteps, tracePolicy } from '../../trace/index.ts';
 import { waitForPolicy } from './policy-wait.ts';
 import { secretCalls } from './secrets.ts';
 import { namedService, serviceViews } from './services.ts';
@@ -68,6 +68,8 @@ interface Sources {
   datapath: Datapath;
   policy: PolicyRepository;
   lockout: Lockout;
+  mesh: MeshTraceSources['mesh'];
+  meshSettings: MeshTraceSources['meshSettings'];
   networks: Networks;
   policyLabels: PolicyLabels;
   presets: HostPresets;
@@ -206,7 +208,8 @@ async function importPolicy(parts: Sources, ...request: Parameters<AgentState['i
 
 async function validatePolicy(parts: Sources, files: PolicyFile[]): Promise<api.Validation> {
   const { after, imported } = parts.policy.plan(files, { replaceAll: false });
-  return { valid: true, count: imported.length, rules: await reportInSteps(parts, compile(after), imported) };
+  const policy = compile(after, parts.datapath.enforcement.context.cluster?.());
+  return { valid: true, count: imported.length, rules: await reportInSteps(parts, policy, imported) };
 }
 
 /** Returns the settings as loaded at the start, with later changes at run time. */

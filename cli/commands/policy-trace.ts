@@ -142,7 +142,11 @@ function onHost(node: string | undefined): string {
 /** Names the containers that were traced. */
 function containerLines({ source, destination, pairs }: api.TraceResult): string[] {
   const line = (title: string, end: api.TraceEnd | undefined): string[] =>
-    end === undefined ? [] : [`${title}: container ${end.containerName}${onHost(end.node)}`];
+    end === undefined
+      ? []
+      : [
+          `${title}: container ${end.containerName}${onHost(end.node)}${end.cluster === undefined ? '' : ` of cluster ${end.cluster}`}`,
+        ];
   return [
     ...line('Source', source),
     ...line('Destination', destination),
@@ -153,6 +157,13 @@ function containerLines({ source, destination, pairs }: api.TraceResult): string
 function requestRuleLine({ direction, port, kind, layer, rule, match }: api.TraceRequestRule): string {
   const traffic = { http: 'HTTP', kafka: 'Kafka', tls: 'the server name' }[kind];
   return `  ${direction} ${port}/TCP: rule ${rule} ${layer === 0 ? 'allows' : 'limits that to'} ${traffic} ${match}`;
+}
+
+function sideText(result: api.TraceResult, direction: 'ingress' | 'egress'): string {
+  const { otherCluster } = result;
+  return otherCluster?.direction === direction
+    ? `unknown; cluster ${otherCluster.name} decides too, so trace it there as well`
+    : result[direction];
 }
 
 function human(request: api.TraceRequest, verbose: boolean): (result: api.TraceResult) => string {
@@ -168,9 +179,10 @@ function human(request: api.TraceRequest, verbose: boolean): (result: api.TraceR
       ...result.matched.map(ruleLine),
       ...(result.requestRules ?? []).map(requestRuleLine),
       '',
-      `Egress verdict: ${result.egress}`,
+      `Egress verdict: ${sideText(result, 'egress')}`,
       ...(result.firewall ? [`Host firewall verdict: ${result.firewall.verdict}`] : []),
-      `Ingress verdict: ${result.ingress}`,
+      `Ingress verdict: ${sideText(result, 'ingress')}`,
+      ...(result.otherCluster ? ['Path: encrypted'] : []),
       `Reason: ${result.reason}`,
       ...(result.networks ?? []).map(networkLine),
       `Final verdict: ${result.verdict.toUpperCase()}`,
@@ -218,6 +230,7 @@ export function addTrace(group: Command, context: Context): void {
         '\nendpoint:NUMBER, host, reserved:world, an IP address or a CIDR.' +
         '\nIf the destination is the host, --dport is a port of the host, which may be a published one.' +
         '\nThe destination can also be service:NAME; --dport is then a port of the service.' +
+        '\nA container of another cluster is NAME@CLUSTER, NAME.CLUSTER.weir, its address, or labels with weir:cluster=CLUSTER.' +
         '\nIn a cluster, labels stand for the containers that have them, and the host of each is asked.' +
         '\nOtherwise both are assumed to be on the same network unless a label weir:network=NAME is given.',
     )

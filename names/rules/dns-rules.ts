@@ -1,6 +1,7 @@
 /** Decides which DNS names a container may resolve with which server. */
 import { monotonicClock } from '../../base/index.ts';
 import type { Datapath, Endpoint, Owner } from '../../datapath/index.ts';
+import { isMeshIdentity } from '../../identity/index.ts';
 import {
   acceptsQuery,
   isResolvable,
@@ -226,6 +227,7 @@ export class DnsRules {
   /** Whether a server accepts the client. The agent forwards queries as the host, which reaches more servers. */
   #accepts(server: DnsServer, query: Query, isTrusted: boolean): boolean {
     const { uplinks } = this.#options.datapath;
+    if (isMeshIdentity(server.peer.id)) return false; // no packet of a host gets there
     if (query.owner.noWorld && !isNeighbour(query.owner, server)) return false;
     if (server.container === undefined) return isTrusted || !uplinks.leadsInside(server.address);
     return this.#isAudited(server) || this.#isAllowedBy(server, query);

@@ -17,7 +17,7 @@ import { respellItem } from './item-spelling.ts';
 import { checkRuleKeys } from './label-keys.ts';
 import { ORIGIN } from './origin.ts';
 import { doubtAbout, explain, rejectMistake } from './peer-mistakes.ts';
-import { parseItem, type PeerItem, STACK_LABEL } from './peer-text.ts';
+import { parseItem, type PeerItem, STACK_LABEL, withBothMeanings } from './peer-text.ts';
 import { isPreset, presetNameOf, Presets, presetsIn } from './presets.ts';
 import { splitItems } from './request-text.ts';
 import {
@@ -269,7 +269,7 @@ interface Declaration extends Scope {
 function ruleOf(declaration: Declaration, checksServerNames: boolean): Rule {
   const { direction, label, value, text, layer, stack, addition } = declaration;
   const origin = label === NETWORK_LABEL ? `${layer} ${POLICY_KEYS[direction]}` : POLICY_KEYS[direction];
-  const listed = itemsOrNone(text, direction, declaration);
+  const listed = itemsOrNone(text, direction, declaration).map(withBothMeanings);
   const presets = presetsIn(text);
   const isOfImage = label === IMAGE_LABELS[direction];
   const items = isOfImage && isTooLarge(listed) ? NONE : listed;

@@ -4,6 +4,7 @@ import { automatonOf } from '../requests/automaton.ts';
 import { parsePattern } from '../requests/pattern.ts';
 import { selectorName, selectsName } from '../resolve/dns-name.ts';
 import type { HttpRule, PortRule } from '../rule.ts';
+import { missingCluster } from './cluster-hint.ts';
 import { respellItem, validItem } from './item-spelling.ts';
 import { respellPath } from './path-spelling.ts';
 import type { PeerItem } from './peer-text.ts';
@@ -20,6 +21,8 @@ export interface Denial {
   request?: { method: string; path: string } | undefined;
   /** Of the client's identity. */
   labels: readonly string[];
+  /** The labels of the peer that the rules have denied. */
+  peer?: readonly string[] | undefined;
 }
 
 type Check = (denial: Denial) => RuleMistake | undefined;
@@ -46,7 +49,8 @@ function checksOf(origin: string): [string, Check][] {
   const items = splitItems(text);
   const listed = items.flatMap((item) => nameOf(validItem(item)) ?? []);
   const checks = [...new Set([...items.filter((item) => ruleMistake(item) !== undefined), ...items])].flatMap(
-    (item) => checksOfItem(item, listed).map((check): [string, Check] => [item, check]),
+    (item) =>
+      [otherCluster(item), ...checksOfItem(item, listed)].map((check): [string, Check] => [item, check]),
   );
   if (checksByOrigin.size >= MAX_CACHED) checksByOrigin.clear();
   checksByOrigin.set(origin, checks);
@@ -61,6 +65,10 @@ function checksOfItem(item: string, listed: readonly string[]): Check[] {
   if (rule?.rules?.http !== undefined) return [ofRequests(item, name, rule), ...ofName];
   if (name === undefined) return [misreadSite(item)];
   return rule === undefined ? [...ofName, otherPort(name)] : ofName;
+}
+
+function otherCluster(item: string): Check {
+  return ({ peer = [], port }) => missingCluster(item, peer, port);
 }
 
 function misreadSite(item: string): Check {

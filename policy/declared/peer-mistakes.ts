@@ -37,6 +37,8 @@ export function rejectMistake(text: string): void {
     throw invalidItem('the peer is missing', 'write PEER:PORT');
   if (/^[^=]+=.*[\s;&|][\w./:-]+=/.test(item))
     throw invalidItem('a comma is missing', 'write role=db, role=cache; a peer has one label');
+  if (/^(?!weir:(network|cluster)=)[^=]+=.*\+weir:cluster=/.test(item))
+    throw invalidItem('the cluster must come first', 'write weir:cluster=NAME+key=value');
   if (/^[^=]+==/.test(item)) throw invalidItem('"==" is not supported', `write ${item.replace('==', '=')}`);
   if (/^["']|^\[[^=\]]*=|^[^=]+=.*\s#/.test(item)) throw invalidItem('is not a peer', 'write key=value');
 }
@@ -83,6 +85,7 @@ const CAUSES: readonly [item: RegExp, problem: string, hint: string][] = [
     'has a request without a port',
     'write PEER:PORT before it, as in web:80 GET /public/.*',
   ],
+  [/^\*@/, '"*" is not a container', 'write weir:cluster=NAME for all containers of a cluster'],
   [/^\*(:|$)/, '"*" is not a peer', 'write world for external addresses, or all for every peer'],
   [/^\.[a-z]/i, 'starts with a dot', 'write *.example.com for the names below a domain'],
   [
@@ -99,6 +102,6 @@ export function doubtAbout(item: string): string | undefined {
     return `"${peer}" means a service or container with this name; other peers are ${ENTITIES.join(', ')}`;
   if (/^(GET|HEAD|POST|PUT|PATCH|DELETE)$/.test(item))
     return `"${item}" means a service or container with this name; write several methods as GET|POST`;
-  const value = /=(.*[\s;|"'*].*)/.exec(peer)?.[1];
+  const value = /=(.*[\s;|"'*].*)/.exec(peer.replace('weir:cluster=*', ''))?.[1];
   return value === undefined ? undefined : `${JSON.stringify(value)} is read as one exact label value`;
 }

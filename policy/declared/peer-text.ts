@@ -1,14 +1,17 @@
 /** Parses one item of the labels `weir.ingress` and `weir.egress`: `PEER[:PORT[-PORT]][/PROTOCOL] [REQUEST]`. */
 import { parseCidr } from '../../base/index.ts';
-import { NAME_LABEL, NETWORK_LABEL, parseLabel } from '../../identity/index.ts';
+import { CLUSTER_LABEL, NAME_LABEL, NETWORK_LABEL, parseLabel } from '../../identity/index.ts';
 import { canonicalName } from '../parse/names.ts';
 import { HTTPS, sharesTcpPort } from '../parse/ports.ts';
 import type { Entity, LabelSelector, NameSelector, PortRule, PortSpec, Protocol } from '../rule.ts';
+import { inCluster, weirNameHint } from './cluster-text.ts';
 import { invalidItem } from './invalid-item.ts';
 import { parseRequest, splitRequest } from './request-text.ts';
 
 export interface PeerItem {
   endpoints?: LabelSelector[];
+  /** What `SERVICE@PROJECT` also means in a label: this name in the cluster that is called like the project. */
+  orInCluster?: LabelSelector[];
   cidr?: string;
   entity?: Entity;
   name?: NameSelector;
@@ -25,6 +28,8 @@ const DNS_NAME = /^([-a-z0-9_*]+\.)+[-a-z0-9_*]+\.?$/i;
 /** Includes patterns and ranges, which would pass for DNS names. */
 const LIKE_ADDRESS = /^([\d.]+|\d+\.[-\d.*]+)(\/\d*)?$/;
 const OF_PROJECT = /^([-\w.]+)@([-\w.]+)$/;
+const OF_ALL_CLUSTERS = /^([-\w.]+)@\*$/;
+const IN_CLUSTER = new RegExp(`^${CLUSTER_LABEL}=([^+]*)(?:\\+(.*))?$`);
 const ON_NETWORK = new RegExp(`^${NETWORK_LABEL}=([^+]+)\\+([^+]*[@=].*)$`);
 /** The values of a pod's labels contain no plus sign. */
 const OF_PODS = /^(k8s:[^+=]+=[^+]*)\+(k8s:[^+=]+=.*)$/;
@@ -66,6 +71,13 @@ function parsePeerAndPorts(text: string, stack?: string): PeerItem {
   return { ...peer, ...(ports !== undefined && { toPorts: [{ ports }] }) };
 }
 
+/** Returns an item with both meanings of `NAME@WORD`. */
+export function withBothMeanings({ orInCluster, ...item }: PeerItem): PeerItem {
+  return orInCluster === undefined
+    ? item
+    : { ...item, endpoints: [...(item.endpoints ?? []), ...orInCluster] };
+}
+
 /** Whether a label reads a text as exactly this DNS name, and not as a pattern, an address or another peer. */
 export function isPeerName(text: string): boolean {
   try {
@@ -85,7 +97,7 @@ function requireBrackets(text: string): string {
 function parsePeer(text: string, stack?: string): PeerItem {
   const entity = ENTITIES.find((name) => name === text);
   if (entity !== undefined) return { entity };
-  if (text.includes('=') || OF_PROJECT.test(text)) return { endpoints: [selectorOf(text)] };
+  if (text.includes('=') || OF_PROJECT.test(text) || OF_ALL_CLUSTERS.test(text)) return containersOf(text);
   const address = text.replace(/^\[(.*)\](\/\d+)?$/, '$1$2');
   if (address !== text || LIKE_ADDRESS.test(text)) return { cidr: cidrOf(address) };
   if (NAME.test(text)) return { endpoints: selectorsOfName(text, stack) };
@@ -94,7 +106,7 @@ function parsePeer(text: string, stack?: string): PeerItem {
     if (name.endsWith('.weir'))
       throw invalidItem(
         `${JSON.stringify(name)} is a service of weir, to which no rule applies`,
-        'write its containers: a container, a Compose service, or key=value',
+        weirNameHint(name),
       );
     return { name: name.includes('*') ? { matchPattern: name } : { matchName: name } };
   }
@@ -104,11 +116,39 @@ function parsePeer(text: string, stack?: string): PeerItem {
   );
 }
 
-/** Reads `key=value` and `SERVICE@PROJECT`, also after `weir:network=NAME+`, and labels of pods joined by `+`. */
-function selectorOf(text: string): LabelSelector {
+type Containers = Required<Pick<PeerItem, 'endpoints'>> & Pick<PeerItem, 'orInCluster'>;
+
+/** Reads `NAME@CLUSTER` and what `selectorOf` does, also after `weir:network=NAME+` and `weir:cluster=NAME+`. */
+function containersOf(text: string): Containers {
   const [, network, peer] = ON_NETWORK.exec(text) ?? [];
-  if (network !== undefined && peer !== undefined)
-    return { matchLabels: { ...selectorOf(peer).matchLabels, [NETWORK_LABEL]: network } };
+  if (network !== undefined && peer !== undefined) return onNetwork(network, containersOf(peer));
+  const [, cluster, inside] = IN_CLUSTER.exec(text) ?? [];
+  if (cluster !== undefined)
+    return { endpoints: selectorsInside(inside).map((each) => inCluster(cluster, each)) };
+  const [, name, word = '*'] = OF_PROJECT.exec(text) ?? OF_ALL_CLUSTERS.exec(text) ?? [];
+  if (name === undefined) return { endpoints: [selectorOf(text)] };
+  const named = selectorsOfName(name).map((each) => inCluster(word, each));
+  return word === '*' ? { endpoints: named } : { endpoints: [selectorOf(text)], orInCluster: named };
+}
+
+function onNetwork(network: string, { endpoints, orInCluster }: Containers): Containers {
+  const limit = (selector: LabelSelector): LabelSelector => ({
+    ...selector,
+    matchLabels: { ...selector.matchLabels, [NETWORK_LABEL]: network },
+  });
+  return { endpoints: endpoints.map(limit), ...(orInCluster && { orInCluster: orInCluster.map(limit) }) };
+}
+
+/** Reads what follows `weir:cluster=NAME+`. */
+function selectorsInside(text: string | undefined): LabelSelector[] {
+  if (text === undefined) return [{}];
+  if (/[@=]/.test(text)) return containersOf(text).endpoints;
+  if (/^[-\w.]+$/.test(text)) return selectorsOfName(text);
+  throw invalidItem(`${JSON.stringify(text)} is not a container`, 'write a name or key=value after the +');
+}
+
+/** Reads `key=value`, `SERVICE@PROJECT`, and labels of pods joined by `+`. */
+function selectorOf(text: string): LabelSelector {
   const [, first, others] = OF_PODS.exec(text) ?? [];
   if (first !== undefined && others !== undefined) return bothOf(selectorOf(first), selectorOf(others));
   const [, service, project] = OF_PROJECT.exec(text) ?? [];

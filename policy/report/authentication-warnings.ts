@@ -42,7 +42,10 @@ function hasOutside({ ids, ranges, names }: PeerSpec): boolean {
 
 function hasOtherHosts({ ids, allOnNetwork, selectors }: PeerSpec): boolean {
   return (
-    ids.includes(PEER_ANY) || ids.includes(RESERVED['remote-node']) || allOnNetwork || selectors.length > 0
+    ids.includes(PEER_ANY) ||
+    ids.includes(RESERVED['remote-node']) ||
+    allOnNetwork ||
+    selectors.some(({ reachesOwn }) => reachesOwn)
   );
 }
 

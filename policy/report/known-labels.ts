@@ -1,4 +1,4 @@
-import { NETWORK_LABEL } from '../../identity/index.ts';
+import { CLUSTER_LABEL, NETWORK_LABEL } from '../../identity/index.ts';
 import { LabelIndex } from '../resolve/label-index.ts';
 import { nearestName } from '../nearest-name.ts';
 import type { HostState, RuleWarning } from './rule-warning.ts';
@@ -13,11 +13,17 @@ const MAX_SEARCHES = 100;
 /** Finds labels and networks in selectors that do not exist on this host. */
 export class KnownLabels {
   readonly #networks: readonly string[];
+  readonly #clusters: readonly string[];
   /** Values by `source:key` and `any:key`. */
   readonly #values = new Map<string, Set<string>>();
   #searches = 0;
 
-  constructor({ identities, networks }: Pick<HostState, 'identities' | 'networks'>) {
+  constructor({
+    identities,
+    networks,
+    clusters = [],
+  }: Pick<HostState, 'identities' | 'networks' | 'clusters'>) {
+    this.#clusters = clusters;
     this.#networks = networks;
     for (const { labels } of identities) {
       for (const [name, values] of LabelIndex.of(labels).entries()) {
@@ -40,9 +46,22 @@ export class KnownLabels {
       const missing = [...values].filter((value) => !this.#networks.includes(value));
       return missing.map((value) => this.#unknownNetwork(value));
     }
+    if (name === CLUSTER_LABEL)
+      return [...values]
+        .filter((value) => !this.#clusters.includes(value))
+        .map((value) => this.#unknownCluster(value));
     // Without containers there are no labels to compare with.
     if (name.startsWith('reserved:') || this.#values.size === 0) return [];
     return this.#unknownLabels(requirement);
+  }
+
+  #unknownCluster(cluster: string): RuleWarning {
+    const near = nearestName(cluster, this.#clusters);
+    const message = `cluster ${JSON.stringify(cluster)} is neither this one nor connected`;
+    return {
+      kind: 'unknown-cluster',
+      message: message + didYouMean(near === undefined ? '' : JSON.stringify(near)),
+    };
   }
 
   /** Also suggests names with a project prefix, which Compose adds to its networks. */

@@ -1,8 +1,9 @@
 /** Reports how many endpoints each rule selects, and warns about likely mistakes. Warnings never change a verdict. */
 import { cidrContains, parseCidr } from '../../base/index.ts';
-import { isChangingPodKey, POD_SOURCE, NAME_LABEL } from '../../identity/index.ts';
+import { isChangingPodKey, isMeshIdentity, POD_SOURCE, NAME_LABEL } from '../../identity/index.ts';
 import { clusterDnsOf } from '../resolve/cluster-dns.ts';
 import type { CompiledPolicy, CompiledRule } from '../resolve/compile.ts';
+import { LabelIndex } from '../resolve/label-index.ts';
 import { authenticationWarnings } from './authentication-warnings.ts';
 import { reportHostRule } from './host-report.ts';
 import { KnownLabels } from './known-labels.ts';
@@ -10,7 +11,7 @@ import { NameResolution } from './name-resolution.ts';
 import { RequestWarnings } from './request-warnings.ts';
 import type { HostState, RuleWarning } from './rule-warning.ts';
 import type { CidrRange, EgressItem, IngressItem, LabelSelector, Rule } from '../rule.ts';
-import { requirementsOf } from '../resolve/selector.ts';
+import { namesCluster, requirementsOf } from '../resolve/selector.ts';
 import { selectorText } from './selector-text.ts';
 
 export interface RuleReport {
@@ -34,7 +35,7 @@ export function reportRules(
 ): RuleReport[] {
   const wanted = new Set(imported);
   const { remote = [] } = host;
-  const labels = new KnownLabels({ ...host, identities: [...host.identities, ...remote] });
+  const checkLabels = labelCheckOf(host);
   const names = new NameResolution(policy, host.context);
   const requests = new RequestWarnings(policy, host.secretOf);
   const ofHostRule = (compiled: CompiledRule): RuleReport => {
@@ -42,7 +43,7 @@ export function reportRules(
     const report = reportHostRule(compiled, policy.rules, host.hosts ?? []);
     const warnings = [
       ...report.warnings,
-      ...labels.check(selectorsOf(rule)),
+      ...checkLabels(selectorsOf(rule)),
       ...rangeWarnings(rule, host.containerRanges),
       ...(host.hasOthers && isForWorldOnly(rule.ingress) ? [OTHER_HOSTS] : []),
     ];
@@ -60,7 +61,7 @@ export function reportRules(
       identities: subjects.length,
       warnings: [
         ...(subjects.length === 0 && !remote.some((each) => subject.matches(each)) ? [SELECTS_NOTHING] : []),
-        ...labels.check(containerSelectorsOf(rule)),
+        ...checkLabels(containerSelectorsOf(rule)),
         ...names.check(compiled, subjects),
         ...requests.check(compiled, subjects).map((message): RuleWarning => ({ kind: 'requests', message })),
         ...authenticationWarnings(compiled, host),
@@ -70,6 +71,22 @@ export function reportRules(
     };
   };
   return policy.rules.filter(({ rule }) => wanted.has(rule)).map(reportOf);
+}
+
+/** The labels and networks of other clusters count only for selectors that name a cluster. */
+function labelCheckOf(host: HostState): (selectors: readonly LabelSelector[]) => RuleWarning[] {
+  const identities = [...host.identities, ...(host.remote ?? [])];
+  const own = new KnownLabels({ ...host, identities: identities.filter(({ id }) => !isMeshIdentity(id)) });
+  const ofMesh = identities
+    .filter(({ id }) => isMeshIdentity(id))
+    .flatMap(({ labels }) => [...LabelIndex.of(labels).networks]);
+  let all: KnownLabels | undefined;
+  return (selectors) => {
+    const wide = selectors.filter(namesCluster);
+    if (wide.length === 0) return own.check(selectors);
+    all ??= new KnownLabels({ ...host, identities, networks: [...new Set([...host.networks, ...ofMesh])] });
+    return [...own.check(selectors.filter((each) => !wide.includes(each))), ...all.check(wide)];
+  };
 }
 
 const SELECTS_NOTHING: RuleWarning = { kind: 'selects-nothing', message: 'selects no endpoint' };

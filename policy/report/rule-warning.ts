@@ -6,6 +6,7 @@ import type { SecretLookup } from '../secret-use.ts';
 export type WarningKind =
   | 'selects-nothing'
   | 'unknown-network'
+  | 'unknown-cluster'
   | 'unknown-label'
   | 'no-name-resolution'
   | 'container-addresses'
@@ -33,8 +34,10 @@ export interface UsedIdentity extends Peer {
 /** Identities and networks of this host, which rules are checked against. */
 export interface HostState {
   identities: readonly UsedIdentity[];
-  /** The identities of containers on other hosts. */
+  /** The identities of containers on other hosts, also of other clusters. */
   remote?: readonly UsedIdentity[];
+  /** The names of this cluster and of the connected ones. Default: it is in no mesh. */
+  clusters?: readonly string[];
   networks: readonly string[];
   /** Subnets of the container networks. */
   containerRanges: readonly string[];

@@ -2,7 +2,7 @@
 import { cidrContains, parseCidr } from '../../base/index.ts';
 import { NETWORK_LABEL } from '../../identity/index.ts';
 import { exampleOf, selectorName, selectsName } from '../resolve/dns-name.ts';
-import { requirementsOf } from '../resolve/selector.ts';
+import { namesCluster, requirementsOf } from '../resolve/selector.ts';
 import type { CidrRange, EgressItem, Entity, IngressItem, LabelSelector } from '../rule.ts';
 
 type Item = IngressItem & EgressItem;
@@ -20,7 +20,10 @@ export function includesPeerOf(outer: Item, inner: Item): boolean {
   const has = (entity: Entity): boolean => wide.entities.includes(entity) || wide.entities.includes('all');
   return (
     entities.some((entity) => has(entity) || (entity === 'host' && has('cluster'))) ||
-    endpoints.some((each) => has('cluster') || wide.endpoints.some((other) => includes(other, each))) ||
+    endpoints.some(
+      (each) =>
+        has(namesCluster(each) ? 'all' : 'cluster') || wide.endpoints.some((other) => includes(other, each)),
+    ) ||
     ranges.some((each) => has('world') || wide.ranges.some((other) => contains(other, each))) ||
     names.some(
       (each) =>
@@ -52,6 +55,7 @@ function peersOf(item: Item): Peers {
 
 /** A selector without a network is limited to those of the subject, so it does not include one with a network. */
 function includes(outer: LabelSelector, inner: LabelSelector): boolean {
+  if (namesCluster(inner) && !namesCluster(outer)) return false;
   const [wide, narrow] = [conditionsOf(outer), conditionsOf(inner)];
   const namesNetwork = (text: string): boolean => text.startsWith(`${NETWORK_LABEL} `);
   return wide.every((each) => narrow.includes(each)) && wide.some(namesNetwork) === narrow.some(namesNetwork);

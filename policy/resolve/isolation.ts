@@ -1,4 +1,4 @@
-import { RESERVED, isCidrIdentity, isMeshIdentity } from '../../identity/index.ts';
+import { RESERVED, isCidrIdentity, isEndpointIdentity, isMeshIdentity } from '../../identity/index.ts';
 import {
   CONNECTIONS,
   type Direction,
@@ -38,6 +38,11 @@ export interface PolicyContext {
   isMesh?(network: string): boolean;
   /** Returns the name of this cluster in a mesh. */
   cluster?(): string | undefined;
+}
+
+/** Whether a peer is a container of this cluster, and so a subject of its rules. */
+export function hasPolicy({ id }: Peer): boolean {
+  return id === RESERVED.init || (isEndpointIdentity(id) && !isMeshIdentity(id));
 }
 
 /** Returns the network groups of a peer. Containers of other clusters have none. */

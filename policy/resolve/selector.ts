@@ -40,7 +40,7 @@ export class Selector {
   readonly neededLabels: readonly (readonly string[])[];
   /** The selector can match containers of other clusters. */
   readonly reachesMesh: boolean;
-  readonly #reachesOwn: boolean;
+  readonly reachesOwn: boolean;
   readonly #namesInit: boolean;
   readonly #onCluster: Requirement[];
   /** All other conditions. */
@@ -51,11 +51,11 @@ export class Selector {
     this.#onCluster = all.filter(({ name }) => name === CLUSTER_LABEL);
     this.#requirements = all.filter(({ name }) => name !== CLUSTER_LABEL);
     this.reachesMesh = this.#onCluster.length > 0 && !isOfSubjects;
-    this.#reachesOwn = this.#onCluster.every((requirement) => includesOwn(requirement, cluster));
+    this.reachesOwn = this.#onCluster.every((requirement) => includesOwn(requirement, cluster));
     this.text = JSON.stringify(selector);
     this.isEmpty = all.length === 0;
     this.namesNetwork = this.#requirements.some(({ name }) => name === NETWORK_LABEL);
-    this.neededLabels = (this.#reachesOwn ? this.#requirements : all)
+    this.neededLabels = (this.reachesOwn ? this.#requirements : all)
       .filter(({ operator }) => operator === 'In')
       .map(({ name, values }) => [...values].map((value) => `${name}=${value}`));
     this.#namesInit = this.#requirements.some(({ name }) => name === 'reserved:init');
@@ -81,7 +81,7 @@ export class Selector {
   }
 
   #includes(cluster: ReadonlySet<string> | undefined): boolean {
-    if (cluster === undefined) return this.#reachesOwn;
+    if (cluster === undefined) return this.reachesOwn;
     return this.reachesMesh && this.#onCluster.every((requirement) => isMet(requirement, cluster));
   }
 }
@@ -93,6 +93,11 @@ function includesOwn(requirement: Requirement, name: string | undefined): boolea
 }
 
 const NO_ENDPOINT: LabelSelector = { matchExpressions: [{ key: NETWORK_LABEL, operator: 'In', values: [] }] };
+
+/** Whether a selector has a condition on `weir:cluster`. */
+export function namesCluster(selector: LabelSelector): boolean {
+  return requirementsOf(selector).some(({ name }) => name === CLUSTER_LABEL);
+}
 
 /** Returns the selector for the endpoints of a rule. That of a rule for hosts matches none. */
 export function endpointSelectorOf({ endpointSelector = NO_ENDPOINT }: Rule): LabelSelector {

@@ -1,7 +1,7 @@
 /** Finds the containers for which the source or destination of a trace stands, on this host and on others. */
 import { type api, HostError, parseCidr, UserError } from '../../base/index.ts';
 import { selectEndpoints } from '../../endpoint/index.ts';
-import { isEndpointIdentity } from '../../identity/index.ts';
+import { clusterOf, isEndpointIdentity } from '../../identity/index.ts';
 import { askForEndpoints, hostEndpoints, type HostEndpoints } from '../../span/index.ts';
 import type { TraceSources } from '../sources.ts';
 
@@ -33,7 +33,7 @@ export class EndFinder {
   }
 
   /**
-   * Returns none for the host, the world, and labels that no container has. Names and addresses of this host take
+   * Returns none for the host, the world, other clusters, and labels that no container has. Names and addresses of this host take
    * precedence. Throws UserError ENDPOINT_NOT_FOUND or ENDPOINT_AMBIGUOUS, and HostError CLUSTER_UNREACHABLE.
    */
   async find({ endpoint, address, identity, labels = [] }: api.TraceParty): Promise<End[]> {
@@ -41,8 +41,9 @@ export class EndFinder {
     if (address !== undefined) return this.#at(address);
     if (identity !== undefined)
       return isEndpointIdentity(identity) ? this.#all((each) => each.identity.id === identity) : [];
-    if (labels.some((label) => /^(reserved|cidr|fqdn):/.test(label))) return [];
-    return this.#all((each) => labels.every((label) => hasLabel(each, label)));
+    if (labels.some((label) => /^(reserved|cidr|fqdn):/.test(label)) || clusterOf(labels) !== undefined)
+      return [];
+    return this.#all((each) => labels.every((label) => hasLabel(each.identity.labels, label)));
   }
 
   async #all(matches: (endpoint: api.Endpoint) => boolean): Promise<End[]> {
@@ -108,7 +109,7 @@ function lastKnown({ containers }: TraceSources, node: string): HostEndpoints {
   return { node, endpoints, spanned: endpoints.map(({ network }) => network) };
 }
 
-function hasLabel({ identity: { labels } }: api.Endpoint, label: string): boolean {
+export function hasLabel(labels: readonly string[], label: string): boolean {
   return labels.includes(label) || labels.includes(`container:${label.replace(/^any:/, '')}`);
 }
 

@@ -59,6 +59,7 @@ export function mergeTraces(traces: readonly [HostTrace, ...HostTrace[]]): api.T
     matched: traces.flatMap(({ node, result }) => result.matched.map((match) => ({ ...match, node }))),
     ...(requestRules.length > 0 && { requestRules }),
     reason,
+    ...(last.otherCluster && { otherCluster: last.otherCluster }),
     ...(last.firewall && { firewall: last.firewall }),
     ...(networks.length > 0 && { networks }),
     lines: [

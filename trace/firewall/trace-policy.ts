@@ -4,8 +4,10 @@ import { RESERVED } from '../../identity/index.ts';
 import { isHostRule } from '../../policy/index.ts';
 import { addressOfNode } from '../../span/index.ts';
 import { type End, EndFinder } from '../cluster/ends.ts';
+import { withoutOwnCluster } from '../cluster/mesh-ends.ts';
+import { traceMesh } from '../cluster/trace-mesh.ts';
 import { askHost, traceContainers } from '../cluster/trace-policy.ts';
-import type { ParsedTrace, TraceSources } from '../sources.ts';
+import type { MeshTraceSources, ParsedTrace, TraceSources } from '../sources.ts';
 import { addressOf } from './host-ports.ts';
 import { isFloating, strictestOf, tracePort } from './port-trace.ts';
 import { withStep } from './steps.ts';
@@ -31,7 +33,16 @@ function nodeAt({ datapath, hosts }: TraceSources, address: string | undefined):
  * Returns the strictest result of the containers that fit. Throws UserError for invalid input, and HostError
  * CLUSTER_UNREACHABLE if a host that takes part cannot be asked.
  */
-export async function tracePolicy(sources: TraceSources, request: ParsedTrace): Promise<api.TraceResult> {
+export async function tracePolicy(sources: MeshTraceSources, asked: ParsedTrace): Promise<api.TraceResult> {
+  const request = {
+    ...asked,
+    source: withoutOwnCluster(sources, asked.source),
+    destination: withoutOwnCluster(sources, asked.destination),
+  };
+  return (await traceMesh(sources, request)) ?? traceInCluster(sources, request);
+}
+
+async function traceInCluster(sources: TraceSources, request: ParsedTrace): Promise<api.TraceResult> {
   if (isThisHost(sources, request.destination)) return traceToHost(sources, request);
   const hasHostRules = sources.datapath.enforcement.compiled.rules.some(({ rule }) => isHostRule(rule));
   const node = hasHostRules ? nodeAt(sources, addressOf(request.destination)) : undefined;

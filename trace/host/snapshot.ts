@@ -1,6 +1,6 @@
 /** A snapshot of the identities on this host with their containers and addresses. */
 import type { api } from '../../base/index.ts';
-import { RESERVED } from '../../identity/index.ts';
+import { clusterOf, isMeshIdentity, RESERVED } from '../../identity/index.ts';
 import type { Peer } from '../../policy/index.ts';
 import type { SnapshotSources } from '../sources.ts';
 
@@ -16,6 +16,8 @@ interface LocalAddress {
 export class HostSnapshot {
   /** This host, the others, the world and the identity of every endpoint, without duplicates. */
   readonly peers: readonly Peer[];
+  /** The identities of other clusters. */
+  readonly ofMesh = new Map<number, Peer>();
   /** Published ports of containers, by identity. */
   readonly published = new Map<number, { protocol: number; port: number }[]>();
   readonly #labelsOf: (identity: number) => string[];
@@ -44,6 +46,15 @@ export class HostSnapshot {
     for (const { owner } of datapath.endpoints.list()) if (owner?.noWorld) this.#internal.add(owner.identity);
     this.peers = [...known.values()];
     this.#readPorts(endpoints.list(), datapath);
+    this.#readMesh(datapath);
+  }
+
+  #readMesh({ overlay }: SnapshotSources['datapath']): void {
+    for (const { identity: id, labels, name } of overlay.list().values()) {
+      if (!isMeshIdentity(id)) continue;
+      this.ofMesh.set(id, { id, labels });
+      this.#names.set(id, (this.#names.get(id) ?? new Set<string>()).add(`${name}@${clusterOf(labels)}`));
+    }
   }
 
   #readPorts(
@@ -71,14 +82,18 @@ export class HostSnapshot {
   }
 
   /**
-   * Returns the endpoint with this address, or the host or another one if `identity` is theirs; undefined for an external
+   * Returns the endpoint with this address, or the host, another one or another cluster's container if `identity` is theirs; undefined for an external
    * address.
    */
   peerAt(address: string, identity: number): Peer | undefined {
     const local = this.#addresses.get(address);
     if (identity === RESERVED['remote-node'])
       return { id: identity, labels: this.#labelsOf(identity), cidr: address };
-    return local?.peer ?? this.peers.find(({ id }) => id === RESERVED.host && id === identity);
+    return (
+      local?.peer ??
+      this.ofMesh.get(identity) ??
+      this.peers.find(({ id }) => id === RESERVED.host && id === identity)
+    );
   }
 
   /** Returns the source or destination of a flow. */

@@ -94,7 +94,8 @@ function traceOf(sources: TraceSources, request: HostQuery): api.TraceResult {
   const addresses = endpointsOf(request.destination, endpoints).flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6]);
   const isRouted = query.isRouted === true || query.isUnprotected === true;
   const edge = { ...request, source: given, destination, addresses, isRouted };
-  return withEdge(sources, edge, trace(compiled, query, context));
+  const result = trace(compiled, query, context);
+  return result.otherCluster === undefined ? withEdge(sources, edge, result) : result;
 }
 
 /**

@@ -1,10 +1,10 @@
 /** The entries of all endpoints under one policy, for comparisons. */
-import { isEndpointIdentity, RESERVED } from '../../identity/index.ts';
 import {
   classOf,
   type CompiledPolicy,
   decide,
   type Direction,
+  hasPolicy,
   openGroupsOf,
   type Peer,
   PEER_ANY,
@@ -14,10 +14,6 @@ import {
   type RequestEntry,
   resolver,
 } from '../../policy/index.ts';
-
-function hasPolicy({ id }: Peer): boolean {
-  return id === RESERVED.init || isEndpointIdentity(id);
-}
 
 /** The policy entries of all endpoints under one policy, by "<subject> <direction> <peer>". */
 export class EntryIndex {

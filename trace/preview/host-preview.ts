@@ -17,10 +17,14 @@ export interface HostPreview {
 }
 
 /** Control messages never change, and would only split the ranges of ICMP. */
-function hostRulesOf({ hostFirewall }: PreviewSources, rules: readonly Rule[]): HostRules {
+function hostRulesOf({ hostFirewall, datapath }: PreviewSources, rules: readonly Rule[]): HostRules {
   const policy = hostFirewall.policyOf(rules);
   const entries = policy.entries.filter(({ verdict }) => verdict.reason !== 'always');
-  return { host: hostFirewall.host, policy: { ...policy, entries }, compiled: compile(rules) };
+  return {
+    host: hostFirewall.host,
+    policy: { ...policy, entries },
+    compiled: compile(rules, datapath.enforcement.context.cluster?.()),
+  };
 }
 
 /** Compares the rules, whatever the mode is. */

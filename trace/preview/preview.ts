@@ -36,14 +36,15 @@ export interface ImportPlan {
 /** Compares the verdicts before and after an import, without changing anything. Yields regularly to other tasks. */
 export async function previewOf(sources: PreviewSources, plan: ImportPlan): Promise<api.PolicyPreview> {
   const snapshot = new HostSnapshot(sources);
-  const { declared, ofKubernetes } = sources.datapath.enforcement;
+  const { context, declared, ofKubernetes } = sources.datapath.enforcement;
   const policies = {
     before: [...plan.before, ...ofKubernetes, ...declared],
     after: [...plan.after, ...ofKubernetes, ...declared],
   };
   const comparison = new PolicyComparison(policies, {
     peers: snapshot.peers,
-    context: sources.datapath.enforcement.context,
+    ofMesh: [...snapshot.ofMesh.values()],
+    context,
     published: snapshot.published,
     resolved: resolvedOf(sources),
   });
@@ -55,7 +56,7 @@ export async function previewOf(sources: PreviewSources, plan: ImportPlan): Prom
   return {
     revision: plan.revision,
     count: plan.imported.length,
-    rules: await reportInSteps(sources, compile(plan.after), plan.imported),
+    rules: await reportInSteps(sources, compile(plan.after, context.cluster?.()), plan.imported),
     ...differenceOf(plan),
     changes: changes.listed,
     moreChanges: changes.more,

@@ -1,6 +1,7 @@
 /** Reports what imported rules select on this host, with warnings about likely mistakes. */
 import { setImmediate } from 'node:timers/promises';
 import type { api } from '../../base/index.ts';
+import { clusterNames } from '../../cluster/index.ts';
 import { type CompiledPolicy, reportRules, type Rule } from '../../policy/index.ts';
 import { clearHostsOf } from '../host/path.ts';
 import type { ReportSources } from '../sources.ts';
@@ -44,6 +45,7 @@ function reportOf(
     identities: used.map((identity) => ({ ...identity, internal: internal.has(identity.id) })),
     remote: [...remote].map(([id, labels]) => ({ id, labels, endpoints: 0, internal: false })),
     networks: networks.list().flatMap(({ name }) => name ?? []),
+    clusters: clusterNames(sources.meshSettings),
     containerRanges: datapath.ipcache.sources.cluster,
     hasOthers: datapath.ipcache.sources.nodes.length > 0,
     clearHosts: clearHostsOf(datapath),

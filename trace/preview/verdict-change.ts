@@ -5,6 +5,7 @@ import {
   decide,
   type Direction,
   isOtherMachine,
+  meshNetworksOf,
   NameSelectors,
   type Peer,
   type PolicyContext,
@@ -48,6 +49,9 @@ export class PolicyComparison {
   readonly #cidrs: CidrLookup;
   readonly #named: NamedPeers;
   readonly #peers: readonly Peer[];
+  readonly #ofMesh: readonly Peer[];
+  /** The peers that containers of other clusters can reach. */
+  readonly #inMesh: readonly Peer[];
   readonly #published: ReadonlyMap<number, readonly Port[]>;
   readonly #before: EntryIndex;
   readonly #after: EntryIndex;
@@ -57,7 +61,8 @@ export class PolicyComparison {
   readonly #changedSubjects: ReadonlySet<string>;
 
   constructor(policies: { before: readonly Rule[]; after: readonly Rule[] }, host: ComparedHost) {
-    const [before, after] = [compile(policies.before), compile(policies.after)];
+    const cluster = host.context.cluster?.();
+    const [before, after] = [compile(policies.before, cluster), compile(policies.after, cluster)];
     const identities = new CidrIdentities();
     const cidrs = identities.replace([...new Set([...before.cidrs, ...after.cidrs])]);
     this.#cidrs = new CidrLookup(cidrs);
@@ -69,9 +74,12 @@ export class PolicyComparison {
       everywhere: cidrs.find(({ cidr }) => cidr === '0.0.0.0/0')?.cidr,
     });
     this.#peers = [...host.peers, ...cidrs, ...this.#named.list()];
+    this.#ofMesh = host.ofMesh ?? [];
+    this.#inMesh = host.peers.filter((peer) => meshNetworksOf(peer, host.context).length > 0);
+    const all = [...this.#peers, ...this.#ofMesh];
     this.#published = host.published ?? new Map();
-    this.#before = new EntryIndex(withCidrs(before, after.cidrs), this.#peers, host.context);
-    this.#after = new EntryIndex(withCidrs(after, before.cidrs), this.#peers, host.context);
+    this.#before = new EntryIndex(withCidrs(before, after.cidrs), all, host.context);
+    this.#after = new EntryIndex(withCidrs(after, before.cidrs), all, host.context);
     this.#changedKeys = this.#before.difference(this.#after);
     this.#changedSubjects = new Set([...this.#changedKeys].map((key) => key.slice(0, key.lastIndexOf(' '))));
   }
@@ -84,6 +92,7 @@ export class PolicyComparison {
     for (const source of this.#peers.filter(({ named }) => named === undefined)) {
       yield this.#peers.flatMap((destination) => this.#compare(source, destination));
     }
+    yield* this.#acrossClusters((source, destination) => this.#compare(source, destination));
   }
 
   /** Yields the changes of rules on requests, as `changes` does. */
@@ -95,6 +104,18 @@ export class PolicyComparison {
       const destinations = hasRules(source, 'egress') ? this.#peers : servers;
       if (destinations.length > 0) yield destinations.flatMap((each) => this.#compareRequests(source, each));
     }
+    yield* this.#acrossClusters((source, destination) =>
+      hasRules(source, 'egress') || hasRules(destination, 'ingress')
+        ? this.#compareRequests(source, destination)
+        : [],
+    );
+  }
+
+  *#acrossClusters<Change>(
+    compare: (source: Peer, destination: Peer) => Change[],
+  ): Generator<Change[], void> {
+    for (const own of this.#inMesh)
+      yield this.#ofMesh.flatMap((other) => [...compare(own, other), ...compare(other, own)]);
   }
 
   /** Returns how the rules on requests change for a connection that the new policy allows. */
@@ -160,6 +181,8 @@ function isPartOfWorld({ id, named }: Peer, sides: readonly SideEntries[]): bool
 export interface ComparedHost {
   /** Identities of endpoints, and reserved identities. */
   peers: readonly Peer[];
+  /** Identities of other clusters. */
+  ofMesh?: readonly Peer[];
   context: PolicyContext;
   /** Published container ports by identity. */
   published?: ReadonlyMap<number, readonly Port[]>;

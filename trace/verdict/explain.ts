@@ -1,10 +1,11 @@
-import { RESERVED } from '../../identity/index.ts';
+import { clusterOf, RESERVED } from '../../identity/index.ts';
 import {
   classOf,
   type CompiledItem,
   type CompiledPolicy,
   type CompiledRule,
   entryCovers,
+  hasPolicy,
   isOtherMachine,
   PEER_ANY,
   PEER_DNS,
@@ -28,23 +29,44 @@ export function reasonFor({ verdict, probes, sides }: Outcome): string {
   const parts: string[] = [];
   for (const side of sides) {
     for (const [at, decision] of side.decisions.entries()) {
-      const isDenied = decision.verdict === 'deny' || side.deniedAsInternal;
+      const isDenied = decision.verdict === 'deny' || side.deniedAsInternal || side.isOutsideMesh;
       if (isDenied !== (verdict === 'denied' || verdict === 'audited')) continue;
-      const hint = hintFor(side, decision, probes[at]?.port);
+      const hint = side.isOutsideMesh ? '' : hintFor(side, decision, probes[at]?.port);
       parts.push(`${side.direction} ${probes[at]?.text}: ${reasonOf(side, decision)}${hint}`);
     }
   }
   return [...new Set(parts)].join('; ');
 }
 
+/** Returns the cluster of the side that this one does not decide on. */
+export function otherClusterOf(sides: readonly SideTrace[]): TraceResult['otherCluster'] {
+  return sides.flatMap(({ subject, direction }) => {
+    const name = clusterOf(subject.labels);
+    return name === undefined ? [] : { name, direction };
+  })[0];
+}
+
+function withoutPolicy({ subject }: SideTrace): string | undefined {
+  const cluster = clusterOf(subject.labels);
+  return cluster && `cluster ${cluster} decides too, by its own policy; the path is encrypted`;
+}
+
+function outsideMeshReason({ subject, direction }: SideTrace): string {
+  if (!hasPolicy(subject))
+    return 'only containers on mesh networks exchange packets with other clusters (NOT_IN_MESH)';
+  const party = direction === 'egress' ? 'the source' : 'the address of the destination';
+  return `${party} is on no network with the option weir.span=mesh (NOT_IN_MESH)`;
+}
+
 function reasonOf(side: SideTrace, decision: SideDecision): string {
+  if (side.isOutsideMesh) return outsideMeshReason(side);
   if (side.deniedAsInternal) {
     if (side.peer.id === RESERVED.host)
       return 'the network has the gateway mode isolated: no traffic from or to the host';
     const party = side.direction === 'egress' ? 'source' : 'destination';
     return `all networks of the ${party} are internal: no traffic from or to the world`;
   }
-  if (side.resolution === undefined) return 'no policy on this side';
+  if (side.resolution === undefined) return withoutPolicy(side) ?? 'no policy on this side';
   if (decision.redirected) return 'the agent forwards DNS queries for the names that rules allow';
   return decision.requests?.refusal ?? ruleReason(side, decision);
 }
@@ -148,7 +170,7 @@ function explainSide(
 ): string[] {
   const title = `Resolving ${side.direction} policy for ${formatLabels(side.subject.labels)}`;
   const verdict = `${side.direction === 'ingress' ? 'Ingress' : 'Egress'} verdict: ${side.verdict}`;
-  if (side.resolution === undefined) return [title, 'No policy applies', verdict];
+  if (side.resolution === undefined) return [title, withoutPolicy(side) ?? 'No policy applies', verdict];
   const subjectPolicy = new SubjectPolicy(policy, side.subject, [side.peer], context);
   const selected = new Set(subjectPolicy.rules);
   const rules = policy.rules.flatMap((rule) =>

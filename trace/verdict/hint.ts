@@ -16,6 +16,7 @@ export function hintFor(
     port,
     request: httpOf(requests?.asked?.request),
     labels: side.subject.labels,
+    peer: side.peer.labels,
   });
   return hint === undefined ? '' : `; hint: ${hint}`;
 }

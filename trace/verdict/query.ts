@@ -97,6 +97,8 @@ export interface TraceResult {
   /** The rules on requests that apply, if there are any. */
   requestRules?: RequestRule[];
   reason: string;
+  /** Set if one end is in another cluster, which decides on this direction. */
+  otherCluster?: { name: string; direction: Direction };
   /** The verdict for each address of the destination, if it is on several networks. */
   networks?: NetworkVerdict[];
   /** A detailed explanation that lists every rule. */
@@ -152,6 +154,8 @@ export interface SideTrace {
   sameNetwork: boolean;
   /** Whether the traffic is denied because the subject has only `--internal` networks and the peer is external. */
   deniedAsInternal: boolean;
+  /** Whether the traffic is denied because the peer is in another cluster, and the subject on no mesh network. */
+  isOutsideMesh: boolean;
   /** Published ports, as "<protocol number> <port>". Empty if the source is not another machine. */
   published: ReadonlySet<string>;
   /** Whether PolicyAuditMode is on for the subject. */

@@ -1,7 +1,9 @@
 import { cidrContains, labelWithoutCredentials, parseCidr, UserError } from '../../base/index.ts';
 import {
+  clusterOf,
   formatLabel,
   type Label,
+  meshIdentity,
   networkLabel,
   parseLabel,
   RESERVED,
@@ -33,7 +35,7 @@ export interface TracePeers {
 
 /**
  * Returns source and destination of a trace. A side without a network is on the networks of the other side; if
- * neither has one, both are on the same network. A network that does not exist gets a group of its own. Throws
+ * neither has one, both are on the same network. A network that does not exist gets a group of its own, and is a mesh network. Throws
  * UserError TRACE_INVALID.
  */
 export function tracePeersOf(
@@ -43,12 +45,14 @@ export function tracePeersOf(
 ): TracePeers {
   const source = peerOf(policy, labels.source, 256);
   const destination = peerOf(policy, labels.destination, 257);
+  if ([source, destination].every((peer) => clusterOf(peer.labels) !== undefined)) throw bothElsewhere();
   const names = [LabelIndex.of(source.labels).networks, LabelIndex.of(destination.labels).networks];
   const common = names.every((networks) => networks.size === 0) ? [COMMON_NETWORK] : [];
   const networks = [...new Set([...(names[0] ?? []), ...(names[1] ?? []), ...common])];
   const extended: PolicyContext = {
     ...context,
     groupOf: (network) => context.groupOf(network) || -1 - networks.indexOf(network),
+    isMesh: (network) => context.groupOf(network) === 0 || context.isMesh?.(network) === true,
   };
   return {
     source: onNetworks(source, networks),
@@ -76,7 +80,8 @@ function peerOf(policy: CompiledPolicy, texts: readonly string[], id: number): P
   const own = labels.map((label) =>
     /^(any|unspec)$/.test(label.source) ? { ...label, source: 'container' } : label,
   );
-  return { id, labels: [...new Set(own.map(formatLabel))].toSorted() };
+  const all = [...new Set(own.map(formatLabel))].toSorted();
+  return { id: clusterOf(all) === undefined ? id : meshIdentity(1, id), labels: all };
 }
 
 function reservedPeer(policy: CompiledPolicy, name: string): Peer {
@@ -117,6 +122,10 @@ function namedPeer(policy: CompiledPolicy, labels: readonly Label[]): Peer | und
       within: address && externalPeer(policy, address.key).cidr,
     },
   };
+}
+
+export function bothElsewhere(): UserError {
+  return invalid('both ends are in other clusters', 'trace it in one of them');
 }
 
 function invalid(problem: string, hint: string): UserError {

@@ -1,10 +1,11 @@
-import { isEndpointIdentity, RESERVED } from '../../identity/index.ts';
+import { isMeshIdentity, RESERVED } from '../../identity/index.ts';
 import {
   type CompiledPolicy,
   decide,
   type Decision,
   defaultDenyOf,
   type Direction,
+  hasPolicy,
   isOnNetwork,
   isOtherMachine,
   isOutside,
@@ -13,7 +14,7 @@ import {
   type PolicyContext,
   resolve,
 } from '../../policy/index.ts';
-import { explain, type Outcome, reasonFor } from './explain.ts';
+import { explain, otherClusterOf, type Outcome, reasonFor } from './explain.ts';
 import type {
   Path,
   Probe,
@@ -39,8 +40,8 @@ export function trace(policy: CompiledPolicy, query: TraceQuery, context: Policy
   const peers = tracePeersOf(policy, query, context);
   const probes = portsOf(query).map(probeOf);
   if (probes.length === 0) probes.push({ text: 'any port', port: 0, protocols: [0] });
-  const at = (sameNetwork: boolean): Outcome => {
-    const sides = evaluate(policy, peers, { probes, query, sameNetwork });
+  const at = (sameNetwork: boolean, network = query.destinationNetwork): Outcome => {
+    const sides = evaluate(policy, peers, { probes, query, sameNetwork, network });
     return { verdict: verdictOf(...sides), probes, sides };
   };
   const networks = networksOf(peers, query);
@@ -48,10 +49,11 @@ export function trace(policy: CompiledPolicy, query: TraceQuery, context: Policy
   const verdictOn = (side: Direction): SideVerdict =>
     result.sides.find(({ direction }) => direction === side)?.verdict ?? 'none';
   const networkVerdicts = networks.map(({ network, isShared }) => {
-    const outcome = at(isShared);
+    const outcome = at(isShared, network);
     return { network, verdict: outcome.verdict, reason: reasonFor(outcome) };
   });
   const requestRules = result.sides.flatMap((side) => requestRulesOf(side, probes));
+  const otherCluster = otherClusterOf(result.sides);
   return {
     verdict: result.verdict,
     ingress: verdictOn('ingress'),
@@ -59,6 +61,7 @@ export function trace(policy: CompiledPolicy, query: TraceQuery, context: Policy
     matched: result.sides.flatMap((side) => matchesOf(policy, side)),
     ...(requestRules.length > 0 && { requestRules }),
     reason: reasonFor(result),
+    ...(otherCluster && { otherCluster }),
     ...(networkVerdicts.length > 1 && { networks: networkVerdicts }),
     lines: explain(policy, result, { query, context: peers.context, networkVerdicts }),
   };
@@ -69,6 +72,7 @@ function networksOf(
   { source, destination, context }: TracePeers,
   { destinationNetwork }: TraceQuery,
 ): { network: string; isShared: boolean }[] {
+  if (isMeshIdentity(destination.id)) return [];
   const all = [...LabelIndex.of(destination.labels).networks];
   const selected = destinationNetwork === undefined ? all : [destinationNetwork];
   return selected.map((network) => ({ network, isShared: isOnNetwork(source, network, context) }));
@@ -93,6 +97,8 @@ interface Evaluation {
   probes: Probe[];
   query: TraceQuery;
   sameNetwork: boolean;
+  /** Of the destination address, if it is known. */
+  network: string | undefined;
 }
 
 function evaluate(policy: CompiledPolicy, peers: TracePeers, evaluation: Evaluation): SideTrace[] {
@@ -116,6 +122,8 @@ function evaluate(policy: CompiledPolicy, peers: TracePeers, evaluation: Evaluat
   }
   egress.deniedAsInternal = isKeptInside(egress, query);
   ingress.deniedAsInternal = isKeptInside(ingress, query);
+  egress.isOutsideMesh = isOutsideMesh(egress, undefined, context);
+  ingress.isOutsideMesh = isOutsideMesh(ingress, evaluation.network, context);
   egress.audited = query.sourceAudited === true;
   ingress.audited = query.destinationAudited === true;
   for (const side of sides) side.verdict = sideVerdictOf(side);
@@ -125,7 +133,17 @@ function evaluate(policy: CompiledPolicy, peers: TracePeers, evaluation: Evaluat
 /** Connections to another host's own address, and to the world, never use the encrypted path. */
 function pathOf({ direction, peer }: SideTrace, { path }: TraceQuery): Path | undefined {
   if (peer.id === RESERVED['remote-node'] && direction === 'ingress') return path ?? 'clear';
+  if (isMeshIdentity(peer.id)) return 'encrypted';
   return isOtherMachine(peer.id) ? 'clear' : path;
+}
+
+function isOutsideMesh(
+  { subject, peer }: SideTrace,
+  network: string | undefined,
+  context: PolicyContext,
+): boolean {
+  const networks = network === undefined ? [...LabelIndex.of(subject.labels).networks] : [network];
+  return isMeshIdentity(peer.id) && !networks.some((each) => context.isMesh?.(each));
 }
 
 function isKeptInside({ direction, peer: { id } }: SideTrace, query: TraceQuery): boolean {
@@ -159,14 +177,11 @@ function sideOf(direction: Direction, subject: Peer, peer: Peer, published: Read
     verdict: 'none',
     sameNetwork: false,
     deniedAsInternal: false,
+    isOutsideMesh: false,
     published,
     audited: false,
     path: undefined,
   };
-}
-
-function hasPolicy({ id }: Peer): boolean {
-  return id === RESERVED.init || isEndpointIdentity(id);
 }
 
 const NO_POLICY: Decision = { verdict: 'allow', reason: 0, rule: 0, match: 'none' };
@@ -214,6 +229,7 @@ function withRequests(decision: Decision, requests: RequestDecision): SideDecisi
 
 function sideVerdictOf({
   deniedAsInternal,
+  isOutsideMesh: isDropped,
   decisions,
   resolution,
   direction,
@@ -221,7 +237,7 @@ function sideVerdictOf({
 }: SideTrace): SideVerdict {
   const isFinal = ({ requests }: SideDecision): boolean =>
     requests?.refusal !== undefined || requests?.asked?.isFinal === true;
-  if (deniedAsInternal || decisions.some(isFinal)) return 'denied';
+  if (deniedAsInternal || isDropped || decisions.some(isFinal)) return 'denied';
   if (decisions.some((decision) => decision.verdict === 'deny')) return audited ? 'audited' : 'denied';
   if (resolution === undefined) return 'none';
   const enforced = direction === 'ingress' ? resolution.ingressEnforced : resolution.egressEnforced;
@@ -230,7 +246,9 @@ function sideVerdictOf({
     : 'none';
 }
 
-function matchesOf(policy: CompiledPolicy, { direction, decisions }: SideTrace): TraceMatch[] {
+function matchesOf(policy: CompiledPolicy, side: SideTrace): TraceMatch[] {
+  const { direction, decisions } = side;
+  if (side.isOutsideMesh) return [];
   const matches = new Map<number, TraceMatch>();
   for (const { rule, verdict, match, requests } of decisions) {
     if (match === 'none' || (rule === 0 && requests?.asked !== undefined)) continue;

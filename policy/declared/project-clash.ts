@@ -1,0 +1,46 @@
+/** `NAME@WORD` in a label stands for a Compose project and for a cluster. Finds the words that are both. */
+import { CLUSTER_LABEL, clusterOf } from '../../identity/index.ts';
+import type { LabelSelector, Rule } from '../rule.ts';
+import { PROJECT_LABEL } from './peer-text.ts';
+
+export interface ProjectClash {
+  /** Whether containers have the project. If not, the rules may be meant for the cluster. */
+  hasContainers: boolean;
+  /** Whether rules contain `NAME@WORD`. If both are true, connecting allows more than before. */
+  hasRules: boolean;
+  message: string;
+  hint: string;
+}
+
+export interface ProjectUsers {
+  /** The labels of the identities on all hosts. */
+  identities: readonly (readonly string[])[];
+  /** Returns the rules that labels declare. */
+  rulesOf: (labels: readonly string[]) => readonly Rule[];
+}
+
+/** Returns undefined if neither a container nor a rule in a label uses the name of a cluster as a project. */
+export function projectClash(
+  cluster: string,
+  { identities, rulesOf }: ProjectUsers,
+): ProjectClash | undefined {
+  const own = identities.filter((labels) => clusterOf(labels) === undefined);
+  const hasContainers = own.some((labels) => labels.includes(`${PROJECT_LABEL}=${cluster}`));
+  const hasRules = own.some((labels) => rulesOf(labels).some((rule) => meansBoth(rule, cluster)));
+  if (!hasContainers && !hasRules) return undefined;
+  const uses = hasRules ? 'rules with' : 'a rule with';
+  return {
+    hasContainers,
+    hasRules,
+    message: `${uses} NAME@${cluster} ${hasRules ? 'allow' : 'would allow'} both the Compose project ${cluster} and the cluster ${cluster}`,
+    hint: `rename one of them, or write ${CLUSTER_LABEL}=${cluster}+NAME for the cluster and ${CLUSTER_LABEL}=OWN+NAME@${cluster} for the project`,
+  };
+}
+
+function meansBoth({ ingress = [], egress = [] }: Rule, word: string): boolean {
+  const lists = [...ingress.map((item) => item.fromEndpoints), ...egress.map((item) => item.toEndpoints)];
+  const isProject = ({ matchLabels = {} }: LabelSelector): boolean =>
+    matchLabels[PROJECT_LABEL] === word && matchLabels[CLUSTER_LABEL] === undefined;
+  const isCluster = ({ matchLabels = {} }: LabelSelector): boolean => matchLabels[CLUSTER_LABEL] === word;
+  return lists.some((selectors = []) => selectors.some(isProject) && selectors.some(isCluster));
+}

@@ -1,0 +1,34 @@
+/** Traces a connection with a container of another cluster. That cluster is not asked. */
+import type { api } from '../../base/index.ts';
+import type { MeshTraceSources, ParsedTrace } from '../sources.ts';
+import { bothElsewhere } from '../verdict/trace-peers.ts';
+import { strictness } from './merge.ts';
+import { meshEndsOf } from './mesh-ends.ts';
+import { withBackend } from './service.ts';
+import { traceContainers } from './trace-policy.ts';
+
+/**
+ * Returns the strictest result of the containers that fit; undefined if both ends are in this cluster. Rejects as
+ * `meshEndsOf` and `traceContainers`.
+ */
+export async function traceMesh(
+  sources: MeshTraceSources,
+  asked: ParsedTrace,
+): Promise<api.TraceResult | undefined> {
+  if (sources.meshSettings?.self === undefined) return undefined;
+  const { backends, ...resolved } = withBackend(sources, asked);
+  const from = meshEndsOf(sources, asked.source);
+  const to = backends === undefined ? meshEndsOf(sources, resolved.destination) : [];
+  if (from.length > 0 && to.length > 0) throw bothElsewhere();
+  const [side, ends, request] = from.length > 0 ? ['source', from, asked] : ['destination', to, resolved];
+  const results: api.TraceResult[] = [];
+  for (const { labels, named } of ends) {
+    const result = await traceContainers(sources, { ...request, [side]: { labels: [...labels] } });
+    results.push({ ...result, ...(named && { [side]: named }) });
+    if (result.verdict === 'denied') break;
+  }
+  const [strictest] = results.toSorted((a, b) => strictness(b) - strictness(a));
+  return strictest && ends.length > 1
+    ? { ...strictest, pairs: ends.length * (strictest.pairs ?? 1) }
+    : strictest;
+}
