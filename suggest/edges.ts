@@ -36,7 +36,7 @@ export function confirmed(
 ): SeenConnection[] {
   const [hasArrived, isChecked] = [arrivals(seen), arrivals(checked)];
   return seen.filter((each) => {
-    if (each.other === undefined) return true;
+    if (each.other === undefined || each.other.cluster !== undefined) return true;
     const edge = ofClient(each, each.other);
     if (each.isUnconfirmed) return hasArrived(...edge) && !isChecked(...edge);
     return each.requests !== undefined || hasArrived(...edge) || !isChecked(...edge);

@@ -5,7 +5,7 @@ import { isEndpointIdentity, RESERVED } from '../identity/index.ts';
 import type { ConnectionEnds, FlowEvent, Named, RequestEvent, SeenConnection } from '../observe/index.ts';
 import { type Distance, type RequestFilter, TCP } from '../policy/index.ts';
 import type { ConnectionFlow } from './filters.ts';
-import { namedBy } from './named-by.ts';
+import { isWritable, namedBy } from './named-by.ts';
 import { shortPeer } from './peers.ts';
 import { allowsHost } from './requests.ts';
 
@@ -36,7 +36,8 @@ function containerAt({ endpoints, remote }: EndNames, address: string): Named | 
   const local = endpoints().find(({ addresses }) => addresses.includes(address))?.owner;
   if (local !== undefined) return namedBy(local.containerName, local.labels);
   const found = remote(address);
-  return found && namedBy(found.name, found.labels);
+  const named = found && namedBy(found.name, found.labels);
+  return named && isWritable(named) ? named : undefined;
 }
 
 /** Returns the names of both ends of a connection; undefined if a container is not known yet. */
@@ -121,10 +122,11 @@ export function endsOfRequest(
 
 function endsBetween(client: Named, server: Named): (ConnectionEnds & Pick<SeenConnection, 'direction'>)[] {
   if (client.subject === '' || server.subject === '') return [];
-  return [
+  const both = [
     { ...withPeer(client, server), direction: 'egress' },
     { ...withPeer(server, client), direction: 'ingress' },
-  ];
+  ] as const;
+  return both.filter(({ cluster }) => cluster === undefined);
 }
 
 /** Returns the peer for a destination that is not a container. */

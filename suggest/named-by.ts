@@ -1,4 +1,5 @@
 import {
+  clusterOf,
   isPodName,
   NAME_LABEL,
   NETWORK_LABEL,
@@ -8,8 +9,27 @@ import {
 import type { Named } from '../observe/index.ts';
 import { PROJECT_LABEL, SERVICE_LABELS, STACK_LABEL } from '../policy/index.ts';
 
+const WORD = /^[a-z\d]([-\w.]{0,61}[a-z\d])?$/i;
+
 /** Returns how rules name a container: as its service, if it has one. A pod's service is its workload, and its project its namespace. */
 export function namedBy(containerName: string, labels: readonly string[]): Named {
+  const cluster = clusterOf(labels);
+  if (cluster === undefined) return namedIn(containerName, labels);
+  return {
+    ...namedIn(
+      containerName,
+      labels.filter((label) => WORD.test(label.slice(label.indexOf('=') + 1))),
+    ),
+    cluster,
+  };
+}
+
+/** Whether rules can contain the name. One that another cluster has chosen could otherwise add peers to them. */
+export function isWritable({ cluster, subject }: Named): boolean {
+  return cluster === undefined || subject.split('/').every((part) => WORD.test(part));
+}
+
+function namedIn(containerName: string, labels: readonly string[]): Named {
   const valuesOf = (key: string): string[] =>
     labels
       .filter((label) => label[key.length] === '=' && label.startsWith(key))

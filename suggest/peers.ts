@@ -1,12 +1,12 @@
 /** Writes a container as a peer in suggested rules. */
-import { NETWORK_LABEL, POD_NAMESPACE_LABEL, WORKLOAD_LABEL } from '../identity/index.ts';
+import { CLUSTER_LABEL, NETWORK_LABEL, POD_NAMESPACE_LABEL, WORKLOAD_LABEL } from '../identity/index.ts';
 import type { Named } from '../observe/index.ts';
 import { SERVICE_LABELS, STACK_LABEL } from '../policy/index.ts';
 import { isPod } from './named-by.ts';
 
 /** Is the same for the containers of one service. */
 export function keyOf(named: Named): string {
-  return `${named.isService} ${isPod(named)} ${named.project} ${named.subject}`;
+  return `${named.isService} ${isPod(named)} ${named.project} ${named.subject} ${named.cluster}`;
 }
 
 function sharesNetwork(a: Named, b: Named): boolean {
@@ -24,9 +24,12 @@ function asLabel({ subject, project, selector }: Named): string {
 
 /**
  * Returns the name, which other projects may have too, or the whole network if it is another one. A name that would be
- * read as an entity, address or DNS name becomes a label. All releases understand these forms.
+ * read as an entity, address or DNS name becomes a label. All releases understand these forms, except
+ * those for other clusters.
  */
 export function shortPeer(peer: Named, own: Named): string {
+  if (peer.cluster !== undefined)
+    return isPod(peer) || isElsewhere(peer, own) ? exactPeer(peer, own) : `${peer.subject}@${peer.cluster}`;
   if (isElsewhere(peer, own)) return `${NETWORK_LABEL}=${peer.networks[0]}`;
   return isPod(peer) || /\.|^(\d+|world|host|remote-node|cluster|all|none)$/.test(peer.subject)
     ? asLabel(peer)
@@ -38,7 +41,8 @@ export function exactPeer(peer: Named, own: Named): string {
   const { subject, project = '', selector } = peer;
   const hasProject =
     SERVICE_LABELS[0] in selector && [subject, project].every((each) => /^[-\w.]+$/.test(each));
-  const name = hasProject ? `${subject}@${project}` : asLabel(peer);
+  const inside = hasProject ? `${subject}@${project}` : asLabel(peer);
+  const name = peer.cluster === undefined ? inside : `${CLUSTER_LABEL}=${peer.cluster}+${inside}`;
   return isElsewhere(peer, own) ? `${NETWORK_LABEL}=${peer.networks[0]}+${name}` : name;
 }
 
@@ -51,6 +55,10 @@ export function clearPeers(known: readonly Named[]): (peer: Named, own: Named) =
       byName.set(name, same.set(`${keyOf(each)} ${each.networks.join()}`, each));
     }
   return (peer, own) => {
+    if (peer.cluster !== undefined) {
+      const isAlsoProject = known.some(({ project }) => project === peer.cluster);
+      return isAlsoProject ? exactPeer(peer, own) : shortPeer(peer, own);
+    }
     const names = [peer.subject, ...(STACK_LABEL in own.selector ? [`${own.project}_${peer.subject}`] : [])];
     const isAmbiguous = names
       .flatMap((name) => [...(byName.get(name)?.values() ?? [])])
