@@ -178,19 +178,24 @@ function compileNew(rule: Rule, number: number, cluster: string | undefined): Co
     egress: rule.enableDefaultDeny?.egress ?? items.egress.length > 0,
   };
   const requires = {
-    ingress:
-      selectorsOf(
-        rule.ingress?.flatMap((item) => item.fromRequires ?? []),
-        scope,
-      ) ?? [],
-    egress:
-      selectorsOf(
-        rule.egress?.flatMap((item) => item.toRequires ?? []),
-        scope,
-      ) ?? [],
+    ingress: requirementsOf(
+      rule.ingress?.map((item) => item.fromRequires),
+      scope,
+    ),
+    egress: requirementsOf(
+      rule.egress?.map((item) => item.toRequires),
+      scope,
+    ),
   };
   const subject = new Selector(endpointSelectorOf(rule), { cluster, isOfSubjects: true });
   return { number, rule, subject, items, requires, enforces, cluster };
+}
+
+function requirementsOf(
+  requires: (LabelSelector[] | undefined)[] | undefined,
+  scope: SelectorScope,
+): Selector[] {
+  return (requires ?? []).flatMap((each) => selectorsOf(each, scope) ?? []);
 }
 
 function selectorsOf(selectors: LabelSelector[] | undefined, scope: SelectorScope): Selector[] | undefined {

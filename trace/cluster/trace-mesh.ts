@@ -3,7 +3,7 @@ import type { api } from '../../base/index.ts';
 import type { MeshTraceSources, ParsedTrace } from '../sources.ts';
 import { bothElsewhere } from '../verdict/trace-peers.ts';
 import { strictness } from './merge.ts';
-import { meshEndsOf } from './mesh-ends.ts';
+import { type MeshEnd, meshEndsOf } from './mesh-ends.ts';
 import { withBackend } from './service.ts';
 import { traceContainers } from './trace-policy.ts';
 
@@ -20,7 +20,17 @@ export async function traceMesh(
   const from = meshEndsOf(sources, asked.source);
   const to = backends === undefined ? meshEndsOf(sources, resolved.destination) : [];
   if (from.length > 0 && to.length > 0) throw bothElsewhere();
-  const [side, ends, request] = from.length > 0 ? ['source', from, asked] : ['destination', to, resolved];
+  return from.length > 0
+    ? traceEach(sources, asked, 'source', from)
+    : traceEach(sources, resolved, 'destination', to);
+}
+
+async function traceEach(
+  sources: MeshTraceSources,
+  request: ParsedTrace,
+  side: 'source' | 'destination',
+  ends: readonly MeshEnd[],
+): Promise<api.TraceResult | undefined> {
   const results: api.TraceResult[] = [];
   for (const { labels, named } of ends) {
     const result = await traceContainers(sources, { ...request, [side]: { labels: [...labels] } });

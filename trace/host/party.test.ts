@@ -20,6 +20,7 @@ const sources = sketchOf<TraceSources>({
     endpoints: { list: () => [] },
     services: { list: () => [] },
     enforcement: { namesOf: (address: string) => (address === '198.51.100.80' ? ['api.example'] : []) },
+    overlay: { list: () => new Map() },
     ipcache: {
       sources: {
         floating: [],
