@@ -43,9 +43,7 @@ int from_container(struct __sk_buff *skb)
 	drop(skb, context->outcome.direction, reason);
 	if (is_query && (context->source.flags & ENDPOINT_NO_RESOLVER))
 		return dns_deny(skb) ? TC_ACT_SHOT : context->outcome.action;
-	if ((reason == DROP_NO_BACKEND || context->outcome.is_refused) &&
-	    (tcp_reset_fits(&context->packet, reason == DROP_LEFT_PROXY) ||
-	     (is_policy_drop(reason) && tcp_reset_fits(&context->packet, true))))
+	if (tcp_reset_is_due(context, reason))
 		tcp_reset_reply(skb);
 	else
 		icmp_error_reply(skb, reason);

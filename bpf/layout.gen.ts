@@ -1446,6 +1446,7 @@ export const IpcacheFlag = {
   IPCACHE_NAMED: 16,
   IPCACHE_FLOATING: 32,
   IPCACHE_REFUSING: 64,
+  IPCACHE_DISCONNECTED: 128,
 } as const;
 
 /** enum service_flag */

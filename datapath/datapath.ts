@@ -18,6 +18,7 @@ import { FloatingAddresses } from './floating/addresses.ts';
 import { ChecksumGuard } from './policy/checksum-guard.ts';
 import { Enforcement } from './policy/enforcement.ts';
 import { HostTunnels } from './network/host-tunnels.ts';
+import { foreignRanges, withMeshRanges } from './network/mesh-ranges.ts';
 import { writeSubnetOptions } from './network/subnet-options.ts';
 import { Hosts } from './overlay/hosts.ts';
 import { Overlay } from './overlay/overlay.ts';
@@ -123,7 +124,8 @@ export class Datapath {
     this.hostRouting = this.#openHostRouting();
     this.repairs = new Repairs(supervisor);
     this.problems = new HostProblems(log);
-    this.#host = new HostDevice({ netlink, subnets, nodeAddresses, problems: this.problems, tunnel });
+    const closed = (): string[] => foreignRanges(options.mesh);
+    this.#host = new HostDevice({ netlink, subnets, closed, nodeAddresses, problems: this.problems, tunnel });
     this.localSegments = options.localSegments === true && hasLocalSegments();
     this.#devices = new EndpointDevices({
       netlink,
@@ -233,7 +235,9 @@ export class Datapath {
     // looked up during the sweep, so that connections of new endpoints stay
     const isLive = (address: string): boolean =>
       this.endpoints.list().some((endpoint) => endpoint.addresses.includes(address));
-    void this.#sweeps.run((address) => this.#isOurs(address) && !isLive(address));
+    const foreign = foreignRanges(this.#options.mesh).map(parseCidr);
+    const isForeign = (address: string): boolean => foreign.some((range) => cidrContains(range, address));
+    void this.#sweeps.run((address) => this.#isOurs(address) && !isLive(address) && !isForeign(address));
   }
 
   /** Whether the host forwards all packets, which the version before this process may have caused. */
@@ -435,8 +439,8 @@ export class Datapath {
 
   /** Returns the networks as text, to detect changes. */
   #networks(): string {
-    const { clusterCidrs, subnets } = this.#options;
-    return JSON.stringify([clusterCidrs(), subnets?.(), this.#tunnel()]);
+    const { clusterCidrs, subnets, mesh } = this.#options;
+    return JSON.stringify([clusterCidrs(), subnets?.(), this.#tunnel(), mesh?.own, mesh?.foreign]);
   }
 
   #tunnel(): Tunnel | undefined {
@@ -458,9 +462,9 @@ export class Datapath {
 
   #updateAddresses(): void {
     const cluster = this.#options.clusterCidrs();
+    const external = this.#host.routesWithin(cluster.map(parseCidr));
     this.ipcache.update({
-      cluster,
-      external: this.#host.routesWithin(cluster.map(parseCidr)),
+      ...withMeshRanges({ cluster, external }, this.#options.mesh),
       native: this.#options.nativeCidrs,
       host: uniqueAddresses(this.floating.exclude(this.#netlink.addresses())),
     });

@@ -2,6 +2,7 @@
 import type { Log, Supervisor } from '../base/index.ts';
 import type { EarlyLoad } from '../bpf/index.ts';
 import type { PolicyContext, Rule } from '../policy/index.ts';
+import type { MeshRanges } from './network/mesh-ranges.ts';
 import type { Tunnel } from './overlay/subnet-routes.ts';
 import type { TunnelMode } from './overlay/tunnel-use.ts';
 import type { Routing } from './overlay/way.ts';
@@ -24,6 +25,8 @@ export interface DatapathOptions {
    * when endpoints are added.
    */
   clusterCidrs: () => string[];
+  /** The ranges of this cluster's mesh networks, and of other clusters. Call `updateNetworks` after a change. */
+  mesh?: MeshRanges;
   nativeCidrs: string[];
   /** weir's addresses on this host, at most one per family. */
   nodeAddresses: string[];

@@ -4,13 +4,15 @@
  * A container reaches its network's subnet on-link. If the network has further subnets, static on-link routes lead to
  * them, because the default route may belong to another network or not exist.
  *
+ * The ranges of other clusters are routed through mesh networks, wherever the default route leads.
+ *
  * Networks of earlier versions share one subnet, and their containers have no on-link subnet: all traffic uses the
  * default route. If a network of another driver provides the default route, one of these networks has static routes to
  * the shared subnet. They exclude the container's own addresses, because dockerd rejects an address that a route
  * covers.
  */
 import { addressFromNumber, addressNumber, cidrContains, cidrSize } from '../base/index.ts';
-import { addressBits, describeError, familyOf, type Log, parseCidr } from '../base/index.ts';
+import { addressBits, describeError, type Family, familyOf, type Log, parseCidr } from '../base/index.ts';
 import type { SandboxRoutesBy, SandboxRouting } from './contract.ts';
 import { addressesOf, type Endpoint } from './endpoint.ts';
 import type { Networks } from './networks.ts';
@@ -18,6 +20,8 @@ import type { Networks } from './networks.ts';
 export interface ContainerRoutesOptions {
   networks: Networks;
   routing: SandboxRouting;
+  /** Returns the ranges of other clusters. Default: none. */
+  meshRanges?: () => readonly string[];
   log: Log;
   /** Monotonic milliseconds. */
   now: () => number;
@@ -33,6 +37,8 @@ export interface FamilyRouting {
   /** Whether dockerd needs an on-link route to the gateway. */
   needsGatewayRoute?: true;
   routes: SandboxRoutesBy;
+  /** Routes to other clusters, which the container needs from its first packet on. */
+  mesh?: { gateway: string; destinations: string[] };
 }
 
 export class ContainerRoutes {
@@ -52,8 +58,13 @@ export class ContainerRoutes {
       .map(({ gateway }) => gateway);
     return this.#routingOf(endpoint, [...others, endpoint], isLast).map((family) => {
       const needsGatewayRoute = !isOnLink(family, endpoint) && !known.includes(family.gateway);
-      return needsGatewayRoute ? { ...family, needsGatewayRoute } : family;
+      const mesh = this.#meshRoutesOf(endpoint, familyOf(family.routes.address), others);
+      return { ...family, ...(needsGatewayRoute && { needsGatewayRoute }), ...(mesh && { mesh }) };
     });
+  }
+
+  isOnMesh({ networkId }: Endpoint): boolean {
+    return this.#options.networks.find(networkId)?.isMesh === true;
   }
 
   /**
@@ -64,9 +75,8 @@ export class ContainerRoutes {
     const all = joining === undefined ? members : [...members, joining];
     const sandbox = members[0]?.sandbox;
     for (const member of members) delete member.routeProblem;
-    const note = (reason: string): void => {
-      for (const member of members) member.routeProblem = `cannot update its routes: ${reason}`;
-    };
+    const note = (reason: string): void => noteProblem(members, reason);
+    this.#attempt(members, () => this.#setMeshRoutes(members), note);
     this.#attempt(members, () => this.#setReplyRoutes(members), note);
     const wanted = members
       .flatMap((member) => this.#routingOf(member, all, true))
@@ -108,6 +118,40 @@ export class ContainerRoutes {
       this.#useLocalMtu(members);
       this.#setReplyRoutes(members);
     });
+    const joined = members.filter(({ state }) => state === 'joined');
+    this.#attempt(
+      joined,
+      () => this.#setMeshRoutes(joined),
+      (reason) => noteProblem(joined, reason),
+    );
+  }
+
+  /** Only the first mesh network of a container has them, because dockerd fails to add a route twice. */
+  #meshRoutesOf(endpoint: Endpoint, family: Family, others: Endpoint[]): FamilyRouting['mesh'] {
+    const isOfFamily = ({ gateway }: { gateway: string }): boolean => familyOf(gateway) === family;
+    const place = this.#meshPlaces([endpoint]).find(isOfFamily);
+    if (place === undefined || this.#meshPlaces(others).some(isOfFamily)) return undefined;
+    const ranges = this.#options.meshRanges?.() ?? [];
+    return { gateway: place.gateway, destinations: ranges.filter((range) => familyOf(range) === family) };
+  }
+
+  #setMeshRoutes(members: Endpoint[]): void {
+    const { routing, meshRanges } = this.#options;
+    const [sandbox, places] = [members[0]?.sandbox, this.#meshPlaces(members)];
+    if (sandbox !== undefined && places.length > 0)
+      routing.setMeshRoutes(sandbox, places, meshRanges?.() ?? []);
+  }
+
+  #meshPlaces(members: Endpoint[]): { address: string; gateway: string }[] {
+    return members
+      .filter((member) => this.isOnMesh(member))
+      .flatMap((member) => {
+        const { gateway4, gateway6 } = this.#options.networks.get(member.networkId);
+        return addressesOf(member).flatMap((address) => {
+          const gateway = familyOf(address) === 4 ? gateway4 : gateway6;
+          return gateway === undefined ? [] : { address, gateway };
+        });
+      });
   }
 
   /**
@@ -185,6 +229,10 @@ export class ContainerRoutes {
   #isForeign(name: string): boolean {
     return this.#options.networks.groupOf(name) === undefined;
   }
+}
+
+function noteProblem(members: Endpoint[], reason: string): void {
+  for (const member of members) member.routeProblem = `cannot update its routes: ${reason}`;
 }
 
 /** Returns whether the gateway is reachable through the endpoint's subnet or an on-link route. */

@@ -48,7 +48,7 @@ export interface IdentitySource {
 }
 
 /** Changes routes in the network namespaces of running containers. */
-export type SandboxRouting = Pick<SandboxRoutes, 'set' | 'setReplyRoutes' | 'useLocalMtu'>;
+export type SandboxRouting = Pick<SandboxRoutes, 'set' | 'setMeshRoutes' | 'setReplyRoutes' | 'useLocalMtu'>;
 
 /** Selects the container labels that are part of an identity. */
 export interface LabelFilter {

@@ -35,6 +35,7 @@ export interface EndpointsOptions {
   identities: IdentitySource;
   filter: LabelFilter;
   routing: SandboxRouting;
+  meshRanges?: () => readonly string[];
   /** Monotonic milliseconds. */
   now: () => number;
   /** Receives the containers that join and leave networks, for services. */
@@ -217,6 +218,19 @@ export class Endpoints {
   /** Completes the routes of containers that are starting. Must be called after a change of links on this host. */
   completeRoutes(): void {
     this.#routes.completeStarting();
+  }
+
+  /** Returns the sandboxes of the containers on mesh networks. */
+  meshSandboxes(): Set<string> {
+    return sandboxesOf(this.#table.all().filter((endpoint) => this.#routes.isOnMesh(endpoint)));
+  }
+
+  /** Updates their routes after a change of `meshRanges`. Rejects if that has failed for one of them. */
+  async updateMeshRoutes(): Promise<void> {
+    const sandboxes = [...this.meshSandboxes()];
+    for (const sandbox of sandboxes) await this.#updateRoutes(sandbox);
+    const failed = sandboxes.flatMap((each) => this.#table.members(each)).find((each) => each.routeProblem);
+    if (failed !== undefined) throw new Error(`container ${failed.container?.name}: ${failed.routeProblem}`);
   }
 
   /** Updates the identities of containers with these names, because their names became part of them. */

@@ -144,6 +144,8 @@ export class FakeRouting implements SandboxRouting {
 
   useLocalMtu(): void {}
 
+  setMeshRoutes(): void {}
+
   setReplyRoutes(_sandbox: string, places: readonly { address: string; gateway: string }[]): void {
     for (const { address, gateway } of places) this.replies.set(address, gateway);
   }

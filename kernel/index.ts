@@ -64,7 +64,7 @@ export { hasChecksumOffload, setChecksumOffload } from './host/offload.ts';
 export { pipeWith } from './host/pipe.ts';
 export { selectTexts } from './host/sqlite.ts';
 export { argumentsOfProgram, type SocketOwner, socketOwners } from './host/socket-owners.ts';
-export { listeningSockets, type Transport } from './host/socket-table.ts';
+export { establishedSockets, listeningSockets, type Transport } from './host/socket-table.ts';
 export * from './host/ssh-connections.ts';
 export { hasPort, portUser } from './host/port-user.ts';
 export { createNetworkNamespace, inNetworkNamespace } from './namespace.ts';

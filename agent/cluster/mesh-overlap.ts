@@ -1,6 +1,7 @@
 /** Finds what a range of a mesh overlaps on this host. */
 import { cidrsOverlap, parseCidr } from '../../base/index.ts';
 import type { Cidr } from '../../base/index.ts';
+import type { MeshPrefixes } from '../../cluster/index.ts';
 import type { Network } from '../../endpoint/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 
@@ -28,4 +29,22 @@ export function overlapOf(
   for (const { text, length } of routes) if (length > 1) prefixes.push([text, `route ${text} of this host`]);
   const wanted = parseCidr(range);
   return prefixes.find(([cidr]) => cidrsOverlap(parseCidr(cidr), wanted))?.[1];
+}
+
+/** Describes the overlaps of ranges that are in use. The cluster's own networks belong into its own range. */
+export function laterOverlaps(
+  { own, foreign }: Pick<MeshPrefixes, 'own' | 'foreign'>,
+  sources: OverlapSources,
+): string[] {
+  const describe = (range: string, owner: string, found: string | undefined): string[] =>
+    found === undefined
+      ? []
+      : [`range ${range} of ${owner} overlaps ${found}: remove that, or give it other addresses`];
+  const withoutNetworks = { ...sources, networks: [], elsewhere: [] };
+  return [
+    ...own.flatMap((range) => describe(range, 'this cluster', overlapOf(range, withoutNetworks))),
+    ...foreign
+      .filter(({ closedUntil }) => closedUntil === undefined)
+      .flatMap(({ cidr, cluster }) => describe(cidr, `cluster ${cluster}`, overlapOf(cidr, sources))),
+  ];
 }

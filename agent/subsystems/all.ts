@@ -6,6 +6,7 @@ import { dockerEventsSubsystem } from './docker-events.ts';
 import { dockerLookupsSubsystem } from './docker-lookups.ts';
 import { handoverSubsystem } from './handover.ts';
 import { kubernetesSubsystem } from './kubernetes.ts';
+import { meshNetworksSubsystem } from './mesh-networks.ts';
 import { readySubsystem } from './ready.ts';
 import { ruleStatusSubsystem } from './rule-status.ts';
 import { serviceTasksSubsystem } from './service-tasks.ts';
@@ -20,6 +21,7 @@ export const SUBSYSTEMS: readonly SubsystemDefinition[] = [
   cniSubsystem,
   kubernetesSubsystem,
   serviceTasksSubsystem,
+  meshNetworksSubsystem,
   handoverSubsystem,
   clusterSyncSubsystem,
   encryptionReportsSubsystem,

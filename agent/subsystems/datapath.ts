@@ -47,6 +47,7 @@ export const datapathSubsystem = defineSubsystem({
         tunnel: config.tunnel,
         hostRouting: config.hostRouting,
         clusterCidrs: () => [...new Set([...clusterCidrs, ...subnetsInUse()])],
+        mesh: inputs.meshPrefixes,
         // the connector has to know its clients
         nativeCidrs: [...config.nativeCidr, ...(config.upstreamProxy ? [config.upstreamProxyRange] : [])],
         nodeAddresses: ipam.nodeAddresses,

@@ -47,6 +47,7 @@ export const endpointsSubsystem = defineSubsystem({
       filter: LabelFilter.parse(config.labels),
       runtime,
       routing: new SandboxRoutes((sandbox) => runtime.namespaceOf(sandbox), datapath.localSegments),
+      meshRanges: () => inputs.meshPrefixes.foreign.map(({ cidr }) => cidr),
       membership: withSourceLabel(
         { claims: sourceClaims, networks, ifindexOf, log },
         withSecretLabel(inputs, policyLabels.before(services)),

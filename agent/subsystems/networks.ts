@@ -6,7 +6,7 @@ import type { ClaimsSource, Ipam, IpamOptions } from '../../ipam/index.ts';
 import { ipamStatus } from '../../ipam/index.ts';
 import { argumentsOfProgram, Netlink } from '../../kernel/index.ts';
 import { type Cluster, MeshPrefixes } from '../../cluster/index.ts';
-import { overlapOf } from '../cluster/mesh-overlap.ts';
+import { overlapOf, type OverlapSources } from '../cluster/mesh-overlap.ts';
 import { clusterRanges, hostRoutes, openIpam } from '../cluster/prefixes.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { clusterSubsystem } from './cluster.ts';
@@ -52,19 +52,20 @@ export const networksSubsystem = defineSubsystem({
         ...(cluster && sharedSubnets(cluster, networks)),
       });
       checkMeshSubnets(networks, ipam, meshPrefixes);
+      const overlapSources = (): OverlapSources => ({
+        config,
+        networks: networks.list(),
+        elsewhere: subnetsElsewhere(cluster),
+        routes: ipam.hostRoutes(),
+      });
       /** Names what a range overlaps on this host, other than the ranges of the mesh. */
-      const meshOverlap = (range: string): string | undefined =>
-        overlapOf(range, {
-          config,
-          networks: networks.list(),
-          elsewhere: subnetsElsewhere(cluster),
-          routes: ipam.hostRoutes(),
-        });
+      const meshOverlap = (range: string): string | undefined => overlapOf(range, overlapSources());
       return {
         networks,
         expectedNetworks,
         meshPrefixes,
         meshOverlap,
+        overlapSources,
         ipam,
         addressEvents,
         status: { ipam: () => ipamStatus(ipam) },

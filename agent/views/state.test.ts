@@ -69,7 +69,7 @@ const parts: Sources = sketchOf<Sources>({
       sources: { host: [], floating: [], nodes: [], cluster: [] },
     },
     overlay: { list: () => new Map(), labelsOf: () => undefined },
-    hosts: { mtu: () => 1500 },
+    hosts: { mtuOf: () => 1500 },
     endpoints: {
       list: () => [
         {

@@ -6,6 +6,7 @@ import { addressBits, cidrContains, familyOf, parseCidr } from '../../base/index
 import { Netlink, TABLE } from '../../kernel/index.ts';
 import type { Link } from '../../kernel/index.ts';
 import { LOCAL_GSO, LOCAL_MTU } from './local-segments.ts';
+import { type MeshPlace, setMeshRoutes } from './mesh-routes.ts';
 
 const LINK_LOCAL = /^(fe80:|169\.254\.)/;
 /** Routing table of the replies from an interface: this number and that of the interface. */
@@ -106,6 +107,11 @@ export class SandboxRoutes {
         netlink.addRule({ from: `${address}/${addressBits(family)}`, table, priority: PRIORITY });
       }
     });
+  }
+
+  /** See `setMeshRoutes`. Does nothing in a namespace that does not exist. Throws KernelError. */
+  setMeshRoutes(sandbox: string, places: readonly MeshPlace[], ranges: readonly string[]): void {
+    this.#open(sandbox, (netlink) => setMeshRoutes(netlink, places, ranges));
   }
 
   /** Lowers the MTU of the interface that has an address. Returns false if there is none. Throws KernelError. */

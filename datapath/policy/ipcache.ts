@@ -19,6 +19,8 @@ export interface IpcacheSources {
   cluster: string[];
   /** CIDRs inside the cluster's that the host reaches without weir, such as its LAN. */
   external: string[];
+  /** Those of the cluster's CIDRs that belonged to a cluster which was disconnected. */
+  disconnected: string[];
   /** CIDRs outside the cluster that are reached without masquerading. */
   native: string[];
   /** Address ranges in the policy, with their identities. */
@@ -47,6 +49,9 @@ export interface RemoteContainer {
   network: number;
   groups: number[];
 }
+
+/** The sources that determine flags. */
+type Flagged = Record<'cluster' | 'external' | 'disconnected' | 'native', Cidr[]>;
 
 interface Desired {
   cidr: Cidr;
@@ -92,11 +97,14 @@ function closestLength(ranges: Cidr[], cidr: Cidr): number {
   return Math.max(-1, ...around.map(({ length }) => length));
 }
 
-function flagsOf(cidr: Cidr, sources: Record<'cluster' | 'external' | 'native', Cidr[]>): number {
+function flagsOf(cidr: Cidr, sources: Flagged): number {
   const cluster = closestLength(sources.cluster, cidr);
   const isCluster = cluster >= 0 && cluster >= closestLength(sources.external, cidr);
   return (
     (isCluster ? IpcacheFlag.IPCACHE_UNROUTABLE : 0) |
+    (isCluster && cluster === closestLength(sources.disconnected, cidr)
+      ? IpcacheFlag.IPCACHE_DISCONNECTED
+      : 0) |
     (closestLength(sources.native, cidr) >= 0 ? IpcacheFlag.IPCACHE_NATIVE : 0)
   );
 }
@@ -137,6 +145,7 @@ export class Ipcache {
     this.#sources = {
       cluster: [],
       external: [],
+      disconnected: [],
       native: [],
       host: [],
       policy: this.#policyRanges(),
@@ -326,9 +335,14 @@ export class Ipcache {
     return desired;
   }
 
-  #flagged({ cluster, external, native }: IpcacheSources): Record<'cluster' | 'external' | 'native', Cidr[]> {
+  #flagged({ cluster, external, disconnected, native }: IpcacheSources): Flagged {
     const parse = (text: string): Cidr => this.#parse(text);
-    return { cluster: cluster.map(parse), external: external.map(parse), native: native.map(parse) };
+    return {
+      cluster: cluster.map(parse),
+      external: external.map(parse),
+      disconnected: disconnected.map(parse),
+      native: native.map(parse),
+    };
   }
 
   #host(address: string): { text: string; key: IpcacheKey } {

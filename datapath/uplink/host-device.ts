@@ -33,6 +33,8 @@ export interface HostDeviceOptions {
   nodeAddresses: readonly string[];
   /** Returns the subnets of all networks. Called again when they may have changed. */
   subnets: () => Subnet[];
+  /** Returns further ranges that the host neither reaches nor gives to networks. Default: none. */
+  closed?: () => string[];
   /** Returns undefined if there are no other hosts. */
   tunnel: () => Tunnel | undefined;
   problems: HostProblems;
@@ -53,7 +55,7 @@ export class HostDevice {
    */
   setUp(): void {
     const { netlink, nodeAddresses, subnets, problems } = this.#options;
-    const own = subnets();
+    const own: Subnet[] = [...(this.#options.closed?.() ?? []).map((cidr) => ({ cidr })), ...subnets()];
     const tunnel = this.#options.tunnel();
     const gateways = own.flatMap(({ gateway }) => gateway ?? []);
     const addresses = [...nodeAddresses, ...gateways, ...(tunnel?.ipv6 === undefined ? [] : [tunnel.ipv6])];

@@ -34,7 +34,7 @@ export function joinResponse({ attachment, routing }: Joined): JoinResponse {
  * Returns the routes of one address family. The route to the gateway comes first, because dockerd rejects a route whose
  * next hop is not reachable.
  */
-function staticRoutes({ gateway, needsGatewayRoute, routes }: FamilyRouting): StaticRoute[] {
+function staticRoutes({ gateway, needsGatewayRoute, routes, mesh }: FamilyRouting): StaticRoute[] {
   const hop =
     gateway !== undefined && needsGatewayRoute ? [`${gateway}/${addressBits(familyOf(gateway))}`] : [];
   const [onLink, further] =
@@ -42,5 +42,10 @@ function staticRoutes({ gateway, needsGatewayRoute, routes }: FamilyRouting): St
   return [
     ...[...hop, ...onLink].map((Destination) => ({ Destination, RouteType: 1 as const, NextHop: '' })),
     ...further.map((Destination) => ({ Destination, RouteType: 0 as const, NextHop: routes.gateway ?? '' })),
+    ...(mesh?.destinations.map((Destination) => ({
+      Destination,
+      RouteType: 0 as const,
+      NextHop: mesh.gateway,
+    })) ?? []),
   ];
 }

@@ -96,7 +96,12 @@ export function driverRig() {
   const endpoints = new Endpoints({
     ...common,
     runtime: { identify, containerIn: () => Promise.resolve(undefined) },
-    routing: { set: () => undefined, setReplyRoutes: () => undefined, useLocalMtu: () => undefined },
+    routing: {
+      set: () => undefined,
+      setMeshRoutes: () => undefined,
+      setReplyRoutes: () => undefined,
+      useLocalMtu: () => undefined,
+    },
   });
   const networkDriver = createNetworkDriver({ networks, endpoints, log: silentLog });
   const app = createPluginApp({ networkDriver, ipamDriver: Router(), log: silentLog });

@@ -1,7 +1,8 @@
 /** Answers to the denied packets of a container with `weir.deny-response=icmp`. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import { EndpointFlag } from '../../bpf/index.ts';
+import { EndpointFlag, IpcacheFlag } from '../../bpf/index.ts';
+import { RESERVED } from '../../identity/index.ts';
 import { CASTS } from '../support/cast.ts';
 import type { Packet } from '../support/packet.ts';
 import { leaving, packetFrom } from './case.ts';
@@ -45,6 +46,16 @@ for (const { family, web, db, world } of CASTS) {
     assert.equal(answerTo(syn), 'passed');
     rig.policy(selecting(web.identity, 'egress', []), rig.generation + 1);
     assert.equal(answerTo(syn.tcp({ flags: 'A' }).payload('data')), 'reset');
+  });
+
+  test(`${family}: an open connection to an unroutable address gets a reset only if its cluster was disconnected`, () => {
+    const segment = packetFrom(web, world.ip).tcp({ flags: 'A' }).payload('data');
+    const answers = [0, IpcacheFlag.IPCACHE_DISCONNECTED].map((flag) => {
+      rig.reset();
+      rig.prefix(world.ip, RESERVED.world, IpcacheFlag.IPCACHE_UNROUTABLE | flag);
+      return answerTo(segment);
+    });
+    assert.deepEqual(answers, [family === 'IPv4' ? 'icmp 3 1' : 'icmp 1 3', 'reset']);
   });
 
   test(`${family}: the flag of a client does not reveal the ingress rules of a server`, () => {

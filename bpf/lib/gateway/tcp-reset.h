@@ -85,6 +85,19 @@ static __always_inline bool tcp_reset_fits(const struct packet *packet, bool is_
 		       (is_open ? TCP_FLAG_ACK_BIT : TCP_FLAG_SYN_BIT);
 }
 
+/* Whether a reset answers a container's packet that was dropped for `reason`. */
+static __always_inline bool tcp_reset_is_due(const struct context *context, int reason)
+{
+	const struct packet *packet = &context->packet;
+
+	/* an open connection ignores ICMP errors; the client of a service expects another address */
+	if (reason == DROP_STALE_OR_UNROUTABLE && (context->destination.ipcache_flags & IPCACHE_DISCONNECTED))
+		return !context->service.translated && tcp_reset_fits(packet, true);
+	return (reason == DROP_NO_BACKEND || context->outcome.is_refused) &&
+	       (tcp_reset_fits(packet, reason == DROP_LEFT_PROXY) ||
+		(is_policy_drop(reason) && tcp_reset_fits(packet, true)));
+}
+
 /* Replies with a reset to a container's packet. */
 static __noinline int tcp_reset_reply(struct __sk_buff *skb)
 {

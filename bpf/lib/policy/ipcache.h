@@ -25,6 +25,7 @@ enum ipcache_flag {
 	IPCACHE_NAMED = 16,	/* an external address to which a DNS name of the policy has resolved */
 	IPCACHE_FLOATING = 32,	/* a floating address: the host's, but only for ping and its own ports */
 	IPCACHE_REFUSING = 64,	/* with IPCACHE_SERVICE: no route refuses the host's sockets on the other ports */
+	IPCACHE_DISCONNECTED = 128, /* with IPCACHE_UNROUTABLE: in the range of a cluster that has left the mesh */
 };
 
 /* BPF_MAP_TYPE_LPM_TRIE requires the prefix length first. For an IPv4 prefix of n bits it is 96 + n. */
