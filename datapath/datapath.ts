@@ -18,7 +18,7 @@ import { FloatingAddresses } from './floating/addresses.ts';
 import { ChecksumGuard } from './policy/checksum-guard.ts';
 import { Enforcement } from './policy/enforcement.ts';
 import { HostTunnels } from './network/host-tunnels.ts';
-import { foreignRanges, withMeshRanges } from './network/mesh-ranges.ts';
+import { isForeign, withMeshRanges } from './network/mesh-ranges.ts';
 import { writeSubnetOptions } from './network/subnet-options.ts';
 import { Hosts } from './overlay/hosts.ts';
 import { Overlay } from './overlay/overlay.ts';
@@ -104,7 +104,7 @@ export class Datapath {
     this.#options = options;
     this.#lock = options.early?.lock ?? lockDatapath(join(options.bpffs, 'weir'));
     const { bpffs, log, supervisor, nodeAddresses, context, tcx = hasFeature('tcx') } = options;
-    const { subnets = () => [], declaredRules = () => [], routing = 'vxlan' } = options;
+    const { subnets = () => [], declaredRules = () => [], routing = 'vxlan', mesh } = options;
     const tunnel = (): Tunnel | undefined => this.#tunnel();
     const { mapSizes: maxEntries = {}, early } = options;
     this.object = new DatapathObject({ bpffs, tcx, maxEntries, loaded: early?.object });
@@ -124,8 +124,7 @@ export class Datapath {
     this.hostRouting = this.#openHostRouting();
     this.repairs = new Repairs(supervisor);
     this.problems = new HostProblems(log);
-    const closed = (): string[] => foreignRanges(options.mesh);
-    this.#host = new HostDevice({ netlink, subnets, closed, nodeAddresses, problems: this.problems, tunnel });
+    this.#host = new HostDevice({ netlink, subnets, mesh, nodeAddresses, problems: this.problems, tunnel });
     this.localSegments = options.localSegments === true && hasLocalSegments();
     this.#devices = new EndpointDevices({
       netlink,
@@ -234,10 +233,9 @@ export class Datapath {
     this.balancer.sweep();
     // looked up during the sweep, so that connections of new endpoints stay
     const isLive = (address: string): boolean =>
+      isForeign(this.#options.mesh, address) ||
       this.endpoints.list().some((endpoint) => endpoint.addresses.includes(address));
-    const foreign = foreignRanges(this.#options.mesh).map(parseCidr);
-    const isForeign = (address: string): boolean => foreign.some((range) => cidrContains(range, address));
-    void this.#sweeps.run((address) => this.#isOurs(address) && !isLive(address) && !isForeign(address));
+    void this.#sweeps.run((address) => this.#isOurs(address) && !isLive(address));
   }
 
   /** Whether the host forwards all packets, which the version before this process may have caused. */

@@ -16,6 +16,11 @@ export function foreignRanges(mesh: MeshRanges | undefined): string[] {
   return (mesh?.foreign ?? []).map(({ cidr }) => cidr).filter((cidr) => familyOf(cidr) === 4 || hasIpv6());
 }
 
+/** Whether an address is in the range of another cluster. */
+export function isForeign(mesh: MeshRanges | undefined, address: string): boolean {
+  return mesh?.foreign.some(({ cidr }) => cidrContains(parseCidr(cidr), address)) === true;
+}
+
 /** Adds the ranges of a mesh to those of the cluster. No route of the host opens a part of them. */
 export function withMeshRanges(
   { cluster, external }: Omit<RangeSources, 'disconnected'>,

@@ -6,6 +6,7 @@ import { addressBits, cidrContains, familyOf, parseCidr } from '../../base/index
 import type { Cidr, Family } from '../../base/index.ts';
 import { detachAllClsact, ensureSysctl, readChains } from '../../kernel/index.ts';
 import type { InterfaceAddress, Netlink, Route } from '../../kernel/index.ts';
+import { foreignRanges, type MeshRanges } from '../network/mesh-ranges.ts';
 import { WIREGUARD_DEVICES } from '../overlay/encrypted-ways.ts';
 import { OVERLAY_DEVICE } from '../overlay/overlay.ts';
 import { setSubnetRoutes } from '../overlay/subnet-routes.ts';
@@ -33,8 +34,8 @@ export interface HostDeviceOptions {
   nodeAddresses: readonly string[];
   /** Returns the subnets of all networks. Called again when they may have changed. */
   subnets: () => Subnet[];
-  /** Returns further ranges that the host neither reaches nor gives to networks. Default: none. */
-  closed?: () => string[];
+  /** The host neither reaches the ranges of other clusters, nor gives them to networks. */
+  mesh?: MeshRanges | undefined;
   /** Returns undefined if there are no other hosts. */
   tunnel: () => Tunnel | undefined;
   problems: HostProblems;
@@ -55,7 +56,7 @@ export class HostDevice {
    */
   setUp(): void {
     const { netlink, nodeAddresses, subnets, problems } = this.#options;
-    const own: Subnet[] = [...(this.#options.closed?.() ?? []).map((cidr) => ({ cidr })), ...subnets()];
+    const own: Subnet[] = [...foreignRanges(this.#options.mesh).map((cidr) => ({ cidr })), ...subnets()];
     const tunnel = this.#options.tunnel();
     const gateways = own.flatMap(({ gateway }) => gateway ?? []);
     const addresses = [...nodeAddresses, ...gateways, ...(tunnel?.ipv6 === undefined ? [] : [tunnel.ipv6])];

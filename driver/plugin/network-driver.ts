@@ -13,6 +13,7 @@ import type {
   EndpointView,
   ExpectedNetworks,
   NetworkConditions,
+  NetworkRequest,
   Networks,
 } from '../../endpoint/index.ts';
 import { checkEndpointOptions } from './options.ts';
@@ -81,8 +82,24 @@ function networkMethods(options: NetworkDriverOptions): Methods {
 }
 
 async function createNetwork(options: NetworkDriverOptions, body: PluginBody): Promise<void> {
-  const { networks, scope = 'local', isClustered = false, hasPool = () => true, log } = options;
+  const { networks, scope = 'local', isClustered = false, log } = options;
   const request = parseNetworkRequest(body);
+  await requirePossible(request, options);
+  const settings = { ...request, options: driverOptionsOf(body) };
+  networks.onRequest.emit(settings);
+  if (request.options.isSpanned === true && scope === 'local')
+    await Promise.all(networks.onSpanRequest.emit(settings));
+  // all networks of the global scope belong to the swarm, and the hosts of the cluster connect them
+  if (scope === 'global' && isClustered)
+    request.options = { ...request.options, isSpanned: true, isOfSwarm: true };
+  const network = await networks.create(request);
+  for (const option of network.ignored ?? [])
+    log.warn('network option has no effect', { network: network.id, option });
+}
+
+/** Rejects with UserError if a network cannot have its options with this scope, host or IPAM driver. */
+async function requirePossible(request: NetworkRequest, options: NetworkDriverOptions): Promise<void> {
+  const { scope = 'local', hasPool = () => true } = options;
   if (request.options.isMesh === true && scope === 'global')
     throw new UserError('OPTION_INVALID', 'weir.span=mesh: a network of Swarm cannot be a mesh network', {
       hint: 'leave the option out, or start the agent with --scope local',
@@ -96,16 +113,6 @@ async function createNetwork(options: NetworkDriverOptions, body: PluginBody): P
         hint: 'create the network with --ipam-driver weir',
       },
     );
-  const settings = { ...request, options: driverOptionsOf(body) };
-  networks.onRequest.emit(settings);
-  if (request.options.isSpanned === true && scope === 'local')
-    await Promise.all(networks.onSpanRequest.emit(settings));
-  // all networks of the global scope belong to the swarm, and the hosts of the cluster connect them
-  if (scope === 'global' && isClustered)
-    request.options = { ...request.options, isSpanned: true, isOfSwarm: true };
-  const network = await networks.create(request);
-  for (const option of network.ignored ?? [])
-    log.warn('network option has no effect', { network: network.id, option });
 }
 
 function endpointMethods({ endpoints, log, onStarting }: NetworkDriverOptions): Methods {

@@ -6,14 +6,12 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { type api, cidrContains, parseCidr } from '../../../base/index.ts';
-import { eventually } from '../../../base/wait.test-support.ts';
-import { MESH_KEYS, meshRanges } from '../../../cluster/index.ts';
 import { ClusterLab } from '../cluster-lab.ts';
 import { CniContainer } from '../cni.ts';
 import { addressOf, IMAGE, start } from '../containers.ts';
 import { DRIVER } from '../driver.ts';
 import type { LabHost } from '../host.ts';
+import { type api, cidrContains, eventually, MESH_KEYS, meshRanges, parseCidr } from '../lab-test.ts';
 import { create, hasNetwork } from '../network-tests.ts';
 import { until } from '../run.ts';
 
