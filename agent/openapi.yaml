@@ -2677,6 +2677,8 @@ components:
         name: { type: string }
         hasValidCertificate:
           { type: boolean, description: Whether its certificate is unknown and cannot be revoked }
+        meshPeers:
+          { type: array, items: { type: string }, description: Connected clusters whose secrets it has }
     JoinedCluster:
       type: object
       additionalProperties: false

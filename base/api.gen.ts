@@ -1188,6 +1188,8 @@ export interface Eviction {
   name: string;
   /** Whether its certificate is unknown and cannot be revoked */
   hasValidCertificate: boolean;
+  /** Connected clusters whose secrets it has */
+  meshPeers?: string[];
 }
 export interface JoinedCluster {
   name: string;

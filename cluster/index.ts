@@ -12,12 +12,14 @@ export { Rotation } from './health/rotation.ts';
 export { type PortState, probePort } from './managed/ports.ts';
 export {
   clusterNames,
+  copiedSelf,
   MESH_KEYS,
   MESH_PORTS,
   type MeshMember,
   type MeshPeer,
   meshRanges,
   MeshSettings,
+  revokeMeshTokens,
 } from './mesh-settings.ts';
 export { Claims } from './slots/claims.ts';
 export { Confirmations } from './nodes/confirmations.ts';

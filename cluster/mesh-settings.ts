@@ -39,6 +39,19 @@ export function clusterNames(settings: Pick<MeshSettings, 'self' | 'peers'> | un
   return settings?.self === undefined ? [] : [settings.self.name, ...settings.peers.keys()];
 }
 
+/** Returns the entry with this cluster's name and range from the local copy, if it has one. */
+export async function copiedSelf(local: Store): Promise<{ key: string; value: unknown }[]> {
+  const entries = ((await local.get(COPY))?.value ?? []) as [string, unknown][];
+  return entries.flatMap(([key, value]) => (key === MESH_KEYS.self ? { key, value } : []));
+}
+
+/** Deletes the tokens, which an evicted host has too. Returns the peers, whose secrets only a new connection replaces. */
+export async function revokeMeshTokens(store: Store): Promise<{ meshPeers?: string[] }> {
+  for (const { key } of await store.list(MESH_KEYS.tokens)) await store.delete(key);
+  const meshPeers = (await store.list(MESH_KEYS.peers)).map(({ key }) => key.slice(MESH_KEYS.peers.length));
+  return meshPeers.length === 0 ? {} : { meshPeers };
+}
+
 export class MeshSettings {
   /** Called after `self`, `peers` or a token has changed. A listener must not throw. */
   readonly onChange = new Listeners();

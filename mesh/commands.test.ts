@@ -52,7 +52,10 @@ test('of three callers at once, overlapping ones do not both connect, and the ot
   const results = await Promise.allSettled(callers.map((caller) => connect(caller, eu)));
   const reasons = results.flatMap((result) => (result.status === 'rejected' ? result.reason.code : []));
   assert.deepEqual(reasons, ['MESH_OVERLAP']);
-  assert.deepEqual([...eu.settings.peers.values()].map(({ index }) => index).toSorted(), [1, 2]);
+  assert.deepEqual(
+    [...eu.settings.peers.values()].map(({ index }) => index).toSorted((a, b) => a - b),
+    [1, 2],
+  );
 });
 
 test('indexes go round, skip those in use, and end when all are in use', () => {

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { HostError, UserError } from '../base/index.ts';
-import { MESH_KEYS } from '../cluster/index.ts';
+import { MESH_KEYS, revokeMeshTokens } from '../cluster/index.ts';
 import type { MeshMember, MeshPeer, MeshSettings } from '../cluster/index.ts';
 import { LAST_MESH_INDEX } from '../identity/index.ts';
 import type { Store } from '../kvstore/index.ts';
@@ -123,7 +123,7 @@ export class Registry {
   }
 
   async deleteTokens(): Promise<void> {
-    for (const { key } of await this.#store.list(MESH_KEYS.tokens)) await this.#store.delete(key);
+    await revokeMeshTokens(this.#store);
   }
 
   /** The change is stored, so it is no failure if the watch is late, or a later change has replaced it. */

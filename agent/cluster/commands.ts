@@ -19,6 +19,7 @@ import {
   hasEtcd,
   keepAuthority,
   revokeCertificates,
+  revokeMeshTokens,
   revokeTokens,
   takeReserved,
 } from '../../cluster/index.ts';
@@ -254,7 +255,8 @@ export class ClusterCommands {
         throw new UserError('NODE_NOT_FOUND', `the cluster has no host ${name}`, {
           hint: '`weir node list` and `weir cluster status` show its hosts',
         });
-      return { name, hasValidCertificate: managed.membership !== undefined && hasJoined && revoked === 0 };
+      const hasValidCertificate = managed.membership !== undefined && hasJoined && revoked === 0;
+      return { name, hasValidCertificate, ...(await repeated(() => revokeMeshTokens(store))) };
     } catch (error) {
       throw withRecoveryHint(this.#parts, error);
     } finally {

@@ -1,6 +1,7 @@
 /** Collects what remains of a cluster whose etcd is lost, for `weir cluster recover`. */
 import { type api, HostError, UserError } from '../../base/index.ts';
 import {
+  copiedSelf,
   hostInOtherCluster,
   hostWithData,
   reservationsOf,
@@ -91,12 +92,19 @@ export async function remainsOf(
   const reserved = await reservationsOf(store, subnets);
   const setting = encryption?.setting.current;
   const own = setting === undefined ? [] : [{ key: ENCRYPTION, value: setting }];
+  // not the peers: this host may have missed a disconnect
+  const mesh = await copiedSelf(store);
   const isNewer = ({ key, value }: Entries[number]): boolean => {
     if (key === ENCRYPTION) return (value as { step: number }).step > (setting?.step ?? -1);
     return key !== POLICY || (value as { revision: number }).revision > policy.revision;
   };
   return {
-    entries: [...own, ...copy.filter(isNewer), ...[...reserved].map(([key, value]) => ({ key, value }))],
+    entries: [
+      ...own,
+      ...mesh,
+      ...copy.filter(isNewer),
+      ...[...reserved].map(([key, value]) => ({ key, value })),
+    ],
     formerHosts: [...new Set([...reserved.values()].map(({ name }) => name))].toSorted(),
   };
 }

@@ -165,10 +165,14 @@ function addEvict(group: Command, context: Context): void {
     .argument('<host>', 'name of the host')
     .action(async (host: string, _options: object, command: Command) => {
       const path = `${PATH}/members/${encodeURIComponent(host)}`;
-      const { hasValidCertificate } = await context
+      const { hasValidCertificate, meshPeers } = await context
         .client(command)
         .call<api.Eviction>(path, { method: 'DELETE' });
       context.io.out(`${host} does not belong to the cluster any more\n`);
+      if (meshPeers !== undefined)
+        context.io.err(
+          `Warning: it has the secrets of the connections with ${meshPeers.join(', ')}. If it may be in other hands, run \`weir mesh disconnect\` and connect again.\n`,
+        );
       if (hasValidCertificate)
         context.io.err(
           'Warning: its certificate is unknown and cannot be revoked. If it may have been copied, create a new cluster.\n',

@@ -37,6 +37,13 @@ groups:
         annotations:
           summary: '{{ $value }} hosts do not answer or are not connected to the cluster'
           description: weir node list shows them, and weir health the reason.
+      - alert: WeirMeshFault
+        expr: max by (cluster, host, port) (weir_mesh_fault) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The connection with cluster {{ $labels.cluster }} has a fault: {{ $labels.host }} {{ $labels.port }}'
+          description: weir mesh status shows the reason.
       - alert: WeirEndpointWithoutIdentity
         expr: weir_endpoint_state{endpoint_state="waiting-for-identity"} > 0
         for: 5m
