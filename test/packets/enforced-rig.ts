@@ -16,6 +16,8 @@ export const PLACES = [web, db, client, stranger] as const;
 
 const SPACES: Record<string, number> = { front: 2, back: 3, open1: 1, open2: 1 };
 
+export const MESH_NETWORKS = ['front', 'open1'];
+
 export class EnforcedRig {
   readonly #rig: Rig;
   readonly #enforcement: Enforcement;
@@ -41,6 +43,8 @@ export class EnforcedRig {
       },
       groupOf: (network) => SPACES[network] ?? 0,
       isClosed: (network) => world().closed.includes(network),
+      isMesh: (network) => MESH_NETWORKS.includes(network),
+      cluster: () => 'eu',
     };
     const policyMap = new PolicyMap(rig.maps, new Supervisor(silentLog));
     this.#policyMap = policyMap;
@@ -85,6 +89,12 @@ export class EnforcedRig {
           .map((name) => SPACES[name] ?? 0)[0] ?? 0;
       this.#rig.place(role, { identity: this.#numberOf(peer), network, groups: [...new Set(groups)] });
     }
+  }
+
+  /** Adds an identity of another cluster. Returns a function that removes it. */
+  connect(identity: number, labels: readonly string[]): () => void {
+    this.#enforcement.addPeer(identity, labels);
+    return () => this.#enforcement.removePeer(identity);
   }
 
   /** The peer as the agent and `policy trace` use it. */

@@ -34,11 +34,20 @@ async function traceEach(
   const results: api.TraceResult[] = [];
   for (const { labels, named } of ends) {
     const result = await traceContainers(sources, { ...request, [side]: { labels: [...labels] } });
-    results.push({ ...result, ...(named && { [side]: named }) });
+    results.push({ ...withState(sources, result), ...(named && { [side]: named }) });
     if (result.verdict === 'denied') break;
   }
   const [strictest] = results.toSorted((a, b) => strictness(b) - strictness(a));
   return strictest && ends.length > 1
     ? { ...strictest, pairs: ends.length * (strictest.pairs ?? 1) }
     : strictest;
+}
+
+/** Labels can name any cluster, to see what connecting it would allow. */
+function withState({ meshSettings }: MeshTraceSources, result: api.TraceResult): api.TraceResult {
+  const name = result.otherCluster?.name;
+  if (name === undefined || meshSettings?.peers.has(name) === true) return result;
+  const note = `; cluster ${name} is not connected, so this applies only after \`weir mesh connect\``;
+  const lines = (result.lines ?? []).map((line) => (line.startsWith('Reason: ') ? line + note : line));
+  return { ...result, reason: result.reason + note, lines };
 }

@@ -1,0 +1,58 @@
+/** Rules and traces that name clusters, in a cluster of two hosts. */
+import assert from 'node:assert/strict';
+import { after, before, test } from 'node:test';
+import { reaches, remove, start } from '../containers.ts';
+import { create } from '../network-tests.ts';
+import { MeshLab } from '../mesh-lab.ts';
+import { until } from '../run.ts';
+
+const lab = await MeshLab.start([{ name: 'eu', hosts: 2 }]);
+const eu = lab.site('eu');
+const [one, two] = [eu.host, eu.hosts[1]!];
+let db = '';
+
+before(async () => {
+  await create(one, 'local');
+  await start(one, 'api', { network: 'local' });
+  db = await start(one, 'db', { network: 'local', labels: ['weir.ingress=api@eu:80'] });
+});
+after(() => lab[Symbol.asyncDispose]());
+
+async function traced(source: string, destination: string): Promise<string> {
+  const ends = [...source.split(',').flatMap((label) => ['--src', label]), '--dst', destination];
+  const { stdout, stderr } = await one.attemptWeir('policy', 'trace', ...ends, '--dport', '80/tcp');
+  return stdout + stderr;
+}
+
+test('a rule with the name of this cluster applies after `weir mesh init`, and after a restart', async () => {
+  assert.equal(await reaches(one, 'api', db), false);
+  await lab.init();
+  await until('api reaches db', () => reaches(one, 'api', db));
+  assert.match(await traced('api@eu', 'db.eu.weir'), /Final verdict: ALLOWED/);
+  await one.killAgent();
+  await eu.startAgent();
+  assert.deepEqual([await reaches(one, 'api', db), await reaches(one, 'api', db, 81)], [true, false]);
+});
+
+test('the host of a container traces its side of a connection with another cluster', async () => {
+  await eu.createNetwork('shop');
+  await start(two, 'web', { network: 'shop', labels: ['weir.ingress=role=front:80'] });
+  const hint = /on host node2, .*add weir:cluster=us\+role=front:80/;
+  assert.match(await traced('weir:cluster=us,role=front', 'web@eu'), hint);
+  const leaving = await traced('web@eu', 'weir:cluster=us');
+  assert.match(leaving, /Ingress verdict: unknown; cluster us decides too.*\nPath: encrypted[^]*ALLOWED/);
+  assert.match(leaving, /cluster us is not connected/);
+  for (const own of ['db@eu', 'host'])
+    assert.match(await traced('weir:cluster=us', own), /NOT_IN_MESH[^]*DENIED/);
+  assert.match(await traced('api@us', 'web@eu'), /"us" is neither this cluster nor a connected one/);
+});
+
+test('the status warns while a project has the name of the cluster that a rule contains', async () => {
+  const warns = async (): Promise<boolean> =>
+    /both the Compose project eu/.test((await one.attemptWeir('status')).stdout);
+  assert.equal(await warns(), false);
+  await start(two, 'other', { network: 'shop', labels: ['com.docker.compose.project=eu'] });
+  await until('the status warns', warns);
+  await remove(two, 'other');
+  await until('the warning ends', async () => !(await warns()));
+});
