@@ -2368,7 +2368,7 @@ components:
         origin:
           type: array
           description: What declares it; empty if nothing does now
-          items: { type: string, enum: [published, labels, command, swarm, kubernetes] }
+          items: { type: string, enum: [published, labels, command, swarm, kubernetes, mesh] }
         addresses: { type: array, items: { type: string }, description: All addresses of the frontend }
         names: { type: array, items: { type: string }, description: Names that lead to it on its network }
         hostPorts: { type: array, items: { type: integer }, description: Ports of this host that lead to it }
@@ -2400,6 +2400,9 @@ components:
         container: { type: string, description: Name of the container; empty for fixed backends }
         node: { type: string, description: Name of its host; empty for fixed backends }
         remote: { type: boolean, description: Present if it is a container of another host }
+        cluster: { type: string, description: Present if it is a container of another cluster }
+        inUse:
+          { type: boolean, description: 'Only with cluster: whether it takes new connections from this host' }
         state:
           type: string
           description: Only healthy backends take new connections

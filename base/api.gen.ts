@@ -925,7 +925,7 @@ export interface Service {
   /** Number of the endpoint; 0 for services with a name */
   endpoint: number;
   /** What declares it; empty if nothing does now */
-  origin: ('published' | 'labels' | 'command' | 'swarm' | 'kubernetes')[];
+  origin: ('published' | 'labels' | 'command' | 'swarm' | 'kubernetes' | 'mesh')[];
   /** All addresses of the frontend */
   addresses: string[];
   /** Names that lead to it on its network */
@@ -952,6 +952,10 @@ export interface ServiceBackend {
   node: string;
   /** Present if it is a container of another host */
   remote?: boolean;
+  /** Present if it is a container of another cluster */
+  cluster?: string;
+  /** Only with cluster: whether it takes new connections from this host */
+  inUse?: boolean;
   /** Only healthy backends take new connections */
   state: 'healthy' | 'starting' | 'unhealthy' | 'paused' | 'stopping' | 'draining';
   /** Share of new connections */

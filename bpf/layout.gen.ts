@@ -1454,6 +1454,7 @@ export const ServiceFlag = {
   SERVICE_BALANCED: 1,
   SERVICE_KUBERNETES: 2,
   SERVICE_EXTERNAL: 4,
+  SERVICE_MESH: 8,
 } as const;
 
 /** enum relayed_flag */

@@ -3,7 +3,7 @@
  * runtime, the datapath gets the names and aliases of all containers of this host, each also as NAME.NETWORK.
  */
 import type { Subsystem, Task } from '../base/index.ts';
-import type { Endpoint, ServiceName } from '../datapath/index.ts';
+import type { Endpoint, Owner, ServiceName } from '../datapath/index.ts';
 import { isPodName } from '../identity/index.ts';
 import type { NamesOptions } from './options.ts';
 
@@ -20,6 +20,8 @@ interface Named {
   /** Undefined while they are unknown. */
   aliases: string[] | undefined;
   attempts: number;
+  /** Whether it has the search domain "weir", as containers of other runtimes do if they have any other. */
+  isSearching: boolean;
 }
 
 export class LocalNames {
@@ -46,6 +48,8 @@ export class LocalNames {
       this.#replace(endpoint, wanted.get(endpoint));
     const ofPods = [...wanted].flatMap(([{ owner }, named]) => (owner?.isPod && named ? named.group : []));
     this.#options.datapath.names.setPodGroups([...new Set(ofPods)].toSorted((a, b) => a - b));
+    const searching = [...wanted.values()].flatMap((named) => (named?.isSearching ? named.group : []));
+    this.#options.datapath.names.setSearchGroups([...new Set(searching)].toSorted((a, b) => a - b));
     for (const [key, name] of this.#changed) {
       this.#options.datapath.names.setLocal(name);
       this.#changed.delete(key);
@@ -70,7 +74,23 @@ export class LocalNames {
     const known = this.#named.get(endpoint);
     if (isCurrent(known, owner.containerName, network)) return known;
     const aliases = this.#options.runtime.aliasesOf(owner.containerId, { id, name: network });
-    return { group, network, container: owner.containerName, aliases, attempts: (known?.attempts ?? 0) + 1 };
+    const attempts = (known?.attempts ?? 0) + 1;
+    return {
+      group,
+      network,
+      container: owner.containerName,
+      aliases,
+      attempts,
+      isSearching: this.#isSearching(owner),
+    };
+  }
+
+  #isSearching({ lacksResolver, isPod, containerId }: Owner): boolean {
+    return (
+      lacksResolver === true &&
+      isPod !== true &&
+      this.#options.runtime.searchDomainsOf(containerId).length > 0
+    );
   }
 
   #replace(endpoint: Endpoint, next: Named | undefined): void {

@@ -34,8 +34,9 @@ export class Replicas {
   /**
    * Returns the addresses for a container's query of NAME or NAME.NETWORK, in lower case. As in Docker, they are those of
    * one network. Returns undefined if no other host has the name, or if it belongs to a service or to another container.
+   * Also answers the names of a mesh, with null if there is no such name.
    */
-  of(client: Owner, name: string): readonly string[] | undefined {
+  of(client: Owner, name: string): readonly string[] | null | undefined {
     const own = this.#options.datapath.endpoints
       .list()
       .filter(({ owner }) => owner?.containerId === client.containerId);
@@ -44,7 +45,12 @@ export class Replicas {
       const addresses = this.#on(network, client, name);
       if (addresses !== undefined) return addresses;
     }
-    return undefined;
+    const { datapath, files } = this.#options;
+    const ofMesh = datapath.names.ofMesh(
+      name,
+      networks.map(({ group }) => group),
+    );
+    return ofMesh === undefined || files.resolves(client.containerId, name) ? undefined : ofMesh;
   }
 
   #on(network: ClusterNetwork, client: Owner, name: string): readonly string[] | undefined {

@@ -3,9 +3,10 @@ import { type api, KeyedLock, UserError } from '../base/index.ts';
 import type { Networks } from './contract.ts';
 import { findNetwork } from './find-network.ts';
 import { changeDefinition, type Definition, newDefinition } from './sources/definition.ts';
+import { isSamePort } from './peer-ports.ts';
 import { invalid, parseProtocol } from './port.ts';
 import type { ServiceRegistry } from './registry.ts';
-import { type DeclaredPort, isSameService, type ServiceRef } from './sources/source.ts';
+import { isSameService, type ServiceRef } from './sources/source.ts';
 import type { ServiceView } from './view.ts';
 
 export class ServiceCommands {
@@ -93,6 +94,10 @@ export class ServiceCommands {
     const ports = this.#find(name, where);
     const [service] = ports;
     if (service === undefined) return { count: 0, containers: [] };
+    if (service.cluster !== undefined && service.origins.length > 0)
+      throw new UserError('SERVICE_IN_USE', `only another cluster declares service ${name}`, {
+        hint: `remove it in cluster ${service.peers?.[0]?.cluster ?? service.cluster}`,
+      });
     const definitions = this.#registry
       .definitionsOf(service)
       .filter((definition) => ports.some((port) => isSamePort(port, definition)));
@@ -177,13 +182,6 @@ function labelledBy(ports: readonly ServiceView[]): string[] {
       labelled.flatMap(({ backends }) => backends.flatMap(({ member }) => member?.containerName ?? [])),
     ),
   ];
-}
-
-function isSamePort(
-  a: Pick<DeclaredPort, 'port' | 'protocol'>,
-  b: Pick<DeclaredPort, 'port' | 'protocol'>,
-): boolean {
-  return a.port === b.port && a.protocol === b.protocol;
 }
 
 function notFound(name: string, port?: number): UserError {

@@ -33,6 +33,8 @@ export interface BalancedPort {
   bound?: readonly { address: string; port: number }[];
   /** Ports on floating addresses, whether this host holds them or not. They lead to backends of their own family. */
   floating?: readonly { address: string; port: number }[];
+  /** The backends are in other clusters. Only containers reach them, and only at `addresses`. */
+  isOnPeers?: true;
   /** Time for which a client stays with its backend after its last connection; 0: no affinity. */
   affinitySeconds: number;
   backends: readonly Target[];
@@ -57,6 +59,8 @@ export interface ServiceName {
   group: number;
   /** At most one per family. */
   addresses: readonly string[];
+  /** Whether only other clusters declare the service. Each other meaning of the name takes precedence. */
+  isOfPeer?: boolean;
 }
 
 export interface Names {

@@ -1,9 +1,11 @@
 /** The containers on weir networks, and the services that their labels, commands and Docker Swarm declare. */
 import type { Member, Records } from './contract.ts';
 import { DefinitionSource } from './sources/definition-source.ts';
+import { selects } from './sources/definition.ts';
 import { LabelSource } from './sources/label-source.ts';
 import { PUBLISH_LABEL, SERVICE_LABEL, splitPublish } from './sources/labels.ts';
 import { Members } from './members.ts';
+import { PeerPorts } from './peer-ports.ts';
 import { declaredPorts, type ServicePort } from './service-port.ts';
 import { keyOf, type ServiceRef, type ServiceSource } from './sources/source.ts';
 import { SWARM_LABEL, SwarmSource } from './sources/swarm-source.ts';
@@ -43,6 +45,7 @@ export class Declarations {
   readonly definitions: DefinitionSource;
   /** Virtual addresses of swarm services. */
   readonly swarm = new SwarmSource(this.members);
+  readonly peers = new PeerPorts();
   readonly #labels = new LabelSource(this.members);
   readonly #sources: readonly ServiceSource[];
 
@@ -80,6 +83,16 @@ export class Declarations {
     const members = this.members.containers().flatMap((id) => this.members.ofContainer(id));
     const services = [...members.flatMap((member) => this.servicesOf(member)), ...this.definitions.all()];
     return [...new Map(services.map((service) => [keyOf(service), service])).values()];
+  }
+
+  /** Returns the defined ports that select a member, in the format of the label `weir.service`; undefined if none does. */
+  definedPortsOf(key: string): string | undefined {
+    const member = this.members.find(key);
+    const items = this.definitions
+      .all()
+      .filter((definition) => member !== undefined && selects(definition, member))
+      .map(({ name, port, targetPort, protocol }) => `${name}:${port}:${targetPort}/${protocol}`);
+    return items.length === 0 ? undefined : items.toSorted().join();
   }
 
   /** Returns how the labels of a container declare services; undefined if they do not. */

@@ -18,6 +18,13 @@ export interface KnownService extends ServiceRef {
   ports: readonly KnownPort[];
   /** Increases with each new service. If several declare a port of the host, it belongs to the oldest. */
   order?: number;
+  /** The other cluster that has created it. Missing once this cluster has declared it. */
+  cluster?: string;
+}
+
+interface Origin extends Pick<KnownService, 'cluster'> {
+  virtual: readonly string[] | undefined;
+  needsAddresses: boolean;
 }
 
 const PREFIX = 'services/known/';
@@ -54,14 +61,14 @@ export class KnownServices {
   }
 
   /**
-   * Stores a service and its ports. Returns whether it is new. It gets the addresses `virtual`, which Docker has
+   * Stores a service and its ports. Returns whether it is new to this cluster. It gets the addresses `virtual`, which Docker has
    * allocated, or else addresses of its own if it needs them. Durable when it resolves. Rejects with UserError
    * POOL_EXHAUSTED or SERVICE_ADDRESS.
    */
   async set(
     service: ServiceRef,
     ports: readonly KnownPort[],
-    { virtual, needsAddresses }: { virtual: readonly string[] | undefined; needsAddresses: boolean },
+    { virtual, needsAddresses, cluster }: Origin,
   ): Promise<boolean> {
     const { networkId, name } = service;
     const key = keyOf(service);
@@ -73,18 +80,25 @@ export class KnownServices {
       name,
       addresses,
       ports: ports.map(({ port, protocol }) => ({ port, protocol })),
-      order: before === undefined ? this.#nextOrder() : orderOf(before),
+      order: isOwn(before) ? orderOf(before) : this.#nextOrder(),
+      ...(cluster !== undefined && { cluster }),
     };
     if (before !== undefined && textOf(before) === textOf(known)) return false;
+    await this.#replace(before, known);
+    return !isOwn(before);
+  }
+
+  async #replace(before: KnownService | undefined, known: KnownService): Promise<void> {
     try {
-      await this.#records.put(PREFIX + key, known);
+      await this.#records.put(PREFIX + keyOf(known), known);
     } catch (error) {
-      if (addresses !== own) await this.#release(addresses);
+      if (known.addresses !== ownAddresses(before)) await this.#release(known.addresses);
       throw error;
     }
-    if (before !== undefined && before.addresses !== addresses) await this.#remove(before);
+    if (before !== undefined && before.addresses !== known.addresses) await this.#remove(before);
+    // another cluster must not decide which of two services is older
+    if (!isOwn(before)) this.#byKey.delete(keyOf(known));
     this.#add(known);
-    return before === undefined;
   }
 
   /** Removes a service and releases its addresses. Idempotent. */
@@ -134,6 +148,11 @@ export class KnownServices {
   }
 }
 
+/** Whether a service exists, and this cluster has declared it. */
+export function isOwn(service: KnownService | undefined): service is KnownService & { cluster?: undefined } {
+  return service !== undefined && service.cluster === undefined;
+}
+
 /** Whether Docker has allocated the addresses. */
 export function isVirtual({ ports }: Pick<KnownService, 'ports'>): boolean {
   return ports.some(({ protocol }) => protocol === 'any');
@@ -148,7 +167,7 @@ function orderOf({ order = 0 }: KnownService): number {
   return order;
 }
 
-function textOf({ addresses, ports }: KnownService): string {
+function textOf({ addresses, ports, cluster }: KnownService): string {
   const names = ports.map(({ port, protocol }) => `${port}/${protocol}`).sort();
-  return [...addresses, ...names].join();
+  return [...addresses, ...names, cluster].join();
 }

@@ -4,6 +4,7 @@ import type { Member } from './contract.ts';
 export class Members {
   readonly #byKey = new Map<string, Member>();
   readonly #byNetwork = new Map<string, Map<string, Member>>();
+  readonly #localByNetwork = new Map<string, Map<string, Member>>();
   readonly #byContainer = new Map<string, Map<string, Member>>();
 
   find(key: string): Member | undefined {
@@ -13,6 +14,11 @@ export class Members {
   /** In the order in which they joined. */
   onNetwork(id: string): Member[] {
     return [...(this.#byNetwork.get(id)?.values() ?? [])];
+  }
+
+  /** Whether a container of this host is on a network. */
+  hasLocal(id: string): boolean {
+    return this.#localByNetwork.has(id);
   }
 
   /** Returns the container's members, one for each network. */
@@ -30,6 +36,8 @@ export class Members {
     if (known !== undefined && known.containerId !== member.containerId) this.delete(member.key);
     this.#byKey.set(member.key, member);
     add(this.#byNetwork, member.networkId, member);
+    if (member.node === undefined) add(this.#localByNetwork, member.networkId, member);
+    else remove(this.#localByNetwork, member.networkId, member.key);
     add(this.#byContainer, member.containerId, member);
   }
 
@@ -38,6 +46,7 @@ export class Members {
     if (member === undefined) return;
     this.#byKey.delete(key);
     remove(this.#byNetwork, member.networkId, key);
+    remove(this.#localByNetwork, member.networkId, key);
     remove(this.#byContainer, member.containerId, key);
   }
 }

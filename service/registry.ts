@@ -15,7 +15,8 @@ import { type Declaration, Declarations } from './declarations.ts';
 import { checkKey, type FixedCheck } from './sources/definition-source.ts';
 import type { Definition } from './sources/definition.ts';
 import { HostPortCheck } from './host-port-check.ts';
-import { isVirtual, KnownServices } from './known-services.ts';
+import { isOwn, isVirtual, KnownServices } from './known-services.ts';
+import { PeerServices } from './peer-services.ts';
 import { PUBLISH_LABEL } from './sources/labels.ts';
 import { requireContainers } from './service-port.ts';
 import { ServiceStore } from './service-store.ts';
@@ -43,6 +44,8 @@ export class ServiceRegistry {
   readonly onNewBackends = new Listeners<[containerIds: readonly string[]], Promise<void>>();
   /** Called after a definition or the state of a container of this host has changed. */
   readonly onChange = new Listeners();
+  /** The backends and services of other clusters. */
+  readonly peers: PeerServices;
   readonly #options: RegistryOptions;
   readonly #declared: Declarations;
   readonly #known: KnownServices;
@@ -85,6 +88,15 @@ export class ServiceRegistry {
       declared: this.#declared,
       removals: this.#removals,
       hasSubnets: options.hasSubnets ?? (() => true),
+    });
+    this.peers = new PeerServices({
+      known: this.#known,
+      declared: this.#declared,
+      store: this.#store,
+      writer: this.#writer,
+      isOpen: () => this.#isOpen,
+      change: (task) => this.#change(task),
+      remove: (service) => this.#forget(service),
     });
   }
 
@@ -194,6 +206,11 @@ export class ServiceRegistry {
     return this.#declared.declarationOf(id);
   }
 
+  /** Returns the defined ports that select an endpoint, in the format of the label `weir.service`. */
+  definedPortsOf(key: string): string | undefined {
+    return this.#declared.definedPortsOf(key);
+  }
+
   /** Returns the backends outside of Docker that need a check. */
   fixedBackends(): FixedCheck[] {
     return this.#declared.definitions.checks();
@@ -279,7 +296,8 @@ export class ServiceRegistry {
       const ports = this.#declared.portsOf(service);
       if (ports.length === 0) return this.#forget(service);
       this.#writer.update(service);
-      await this.#store.set(service, ports);
+      await this.#store.setOnly(service, ports);
+      this.#writer.update(service); // without the ports that only other clusters have now
     });
   }
 
@@ -366,7 +384,8 @@ export class ServiceRegistry {
     undo: () => void | Promise<void>,
   ): Promise<void> {
     const added: ServiceRef[] = [];
-    const isUnnamed = services.some((service) => !this.#known.find(keyOf(service))?.addresses.length);
+    const before = services.map((service) => this.#known.find(keyOf(service)));
+    const isUnnamed = before.some((known) => !isOwn(known) || known.addresses.length === 0);
     try {
       for (const service of services) {
         const ports = this.#declared.portsOf(service);

@@ -64,12 +64,19 @@ export class Removals {
     return this.#removeAll(owners.filter(isVirtual));
   }
 
-  /** Removes the service of a subnet that is unused for the longest time. Resolves to false if there is none. */
+  /**
+   * Removes the service of a subnet that is unused for the longest time, or else one that only other clusters declare.
+   * Resolves to false if there is none.
+   */
   async oldest(subnet: string): Promise<boolean> {
-    const { networks, remove } = this.#options;
+    const { known, networks, remove } = this.#options;
     const isThere = ({ networkId }: ServiceRef): boolean =>
       networks.find(networkId)?.pools.includes(subnet) === true;
-    const service = this.#unused.oldest(this.#undeclared().filter(isThere));
+    const service =
+      this.#unused.oldest(this.#undeclared().filter(isThere)) ??
+      known
+        .all()
+        .findLast((each) => each.cluster !== undefined && each.addresses.length > 0 && isThere(each));
     if (service !== undefined) await remove(service);
     return service !== undefined;
   }
@@ -81,6 +88,8 @@ export class Removals {
   /** Returns the services that nothing declares. Before all containers have joined, there may be more. */
   #undeclared(): KnownService[] {
     const { known, declared, isOpen } = this.#options;
-    return isOpen() ? known.all().filter((service) => declared.portsOf(service).length === 0) : [];
+    const isDeclared = (service: KnownService): boolean =>
+      declared.portsOf(service).length > 0 || service.ports.some((port) => declared.peers.has(service, port));
+    return isOpen() ? known.all().filter((service) => !isDeclared(service)) : [];
   }
 }

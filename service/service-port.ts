@@ -3,6 +3,7 @@ import { cidrContains, parseCidr } from '../base/index.ts';
 import type { BackendStates } from './backend-states.ts';
 import type { BalancedPort, Member, Networks } from './contract.ts';
 import type { KnownService } from './known-services.ts';
+import type { PeerBackend } from './peer-ports.ts';
 import { invalid } from './port.ts';
 import { floatingText, uniqueFloating } from './sources/floating-port.ts';
 import {
@@ -17,6 +18,8 @@ import {
 export interface ServicePort extends DeclaredPort {
   /** Empty if nothing declares the port now. */
   origins: readonly Origin[];
+  /** Backends of other clusters; missing if there are none. */
+  peers?: readonly PeerBackend[];
 }
 
 /** Returns the ports that are declared now. */
@@ -90,9 +93,9 @@ export function serviceKeyOf(key: string): string {
 
 /** Returns the port for pings, which any backend answers. */
 export function pingPort(service: KnownService, ports: readonly BalancedPort[]): BalancedPort {
-  const backends = new Map(
-    ports.flatMap((port) => port.backends.map((backend) => [backend.address, backend])),
-  );
+  const own = ports.filter(({ isOnPeers }) => !isOnPeers).flatMap((port) => port.backends);
+  const all = own.length > 0 ? own : ports.flatMap((port) => port.backends);
+  const backends = new Map(all.map((backend) => [backend.address, backend]));
   return {
     key: `${keyOf(service)}:0/icmp`,
     protocol: 'icmp',
@@ -101,6 +104,7 @@ export function pingPort(service: KnownService, ports: readonly BalancedPort[]):
     affinitySeconds: 0,
     addresses: service.addresses,
     backends: [...backends.values()].map((backend) => ({ ...backend, port: 0, weight: 1 })),
+    ...(all.length > own.length && { isOnPeers: true }),
   };
 }
 
@@ -110,9 +114,13 @@ export function balancedPort(
   port: ServicePort,
   states: Pick<BackendStates, 'get'>,
 ): BalancedPort {
-  const usable = port.backends.filter(
-    ({ stateKey, weight }) => weight > 0 && states.get(stateKey) === 'healthy',
-  );
+  const usable = port.backends.filter((backend) => isUsable(backend, states));
+  const ofPeers = peersInUse(port, states).map(({ address, port: target }) => ({
+    address,
+    port: target,
+    weight: 1,
+    isRemote: true as const,
+  }));
   return {
     key: portKey(service, port),
     protocol: port.protocol,
@@ -129,8 +137,22 @@ export function balancedPort(
         ...(acceptsRelay(member, port) && { acceptsRelay: true as const }),
       })),
     ),
+    ...(ofPeers.length > 0 && { backends: ofPeers, isOnPeers: true }),
     ...(isPublished(port) && { relayed: ownTargets(port) }),
   };
+}
+
+function isUsable({ stateKey, weight }: DeclaredBackend, states: Pick<BackendStates, 'get'>): boolean {
+  return weight > 0 && states.get(stateKey) === 'healthy';
+}
+
+/** Returns the backends of other clusters that take new connections: none while this cluster has one that does. */
+export function peersInUse(
+  { backends, peers = [] }: ServicePort,
+  states: Pick<BackendStates, 'get'>,
+): PeerBackend[] {
+  const healthy = peers.filter(({ state }) => state === 'healthy');
+  return healthy.length === 0 || backends.some((backend) => isUsable(backend, states)) ? [] : healthy;
 }
 
 /** A host of an earlier version accepts clients only for a port that it sees as published. */

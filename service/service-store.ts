@@ -5,9 +5,10 @@
 import { describeError, type Log, UserError } from '../base/index.ts';
 import type { Networks } from './contract.ts';
 import type { Declarations } from './declarations.ts';
-import type { KnownPort, KnownServices } from './known-services.ts';
+import { isOwn, type KnownPort, type KnownServices } from './known-services.ts';
+import { isSamePort } from './peer-ports.ts';
 import type { Removals } from './removals.ts';
-import type { ServiceRef } from './sources/source.ts';
+import { keyOf, type ServiceRef } from './sources/source.ts';
 
 export interface ServiceStoreOptions {
   known: KnownServices;
@@ -28,18 +29,28 @@ export class ServiceStore {
 
   /**
    * Returns whether the service is new. With `isWanted`, it gets addresses also if this host does not use its network. If
-   * its subnet is full, it gets the address of an unused service.
+   * its subnet is full, it gets the address of an unused service. It keeps former ports that another cluster still has.
    */
-  async set(service: ServiceRef, ports: readonly KnownPort[], isWanted = false): Promise<boolean> {
+  set(service: ServiceRef, ports: readonly KnownPort[], isWanted = false): Promise<boolean> {
+    const { known, declared } = this.#options;
+    const before = known.find(keyOf(service));
+    const kept = (isOwn(before) ? before.ports : []).filter(
+      (port) => declared.peers.has(service, port) && !ports.some((each) => isSamePort(each, port)),
+    );
+    return this.setOnly(service, [...ports, ...kept], isWanted);
+  }
+
+  /** The same, without former ports. */
+  async setOnly(service: ServiceRef, ports: readonly KnownPort[], isWanted = false): Promise<boolean> {
     const { known, declared, networks, removals } = this.#options;
     const virtual = declared.swarm.addressesOf(service);
     try {
-      return await known.set(service, ports, { virtual, needsAddresses: isWanted || this.#isUsed(service) });
+      return await known.set(service, ports, { virtual, needsAddresses: isWanted || this.isUsed(service) });
     } catch (error) {
       const [subnet = ''] = networks.find(service.networkId)?.pools ?? [];
       const isFull = error instanceof UserError && error.code === 'POOL_EXHAUSTED';
       if (!isFull || !(await removals.oldest(subnet))) throw error;
-      return this.set(service, ports, isWanted);
+      return this.setOnly(service, ports, isWanted);
     }
   }
 
@@ -49,7 +60,7 @@ export class ServiceStore {
     try {
       for (const service of services) {
         const ports = declared.portsOf(service);
-        if (ports.length > 0) await this.set(service, ports);
+        if (ports.length > 0 || this.#isOnPeers(service)) await this.set(service, ports);
         else removals.addUnused(service);
       }
     } catch (error) {
@@ -59,12 +70,22 @@ export class ServiceStore {
 
   /** Returns the services without addresses on networks that this host uses now. */
   lackingAddresses(): ServiceRef[] {
-    return this.#options.known.all().filter((each) => each.addresses.length === 0 && this.#isUsed(each));
+    return this.#options.known
+      .all()
+      .filter((each) => isOwn(each) && each.addresses.length === 0 && this.isUsed(each));
   }
 
-  #isUsed({ networkId }: ServiceRef): boolean {
+  /** Whether this cluster has declared a service, and another one still has a port of it. */
+  #isOnPeers(service: ServiceRef): boolean {
+    const { known, declared } = this.#options;
+    const found = known.find(keyOf(service));
+    return isOwn(found) && found.ports.some((port) => declared.peers.has(service, port));
+  }
+
+  /** Whether this host uses the network of a service. */
+  isUsed({ networkId }: ServiceRef): boolean {
     const { declared, hasSubnets } = this.#options;
-    if (declared.members.onNetwork(networkId).some(({ node }) => node === undefined)) return true;
+    if (declared.members.hasLocal(networkId)) return true;
     return declared.definitions.all().some((each) => each.networkId === networkId) && hasSubnets(networkId);
   }
 }

@@ -5,6 +5,7 @@ import type { Balancer, FloatingAddresses, Names, Networks, PortProtocol } from 
 import type { Declarations } from './declarations.ts';
 import { FloatingPorts } from './floating-ports.ts';
 import type { KnownService, KnownServices } from './known-services.ts';
+import { isSamePort } from './peer-ports.ts';
 import { PortWriter } from './port-writer.ts';
 import {
   balancedPort,
@@ -164,13 +165,21 @@ export class ServiceWriter {
     });
   }
 
-  /** Returns the declared ports, or the last ones without backends: clients are refused at once. */
+  /** Returns the declared ports, or the last ones: without backends of other clusters, clients are refused at once. */
   #portsOf(service: ServiceRef): ServicePort[] {
     const { known, declared } = this.#options;
     const ports = declared.portsOf(service);
-    if (ports.length > 0) return ports;
-    const last = known.find(keyOf(service))?.ports ?? [];
-    return last.map((port) => ({ ...port, publish: [], affinitySeconds: 0, backends: [], origins: [] }));
+    const former = (known.find(keyOf(service))?.ports ?? [])
+      .filter((port) => !ports.some((each) => isSamePort(each, port)))
+      .map((port): ServicePort => {
+        const origins = declared.peers.has(service, port) ? (['mesh'] as const) : [];
+        return { ...port, publish: [], affinitySeconds: 0, backends: [], origins };
+      })
+      .filter(({ origins }) => ports.length === 0 || origins.length > 0);
+    return [...ports, ...former].map((port) => {
+      const peers = declared.peers.backendsOf(service, port);
+      return peers.length === 0 ? port : { ...port, peers };
+    });
   }
 
   #writePorts(service: KnownService, declared: readonly ServicePort[], isStrict: boolean): void {

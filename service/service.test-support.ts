@@ -5,6 +5,7 @@ import type {
   Balancer,
   FloatingAddresses,
   Member,
+  Names,
   Network,
   Records,
   ServiceName,
@@ -94,12 +95,12 @@ export interface Host {
   clock: { ms: number; now(): number };
   /** Returns the first address of the service that a port such as "app/web:80/tcp" belongs to. */
   reservedFor(key: string): string | undefined;
-  /** Starts a new agent on the same store and datapath. `members` are restored before it opens. */
-  restart(members?: readonly Member[]): Promise<void>;
+  /** Starts a new agent on the same store and datapath. `members` are restored, and `restore` runs, before it opens. */
+  restart(members?: readonly Member[], restore?: () => Promise<void>): Promise<void>;
 }
 
 /** Returns a host with the networks app (IPv4) and db (both families), whose ids are their names. */
-export async function serviceHost(floating = NO_RANGES): Promise<Host> {
+export async function serviceHost(floating = NO_RANGES, written?: Names): Promise<Host> {
   const [records, balancer] = [new FakeRecords(), new FakeBalancer()];
   const networks = new Map<string, Network>([
     ['app', { id: 'app', name: 'app', group: 2, pools: ['10.1.0.0/24'] }],
@@ -112,7 +113,7 @@ export async function serviceHost(floating = NO_RANGES): Promise<Host> {
     reserve: (subnet: string, service: string): Promise<string> => {
       if (reserved.size >= host.capacity)
         return Promise.reject(new UserError('POOL_EXHAUSTED', `pool ${subnet} is full`));
-      const address = subnet.replace(/0?\/\d+$/, String(last++));
+      const address = subnet.replace(/0?\/\d+$/, String(last++ % 256));
       reserved.set(address, service);
       return Promise.resolve(address);
     },
@@ -123,16 +124,17 @@ export async function serviceHost(floating = NO_RANGES): Promise<Host> {
       ...{ records, balancer, addresses, log: silentLog, clock },
       networks: { find: (id) => networks.get(id), list: () => [...networks.values()] },
       floating,
-      names: { set: (names) => (host.names = names) },
+      names: written ?? { set: (names) => (host.names = names) },
     });
   const host: Host = {
     ...{ registry: create(), records, balancer, names: [], networks, reserved, capacity: Infinity, clock },
     reservedFor: (key) => [...reserved].find(([, service]) => key.startsWith(`${service}:`))?.[0],
-    async restart(members = []) {
+    async restart(members = [], restore) {
       balancer.own.clear();
       host.registry = create();
       await host.registry.load();
       for (const member of members) await host.registry.join(member);
+      await restore?.();
       await host.registry.open();
     },
   };

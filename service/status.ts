@@ -1,10 +1,28 @@
 import type { api } from '../base/index.ts';
 import type { ServiceRegistry } from './registry.ts';
+import type { ServiceView } from './view.ts';
 
 /** The published ports of single containers. */
 interface Ports {
   services: { readonly count: number };
   socketsRefused: string | undefined;
+}
+
+/** Further services are only counted. */
+const MAX_NAMED = 5;
+
+/** Returns a text for each service that uses backends of other clusters. Those that this cluster has declared come first. */
+function onPeers(found: readonly ServiceView[]): string[] {
+  const ordered = found.toSorted((a, b) => Number(a.cluster !== undefined) - Number(b.cluster !== undefined));
+  const all = ordered.flatMap(({ name, network, peers = [] }) => {
+    const clusters = [...new Set(peers.filter(({ isUsed }) => isUsed).map(({ cluster }) => cluster))];
+    return clusters.length === 0
+      ? []
+      : `service ${name} on network ${network} uses backends of cluster ${clusters.toSorted().join(' and ')}`;
+  });
+  const texts = [...new Set(all)];
+  const more = texts.length - MAX_NAMED;
+  return more > 0 ? [...texts.slice(0, MAX_NAMED), `${more} more use backends of other clusters`] : texts;
 }
 
 export function servicesStatus(services: ServiceRegistry, datapath: Ports): api.Component {
@@ -17,6 +35,8 @@ export function servicesStatus(services: ServiceRegistry, datapath: Ports): api.
   const ofServices = found.reduce((sum, { hostPorts }) => sum + hostPorts.length, 0);
   return {
     state: warnings.length > 0 ? 'warning' : 'ok',
-    message: [`${datapath.services.count + ofServices} ports published`, ...warnings].join(', '),
+    message: [`${datapath.services.count + ofServices} ports published`, ...onPeers(found), ...warnings].join(
+      ', ',
+    ),
   };
 }

@@ -2,7 +2,8 @@
 import type { BackendState, BackendStates } from './backend-states.ts';
 import type { Member, Network, Networks, ServiceName } from './contract.ts';
 import type { KnownService } from './known-services.ts';
-import type { ServicePort } from './service-port.ts';
+import type { PeerBackend } from './peer-ports.ts';
+import { peersInUse, type ServicePort } from './service-port.ts';
 import { parseLabels } from './sources/labels.ts';
 import type { DeclaredBackend, Origin } from './sources/source.ts';
 
@@ -35,20 +36,29 @@ export interface ServiceView extends Pick<ServicePort, 'port' | 'protocol' | 'af
   /** Empty if nothing declares the port now. */
   origins: readonly Origin[];
   backends: BackendView[];
+  /** Backends of other clusters; missing if there are none. */
+  peers?: (PeerBackend & { isUsed: boolean })[];
+  /** The other cluster that has created the service, unless this one has declared it. */
+  cluster?: string;
 }
 
 /** Returns the names of all services. If a network group has two services with a name, it leads to the older one. */
 export function namesOf(services: readonly KnownService[], networks: Networks): ServiceName[] {
   const names = new Map<string, ServiceName>();
-  for (const { networkId, name: service, addresses } of services) {
+  const ofPeers: ServiceName[] = [];
+  for (const { networkId, name: service, addresses, cluster } of services) {
     const group = networks.find(networkId)?.group;
     if (group === undefined || addresses.length === 0) continue;
+    if (cluster !== undefined) {
+      ofPeers.push({ name: `${service}.${DOMAIN}`, group, addresses, isOfPeer: true });
+      continue;
+    }
     for (const name of [`${service}.${DOMAIN}`, service]) {
       const key = `${group} ${name}`;
       if (!names.has(key)) names.set(key, { name, group, addresses });
     }
   }
-  return [...names.values()];
+  return [...names.values(), ...ofPeers];
 }
 
 export function viewOf(
@@ -63,8 +73,9 @@ export function viewOf(
   states: Pick<BackendStates, 'get'>,
 ): ServiceView {
   const { id, service, port, network, members } = found;
-  const { name, networkId, addresses } = service;
-  const isHidden = members.some((member) => isKnownToDocker(member, name));
+  const { name, networkId, addresses, cluster } = service;
+  const used = new Set(peersInUse(port, states));
+  const isHidden = cluster !== undefined || members.some((member) => isKnownToDocker(member, name));
   return {
     id,
     name,
@@ -77,6 +88,8 @@ export function viewOf(
     hostPorts: port.publish,
     names: addresses.length === 0 ? [] : [`${name}.${DOMAIN}`, ...(isHidden ? [] : [name])],
     origins: port.origins,
+    ...(port.peers && { peers: port.peers.map((peer) => ({ ...peer, isUsed: used.has(peer) })) }),
+    ...(cluster !== undefined && { cluster }),
     backends: inOrder(port.backends).flatMap(({ addresses, port: target, weight, stateKey, member }) =>
       addresses.map((address) => ({
         address,

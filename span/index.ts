@@ -4,6 +4,7 @@
  * Guarantees: containers start and run while the shared store does not answer. A host publishes only its own containers.
  */
 export type { ClusterContainers } from './containers/containers.ts';
+export { shortNamesOf } from './containers/remote-names.ts';
 export type { SharedBackend, SharedContainer } from './containers/shared-container.ts';
 export { confirmClaims } from './definitions/claims.ts';
 export { openDefinitions } from './definitions/definitions.ts';

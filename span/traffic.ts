@@ -42,9 +42,18 @@ export function openTraffic(
   });
   const backendOf = (containerId: string, endpoint: string): { backend?: SharedBackend } => {
     const [declared, state] = [services.declarationOf(containerId), services.containerState(containerId)];
-    return declared === undefined || state === undefined
-      ? {}
-      : { backend: { containerId, endpoint, ...declared, state, acceptsRelay: true, knowsFloating: true } };
+    if (declared === undefined || state === undefined) return {};
+    const { isMesh } = networks.find(datapath.endpoints.get(endpoint)?.networkId ?? '') ?? {};
+    const defined = isMesh ? services.definedPortsOf(endpoint) : undefined;
+    const backend: SharedBackend = {
+      containerId,
+      endpoint,
+      ...declared,
+      state,
+      acceptsRelay: true,
+      knowsFloating: true,
+    };
+    return { backend: defined === undefined ? backend : { ...backend, defined } };
   };
   const common = { shared: cluster.store, local: store, node: cluster.node, datapath, address, health };
   const hosts = new ClusterHosts({ ...common, routing });

@@ -7,6 +7,7 @@ import { addressOfNode } from '../../span/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { clusterSubsystem } from './cluster.ts';
 import { datapathSubsystem } from './datapath.ts';
+import { endpointsSubsystem } from './endpoints.ts';
 import { meshSettingsSubsystem } from './mesh-settings.ts';
 import { networksSubsystem } from './networks.ts';
 import { servicesSubsystem } from './services.ts';
@@ -35,6 +36,7 @@ export const meshSubsystem = defineSubsystem({
     datapathSubsystem,
     servicesSubsystem,
     spanSubsystem,
+    endpointsSubsystem, // the names of this host's containers are restored, too
   ],
   open: (inputs): Subsystem & { mesh: MeshAccess } => {
     const { config, datapath, meshSettings: settings, cluster, containers, hosts } = inputs;

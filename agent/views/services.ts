@@ -69,7 +69,7 @@ export function namedService(view: ServiceView, node: string): api.Service {
     network,
     origin: [...view.origins],
     frontend: { address: addresses[0] ?? '', port, protocol },
-    backends: view.backends.map((backend) => backendOf(backend, node)),
+    backends: [...view.backends.map((backend) => backendOf(backend, node)), ...peersOf(view)],
     containerId: '',
     containerName: '',
     endpoint: 0,
@@ -81,6 +81,10 @@ export function namedService(view: ServiceView, node: string): api.Service {
     ...(view.floating && { floating: [...view.floating] }),
     affinitySeconds,
   };
+}
+
+function peersOf({ peers = [] }: ServiceView): api.ServiceBackend[] {
+  return peers.map(({ isUsed, ...backend }) => ({ ...backend, remote: true, weight: 1, inUse: isUsed }));
 }
 
 function backendOf({ address, port, weight, state, member }: BackendView, node: string): api.ServiceBackend {

@@ -34,8 +34,14 @@ function frontends({ name, frontend, addresses, hostPorts, floating = [] }: api.
   return name === '' ? own : [...own, ...hostPorts.map((port) => `*:${port}`), ...floating.map(floatingText)];
 }
 
+/** A healthy backend of another cluster is on standby while this cluster has one. */
+function stateOf({ state, inUse }: api.ServiceBackend): string {
+  return state === 'healthy' && inUse === false ? 'standby' : state;
+}
+
 function list(services: api.Service[]): string {
   const inCluster = services.some(({ backends }) => backends.some(({ remote }) => remote === true));
+  const inMesh = services.some(({ backends }) => backends.some(({ cluster }) => cluster !== undefined));
   const headers = [
     'ID',
     'NAME',
@@ -48,24 +54,30 @@ function list(services: api.Service[]): string {
     'SERVICE',
   ];
   return table(
-    inCluster ? [...headers, 'HOST'] : headers,
+    [...headers, ...(inCluster ? ['HOST'] : []), ...(inMesh ? ['CLUSTER'] : [])],
     services.map((each) => [
       each.id,
       each.name,
       frontends(each),
       each.protocol,
       each.backends.map(({ address, port }) => placeOf(address, port)),
-      each.backends.map(({ state }) => state),
+      each.backends.map(stateOf),
       each.backends.map(({ container }) => container),
       each.project,
       each.service,
       inCluster ? each.backends.map(({ node }) => node) : '',
+      inMesh ? each.backends.map(({ cluster }) => cluster ?? '-') : '',
     ]),
   );
 }
 
-function backendText({ address, port, container, state, weight }: api.ServiceBackend): string {
-  const details = [container, state, ...(weight > 1 ? [`weight ${weight}`] : [])];
+function backendText(backend: api.ServiceBackend): string {
+  const { address, port, container, cluster, weight } = backend;
+  const details = [
+    cluster === undefined ? container : `${container}@${cluster}`,
+    stateOf(backend),
+    ...(weight > 1 ? [`weight ${weight}`] : []),
+  ];
   return [placeOf(address, port), ...details.filter((text) => text !== '')].join(' ');
 }
 
@@ -75,6 +87,7 @@ const ORIGINS = {
   command: 'weir service create',
   swarm: 'docker service create',
   kubernetes: 'Kubernetes',
+  mesh: 'another cluster',
 };
 
 function block(found: api.Service): string {

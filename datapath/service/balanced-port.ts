@@ -48,6 +48,8 @@ export interface BalancedPort {
    * list is empty, their packets are dropped.
    */
   outsideBackends?: readonly Backend[];
+  /** The backends are in other clusters. Only containers reach them, and only at `addresses`. */
+  isOnPeers?: true;
   /** Time for which a client keeps its backend after a connection; 0: none. */
   affinitySeconds: number;
   /** Backends that take new connections. Connections to removed ones continue. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { UserError } from '../../base/index.ts';
-import { RelayedFlag } from '../../bpf/index.ts';
+import { RelayedFlag, ServiceFlag } from '../../bpf/index.ts';
 import { fakeMaps } from '../fake-maps.test-support.ts';
 import type { FakeMaps } from '../fake-maps.test-support.ts';
 import { Ipcache } from '../policy/ipcache.ts';
@@ -333,4 +333,28 @@ test("a Service of Kubernetes leads to no machine's port for tunnels", () => {
   const backends = ['192.0.2.8', '10.210.1.2'].map((address) => ({ address, port: 8472, weight: 1 }));
   services.set({ ...EXPOSED, protocol: 'udp', backends });
   assert.deepEqual(leads(fake), { '198.51.100.1:80/17': '10.210.1.2:8472' });
+});
+
+test("backends of other clusters are only behind the service's own address, which is marked for the host's sockets", () => {
+  const { balancer: subject, maps } = balancer();
+  subject.set({
+    ...WEB,
+    hostPorts: [8080],
+    floating: [{ address: '192.0.2.9', port: 80 }],
+    isOnPeers: true,
+    backends: [{ address: '10.222.0.2', port: 80, weight: 1, isRemote: true }],
+  });
+  const entries = [...maps.service.entries()].map(
+    ([{ address }, { slots, flags }]) => `${address} ${slots} ${(flags & ServiceFlag.SERVICE_MESH) !== 0}`,
+  );
+  assert.deepEqual(entries.toSorted(), [
+    '0.0.0.0 0 false',
+    '10.210.1.9 1 true',
+    '192.0.2.9 0 false',
+    ':: 0 false',
+  ]);
+  assert.deepEqual(
+    subject.frontends().flatMap(({ targets }) => targets),
+    [],
+  );
 });

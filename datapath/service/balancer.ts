@@ -257,6 +257,7 @@ export class Balancer {
     const flags =
       ServiceFlag.SERVICE_BALANCED |
       (port.isKubernetes ? ServiceFlag.SERVICE_KUBERNETES : 0) |
+      (port.isOnPeers && kind === 'own' ? ServiceFlag.SERVICE_MESH : 0) |
       (kind === 'external' ? ServiceFlag.SERVICE_EXTERNAL : 0);
     return { address, port: far, flags, id, slots, affinity };
   }

@@ -5,6 +5,7 @@
 import { BugError, describeError, familyOf, Listeners } from '../../base/index.ts';
 import { EndpointFlag, nameKeyOffset, nameKeySize } from '../../bpf/index.ts';
 import type { Maps, NameEntry, NameKey } from '../../bpf/index.ts';
+import { type MeshName, MeshNames } from './mesh-names.ts';
 
 export interface ServiceName {
   /** Lower case, without the final dot: "web.weir" or "web". */
@@ -13,6 +14,8 @@ export interface ServiceName {
   group: number;
   /** At most one address per family. */
   addresses: readonly string[];
+  /** Whether only other clusters declare the service. */
+  isOfPeer?: boolean;
 }
 
 /** A name of containers on other hosts. */
@@ -36,6 +39,8 @@ const BELOW_WEIR = '\x04weir';
 const MAX_LENGTH = nameKeySize - nameKeyOffset.name;
 /** A quarter of the map, so that NAME.NETWORK leaves room for the usual names. The agent answers the others. */
 const MAX_QUALIFIED = 8192;
+/** The part of the map up to which names of a mesh are added. */
+const MESH_FILL = 0.75;
 
 /** Whether DNS messages can contain the name, and the datapath answers it. */
 function isValid(name: string): boolean {
@@ -86,7 +91,17 @@ function byKey(entries: readonly Entry[]): Map<string, Entry> {
 export class Names {
   /** Called after names were added or removed. */
   readonly onChange = new Listeners();
+  /** Return all addresses of NAME.CLUSTER.weir in a network group: null if only the cluster exists, else undefined. */
+  readonly onMeshQuery = new Listeners<[name: string, group: number], readonly string[] | null | undefined>();
   readonly #map: Maps['name'];
+  readonly #mesh = new MeshNames();
+  #ofPeerServices: readonly ServiceName[] = [];
+  /** "GROUP NAME" of the names of a mesh for which the map had no room. */
+  readonly #omitted = new Set<string>();
+  /** The network groups with names of this cluster or of a mesh. */
+  #groups: readonly number[] = [];
+  /** The network groups with a container that has the search domain "weir". */
+  #searchGroups: readonly number[] = [];
   #services: readonly ServiceName[] = [];
   /** Names of containers on other hosts, and on this one, by "GROUP NAME". */
   readonly #remote = new Map<string, ServiceName>();
@@ -121,6 +136,7 @@ export class Names {
   resolve(name: string, groups: readonly number[], flags = 0): readonly string[] | null | undefined {
     const isBelowWeir = name.endsWith(BELOW_WEIR) && name !== BELOW_WEIR;
     if ((flags & EndpointFlag.ENDPOINT_POD) !== 0 && !isBelowWeir) return undefined;
+    if (name.length >= MAX_LENGTH && isBelowWeir && !this.#mesh.isEmpty) return null;
     if (name.length === 0 || name.length >= MAX_LENGTH) return undefined;
     const [found] = groups.flatMap((group) => this.#map.get({ group, name }) ?? []);
     if (found !== undefined) return [found.ip4, found.ip6].filter((address) => !UNSPECIFIED.has(address));
@@ -130,6 +146,46 @@ export class Names {
   /** Returns the addresses of all reachable containers of other hosts for NAME.NETWORK; undefined if none has the name. */
   replicasOf(qualified: string, group: number): readonly string[] | undefined {
     return this.#qualified.get(`${group} ${qualified}`);
+  }
+
+  /**
+   * Returns all addresses of a name of the mesh, also if it is not in the map: null if it is below a cluster and does not
+   * exist, and undefined if it is no such name or has a meaning in this cluster.
+   */
+  ofMesh(name: string, groups: readonly number[]): readonly string[] | null | undefined {
+    if (this.#mesh.isEmpty || !name.endsWith(DOMAIN) || this.#isOwn(name)) return undefined;
+    const answers = groups.flatMap((group) => [
+      ...this.onMeshQuery.emit(name, group),
+      this.#mesh.find({ name, group })?.addresses,
+    ]);
+    return answers.find((addresses) => addresses) ?? answers.find((addresses) => addresses === null);
+  }
+
+  /** The number of names of the mesh for which the map has no room. */
+  get omitted(): number {
+    return this.#omitted.size;
+  }
+
+  /** Writes these names if there is room now, and all names after a failure. Throws MapFullError. */
+  complete(): void {
+    const isDue =
+      this.#written === undefined || (this.#omitted.size > 0 && this.#written.size < this.#meshRoom);
+    if (isDue && !this.#isPaused) this.#attempt(() => this.#write());
+  }
+
+  /** Adds, replaces or removes a name of containers in a mesh. Ignores one that is too long. Throws MapFullError. */
+  setMesh(name: MeshName, exists: boolean): void {
+    if (!isValid(name.name)) return;
+    if (exists) this.#mesh.set(name);
+    else this.#mesh.delete(name);
+    this.#update(name, false);
+  }
+
+  /** Sets the network groups in which a container has the search domain "weir", so that NAME.weir also answers NAME. */
+  setSearchGroups(groups: readonly number[]): void {
+    if (groups.join() === this.#searchGroups.join()) return;
+    this.#searchGroups = groups;
+    if (!this.#isPaused && !this.#mesh.isEmpty) this.#attempt(() => this.#write());
   }
 
   /** Returns whether a service on networks of these groups has a name. */
@@ -154,7 +210,10 @@ export class Names {
    * network group have the same name, the first one counts. Throws MapFullError.
    */
   set(names: readonly ServiceName[]): void {
-    this.#services = names;
+    for (const name of this.#ofPeerServices) this.#mesh.delete(name);
+    this.#ofPeerServices = names.filter(({ isOfPeer }) => isOfPeer);
+    for (const name of this.#ofPeerServices) this.#mesh.set(name);
+    this.#services = names.filter(({ isOfPeer }) => !isOfPeer);
     this.#isPaused = false;
     this.#attempt(() => this.#write());
   }
@@ -208,9 +267,43 @@ export class Names {
     // the first name of a network group needs an entry for the root, too
     const root = textOf([{ group: name.group, name: '' }]);
     this.#attempt(() => {
-      if (hasGroupChanged || this.#written?.has(root) !== true) this.#write();
-      else for (const form of this.#formsOf(name)) this.#writeOne(this.#written, form);
+      const written = this.#written;
+      if (hasGroupChanged || written?.has(root) !== true || this.#isCrowded(written)) return this.#write();
+      const hidden = [name.name, name.name + DOMAIN].flatMap((text) => this.#mesh.withName(text));
+      for (const form of [...this.#formsOf(name), ...hidden]) this.#writeOne(written, form);
     });
+  }
+
+  get #meshRoom(): number {
+    return Math.floor(this.#map.map.maxEntries * MESH_FILL);
+  }
+
+  /** Whether names of a mesh have to make room for both forms of another name. */
+  #isCrowded(written: ReadonlyMap<string, Entry>): boolean {
+    return !this.#mesh.isEmpty && written.size + 2 > this.#map.map.maxEntries;
+  }
+
+  /** Whether a name has a meaning in this cluster. A client may be on several networks, so each of them counts. */
+  #isOwn(name: string): boolean {
+    const isOfContainer = this.#groups.some((group) => this.#addressesOf({ name, group }) !== undefined);
+    return isOfContainer || this.hasService(name, this.#groups);
+  }
+
+  /** Whether a name of a mesh takes nothing from this cluster, also not as the result of a search. */
+  #isFree({ name, group, isOfPeer }: MeshName): boolean {
+    if (this.#isOwn(name)) return false;
+    if (isOfPeer !== true || !this.#searchGroups.includes(group)) return true;
+    const searched = name.slice(0, -DOMAIN.length);
+    return searched.includes('.') && !this.#isOwn(searched);
+  }
+
+  /** Returns the addresses of a name of a mesh if it belongs into the map. */
+  #meshAddressesOf(name: GroupName, hasRoom: boolean): readonly string[] | undefined {
+    const found = this.#mesh.find(name);
+    const isWanted = found !== undefined && this.#isFree(found);
+    if (isWanted && !hasRoom) this.#omitted.add(keyOf(name));
+    else this.#omitted.delete(keyOf(name));
+    return isWanted && hasRoom ? found.addresses : undefined;
   }
 
   /** A resolver appends its search domains only to a name without dots before it tries the name itself. */
@@ -240,10 +333,11 @@ export class Names {
   }
 
   #writeOne(written: Map<string, Entry>, name: GroupName): void {
-    const addresses = this.#addressesOf(name);
-    const entry = entryOf({ ...name, addresses: addresses ?? [] });
-    const text = textOf(entry);
+    const text = textOf([{ group: name.group, name: encode(name.name) }]);
     if (this.#ofServices.has(text)) return;
+    const ofMesh = this.#meshAddressesOf(name, written.has(text) || written.size < this.#meshRoom);
+    const addresses = this.#addressesOf(name) ?? ofMesh;
+    const entry = entryOf({ ...name, addresses: addresses ?? [] });
     if (addresses === undefined) {
       this.#map.delete(entry[0]);
       written.delete(text);
@@ -259,8 +353,16 @@ export class Names {
     const containers = [...this.#local.values(), ...this.#remote.values()]
       .flatMap((name) => this.#formsOf(name))
       .map((name) => ({ ...name, addresses: this.#addressesOf(name) ?? [] }));
-    const roots = rootsOf([...this.#services, ...containers]);
+    const ofMesh = [...this.#ofPeerServices, ...this.#mesh.all()];
+    const roots = rootsOf([...this.#services, ...containers, ...ofMesh]);
+    this.#groups = roots.map(([{ group }]) => group);
     const wanted = byKey([...services, ...containers.map(entryOf), ...roots]);
+    this.#omitted.clear();
+    for (const name of ofMesh) {
+      const entry = entryOf(name);
+      const hasRoom = wanted.size < this.#meshRoom || wanted.has(textOf(entry));
+      if (this.#meshAddressesOf(name, hasRoom) !== undefined) wanted.set(textOf(entry), entry);
+    }
     const written = this.#written ?? byKey([...this.#map.entries()]);
     // read the map again if a write fails
     this.#written = undefined;

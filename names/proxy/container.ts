@@ -47,8 +47,8 @@ export interface ContainerDnsOptions {
   /** Whether Docker itself resolves a name for the container. */
   isOfDocker?: (name: string) => boolean;
   resolve: Resolve;
-  /** Returns the addresses of all containers with a name if other hosts have some of them, else undefined. */
-  replicasOf?: (name: string) => readonly string[] | undefined;
+  /** Returns the addresses of all containers with a name if other hosts have some of them, null if it does not exist, else undefined. */
+  replicasOf?: (name: string) => readonly string[] | null | undefined;
   /**
    * Whether Docker forwards queries through the container's device. It gets all but those for replicas then, and the
    * datapath answers, limits and reports what it forwards.
@@ -185,8 +185,8 @@ export class ContainerDns {
     return refuse(query, route.rules, client) ?? candidates;
   }
 
-  #answer(query: Buffer, client: Client): Buffer | undefined {
-    const response = answerQuery(withLength(query), this.#options.resolve)?.subarray(PREFIX);
+  #answer(query: Buffer, client: Client, resolve = this.#options.resolve): Buffer | undefined {
+    const response = answerQuery(withLength(query), resolve)?.subarray(PREFIX);
     if (response !== undefined) this.#options.onResponse?.(response, client);
     return response;
   }
@@ -197,6 +197,7 @@ export class ContainerDns {
 
   #answerReplicas(query: Buffer, name: string, client: Client): Buffer | undefined {
     const addresses = this.#options.replicasOf?.(name);
+    if (addresses === null) return this.#answer(query, client, () => null);
     const response = addresses && answerWithAll(query, addresses, client.protocol === PROTOCOL.UDP);
     if (response !== undefined) this.#options.onResponse?.(response, client);
     return response;

@@ -6,7 +6,7 @@
 import type { Member, PortProtocol } from '../contract.ts';
 import type { FloatingPort } from './floating-port.ts';
 
-export type Origin = 'labels' | 'command' | 'swarm';
+export type Origin = 'labels' | 'command' | 'swarm' | 'mesh';
 
 /** A service is unique by its name on a Docker network. */
 export interface ServiceRef {

@@ -3,7 +3,7 @@
  * store has a copy of the records of other hosts, for a start while the shared store is not reachable.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { describeError } from '../../base/index.ts';
+import { describeError, Listeners } from '../../base/index.ts';
 import { CONTAINERS as PREFIX, SharedRecords } from '../../cluster/index.ts';
 import type { Datapath } from '../../datapath/index.ts';
 import type { EndpointDatapath } from '../../endpoint/index.ts';
@@ -18,6 +18,10 @@ import type { SharedContainer } from './shared-container.ts';
 const START_MS = 200;
 
 export class ClusterContainers {
+  /** Called with the key of a container of another host that has changed; undefined if any, or `isAbsent`, may have. */
+  readonly onOthers = new Listeners<[key: string | undefined]>();
+  /** Called when `ownRecords` may have changed, also while the shared store is not reachable. */
+  readonly onPublishing = new Listeners();
   readonly #options: ClusterContainersOptions;
   readonly #records: SharedRecords<SharedContainer>;
   readonly #remote: RemoteContainers;
@@ -38,7 +42,10 @@ export class ClusterContainers {
       local,
       prefix: PREFIX,
       node,
-      onChange: (others, changed) => this.#remote.update(others, changed),
+      onChange: (others, changed) => {
+        this.#remote.update(others, changed);
+        this.onOthers.emit(changed);
+      },
       onFollowed: (revision) => {
         if (this.#hasShared()) confirmations.report({ containers: revision });
       },
@@ -48,8 +55,12 @@ export class ClusterContainers {
     health.onChange.add(() => {
       this.#remote.updateNames();
       void this.#remote.settle();
+      this.onOthers.emit(undefined);
     });
-    cluster.nodes.onPresence.add(() => this.#remote.updateNames());
+    cluster.nodes.onPresence.add(() => {
+      this.#remote.updateNames();
+      this.onOthers.emit(undefined);
+    });
     this.announcements = new Announcements({
       confirmations,
       log,
@@ -85,6 +96,11 @@ export class ClusterContainers {
     return this.#remote.all;
   }
 
+  /** Whether the host of one of `others` is unreachable, or has rebooted since. */
+  isAbsent(key: string): boolean {
+    return this.#options.health.isLost(key.slice(0, key.indexOf('/')), this.others.get(key)?.boot);
+  }
+
   /** Connects all containers again. Call it after networks have changed. */
   connect(): void {
     this.#remote.refresh();
@@ -97,6 +113,7 @@ export class ClusterContainers {
 
   /** Publishes this host's containers. Returns the revision that has them. Rejects if the shared store is not reachable. */
   async publish(): Promise<number> {
+    this.onPublishing.emit();
     await this.#caughtUp?.();
     try {
       if (!this.#options.cluster.claims.isConfirmed)

@@ -75,7 +75,11 @@ export class RemoteNames {
  * The label of the Compose service counts only while the aliases are unknown. Containers of `docker compose run` have the
  * label but not the alias, and must not get the connections of the service.
  */
-function shortNamesOf({ name, aliases, labels }: SharedContainer): string[] {
+export function shortNamesOf({
+  name,
+  aliases,
+  labels,
+}: Pick<SharedContainer, 'name' | 'aliases' | 'labels'>): string[] {
   if (isPodName(name)) return [];
   if (aliases !== undefined) return [name, ...aliases];
   const service = labels.find((label) => label.startsWith(COMPOSE_SERVICE));

@@ -7,6 +7,8 @@ export interface SharedBackend extends Declaration {
   /** Docker's id of its endpoint on the network. */
   endpoint?: string;
   state: BackendState;
+  /** Only on mesh networks: the ports of `weir service create` that select it, in the format of `ports`. */
+  defined?: string;
   /** Whether its host accepts clients of the published ports of other hosts. */
   acceptsRelay?: true;
   /** Whether its host accepts clients of floating addresses. */

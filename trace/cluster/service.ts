@@ -18,14 +18,17 @@ export function withBackend(
   const ports = portsOf(
     [...sources.services.list(), ...(sources.containers?.servicesElsewhere() ?? [])],
     text,
-  );
+  ).map(withPeers);
   const asked = request.dports.map((dport) => targetsOf(ports, dport, text));
   const dports = asked.length > 0 ? asked.flat() : ports.flatMap(targetPorts);
   const [backend] = ports.flatMap(({ backends }) => backends);
   if (backend === undefined) throw invalid(`service ${text} has no backend`, 'connections to it are refused');
   const containers = ports.flatMap(({ backends }) => backends.flatMap(({ member }) => member ?? []));
-  if (containers.some(({ node }) => node !== undefined)) {
-    const addresses = new Set(containers.flatMap((member) => member.addresses.slice(0, 1)));
+  const ofPeers = ports.flatMap(({ peers = [] }) =>
+    peers.flatMap(({ address, isUsed }) => (isUsed ? address : [])),
+  );
+  if (ofPeers.length > 0 || containers.some(({ node }) => node !== undefined)) {
+    const addresses = new Set([...containers.flatMap((member) => member.addresses.slice(0, 1)), ...ofPeers]);
     const backends = [...addresses].map((address) => ({ address }));
     return { ...request, destination: { address: backend.address }, dports, backends };
   }
@@ -43,6 +46,12 @@ export function withBackend(
       ? { address: backend.address }
       : { endpoint: `docker-endpoint:${backend.member.key}` };
   return { ...request, destination, dports };
+}
+
+/** Replaces the backends by those of other clusters, while these are in use. */
+function withPeers(view: ServiceView): ServiceView {
+  const used = view.peers?.filter(({ isUsed }) => isUsed) ?? [];
+  return used.length === 0 ? view : { ...view, backends: used.map((peer) => ({ ...peer, weight: 1 })) };
 }
 
 function portsOf(services: readonly ServiceView[], text: string): ServiceView[] {

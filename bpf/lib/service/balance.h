@@ -81,12 +81,26 @@ static __always_inline bool balance_is_open(const struct nat_entry *entry)
 	       addr_equal(&backend->address, &entry->address);
 }
 
+/* Whether a flow without TCP stays with a backend that takes no new connections. UDP follows a change of the cluster. */
+static __always_inline bool balance_drains(const struct packet *packet, const struct nat_entry *entry, __u32 flags)
+{
+	const struct ipcache_entry *backend;
+
+	if (flags & SERVICE_KUBERNETES)
+		return false;
+	if (packet->protocol != IPPROTO_UDP)
+		return true;
+	backend = ipcache_lookup(&entry->address);
+	/* the bits from 25 on are the index of another cluster */
+	return !(flags & SERVICE_MESH) && !(backend && backend->identity >> 25);
+}
+
 /*
  * Replaces the flow's destination by the backend of its connection, or of the client if the service has affinity.
  * Returns whether one is stored that can be used: a backend that takes no new connections keeps its existing ones,
- * without TCP only if it `drains`.
+ * without TCP only if it drains. `flags` are those of the service.
  */
-__noinline int balance_continue(__u32 has_affinity, __u32 drains)
+__noinline int balance_continue(__u32 has_affinity, __u32 flags)
 {
 	struct context *context = context_get();
 	const struct nat_entry *entry;
@@ -102,7 +116,7 @@ __noinline int balance_continue(__u32 has_affinity, __u32 drains)
 	entry = bpf_map_lookup_elem(&weir_balance, &key);
 	/* a new connection needs a backend that takes new ones; other flows continue while they have an entry */
 	if (entry && !resumed && (entry->expires < tick_now() || !balance_is_open(entry)) &&
-	    (packet->protocol == IPPROTO_TCP || (!drains && !balance_is_open(entry)) ||
+	    (packet->protocol == IPPROTO_TCP || (!balance_is_open(entry) && !balance_drains(packet, entry, flags)) ||
 	     balance_fit(context, &entry->address, entry->port) != FIT_CONNECTED))
 		entry = 0;
 	if (!entry && has_affinity) {

@@ -40,7 +40,7 @@ static __always_inline bool frontend_resolve(struct context *context, bool is_vi
 		const bool has_affinity = service->affinity;
 
 		context->service.translated =
-			balance_continue(has_affinity, !(service->flags & SERVICE_KUBERNETES)) ||
+			balance_continue(has_affinity, service->flags) ||
 			balance_choose(service->id, frontend_slots(context, service), has_affinity);
 		return context->service.translated;
 	}

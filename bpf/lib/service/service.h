@@ -18,6 +18,7 @@ enum service_flag {
 	SERVICE_BALANCED = 1,	/* the backends are in weir_backend; `address` only specifies their family */
 	SERVICE_KUBERNETES = 2, /* `isKubernetes` in balanced-port.ts */
 	SERVICE_EXTERNAL = 4,	/* the address need not be the host's (external.h) */
+	SERVICE_MESH = 8,	/* the backends are in other clusters, and only for containers */
 };
 
 struct service {

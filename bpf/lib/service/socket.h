@@ -169,6 +169,8 @@ static __always_inline bool socket_target(const struct service *service, struct 
 		*port = service->port;
 		return true;
 	}
+	if (service->flags & SERVICE_MESH)
+		return false;
 	/* a UDP socket may name its destination for each datagram */
 	backend = service->affinity || ctx->protocol == IPPROTO_UDP ? socket_continue(service, &client)
 								    : socket_choose(service, cookie);

@@ -1,0 +1,45 @@
+/** The names below "weir" that a mesh adds. Each gives way to a name of this cluster, and to its need of room in the map. */
+
+export interface MeshName {
+  /** "api.us.weir" for containers, "web.weir" for a service that only other clusters declare. */
+  name: string;
+  group: number;
+  /** At most one per family. None if no host of its containers is reachable. */
+  addresses: readonly string[];
+  /** Whether another cluster has chosen the name. */
+  isOfPeer?: boolean;
+}
+
+type Key = Pick<MeshName, 'name' | 'group'>;
+
+export class MeshNames {
+  readonly #byName = new Map<string, Map<number, MeshName>>();
+
+  get isEmpty(): boolean {
+    return this.#byName.size === 0;
+  }
+
+  all(): MeshName[] {
+    return [...this.#byName.values()].flatMap((groups) => [...groups.values()]);
+  }
+
+  /** Returns the name in each network group that has it. */
+  withName(name: string): MeshName[] {
+    return [...(this.#byName.get(name)?.values() ?? [])];
+  }
+
+  find({ name, group }: Key): MeshName | undefined {
+    return this.#byName.get(name)?.get(group);
+  }
+
+  set(item: MeshName): void {
+    const groups = this.#byName.get(item.name) ?? new Map<number, MeshName>();
+    this.#byName.set(item.name, groups.set(item.group, item));
+  }
+
+  delete({ name, group }: Key): void {
+    const groups = this.#byName.get(name);
+    groups?.delete(group);
+    if (groups?.size === 0) this.#byName.delete(name);
+  }
+}
