@@ -22,6 +22,7 @@ import {
   STORE_FILE,
 } from './config/config.ts';
 import type { AgentConfig } from './config/config.ts';
+import { MESH_FOLDER } from './config/mesh.ts';
 import { USER_SOCKET } from './sandbox/user-socket.ts';
 import { removeDockerSocket } from './subsystems/docker-socket.ts';
 import { kubernetesFolder } from './subsystems/kubernetes.ts';
@@ -67,7 +68,7 @@ export async function cleanUp(config: AgentConfig): Promise<string[]> {
       config.stateDir,
       (name) =>
         [STORE_FILE, AUDIT_FILE, AUTHORITY_FILE, FIREWALL_FILE].some((file) => name.startsWith(file)) ||
-        [BLOCK_FOLDER, KEY_FOLDER, SECRETS_FOLDER, HISTORY_FOLDER].includes(name),
+        [BLOCK_FOLDER, KEY_FOLDER, MESH_FOLDER, SECRETS_FOLDER, HISTORY_FOLDER].includes(name),
     );
     const places = [pins, config.pluginSocket, api, join(config.stateDir, STORE_FILE)];
     return [

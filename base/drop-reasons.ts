@@ -71,6 +71,7 @@ export const DROP_REASONS: Readonly<Record<number, readonly [name: string, text:
   243: ['HOST_POLICY_DENY', 'Denied by a deny rule of the host firewall'],
   244: ['BLOCKED', 'Source is on a block list'],
   245: ['MOVED', 'Connection has moved to another host'],
+  246: ['NOT_IN_MESH', 'Other clusters reach only mesh networks'],
 };
 
 /** No rule allows it. */

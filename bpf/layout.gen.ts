@@ -24,10 +24,11 @@ export interface Config {
   netns: bigint;
   proxy: number;
   host: number;
+  mesh: number;
   hostMac: string;
 }
-export const configSize = 48;
-export const configOffset = { generation: 0, traceLevel: 4, uplink: 8, natLow: 12, natHigh: 14, flags: 16, overlay: 20, netns: 24, proxy: 32, host: 36, hostMac: 40 } as const;
+export const configSize = 56;
+export const configOffset = { generation: 0, traceLevel: 4, uplink: 8, natLow: 12, natHigh: 14, flags: 16, overlay: 20, netns: 24, proxy: 32, host: 36, mesh: 40, hostMac: 44 } as const;
 export function decodeConfig(bytes: Buffer, at = 0): Config {
   return {
     generation: bytes.readUInt32LE(at),
@@ -40,10 +41,11 @@ export function decodeConfig(bytes: Buffer, at = 0): Config {
     netns: bytes.readBigUInt64LE(at + 24),
     proxy: bytes.readUInt32LE(at + 32),
     host: bytes.readUInt32LE(at + 36),
-    hostMac: readMac(bytes, at + 40),
+    mesh: bytes.readUInt32LE(at + 40),
+    hostMac: readMac(bytes, at + 44),
   };
 }
-export function encodeConfig(value: Config, bytes: Buffer = Buffer.alloc(48), at = 0): Buffer {
+export function encodeConfig(value: Config, bytes: Buffer = Buffer.alloc(56), at = 0): Buffer {
   bytes.writeUInt32LE(value.generation, at);
   bytes.writeUInt32LE(value.traceLevel, at + 4);
   bytes.writeUInt32LE(value.uplink, at + 8);
@@ -54,7 +56,8 @@ export function encodeConfig(value: Config, bytes: Buffer = Buffer.alloc(48), at
   bytes.writeBigUInt64LE(value.netns, at + 24);
   bytes.writeUInt32LE(value.proxy, at + 32);
   bytes.writeUInt32LE(value.host, at + 36);
-  writeMac(bytes, value.hostMac, at + 40);
+  bytes.writeUInt32LE(value.mesh, at + 40);
+  writeMac(bytes, value.hostMac, at + 44);
   return bytes;
 }
 
@@ -200,10 +203,11 @@ export interface IpcacheEntry {
   network: number;
   tunnel: string;
   range: number;
+  announced: number;
   groups: number[];
 }
 export const ipcacheEntrySize = 48;
-export const ipcacheEntryOffset = { identity: 0, flags: 4, network: 6, tunnel: 8, range: 24, groups: 32 } as const;
+export const ipcacheEntryOffset = { identity: 0, flags: 4, network: 6, tunnel: 8, range: 24, announced: 28, groups: 32 } as const;
 export function decodeIpcacheEntry(bytes: Buffer, at = 0): IpcacheEntry {
   return {
     identity: bytes.readUInt32LE(at),
@@ -211,6 +215,7 @@ export function decodeIpcacheEntry(bytes: Buffer, at = 0): IpcacheEntry {
     network: bytes.readUInt16LE(at + 6),
     tunnel: addressFromBytes(bytes, at + 8),
     range: bytes.readUInt32LE(at + 24),
+    announced: bytes.readUInt32LE(at + 28),
     groups: [bytes.readUInt16LE(at + 32), bytes.readUInt16LE(at + 32 + 2), bytes.readUInt16LE(at + 32 + 4), bytes.readUInt16LE(at + 32 + 6), bytes.readUInt16LE(at + 32 + 8), bytes.readUInt16LE(at + 32 + 10), bytes.readUInt16LE(at + 32 + 12), bytes.readUInt16LE(at + 32 + 14)],
   };
 }
@@ -220,6 +225,7 @@ export function encodeIpcacheEntry(value: IpcacheEntry, bytes: Buffer = Buffer.a
   bytes.writeUInt16LE(value.network, at + 6);
   addressBytes(value.tunnel).copy(bytes, at + 8);
   bytes.writeUInt32LE(value.range, at + 24);
+  bytes.writeUInt32LE(value.announced, at + 28);
   bytes.writeUInt16LE(value.groups[0] ?? 0, at + 32 + 0);
   bytes.writeUInt16LE(value.groups[1] ?? 0, at + 32 + 2);
   bytes.writeUInt16LE(value.groups[2] ?? 0, at + 32 + 4);
@@ -1379,6 +1385,7 @@ export const DropReason = {
   DROP_HOST_POLICY_DENY: 243,
   DROP_BLOCKED: 244,
   DROP_MOVED: 245,
+  DROP_NOT_IN_MESH: 246,
 } as const;
 
 /** enum config_flag */

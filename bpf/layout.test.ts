@@ -14,7 +14,7 @@ interface Codec {
 
 const l = layout;
 const CODECS: Record<string, Codec> = {
-  config: { size: l.configSize, decode: l.decodeConfig, encode: l.encodeConfig, unused: 2 },
+  config: { size: l.configSize, decode: l.decodeConfig, encode: l.encodeConfig, unused: 6 },
   endpoint: { size: l.endpointSize, decode: l.decodeEndpoint, encode: l.encodeEndpoint, unused: 2 },
   device: { size: l.deviceSize, decode: l.decodeDevice, encode: l.encodeDevice, unused: 6 },
   claimKey: { size: l.claimKeySize, decode: l.decodeClaimKey, encode: l.encodeClaimKey, unused: 0 },
@@ -24,7 +24,7 @@ const CODECS: Record<string, Codec> = {
     size: l.ipcacheEntrySize,
     decode: l.decodeIpcacheEntry,
     encode: l.encodeIpcacheEntry,
-    unused: 4,
+    unused: 0,
   },
   policyKey: { size: l.policyKeySize, decode: l.decodePolicyKey, encode: l.encodePolicyKey, unused: 0 },
   policyEntry: {

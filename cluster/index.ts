@@ -6,7 +6,6 @@
 export { BACKED_UP } from './backup.ts';
 export { checkFormat, FORMAT_VERSION, formatProblem, markFormat, watchFormat } from './format.ts';
 export { ProbedHost, type ProbeReply, type Reachability } from './health/probed-host.ts';
-export { PathMtu } from './health/path-mtu.ts';
 export { Prober, type ProbeTransport } from './health/prober.ts';
 export { Rotation } from './health/rotation.ts';
 export { type PortState, probePort } from './managed/ports.ts';

@@ -39,9 +39,24 @@ export { PolicyTooLargeError } from './policy/map.ts';
 export { type HostView, type Uplink, uplinksOf } from './uplink/choice.ts';
 export { Probes } from './overlay/probes.ts';
 export { isAuthenticated, isEncryptedPath } from './encrypted-path.ts';
-export { allowedIpsOf, WIREGUARD_DEVICES, wireguardOf } from './overlay/encrypted-ways.ts';
+export {
+  MESH_DEVICE,
+  meshHostOf,
+  type MeshWay,
+  removeMeshDevice,
+  setMeshDevice,
+  writeMeshWays,
+} from './overlay/mesh-ways.ts';
+export { encryptedMtu } from './overlay/way.ts';
+export {
+  allowedIpsOf,
+  innerAddressesOf,
+  PUBLIC_KEY,
+  WIREGUARD_DEVICES,
+  wireguardOf,
+} from './overlay/encrypted-ways.ts';
 export type { EncryptionState, PeerKey, WireguardDevice } from './overlay/encrypted-ways.ts';
-export type { HostEncryption, HostFacts, HostKey, Routing, Way } from './overlay/way.ts';
+export type { HostEncryption, HostFacts, HostKey, HostMesh, Routing, Way } from './overlay/way.ts';
 export { datapathChecks } from './status.ts';
 export type { RequestSets } from './policy/request-map.ts';
 export type { SetPair } from './policy/set-pairs.ts';

@@ -41,7 +41,7 @@ export class Link {
    * Yields the messages until the connection ends. Throws if it breaks, is silent for `silenceMs`, or has a line that is too
    * long or no JSON. Call it once. Leaving the loop closes the connection.
    */
-  async *messages(silenceMs: number): AsyncGenerator<unknown> {
+  async *messages(silenceMs: number): AsyncGenerator {
     const socket = this.#socket;
     // the timers of a stalled process run before it reads what has arrived
     let check: NodeJS.Immediate | undefined;

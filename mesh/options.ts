@@ -1,7 +1,7 @@
 import type { Log, Supervisor } from '../base/index.ts';
 import type { Cluster, MeshSettings } from '../cluster/index.ts';
 import type { Datapath } from '../datapath/index.ts';
-import type { Networks } from '../endpoint/index.ts';
+import type { Networks, PolicyLabels } from '../endpoint/index.ts';
 import type { Store } from '../kvstore/index.ts';
 import type { ServiceRegistry } from '../service/index.ts';
 import type { ClusterContainers, ClusterHosts } from '../span/index.ts';
@@ -14,6 +14,7 @@ export interface MeshOptions {
   store: Store;
   datapath: Datapath;
   networks: Networks;
+  policyLabels: Pick<PolicyLabels, 'hasName' | 'onNames'>;
   services: ServiceRegistry;
   containers: ClusterContainers;
   hosts: ClusterHosts;

@@ -1,6 +1,6 @@
 /** Writes the tunnel addresses of the cluster's other hosts to the datapath, and publishes those of this host. */
 import { HOSTS as PREFIX, type Peer, type PeerChannel, SharedRecords } from '../cluster/index.ts';
-import type { Datapath, HostFacts } from '../datapath/index.ts';
+import type { Datapath, HostFacts, HostMesh } from '../datapath/index.ts';
 import type { Store } from '../kvstore/index.ts';
 import type { HostHealth } from './health/host-health.ts';
 
@@ -20,6 +20,7 @@ export interface ClusterHostsOptions {
 interface ProbedPeer extends Peer {
   /** Missing for hosts of earlier versions. */
   answersProbes?: boolean;
+  mesh?: HostMesh | undefined;
 }
 
 /** Name of the record of each host. */
@@ -30,6 +31,8 @@ export class ClusterHosts {
   channel: PeerChannel | undefined;
   /** The other hosts by name, also those that are switched off. */
   peers: ReadonlyMap<string, ProbedPeer> = new Map();
+  /** What this host publishes for other clusters. */
+  ownMesh: HostMesh | undefined;
   readonly health: HostHealth;
   readonly #options: ClusterHostsOptions;
   readonly #records: SharedRecords<HostFacts & ProbedPeer>;
@@ -65,7 +68,11 @@ export class ClusterHosts {
       address === undefined
         ? []
         : [{ address, routing, links: datapath.hosts.links(), addresses: datapath.ownAddresses() }];
-    const own = { publicKey: this.channel?.publicKey ?? '', answersProbes: this.health.boot !== undefined };
+    const own = {
+      publicKey: this.channel?.publicKey ?? '',
+      answersProbes: this.health.boot !== undefined,
+      ...(this.ownMesh && { mesh: this.ownMesh }),
+    };
     await this.#records.publish(new Map(facts.map((each) => [RECORD, { ...each, ...own, ...encryption }])));
     await this.#records.keepCopy();
   }

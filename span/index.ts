@@ -14,6 +14,16 @@ export { type Findings, findingsOf } from './health/findings.ts';
 export { Probing } from './health/probing.ts';
 export { Encryption, removeEncryption } from './encryption/encryption.ts';
 export type { Command as EncryptionCommand, Setting as EncryptionSetting } from './encryption/setting.ts';
+export { keyIn } from './encryption/keys.ts';
+export {
+  type Configuration as WireguardConfiguration,
+  endpointOf,
+  openDevice,
+  type Peer as WireguardPeer,
+  readDevice,
+  setKey,
+  setPeers,
+} from './encryption/wireguard.ts';
 export type { ClusterHosts } from './hosts.ts';
 export type { SpanOptions } from './options.ts';
 export { openOutageExchange } from './outage.ts';

@@ -40,28 +40,13 @@ export function openTraffic(
     },
     isLost: (node, boot) => health.isLost(node, boot) || health.isStopped(node),
   });
-  const backendOf = (containerId: string, endpoint: string): { backend?: SharedBackend } => {
-    const [declared, state] = [services.declarationOf(containerId), services.containerState(containerId)];
-    if (declared === undefined || state === undefined) return {};
-    const { isMesh } = networks.find(datapath.endpoints.get(endpoint)?.networkId ?? '') ?? {};
-    const defined = isMesh ? services.definedPortsOf(endpoint) : undefined;
-    const backend: SharedBackend = {
-      containerId,
-      endpoint,
-      ...declared,
-      state,
-      acceptsRelay: true,
-      knowsFloating: true,
-    };
-    return { backend: defined === undefined ? backend : { ...backend, defined } };
-  };
   const common = { shared: cluster.store, local: store, node: cluster.node, datapath, address, health };
   const hosts = new ClusterHosts({ ...common, routing });
   const containers = new ClusterContainers({
     ...common,
     cluster,
     backends,
-    backendOf,
+    backendOf: (containerId, endpoint) => backendOf(options, containerId, endpoint),
     aliasesOf,
     networks,
     hasPolicy,
@@ -85,6 +70,26 @@ export function openTraffic(
     containers.close();
   };
   return { containers, hosts, restore, serve, close };
+}
+
+function backendOf(
+  { services, networks, datapath }: Options,
+  containerId: string,
+  endpoint: string,
+): { backend?: SharedBackend } {
+  const [declared, state] = [services.declarationOf(containerId), services.containerState(containerId)];
+  if (declared === undefined || state === undefined) return {};
+  const { isMesh } = networks.find(datapath.endpoints.get(endpoint)?.networkId ?? '') ?? {};
+  const defined = isMesh ? services.definedPortsOf(endpoint) : undefined;
+  const backend: SharedBackend = {
+    containerId,
+    endpoint,
+    ...declared,
+    state,
+    acceptsRelay: true,
+    knowsFloating: true,
+  };
+  return { backend: defined === undefined ? backend : { ...backend, defined } };
 }
 
 /** Whether this host has addresses in all subnets of a network. Only on a cluster-wide network it may have none. */

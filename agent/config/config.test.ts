@@ -34,6 +34,7 @@ test('has the documented defaults', () => {
     nodePrefixLength: 24,
     nodeLabels: [],
     nodeAddress: undefined,
+    meshAddress: undefined,
     uplink: undefined,
     kvstore: 'embedded',
     etcd: [],

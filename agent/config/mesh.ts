@@ -9,3 +9,6 @@ export const MESH = {
     read: optional(address),
   },
 };
+
+/** Folder of the private key, in the state folder. */
+export const MESH_FOLDER = 'mesh';

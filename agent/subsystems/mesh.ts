@@ -1,21 +1,22 @@
 /** The connections with other clusters. Their code is loaded as soon as this cluster has a name in a mesh. */
+import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { KeyedLock, Listeners } from '../../base/index.ts';
 import type { Subsystem, Task } from '../../base/index.ts';
 import type { Mesh, MeshOptions } from '../../mesh/index.ts';
+import { removeMeshDevice } from '../../datapath/index.ts';
 import { addressOfNode } from '../../span/index.ts';
+import { MESH_FOLDER } from '../config/mesh.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { clusterSubsystem } from './cluster.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { endpointsSubsystem } from './endpoints.ts';
 import { meshSettingsSubsystem } from './mesh-settings.ts';
 import { networksSubsystem } from './networks.ts';
+import { policyLabelsSubsystem } from './policy-labels.ts';
 import { servicesSubsystem } from './services.ts';
 import { spanSubsystem } from './span.ts';
 import { storeSubsystem } from './store.ts';
-
-/** Folder of the private key, in the state folder. */
-export const MESH_FOLDER = 'mesh';
 
 export interface MeshAccess {
   /** Undefined until this cluster has a name in a mesh. */
@@ -33,6 +34,7 @@ export const meshSubsystem = defineSubsystem({
     clusterSubsystem,
     meshSettingsSubsystem,
     networksSubsystem,
+    policyLabelsSubsystem,
     datapathSubsystem,
     servicesSubsystem,
     spanSubsystem,
@@ -42,7 +44,10 @@ export const meshSubsystem = defineSubsystem({
     const { config, datapath, meshSettings: settings, cluster, containers, hosts } = inputs;
     const folder = join(config.stateDir, MESH_FOLDER);
     if (settings === undefined || cluster === undefined || containers === undefined || hosts === undefined)
-      return { mesh: { current: undefined, started: async () => undefined, onStart: new Listeners() } };
+      return {
+        mesh: { current: undefined, started: async () => undefined, onStart: new Listeners() },
+        restore: () => removeFormer({ datapath, folder }),
+      };
     const address = (): string | undefined => config.meshAddress ?? addressOfNode({ config, datapath });
     return openMesh({
       ...inputs,
@@ -57,6 +62,13 @@ export const meshSubsystem = defineSubsystem({
   },
 });
 
+/** Removes the device and the key of a host that has left its cluster. */
+async function removeFormer({ datapath, folder }: Pick<MeshOptions, 'datapath' | 'folder'>): Promise<void> {
+  if (!existsSync(folder)) return;
+  await removeMeshDevice(datapath.object);
+  rmSync(folder, { recursive: true });
+}
+
 function openMesh(options: MeshOptions): Subsystem & { mesh: MeshAccess } {
   const { settings, supervisor } = options;
   const starts = new KeyedLock();
@@ -64,8 +76,7 @@ function openMesh(options: MeshOptions): Subsystem & { mesh: MeshAccess } {
   let task: Task | undefined;
   const start = async (): Promise<Mesh | undefined> => {
     if (mesh.current !== undefined || settings.self === undefined || phase === 'closed') return mesh.current;
-    const opened = new (await import('../../mesh/index.ts')).Mesh(options);
-    await opened.restore();
+    const opened = await (await import('../../mesh/index.ts')).Mesh.restore(options);
     await Promise.all(mesh.onStart.emit(opened));
     mesh.current = opened;
     if (phase === 'serving') opened.serve();
@@ -79,7 +90,9 @@ function openMesh(options: MeshOptions): Subsystem & { mesh: MeshAccess } {
   settings.onChange.add(() => task?.wake());
   return {
     mesh,
-    restore: async () => void (await mesh.started()),
+    restore: async () => {
+      if ((await mesh.started()) === undefined) await removeFormer(options);
+    },
     serve: () => {
       phase = 'serving';
       mesh.current?.serve();

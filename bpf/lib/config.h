@@ -30,8 +30,9 @@ struct config {
 	__u64 netns;   /* cookie of the host's network namespace, 0 = not known */
 	__u32 proxy;   /* ifindex of the device to the proxy for requests, 0 = none */
 	__u32 host;    /* ifindex of weir0 */
+	__u32 mesh;    /* ifindex of the WireGuard device to other clusters, 0 = none */
 	__u8 host_mac[6];
-	__u16 unused;
+	__u8 unused[6];
 };
 
 struct {

@@ -72,4 +72,5 @@ enum drop_reason {
 	/* counted, but not logged */
 	DROP_BLOCKED = 244,
 	DROP_MOVED = 245,
+	DROP_NOT_IN_MESH = 246,
 };

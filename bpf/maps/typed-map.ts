@@ -58,10 +58,11 @@ export class TypedMap<K, V> {
   }
 
   /** Makes the map contain exactly these entries. Writes only differences. */
-  replace(entries: readonly (readonly [K, V])[]): void {
+  replace(entries: readonly (readonly [K, V])[], isOwn: (key: K) => boolean = () => true): void {
     const wanted = new Map(entries.map((entry) => [this.#key.encode(entry[0]).toString('hex'), entry]));
     const stale: K[] = [];
     for (const [key, value] of [...this.entries()]) {
+      if (!isOwn(key)) continue;
       const text = this.#key.encode(key).toString('hex');
       const next = wanted.get(text);
       if (next === undefined) stale.push(key);

@@ -28,7 +28,7 @@ export interface EncryptedWay {
 
 /** UDP port of the first device, as in bpf/lib/overlay/wireguard.h. */
 const PORT = 8473;
-const PUBLIC_KEY = /^[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=$/;
+export const PUBLIC_KEY = /^[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=$/;
 
 /** Returns name and UDP port of the device for a generation of keys. Generations alternate between two devices. */
 export function wireguardOf(generation: number): { name: string; port: number } {
@@ -44,7 +44,13 @@ export function numberOf(publicKey: string): number {
 
 /** Returns the addresses that packets have inside WireGuard if they are from or for the host with this key. */
 export function allowedIpsOf(publicKey: string): string[] {
-  const bytes = Buffer.from(publicKey, 'base64').subarray(0, 4);
+  return innerAddressesOf(numberOf(publicKey));
+}
+
+/** The same for the number of a key. */
+export function innerAddressesOf(number: number): string[] {
+  const bytes = Buffer.alloc(4);
+  bytes.writeUInt32BE(number);
   return [
     `${bytes.join('.')}/32`,
     `fd77:6569::${bytes.toString('hex', 0, 2)}:${bytes.toString('hex', 2)}/128`,

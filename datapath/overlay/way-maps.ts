@@ -3,10 +3,8 @@ import { ConfigFlag, NodeFlag } from '../../bpf/index.ts';
 import type { Maps } from '../../bpf/index.ts';
 import { numberOf } from './encrypted-ways.ts';
 import type { EncryptedWay, EncryptionState, PeerKey } from './encrypted-ways.ts';
-import type { Way } from './way.ts';
-
-const NO_MAC = '00:00:00:00:00:00';
-const NO_ADDRESS = '::';
+import { isMeshHost } from './mesh-ways.ts';
+import { NO_ADDRESS, NO_MAC, type Way } from './way.ts';
 
 interface Ways {
   /** By the name of the host, as `encrypted`. */
@@ -28,9 +26,16 @@ export function writeWays(
   });
   for (const [address, entry] of wireguard) maps.wireguard.set(address, entry);
   if (mode === 'required') requireEncryption(maps.config, true);
-  maps.node.replace([...ways.values()].map((way) => [way.address, nodeOf(way)]));
+  maps.node.replace(
+    [...ways.values()].map((way) => [way.address, nodeOf(way)]),
+    isOwn,
+  );
   if (mode !== 'required') requireEncryption(maps.config, false);
-  maps.wireguard.replace(wireguard);
+  maps.wireguard.replace(wireguard, isOwn);
+}
+
+function isOwn(host: string): boolean {
+  return !isMeshHost(host);
 }
 
 function entryOf({ device, publicKey }: EncryptedWay): Parameters<Maps['wireguard']['set']>[1] {

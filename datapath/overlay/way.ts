@@ -22,6 +22,18 @@ export interface HostFacts {
   addresses?: string[];
   /** Undefined for versions without encryption. */
   encryption?: HostEncryption | undefined;
+  /** Only in a cluster that has a name in a mesh. */
+  mesh?: HostMesh | undefined;
+}
+
+/** What the hosts of other clusters need to exchange packets with a host. */
+export interface HostMesh {
+  address: string;
+  publicKey: string;
+  /** Changes when its device has lost its sessions. */
+  session: string;
+  /** Why it has no working device. */
+  problem?: string;
 }
 
 /** The public half of a host's WireGuard key. Each rotation begins a generation. */
@@ -85,6 +97,8 @@ const BLOCK = 16;
 /** Bytes of the IPv6 and GRE header inside WireGuard. */
 const INNER = 48;
 export const DEFAULT_MTU = 1500;
+export const NO_MAC = '00:00:00:00:00:00';
+export const NO_ADDRESS = '::';
 
 /** Returns the largest packet of a container that WireGuard carries to a host without fragmentation. */
 export function encryptedMtu(linkMtu: number, address: string | undefined): number {

@@ -43,6 +43,8 @@ export interface NodeAddress {
 /** A container of another host. */
 export interface RemoteContainer {
   identity: number;
+  /** Of a container of another cluster: its identity there, which its packets have. */
+  announced?: number;
   /** Address of its host. */
   host: string;
   /** Network group of this address, and those of all networks of the container. */
@@ -65,7 +67,7 @@ const SERVICE = plainEntry(0, IpcacheFlag.IPCACHE_SERVICE);
 const REFUSING_SERVICE = plainEntry(0, IpcacheFlag.IPCACHE_SERVICE | IpcacheFlag.IPCACHE_REFUSING);
 
 function plainEntry(identity: number, flags: number): IpcacheEntry {
-  return { identity, flags, network: 0, tunnel: '::', range: 0, groups: [] };
+  return { identity, flags, network: 0, tunnel: '::', range: 0, announced: 0, groups: [] };
 }
 
 function isOfHost(entry: IpcacheEntry | undefined): boolean {
@@ -79,6 +81,7 @@ function isSame(a: IpcacheEntry | undefined, b: IpcacheEntry): boolean {
     a.network === b.network &&
     a.tunnel === b.tunnel &&
     a.range === b.range &&
+    a.announced === b.announced &&
     a.groups.filter(Boolean).join() === b.groups.join()
   );
 }
@@ -178,9 +181,9 @@ export class Ipcache {
   }
 
   /** Adds or replaces a container of another host. Idempotent. */
-  addRemote(address: string, { identity, host, network, groups }: RemoteContainer): void {
+  addRemote(address: string, { identity, announced = 0, host, network, groups }: RemoteContainer): void {
     const entry = plainEntry(identity, IpcacheFlag.IPCACHE_REMOTE);
-    this.#add(address, { ...entry, network, tunnel: host, groups });
+    this.#add(address, { ...entry, announced, network, tunnel: host, groups });
   }
 
   /** Returns the addresses that were added with `addNamed`. Initially those that an earlier process left in the map. */

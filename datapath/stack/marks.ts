@@ -18,5 +18,5 @@ export const PUBLISHED = 119;
 /** A further label of those to ports with Kubernetes' rules, whose backend may be another machine. */
 export const EXPOSED = 118;
 /** The UDP ports of VXLAN and WireGuard. */
-export const TUNNEL_PORTS = { first: 8472, last: 8474 };
+export const TUNNEL_PORTS = { first: 8472, last: 8475 };
 export const [TCP, UDP, SCTP] = [6, 17, 132];

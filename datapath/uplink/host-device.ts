@@ -8,6 +8,7 @@ import { detachAllClsact, ensureSysctl, readChains } from '../../kernel/index.ts
 import type { InterfaceAddress, Netlink, Route } from '../../kernel/index.ts';
 import { foreignRanges, type MeshRanges } from '../network/mesh-ranges.ts';
 import { WIREGUARD_DEVICES } from '../overlay/encrypted-ways.ts';
+import { MESH_DEVICE } from '../overlay/mesh-ways.ts';
 import { OVERLAY_DEVICE } from '../overlay/overlay.ts';
 import { setSubnetRoutes } from '../overlay/subnet-routes.ts';
 import type { Tunnel } from '../overlay/subnet-routes.ts';
@@ -140,7 +141,7 @@ function reserveSubnets(netlink: Netlink, wanted: ReadonlySet<string>): void {
 export async function tearDownHost(netlink: Netlink): Promise<void> {
   removeFormerRoutes(netlink);
   for (const route of containerRoutes(netlink)) netlink.deleteRoute(route);
-  for (const name of [HOST_DEVICE, OVERLAY_DEVICE, ...WIREGUARD_DEVICES]) {
+  for (const name of [HOST_DEVICE, OVERLAY_DEVICE, MESH_DEVICE, ...WIREGUARD_DEVICES]) {
     const link = netlink.link(name);
     if (link !== undefined) await netlink.deleteLink(link.index);
   }

@@ -1,6 +1,7 @@
 /** This host's containers on networks of the cluster. */
 import { cidrContains, familyOf, parseCidr } from '../../base/index.ts';
 import type { Endpoint } from '../../datapath/index.ts';
+import { networkLabel } from '../../identity/index.ts';
 import type { ClusterContainersOptions } from './options.ts';
 import type { SharedContainer } from './shared-container.ts';
 
@@ -48,6 +49,13 @@ export class OwnContainers {
     return new Set([...this.#addressesOfSwarm(), ...claimed.map(({ address }) => address)]);
   }
 
+  #meshOf(networkId: string, labels: readonly string[]): Pick<SharedContainer, 'mesh'> {
+    const { networks } = this.#options;
+    if (networks.find(networkId)?.isMesh !== true) return {};
+    const names = networks.list().flatMap(({ isMesh, name }) => (isMesh && name) ?? []);
+    return { mesh: names.filter((name) => labels.includes(networkLabel(name))) };
+  }
+
   /** Returns this host's containers by address. Omits those with an address or identity that it has not claimed. */
   records(): Map<string, SharedContainer> {
     const { datapath, networks, address, aliasesOf, backendOf } = this.#options;
@@ -67,6 +75,7 @@ export class OwnContainers {
         name,
         ...(aliases && { aliases }),
         network,
+        ...this.#meshOf(networkId, labels),
         identity,
         labels,
         host,

@@ -22,6 +22,8 @@ export interface SharedContainer {
   aliases?: readonly string[];
   /** Name of the network that has the address. */
   network: string;
+  /** Only if that is a mesh network: the names of all its mesh networks. */
+  mesh?: readonly string[];
   identity: number;
   /** Labels of the identity. */
   labels: readonly string[];

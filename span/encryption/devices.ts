@@ -3,17 +3,11 @@ import { isIP } from 'node:net';
 import { monotonicClock } from '../../base/index.ts';
 import { allowedIpsOf, WIREGUARD_DEVICES, wireguardOf } from '../../datapath/index.ts';
 import type { Datapath, HostEncryption, PeerKey, WireguardDevice } from '../../datapath/index.ts';
-import { ensureSysctl } from '../../kernel/index.ts';
-import type { Link, Netlink } from '../../kernel/index.ts';
+import type { Netlink } from '../../kernel/index.ts';
 import type { OwnKey } from './keys.ts';
-import { createDevice, readDevice, setKey, setPeers } from './wireguard.ts';
+import { endpointOf, openDevice, readDevice, setKey, setPeers } from './wireguard.ts';
 import type { Peer } from './wireguard.ts';
 
-/**
- * The programs limit the size of packets for each host. WireGuard uses this only for padding, which is the same for all
- * sizes if it is a multiple of 16.
- */
-const MTU = 16_384;
 /** Interval for reading a device although nothing has changed. Each read starts a process. */
 const REVIEW_MS = 30_000;
 
@@ -55,7 +49,7 @@ export class Devices {
     const peers = JSON.stringify(wanted && [...wanted]) ?? '';
     const found = this.find(own);
     if (found !== undefined && this.#isCurrent(name, peers, wanted?.size)) return;
-    const ifindex = found?.ifindex ?? (await this.#open(name));
+    const ifindex = found?.ifindex ?? (await openDevice(this.#netlink, this.#object, name));
     const present = await readDevice(name);
     const hasKey = present.publicKey === publicKey;
     if (!hasKey || present.port !== port) await setKey(name, { file, port });
@@ -85,23 +79,6 @@ export class Devices {
       monotonicClock.now() - known.readAt < REVIEW_MS
     );
   }
-
-  /** The program is attached before the device has peers, so no packet reaches the host's stack without it. */
-  async #open(name: string): Promise<number> {
-    const { index: ifindex, mtu } = await this.#link(name);
-    ensureSysctl(`net.ipv6.conf.${name}.disable_ipv6`, '1');
-    await this.#object.attach('from_wireguard', { name, ifindex }, 'ingress');
-    if (mtu !== MTU) this.#netlink.setMtu(ifindex, MTU);
-    this.#netlink.setLinkUp(ifindex);
-    return ifindex;
-  }
-
-  async #link(name: string): Promise<Link> {
-    if (this.#netlink.link(name) === undefined) await createDevice(this.#netlink, name);
-    const link = this.#netlink.link(name);
-    if (link === undefined) throw new Error(`wireguard-go has ended, and device ${name} is missing`);
-    return link;
-  }
 }
 
 function peersOf(keys: readonly PeerKey[], generation: number): Map<string, Peer> {
@@ -109,7 +86,7 @@ function peersOf(keys: readonly PeerKey[], generation: number): Map<string, Peer
   const peers = keys
     .filter((key) => key.generation === generation && isIP(key.address) !== 0)
     .map(({ publicKey, address }) => {
-      const endpoint = isIP(address) === 6 ? `[${address}]:${port}` : `${address}:${port}`;
+      const endpoint = endpointOf(address, port);
       return [publicKey, { endpoint, allowedIps: allowedIpsOf(publicKey) }] as const;
     });
   return new Map(peers);

@@ -1,7 +1,7 @@
 /** The private keys of this host: a file for each generation, which only root can read. They are in no store. */
 import { createPrivateKey, createPublicKey, randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { writeDurably } from '../../base/index.ts';
 
 export interface OwnKey {
@@ -17,16 +17,20 @@ const PKCS8 = Buffer.from('302e020100300506032b656e04220420', 'hex');
 
 /** Returns the key of a generation. Creates it if its file is missing or damaged. */
 export async function keyOf(folder: string, generation: number): Promise<OwnKey> {
-  const file = join(folder, `${generation}.key`);
+  return { generation, ...(await keyIn(join(folder, `${generation}.key`))) };
+}
+
+/** Returns the key in a file. Creates it if the file is missing or damaged. */
+export async function keyIn(file: string): Promise<Omit<OwnKey, 'generation'>> {
   let secret = Buffer.from(existsSync(file) ? readFileSync(file, 'utf8') : '', 'base64');
   if (secret.length !== KEY_BYTES) {
     secret = randomBytes(KEY_BYTES);
-    mkdirSync(folder, { recursive: true, mode: 0o700 });
+    mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
     await writeDurably(file, `${secret.toString('base64')}\n`);
   }
   const key = createPrivateKey({ key: Buffer.concat([PKCS8, secret]), format: 'der', type: 'pkcs8' });
   const encoded = createPublicKey(key).export({ format: 'der', type: 'spki' });
-  return { generation, publicKey: encoded.subarray(-KEY_BYTES).toString('base64'), file };
+  return { publicKey: encoded.subarray(-KEY_BYTES).toString('base64'), file };
 }
 
 /** Deletes the keys of all other generations. */

@@ -1,8 +1,10 @@
 /** Creates WireGuard devices, with the kernel or wireguard-go, and configures both kinds with the program `wg`. */
 import { spawn } from 'node:child_process';
 import { closeSync, readFileSync } from 'node:fs';
+import { isIP } from 'node:net';
 import { describeError, HostError } from '../../base/index.ts';
-import { KernelError, pipeWith } from '../../kernel/index.ts';
+import type { Datapath } from '../../datapath/index.ts';
+import { ensureSysctl, KernelError, pipeWith } from '../../kernel/index.ts';
 import type { Netlink } from '../../kernel/index.ts';
 
 export interface Peer {
@@ -14,12 +16,17 @@ export interface Peer {
 export interface Configuration {
   publicKey: string;
   port: number;
-  /** By public key. */
-  peers: Map<string, { endpoint: string; hasHandshake: boolean }>;
+  /** By public key. `handshakeAt` is in seconds since 1970. */
+  peers: Map<string, { endpoint: string; hasHandshake: boolean; handshakeAt: number; allowedIps: string[] }>;
 }
 
 const PACKAGES = { wg: 'wireguard-tools', 'wireguard-go': 'wireguard-go' } as const;
 const TIMEOUT_MS = 10_000;
+/**
+ * The programs limit the size of packets for each host. WireGuard uses this only for padding, which is the same for all
+ * sizes if it is a multiple of 16.
+ */
+const MTU = 16_384;
 /** Makes a new peer start the handshake at once, and keeps stateful firewalls open. */
 const KEEPALIVE_SECONDS = '25';
 const TEST_DEVICE = 'weir-wgtest';
@@ -69,6 +76,29 @@ export async function createDevice(netlink: Netlink, name: string): Promise<void
   }
 }
 
+/**
+ * Creates or repairs a device, and returns its index. Call it before the device has peers, so that no packet reaches the
+ * host's stack without the program.
+ */
+export async function openDevice(
+  netlink: Netlink,
+  object: Pick<Datapath['object'], 'attach'>,
+  name: string,
+): Promise<number> {
+  if (netlink.link(name) === undefined) await createDevice(netlink, name);
+  const link = netlink.link(name);
+  if (link === undefined) throw new Error(`wireguard-go has ended, and device ${name} is missing`);
+  ensureSysctl(`net.ipv6.conf.${name}.disable_ipv6`, '1');
+  await object.attach('from_wireguard', { name, ifindex: link.index }, 'ingress');
+  if (link.mtu !== MTU) netlink.setMtu(link.index, MTU);
+  netlink.setLinkUp(link.index);
+  return link.index;
+}
+
+export function endpointOf(address: string, port: number): string {
+  return isIP(address) === 6 ? `[${address}]:${port}` : `${address}:${port}`;
+}
+
 /** Rejects with the reason if this host cannot use WireGuard. Calls must not overlap. */
 export async function requireWireguard(netlink: Netlink): Promise<void> {
   try {
@@ -84,8 +114,16 @@ export async function readDevice(name: string): Promise<Configuration> {
   const lines = (await run('wg', ['show', name, 'dump'])).trim().split('\n');
   const [[, publicKey = '', port] = [], ...peers] = lines.map((line) => line.split('\t'));
   const entries = peers.map(
-    ([key = '', , endpoint = '', , handshake]) =>
-      [key, { endpoint, hasHandshake: handshake !== '0' }] as const,
+    ([key = '', , endpoint = '', allowed = '', handshake]) =>
+      [
+        key,
+        {
+          endpoint,
+          hasHandshake: handshake !== '0',
+          handshakeAt: Number(handshake),
+          allowedIps: allowed.split(','),
+        },
+      ] as const,
   );
   return { publicKey, port: Number(port), peers: new Map(entries) };
 }
@@ -104,7 +142,7 @@ export async function setKey(name: string, { file, port }: { file: string; port:
 export async function setPeers(
   name: string,
   wanted: ReadonlyMap<string, Peer>,
-  present: Configuration['peers'],
+  present: ReadonlyMap<string, Pick<Peer, 'endpoint'>>,
 ): Promise<void> {
   const removed = [...present.keys()]
     .filter((key) => !wanted.has(key))

@@ -77,7 +77,15 @@ test('connections to any loopback address reach the container, and the socket re
 
 test('connections to an address of the host reach the container, others do not', async () => {
   const key = { prefixLength: 128, address: '192.0.2.5' };
-  maps.ipcache.set(key, { identity: HOST, flags: 0, network: 0, tunnel: '::', range: 0, groups: [] });
+  maps.ipcache.set(key, {
+    identity: HOST,
+    flags: 0,
+    network: 0,
+    tunnel: '::',
+    range: 0,
+    announced: 0,
+    groups: [],
+  });
   await published('0.0.0.0', 'tcp', async () => {
     assert.equal(await connectTo('192.0.2.5'), `192.0.2.5:${PORT}`);
   });
@@ -134,7 +142,15 @@ test('a UDP socket keeps its backend when others are added', async (context) => 
 
 test('processes of the host cannot send to the tunnel port of another host', async () => {
   const key = { prefixLength: 128, address: '127.0.0.9' };
-  maps.ipcache.set(key, { identity: 6, flags: 0, network: 0, tunnel: '::', range: 0, groups: [] });
+  maps.ipcache.set(key, {
+    identity: 6,
+    flags: 0,
+    network: 0,
+    tunnel: '::',
+    range: 0,
+    announced: 0,
+    groups: [],
+  });
   const send = (port: number, address: string): Promise<string | undefined> =>
     new Promise((resolve) => {
       const socket = createSocket(address.includes(':') ? 'udp6' : 'udp4');

@@ -37,7 +37,7 @@ export function balance(rig: Rig, cast: Cast, targets: readonly Target[], fronte
   const flags = IpcacheFlag.IPCACHE_SERVICE;
   rig.maps.ipcache.set(
     { prefixLength, address: own },
-    { identity: 0, flags, network: 0, tunnel: '::', range: 0, groups: [] },
+    { identity: 0, flags, network: 0, tunnel: '::', range: 0, announced: 0, groups: [] },
   );
   for (const [key] of [...backend.entries()].filter(([key]) => key.service === 0)) backend.delete(key);
   for (const [slot, target] of targets.entries()) {

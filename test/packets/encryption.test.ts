@@ -22,7 +22,7 @@ for (const { family, web, uplink, host: own } of CASTS) {
   /** A container of another host has the address `away`. */
   const unknownHost = (rig: Rig): void => {
     rig.configure({ overlay: 99, flags: ConfigFlag.CONFIG_ENCRYPTED });
-    const entry = { tunnel: HOST, range: 0, network: web.network, groups: web.groups };
+    const entry = { tunnel: HOST, range: 0, announced: 0, network: web.network, groups: web.groups };
     const remote = { ...entry, identity: 1010, flags: IpcacheFlag.IPCACHE_REMOTE };
     rig.maps.ipcache.set({ prefixLength: 128, address: away }, remote);
     rig.maps.ipcache.set({ prefixLength: 128, address: HOST }, { ...entry, identity: REMOTE_NODE, flags: 0 });

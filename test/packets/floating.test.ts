@@ -12,7 +12,7 @@ import type { Rig } from './rig.ts';
 
 const IDENTITY = { host: 1, relay: 8, node: 6, container: 1010 } as const;
 const MAC = '02:88:00:00:00:77';
-const PLAIN = { network: 0, groups: [], range: 0, tunnel: '::', flags: 0 };
+const PLAIN = { network: 0, groups: [], range: 0, announced: 0, tunnel: '::', flags: 0 };
 const FLOATING = RelayedFlag.RELAYED_PUBLISHED | RelayedFlag.RELAYED_FLOATING;
 
 for (const cast of CASTS) {

@@ -19,7 +19,7 @@ for (const cast of CASTS) {
   /** Another host has a container. */
   const cluster = (rig: Rig): void => {
     rig.configure({ overlay: 99 });
-    const entry = { network: 0, groups: [], range: 0, tunnel: other };
+    const entry = { network: 0, groups: [], range: 0, announced: 0, tunnel: other };
     const remote = { ...entry, identity: IDENTITY.container, flags: IpcacheFlag.IPCACHE_REMOTE };
     rig.maps.ipcache.set({ prefixLength: 128, address: away }, remote);
     rig.maps.ipcache.set(

@@ -31,7 +31,7 @@ for (const { family, web, uplink } of CASTS) {
       (rig: Rig): void => {
         rig.configure({ overlay: 99 });
         const { network, groups } = web;
-        const remote = { flags: IpcacheFlag.IPCACHE_REMOTE, network, groups, range: 0 };
+        const remote = { flags: IpcacheFlag.IPCACHE_REMOTE, network, groups, range: 0, announced: 0 };
         rig.maps.ipcache.set(
           { prefixLength: 128, address: away },
           { ...remote, identity: IDENTITY, tunnel: host },

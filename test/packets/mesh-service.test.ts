@@ -49,7 +49,15 @@ for (const cast of CASTS) {
           replace(rig);
           rig.maps.ipcache.set(
             { prefixLength: 128, address: db.ip },
-            { identity: meshIdentity(1, 256), flags: 0, network: 0, tunnel: '::', range: 0, groups: [] },
+            {
+              identity: meshIdentity(1, 256),
+              flags: 0,
+              network: 0,
+              tunnel: '::',
+              range: 0,
+              announced: 0,
+              groups: [],
+            },
           );
         },
         ...reaching(8081),

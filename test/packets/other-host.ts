@@ -23,6 +23,6 @@ export function placeAway(
   address: string,
   { identity, network, groups }: Pick<Endpoint, 'identity' | 'network' | 'groups'>,
 ): void {
-  const entry = { identity, network, groups, flags: IpcacheFlag.IPCACHE_REMOTE, range: 0 };
+  const entry = { identity, network, groups, flags: IpcacheFlag.IPCACHE_REMOTE, range: 0, announced: 0 };
   rig.maps.ipcache.set({ prefixLength: 128, address }, { ...entry, tunnel: OTHER_HOST.ip });
 }

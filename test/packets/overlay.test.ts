@@ -23,7 +23,15 @@ for (const cast of CASTS) {
     (rig: Rig): void => {
       rig.configure({ overlay: OVERLAY });
       const flags = IpcacheFlag.IPCACHE_REMOTE;
-      const entry = { identity: REMOTE, flags, network, tunnel: '192.0.2.77', range: 0, groups };
+      const entry = {
+        identity: REMOTE,
+        flags,
+        network,
+        tunnel: '192.0.2.77',
+        range: 0,
+        announced: 0,
+        groups,
+      };
       rig.maps.ipcache.set({ prefixLength: 128, address: away }, entry);
     };
   const syn = packetFrom(web, away).tcp({ sourcePort: 40000, destinationPort: 80 });

@@ -26,7 +26,7 @@ for (const cast of CASTS) {
       [other, away],
       [third, ofThird],
     ] as const) {
-      const entry = { network: 0, groups: [], range: 0, tunnel: host };
+      const entry = { network: 0, groups: [], range: 0, announced: 0, tunnel: host };
       const remote = { ...entry, identity: IDENTITY.container, flags: IpcacheFlag.IPCACHE_REMOTE };
       rig.maps.ipcache.set({ prefixLength: 128, address: container }, remote);
       rig.maps.ipcache.set(

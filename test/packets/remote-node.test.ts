@@ -19,7 +19,7 @@ for (const cast of CASTS) {
   const node = family === 'IPv4' ? '192.0.2.77' : '2001:db8::77';
   /** Another host has the address. `range`: a CIDR of the policy contains it. */
   const cluster = (rig: Rig, range = 0): void => {
-    const entry = { identity: NODE, flags: 0, network: 0, tunnel: node, range, groups: [] };
+    const entry = { identity: NODE, flags: 0, network: 0, tunnel: node, range, announced: 0, groups: [] };
     rig.maps.ipcache.set({ prefixLength: 128, address: node }, entry);
   };
   const allowing =
@@ -143,7 +143,10 @@ for (const cast of CASTS) {
   const away = family === 'IPv4' ? '10.210.9.5' : 'fd00:210:9::5';
   const remote = (rig: Rig): void => {
     const entry = { identity: 1010, flags: IpcacheFlag.IPCACHE_REMOTE, network: 2, tunnel: node };
-    rig.maps.ipcache.set({ prefixLength: 128, address: away }, { ...entry, range: 0, groups: [2] });
+    rig.maps.ipcache.set(
+      { prefixLength: 128, address: away },
+      { ...entry, range: 0, announced: 0, groups: [2] },
+    );
   };
   const spanned = { flags: EndpointFlag.ENDPOINT_SPANNED };
   const own = packetFrom(web, away).ip({ source: host.ip }).tcp({ sourcePort: 40000, destinationPort: 80 });

@@ -163,7 +163,7 @@ export class Rig {
   /** Sets identity and flags of a prefix or an address. */
   prefix(cidr: string, identity: number, flags = 0): void {
     const [address = '', length] = cidr.split('/');
-    const value = { identity, flags, network: 0, tunnel: NO_ADDRESS, range: 0, groups: [] };
+    const value = { identity, flags, network: 0, tunnel: NO_ADDRESS, range: 0, announced: 0, groups: [] };
     const prefixLength = length === undefined ? 128 : Number(length) + (is6(address) ? 0 : 96);
     this.maps.ipcache.set({ prefixLength, address }, value);
   }

@@ -17,7 +17,15 @@ for (const { family, web, bridge, uplink, world } of CASTS) {
   const cluster = (rig: Rig): void => {
     rig.configure({ overlay: 99 });
     rig.maps.uplink.set(rig.ifindex('bridge'), { ip4: '0.0.0.0', ip6: '::' });
-    const entry = { identity: REMOTE_NODE, flags: 0, network: 0, tunnel: other, range: 0, groups: [] };
+    const entry = {
+      identity: REMOTE_NODE,
+      flags: 0,
+      network: 0,
+      tunnel: other,
+      range: 0,
+      announced: 0,
+      groups: [],
+    };
     rig.maps.ipcache.set({ prefixLength: 128, address: other }, entry);
   };
   const from = (source: string, destination: string): Packet =>

@@ -117,17 +117,14 @@ static __always_inline int wireguard_receive(struct __sk_buff *skb)
 {
 	const struct config *config = config_get();
 	struct context *context = context_get();
-	const struct addr *sender;
 	int action;
 
 	if (!config || !context)
 		return TC_ACT_SHOT;
-	sender = wireguard_pop(skb, &context->arrival.identity);
-	if (!sender) {
+	if (!wireguard_pop(skb, skb->ifindex == config->mesh, &context->arrival.sender, &context->arrival.identity)) {
 		context_begin(skb, DIRECTION_INGRESS);
 		return drop(skb, DIRECTION_INGRESS, DROP_FOREIGN_SENDER);
 	}
-	context->arrival.sender = *sender;
 	action = fast_receive(skb, &context->arrival.sender, context->arrival.identity);
 	if (action == FAST_MISS)
 		action = arrival_deliver(skb);

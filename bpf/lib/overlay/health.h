@@ -55,6 +55,12 @@ struct {
 	__uint(max_entries, 1 << 18);
 } weir_probes SEC(".maps");
 
+/* Replies of other clusters, which so cannot displace those of this one. */
+struct {
+	__uint(type, BPF_MAP_TYPE_RINGBUF);
+	__uint(max_entries, 1 << 17);
+} weir_mesh_probe SEC(".maps");
+
 static __always_inline struct health *health_get(void)
 {
 	__u32 zero = 0;
@@ -157,8 +163,12 @@ static __noinline int health_receive(struct __sk_buff *skb)
 	probe.host = node->address;
 	if (probe.kind == HEALTH_REPLY)
 		probe.time = now - probe.time;
-	if (probe.kind == HEALTH_REPLY || probe.kind == HEALTH_ALERT)
+	if (is_mesh_host(&probe.host)) {
+		if (probe.kind == HEALTH_REPLY)
+			bpf_ringbuf_output(&weir_mesh_probe, &probe, sizeof(probe), BPF_RB_NO_WAKEUP);
+	} else if (probe.kind == HEALTH_REPLY || probe.kind == HEALTH_ALERT) {
 		bpf_ringbuf_output(&weir_probes, &probe, sizeof(probe), BPF_RB_NO_WAKEUP);
+	}
 	if (probe.kind != HEALTH_REQUEST && probe.kind != HEALTH_ALERT)
 		return 0;
 	probe.kind = HEALTH_REPLY;

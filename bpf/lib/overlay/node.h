@@ -46,6 +46,18 @@ struct {
 	__type(value, struct addr);
 } weir_node_mac SEC(".maps");
 
+/*
+ * Hosts of different clusters may have equal addresses. So a host of another cluster gets one in fd77:6569:6d65:7368::/64,
+ * whose last word is the number of its key.
+ */
+#define MESH_PREFIX0 bpf_htonl(0xfd776569)
+#define MESH_PREFIX1 bpf_htonl(0x6d657368)
+
+static __always_inline bool is_mesh_host(const struct addr *address)
+{
+	return address->word[0] == MESH_PREFIX0 && address->word[1] == MESH_PREFIX1;
+}
+
 /* Whether the host that is reached at `address` has sent a frame. */
 static __always_inline bool node_has_sent(const struct ethhdr *eth, const struct addr *address)
 {

@@ -101,6 +101,8 @@ static __noinline int tunnel_send_own(struct __sk_buff *skb)
 	entry = ipcache_lookup(&packet->destination);
 	if (!entry || !(entry->flags & IPCACHE_REMOTE))
 		return DROP_STALE_OR_UNROUTABLE;
+	if (is_mesh_host(&entry->tunnel))
+		return DROP_NOT_IN_MESH;
 	node = bpf_map_lookup_elem(&weir_node, &entry->tunnel);
 	if (wireguard_is_missing(node))
 		return DROP_NO_KEY;
@@ -158,7 +160,7 @@ static __noinline int overlay_send(struct __sk_buff *skb)
 	if (!entry)
 		return DROP_NO_UPLINK;
 	node = bpf_map_lookup_elem(&weir_node, &entry->tunnel);
-	if (wireguard_is_missing(node))
+	if (wireguard_is_missing(node) || (!node && is_mesh_host(&entry->tunnel)))
 		return DROP_NO_KEY;
 	/* replies to a host's own requests must arrive on its VXLAN device, which has sent the requests */
 	uses_device = !node || !(entry->flags & IPCACHE_REMOTE);
@@ -222,7 +224,7 @@ static __always_inline int tunnel_source(struct context *context)
 
 	if (!entry || !is_address_of(&context->arrival.sender, &entry->tunnel))
 		return DROP_FOREIGN_SENDER;
-	if (entry->identity != context->arrival.identity)
+	if ((entry->announced ? entry->announced : entry->identity) != context->arrival.identity)
 		return DROP_INVALID_IDENTITY;
 	side_of_ipcache(&context->packet.source, &context->source);
 	return 0;
@@ -244,6 +246,8 @@ static __noinline int native_source(struct __sk_buff *skb)
 	if (encryption_is_required())
 		return DROP_UNENCRYPTED;
 	entry = remote_source(&context->packet);
+	if (entry && is_mesh_host(&entry->tunnel))
+		return DROP_UNENCRYPTED;
 	if (!entry || !eth || !node_has_sent(eth, &entry->tunnel))
 		return DROP_FOREIGN_SENDER;
 	node = bpf_map_lookup_elem(&weir_node, &entry->tunnel);
@@ -285,6 +289,8 @@ static __always_inline int overlay_deliver(struct __sk_buff *skb, struct context
 	const struct endpoint *endpoint = side_resolve(&packet->destination, &context->destination);
 	int reason;
 
+	if (is_outside_mesh(&context->source, &context->destination))
+		return DROP_NOT_IN_MESH;
 	if (context->destination.identity == IDENTITY_HOST)
 		fragment_store(packet, &packet->destination, packet->tuple.destination_port);
 	if (!endpoint)
@@ -347,11 +353,11 @@ static __always_inline int device_receive(struct __sk_buff *skb, struct context 
 		context->outcome.action = TC_ACT_OK;
 		return 0;
 	}
-	if (encryption_is_required()) {
+	device_arrival_read(skb, &context->arrival);
+	if (encryption_is_required() || is_mesh_host(&context->arrival.sender)) {
 		parse(skb); /* for the event */
 		return DROP_UNENCRYPTED;
 	}
-	device_arrival_read(skb, &context->arrival);
 	return tunnel_deliver(skb);
 }
 

@@ -160,7 +160,7 @@ static __noinline int device_send(struct __sk_buff *skb, const struct addr *host
 
 	if (node && (node->flags & NODE_WIREGUARD))
 		return wireguard_send(skb, host, identity);
-	if (!config || !config->overlay || (config->flags & CONFIG_ENCRYPTED) ||
+	if (!config || !config->overlay || (config->flags & CONFIG_ENCRYPTED) || is_mesh_host(host) ||
 	    tunnel_address(skb, host, identity) < 0)
 		return -1;
 	return bpf_redirect(config->overlay, 0);

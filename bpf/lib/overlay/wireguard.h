@@ -148,15 +148,15 @@ static __noinline int wireguard_send(struct __sk_buff *skb, const struct addr *h
 }
 
 /*
- * Replaces the headers of a packet from a WireGuard device by an Ethernet header. Returns the address of the host that
- * has sent it and sets `identity`, or returns NULL if the packet has other headers or no host has the key.
+ * Replaces the headers of a packet from a WireGuard device by an Ethernet header. Sets the host that has sent it and
+ * `identity`. Returns false if the packet has other headers or no host has the key.
  */
-static __always_inline const struct addr *wireguard_pop(struct __sk_buff *skb, __u32 *identity)
+static __always_inline bool wireguard_pop(struct __sk_buff *skb, bool is_mesh, struct addr *sender, __u32 *identity)
 {
 	const __be16 protocol = skb->protocol;
 	const bool is4 = protocol == bpf_htons(ETH_P_IP);
 	const __s32 size = is4 ? sizeof(struct wireguard_header4) : sizeof(struct wireguard_header6);
-	const struct addr *sender;
+	const struct addr *known;
 	struct gre_header gre;
 	union {
 		struct wireguard_header4 v4;
@@ -167,17 +167,22 @@ static __always_inline const struct addr *wireguard_pop(struct __sk_buff *skb, _
 	if (is4 ? bpf_skb_load_bytes(skb, 0, &header, sizeof(header.v4)) < 0 || header.v4.ip.ihl != 5 ||
 			    header.v4.ip.protocol != IPPROTO_GRE
 		: bpf_skb_load_bytes(skb, 0, &header, sizeof(header.v6)) < 0 || header.v6.ip.nexthdr != IPPROTO_GRE)
-		return 0;
+		return false;
 	gre = is4 ? header.v4.gre : header.v6.gre;
+	if (gre.flags != GRE_HAS_KEY || gre.protocol != protocol || !gre.key)
+		return false;
 	number = bpf_ntohl(is4 ? header.v4.ip.saddr : header.v6.ip.saddr.in6_u.u6_addr32[3]);
-	sender = bpf_map_lookup_elem(&weir_node_key, &number);
-	if (!sender || gre.flags != GRE_HAS_KEY || gre.protocol != protocol || !gre.key)
-		return 0;
+	if (is_mesh) {
+		*sender = (struct addr){ .word = { MESH_PREFIX0, MESH_PREFIX1, 0, bpf_htonl(number) } };
+	} else {
+		known = bpf_map_lookup_elem(&weir_node_key, &number);
+		if (!known)
+			return false;
+		*sender = *known;
+	}
 	*identity = bpf_ntohl(gre.key);
-	if (bpf_skb_adjust_room(skb, -size, BPF_ADJ_ROOM_MAC, BPF_F_ADJ_ROOM_FIXED_GSO | BPF_F_ADJ_ROOM_NO_CSUM_RESET) <
-		    0 ||
-	    bpf_skb_change_head(skb, ETH_HLEN, 0) < 0 ||
-	    bpf_skb_store_bytes(skb, offsetof(struct ethhdr, h_proto), &protocol, sizeof(protocol), 0) < 0)
-		return 0;
-	return sender;
+	return bpf_skb_adjust_room(skb, -size, BPF_ADJ_ROOM_MAC,
+				   BPF_F_ADJ_ROOM_FIXED_GSO | BPF_F_ADJ_ROOM_NO_CSUM_RESET) >= 0 &&
+	       bpf_skb_change_head(skb, ETH_HLEN, 0) >= 0 &&
+	       bpf_skb_store_bytes(skb, offsetof(struct ethhdr, h_proto), &protocol, sizeof(protocol), 0) >= 0;
 }

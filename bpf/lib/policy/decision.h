@@ -101,6 +101,12 @@ static __always_inline bool is_internal(const struct side *initiator, const stru
 	       (identity_is_world(responder->identity) || responder->identity == IDENTITY_REMOTE_NODE);
 }
 
+/* Whether `peer` is a container of another cluster, and `own` is no address on a mesh network. */
+static __always_inline bool is_outside_mesh(const struct side *peer, const struct side *own)
+{
+	return peer->identity >= IDENTITY_MESH && !(own->flags & ENDPOINT_MESH);
+}
+
 /* Evaluates the initiator's egress rules for an address behind the responder (router.h). Returns 0 or a drop reason. */
 static __always_inline int behind_decide(struct context *context)
 {
@@ -140,6 +146,8 @@ __noinline int flow_decide(void)
 	responder = responder_of(context);
 	if (!initiator->identity || !responder->identity)
 		return DROP_INVALID_IDENTITY;
+	if (is_outside_mesh(initiator, responder) || is_outside_mesh(responder, initiator))
+		return DROP_NOT_IN_MESH;
 	if (is_internal(initiator, responder) || flow_is_isolated())
 		return DROP_INTERNAL_NETWORK;
 	if (initiator->endpoint)

@@ -16,15 +16,16 @@ enum identity {
 	IDENTITY_REMOTE_NODE = 6, /* another host of the cluster */
 };
 #define IDENTITY_LOCAL_SCOPE 0x1000000 /* identities of CIDRs start here */
+#define IDENTITY_MESH 0x2000000	       /* those of containers in other clusters start here */
 
 enum ipcache_flag {
-	IPCACHE_UNROUTABLE = 1, /* inside the cluster CIDR, but no endpoint has the address */
-	IPCACHE_NATIVE = 2,	/* native: reached without masquerading */
-	IPCACHE_SERVICE = 4,	/* the address of a service */
-	IPCACHE_REMOTE = 8,	/* a container of another host, whose address is `tunnel` */
-	IPCACHE_NAMED = 16,	/* an external address to which a DNS name of the policy has resolved */
-	IPCACHE_FLOATING = 32,	/* a floating address: the host's, but only for ping and its own ports */
-	IPCACHE_REFUSING = 64,	/* with IPCACHE_SERVICE: no route refuses the host's sockets on the other ports */
+	IPCACHE_UNROUTABLE = 1,	    /* inside the cluster CIDR, but no endpoint has the address */
+	IPCACHE_NATIVE = 2,	    /* native: reached without masquerading */
+	IPCACHE_SERVICE = 4,	    /* the address of a service */
+	IPCACHE_REMOTE = 8,	    /* a container of another host, whose address is `tunnel` */
+	IPCACHE_NAMED = 16,	    /* an external address to which a DNS name of the policy has resolved */
+	IPCACHE_FLOATING = 32,	    /* a floating address: the host's, but only for ping and its own ports */
+	IPCACHE_REFUSING = 64,	    /* with IPCACHE_SERVICE: no route refuses the host's sockets on the other ports */
 	IPCACHE_DISCONNECTED = 128, /* with IPCACHE_UNROUTABLE: in the range of a cluster that has left the mesh */
 };
 
@@ -41,8 +42,8 @@ struct ipcache_entry {
 	__u16 network; /* network group of a container of another host */
 	/* of another host or a container there: the address that its packets come from */
 	struct addr tunnel;
-	__u32 range; /* of another host: identity of the policy's CIDR that contains the address; 0 = none */
-	__u32 unused;
+	__u32 range;	 /* of another host: identity of the policy's CIDR that contains the address; 0 = none */
+	__u32 announced; /* of a container of another cluster: its identity there, which its packets have */
 	__u16 groups[GROUPS_MAX] __attribute__((aligned(8)));
 };
 
