@@ -92,7 +92,7 @@ export class Rig {
   }
 
   ifindex(device: string): number {
-    const index = this.#index.get(device);
+    const index = this.#index.get(device) ?? this.#netlink.link(device)?.index;
     if (index === undefined) throw new Error(`no device ${device}`);
     return index;
   }

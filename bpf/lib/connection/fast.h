@@ -334,6 +334,18 @@ static __noinline int fast_forward(struct __sk_buff *skb)
 	return action;
 }
 
+/* Returns the identity that the source's packets have in a tunnel. Another cluster has its own numbers. */
+static __always_inline __u32 fast_announced(const struct fast *fast)
+{
+	const __u32 identity = fast_identity(fast);
+	const struct ipcache_entry *entry;
+
+	if (identity < IDENTITY_MESH)
+		return identity;
+	entry = ipcache_lookup(&fast->tuple.source);
+	return entry ? entry->announced : 0;
+}
+
 /*
  * Delivers a packet that another host has sent, as the host at `sender`, in a tunnel with this identity, or without a tunnel
  * if it is 0. Returns the tc action, or FAST_MISS if the packet needs the slow path.
@@ -349,8 +361,7 @@ static __noinline int fast_receive(struct __sk_buff *skb, const struct addr *sen
 	if (!eth || fast_changes(&fast) || !fast.to->ifindex || !(fast.entry->path & CT_AWAY) ||
 	    !addr_equal(&fast.entry->node, sender))
 		return FAST_MISS;
-	/* another cluster has its own numbers, which only the slow path knows */
-	if (identity && identity != fast_identity(&fast) && fast_identity(&fast) < IDENTITY_MESH)
+	if (identity && identity != fast_announced(&fast))
 		return FAST_MISS;
 	fast_count(&fast, skb->len);
 	return fast_deliver(skb, eth, fast.to, DIRECTION_INGRESS);
