@@ -11,6 +11,9 @@ import {
   HOST,
   type HostRecord,
   isSharedLabel,
+  MAX_RECORD,
+  type OversizedRecord,
+  sizeOf,
 } from './records.ts';
 
 const RULE_LABELS = Object.values(POLICY_KEYS).map((key) => `container:${key}=`);
@@ -22,14 +25,17 @@ export interface CatalogOptions {
 }
 
 /** Returns undefined unless the address is on a mesh network. Rules and the names of other networks stay here. */
-function recordOf(node: string, container: SharedContainer | undefined): ContainerRecord | undefined {
+function recordOf(
+  node: string,
+  container: SharedContainer | undefined,
+): ContainerRecord | OversizedRecord | undefined {
   if (container?.mesh === undefined) return undefined;
   const { name, aliases, network, identity, boot, backend, mesh } = container;
   const hidden = [...RULE_LABELS, `${NETWORK_LABEL}=`];
   const labels = container.labels.filter(
     (label) => isSharedLabel(label) && !hidden.some((prefix) => label.startsWith(prefix)),
   );
-  return {
+  const record = {
     node,
     name,
     network,
@@ -39,6 +45,7 @@ function recordOf(node: string, container: SharedContainer | undefined): Contain
     ...(boot !== undefined && { boot }),
     ...(backend && { backend: { ports: backend.ports, defined: backend.defined, state: backend.state } }),
   };
+  return sizeOf(record) > MAX_RECORD ? { node, isTooLarge: true } : record;
 }
 
 export class Catalog {
@@ -46,7 +53,7 @@ export class Catalog {
   readonly #options: CatalogOptions;
   readonly #hosts = new Map<string, HostRecord>();
   /** By address. */
-  readonly #containers = new Map<string, ContainerRecord>();
+  readonly #containers = new Map<string, ContainerRecord | OversizedRecord>();
   #own: ReadonlyMap<string, SharedContainer> = new Map();
 
   constructor(options: CatalogOptions) {
@@ -101,10 +108,20 @@ export class Catalog {
   }
 
   #set(node: string, address: string, container: SharedContainer | undefined): Change[] {
-    const record = recordOf(node, container);
+    let record = recordOf(node, container);
     // another host may have claimed the address
     if (record === undefined && this.#containers.get(address)?.node !== node) return [];
+    record ??= this.#claimOf(address);
     return put(this.#containers, address, record) ? [[CONTAINER + address, record]] : [];
+  }
+
+  /** Returns the record that any other host has for an address. */
+  #claimOf(address: string): ReturnType<typeof recordOf> {
+    for (const node of this.#hosts.keys()) {
+      const record = recordOf(node, this.#options.containers.others.get(`${node}/${address}`));
+      if (record !== undefined && node !== this.#options.node) return record;
+    }
+    return undefined;
   }
 
   #emit(changes: readonly Change[]): void {

@@ -8,8 +8,11 @@ import { type Beat, type Delivery, Session, type SessionOptions } from './sessio
 /** Two for each host, at the limit of hosts. */
 const MAX_LINKS = 2_048;
 const FAREWELL_MS = 2_000;
+/** Records after which further snapshots wait for the next beat. All links may ask at once. */
+const SERVED_PER_BEAT = 50_000;
 
-export interface FeedOptions extends Pick<SessionOptions, 'beat' | 'snapshot' | 'onFarewell'> {
+export interface FeedOptions extends Pick<SessionOptions, 'beat' | 'onFarewell'> {
+  snapshot(): Change[];
   records: PeerRecords;
 }
 
@@ -24,6 +27,8 @@ export class Feed {
   #reading: { step: 'asked' | 'partial' | 'complete' } | { step: 'snapshot'; unseen: Set<string> } = {
     step: 'asked',
   };
+  /** Records in the snapshots since the last beat. */
+  #served = 0;
   #isClosed = false;
 
   constructor(options: FeedOptions) {
@@ -49,6 +54,7 @@ export class Feed {
     if (this.#isClosed || this.#sessions.size >= MAX_LINKS) return link.close();
     const session: Session = new Session(link, {
       ...this.#options,
+      snapshot: () => this.#snapshot(),
       onBeat: () => this.#choose(),
       onDelivery: (delivery) => {
         if (session === this.#source && !this.#isClosed) this.#take(delivery);
@@ -64,6 +70,7 @@ export class Feed {
 
   /** Call it each second. */
   beat(): void {
+    this.#served = 0;
     for (const session of this.#sessions) session.beat();
     this.#choose();
   }
@@ -78,6 +85,13 @@ export class Feed {
   close(): void {
     this.#isClosed = true;
     for (const session of this.#sessions) session.close();
+  }
+
+  #snapshot(): Change[] | undefined {
+    if (this.#served >= SERVED_PER_BEAT) return undefined;
+    const records = this.#options.snapshot();
+    this.#served += records.length;
+    return records;
   }
 
   #remove(session: Session): void {

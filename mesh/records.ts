@@ -16,12 +16,13 @@ export const HOST = 'host/';
 export const CONTAINER = 'container/';
 
 /** @limit cluster | characters of the names and labels of a container of another cluster | It is not reachable, and status warns. */
-const MAX_RECORD = 8_192;
+export const MAX_RECORD = 8_192;
 const MAX_NAME = 253;
 const MAX_PROBLEM = 300;
 /** Lone surrogates are no valid UTF-8. */
 const UNPRINTABLE = /[\p{Cc}\p{Cs}]/u;
-const NAME = /^[^\s\p{Cc}\p{Cs}]+$/u;
+const NAME = /^[^\s\p{Cc}\p{Cs}\p{Cf}]+$/u;
+const TOO_LARGE = `its names and labels have more than ${MAX_RECORD} characters`;
 const KEPT_LABELS = ['container:', `${POD_SOURCE}:`, `${NETWORK_LABEL}=`];
 
 /** A host of a version without meshes has no key. */
@@ -40,6 +41,12 @@ export interface ContainerRecord {
   backend?: unknown;
 }
 
+/** Stands for a record that no cluster accepts, and that may not fit into a message. */
+export interface OversizedRecord {
+  node: string;
+  isTooLarge: true;
+}
+
 /** A record, or undefined if it was deleted. */
 export type Change = readonly [key: string, record?: unknown];
 
@@ -49,7 +56,13 @@ export function isName(value: unknown): value is string {
 
 /** Returns a text of another cluster as one short line. */
 export function lineOf(text: string): string {
-  return text.slice(0, MAX_PROBLEM).replaceAll(/[^ -~]/g, '?');
+  // a slice alone would keep the whole text in memory
+  return Buffer.from(text.slice(0, MAX_PROBLEM).replaceAll(/[^ -~]/g, '?')).toString();
+}
+
+/** Returns the number of characters in a message. The record must be a checked one, or of this cluster. */
+export function sizeOf(record: object | undefined): number {
+  return record === undefined ? 0 : JSON.stringify(record).length;
 }
 
 /** Whether other clusters may have a label. It is never one that weir itself sets, except that of a network. */
@@ -60,7 +73,7 @@ export function isSharedLabel(label: string): boolean {
 /** Returns undefined if it is not valid. */
 export function readHost(name: string, value: unknown): HostRecord | undefined {
   const { address: text, publicKey, session, problem: said } = fieldsOf(value);
-  const address = typeof text === 'string' ? tryAddress(text) : undefined;
+  const address = isName(text) ? tryAddress(text) : undefined;
   if (!isName(name) || address === undefined) return undefined;
   const problem = typeof said === 'string' ? { problem: lineOf(said) } : {};
   if (typeof publicKey !== 'string' || !PUBLIC_KEY.test(publicKey) || !isName(session))
@@ -74,15 +87,20 @@ export function readContainer(
   value: unknown,
   ranges: readonly Cidr[],
 ): ContainerRecord | string {
-  if (tryAddress(address) !== address || !ranges.some((range) => cidrContains(range, address)))
+  if (
+    !isName(address) ||
+    tryAddress(address) !== address ||
+    !ranges.some((range) => cidrContains(range, address))
+  )
     return 'its address is not in the range of that cluster';
-  if (JSON.stringify(value).length > MAX_RECORD)
-    return `its names and labels have more than ${MAX_RECORD} characters`;
-  const { node, name, network, identity, labels: all, ...optional } = fieldsOf(value);
+  const fields = fieldsOf(value);
+  const { node, name, network, identity, labels: all, isTooLarge } = fields;
+  if (isTooLarge === true) return TOO_LARGE;
   const labels = labelsOf(all);
   if (!isName(node) || !isName(name) || !isName(network)) return 'a name is not valid';
   if (!isNumberOfContainers(identity) || labels === undefined) return 'its identity is not valid';
-  return { node, name, network, identity, labels, ...optionalOf(optional) };
+  const record = { node, name, network, identity, labels, ...optionalOf(fields) };
+  return sizeOf(record) > MAX_RECORD ? TOO_LARGE : record;
 }
 
 function isNumberOfContainers(value: unknown): value is number {
@@ -97,9 +115,19 @@ function isNumberOfContainers(value: unknown): value is number {
 function optionalOf({ aliases, boot, backend }: Partial<Record<string, unknown>>): Partial<ContainerRecord> {
   return {
     ...(Array.isArray(aliases) && { aliases: aliases.filter(isName) }),
-    ...(typeof boot === 'number' && { boot }),
-    ...(backend !== undefined && { backend }),
+    ...(typeof boot === 'number' && Number.isInteger(boot) && { boot }),
+    ...(backend !== undefined && { backend: backendOf(backend) }),
   };
+}
+
+/** Keeps only texts, because nested values can overflow the stack. Others become null, which `readDeclaration` refuses. */
+function backendOf(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null) return null;
+  const fields = fieldsOf(value);
+  const present = ['ports', 'defined', 'state'].filter((key) => fields[key] !== undefined);
+  return Object.fromEntries(
+    present.map((key) => [key, typeof fields[key] === 'string' ? fields[key] : null]),
+  );
 }
 
 function labelsOf(value: unknown): string[] | undefined {

@@ -5,6 +5,7 @@
  * messages `changes`, `end`, and then each change until `unsubscribe`. `farewell` ends the connection of the clusters, and
  * is answered by `gone`.
  */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { monotonicClock } from '../base/index.ts';
 import type { Link } from './link.ts';
 import { fieldsOf } from './member.ts';
@@ -14,6 +15,8 @@ export const BEAT_MS = 1_000;
 const SILENCE_MS = 4_000;
 /** Records in one message. With the largest ones, it stays below the limit of a link. */
 const BATCH = 100;
+/** Work on the messages of a link, after which the rest of the agent runs. */
+const TURN_MS = 10;
 
 export interface Beat {
   node: string;
@@ -29,7 +32,8 @@ export type Delivery =
 
 export interface SessionOptions {
   beat(): Beat;
-  snapshot(): Change[];
+  /** Returns undefined if it has to wait for the next beat. */
+  snapshot(): Change[] | undefined;
   /** Called with the first beat, and with each that differs. */
   onBeat(): void;
   onDelivery(delivery: Delivery): void;
@@ -62,6 +66,8 @@ export class Session {
   /** Of the other side. */
   #subscription: 'none' | 'waiting' | 'served' = 'none';
   #servedAt = -Infinity;
+  /** Snapshots that this side has asked for, and that have not begun. */
+  #asked = 0;
   #isLeaving = false;
   #isGone = false;
 
@@ -79,6 +85,7 @@ export class Session {
   }
 
   subscribe(): void {
+    this.#asked++;
     this.#link.send({ type: 'subscribe' });
   }
 
@@ -104,15 +111,19 @@ export class Session {
   }
 
   async #read(): Promise<void> {
+    let busyMs = 0;
     for await (const message of this.#link.messages(SILENCE_MS)) {
-      const fields = fieldsOf(message);
+      const [fields, start] = [fieldsOf(message), monotonicClock.now()];
       if (fields['type'] === 'farewell') await this.#leave();
       else this.#take(fields);
+      busyMs += monotonicClock.now() - start;
+      if (busyMs > TURN_MS) busyMs = await nextTurn(0);
     }
   }
 
   #take(fields: Partial<Record<string, unknown>>): void {
     const { type, changes, isComplete } = fields;
+    if (type === 'begin' && this.#asked-- <= 0) throw new Error('nobody has asked for the records');
     if (type === 'beat') this.#takeBeat(beatOf(fields));
     else if (type === 'begin') this.#options.onDelivery({ type });
     else if (type === 'changes') this.#options.onDelivery({ type, changes: changesOf(changes) });
@@ -132,9 +143,11 @@ export class Session {
   /** At most once in a second, because it takes time. */
   #serve(): void {
     if (this.#subscription !== 'waiting' || monotonicClock.now() < this.#servedAt + BEAT_MS) return;
+    const records = this.#options.snapshot();
+    if (records === undefined) return;
     [this.#subscription, this.#servedAt] = ['served', monotonicClock.now()];
     this.#link.send({ type: 'begin' });
-    this.publish(this.#options.snapshot());
+    this.publish(records);
     this.#link.send({ type: 'end', isComplete: this.#options.beat().silentStore === undefined });
   }
 
