@@ -24,7 +24,7 @@ export function memory(pid: number, field: 'VmRSS' | 'VmHWM'): number {
 }
 
 /** Returns the CPU time of a process in seconds. */
-function cpuSeconds(pid: number): number {
+export function cpuSeconds(pid: number): number {
   const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   return (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND;

@@ -30,6 +30,7 @@ import { kubernetesMemory } from './kubernetes/memory.ts';
 import { policyChange } from './kubernetes/policy-change.ts';
 import { podStart } from './kubernetes/pod-start.ts';
 import { meshNewContainer } from './mesh-new-container.ts';
+import { meshScale } from './mesh-scale.ts';
 import { meshRoundTrip, meshStream } from './mesh-traffic.ts';
 import { outsideStream } from './outside-stream.ts';
 import { pluginCalls } from './plugin-calls.ts';
@@ -70,6 +71,7 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   'mesh-stream': { run: meshStream, rounds: 15 },
   'mesh-round-trip': { run: meshRoundTrip, rounds: 21 },
   'mesh-new-container': { run: meshNewContainer, rounds: 21 },
+  'mesh-scale': { run: meshScale, rounds: 3 },
   convergence: { run: convergence, rounds: 100 },
   'floating-failover': { run: floatingFailover, rounds: 5 },
   'dns-denial': { run: dnsDenial, rounds: 9 },

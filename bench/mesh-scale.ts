@@ -1,0 +1,93 @@
+/** Measures the memory and CPU of one real agent, for several sizes of a simulated cluster that it is connected with. */
+import assert from 'node:assert/strict';
+import { createInterface } from 'node:readline';
+import { fileURLToPath } from 'node:url';
+import { type LabHost, MeshLab, sleep, until } from '../test/index.ts';
+import { cpuSeconds, memory } from './footprint.ts';
+import type { FigureRow, Report } from './report.ts';
+import { spread } from './spread.ts';
+import { IMAGE, type Testbed } from './testbed.ts';
+
+export const NETWORK = 'shop';
+export const [PER_HOST, PER_IDENTITY] = [20, 10];
+/** Each one replaces a container. */
+export const CHANGES_PER_SECOND = 10;
+const SIZES = [0, 1_000, 10_000];
+const PEER = fileURLToPath(new URL('mesh-peer.js', import.meta.url));
+/** The agent repeats the handshakes with new hosts for 10 s. */
+const SETTLE_MS = 12_000;
+const PERIOD_MS = 30_000;
+const IMPORT_MS = 120_000;
+const FIGURES = [
+  ['memory', 'resident memory', 'MB'],
+  ['first', 'CPU for the first import', 's'],
+  ['idle', 'CPU while idle', '%'],
+  ['changing', `CPU while ${CHANGES_PER_SECOND} containers a second are replaced`, '%'],
+] as const;
+
+type Figures = Record<(typeof FIGURES)[number][0], number>;
+
+async function cpuOf(pid: number, work: () => Promise<unknown>): Promise<number> {
+  const before = cpuSeconds(pid);
+  await work();
+  return cpuSeconds(pid) - before;
+}
+
+/** Throws if the host has refused a container. */
+async function hasImported(host: LabHost, containers: number): Promise<boolean> {
+  const status = await host.attemptWeir('mesh', 'status', '-o', 'json');
+  assert.doesNotMatch(status.stdout, /is ignored|no connection with container/);
+  const [peer] = JSON.parse(status.stdout || '[]') as { containers: number; hosts: number }[];
+  // a change adds a container before it removes one
+  return peer !== undefined && peer.hosts > 0 && peer.containers >= containers;
+}
+
+async function measure(traffic: string, containers: number): Promise<Figures> {
+  await using lab = await MeshLab.start([{ name: 'eu' }]);
+  await lab.init();
+  await lab.createNetwork(NETWORK);
+  const { host } = lab.site('eu');
+  await host.image(IMAGE, [traffic]);
+  await host.docker('run', '-d', '--network', NETWORK, IMAGE, 'sleep', '1d');
+  const peer = lab.internet.background([process.execPath, PEER, await lab.token('eu'), String(containers)]);
+  using _ = { [Symbol.dispose]: () => peer.kill() };
+  peer.stderr?.pipe(process.stderr);
+  const lines = createInterface(peer.stdout!)[Symbol.asyncIterator]();
+  const advance = async (step: string): Promise<void> => {
+    peer.stdin?.write('\n');
+    assert.equal((await lines.next()).value, step);
+  };
+  const pid = host.agentPid;
+  const percent = async (): Promise<number> =>
+    ((await cpuOf(pid, () => sleep(PERIOD_MS))) * 100_000) / PERIOD_MS;
+  assert.equal((await lines.next()).value, 'joined');
+  const first = await cpuOf(pid, async () => {
+    await advance('linked');
+    await until('the host has all containers', () => hasImported(host, containers), IMPORT_MS);
+    await sleep(1_500); // for the local copy
+  });
+  await sleep(SETTLE_MS);
+  const idle = await percent();
+  const resident = memory(pid, 'VmRSS');
+  await advance('changing');
+  const changing = await percent();
+  assert.ok(await hasImported(host, containers));
+  return { memory: resident, first, idle, changing };
+}
+
+export async function meshScale({ traffic }: Testbed, rounds: number): Promise<Report> {
+  const results = new Map(SIZES.map((size): [number, Figures[]] => [size, []]));
+  for (let round = 0; round < rounds; round++)
+    for (const [size, all] of results) all.push(await measure(traffic, size));
+  return {
+    title: `An agent and a simulated cluster with ${PER_HOST} containers on each host, whose hosts answer no probes`,
+    figures: FIGURES.flatMap(([key, what, unit]) =>
+      Array.from(results, ([size, all]): FigureRow => ({
+        what: `${what}: ${size.toLocaleString('en')} containers`,
+        unit,
+        rounds,
+        value: spread(all.map((figures) => figures[key])),
+      })),
+    ),
+  };
+}
