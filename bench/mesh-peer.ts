@@ -1,6 +1,6 @@
 /**
  * mesh-peer TOKEN CONTAINERS: a simulated cluster, which connects to a real host. Each of its hosts has a link, but answers no
- * probes. It prints a line when it has joined, and after each line of input: the first opens the links, the second starts changes.
+ * probes. It prints a line after each step, and waits for a line of input: links, then records, then changes.
  */
 /* oxlint-disable no-restricted-imports -- only the agent's side of the protocol is in mesh/index.ts */
 import assert from 'node:assert/strict';
@@ -73,19 +73,23 @@ async function reach(step: string): Promise<void> {
 }
 
 const secret = await join();
-await reach('joined');
 
 const ofHosts = hosts.map((name, number): Change => {
   const publicKey = randomBytes(32).toString('base64');
   return [HOST + name, { address: addressOf('198.19', number), publicKey, session: 'first' }];
 });
 let oldest = 0;
+/** Not before all links are open, or else the host would dial the hosts that have none yet. */
+let isServing = false;
 const sessions: Session[] = [];
 setInterval(() => sessions.forEach((session) => session.beat()), BEAT_MS);
 for (const node of hosts) {
   const session = new Session(await open({ kind: 'peer', name: SELF.name }, secret), {
     beat: () => ({ node }),
-    snapshot: () => [...ofHosts, ...Array.from({ length: count }, (_, at) => containerOf(oldest + at))],
+    snapshot: () =>
+      isServing
+        ? [...ofHosts, ...Array.from({ length: count }, (_, at) => containerOf(oldest + at))]
+        : undefined,
     onBeat: () => {},
     onDelivery: () => {},
     onFarewell: async () => {},
@@ -93,6 +97,9 @@ for (const node of hosts) {
   sessions.push(session);
 }
 await reach('linked');
+
+isServing = true;
+await reach('serving');
 
 setInterval(() => {
   const changes: Change[] = [containerOf(oldest + count), [keyOf(oldest++)]];

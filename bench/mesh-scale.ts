@@ -16,6 +16,8 @@ const SIZES = [0, 1_000, 10_000];
 const PEER = fileURLToPath(new URL('mesh-peer.js', import.meta.url));
 /** The agent repeats the handshakes with new hosts for 10 s. */
 const SETTLE_MS = 12_000;
+/** Until the agent has written its local copy. */
+const COPY_MS = 1_500;
 const PERIOD_MS = 30_000;
 const IMPORT_MS = 120_000;
 const FIGURES = [
@@ -60,11 +62,11 @@ async function measure(traffic: string, containers: number): Promise<Figures> {
   const pid = host.agentPid;
   const percent = async (): Promise<number> =>
     ((await cpuOf(pid, () => sleep(PERIOD_MS))) * 100_000) / PERIOD_MS;
-  assert.equal((await lines.next()).value, 'joined');
+  assert.equal((await lines.next()).value, 'linked');
   const first = await cpuOf(pid, async () => {
-    await advance('linked');
+    await advance('serving');
     await until('the host has all containers', () => hasImported(host, containers), IMPORT_MS);
-    await sleep(1_500); // for the local copy
+    await sleep(COPY_MS);
   });
   await sleep(SETTLE_MS);
   const idle = await percent();
