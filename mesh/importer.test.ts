@@ -48,7 +48,7 @@ class Host {
       hasName: (name) => this.names.has(name),
       admit: (address) => assert.notEqual(address, addressOf(99), 'this cluster uses the address'),
     });
-    this.records.onChange.add((_, addresses) => (this.#updated = this.importer.update(addresses)));
+    this.records.onChange.add((_, addresses) => void (this.#updated = this.importer.update(addresses)));
   }
 
   apply(...changes: Change[]): Promise<void> {
