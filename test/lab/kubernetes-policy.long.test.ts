@@ -111,11 +111,23 @@ async function startDns(node: LabHost): Promise<void> {
   const corefile = join(node.machine.folder, 'Corefile');
   writeFileSync(corefile, `. {\nhosts /dev/null {\n${SITE} api.example other.example\n}\n}\n`);
   node.machine.background(dns.container.command(join(KUBE_BIN, 'coredns'), '-conf', corefile));
-  const ports = [{ protocol: 'UDP', port: 53 }];
-  const metadata = { name: 'dns', labels: { 'kubernetes.io/service-name': 'dns' } };
-  const spec = { clusterIP: CLUSTER_DNS, ports, selector: { 'k8s-app': 'kube-dns' } };
-  await kube.request('POST', '/api/v1/namespaces/shop/services', { metadata, spec });
-  const endpoints = [{ addresses: [dns.addresses[0]], nodeName: 'node1' }];
+  await expose(dns, CLUSTER_DNS, { protocol: 'UDP', port: 53 }, { 'k8s-app': 'kube-dns' });
+}
+
+/** Creates a Service with the name of a pod of the first node, which is its only endpoint. */
+async function expose(
+  { name, addresses }: LabPod,
+  clusterIP: string,
+  port: object,
+  selector: object,
+): Promise<void> {
+  const ports = [port];
+  const metadata = { name, labels: { 'kubernetes.io/service-name': name } };
+  await kube.request('POST', '/api/v1/namespaces/shop/services', {
+    metadata,
+    spec: { clusterIP, ports, selector },
+  });
+  const endpoints = [{ addresses: [addresses[0]], nodeName: 'node1' }];
   await kube.request('POST', '/apis/discovery.k8s.io/v1/namespaces/shop/endpointslices', {
     metadata,
     addressType: 'IPv4',
@@ -176,6 +188,16 @@ else {
     await expectServers(far, [], [...web.urls, ...client.urls]);
     await kube.startApiServer();
     await until('the pods are open again', () => far.container.reaches(client.urls[0]), 120_000);
+  });
+
+  shared.test('a pod whose policy allows nothing reaches itself through its Service', async () => {
+    await deleteAll();
+    const service = 'http://10.96.0.80';
+    await expose(web, '10.96.0.80', { protocol: 'TCP', port: 80 }, { app: 'web' });
+    await expectServers(client, [service], []);
+    await create(PLAIN, 'closed', { podSelector: app('web'), policyTypes: ['Ingress', 'Egress'] });
+    await expectServers(client, [], [service]);
+    await expectServers(web, [service], [client.urls[0]]);
   });
 
   shared.test('an ipBlock matches pods of both nodes, the nodes and the world', async () => {

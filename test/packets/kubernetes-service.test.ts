@@ -1,10 +1,11 @@
 /** Ports with Kubernetes' rules, for containers. test/lab/kubernetes-frontends.long.test.ts has the other clients. */
-import { ConfigFlag, ServiceFlag } from '../../bpf/index.ts';
+import { ConfigFlag, EndpointFlag, ServiceFlag } from '../../bpf/index.ts';
 import { CASTS } from '../support/cast.ts';
 import { balance, type Frontend, serviceAddress, type Target } from './balanced.ts';
 import { delivered, leaving, packetFrom, pass, runCases } from './case.ts';
 import { TCP } from './published.ts';
 import type { Rig } from './rig.ts';
+import { onePort, OUTSIDE_PORT } from './translation.ts';
 
 const UDP = 17;
 
@@ -30,9 +31,47 @@ for (const cast of CASTS) {
   const syn = packetFrom(web, world.ip).tcp({ sourcePort: 40000, destinationPort: 80 });
   const query = packetFrom(web, own).udp({ sourcePort: 40000, destinationPort: 80 });
   const reply = packetFrom(db, web.ip).tcp({ sourcePort: 8080, destinationPort: 40000, flags: 'SA' });
+  const toItself = packetFrom(db, own).tcp({ sourcePort: 40000, destinationPort: 80 });
+  /** db is the only backend. Its rules allow nothing, and would send port 8080 to a proxy that does not run. */
+  const closed = (rig: Rig, flags: number = EndpointFlag.ENDPOINT_POD): void => {
+    onePort(rig);
+    serve(rig, [first], { address: own, protocol: TCP });
+    rig.place(db, { flags });
+    rig.place(web, { flags, identity: db.identity });
+    rig.policy([]);
+    const key = { prefixLength: 128, generation: rig.generation, subject: db.identity, peer: 0 };
+    rig.maps.request.set({ ...key, direction: 1, protocol: TCP, port: 8080 }, { far: 1, near: 1 });
+  };
 
   runCases(
     [
+      {
+        name: 'a pod whose rules allow nothing reaches itself through its Service',
+        where: leaving(db),
+        given: (rig) => closed(rig),
+        packet: toItself,
+        verdict: 'redirect',
+        becomes: delivered(
+          toItself
+            .ip({ source: own, destination: db.ip })
+            .tcp({ sourcePort: OUTSIDE_PORT, destinationPort: 8080 }),
+          db,
+        ),
+      },
+      {
+        name: 'rules apply to another pod with the identity of the backend',
+        where: leaving(web),
+        given: (rig) => closed(rig),
+        packet: syn.ip({ destination: own }),
+        verdict: 'DROP_POLICY',
+      },
+      {
+        name: 'rules apply to a container that is no pod and reaches itself through a service',
+        where: leaving(db),
+        given: (rig) => closed(rig, 0),
+        packet: toItself,
+        verdict: 'DROP_POLICY',
+      },
       {
         name: 'a container reaches the backend of an external address with its own address',
         where: leaving(web),

@@ -111,10 +111,10 @@ __noinline int sets_find(void)
 		return false;
 	initiator = initiator_of(context);
 	responder = responder_of(context);
-	if (initiator->endpoint)
+	if (initiator->endpoint && !is_pod_hairpin(context))
 		egress = side_set(DIRECTION_EGRESS, initiator->identity, responder->identity,
 				  peer_class(initiator, responder, responder));
-	if (responder->endpoint)
+	if (responder->endpoint && !is_pod_hairpin(context))
 		ingress = side_set(DIRECTION_INGRESS, responder->identity, initiator->identity,
 				   peer_class(initiator, responder, initiator));
 	if (has_sets(&context->l7.sets)) {

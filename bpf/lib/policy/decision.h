@@ -107,6 +107,13 @@ static __always_inline bool is_outside_mesh(const struct side *peer, const struc
 	return peer->identity >= IDENTITY_MESH && !(own->flags & ENDPOINT_MESH);
 }
 
+/* Whether a Service or a published port has led a pod to itself. In Kubernetes, no policy applies to that. */
+static __always_inline bool is_pod_hairpin(const struct context *context)
+{
+	return (context->source.flags & ENDPOINT_POD) && context->service.translated &&
+	       context->source.container == context->destination.container;
+}
+
 /* Evaluates the initiator's egress rules for an address behind the responder (router.h). Returns 0 or a drop reason. */
 static __always_inline int behind_decide(struct context *context)
 {
@@ -150,6 +157,8 @@ __noinline int flow_decide(void)
 		return DROP_NOT_IN_MESH;
 	if (is_internal(initiator, responder) || flow_is_isolated())
 		return DROP_INTERNAL_NETWORK;
+	if (is_pod_hairpin(context))
+		return 0;
 	if (initiator->endpoint)
 		reason = side_decide(DIRECTION_EGRESS);
 	if (!reason && (context->config.flags & CONFIG_HOST_POLICY))
