@@ -1,15 +1,17 @@
 /** Entry point of `weir firewall-table`, which the boot and the package use. It needs neither the agent nor its store. */
 import { join } from 'node:path';
 import { describeError, isListening, UserError } from '../base/index.ts';
-import { contentOf, FirewallTable, readSaved } from '../firewall/index.ts';
+import { loadAtBoot } from '../block/index.ts';
+import { contentOf, FirewallTable, readSaved, type SavedFirewall } from '../firewall/index.ts';
 import { type AgentConfig, loadConfig } from './config/config.ts';
 import { SETTINGS } from './config/settings.ts';
 
 const USAGE = `Usage: weir firewall-table load|remove [options of weir agent]
 
-Loads the table of the host firewall as the agent has last saved it, or removes it until the agent starts.`;
+Loads the table of the host firewall as the agent has last saved it, or removes it until the agent starts.
+After a boot, load also puts the block lists into force.`;
 
-type Folders = Pick<AgentConfig, 'stateDir' | 'runDir'>;
+type Folders = Pick<AgentConfig, 'stateDir' | 'runDir' | 'bpffs'>;
 
 /** A mistake in the configuration file must not leave the host open. */
 function foldersOf(argv: string[]): Folders | undefined {
@@ -19,19 +21,15 @@ function foldersOf(argv: string[]): Folders | undefined {
   } catch (error) {
     if (argv.length > 0) throw error;
     process.stderr.write(`weir firewall-table: using the default folders: ${describeError(error)}\n`);
-    return { stateDir: String(SETTINGS.stateDir.fallback), runDir: String(SETTINGS.runDir.fallback) };
+    return {
+      stateDir: String(SETTINGS.stateDir.fallback),
+      runDir: String(SETTINGS.runDir.fallback),
+      bpffs: String(SETTINGS.bpffs.fallback),
+    };
   }
 }
 
-async function run([action = '', ...argv]: string[]): Promise<string> {
-  if (['-h', '--help'].includes(action)) return USAGE;
-  if (!['load', 'remove'].includes(action))
-    throw new UserError('USAGE', `"${action}" is no action`, { hint: 'write load or remove' });
-  const folders = foldersOf(argv);
-  if (folders === undefined) return USAGE;
-  if (await isListening(join(folders.runDir, 'weir.sock')))
-    return 'nothing changed: the running agent keeps the table';
-  const saved = action === 'load' ? readSaved(folders.stateDir) : undefined;
+function writeTable(saved: SavedFirewall | undefined): string {
   const content = saved && contentOf(saved);
   const table = new FirewallTable();
   table.write(content);
@@ -41,9 +39,33 @@ async function run([action = '', ...argv]: string[]): Promise<string> {
     : `host firewall loaded, mode ${saved?.mode}`;
 }
 
-try {
-  process.stdout.write(`${await run(process.argv.slice(3))}\n`);
-} catch (error) {
-  process.stderr.write(`weir firewall-table: ${describeError(error)}\n`);
-  process.exitCode = error instanceof UserError ? 2 : 1;
+async function loadBlockLists(folders: Folders): Promise<string | undefined> {
+  const devices = await loadAtBoot(folders);
+  return devices && `block lists loaded on ${devices.join(', ') || 'no device'}`;
 }
+
+async function run([action = '', ...argv]: string[]): Promise<string | undefined> {
+  if (['-h', '--help'].includes(action)) return USAGE;
+  if (!['load', 'remove'].includes(action))
+    throw new UserError('USAGE', `"${action}" is no action`, { hint: 'write load or remove' });
+  const folders = foldersOf(argv);
+  if (folders === undefined) return USAGE;
+  if (await isListening(join(folders.runDir, 'weir.sock')))
+    return 'nothing changed: the running agent keeps the table';
+  if (action === 'remove') return writeTable(undefined);
+  // a failure of one does not keep the other from loading
+  await report(async () => writeTable(readSaved(folders.stateDir)));
+  return loadBlockLists(folders);
+}
+
+async function report(step: () => Promise<string | undefined>): Promise<void> {
+  try {
+    const line = await step();
+    if (line !== undefined) process.stdout.write(`${line}\n`);
+  } catch (error) {
+    process.stderr.write(`weir firewall-table: ${describeError(error)}\n`);
+    process.exitCode = error instanceof UserError ? 2 : 1;
+  }
+}
+
+await report(() => run(process.argv.slice(3)));

@@ -193,3 +193,8 @@ export function tooMany(what: string, kind: 'addresses' | 'prefixes'): UserError
     hint: 'use fewer or smaller lists',
   });
 }
+
+/** Begins with the small lists, so that a large one is copied only once. */
+export function unionOf(lists: Entries[]): Entries {
+  return lists.toSorted((a, b) => a.size - b.size).reduce((union, list) => union.union(list), Entries.NONE);
+}

@@ -11,6 +11,12 @@ export interface ClusterView {
   ranges: readonly string[];
 }
 
+/** Exemptions as CIDRs. */
+export interface SavedExemptions {
+  sources: readonly string[];
+  subnets: readonly string[];
+}
+
 interface Described {
   prefix: Prefix;
   what: string;
@@ -36,7 +42,7 @@ export class Exemptions {
   readonly #subnets: Described[];
 
   /** `devices` lead outside. */
-  constructor(host: HostView, devices: readonly Link[], cluster: ClusterView) {
+  constructor(host: HostView, devices: readonly Link[], cluster: ClusterView, former?: SavedExemptions) {
     const names = new Map(devices.map(({ index, name }) => [index, name]));
     const gateways = new Set(
       host.routes.flatMap(({ gateway, ifindex = 0 }) => (names.has(ifindex) && gateway) || []),
@@ -50,12 +56,20 @@ export class Exemptions {
         described(range, "a range of the cluster's containers"),
       ),
       ...OF_THE_LINK,
+      ...(former?.sources ?? []).flatMap((text) => described(text, 'exempt since the last boot')),
     ];
     this.#subnets = host.addresses
       .filter(({ ifindex, scope }) => names.has(ifindex) && scope === 'global')
-      .flatMap(({ address, length, ifindex }) => described(`${address}/${length}`, names.get(ifindex) ?? ''));
+      .flatMap(({ address, length, ifindex }) => described(`${address}/${length}`, names.get(ifindex) ?? ''))
+      .concat((former?.subnets ?? []).flatMap((text) => described(text, 'the last boot')));
     this.sources = Entries.of(this.#sources.map(({ prefix }) => prefix));
     this.covering = Entries.of(this.#subnets.flatMap(({ prefix }) => enclosing(prefix)));
+  }
+
+  get saved(): SavedExemptions {
+    const texts = (all: Described[]): string[] =>
+      [...new Set(all.map(({ prefix }) => prefixText(prefix)))].sort();
+    return { sources: texts(this.#sources), subnets: texts(this.#subnets) };
   }
 
   /** Returns the entries that have an effect. */

@@ -8,3 +8,4 @@ export { BlockLists } from './block-lists.ts';
 export { Bouncer } from './crowdsec/bouncer.ts';
 export { Dropper } from './dropper/dropper.ts';
 export { BLOCK_FOLDER } from './list-files.ts';
+export { loadAtBoot } from './load-at-boot.ts';

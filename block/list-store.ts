@@ -1,11 +1,12 @@
 /** The lists of this host: in memory, in their files, and in force. */
-import { KeyedLock, type Supervisor, type Task, UserError } from '../base/index.ts';
+import { describeError, KeyedLock, type Supervisor, type Task, UserError } from '../base/index.ts';
 import type { Repair, Repairs } from '../datapath/index.ts';
 import { bootSeconds, readBootTime } from './boot-time.ts';
 import type { Dropper, Surroundings } from './dropper/dropper.ts';
-import { Entries, FOREVER, MAX_ENTRIES, tooMany } from './entries.ts';
+import { Entries, FOREVER, MAX_ENTRIES, tooMany, unionOf } from './entries.ts';
 import type { Exemptions } from './exemptions.ts';
 import { ListFiles } from './list-files.ts';
+import { saveSurroundings } from './saved-surroundings.ts';
 
 /** @limit block lists | lists of a host | The new list is refused. */
 const MAX_LISTS = 64;
@@ -24,6 +25,8 @@ export interface ListStoreOptions {
 export class ListStore {
   /** The reasons why files cannot be read, by list. */
   readonly unreadable = new Map<string, string>();
+  /** Why the next boot would use former devices and exemptions. */
+  unsaved: string | undefined;
   readonly #options: ListStoreOptions;
   readonly #files: ListFiles;
   readonly #lists = new Map<string, Entries>();
@@ -119,10 +122,9 @@ export class ListStore {
     this.#union ??= unionOf([...this.#lists.values()]);
     this.#tasks ??= this.#startTasks();
     try {
-      await dropper.enforce(
-        this.#union.union(this.#inherited).at(bootSeconds()),
-        surroundings ?? dropper.survey(),
-      );
+      surroundings ??= dropper.survey();
+      await dropper.enforce(this.#union.union(this.#inherited).at(bootSeconds()), surroundings);
+      await this.#saveForBoot(surroundings);
       this.#failure = undefined;
     } catch (error) {
       if (this.#failure === undefined) this.#tasks?.repair.request();
@@ -131,6 +133,15 @@ export class ListStore {
     }
     // not awaited: one of the tasks may be the caller
     if (this.#lists.size === 0 && !dropper.isActive) void this.#stopTasks();
+  }
+
+  /** A full disk does not affect the entries in force. The next change of the host or of a list tries again. */
+  async #saveForBoot({ devices, exemptions }: Surroundings): Promise<void> {
+    const saved = { devices: devices.map(({ name }) => name), ...exemptions.saved };
+    this.unsaved = await saveSurroundings(
+      this.#options.folder,
+      this.#lists.size > 0 ? saved : undefined,
+    ).then(() => undefined, describeError);
   }
 
   #startTasks(): { repair: Repair; tidy: Task } {
@@ -166,9 +177,4 @@ export class ListStore {
       return expiring.length > 0 ? TIDY_MS : undefined;
     });
   }
-}
-
-/** Begins with the small lists, so that a large one is copied only once. */
-function unionOf(lists: Entries[]): Entries {
-  return lists.toSorted((a, b) => a.size - b.size).reduce((union, list) => union.union(list), Entries.NONE);
 }

@@ -15,6 +15,8 @@ export function statusOf(store: ListStore, dropper: Dropper): api.Component | un
   if (lists.length === 0 && xdp === undefined) return undefined;
   const faults = dropper.faults();
   if (faults.length > 0) return { state: 'failure', message: faults.join('; ') };
+  if (store.unsaved !== undefined)
+    return { state: 'warning', message: `the next boot would use former exemptions: ${store.unsaved}` };
   const sum = lists.reduce((total, [, { size }]) => total + size, 0);
   const sizes = `${counted(sum, 'entry', 'entries')} in ${counted(lists.length, 'list', 'lists')}`;
   const native = (xdp ?? []).filter(({ refusal }) => refusal === undefined).map(({ device }) => device);

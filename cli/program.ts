@@ -49,7 +49,10 @@ function addAgentCommands(program: Command): void {
   };
   add('agent', 'run the agent on this host (see weir agent --help)');
   add('cleanup', 'remove everything that weir created on this host; stop the agent first');
-  add('firewall-table', 'load or remove the saved host firewall while the agent is stopped');
+  add(
+    'firewall-table',
+    'load the saved host firewall and block lists without the agent, or remove the firewall',
+  );
 }
 
 export function createProgram(context: Context): Command {

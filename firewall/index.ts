@@ -14,6 +14,7 @@ export { FirewallTable } from './firewall-table.ts';
 export { HostFirewall } from './host-firewall.ts';
 export { NFLOG_GROUP } from './nflog-group.ts';
 export { contentOf, FIREWALL_FILE, FIREWALL_MODES, type FirewallMode, readSaved } from './saved-firewall.ts';
+export type { SavedFirewall } from './saved-firewall.ts';
 export { firewallMetrics, firewallStatus } from './status.ts';
 export { exposureOf, otherFirewalls } from './exposure.ts';
 export { cutConnections, type FirewallState } from './lockout.ts';

@@ -2,7 +2,7 @@
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describeError } from '../../base/index.ts';
-import { BlockObject } from '../../bpf/index.ts';
+import { BlockObject, type BlockProgram } from '../../bpf/index.ts';
 import {
   attachTcxInFront,
   attachXdp,
@@ -13,6 +13,7 @@ import {
 } from '../../kernel/index.ts';
 import { Entries } from '../entries.ts';
 import { type ClusterView, Exemptions } from '../exemptions.ts';
+import type { SavedSurroundings } from '../saved-surroundings.ts';
 import { outsideDevices } from './devices.ts';
 import { EntryMap } from './entry-map.ts';
 import { filterHook, type Hook, LinkHook } from './hooks.ts';
@@ -23,8 +24,8 @@ export interface DropperOptions {
   /** Whether the kernel supports tcx. */
   tcx: boolean;
   xdp: boolean;
-  /** The datapath's counters. */
-  metrics: BpfMap;
+  /** The datapath's counters. Missing during the boot, when there is no datapath and no network yet. */
+  metrics?: BpfMap;
   /** Returns the indexes of the datapath's uplinks. */
   uplinks: () => number[];
   cluster: () => ClusterView;
@@ -41,7 +42,7 @@ interface Loaded {
   blocked: EntryMap;
   exempt: EntryMap;
   /** The devices that have the programs of this object. */
-  attached: Record<'tc' | 'xdp', Set<number>>;
+  attached: Record<BlockProgram, Set<number>>;
 }
 
 const OTHER_PROGRAM = 'another XDP program is attached';
@@ -85,11 +86,13 @@ export class Dropper {
     return this.#devices.map(({ name, index }) => ({ device: name, refusal: this.#xdpRefusals.get(index) }));
   }
 
-  survey(): Surroundings {
+  /** `former` are the surroundings of the last boot, which count in addition. */
+  survey(former?: SavedSurroundings): Surroundings {
     const { netlink } = this.#open();
     const host = { links: netlink.links(), addresses: netlink.addresses(), routes: netlink.routes() };
-    const devices = outsideDevices(host, this.#options.uplinks());
-    return { devices, exemptions: new Exemptions(host, devices, this.#options.cluster()) };
+    const named = host.links.flatMap(({ name, index }) => (former?.devices.includes(name) ? index : []));
+    const devices = outsideDevices(host, [...this.#options.uplinks(), ...named]);
+    return { devices, exemptions: new Exemptions(host, devices, this.#options.cluster(), former) };
   }
 
   /** Returns the entries in the kernel, which may be those of an earlier process. */
@@ -104,7 +107,8 @@ export class Dropper {
     await loaded.exempt.write(exemptions.sources);
     await loaded.blocked.write(exemptions.effective(entries));
     this.#devices = devices;
-    const failures = await attach(this.#open().tc, 'tc', loaded, devices);
+    const program = this.#options.metrics === undefined ? 'boot' : 'tc';
+    const failures = await attach(this.#open().tc, program, loaded, devices);
     await this.#attachXdp(loaded, this.#options.xdp ? devices : []);
     for (const failure of failures.values()) throw failure;
   }
@@ -139,7 +143,7 @@ export class Dropper {
     if (this.#loaded !== undefined) return this.#loaded;
     const object = new BlockObject(join(this.#folder, 'maps'), this.#options.metrics);
     const { address, prefix, exempt } = object.maps;
-    const attached = { tc: new Set<number>(), xdp: new Set<number>() };
+    const attached = { tc: new Set<number>(), boot: new Set<number>(), xdp: new Set<number>() };
     return (this.#loaded = {
       object,
       blocked: new EntryMap(prefix, address),
@@ -169,7 +173,7 @@ export class Dropper {
 /** Gives exactly these devices a program. Returns the errors by device, except for devices that were deleted meanwhile. */
 async function attach(
   hook: Hook,
-  program: 'tc' | 'xdp',
+  program: BlockProgram,
   loaded: Loaded,
   devices: Link[],
 ): Promise<Map<number, unknown>> {

@@ -5,7 +5,7 @@ import { HostError } from '../../base/index.ts';
 import { type BpfMap, BpfObject } from '../../kernel/index.ts';
 import { BLOCK_ELF, BLOCK_XDP_ELF } from '../object-files.ts';
 
-export type BlockProgram = 'tc' | 'xdp';
+export type BlockProgram = 'tc' | 'boot' | 'xdp';
 export type BlockMaps = Record<'address' | 'prefix' | 'exempt', BpfMap>;
 
 const MAPS = ['weir_block_address', 'weir_block_prefix', 'weir_block_exempt'];
@@ -17,9 +17,9 @@ export class BlockObject {
 
   /**
    * Uses the maps that are pinned in `folder`. Replaces them by empty ones if they have another layout: attached programs
-   * keep the former ones. Drops are counted in `metrics`.
+   * keep the former ones. Drops are counted in `metrics`, if it is given.
    */
-  constructor(folder: string, metrics: BpfMap) {
+  constructor(folder: string, metrics?: BpfMap) {
     try {
       this.#tc = load(folder, metrics);
     } catch (error) {
@@ -33,7 +33,7 @@ export class BlockObject {
 
   /** Returns the descriptor of a program. Loads the XDP program at its first use, and throws if the kernel refuses it. */
   program(name: BlockProgram): number {
-    if (name === 'tc') return this.#tc.program('block_tc');
+    if (name !== 'xdp') return this.#tc.program(`block_${name}`);
     const sharedMaps = Object.fromEntries([...MAPS, 'weir_metrics'].map((map) => [map, this.#tc.map(map)]));
     this.#xdp ??= BpfObject.load(readFileSync(BLOCK_XDP_ELF), { name: 'weir_block_xdp', sharedMaps });
     return this.#xdp.program('block_xdp');
@@ -45,10 +45,10 @@ export class BlockObject {
   }
 }
 
-function load(folder: string, metrics: BpfMap): BpfObject {
+function load(folder: string, metrics: BpfMap | undefined): BpfObject {
   return BpfObject.load(readFileSync(BLOCK_ELF), {
     name: 'weir_block',
     mapPins: Object.fromEntries(MAPS.map((name) => [name, join(folder, name)])),
-    sharedMaps: { weir_metrics: metrics },
+    sharedMaps: metrics === undefined ? {} : { weir_metrics: metrics },
   });
 }

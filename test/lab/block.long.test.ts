@@ -180,6 +180,26 @@ test('a detached program is a failure in the status, and is attached again', asy
   await expectAll(false);
 });
 
+test('after a reboot, lists are in force before the network and the agent start', async (host) => {
+  for (const list of ['manual', 'drop']) await host.weir('block', 'delete', '--all', '--list', list);
+  await host.weir('block', 'add', `${WORLD[4]}/24`, `${ROUTER[4]}/31`);
+  await host.reboot();
+  await sh(host, 'ip address flush dev eth0');
+  assert.match(await host.weir('firewall-table', 'load'), /block lists loaded on eth0/);
+  await sh(host, `ip address add ${HOST[4]}/24 dev eth0`, `ip route add default via ${ROUTER[4]}`);
+  host.machine.background([stack.probe, 'mirror', '7']);
+  await connectFrom(ROUTER);
+  await until('the gateway is answered', async () => (await stack.seen(stack.router, HOST[4])) === ROUTER[4]);
+  await connectFrom(WORLD);
+  await stack.sees('', stack.router, HOST[4]);
+  await host.agent();
+  await stack.sees('', stack.router, HOST[4]);
+  assert.equal((await statusOf(host))?.state, 'ok');
+  await host.weir('block', 'delete', `${WORLD[4]}/24`);
+  await stack.sees(WORLD[4], stack.router, HOST[4]);
+  await host.weir('block', 'add', WORLD[4]);
+});
+
 test('after a reboot, lists are in force before Docker starts, with their time left, also on a bridge', async (host) => {
   await host.weir('block', 'add', '192.0.2.7', '--for', '1h');
   await host.reboot();
