@@ -9,6 +9,7 @@
 export { Attachments } from './attachments/attachments.ts';
 export { attachmentsStatus } from './attachments/status.ts';
 export { AttachmentTable } from './attachments/table.ts';
+export { GuestSync } from './guest-sync.ts';
 export { InstalledFiles } from './install/installed-files.ts';
 export { Installer } from './install/installer.ts';
 export { findWorkload } from './labels/sources.ts';

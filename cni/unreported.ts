@@ -65,7 +65,11 @@ export class Unreported {
           ? []
           : `the rules of ${name} do not apply on network ${other}, which is not weir's`;
       });
-      return [...idleLabels, ...exposed];
+      const idle = idleLabels.map(
+        ({ key, guest, owner }) =>
+          `the label ${key} of ${guest} has no effect, as it uses the network of ${owner}`,
+      );
+      return [...idle, ...exposed];
     } catch (error) {
       return [`cannot follow the names and labels of containers: ${describeError(error)}`];
     }

@@ -21,6 +21,7 @@ export { createNetworkDriver, type NetworkDriverOptions } from './plugin/network
 export { createPluginApp, type PluginAppOptions } from './plugin/app.ts';
 export { Reconciler, type ReconcilerOptions } from './client/reconciler.ts';
 export { withinMs } from './client/time-limit.ts';
+export { GuestSync } from './client/guest-sync.ts';
 export { LabelSync } from './client/label-sync.ts';
 export { OwnLabels } from './labels/own-labels.ts';
 export * from './socket/index.ts';

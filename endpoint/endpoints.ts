@@ -26,7 +26,7 @@ import { formerHolder, requireSpace, type SandboxOptions, Sandboxes, sandboxesOf
 import { ServiceMembership } from './service-membership.ts';
 import { allFinished, Steps } from './steps.ts';
 
-export interface EndpointsOptions {
+export interface EndpointsOptions extends Pick<SandboxOptions, 'allowIn' | 'addressLabels' | 'guestLabels'> {
   runtime: Pick<Runtime, 'containerIn' | 'identify'>;
   log: Log;
   records: Records;
@@ -42,8 +42,6 @@ export interface EndpointsOptions {
   membership?: Membership;
   /** Whether the name of a container is part of its identity. Default: never. */
   hasName?: (name: string) => boolean;
-  allowIn?: NonNullable<SandboxOptions['allowIn']>;
-  addressLabels?: NonNullable<SandboxOptions['addressLabels']>;
   /** Called for each address when its container is known. */
   onOwner?: (address: string, container: { id: string; name: string }) => void;
 }
@@ -241,7 +239,7 @@ export class Endpoints {
     for (const sandbox of sandboxesOf(named)) await this.#updateOwners(sandbox);
   }
 
-  /** Updates the identity of a container after a change of `allowIn` or `addressLabels`. */
+  /** Updates the identity of a container after a change of `allowIn`, `addressLabels` or `guestLabels`. */
   updateSandbox(sandbox: string): Promise<void> {
     return this.#updateOwners(sandbox);
   }

@@ -25,6 +25,8 @@ export type {
 export type { FamilyRouting } from './container-routes.ts';
 export type { EndpointState, EndpointView } from './endpoint.ts';
 export { Endpoints, type EndpointsOptions, type Joined } from './endpoints.ts';
+export { guestLabels, Guests, type ListedGuest } from './guests.ts';
+export { guestsStatus } from './guests-status.ts';
 export * from './image-labels.ts';
 export { parseMac } from './mac.ts';
 export * from './network-options.ts';

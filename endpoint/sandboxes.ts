@@ -7,7 +7,7 @@ import { UserError } from '../base/index.ts';
 import { NAME_LABEL, networkLabel, podIdentityLabels, RESERVED } from '../identity/index.ts';
 import { imageRuleLabels, inspectLabels, onlyLabels, rejectsDenied, secretLabels } from '../policy/index.ts';
 import { labelledSecrets } from '../secrets/index.ts';
-import type { EndpointDatapath, IdentitySource, LabelFilter, Owner } from './contract.ts';
+import type { Container, EndpointDatapath, IdentitySource, LabelFilter, Owner } from './contract.ts';
 import { addressesOf, type Endpoint } from './endpoint.ts';
 import type { Network, Networks } from './networks.ts';
 import { isOfDocker } from './requests.ts';
@@ -23,6 +23,8 @@ export interface SandboxOptions {
   hasName?: (name: string) => boolean;
   /** Returns the labels that a container with these labels gets for its addresses. Default: none. */
   addressLabels?: (labels: readonly string[], addresses: readonly string[]) => string[];
+  /** Returns the labels that a container gets for the rules of its guests. Default: none. */
+  guestLabels?: (container: Container) => string[];
   /** Returns the identity label of a container that has had an allow, and whether it keeps its former identity too. */
   allowIn?: (sandbox: string) => { label: string; keepsFormer: boolean } | undefined;
 }
@@ -67,12 +69,16 @@ export class Sandboxes {
     const names = networks.map((network) => network.name).filter((name) => name !== undefined);
     if (container === undefined || names.length < networks.length) return undefined;
     for (const member of members) member.container ??= container;
-    const { filter, hasName = () => false } = this.#options;
+    return [...this.#labelsOfContainer(container), ...new Set(names.map(networkLabel))];
+  }
+
+  #labelsOfContainer(container: Container): string[] {
+    const { filter, hasName = () => false, guestLabels = () => [] } = this.#options;
     return [
       ...filter.identityLabels(container.labels),
       ...podIdentityLabels(container.pod?.labels ?? {}, hasName),
-      ...new Set(names.map(networkLabel)),
       ...imageRuleLabels(container.imageRules ?? {}),
+      ...guestLabels(container),
       ...secretLabels(labelledSecrets(container.labels)),
       ...inspectLabels(container.labels),
       ...onlyLabels(container.labels),

@@ -15,6 +15,7 @@ export {
   checkRestriction,
   DeclaredRules,
   doubtsAbout,
+  guestRuleLabel,
   imageRuleLabels,
   isPolicyKey,
   POLICY_KEYS,

@@ -1,11 +1,12 @@
 /** Serves the plugin for CNI and netavark, and removes what their containers leave. */
 import type { Task } from '../../base/index.ts';
 import { Attachments, attachmentsStatus, CniCalls, findWorkload, RelaySocket } from '../../cni/index.ts';
-import { NetavarkCalls, Unreported, PodmanNetworks } from '../../cni/index.ts';
+import { GuestSync, NetavarkCalls, Unreported, PodmanNetworks } from '../../cni/index.ts';
 import { Netlink } from '../../kernel/index.ts';
 import { defineSubsystem, type InputsOf } from '../subsystem.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { endpointsSubsystem } from './endpoints.ts';
+import { guestsSubsystem } from './guests.ts';
 import { kubernetesPodsSubsystem } from './kubernetes-pods.ts';
 import { networksSubsystem } from './networks.ts';
 import { ownNetworksSubsystem } from './own-networks.ts';
@@ -22,6 +23,7 @@ const NEEDS = [
   servicesSubsystem,
   runtimeSubsystem,
   endpointsSubsystem,
+  guestsSubsystem,
   ownNetworksSubsystem,
   readySubsystem,
   kubernetesPodsSubsystem,
@@ -38,6 +40,8 @@ export const cniSubsystem = defineSubsystem({
     const networks = new PodmanNetworks(inputs);
     const netavark = new NetavarkCalls({ attachments, networks, imageLabels: config.imageLabels, log });
     const unreported = new Unreported(inputs);
+    const guests = new GuestSync(inputs);
+    attachments.onAttached.add(() => guests.wake());
     const calls = new CniCalls({
       attachments,
       workloadOf: (request) => findWorkload(request, config.imageLabels, inputs.pods),
@@ -69,11 +73,12 @@ export const cniSubsystem = defineSubsystem({
         useBackends();
         // before new containers ask for the ports and addresses of those that have ended; the task reports a failure
         await run().catch(() => {});
+        guests.wake();
         await socket.listen();
         task = supervisor.start({ name: 'remove the endpoints of ended containers', run });
       },
       close: async () => {
-        await Promise.all([socket.close(), task?.stop()]);
+        await Promise.all([socket.close(), task?.stop(), guests.stop()]);
         netlink.close();
       },
     };

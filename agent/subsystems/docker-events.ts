@@ -1,12 +1,19 @@
 /** Watches Docker for container names, missing labels, and endpoints that were removed without a call to the driver. */
 import { backgroundTasks } from '../../base/index.ts';
-import { checkDockerFiles, LabelSync, Reconciler, releaseLostAddresses } from '../../driver/index.ts';
+import {
+  checkDockerFiles,
+  GuestSync,
+  LabelSync,
+  Reconciler,
+  releaseLostAddresses,
+} from '../../driver/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { dockerAddressesSubsystem } from './docker-addresses.ts';
 import { dockerLabelsSubsystem } from './docker-labels.ts';
 import { dockerServicesSubsystem } from './docker-services.ts';
 import { dockerSubsystem } from './docker.ts';
 import { endpointsSubsystem } from './endpoints.ts';
+import { guestsSubsystem } from './guests.ts';
 import { networksSubsystem } from './networks.ts';
 import { readySubsystem } from './ready.ts';
 
@@ -16,12 +23,16 @@ export const dockerEventsSubsystem = defineSubsystem({
     networksSubsystem,
     dockerSubsystem,
     endpointsSubsystem,
+    guestsSubsystem,
     dockerLabelsSubsystem,
     dockerAddressesSubsystem,
     dockerServicesSubsystem,
     readySubsystem, // it starts and removes endpoints as the plugin does
   ],
-  open: ({ log, supervisor, docker, hasDocker, files, claimants, networks, endpoints, ipam, states }) => {
+  open: (inputs) => {
+    const { log, supervisor, docker, hasDocker, files, claimants, networks, endpoints, ipam, states } =
+      inputs;
+    const guests = new GuestSync(inputs);
     const labels = new LabelSync({ docker, labels: docker.labels, supervisor, log: log.child('driver') });
     const reconciler = new Reconciler({
       docker,
@@ -31,12 +42,15 @@ export const dockerEventsSubsystem = defineSubsystem({
       onConnect: () => {
         states.handleConnect();
         labels.handleConnect();
+        guests.handleConnect();
       },
       onContainerEvent: (event) => {
+        void guests.handleEvent(event);
         states.handleEvent(event);
         claimants.handleEvent(event);
         void labels.handleEvent(event);
       },
+      isGuest: (id) => inputs.guests.all().some(({ guest }) => guest.id === id),
       onEndpointLost: ({ ipv4, ipv6 }) => ipam.releaseLost([ipv4, ipv6]),
       log: log.child('driver'),
       supervisor,
@@ -52,7 +66,7 @@ export const dockerEventsSubsystem = defineSubsystem({
     const close = async (): Promise<void> => {
       await tasks.close();
       await reconciler.stop();
-      await labels.stop();
+      await Promise.all([labels.stop(), guests.stop()]);
     };
     return { serve, close };
   },

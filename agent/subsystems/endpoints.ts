@@ -1,11 +1,18 @@
 /** The endpoints of containers, of any runtime. */
 import { monotonicClock } from '../../base/index.ts';
 import { Claims, SandboxRoutes } from '../../datapath/index.ts';
-import { Endpoints, endpointsStatus, withSecretLabel, withSourceLabel } from '../../endpoint/index.ts';
+import {
+  Endpoints,
+  endpointsStatus,
+  guestLabels,
+  withSecretLabel,
+  withSourceLabel,
+} from '../../endpoint/index.ts';
 import { LabelFilter } from '../../identity/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { allowTableSubsystem } from './allow-table.ts';
 import { datapathSubsystem } from './datapath.ts';
+import { guestsSubsystem } from './guests.ts';
 import { identitiesSubsystem } from './identities.ts';
 import { kubernetesPolicySubsystem } from './kubernetes-policy.ts';
 import { networksSubsystem } from './networks.ts';
@@ -31,11 +38,12 @@ export const endpointsSubsystem = defineSubsystem({
     servicesSubsystem,
     spanSubsystem,
     allowTableSubsystem,
+    guestsSubsystem,
     runtimeSubsystem,
   ],
   open: (inputs) => {
     const { config, store, networks, ipam, identities, datapath, services, containers } = inputs;
-    const { policyLabels, allowTable, runtime, kubernetesPolicy } = inputs;
+    const { policyLabels, allowTable, runtime, kubernetesPolicy, guests } = inputs;
     const log = inputs.log.child('driver');
     const sourceClaims = new Claims(datapath.object.maps.claim);
     const ifindexOf = (key: string): number | undefined => datapath.endpoints.get(key)?.ifindex;
@@ -55,11 +63,13 @@ export const endpointsSubsystem = defineSubsystem({
       hasName: (name) => policyLabels.hasName(name),
       allowIn: (sandbox) => allowTable.identityIn(sandbox),
       addressLabels: (labels, addresses) => kubernetesPolicy?.addressLabels(labels, addresses) ?? [],
+      guestLabels: (container) => guestLabels(guests.rulesOn(container)),
       onOwner: (address, container) => ipam.assign(address, container),
       log,
       now: () => monotonicClock.now(),
     });
     datapath.onLinkChange.add(() => endpoints.completeRoutes());
+    guests.onChange.add((owners) => updateContainers(endpoints, owners));
     return {
       endpoints,
       sourceClaims,
@@ -68,3 +78,9 @@ export const endpointsSubsystem = defineSubsystem({
     };
   },
 });
+
+async function updateContainers(endpoints: Endpoints, ids: ReadonlySet<string>): Promise<void> {
+  const changed = endpoints.list().filter(({ containerId }) => ids.has(containerId));
+  const sandboxes = new Set(changed.flatMap(({ ipv4, ipv6 }) => endpoints.sandboxOf(ipv4 || ipv6) ?? []));
+  await Promise.all([...sandboxes].map((sandbox) => endpoints.updateSandbox(sandbox)));
+}

@@ -1,4 +1,5 @@
 /** The lines of `weir status` that compare secrets, presets and policy with the running containers. */
+import { guestsStatus } from '../../endpoint/index.ts';
 import { policyStatus } from '../policy/status.ts';
 import { presetsStatus } from '../views/presets.ts';
 import { secretsStatus } from '../views/secret-status.ts';
@@ -6,6 +7,7 @@ import { defineSubsystem } from '../subsystem.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { dockerSubsystem } from './docker.ts';
 import { endpointsSubsystem } from './endpoints.ts';
+import { guestsSubsystem } from './guests.ts';
 import { learnedNamesSubsystem } from './learned-names.ts';
 import { meshSettingsSubsystem } from './mesh-settings.ts';
 import { networksSubsystem } from './networks.ts';
@@ -27,6 +29,7 @@ export const ruleStatusSubsystem = defineSubsystem({
     policySubsystem,
     rollbackSubsystem,
     endpointsSubsystem,
+    guestsSubsystem,
     dockerSubsystem,
     meshSettingsSubsystem,
   ],
@@ -35,6 +38,10 @@ export const ruleStatusSubsystem = defineSubsystem({
       secrets: () => secretsStatus(inputs),
       presets: () => presetsStatus(inputs),
       policy: () => policyStatus(inputs),
+      guests: () =>
+        inputs.config.policyLabels === 'off'
+          ? undefined
+          : guestsStatus(inputs.guests, inputs.endpoints.containers(), inputs.presets.current),
     },
   }),
 });

@@ -35,8 +35,8 @@ export interface Workload {
 export interface Changes {
   /** New names by container ID. */
   renamed: Map<string, string>;
-  /** Describes weir's labels of the containers that use the network of another one, which does not have them. */
-  idleLabels: string[];
+  /** weir's labels, other than rules, of the containers that use the network of another one, which does not have them. */
+  idleLabels: { key: string; guest: string; owner: string }[];
   /** The networks of the other containers that have rules in their labels, running or not, by their name. */
   withRules: Map<string, string[]>;
 }

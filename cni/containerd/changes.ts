@@ -1,5 +1,11 @@
 /** Finds what nerdctl has done without a call. */
-import { configuresWeir, type Container, type Labels, ownKeys } from '../../endpoint/index.ts';
+import {
+  configuresWeir,
+  type Container,
+  type Labels,
+  type ListedGuest,
+  ownKeys,
+} from '../../endpoint/index.ts';
 import { isPolicyKey } from '../../policy/index.ts';
 import type { Changes } from '../attachments/contract.ts';
 import { type Found, inheritedLabels } from './image.ts';
@@ -7,6 +13,7 @@ import type { Containerd } from './messages.ts';
 import { jsonIn, NAMESPACE_LABEL, NERDCTL } from './workload.ts';
 
 const NAME = `${NERDCTL}name`;
+const GUEST = 'container:';
 
 export async function changesInContainerd(
   containerd: Containerd,
@@ -21,18 +28,35 @@ export async function changesInContainerd(
     if (known !== undefined && known !== id && known !== name) changes.renamed.set(id, name);
     if (known !== undefined) return;
     const networks = jsonIn(labels, 'networks').texts();
-    const host = connected.find((each) => networks.includes(`container:${each.id}`));
+    const host = connected.find((each) => networks.includes(GUEST + each.id));
     const keys = await ownWeirKeys(containerd, found, host?.labels);
     if (host === undefined && keys.some(isPolicyKey)) changes.withRules.set(name, networks);
-    else if (host !== undefined && keys.length > 0)
-      changes.idleLabels.push(
-        `the label ${keys[0]} of ${name} has no effect, as it uses the network of ${host.name}`,
-      );
+    else if (host !== undefined)
+      for (const key of keys.filter((each) => !isPolicyKey(each)))
+        changes.idleLabels.push({ key, guest: name, owner: host.name });
   };
-  for (const namespace of new Set(connected.flatMap(({ labels }) => labels[NAMESPACE_LABEL] ?? [])))
+  for (const namespace of namespacesOf(connected))
     for (const container of await containerd.list(namespace, `labels."${NAME}"`))
       await follow({ namespace, container });
   return changes;
+}
+
+/** Returns the containers with `--network container:NAME` in the namespaces of these ones. */
+export async function guestsInContainerd(
+  containerd: Containerd,
+  connected: readonly Container[],
+): Promise<ListedGuest[]> {
+  const filter = `labels."${NERDCTL}networks"~="${GUEST}"`;
+  const lists = await Promise.all([...namespacesOf(connected)].map((each) => containerd.list(each, filter)));
+  return lists.flat().flatMap(({ id, labels }) => {
+    // it may be the label of an image, and no JSON
+    const owner = /"container:(\w+)"/.exec(labels[`${NERDCTL}networks`] ?? '')?.[1];
+    return owner === undefined ? [] : { id, name: labels[NAME] ?? id, labels, owner };
+  });
+}
+
+function namespacesOf(containers: readonly Container[]): Set<string> {
+  return new Set(containers.flatMap(({ labels }) => labels[NAMESPACE_LABEL] ?? []));
 }
 
 /** Returns the keys of weir's labels that are neither the image's nor among `others`. */

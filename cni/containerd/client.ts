@@ -15,6 +15,7 @@ const METHODS = fromJSON(DEFINITION, { longs: Number, defaults: true })['Api'] a
 export class ContainerdClient implements Containerd {
   readonly #client: Client;
   readonly #deadline: number;
+  #events: { cancel(): void } | undefined;
 
   /** All calls together get `ms` milliseconds. */
   constructor(socket: string, ms: number) {
@@ -47,7 +48,20 @@ export class ContainerdClient implements Containerd {
     return parts && Buffer.concat(parts.map(({ data }) => data));
   }
 
+  /** Calls `onEvent` when a container of any namespace is created, changed or deleted, and `onEnd` when that stops. */
+  watch(onEvent: () => void, onEnd: () => void): void {
+    const name = 'events.v1.Events/Subscribe';
+    const { requestSerialize, responseDeserialize } = METHODS[name]!;
+    const request = { filters: ['topic~="^/containers/"'] };
+    this.#events = this.#client
+      .makeServerStreamRequest(`/containerd.services.${name}`, requestSerialize, responseDeserialize, request)
+      .on('data', onEvent)
+      .on('error', () => {}) // the status follows
+      .on('status', onEnd);
+  }
+
   close(): void {
+    this.#events?.cancel();
     this.#client.close();
   }
 

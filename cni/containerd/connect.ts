@@ -15,3 +15,15 @@ export async function withContainerd<T>(
     client.close();
   }
 }
+
+/** See `ContainerdClient.watch`. Close the result also after `onEnd`. */
+export async function watchContainerd(
+  socket: string,
+  onEvent: () => void,
+  onEnd: () => void,
+): Promise<{ close(): void }> {
+  const { ContainerdClient } = await import('./client.ts');
+  const client = new ContainerdClient(socket, LIMIT_MS);
+  client.watch(onEvent, onEnd);
+  return client;
+}

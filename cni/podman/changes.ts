@@ -3,7 +3,7 @@ import { type Container, ownKeys } from '../../endpoint/index.ts';
 import { isPolicyKey } from '../../policy/index.ts';
 import type { Changes } from '../attachments/contract.ts';
 import type { PodmanStore } from './store.ts';
-import { idleLabels } from './workload.ts';
+import { labelsOfGuests } from './workload.ts';
 
 export async function changesInPodman(store: PodmanStore, connected: readonly Container[]): Promise<Changes> {
   const changes: Changes = { renamed: new Map(), idleLabels: [], withRules: new Map() };
@@ -12,7 +12,8 @@ export async function changesInPodman(store: PodmanStore, connected: readonly Co
     const stored = await store.container(container.id).catch(() => undefined);
     if (stored?.isInfra === false && stored.name !== container.name)
       changes.renamed.set(container.id, stored.name);
-    changes.idleLabels.push(...(await idleLabels(store, container)));
+    for (const { guest, key } of await labelsOfGuests(store, container))
+      if (!isPolicyKey(key)) changes.idleLabels.push({ guest, key, owner: container.name });
   }
   for (const { id, name, labels, imageId, networks } of await store.withRules()) {
     if (connected.some((container) => container.id === id)) continue;

@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Labels } from '../../endpoint/index.ts';
+import type { Labels, ListedGuest } from '../../endpoint/index.ts';
 import { selectTexts } from '../../kernel/index.ts';
 import type { DnsSettings } from '../attachments/contract.ts';
 import { Field } from '../protocol/fields.ts';
@@ -56,6 +56,17 @@ export class PodmanStore {
       id,
     );
     return rows.filter((row) => Field.parse(row).get('netNsCtr').text() === id).map(containerOf);
+  }
+
+  /** Returns all containers that use the network namespace of another one. */
+  async guests(): Promise<ListedGuest[]> {
+    const rows = await this.#select(
+      `SELECT JSON FROM ContainerConfig WHERE CAST(JSON AS TEXT) LIKE '%"netNsCtr"%'`,
+    );
+    return rows.flatMap((row) => {
+      const [{ id, name, labels }, owner] = [containerOf(row), Field.parse(row).get('netNsCtr').text()];
+      return owner === '' ? [] : { id, name, labels, owner };
+    });
   }
 
   /** Returns the containers that have a network of their own and may have rules in labels, running or not. */

@@ -23,11 +23,15 @@ export async function readWorkload(
   const container = { id, name, ...counted, networks: [...stored.networks.keys()] };
   const annotated = [stored, ...(stored.isInfra ? await store.guestsOf(id) : [])];
   for (const each of annotated) refuseAnnotations(each, container);
-  const [idle] = stored.isInfra ? await idleLabels(store, container) : [];
-  if (idle !== undefined)
-    throw new UserError('LABELS_OF_MEMBER', idle, {
-      hint: 'give it to the pod: `podman pod create --label`',
-    });
+  const [other] = stored.isInfra ? await labelsOfGuests(store, container) : [];
+  if (other !== undefined)
+    throw new UserError(
+      'LABELS_OF_MEMBER',
+      `${other.guest} has a label ${other.key} that its pod ${name} lacks`,
+      {
+        hint: 'give it to the pod: `podman pod create --label`',
+      },
+    );
   return { container, dns: stored.dns };
 }
 
@@ -40,15 +44,17 @@ function refuseAnnotations({ name, annotations }: StoredContainer, { labels }: C
     });
 }
 
-/** Describes weir's labels of the containers that share the network of this one, unless it has the same. */
-export async function idleLabels(store: PodmanStore, { id, name, labels }: Container): Promise<string[]> {
-  const found: string[] = [];
+/** Returns weir's labels of the containers that share the network of this one, unless it has the same. */
+export async function labelsOfGuests(
+  store: PodmanStore,
+  { id, labels }: Container,
+): Promise<{ guest: string; key: string }[]> {
+  const found = [];
   for (const guest of await store.guestsOf(id)) {
     const differing = ownKeys(guest.labels, labels).filter(configuresWeir);
     if (differing.length === 0) continue;
-    const [key] = ownKeys(pick(guest.labels, differing), await store.imageLabels(guest.imageId));
-    if (key !== undefined)
-      found.push(`the label ${key} of ${guest.name} has no effect, as it uses the network of ${name}`);
+    const keys = ownKeys(pick(guest.labels, differing), await store.imageLabels(guest.imageId));
+    found.push(...keys.map((key) => ({ guest: guest.name, key })));
   }
   return found;
 }

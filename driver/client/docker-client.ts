@@ -72,6 +72,7 @@ interface ContainerResponse {
   Names?: string[] | null;
   ImageID?: string;
   Labels?: Record<string, string> | null;
+  HostConfig?: { NetworkMode?: string };
   NetworkSettings?: { Networks?: Record<string, unknown> | null };
 }
 
@@ -129,8 +130,9 @@ function filterFor({ containerId, containerName }: DockerEndpoint): Query {
   return { all: 'true', filters: JSON.stringify(filter) };
 }
 
-function labelledOf({ Id, Names, Labels, ImageID = '' }: ContainerResponse): LabelledContainer {
-  return { id: Id, name: nameAmong(Names), labels: Labels ?? {}, image: ImageID };
+function labelledOf({ Id, Names, Labels, ImageID = '', HostConfig }: ContainerResponse): LabelledContainer {
+  const networkMode = HostConfig?.NetworkMode ?? '';
+  return { id: Id, name: nameAmong(Names), labels: Labels ?? {}, image: ImageID, networkMode };
 }
 
 export class DockerClient {

@@ -6,6 +6,7 @@ import { describeError, type Log, type Supervisor, type Task } from '../../base/
 import type { DockerClient, DockerEvent, DockerNetwork, DockerEndpoint } from './docker-client.ts';
 import { isOfDocker } from '../../endpoint/index.ts';
 import type { EndpointView, Endpoints, Network, Networks } from '../../endpoint/index.ts';
+import { isPolicyKey } from '../../policy/index.ts';
 import { deleteNetwork } from '../plugin/network-driver.ts';
 import { withinMs } from './time-limit.ts';
 
@@ -21,6 +22,8 @@ export interface ReconcilerOptions {
   onConnect?: () => void;
   /** Called for each event about a container. */
   onContainerEvent?: (event: DockerEvent) => void;
+  /** Whether a container has rules and uses the network of another one. Default: none does. */
+  isGuest?: (containerId: string) => boolean;
   /** Called after the removal of an endpoint that Docker no longer has, so that its address can be released. */
   onEndpointLost?: (endpoint: EndpointView) => void | Promise<void>;
   /** Called after the removal of a network that Docker no longer has, so that its pools can be released. */
@@ -230,10 +233,11 @@ export class Reconciler {
 
   /** Warns if a container has labels for weir but is on none of its networks. */
   #warnAboutLabels(id: string, attributes: Record<string, string>): void {
-    const labels = Object.keys(attributes).filter((key) => key.startsWith('weir.'));
-    if (labels.length === 0 || this.#options.endpoints.list().some(({ containerId }) => containerId === id))
-      return;
-    this.#options.log.warn('labels of a container have no effect: it is on no weir network', {
+    const { endpoints, log, isGuest = () => false } = this.#options;
+    const all = Object.keys(attributes).filter((key) => key.startsWith('weir.'));
+    const labels = all.filter((key) => !(isPolicyKey(key) && isGuest(id)));
+    if (labels.length === 0 || endpoints.list().some(({ containerId }) => containerId === id)) return;
+    log.warn('labels of a container have no effect: it is on no weir network', {
       container: attributes['name'] ?? id,
       labels: labels.join(', '),
     });

@@ -23,6 +23,8 @@ export interface LabelledContainer {
   labels: Labels;
   /** "sha256:…" */
   image: string;
+  /** The value of `--network`. */
+  networkMode?: string;
 }
 
 export interface ImageFiles {

@@ -70,6 +70,8 @@ const NO_PRESETS = new Presets();
 const NONE: PeerItem[] = [{ entity: 'none' }];
 /** Keys of the identity labels for rules that may come from the image of a container. */
 const IMAGE_LABELS = { ingress: 'weir:image-ingress', egress: 'weir:image-egress' } as const;
+/** The same for the rules of guests: containers that use the network namespace of another one. */
+const GUEST_LABELS = { ingress: 'weir:guest-ingress', egress: 'weir:guest-egress' } as const;
 
 export function isPolicyKey(key: string): boolean {
   return DIRECTIONS.some((direction) => key === POLICY_KEYS[direction]);
@@ -81,6 +83,11 @@ export function imageRuleLabels(texts: PolicyTexts): string[] {
     const text = texts[direction];
     return text === undefined ? [] : [`${IMAGE_LABELS[direction]}=${text}`];
   });
+}
+
+/** Returns the identity label with which a list of a guest restricts the endpoint that it uses. */
+export function guestRuleLabel(direction: Direction, text: string): string {
+  return `${GUEST_LABELS[direction]}=${text}`;
 }
 
 /** Returns the policy labels of a container. */
@@ -195,9 +202,13 @@ export class DeclaredRules {
     if (label === INSPECT_LABEL) return [this.#ofInspection(value)];
     // in the other modes, labels cannot stand in for imported rules
     if (label === ONLY_LABELS) return this.#sources.mode === 'on' ? [ONLY_LABELS_RULE] : [];
+    if (this.#sources.mode === 'off') return [];
+    const ofGuest = DIRECTIONS.find((each) => label === GUEST_LABELS[each]);
+    if (ofGuest !== undefined)
+      return [this.#rule({ direction: ofGuest, label, value, text: value, layer: `guest ${value}`, stack })];
     const declared = DIRECTIONS.find((each) => label === `container:${POLICY_KEYS[each]}`);
     const direction = declared ?? DIRECTIONS.find((each) => label === IMAGE_LABELS[each]);
-    if (direction === undefined || this.#sources.mode === 'off') return [];
+    if (direction === undefined) return [];
     const isNarrow = declared === undefined || this.#sources.mode === 'narrow';
     const layer = isNarrow ? 'labels' : undefined;
     return [this.#rule({ direction, label, value, text: value, layer, stack })];
@@ -268,10 +279,13 @@ interface Declaration extends Scope {
 
 function ruleOf(declaration: Declaration, checksServerNames: boolean): Rule {
   const { direction, label, value, text, layer, stack, addition } = declaration;
-  const origin = label === NETWORK_LABEL ? `${layer} ${POLICY_KEYS[direction]}` : POLICY_KEYS[direction];
+  const isOfGuest = label === GUEST_LABELS[direction];
+  const owner = label === NETWORK_LABEL ? `${layer} ` : isOfGuest ? 'guest ' : '';
+  const origin = owner + POLICY_KEYS[direction];
   const listed = itemsOrNone(text, direction, declaration).map(withBothMeanings);
   const presets = presetsIn(text);
-  const isOfImage = label === IMAGE_LABELS[direction];
+  // the list of a guest may be that of its image
+  const isOfImage = isOfGuest || label === IMAGE_LABELS[direction];
   const items = isOfImage && isTooLarge(listed) ? NONE : listed;
   const egress = (list: readonly PeerItem[]): EgressItem[] => {
     const checked = checksServerNames ? withSiteNames(egressOf(list)) : undefined;

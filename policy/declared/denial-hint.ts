@@ -27,7 +27,8 @@ export interface Denial {
 
 type Check = (denial: Denial) => RuleMistake | undefined;
 
-const ORIGIN = /^(?:weir:from=(?:network \S+ )?weir\.(?:in|e)|container:weir\.e|weir:image-e)gress=(.*)$/s;
+const ORIGIN =
+  /^(?:weir:from=(?:network \S+ |guest )?weir\.(?:in|e)|container:weir\.e|weir:image-e)gress=(.*)$/s;
 const MAX_CACHED = 256;
 const checksByOrigin = new Map<string, [item: string, check: Check][]>();
 

@@ -31,7 +31,7 @@ const CREDENTIALS = [80, 443, 8080].map((port) => portSet(6, { port, bits: 16 })
 export function withoutOverridden(rules: CompiledRule[]): CompiledRule[] {
   if (rules.every(({ rule }) => rule.isDefault !== true)) return rules;
   const ofNetworks = rules.filter(
-    ({ rule: { layer }, enforces }) => layer !== undefined && layer !== 'labels' && enforces.egress,
+    ({ rule: { layer }, enforces }) => layer?.startsWith('network ') === true && enforces.egress,
   );
   const sources =
     ofNetworks.length > 0

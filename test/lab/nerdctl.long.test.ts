@@ -84,8 +84,8 @@ testWith(
       'true',
     );
     const message = async (): Promise<string | undefined> =>
-      (await statusOf(host)).components['containerd']?.message;
-    const expected = 'the label weir.egress of guest has no effect, as it uses the network of web';
+      (await statusOf(host)).components['guests']?.message;
+    const expected = 'the label weir.egress of guest also restricts web, whose network it uses';
     await until('status warns', async () => (await message()) === expected, 30_000);
     await nerdctl('rm', 'guest');
     await until('the warning ends', async () => (await message()) === undefined);

@@ -174,8 +174,10 @@ shared.test('the labels of a pod count, and those of its members are not lost si
   assert.equal(await gets('member', web), true);
   await cli(`run -d --stop-timeout 0 --name late --pod front -l weir.egress=none ${IMAGE} sleep 600`);
   const warns = async (): Promise<boolean> =>
-    (await host.attemptWeir('status')).stdout.includes('weir.egress of late has no effect');
+    (await host.attemptWeir('status')).stdout.includes('weir.egress of late also restricts front');
   await until('the status warns', warns, 30_000);
+  await until('the rule applies', async () => !(await gets('late', web)));
+  assert.equal(await gets('member', web), false);
   await cli('pod stop -t 0 front');
   await refuses('pod start front', /LABELS_OF_MEMBER/);
   await cli('pod rm -f front');

@@ -12,7 +12,7 @@ import { withBackend } from './service.ts';
 export const TRACE_QUESTION = 'trace';
 const ANSWER_MS = 10_000;
 /** Labels of an identity that contain rules. */
-const RULE_LABEL = /^(container:weir\.|weir:image-)(in|e)gress=/;
+const RULE_LABEL = /^(container:weir\.|weir:image-|weir:guest-)(in|e)gress=/;
 
 type TraceAnswer = { result: api.TraceResult } | { invalid: api.Error };
 

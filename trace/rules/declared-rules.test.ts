@@ -53,6 +53,26 @@ test('cloud metadata is denied unless a rule contains the address', () => {
     'denied',
     'a label of the image',
   );
+  assert.equal(
+    verdictOf(`${metadata}, world`, metadata, 'weir:guest-egress'),
+    'denied',
+    'a label of a guest',
+  );
+});
+
+test('a connection must pass the list of each guest, and such a list allows nothing', () => {
+  const declared = new DeclaredRules({ mode: 'on', optionsOf: () => ({}) });
+  const source = [
+    'container:weir.egress=world:1-3',
+    'weir:guest-egress=world:2-4',
+    'weir:guest-egress=world:3-5',
+  ];
+  const context: PolicyContext = { mode: 'default', groupOf: () => 0 };
+  const allowed = [1, 2, 3, 4, 5].filter((port) => {
+    const query = { source, destination: ['reserved:world'], dports: [{ port, protocol: 'TCP' as const }] };
+    return trace(compile(declared.of(source)), query, context).verdict === 'allowed';
+  });
+  assert.deepEqual(allowed, [3]);
 });
 
 test('the metadata address is a DNS server like any other, as on Google Cloud', () => {

@@ -99,7 +99,16 @@ function notesOn(flow: api.Flow, direction: Direction, item: string | undefined)
   return notes;
 }
 
-function restrictionNote(subject: api.FlowPeer, direction: Direction, item: string | undefined): string {
+function restrictionNotes(subject: api.FlowPeer, direction: Direction, item: string | undefined): string[] {
+  const has = (source: string): boolean => valuesOf(subject.labels, `weir:${source}-${direction}`).length > 0;
+  const ofGuests = `The label weir.${direction} of each container that uses its network must allow it too.`;
+  return [
+    ...(has('image') ? [imageNote(subject, direction, item)] : []),
+    ...(has('guest') ? [ofGuests] : []),
+  ];
+}
+
+function imageNote(subject: api.FlowPeer, direction: Direction, item: string | undefined): string {
   return isPod(subject)
     ? `The pod's annotation weir.${direction} must allow it too${item ? `, with ${item}` : ''}.`
     : `The image's label weir.${direction} restricts the container until you replace it with your own.`;
@@ -153,9 +162,7 @@ export function adviceFor(flow: api.Flow): Advice {
     };
   const subject = subjectOf(flow, direction);
   const [present, item] = [presentLabel(subject, direction), allowanceOf(flow, direction)?.item];
-  const notes = notesOn(flow, direction, item);
-  if (valuesOf(subject.labels, `weir:image-${direction}`).length > 0)
-    notes.push(restrictionNote(subject, direction, item));
+  const notes = [...notesOn(flow, direction, item), ...restrictionNotes(subject, direction, item)];
   if (present === undefined || isPod(subject) || item === undefined) return { rules, notes };
   return { label: { key: `weir.${direction}`, value: extended(present, item) }, rules, notes };
 }

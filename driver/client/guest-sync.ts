@@ -1,0 +1,76 @@
+/** Follows Docker's containers with `--network container:NAME`, for which it does not call the driver. */
+import type { Supervisor, Task } from '../../base/index.ts';
+import type { Guests, ListedGuest } from '../../endpoint/index.ts';
+import { isPolicyKey } from '../../policy/index.ts';
+import type { LabelledContainer } from '../labels/own-labels.ts';
+import type { DockerClient, DockerEvent } from './docker-client.ts';
+import { withinMs } from './time-limit.ts';
+
+const REQUEST_MS = 10_000;
+const PERIOD_MS = 60_000;
+const MODE = 'container:';
+
+export interface GuestSyncOptions {
+  docker: Pick<DockerClient, 'containers' | 'isWatching'>;
+  guests: Pick<Guests, 'all' | 'replace'>;
+  supervisor: Supervisor;
+}
+
+export class GuestSync {
+  readonly #options: GuestSyncOptions;
+  #task: Task | undefined;
+
+  constructor(options: GuestSyncOptions) {
+    this.#options = options;
+  }
+
+  /** Call it when events start to arrive: earlier ones may have been missed. */
+  handleConnect(): void {
+    if (this.#task !== undefined) return this.#task.wake();
+    this.#task = this.#options.supervisor.start({
+      name: "apply the rules of Docker's containers that use the network of another one",
+      everyMs: PERIOD_MS,
+      maxRetryMs: 1_000,
+      isVital: true,
+      run: (signal) => this.#compare(signal),
+    });
+  }
+
+  /** Never rejects. The attributes of an event have the container's labels. */
+  async handleEvent({ action, id, attributes }: DockerEvent): Promise<void> {
+    if (!Object.keys(attributes).some(isPolicyKey)) return;
+    const isKnown = this.#options.guests.all().some(({ guest }) => guest.id === id);
+    if (['destroy', 'rename'].includes(action) && isKnown) this.#task?.wake();
+    // the list of all containers is too slow for each `docker run`
+    else if (['create', 'start'].includes(action) && (await this.#mayBeGuest(id))) this.#task?.wake();
+  }
+
+  async stop(): Promise<void> {
+    await this.#task?.stop();
+  }
+
+  #mayBeGuest(id: string): Promise<boolean> {
+    return withinMs(REQUEST_MS, (signal) => this.#options.docker.containers(id, signal)).then(
+      (found) => guestsAmong(found).length > 0,
+      () => true,
+    );
+  }
+
+  async #compare(stop: AbortSignal): Promise<void> {
+    const { docker, guests } = this.#options;
+    if (!docker.isWatching) return;
+    const all = await withinMs(REQUEST_MS, (signal) => docker.containers(undefined, signal), stop);
+    await guests.replace('docker', guestsAmong(all));
+  }
+}
+
+/** Docker stores the owner's ID, or what the user has written if the owner did not exist yet. */
+function guestsAmong(containers: readonly LabelledContainer[]): ListedGuest[] {
+  return containers.flatMap(({ id, name, labels, networkMode = '' }) => {
+    if (!networkMode.startsWith(MODE)) return [];
+    const named = networkMode.slice(MODE.length).replace(/^\//, '');
+    const owner =
+      containers.find((each) => each.name === named) ?? containers.find((each) => each.id.startsWith(named));
+    return { id, name, labels, owner: owner?.id ?? named };
+  });
+}
