@@ -9,23 +9,28 @@ import type { WireguardConfiguration, WireguardPeer } from '../span/index.ts';
 
 /**
  * WireGuard repeats a handshake after 5 s, and begins a new one only after 15 s without a reply. A peer that is added again
- * begins one at once. That happens each second for `QUICK_MS` after it is new, and else after each `SLOW_MS` without an answer.
+ * begins one at once. Without an answer, that happens each second for `QUICK_MS` after it is new, and else after each `SLOW_MS`.
+ * An answer does not end the quick phase: the other side may be about to add this host again, which ends the session there.
  */
-const [RENEW_MS, QUICK_MS, SLOW_MS] = [1_000, 10_000, 30_000];
+const [RENEW_MS, QUICK_MS, SLOW_MS] = [1_000, 15_000, 30_000];
+/** Time in which probes get an answer after a handshake, in whole seconds as WireGuard reports it. */
+const PROOF_SECONDS = 2;
 
 export interface DevicePeer extends WireguardPeer {
   /** Changes when it has lost its sessions. */
   session: string;
   /** Whether it answers probes. */
   isAnswering: boolean;
+  /** Without that, there is no quick phase: adding it again could only destroy the handshake that it has just begun. */
+  canDial: boolean;
 }
 
 interface Known {
   /** Its endpoint, addresses and session. */
   facts: string;
-  /** When these were new, by the monotonic clock and in seconds since 1970. */
+  /** When these were new, by the monotonic clock. */
   newAt: number;
-  newSince: number;
+  canDial: boolean;
   /** When it was last added, or has answered. */
   freshAt: number;
 }
@@ -95,15 +100,15 @@ export class Device {
 
   #note(known: Known | undefined, peer: DevicePeer): Known {
     const [facts, now] = [factsOf(peer), monotonicClock.now()];
-    if (known?.facts !== facts)
-      return { facts, newAt: now, newSince: Math.floor(Date.now() / 1000) - 1, freshAt: now };
-    if (peer.isAnswering) [known.freshAt, known.newAt] = [now, -Infinity];
+    if (known?.facts !== facts) return { facts, newAt: now, freshAt: now, canDial: peer.canDial };
+    known.canDial = peer.canDial;
+    if (peer.isAnswering) known.freshAt = now;
     return known;
   }
 }
 
-function isQuick({ newAt }: Known): boolean {
-  return monotonicClock.now() < newAt + QUICK_MS;
+function isQuick({ newAt, canDial }: Known): boolean {
+  return canDial && monotonicClock.now() < newAt + QUICK_MS;
 }
 
 function isDue(known: Known): boolean {
@@ -117,6 +122,8 @@ function isUsable(
   known: Known,
 ): boolean {
   if (found.allowedIps.toSorted().join() !== peer.allowedIps.toSorted().join()) return false;
-  const since = isQuick(known) ? known.newSince : (Date.now() - SLOW_MS) / 1000;
+  const since = isQuick(known)
+    ? Math.floor(Date.now() / 1000) - PROOF_SECONDS
+    : (Date.now() - SLOW_MS) / 1000;
   return !isDue(known) || found.handshakeAt >= since;
 }

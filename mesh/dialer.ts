@@ -47,6 +47,8 @@ export function dialersOf(target: string, ownHosts: readonly string[]): string[]
 }
 
 export class Dialer {
+  /** Whether this host has ever opened a link to that cluster. */
+  hasSucceeded = false;
   readonly #options: DialerOptions;
   /** By address. */
   readonly #attempts = new Map<string, Attempts>();
@@ -114,6 +116,8 @@ export class Dialer {
       typeof result === 'string'
         ? { reason: result, since: attempts.failure?.since ?? attempts.lastAt }
         : undefined;
-    if (typeof result !== 'string') this.#options.feed.add(result);
+    if (typeof result === 'string') return;
+    this.hasSucceeded = true;
+    this.#options.feed.add(result);
   }
 }

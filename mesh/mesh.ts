@@ -196,7 +196,11 @@ export class Mesh {
     if (this.#runsLeft-- <= 0) {
       this.#runsLeft = ROUTE_RUNS;
       paths.set(
-        Array.from(this.#peers.values(), ({ settings: peer, records: { hosts } }) => ({ peer, hosts })),
+        Array.from(this.#peers.values(), ({ settings: peer, records: { hosts }, dialer }) => ({
+          peer,
+          hosts,
+          dialer,
+        })),
       );
       paths.onHealth.emit();
     }

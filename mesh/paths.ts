@@ -8,12 +8,15 @@ import type { Datapath, MeshWay } from '../datapath/index.ts';
 import { Netlink } from '../kernel/index.ts';
 import { endpointOf } from '../span/index.ts';
 import { Device, type DevicePeer } from './device.ts';
+import type { Dialer } from './dialer.ts';
 import type { HostRecord } from './records.ts';
 
 /** Between two rounds of probes, and the same while a host is in doubt. */
 const [ROUND_MS, FAST_ROUND_MS] = [400, 200];
 /** IPv4 needs this much. */
 const MIN_MTU = 576;
+/** Probes are IPv4. A packet of IPv6 gets this many more bytes of headers inside WireGuard, so probes are that much larger. */
+const IPV6_EXTRA = 20;
 /** Time without an agent after which the states of a host's backends are too old. */
 const STOPPED_SECONDS = 30;
 
@@ -21,11 +24,13 @@ interface Path extends MeshWay {
   address: string;
   publicKey: string;
   session: string;
+  dialer: Cluster['dialer'];
 }
 
 interface Cluster {
   peer: MeshPeer;
   hosts: ReadonlyMap<string, HostRecord>;
+  dialer: Pick<Dialer, 'hasSucceeded'>;
 }
 
 /** Depends on the secret, so that no cluster can choose the number that a host of another one has. */
@@ -86,7 +91,7 @@ export class Paths {
     const mtus = new Map(this.#netlink.links().map(({ index, mtu }) => [index, mtu]));
     const own = this.#datapath.hosts.tunnelMtu(true);
     this.#paths = new Map();
-    for (const { peer, hosts } of clusters) {
+    for (const { peer, hosts, dialer } of clusters) {
       const ownNumber = numberOf(peer, this.#publicKey);
       for (const [name, host] of hosts) {
         if (host.publicKey === undefined) continue;
@@ -99,12 +104,16 @@ export class Paths {
           number: numberOf(peer, host.publicKey),
           ownNumber,
           mtu,
+          dialer,
         });
       }
     }
     this.#prober.set(
       new Map(
-        [...this.#paths].map(([name, { number, mtu }]) => [name, { address: meshHostOf(number), mtu }]),
+        [...this.#paths].map(([name, { number, mtu }]) => [
+          name,
+          { address: meshHostOf(number), mtu: mtu + IPV6_EXTRA },
+        ]),
       ),
     );
   }
@@ -146,7 +155,7 @@ export class Paths {
   #writeWays(): void {
     const { maps } = this.#datapath.object;
     const ways = Array.from(this.#paths, ([name, { number, ownNumber, mtu }]) => {
-      const found = this.#prober.hosts.get(name)?.mtu.size ?? mtu;
+      const found = (this.#prober.hosts.get(name)?.mtu.size ?? Infinity) - IPV6_EXTRA;
       return { number, ownNumber, mtu: Math.min(mtu, Math.max(found, MIN_MTU)) };
     });
     const state = [maps.config.get(0)?.mesh, ways];
@@ -158,19 +167,20 @@ export class Paths {
   /** A cluster can name the key of a host of another one. That must not take the addresses of this host away. */
   #peers(): Map<string, DevicePeer> {
     const peers = new Map<string, DevicePeer>();
-    for (const [name, { publicKey, address, session, number }] of this.#paths) {
+    for (const [name, { publicKey, address, session, number, dialer }] of this.#paths) {
       if (publicKey === this.#publicKey) continue;
       const first = peers.get(publicKey) ?? {
         endpoint: endpointOf(address, MESH_PORTS.udp),
         session,
         allowedIps: [],
         isAnswering: false,
+        canDial: dialer.hasSucceeded,
       };
       const probed = this.#prober.hosts.get(name);
       peers.set(publicKey, {
         ...first,
         allowedIps: [...new Set([...first.allowedIps, ...innerAddressesOf(number)])],
-        isAnswering: first.isAnswering || (probed?.state === 'reachable' && probed.misses === 0),
+        isAnswering: first.isAnswering || probed?.state === 'reachable',
       });
     }
     return peers;
