@@ -10,6 +10,8 @@ const MAX_LINKS = 2_048;
 const FAREWELL_MS = 2_000;
 /** Records after which further snapshots wait for the next beat. All links may ask at once. */
 const SERVED_PER_BEAT = 50_000;
+/** Bytes in the buffers of all links, beyond which those with the most are closed. */
+const MAX_BUFFERED = 128 << 20;
 
 export interface FeedOptions extends Pick<SessionOptions, 'beat' | 'onFarewell'> {
   snapshot(): Change[];
@@ -71,6 +73,9 @@ export class Feed {
   /** Call it each second. */
   beat(): void {
     this.#served = 0;
+    let buffered = 0;
+    for (const session of [...this.#sessions].toSorted((a, b) => a.buffered - b.buffered))
+      if ((buffered += session.buffered) > MAX_BUFFERED) session.close();
     for (const session of this.#sessions) session.beat();
     this.#choose();
   }

@@ -25,11 +25,18 @@ export class Link {
   /** Address of the other end. */
   readonly address: string;
   readonly #socket: TLSSocket;
+  /** The start of a message that has not arrived whole. */
+  #rest = '';
 
   constructor(socket: TLSSocket) {
     this.#socket = socket.setNoDelay().setEncoding('utf8');
     this.address = (socket.remoteAddress ?? '').replace(/^::ffff:/, '');
     socket.on('error', () => socket.destroy());
+  }
+
+  /** Bytes that wait to be sent, or for the rest of their message. */
+  get buffered(): number {
+    return this.#socket.writableLength + this.#rest.length;
   }
 
   send(message: object): void {
@@ -47,15 +54,14 @@ export class Link {
     let check: NodeJS.Immediate | undefined;
     const end = (): void => void socket.destroy(new Error('no answer'));
     const timer = setTimeout(() => (check = setImmediate(() => (check = setImmediate(end)))), silenceMs);
-    let rest = '';
     try {
       for await (const chunk of socket) {
         clearImmediate(check);
         timer.refresh();
         const lines = String(chunk).split('\n');
-        lines[0] = rest + lines[0];
-        rest = lines.pop() ?? '';
-        if (rest.length > MAX_LINE) throw new Error('a message is too long');
+        lines[0] = this.#rest + lines[0];
+        this.#rest = lines.pop() ?? '';
+        if (this.#rest.length > MAX_LINE) throw new Error('a message is too long');
         for (const line of lines) yield JSON.parse(line);
       }
     } finally {

@@ -78,6 +78,10 @@ export class Session {
     this.ended = this.#read().catch(() => {}); // the dialer reports a cluster without links
   }
 
+  get buffered(): number {
+    return this.#link.buffered;
+  }
+
   /** Call it each second. */
   beat(): void {
     this.#link.send({ type: 'beat', ...this.#options.beat() });

@@ -33,6 +33,7 @@ function open({ services = [] as string[], outside = [] as string[] } = {}): Rep
           replicasOf: (name: string) => REMOTE[name],
           hasService: (name: string) => services.includes(name),
           isUsedBy: () => true,
+          ofMesh: () => undefined,
         },
       },
       runtime: { aliasesOf: (id: string) => (id.startsWith('api') ? ['API'] : []) },

@@ -49,7 +49,8 @@ static __always_inline __u16 packet_length(struct __sk_buff *skb, const struct p
 {
 	__u32 length = skb->len;
 
-	if (skb->gso_segs)
+	/* not gso_segs, which is 1 for a single segment of TCP */
+	if (skb->gso_size)
 		length = packet->l4 + packet->l4_length + skb->gso_size;
 	length += growth - L3_OFFSET;
 	return length <= 0xffff ? length : 0;

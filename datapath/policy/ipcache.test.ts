@@ -158,7 +158,7 @@ test('addresses of other hosts have their identity, the policy range around them
   };
   const node = { identity: 6, flags: 0, tunnel: '192.0.2.8', range: RANGE };
   assert.deepEqual(entryAt('192.0.2.8'), node);
-  assert.deepEqual(entryAt('198.51.100.8'), { ...node, flags: NATIVE, range: 0, announced: 0 });
+  assert.deepEqual(entryAt('198.51.100.8'), { ...node, flags: NATIVE, range: 0 });
   assert.deepEqual(contents(fake)['192.0.2.7/32'], [HOST, 0], 'an address of this host stays its own');
   const next = new Ipcache(fake.maps.ipcache);
   next.update({ host: ['192.0.2.7'] });
