@@ -15,6 +15,8 @@ export interface HostQuery {
 export interface HostAnswer {
   /** The first range that is in use on the host. `used` is such as "route 10.0.0.0/8". */
   overlap?: { cluster: string; range: string; used: string };
+  /** Set if the name would widen rules that mean a Compose project. */
+  clash?: { message: string; hint: string };
   /** Why it cannot use WireGuard. */
   noWireguard?: string;
 }
@@ -60,7 +62,7 @@ export function requireDistinct(peer: MeshMember, self: MeshMember, peers: Regis
 }
 
 /**
- * Checks all hosts of this cluster, and returns the names of those that do not answer. Rejects with MESH_OVERLAP,
+ * Checks all hosts of this cluster, and returns the names of those that do not answer. Rejects with MESH_OVERLAP, MESH_NAME,
  * HOST_OUTDATED or NO_WIREGUARD.
  */
 export async function checkHosts(hosts: OwnHosts, query: HostQuery): Promise<string[]> {
@@ -84,7 +86,9 @@ function requireFit(answer: HostAnswer | undefined, host: string): void {
     throw new UserError('HOST_OUTDATED', `${host} has a version of weir without meshes`, {
       hint: 'upgrade weir on all hosts',
     });
-  const { overlap, noWireguard } = answer;
+  const { overlap, clash, noWireguard } = answer;
+  if (clash !== undefined)
+    throw new UserError('MESH_NAME', `on ${host}, ${clash.message}`, { hint: clash.hint });
   if (overlap !== undefined) {
     const { range, cluster, used } = overlap;
     throw overlapError(`on ${host}, the range ${range} of cluster ${cluster} overlaps ${used}`, cluster);

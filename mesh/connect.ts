@@ -69,23 +69,28 @@ function requireUnexpired({ name, expires }: Token): void {
   });
 }
 
-/** Returns false if the token's cluster lacks the pair's secret: it has disconnected, or is another one with that name. */
+/**
+ * Returns false if the token's cluster lacks the pair's secret: it has disconnected, or is another one with that name. If it
+ * has the secret, stores the token's addresses: its hosts may have moved.
+ */
 async function mayBeConnected(
   options: ConnectOptions,
   token: Token,
   hello: Hello,
   known: MeshPeer,
 ): Promise<boolean> {
-  try {
-    const question = { ...hello, known: fingerprintOf(known.secret) };
-    return await exchange(
-      await reach(options, token),
-      question,
-      async (answer) => fieldsOf(answer)['isKnown'] !== false,
-    );
-  } catch {
-    return true; // the state of the connection shows the fault
-  }
+  const question = { ...hello, known: fingerprintOf(known.secret) };
+  const answered = await reach(options, token)
+    .then((link) =>
+      exchange(link, question, async (answer) => ({
+        isKnown: fieldsOf(answer)['isKnown'],
+        address: link.address,
+      })),
+    )
+    .catch(() => undefined); // the state of the connection shows the fault
+  if (answered?.isKnown === true)
+    await options.registry.setAddresses(known, parseAddresses([answered.address, ...token.addresses]));
+  return answered?.isKnown !== false;
 }
 
 /** Sends `hello`, and calls `use` with the answer, which is undefined if the link breaks. Closes the link. */

@@ -21,8 +21,8 @@ export interface DialerOptions {
   ownHosts(): readonly string[];
   /** Whether an address leads to a host of this cluster, although the other cluster has it too. */
   isOwnAddress(address: string): boolean;
-  /** The addresses that the other cluster had when it was connected. */
-  addresses: readonly string[];
+  /** Returns the addresses that the other cluster had at the last `connect`. */
+  addresses(): readonly string[];
   hosts: ReadonlyMap<string, HostRecord>;
   feed: Pick<Feed, 'hasLinks' | 'linked' | 'add'>;
   dial(address: string): Promise<Link | DialFailure>;
@@ -70,8 +70,8 @@ export class Dialer {
 
   /** Call it each second. */
   run(): void {
-    const { feed, hosts, addresses } = this.#options;
-    const known = hosts.size > 0 && feed.hasLinks ? [] : addresses;
+    const { feed, hosts } = this.#options;
+    const known = hosts.size > 0 && feed.hasLinks ? [] : this.#options.addresses();
     const all = new Set([...Array.from(hosts.values(), ({ address }) => address), ...known]);
     for (const address of this.#attempts.keys()) if (!all.has(address)) this.#attempts.delete(address);
     const usable = [...all].filter((address) => !this.#options.isOwnAddress(address));

@@ -49,7 +49,7 @@ export class Peer {
       node: cluster.node,
       ownHosts: () => site.readyHosts(),
       isOwnAddress: (address) => this.#ownAddresses.has(address),
-      addresses: peer.addresses,
+      addresses: () => settings.peers.get(peer.name)?.addresses ?? [],
       hosts: records.hosts,
       feed,
       dial: (address) =>

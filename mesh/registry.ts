@@ -99,6 +99,12 @@ export class Registry {
     await this.#settled(({ peers }) => peers.get(name)?.secret === secret);
   }
 
+  /** Call it in `locked`. */
+  async setAddresses({ name, index, cidr, secret }: MeshPeer, addresses: string[]): Promise<void> {
+    await this.#store.put(MESH_KEYS.peers + name, { index, cidr, secret, addresses });
+    await this.#settled(({ peers }) => peers.get(name)?.addresses.join() === addresses.join());
+  }
+
   async removePeer({ name, secret }: Pick<MeshPeer, 'name' | 'secret'>): Promise<void> {
     await this.#store.delete(MESH_KEYS.peers + name);
     await this.#settled(({ peers }) => peers.get(name)?.secret !== secret);

@@ -97,7 +97,8 @@ function hostFaults(
 
 function linkFaults({ peer, hosts, dialFailures }: Findings): PeerFault[] {
   const advice: Record<DialFailure, string> = {
-    blocked: 'does not answer: allow it in one direction',
+    blocked:
+      'does not answer: allow it in one direction, or connect with a new token if the address has changed',
     refused: 'is closed: start its agent, or allow the port',
     rejected: `does not accept this cluster: if it was disconnected there, run \`weir mesh disconnect ${peer.name}\``,
   };

@@ -2,10 +2,12 @@
 import { cidrContains, describeError, parseCidr } from '../../base/index.ts';
 import type { api, Log } from '../../base/index.ts';
 import { type Cluster, MESH_PORTS, meshRanges, type MeshSettings } from '../../cluster/index.ts';
-import type { DockerNetworkSpec, Networks } from '../../endpoint/index.ts';
+import type { Datapath } from '../../datapath/index.ts';
+import type { DockerNetworkSpec, Networks, PolicyLabels } from '../../endpoint/index.ts';
 import type { CommandsOptions, HostAnswer, HostQuery, Mesh, MeshCommands } from '../../mesh/index.ts';
 import { addressOfNode, type AddressSources, type Encryption, type Questions } from '../../span/index.ts';
 import type { MeshCalls } from '../api/mesh.ts';
+import { projectClashOf } from '../policy/project-clashes.ts';
 import { requireCluster } from './cluster-view.ts';
 
 export const CHECK_QUESTION = 'mesh-check';
@@ -13,6 +15,8 @@ export const STATES_QUESTION = 'mesh-states';
 const CONNECT_WAIT_MS = 8_000;
 
 export interface MeshSources extends AddressSources {
+  datapath: Datapath;
+  policyLabels: PolicyLabels;
   cluster: Cluster | undefined;
   meshSettings: MeshSettings | undefined;
   mesh: { current: Mesh | undefined; started(): Promise<Mesh | undefined> };
@@ -24,7 +28,7 @@ export interface MeshSources extends AddressSources {
   log: Log;
 }
 
-/** Checks the range that is new to this cluster, and WireGuard. */
+/** Checks the name and the range that are new to this cluster, and WireGuard. */
 export async function checkHost(
   sources: MeshSources,
   { self, peer: member = self }: HostQuery,
@@ -36,6 +40,9 @@ export async function checkHost(
     if (used !== undefined)
       return { overlap: { cluster: member.name, range, used: used.replace(/ of this host$/, '') } };
   }
+  const clash = projectClashOf(sources, member.name);
+  if (clash?.hasContainers === true && clash.hasRules)
+    return { clash: { message: clash.message, hint: clash.hint } };
   try {
     await sources.encryption?.check();
     return {};

@@ -16,6 +16,7 @@ import { encryptionSubsystem } from './encryption.ts';
 import { meshSettingsSubsystem } from './mesh-settings.ts';
 import { meshSubsystem } from './mesh.ts';
 import { networksSubsystem } from './networks.ts';
+import { policyLabelsSubsystem } from './policy-labels.ts';
 import { spanSubsystem } from './span.ts';
 
 const EXPIRE_MS = 3_600_000;
@@ -26,6 +27,7 @@ export const meshCommandsSubsystem = defineSubsystem({
     clusterSubsystem,
     meshSettingsSubsystem,
     networksSubsystem,
+    policyLabelsSubsystem,
     datapathSubsystem,
     encryptionSubsystem,
     spanSubsystem,
