@@ -7,19 +7,25 @@ const HOST_HINT = '`weir firewall status` shows to whom the host firewall opens 
 
 /** Returns undefined for most flows. */
 export function hintOf(flow: api.Flow): string | undefined {
-  const { reasonCode, ruleLabels, request, dnsName, source, destination } = flow;
+  const { reasonCode, request, dnsName, source, destination } = flow;
   if (HOST_DROP_REASONS.has(reasonCode))
     return reasonCode === DROP_HOST_POLICY_DENIED ? HOST_HINT : undefined;
-  // no rule decides on a request that is not HTTP
-  const origins = request !== undefined && flow.rule === 0 ? source.labels : ruleLabels;
-  if (reasonCode === 0 || origins.length === 0 || source.cluster !== undefined) return undefined;
+  const origins = originsOf(flow);
+  if (reasonCode === 0 || origins.length === 0) return undefined;
+  const peer = [source, destination].find(({ labels }) => clusterOf(labels) !== undefined);
   return denialHint(origins, {
     names: namesOf(flow),
     port: dnsName === undefined ? destination.port : undefined,
     request: request?.kind === 'http' ? request : undefined,
-    labels: source.labels,
-    peer: [source, destination].find(({ labels }) => clusterOf(labels) !== undefined)?.labels,
+    labels: (source.cluster === undefined ? source : destination).labels,
+    peer: peer?.labels,
+    peerAddress: peer?.ip,
   });
+}
+
+/** No rule decides on a request that is not HTTP. Rules in the labels of another cluster do not apply here. */
+function originsOf({ request, rule, ruleLabels, source }: api.Flow): string[] {
+  return request !== undefined && rule === 0 && source.cluster === undefined ? source.labels : ruleLabels;
 }
 
 function namesOf({ request, dnsName, destination }: api.Flow): string[] {

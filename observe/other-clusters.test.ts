@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { api } from '../base/index.ts';
 import { LAST_MESH_INDEX, meshIdentity } from '../identity/index.ts';
+import { hintOf } from './flow-hint.ts';
 import { enrich, type FlowNames } from './flow.ts';
 import { edgeKey, endIn, endText, parseEnd } from './history/edge-key.ts';
 import { EdgeTable } from './history/edge-table.ts';
@@ -171,4 +172,18 @@ test('all containers of another cluster together get as many series as one own s
   );
   assert.ok(Object.keys(values).every((source) => /^(shop\/s\d+@us|other@us|shop\/api)$/.test(source)));
   assert.equal(values['shop/api'], 1);
+});
+
+test("a denied client of another cluster gets a hint from the server's rules, and never from its own labels", () => {
+  const flow = from('us');
+  const source = { ...flow.source, labels: [...flow.source.labels, 'weir:network=shop'] };
+  const destination = { ...flow.destination, labels: ['weir:network=shop'] };
+  const hintWith = (ingress: string): string =>
+    hintOf({ ...flow, source, destination, ruleLabels: [`weir:from=weir.ingress=${ingress}`] }) ?? '';
+  assert.match(hintWith('api:80'), /\(add api@us:80\)$/);
+  assert.match(hintWith('10.222.0.0/16'), /\(add weir:cluster=us\)$/);
+  assert.equal(hintWith('10.223.0.0/16'), '');
+  const request = { kind: 'http', method: '', path: '', host: '' } as const;
+  const labels = [...source.labels, 'container:weir.egress=api:80'];
+  assert.equal(hintOf({ ...flow, source: { ...source, labels }, destination, request }), undefined);
 });

@@ -1,32 +1,116 @@
-/** The hint for an item that would allow a container if that were in this cluster. */
-import { CLUSTER_LABEL, clusterOf } from '../../identity/index.ts';
+/** The hints for items that were probably meant to allow a container of another cluster. */
+import { cidrContains, cidrsOverlap, parseCidr } from '../../base/index.ts';
+import { CLUSTER_LABEL, clusterOf, NETWORK_LABEL } from '../../identity/index.ts';
+import { isNetworkName } from '../parse/selector.ts';
+import { LabelIndex } from '../resolve/label-index.ts';
 import { Selector } from '../resolve/selector.ts';
 import { validItem } from './item-spelling.ts';
+import type { PeerItem } from './peer-text.ts';
 import type { RuleMistake } from './rule-mistake.ts';
 
-/** `peer` are the labels of the other end of a denied connection. */
-export function missingCluster(item: string, peer: readonly string[], port = 0): RuleMistake | undefined {
-  const cluster = clusterOf(peer);
-  if (cluster === undefined || selects(item, peer, port)) return undefined;
-  const isEveryone = /^cluster(?=[:/]|$)/.test(item);
-  const label = item.replace(new RegExp(String.raw`@${cluster}(?=[:/\s]|$)`), '');
-  const meant = [
-    isEveryone
-      ? item.replace('cluster', `${CLUSTER_LABEL}=${cluster}`)
-      : item.replace(/^[-\w.]+(?=[:/\s]|$)/, `$&@${cluster}`),
-    ...[item, label].map((each) => `${CLUSTER_LABEL}=${cluster}+${each}`),
-  ].find((each) => selects(each, peer, port));
-  return meant === undefined
-    ? undefined
-    : { message: `it does not include cluster ${cluster}`, hint: `add ${meant}` };
+export interface DeniedEnds {
+  /** Undefined for a DNS query. */
+  port: number | undefined;
+  /** Of the client's identity, or of the server's if the client is in another cluster. */
+  labels: readonly string[];
+  /** The labels of the peer that the rules have denied. */
+  peer?: readonly string[] | undefined;
+  peerAddress?: string | undefined;
 }
 
-function selects(item: string, peer: readonly string[], port: number): boolean {
-  const { endpoints = [], orInCluster = [], toPorts: [rule] = [] } = validItem(item) ?? {};
-  const hasPort = rule?.ports.some(
-    ({ port: first, endPort = Number(first) }) => first === '0' || (Number(first) <= port && port <= endPort),
-  );
+/** An item that selects the peer, and why the written one does not. */
+type Correction = [meant: string, cause: string];
+
+const ADDRESS = /^(\[[^\]]*\]|[\d.]+)(\/\d+)?/;
+const CLUSTER_WORD = new RegExp(String.raw`(?<=${CLUSTER_LABEL}=|^[^\s]*@)[-\w.]+`);
+const PRIVATE = ['10.0.0.0/8', '100.64.0.0/10', '172.16.0.0/12', '192.168.0.0/16', 'fc00::/7'].map(parseCidr);
+
+/** `items` are all items of the rule. If one of them selects the peer, no other gets a hint. */
+export function missingCluster(
+  item: string,
+  items: readonly string[],
+  ends: DeniedEnds,
+): RuleMistake | undefined {
+  const cluster = clusterOf(ends.peer ?? []);
+  if (cluster === undefined) return undefined;
+  if (selects(item, ends))
+    return items.some((each) => allows(each, ends))
+      ? undefined
+      : {
+          message: `the container of cluster ${cluster} is on no common network`,
+          hint: networkHint(item, ends),
+        };
+  const [meant, cause] = correctionsOf(item, cluster, ends).find(([each]) => selects(each, ends)) ?? [];
+  if (meant === undefined || cause === undefined || items.some((each) => selects(each, ends)))
+    return undefined;
+  return allows(meant, ends)
+    ? { message: cause, hint: `add ${meant}` }
+    : { message: `${cause}, and the container is on no common network`, hint: networkHint(meant, ends) };
+}
+
+function correctionsOf(item: string, cluster: string, ends: DeniedEnds): Correction[] {
+  const whole = `${CLUSTER_LABEL}=${cluster}`;
+  const cidr = validItem(item)?.cidr;
+  if (cidr !== undefined)
+    return mayContain(cidr, ends.peerAddress)
+      ? [[item.replace(ADDRESS, whole), `addresses never match containers of cluster ${cluster}`]]
+      : [];
+  const label = item.replace(new RegExp(String.raw`@${cluster}(?=[:/\s]|$)`, 'i'), '');
+  const extended = [
+    /^cluster(?=[:/]|$)/.test(item)
+      ? item.replace('cluster', whole)
+      : item.replace(/^[-\w.]+(?=[:/\s]|$)/, `$&@${cluster}`),
+    `${whole}+${item}`,
+    `${whole}+${label}`,
+  ].map((meant): Correction => [meant, `it does not include cluster ${cluster}`]);
+  const word = CLUSTER_WORD.exec(item)?.[0];
+  return word === undefined
+    ? extended
+    : [...extended, [item.replace(CLUSTER_WORD, cluster), `it names ${word}, not cluster ${cluster}`]];
+}
+
+/** A trace has no address, but containers usually have private ones. */
+function mayContain(cidr: string, address: string | undefined): boolean {
+  const range = parseCidr(cidr);
+  return address === undefined
+    ? PRIVATE.some((each) => cidrsOverlap(each, range))
+    : cidrContains(range, address);
+}
+
+/** The other cluster chooses the names of its networks. */
+function networkHint(item: string, ends: DeniedEnds): string {
+  const meant = [...LabelIndex.of(ends.peer ?? []).networks]
+    .filter(isNetworkName)
+    .map((network) => `${NETWORK_LABEL}=${network}+${item}`)
+    .find((each) => allows(each, ends));
+  return meant === undefined ? 'connect both to mesh networks of the same name' : `add ${meant}`;
+}
+
+/** Whether an item has the peer and the port, whatever the networks of the subject are. */
+function selects(item: string, ends: DeniedEnds): boolean {
+  return matchingSelectors(item, ends).length > 0;
+}
+
+function allows(item: string, ends: DeniedEnds): boolean {
+  const own = LabelIndex.of(ends.labels).networks;
+  const isShared = [...LabelIndex.of(ends.peer ?? []).networks].some((network) => own.has(network));
+  return matchingSelectors(item, ends).some(({ namesNetwork }) => namesNetwork || isShared);
+}
+
+function matchingSelectors(item: string, { peer = [], port = 0 }: DeniedEnds): Selector[] {
+  const parsed = validItem(item);
+  if (parsed === undefined || !hasPort(parsed, port)) return [];
+  const { endpoints = [], orInCluster = [] } = parsed;
+  return [...endpoints, ...orInCluster]
+    .map((each) => new Selector(each))
+    .filter((each) => each.matchesLabels(peer));
+}
+
+function hasPort({ toPorts: [rule] = [] }: PeerItem, port: number): boolean {
   return (
-    hasPort !== false && [...endpoints, ...orInCluster].some((each) => new Selector(each).matchesLabels(peer))
+    rule?.ports.some(
+      ({ port: first, endPort = Number(first) }) =>
+        first === '0' || (Number(first) <= port && port <= endPort),
+    ) ?? true
   );
 }

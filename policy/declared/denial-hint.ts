@@ -4,7 +4,7 @@ import { automatonOf } from '../requests/automaton.ts';
 import { parsePattern } from '../requests/pattern.ts';
 import { selectorName, selectsName } from '../resolve/dns-name.ts';
 import type { HttpRule, PortRule } from '../rule.ts';
-import { missingCluster } from './cluster-hint.ts';
+import { type DeniedEnds, missingCluster } from './cluster-hint.ts';
 import { respellItem, validItem } from './item-spelling.ts';
 import { respellPath } from './path-spelling.ts';
 import type { PeerItem } from './peer-text.ts';
@@ -12,17 +12,11 @@ import { splitItems, splitRequest } from './request-text.ts';
 import { mistakeText, type RuleMistake, ruleMistake } from './rule-mistake.ts';
 import { INSPECT_LABEL } from './sandbox-labels.ts';
 
-export interface Denial {
+export interface Denial extends DeniedEnds {
   /** The DNS names of the server. */
   names: readonly string[];
-  /** Undefined for a DNS query. */
-  port: number | undefined;
   /** The method is empty if the request is not HTTP. */
   request?: { method: string; path: string } | undefined;
-  /** Of the client's identity. */
-  labels: readonly string[];
-  /** The labels of the peer that the rules have denied. */
-  peer?: readonly string[] | undefined;
 }
 
 type Check = (denial: Denial) => RuleMistake | undefined;
@@ -41,7 +35,7 @@ export function denialHint(origins: readonly string[], denial: Denial): string |
   return undefined;
 }
 
-/** Certain mistakes come first. */
+/** Certain mistakes come first, and addresses last, because their hint allows a whole cluster. */
 function checksOf(origin: string): [string, Check][] {
   const text = ORIGIN.exec(origin)?.[1];
   if (text === undefined) return [];
@@ -49,9 +43,10 @@ function checksOf(origin: string): [string, Check][] {
   if (known !== undefined) return known;
   const items = splitItems(text);
   const listed = items.flatMap((item) => nameOf(validItem(item)) ?? []);
-  const checks = [...new Set([...items.filter((item) => ruleMistake(item) !== undefined), ...items])].flatMap(
-    (item) =>
-      [otherCluster(item), ...checksOfItem(item, listed)].map((check): [string, Check] => [item, check]),
+  const certain = items.filter((item) => ruleMistake(item) !== undefined);
+  const named = items.filter((item) => validItem(item)?.cidr === undefined);
+  const checks = [...new Set([...certain, ...named, ...items])].flatMap((item) =>
+    [otherCluster(item, items), ...checksOfItem(item, listed)].map((check): [string, Check] => [item, check]),
   );
   if (checksByOrigin.size >= MAX_CACHED) checksByOrigin.clear();
   checksByOrigin.set(origin, checks);
@@ -68,8 +63,8 @@ function checksOfItem(item: string, listed: readonly string[]): Check[] {
   return rule === undefined ? [...ofName, otherPort(name)] : ofName;
 }
 
-function otherCluster(item: string): Check {
-  return ({ peer = [], port }) => missingCluster(item, peer, port);
+function otherCluster(item: string, items: readonly string[]): Check {
+  return (denial) => missingCluster(item, items, denial);
 }
 
 function misreadSite(item: string): Check {

@@ -1,6 +1,7 @@
 /** `NAME@WORD` in a label stands for a Compose project and for a cluster. Finds the words that are both. */
 import { CLUSTER_LABEL, clusterOf } from '../../identity/index.ts';
-import type { LabelSelector, Rule } from '../rule.ts';
+import { LabelIndex } from '../resolve/label-index.ts';
+import type { Rule } from '../rule.ts';
 import { PROJECT_LABEL } from './peer-text.ts';
 
 export interface ProjectClash {
@@ -25,8 +26,13 @@ export function projectClash(
   { identities, rulesOf }: ProjectUsers,
 ): ProjectClash | undefined {
   const own = identities.filter((labels) => clusterOf(labels) === undefined);
-  const hasContainers = own.some((labels) => labels.includes(`${PROJECT_LABEL}=${cluster}`));
-  const hasRules = own.some((labels) => rulesOf(labels).some((rule) => meansBoth(rule, cluster)));
+  const isCluster = (word: string): boolean => word.toLowerCase() === cluster;
+  const projects = new Set(
+    own.flatMap((labels) => [...(LabelIndex.of(labels).values(PROJECT_LABEL) ?? [])]).filter(isCluster),
+  );
+  const hasContainers = projects.size > 0;
+  const isBoth = (word: string): boolean => (hasContainers ? projects.has(word) : isCluster(word));
+  const hasRules = own.some((labels) => rulesOf(labels).flatMap(ambiguousWords).some(isBoth));
   if (!hasContainers && !hasRules) return undefined;
   const uses = hasRules ? 'rules with' : 'a rule with';
   return {
@@ -37,10 +43,15 @@ export function projectClash(
   };
 }
 
-function meansBoth({ ingress = [], egress = [] }: Rule, word: string): boolean {
+/** Returns each WORD of `NAME@WORD`, as it was typed. */
+function ambiguousWords({ ingress = [], egress = [] }: Rule): string[] {
   const lists = [...ingress.map((item) => item.fromEndpoints), ...egress.map((item) => item.toEndpoints)];
-  const isProject = ({ matchLabels = {} }: LabelSelector): boolean =>
-    matchLabels[PROJECT_LABEL] === word && matchLabels[CLUSTER_LABEL] === undefined;
-  const isCluster = ({ matchLabels = {} }: LabelSelector): boolean => matchLabels[CLUSTER_LABEL] === word;
-  return lists.some((selectors = []) => selectors.some(isProject) && selectors.some(isCluster));
+  return lists.flatMap((selectors = []) => {
+    const all = selectors.map(({ matchLabels = {} }) => matchLabels);
+    const clusters = new Set(all.map((labels) => labels[CLUSTER_LABEL]));
+    return all
+      .filter((labels) => labels[CLUSTER_LABEL] === undefined)
+      .flatMap((labels) => labels[PROJECT_LABEL] ?? [])
+      .filter((project) => clusters.has(project));
+  });
 }

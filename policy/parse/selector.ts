@@ -119,9 +119,13 @@ export function isLabelValue(text: string): boolean {
   return text === '' || NAME.test(text);
 }
 
+export function isNetworkName(text: string): boolean {
+  return NETWORK_NAME.test(text);
+}
+
 export function parseNetworkName(field: Field): string {
   const name = field.text();
-  if (NETWORK_NAME.test(name)) return name;
+  if (isNetworkName(name)) return name;
   return field.fail(
     `${quote(name)} is not a valid network name`,
     'write the name that docker network ls shows',

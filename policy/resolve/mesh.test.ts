@@ -152,3 +152,13 @@ test('the host firewall has no entries for other clusters', () => {
     [false, true],
   );
 });
+
+test('the name of a cluster has no case', () => {
+  const key = 'weir:cluster';
+  assert.deepEqual(allowedBy(from({ matchLabels: { [key]: 'US' } })), ['us']);
+  assert.deepEqual(
+    allowedBy(from({ matchExpressions: [{ key, operator: 'NotIn', values: ['Eu', 'US'] }] })),
+    ['asia'],
+  );
+  assert.deepEqual(allowedBy(from({ matchLabels: { [key]: 'us', app: 'API' } })), []);
+});

@@ -125,13 +125,21 @@ function overlap(found: ReadonlySet<string>, values: ReadonlySet<string>): boole
 }
 
 export function requirementsOf({ matchLabels = {}, matchExpressions = [] }: LabelSelector): Requirement[] {
-  const equal = Object.entries(matchLabels).map(([key, value]): Requirement => {
-    return { name: nameOf(key), operator: 'In', values: new Set([value]) };
-  });
-  const others = matchExpressions.map(({ key, operator, values = [] }): Requirement => {
-    return { name: nameOf(key), operator, values: new Set(values) };
-  });
+  const equal = Object.entries(matchLabels).map(([key, value]) => requirementOf(key, 'In', [value]));
+  const others = matchExpressions.map(({ key, operator, values = [] }) =>
+    requirementOf(key, operator, values),
+  );
   return [...equal, ...others];
+}
+
+/** Clusters have names in lower case, however they were typed. */
+function requirementOf(key: string, operator: Operator, values: readonly string[]): Requirement {
+  const name = nameOf(key);
+  return {
+    name,
+    operator,
+    values: new Set(name === CLUSTER_LABEL ? values.map((value) => value.toLowerCase()) : values),
+  };
 }
 
 /** Creates a peer with labels that match the selector, to check rules that select no endpoint yet. */
