@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { encryptedWays, peerKeysOf } from './encrypted-ways.ts';
+import { encryptedWays, innerAddressesOf, peerKeysOf } from './encrypted-ways.ts';
 import type { EncryptionState } from './encrypted-ways.ts';
 import { encryptedMtu } from './way.ts';
 import type { HostFacts } from './way.ts';
@@ -39,4 +39,11 @@ test('ignores keys that are invalid, or that two hosts have', () => {
 
 test('the MTU leaves room for the headers and the padding', () => {
   assert.deepEqual([encryptedMtu(1500, '192.0.2.8'), encryptedMtu(1500, 'fd00::8')], [1392, 1360]);
+});
+
+test('inner addresses are written as wg prints them', () => {
+  assert.deepEqual([0xd9e90ffa, 0x00001234].map(innerAddressesOf), [
+    ['217.233.15.250/32', 'fd77:6569::d9e9:ffa/128'],
+    ['0.0.18.52/32', 'fd77:6569::1234/128'],
+  ]);
 });

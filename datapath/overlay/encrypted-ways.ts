@@ -1,4 +1,5 @@
 /** Chooses the WireGuard device and the keys for packets to other hosts. Pure functions. */
+import { parseAddress } from '../../base/index.ts';
 import type { HostFacts, HostKey } from './way.ts';
 
 /** A WireGuard device of this host that works. */
@@ -47,13 +48,13 @@ export function allowedIpsOf(publicKey: string): string[] {
   return innerAddressesOf(numberOf(publicKey));
 }
 
-/** The same for the number of a key. */
+/** The same for the number of a key. The text is canonical, so it can be compared with what `wg` prints. */
 export function innerAddressesOf(number: number): string[] {
   const bytes = Buffer.alloc(4);
   bytes.writeUInt32BE(number);
   return [
     `${bytes.join('.')}/32`,
-    `fd77:6569::${bytes.toString('hex', 0, 2)}:${bytes.toString('hex', 2)}/128`,
+    `${parseAddress(`fd77:6569::${bytes.toString('hex', 0, 2)}:${bytes.toString('hex', 2)}`)}/128`,
   ];
 }
 
