@@ -14,6 +14,8 @@ import type { AddressSources, ClusterContainers, ClusterHosts, EndpointSources }
 /** An empty `dports` means any port. */
 export interface ParsedTrace extends api.TraceRequest {
   dports: api.TracePort[];
+  /** All containers for which the destination stands; that is the first of them. */
+  backends?: api.TraceParty[];
   /** Set if the connection comes through a published port, on which the caller decides. */
   isPublished?: boolean;
   /** Set if the source is the address of another host, and stands for a container there. */

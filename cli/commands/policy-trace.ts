@@ -228,6 +228,7 @@ export function addTrace(group: Command, context: Context): void {
       'after',
       '\nSource and destination are labels, or one of: container-name:NAME, container-id:PREFIX, docker-endpoint:PREFIX,' +
         '\nendpoint:NUMBER, host, reserved:world, an IP address or a CIDR.' +
+        '\nA word that no container or rule has as a label is the name of a Compose service or a container.' +
         '\nIf the destination is the host, --dport is a port of the host, which may be a published one.' +
         '\nThe destination can also be service:NAME; --dport is then a port of the service.' +
         '\nA container of another cluster is NAME@CLUSTER, NAME.CLUSTER.weir, its address, or labels with weir:cluster=CLUSTER.' +

@@ -74,3 +74,9 @@ export function mergeTraces(traces: readonly [HostTrace, ...HostTrace[]]): api.T
     ],
   };
 }
+
+/** Adds a remark to the reason. */
+export function withNote(result: api.TraceResult, note: string): api.TraceResult {
+  const lines = (result.lines ?? []).map((line) => (line.startsWith('Reason: ') ? `${line}; ${note}` : line));
+  return { ...result, reason: `${result.reason}; ${note}`, lines };
+}

@@ -3,8 +3,10 @@ import { test } from 'node:test';
 import type { api } from '../../base/index.ts';
 import { sketchOf } from '../../base/sketch.test-support.ts';
 import { meshIdentity } from '../../identity/index.ts';
+import type { ServiceView } from '../../service/index.ts';
 import type { MeshTraceSources } from '../sources.ts';
-import { meshEndsOf, withoutOwnCluster } from './mesh-ends.ts';
+import { meshEndsOf } from './mesh-ends.ts';
+import { withoutOwnCluster } from './own-ends.ts';
 
 const SERVICE = 'container:com.docker.compose.service=api';
 const LABELS = [SERVICE, 'weir:cluster=us', 'weir:network=shop'];
@@ -17,10 +19,15 @@ const sources = sketchOf<MeshTraceSources>({
   mesh: { current: { view: { containers: new Map([['10.222.0.9', API]]) } } },
   datapath: { enforcement: { identities: { all: [{ labels: [SERVICE] }] } } },
   labelsOf: () => LABELS,
+  services: {
+    list: () => [sketchOf<ServiceView>({ name: 'store', backends: [], peers: [{ address: '10.222.0.9' }] })],
+  },
 });
 
 test('finds a container of another cluster by its names, address and labels', () => {
-  const names = ['api@us', 'shop-api-1@us', 'fqdn:backend.us.weir'].map((name) => ({ labels: [name] }));
+  const names = ['api@us', 'shop-api-1@us', 'fqdn:backend.us.weir', 'fqdn:store.us.weir'].map((name) => ({
+    labels: [name],
+  }));
   const labels = ['com.docker.compose.service=api', 'weir:cluster=us'];
   const named = { containerName: 'shop-api-1', node: 'far', cluster: 'us' };
   for (const party of [...names, { address: '10.222.0.9' }, { labels }])
@@ -47,7 +54,10 @@ test('refuses unknown clusters, and names and addresses that a cluster does not 
 test('the name of this cluster stands for its own services and containers', () => {
   const parties = [['api@eu'], ['fqdn:db.eu.weir'], ['role=db', 'weir:cluster=eu']];
   assert.deepEqual(
-    parties.map((labels) => withoutOwnCluster(sources, { labels })),
+    parties.map(
+      (labels) =>
+        withoutOwnCluster(sources, { source: { labels }, destination: { identity: 1 }, dports: [] }).source,
+    ),
     [{ labels: [SERVICE] }, { endpoint: 'container-name:db' }, { labels: ['role=db'] }],
   );
 });

@@ -25,27 +25,11 @@ export function meshEndsOf(sources: MeshTraceSources, party: api.TraceParty): Me
   if (address !== undefined) return endsAt(sources, address);
   if (identity !== undefined)
     return isMeshIdentity(identity) ? [{ labels: labelsOfParty(sources, party, []) }] : [];
-  const named = nameOf(sources, party);
+  const named = nameInCluster(sources, party);
   if (named !== undefined) return endsNamed(sources, named);
   if (clusterOf(labels) === undefined) return [];
   const found = endsWhere(sources, (each) => labels.every((label) => hasLabel(each.labels, label)));
   return found.length > 0 ? found : [{ labels }];
-}
-
-/** Returns a party that names this cluster in a form without that name. */
-export function withoutOwnCluster(sources: MeshTraceSources, party: api.TraceParty): api.TraceParty {
-  const own = sources.meshSettings?.self?.name;
-  if (own === undefined) return party;
-  const named = nameOf(sources, party);
-  if (named?.cluster === own) {
-    const known = [...sources.datapath.enforcement.identities.all];
-    const services = SERVICE_LABELS.map((key) => `${key}=${named.name}`);
-    const service = services.find((label) => known.some(({ labels }) => labels.includes(label)));
-    return service === undefined ? { endpoint: `container-name:${named.name}` } : { labels: [service] };
-  }
-  return party.labels
-    ? { labels: party.labels.filter((label) => label !== `${CLUSTER_LABEL}=${own}`) }
-    : party;
 }
 
 interface NameInCluster {
@@ -53,7 +37,8 @@ interface NameInCluster {
   cluster: string;
 }
 
-function nameOf(
+/** Returns the parts of `api@us` or `api.us.weir`. Throws UserError TRACE_INVALID for an unknown cluster after `@`. */
+export function nameInCluster(
   { meshSettings }: MeshTraceSources,
   { endpoint, labels = [] }: api.TraceParty,
 ): NameInCluster | undefined {
@@ -69,9 +54,13 @@ function nameOf(
 }
 
 function endsNamed(sources: MeshTraceSources, { name, cluster }: NameInCluster): MeshEnd[] {
-  const hasName = ({ name: own, aliases = [], labels }: MeshContainer): boolean =>
-    [own, ...aliases].includes(name) || SERVICE_LABELS.some((key) => labels.includes(`${key}=${name}`));
-  const found = endsWhere(sources, (each) => each.cluster === cluster && hasName(each));
+  const services = sources.services.list().filter((service) => service.name === name);
+  const backends = new Set(services.flatMap(({ peers = [] }) => peers.map(({ address }) => address)));
+  const hasName = ({ name: own, aliases = [], labels }: MeshContainer, address: string): boolean =>
+    backends.has(address) ||
+    [own, ...aliases].includes(name) ||
+    SERVICE_LABELS.some((key) => labels.includes(`${key}=${name}`));
+  const found = endsWhere(sources, (each, address) => each.cluster === cluster && hasName(each, address));
   if (found.length > 0) return found;
   throw new UserError('ENDPOINT_NOT_FOUND', `cluster ${cluster} has no container ${name} on a mesh network`, {
     hint: `check \`weir mesh status\`, or give labels, with ${CLUSTER_LABEL}=${cluster}`,
@@ -95,9 +84,14 @@ function endsAt({ mesh, meshSettings }: MeshTraceSources, text: string): MeshEnd
   );
 }
 
-function endsWhere({ mesh }: MeshTraceSources, matches: (container: MeshContainer) => boolean): MeshEnd[] {
-  const found = [...(mesh.current?.view.containers.values() ?? [])].filter(matches);
-  return [...new Map(found.map((each) => [JSON.stringify(each.labels), endOf(each)])).values()];
+function endsWhere(
+  { mesh }: MeshTraceSources,
+  matches: (container: MeshContainer, address: string) => boolean,
+): MeshEnd[] {
+  const found = [...(mesh.current?.view.containers ?? [])].filter(([address, each]) =>
+    matches(each, address),
+  );
+  return [...new Map(found.map(([, each]) => [JSON.stringify(each.labels), endOf(each)])).values()];
 }
 
 function endOf({ name, node, cluster, labels }: MeshContainer): MeshEnd {

@@ -12,15 +12,17 @@ import type { ParsedTrace, TraceSources } from '../sources.ts';
 export function withBackend(
   sources: Pick<TraceSources, 'services' | 'endpoints' | 'containers'>,
   request: ParsedTrace,
-): ParsedTrace & { backends?: api.TraceParty[] } {
+): ParsedTrace {
   const text = /^service:(.+)$/.exec(request.destination.endpoint ?? '')?.[1];
   if (text === undefined) return request;
-  const ports = portsOf(
+  const all = portsOf(
     [...sources.services.list(), ...(sources.containers?.servicesElsewhere() ?? [])],
     text,
   ).map(withPeers);
-  const asked = request.dports.map((dport) => targetsOf(ports, dport, text));
-  const dports = asked.length > 0 ? asked.flat() : ports.flatMap(targetPorts);
+  const asked = request.dports.map((dport) => targetsOf(all, dport, text));
+  const dports = asked.length > 0 ? asked.flat() : all.flatMap(targetPorts);
+  const meant = all.filter((port) => request.dports.some((dport) => hasPort(port, dport)));
+  const ports = meant.length > 0 ? meant : all;
   const [backend] = ports.flatMap(({ backends }) => backends);
   if (backend === undefined) throw invalid(`service ${text} has no backend`, 'connections to it are refused');
   const containers = ports.flatMap(({ backends }) => backends.flatMap(({ member }) => member ?? []));
@@ -67,15 +69,17 @@ function portsOf(services: readonly ServiceView[], text: string): ServiceView[] 
   });
 }
 
+function hasPort(service: ServiceView, { port, protocol }: api.TracePort): boolean {
+  return service.port === port && (protocol === 'ANY' || service.protocol.toUpperCase() === protocol);
+}
+
 /** Returns the ports of the backends behind a port of the service. */
 function targetsOf(
   services: readonly ServiceView[],
   { port, protocol }: api.TracePort,
   text: string,
 ): api.TracePort[] {
-  const found = services.filter(
-    (service) => service.port === port && (protocol === 'ANY' || service.protocol.toUpperCase() === protocol),
-  );
+  const found = services.filter((service) => hasPort(service, { port, protocol }));
   if (found.length > 0) return found.flatMap(targetPorts);
   if (services.some((service) => service.protocol === 'any')) return [{ port, protocol }];
   const known = services.map((service) => `${service.port}/${service.protocol}`);

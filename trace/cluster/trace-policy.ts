@@ -42,7 +42,7 @@ export async function traceContainers(sources: TraceSources, asked: ParsedTrace)
     ...(request.destination.labels === undefined ? [] : to),
   ];
   const isAlone = sources.questions.others.length === 0;
-  if (isAlone && !labelled.some(hasRules)) return traceHere(sources, request);
+  if (isAlone && (backends?.length ?? 0) <= 1 && !labelled.some(hasRules)) return traceHere(sources, request);
   const pairs = pairsOf(from, to);
   const tracer = new PairTracer(sources, request, finder.unavailable);
   const results: api.TraceResult[] = [];

@@ -4,7 +4,8 @@ import { RESERVED } from '../../identity/index.ts';
 import { isHostRule } from '../../policy/index.ts';
 import { addressOfNode } from '../../span/index.ts';
 import { type End, EndFinder } from '../cluster/ends.ts';
-import { withoutOwnCluster } from '../cluster/mesh-ends.ts';
+import { withNote } from '../cluster/merge.ts';
+import { unknownLabelOf, withName, withoutOwnCluster } from '../cluster/own-ends.ts';
 import { traceMesh } from '../cluster/trace-mesh.ts';
 import { askHost, traceContainers } from '../cluster/trace-policy.ts';
 import type { MeshTraceSources, ParsedTrace, TraceSources } from '../sources.ts';
@@ -34,12 +35,17 @@ function nodeAt({ datapath, hosts }: TraceSources, address: string | undefined):
  * CLUSTER_UNREACHABLE if a host that takes part cannot be asked.
  */
 export async function tracePolicy(sources: MeshTraceSources, asked: ParsedTrace): Promise<api.TraceResult> {
-  const request = {
+  const request = withoutOwnCluster(sources, {
     ...asked,
-    source: withoutOwnCluster(sources, asked.source),
-    destination: withoutOwnCluster(sources, asked.destination),
-  };
-  return (await traceMesh(sources, request)) ?? traceInCluster(sources, request);
+    source: await withName(sources, asked.source),
+    destination: await withName(sources, asked.destination),
+  });
+  const result = (await traceMesh(sources, request)) ?? (await traceInCluster(sources, request));
+  const unknown = [request.source, request.destination].flatMap(
+    (party) => unknownLabelOf(sources, party) ?? [],
+  );
+  if (unknown.length === 0) return result;
+  return withNote(result, `no container has the name or label ${unknown.join(' or ')}`);
 }
 
 async function traceInCluster(sources: TraceSources, request: ParsedTrace): Promise<api.TraceResult> {
