@@ -19,10 +19,7 @@ export function withBackend(
     [...sources.services.list(), ...(sources.containers?.servicesElsewhere() ?? [])],
     text,
   ).map(withPeers);
-  const asked = request.dports.map((dport) => targetsOf(all, dport, text));
-  const dports = asked.length > 0 ? asked.flat() : all.flatMap(targetPorts);
-  const meant = all.filter((port) => request.dports.some((dport) => hasPort(port, dport)));
-  const ports = meant.length > 0 ? meant : all;
+  const { ports, dports } = narrow(all, request.dports, text);
   const [backend] = ports.flatMap(({ backends }) => backends);
   if (backend === undefined) throw invalid(`service ${text} has no backend`, 'connections to it are refused');
   const containers = ports.flatMap(({ backends }) => backends.flatMap(({ member }) => member ?? []));
@@ -67,6 +64,20 @@ function portsOf(services: readonly ServiceView[], text: string): ServiceView[] 
   throw new UserError('SERVICE_AMBIGUOUS', `${networks.length} networks have a service ${text}`, {
     hint: `write ${networks.map((network) => `service:${network}/${text}`).join(' or ')}`,
   });
+}
+
+/** Returns the ports of the service that a trace asks for, and the ports of the backends behind them. */
+function narrow(
+  all: ServiceView[],
+  asked: readonly api.TracePort[],
+  text: string,
+): { ports: ServiceView[]; dports: api.TracePort[] } {
+  if (asked.length === 0) return { ports: all, dports: all.flatMap(targetPorts) };
+  const meant = all.filter((port) => asked.some((dport) => hasPort(port, dport)));
+  return {
+    ports: meant.length > 0 ? meant : all,
+    dports: asked.flatMap((dport) => targetsOf(all, dport, text)),
+  };
 }
 
 function hasPort(service: ServiceView, { port, protocol }: api.TracePort): boolean {

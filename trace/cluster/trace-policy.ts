@@ -33,16 +33,17 @@ export async function answerOf(run: () => api.TraceResult | Promise<api.TraceRes
  */
 export async function traceContainers(sources: TraceSources, asked: ParsedTrace): Promise<api.TraceResult> {
   const { backends, ...request } = withBackend(sources, asked);
+  const parties = backends ?? [request.destination];
   const finder = new EndFinder(sources);
   const from = await finder.find(request.source);
   const to: End[] = [];
-  for (const party of backends ?? [request.destination]) to.push(...(await finder.find(party)));
+  for (const party of parties) to.push(...(await finder.find(party)));
   const labelled = [
     ...(request.source.labels === undefined ? [] : from),
     ...(request.destination.labels === undefined ? [] : to),
   ];
   const isAlone = sources.questions.others.length === 0;
-  if (isAlone && (backends?.length ?? 0) <= 1 && !labelled.some(hasRules)) return traceHere(sources, request);
+  if (isAlone && parties.length <= 1 && !labelled.some(hasRules)) return traceHere(sources, request);
   const pairs = pairsOf(from, to);
   const tracer = new PairTracer(sources, request, finder.unavailable);
   const results: api.TraceResult[] = [];
