@@ -11,7 +11,7 @@ const WIREGUARD_BYTES = { 4: 88, 6: 108 } as const;
 /** The IPv6 header inside WireGuard is so much larger than the IPv4 header that probes have. */
 const IPV6_EXTRA = 20;
 /** Size of probes that need fragments wherever the packets of containers with IPv6 do. */
-export const FRAGMENTED = IPV6_MTU + IPV6_EXTRA;
+const FRAGMENTED = IPV6_MTU + IPV6_EXTRA;
 
 export interface Findings {
   name: string;
@@ -53,17 +53,28 @@ export function findingsOf(health: HostHealth, ways: ReadonlyMap<string, Way>): 
   return all.toSorted((a, b) => (a.name < b.name ? -1 : 1));
 }
 
+/** Returns the size of a probe that is as large between the hosts as the largest packet of a container. */
+export function probeSizeOf(way: Way, hasIpv6: boolean): number {
+  if (!hasIpv6) return way.mtu;
+  return way.mtu < IPV6_MTU ? FRAGMENTED : way.mtu + ipv6ExtraOf(way);
+}
+
+function ipv6ExtraOf({ linkMtu }: Way): number {
+  return linkMtu === undefined ? 0 : IPV6_EXTRA;
+}
+
 function mtusOf(
   way: Way,
   bytes: number,
   host?: ProbedHost,
 ): Pick<Findings, 'pathMtu' | 'expectedMtu' | 'neededMtu'> {
   const expectedMtu = way.linkMtu ?? way.mtu + bytes;
-  const { full, size } = host?.mtu ?? {};
-  const hasFragments = way.mtu < IPV6_MTU && full === FRAGMENTED;
-  if (size === undefined || !(hasFragments || full === way.mtu)) return { pathMtu: undefined, expectedMtu };
-  if (size < way.mtu) return { pathMtu: size + bytes, expectedMtu };
-  const neededMtu = IPV6_MTU + bytes + (way.linkMtu === undefined ? 0 : IPV6_EXTRA);
+  const { full = 0, size } = host?.mtu ?? {};
+  const isOfThisWay = full === probeSizeOf(way, false) || full === probeSizeOf(way, true);
+  if (size === undefined || !isOfThisWay) return { pathMtu: undefined, expectedMtu };
+  const unfragmented = way.mtu < IPV6_MTU ? way.mtu : full;
+  if (size < unfragmented) return { pathMtu: size + bytes, expectedMtu };
+  const neededMtu = IPV6_MTU + bytes + ipv6ExtraOf(way);
   return { pathMtu: expectedMtu, expectedMtu, ...(size !== full && { neededMtu }) };
 }
 

@@ -1,6 +1,5 @@
 /** Probes the other hosts in the background. */
-import { IPV6_MTU } from '../../base/index.ts';
-import { FRAGMENTED } from './findings.ts';
+import { probeSizeOf } from './findings.ts';
 import type { Log, Subsystem, Supervisor, Task } from '../../base/index.ts';
 import type { ProbedHost, ProbeTransport } from '../../cluster/index.ts';
 import type { Way } from '../../datapath/index.ts';
@@ -77,9 +76,7 @@ export class Probing implements Subsystem {
     [this.#ways, this.#hasIpv6] = [ways, hasIpv6];
     const targets = [...ways]
       .filter(([name]) => answers(name))
-      .map(([name, { address, mtu }]) => {
-        return [name, { address, mtu: hasIpv6 && mtu < IPV6_MTU ? FRAGMENTED : mtu }] as const;
-      });
+      .map(([name, way]) => [name, { address: way.address, mtu: probeSizeOf(way, hasIpv6) }] as const);
     health.prober.set(new Map(targets), unreachable);
   }
 

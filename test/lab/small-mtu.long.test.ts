@@ -1,4 +1,4 @@
-/** Tests networks of the cluster with IPv6 on uplinks whose tunnel has less than the 1280 bytes that IPv6 needs. */
+/** Tests networks of the cluster with IPv6 on small uplinks and paths, most with less than the 1280 bytes that IPv6 needs. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { eventually } from '../../base/wait.test-support.ts';
@@ -103,4 +103,20 @@ test('hosts that have only IPv6 and an MTU of 1280 need WireGuard for fragments,
   assert.equal(await first.run(download(addresses[1]!)), String(LARGE_BYTES));
   await first.weir('cluster', 'encryption', 'on');
   await expectTraffic(first, second, addresses.slice(1));
+});
+
+test('the status reports an encrypted path that is too small only for containers with IPv6', async () => {
+  await using cluster = await ClusterLab.start('mtu7', 'mtu8');
+  const [first, second, addresses] = await setUp(cluster, 1500);
+  await first.weir('cluster', 'encryption', 'on');
+  await expectTraffic(first, second, addresses);
+  const chain =
+    'chain netdev lab in { type filter hook ingress device eth0 priority 0; udp dport 8473-8474 ip length > 1492 drop; }';
+  await first.run(['nft', `add table netdev lab; add ${chain}`]);
+  await expectStatus(first, /Warning .*node2 .* drops packets above 1484 bytes/);
+  for (const host of cluster.hosts) await host.run(['ip', 'link', 'set', 'eth0', 'mtu', '1484']);
+  await eventually(async () =>
+    assert.deepEqual([await mtuOf(first, 'web'), await mtuOf(second, 'db')], ['1376', '1376']),
+  );
+  await expectTraffic(first, second, addresses);
 });
