@@ -6,7 +6,7 @@ import type { api } from '../../base/index.ts';
 import { compile } from './compile.ts';
 import { importLabImage, start } from './containers.ts';
 import type { LabHost } from './host.ts';
-import { exitCode, until } from './run.ts';
+import { exitCode, run, until } from './run.ts';
 
 /** Is in every large answer of a server. */
 export const SECRET = 'not-for-the-network';
@@ -77,4 +77,12 @@ export async function expectDrop(host: LabHost, reason: string, send: () => Prom
     const metrics = await host.weirJson<api.BpfMetric[]>('bpf', 'metrics', 'list');
     return metrics.some((metric) => metric.reason === reason && metric.packets > 0);
   });
+}
+
+/** Returns keys for a WireGuard of the user. */
+export async function keyPair(): Promise<{ secret: string; shared: string }> {
+  const [secret = '', shared = ''] = (
+    await run(['sh', '-c', 'k=$(wg genkey); echo $k $(echo $k | wg pubkey)'])
+  ).split(' ');
+  return { secret, shared };
 }

@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { setPolicy } from './api.ts';
 import { addressOf, IMAGE, remove, start, startDual } from './containers.ts';
 import { DRIVERS } from './driver.ts';
+import { keyPair } from './encrypted-lab.ts';
 import type { LabHost } from './host.ts';
 import { ADMIN, answers, beside, dropped, page, routerLab, shell, WORLD } from './router-lab.ts';
-import { run } from './run.ts';
 
 const { tests, world } = routerLab('routing', ['keepalived', 'wireguard-go', 'wg']);
 const network = 'net';
@@ -36,13 +36,6 @@ function onBoth(title: string, body: (host: LabHost, isWeir: boolean) => Promise
         await host.docker('network', 'rm', network);
       }
     });
-}
-
-async function keyPair(): Promise<{ secret: string; shared: string }> {
-  const [secret = '', shared = ''] = (
-    await run(['sh', '-c', 'k=$(wg genkey); echo $k $(echo $k | wg pubkey)'])
-  ).split(' ');
-  return { secret, shared };
 }
 
 /** Returns the commands that set up one end of the tunnel. */
