@@ -81,13 +81,13 @@ export class ClusterLab implements AsyncDisposable {
     await this.hosts[index]!.agent(['--node-name', `node${index + 1}`, ...flags]);
   }
 
-  /** Makes all hosts a cluster that weir manages, and waits until three of them have its data, or one of two. */
-  async unite(): Promise<void> {
-    const [first, ...others] = this.hosts as [LabHost, ...LabHost[]];
+  /** Makes hosts a cluster that weir manages, and waits until three of them have its data, or one of two. */
+  async unite(hosts: readonly LabHost[] = this.hosts): Promise<void> {
+    const [first, ...others] = hosts as [LabHost, ...LabHost[]];
     const [, token = ''] = /cluster join (\S+)/.exec(await first.weir('cluster', 'init')) ?? [];
     for (const host of others) await host.weir('cluster', 'join', token);
-    const usesAll = new RegExp(`(:2479.*){${this.hosts.length < 3 ? 1 : 3}}`);
-    for (const host of this.hosts)
+    const usesAll = new RegExp(`(:2479.*){${hosts.length < 3 ? 1 : 3}}`);
+    for (const host of hosts)
       await until(
         'the agent uses all members of etcd',
         async () => usesAll.test((await host.attemptWeir('status')).stdout),

@@ -10,6 +10,7 @@ import { writePreset } from '../preset-lab.ts';
 import { until } from '../run.ts';
 import { runSandbox } from '../sandbox-lab.ts';
 import { fails, getsForbidden, kcatIn, passes, TIMEOUT } from './attempts.ts';
+import { MESH } from './mesh.ts';
 import type { Feature } from './site.ts';
 import { PATIENT_RESOLVER } from './workload.ts';
 import { HOSTS, METRICS, OTHER, WORLD } from './site.ts';
@@ -320,6 +321,7 @@ export const FEATURES: readonly Feature[] = [
       'the reply of a server': fails('near', `http://${BLOCKED}/`),
     },
   },
+  MESH,
   {
     name: 'flows and metrics',
     allows: {

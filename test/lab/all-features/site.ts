@@ -1,4 +1,4 @@
-/** Two hosts of a cluster with the containers of all features, and a machine outside with DNS, HTTP and HTTPS. */
+/** Two hosts of a cluster with the containers of all features, a host of another cluster, and a machine outside with DNS, HTTP and HTTPS. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ClusterLab } from '../cluster-lab.ts';
@@ -19,7 +19,7 @@ export interface Feature {
   onBoot?: (host: LabHost) => Promise<unknown>;
   /** Runs once, before the containers start. */
   prepare?: (site: Site) => Promise<unknown>;
-  /** By name. All are on one network, and restart with dockerd. */
+  /** By name. They restart with dockerd. */
   containers?: Record<string, Container>;
   /** The rules of all features are imported as one file. */
   rules?: object[];
@@ -53,11 +53,16 @@ export class Site implements AsyncDisposable {
 
   /** Starts the hosts with dockerd. Call `install` next. */
   static async start(name: string, features: readonly Feature[]): Promise<Site> {
-    return new Site(await ClusterLab.start(`${name}1`, `${name}2`), features);
+    return new Site(await ClusterLab.start(`${name}1`, `${name}2`, `${name}3`), features);
   }
 
   get hosts(): [LabHost, LabHost] {
-    return this.#cluster.hosts as [LabHost, LabHost];
+    return this.#cluster.hosts.slice(0, 2) as [LabHost, LabHost];
+  }
+
+  /** The only host of the other cluster. No event happens to it. */
+  get peer(): LabHost {
+    return this.#cluster.hosts[2]!;
   }
 
   get world(): LabNamespace {
@@ -72,8 +77,8 @@ export class Site implements AsyncDisposable {
   /** Does what a new user does: creates the cluster, starts the containers, and imports one policy file. */
   async install(): Promise<void> {
     const authority = await this.#startWorld();
-    await Promise.all(this.hosts.map((host) => this.#installOn(host, authority)));
-    await this.#cluster.unite();
+    await Promise.all(this.#cluster.hosts.map((host) => this.#installOn(host, authority)));
+    await Promise.all([this.#cluster.unite(this.hosts), this.#cluster.unite([this.peer])]);
     await createOnAll(this.hosts, NETWORK);
     for (const { prepare } of this.features) await prepare?.(this);
     await this.workload.create();
@@ -90,7 +95,7 @@ export class Site implements AsyncDisposable {
 
   startAgent(host: LabHost): Promise<void> {
     const flags = ['--upstream-ca', UPSTREAM, '--metrics-listen', METRICS];
-    return this.#cluster.startAgent(this.hosts.indexOf(host), flags);
+    return this.#cluster.startAgent(this.#cluster.hosts.indexOf(host), flags);
   }
 
   /** Returns the paths of all requests that any server has received. */

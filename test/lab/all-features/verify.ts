@@ -37,9 +37,9 @@ async function complaintsOf(host: LabHost): Promise<string[]> {
   }
 }
 
-/** Returns the lines of both hosts' status that are not Ok. */
+/** Returns the lines of all hosts' status that are not Ok. */
 async function complaints(site: Site): Promise<string[]> {
-  return (await Promise.all(site.hosts.map(complaintsOf))).flat();
+  return (await Promise.all([...site.hosts, site.peer].map(complaintsOf))).flat();
 }
 
 function expectNoArrival(site: Site): void {

@@ -9,8 +9,10 @@ import { attempt, type Result, type RunOptions, until } from '../run.ts';
 import { Mirror, type Place } from '../sockets.ts';
 
 export interface Container {
-  /** Index of its host. */
-  host: 0 | 1;
+  /** Index of its host. 2 is that of the other cluster. */
+  host: 0 | 1 | 2;
+  /** Default: `NETWORK`. */
+  network?: string;
   /** Default: Docker. A container of containerd has no `flags` and no `command`. */
   runtime?: 'containerd';
   /** Besides `app=NAME`. */
@@ -30,7 +32,7 @@ const SLEEP = ['sleep', '1d'];
 /** Not the default, which dockerd would use after its restart. */
 const CONTAINERD_SOCKET = '/run/own-containerd.sock';
 const PORTS = [80, 81];
-const FACTS = `{{.Name}} {{.State.Pid}} {{(index .NetworkSettings.Networks "${NETWORK}").IPAddress}}`;
+const FACTS = '{{.Name}} {{.State.Pid}} {{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}';
 
 interface Running extends Place {
   address: string;
@@ -51,9 +53,9 @@ export class Workload implements Disposable {
   }
 
   async create(): Promise<void> {
-    const always = ['--network', NETWORK, '--restart', 'always', '--stop-signal', 'KILL'];
     const run = async ([name, container]: [string, Container]): Promise<void> => {
-      const { host, labels = [], flags = [], command = SLEEP } = container;
+      const { host, network = NETWORK, labels = [], flags = [], command = SLEEP } = container;
+      const always = ['--network', network, '--restart', 'always', '--stop-signal', 'KILL'];
       const labelFlags = [`app=${name}`, ...labels].flatMap((label) => ['--label', label]);
       const machine = this.#hosts[host]!;
       await machine.docker('create', '--name', name, ...always, ...labelFlags, ...flags, IMAGE, ...command);
