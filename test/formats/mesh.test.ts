@@ -3,7 +3,7 @@
  * the shared keys, local.json the host's copies. The secret was made for this sample, and protects nothing. Never edit them.
  */
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
@@ -36,12 +36,14 @@ test('the agent keeps a connected cluster and its container, although that clust
     await openEtcdStore({ urls: [etcd.url], prefix: '/weir/default/', log: silentLog }),
     'etcd.json',
   );
+  // wireguard-go outlives the agent until its device is deleted, and has its socket in /run
+  using _ = { [Symbol.dispose]: () => void spawnSync('ip', ['link', 'delete', 'weir-wgmesh']) };
   await using place = new Place();
   const state = join(place.folder, 'state');
   mkdirSync(state);
   await fill(await openEmbeddedStore({ file: join(state, 'store.json'), log: silentLog }), 'local.json');
   const options = { 'node-name': 'node1', 'node-address': '192.168.81.1', kvstore: 'etcd', etcd: etcd.url };
-  assert.equal((await place.start(options)).isReady, true);
+  assert.equal((await place.start(options, { change: 'mount -t tmpfs tmpfs /run' })).isReady, true);
 
   const clusters = async (): Promise<api.MeshCluster[]> =>
     (await call<api.MeshStatus>(place.api, '/v1/mesh')).clusters;
