@@ -6,7 +6,7 @@ import { MESH_PORTS, type MeshPeer, type ProbedHost, Prober, type ProbeTransport
 import { encryptedMtu, innerAddressesOf, meshHostOf, Probes, writeMeshWays } from '../datapath/index.ts';
 import type { Datapath, MeshWay } from '../datapath/index.ts';
 import { Netlink } from '../kernel/index.ts';
-import { endpointOf } from '../span/index.ts';
+import { endpointOf, IPV6_EXTRA } from '../span/index.ts';
 import { Device, type DevicePeer } from './device.ts';
 import type { Dialer } from './dialer.ts';
 import type { HostRecord } from './records.ts';
@@ -15,8 +15,6 @@ import type { HostRecord } from './records.ts';
 const [ROUND_MS, FAST_ROUND_MS] = [400, 200];
 /** IPv4 needs this much. */
 const MIN_MTU = 576;
-/** Probes are IPv4. A packet of IPv6 gets this many more bytes of headers inside WireGuard, so probes are that much larger. */
-const IPV6_EXTRA = 20;
 /** Time without an agent after which the states of a host's backends are too old. */
 const STOPPED_SECONDS = 30;
 

@@ -10,7 +10,7 @@ export { confirmClaims } from './definitions/claims.ts';
 export { openDefinitions } from './definitions/definitions.ts';
 export { removeStaleCopies } from './definitions/networks.ts';
 export { diagnose, lacksMajority, otherClusterAdvice, REJOIN, type Situation } from './health/diagnosis.ts';
-export { type Findings, findingsOf } from './health/findings.ts';
+export { type Findings, findingsOf, IPV6_EXTRA } from './health/findings.ts';
 export { Probing } from './health/probing.ts';
 export { Encryption, removeEncryption } from './encryption/encryption.ts';
 export type { Command as EncryptionCommand, Setting as EncryptionSetting } from './encryption/setting.ts';

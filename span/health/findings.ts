@@ -9,7 +9,7 @@ const VXLAN_BYTES = { 4: 50, 6: 70 } as const;
 /** With the IPv4 and GRE header inside. */
 const WIREGUARD_BYTES = { 4: 88, 6: 108 } as const;
 /** The IPv6 header inside WireGuard is so much larger than the IPv4 header that probes have. */
-const IPV6_EXTRA = 20;
+export const IPV6_EXTRA = 20;
 /** Size of probes that need fragments wherever the packets of containers with IPv6 do. */
 const FRAGMENTED = IPV6_MTU + IPV6_EXTRA;
 
