@@ -44,7 +44,7 @@ test('a subsystem gets what its needs provide, but neither their steps nor what 
   const { inputs } = await new Lifecycle(silentLog).open(c, COMMON);
   // @ts-expect-error: the compiler refuses what is not declared
   assert.equal(inputs.one, undefined);
-  assert.deepEqual(inputs, { log: silentLog, checks: {}, two: 2 });
+  assert.deepEqual(inputs, { log: silentLog, checks: {}, drift: inputs.drift, two: 2 });
 });
 
 test('the checks include the status of subsystems that are opened later', async () => {

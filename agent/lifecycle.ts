@@ -1,5 +1,5 @@
 /** Opens subsystems after those that they need. Restores and serves them in that order, and closes them in reverse. */
-import type { Checks, Log, Subsystem } from '../base/index.ts';
+import { type Checks, Drift, type Log, type Subsystem } from '../base/index.ts';
 import { ShutdownHooks } from './shutdown-hooks.ts';
 import type { CommonInputs, SubsystemDefinition } from './subsystem.ts';
 
@@ -7,22 +7,31 @@ export class Lifecycle {
   readonly #provided = new Map<SubsystemDefinition, unknown>();
   readonly #opened: Subsystem[] = [];
   readonly #checks: Checks = {};
+  readonly #drift: Drift;
   readonly #hooks: ShutdownHooks;
 
   constructor(log: Log) {
+    this.#drift = new Drift(log.child('drift'));
     this.#hooks = new ShutdownHooks(log);
   }
 
   /** Opens a subsystem and its needs, each at most once, and returns what it provides. Calls must not overlap. */
   async open<Provided>(
     definition: SubsystemDefinition<Provided>,
-    common: Omit<CommonInputs, 'checks'>,
+    common: Omit<CommonInputs, 'checks' | 'drift'>,
   ): Promise<Provided> {
     if (this.#provided.has(definition)) return this.#provided.get(definition) as Provided;
-    const inputs = { ...common, checks: this.#checks };
+    const inputs = { ...common, checks: this.#checks, drift: this.#drift };
     for (const need of definition.needs) Object.assign(inputs, await this.open(need, common));
     const subsystem = await definition.open(inputs as never);
-    const { status, restore: _restore, serve: _serve, close: _close, ...provided } = subsystem;
+    const {
+      status,
+      comparisons: _comparisons,
+      restore: _restore,
+      serve: _serve,
+      close: _close,
+      ...provided
+    } = subsystem;
     this.#provided.set(definition, provided);
     this.#opened.push(subsystem);
     Object.assign(this.#checks, status);
@@ -40,7 +49,10 @@ export class Lifecycle {
   }
 
   async serve(): Promise<void> {
-    for (const subsystem of this.#opened) await subsystem.serve?.();
+    for (const subsystem of this.#opened) {
+      await subsystem.serve?.();
+      this.#drift.add(subsystem.comparisons ?? []);
+    }
   }
 
   /** Closes what is open. Resolves after `ms` at the latest, even if a subsystem hangs. Idempotent. */

@@ -1,5 +1,5 @@
 /** Declares a subsystem of the agent: what it needs, and how it is opened. */
-import type { api, Checks, Log, Subsystem, Supervisor } from '../base/index.ts';
+import type { api, Checks, Drift, Log, Subsystem, Supervisor } from '../base/index.ts';
 import type { EarlyLoad, SizableMap } from '../bpf/index.ts';
 import type { AgentConfig } from './config/config.ts';
 
@@ -18,6 +18,8 @@ export interface CommonInputs extends Environment {
   settings: api.Setting[];
   /** The lines of `weir status` of all subsystems. */
   checks: Checks;
+  /** Runs the comparisons of all subsystems. */
+  drift: Drift;
   /** The datapath's programs, if the process loads them already. */
   loading?: Promise<EarlyLoad | undefined> | undefined;
 }

@@ -4,6 +4,7 @@ import { clusterSyncSubsystem, encryptionReportsSubsystem } from './cluster-task
 import { cniSubsystem } from './cni.ts';
 import { dockerEventsSubsystem } from './docker-events.ts';
 import { dockerLookupsSubsystem } from './docker-lookups.ts';
+import { driftSubsystem } from './drift.ts';
 import { handoverSubsystem } from './handover.ts';
 import { kubernetesSubsystem } from './kubernetes.ts';
 import { meshNetworksSubsystem } from './mesh-networks.ts';
@@ -25,4 +26,5 @@ export const SUBSYSTEMS: readonly SubsystemDefinition[] = [
   handoverSubsystem,
   clusterSyncSubsystem,
   encryptionReportsSubsystem,
+  driftSubsystem, // last, so that no repair runs while the others close
 ];

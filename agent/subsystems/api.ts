@@ -104,6 +104,7 @@ export const apiSubsystem = defineSubsystem({
         ...state,
         ...kubernetesServiceCalls(state, inputs.kubernetesServices),
         ...networks,
+        status: () => inputs.drift.compare().then(() => state.status()),
         kubernetes: kubernetesCalls({ ...inputs, folder: kubernetesFolder(config), createNetwork }),
         flowSource,
         metrics,

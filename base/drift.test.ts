@@ -1,0 +1,98 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { type Comparison, Drift } from './drift.ts';
+import { silentLog } from './log.ts';
+import { eventually } from './wait.test-support.ts';
+
+const TIMES = { settleMs: 1, waitMs: 600_000, timeoutMs: 600_000 };
+
+function driftWith(comparisons: Comparison[], times = TIMES): Drift {
+  const drift = new Drift(silentLog, times);
+  drift.add(comparisons);
+  return drift;
+}
+
+test('a difference without a repair is a warning until it ends', async () => {
+  let lines = ['port 80 is not published: restart web'];
+  const drift = driftWith([{ name: 'ports', differences: () => lines }]);
+  await drift.compare();
+  assert.deepEqual(drift.status(), {
+    state: 'warning',
+    message: 'port 80 is not published: restart web',
+    details: { differences: 1, repaired: 0 },
+  });
+  lines = [];
+  await drift.compare();
+  assert.equal(drift.status().state, 'ok');
+});
+
+test('a repaired difference is counted, and only the others are reported', async () => {
+  const lines = new Set(['a', 'b']);
+  const drift = driftWith([
+    { name: 'ports', differences: () => [...lines], repair: () => void lines.delete('a') },
+  ]);
+  await drift.compare();
+  assert.deepEqual(drift.status(), {
+    state: 'warning',
+    message: 'b',
+    details: { differences: 1, repaired: 1 },
+  });
+});
+
+test('a difference that ends by itself is neither repaired nor reported', async () => {
+  const answers = [['web starts'], ['db starts']];
+  const drift = driftWith([
+    { name: 'containers', differences: () => answers.shift()!, repair: () => assert.fail('repaired') },
+  ]);
+  await drift.compare();
+  assert.deepEqual(drift.status().details, { differences: 0, repaired: 0 });
+});
+
+test('a comparison or repair that fails is a warning, and the others still run', async () => {
+  const drift = driftWith([
+    { name: 'ports', differences: () => Promise.reject(new Error('no socket')) },
+    { name: 'rules', differences: () => ['a'], repair: () => Promise.reject(new Error('no nft')) },
+  ]);
+  await drift.compare();
+  assert.equal(drift.status().message, 'cannot compare ports: no socket; a; cannot repair rules: no nft');
+});
+
+test('a source that never answers is a warning, and its signal aborts', async () => {
+  let signal: AbortSignal | undefined;
+  const hanging = {
+    name: 'ports',
+    differences: (given: AbortSignal) => new Promise<never>(() => (signal = given)),
+  };
+  const drift = driftWith([hanging], { ...TIMES, timeoutMs: 10 });
+  await drift.compare();
+  assert.equal(drift.status().message, 'cannot compare ports: no answer within 0.01 s');
+  assert.equal(signal?.aborted, true);
+});
+
+test('a slow comparison does not hold up the status, and is not started twice', async () => {
+  const answers: ((lines: string[]) => void)[] = [];
+  const slow = {
+    name: 'ports',
+    differences: () => new Promise<string[]>((resolve) => answers.push(resolve)),
+  };
+  const drift = driftWith([slow], { ...TIMES, waitMs: 1 });
+  await drift.compare();
+  await drift.compare();
+  assert.equal(answers.length, 1);
+  answers[0]!(['a']);
+  await eventually(() => assert.equal(answers.length, 2));
+  answers[1]!(['a']);
+  await eventually(() => assert.equal(drift.status().message, 'a'));
+});
+
+test('closing ends a comparison that hangs, without a warning', async () => {
+  const drift = driftWith([{ name: 'ports', differences: () => new Promise<never>(() => {}) }]);
+  await Promise.all([drift.compare(), drift.close()]);
+  assert.equal(drift.status().state, 'ok');
+});
+
+test('the status shows five differences, and counts the others', async () => {
+  const drift = driftWith([{ name: 'ports', differences: () => 'a b c d e f g'.split(' ') }]);
+  await drift.compare();
+  assert.equal(drift.status().message, 'a; b; c; d; e; and 2 more, which the log has');
+});

@@ -1,0 +1,139 @@
+/**
+ * Finds drift: differences between what should be, as its source has it, and what is. Other lines of `weir status` show
+ * what a subsystem believes; a comparison asks Docker, the kernel, the store or a proxy again.
+ */
+import { setMaxListeners } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Component } from './api.gen.ts';
+import { describeError } from './errors.ts';
+import type { Log } from './log.ts';
+
+export interface Comparison {
+  /** What is compared, for "cannot compare <name>": "published ports". */
+  name: string;
+  /** Returns one line for each difference, with its remedy. Changes nothing. Should end when the signal aborts. */
+  differences(signal: AbortSignal): string[] | Promise<string[]>;
+  /** Removes the differences that weir can remove itself. Calls do not overlap. */
+  repair?(): void | Promise<void>;
+}
+
+export interface DriftTimes {
+  /** A difference counts if it still exists after this time. A container that starts or stops causes shorter ones. */
+  settleMs: number;
+  /** `compare` resolves after this time at the latest. */
+  waitMs: number;
+  /** A source that takes longer to answer is reported. */
+  timeoutMs: number;
+}
+
+const TIMES: DriftTimes = { settleMs: 300, waitMs: 5_000, timeoutMs: 20_000 };
+/** The status shows so many differences, and counts the others. */
+const SHOWN = 5;
+
+export class Drift {
+  readonly #comparisons: Comparison[] = [];
+  readonly #log: Log;
+  readonly #times: DriftTimes;
+  readonly #running = new Map<Comparison, Promise<void>>();
+  readonly #remaining = new Map<Comparison, string[]>();
+  readonly #closing = new AbortController();
+  #repaired = 0;
+
+  constructor(log: Log, times: DriftTimes = TIMES) {
+    this.#log = log;
+    this.#times = times;
+    setMaxListeners(0, this.#closing.signal); // one for each comparison
+  }
+
+  add(comparisons: readonly Comparison[]): void {
+    this.#comparisons.push(...comparisons);
+  }
+
+  /**
+   * Runs each comparison, or joins its current run, and repairs what differs. Never rejects. A run that is slow
+   * continues after this has resolved, and the status has its previous result until then.
+   */
+  async compare(): Promise<void> {
+    const runs = this.#comparisons.map((comparison) => this.#runOnce(comparison));
+    await Promise.race([Promise.all(runs), sleep(this.#times.waitMs, undefined, { ref: false })]);
+  }
+
+  /** Returns the line of `weir status`, with the differences that the latest runs have left. */
+  status(): Component {
+    const lines = this.#comparisons.flatMap((comparison) => this.#remaining.get(comparison) ?? []);
+    const details = { differences: lines.length, repaired: this.#repaired };
+    if (lines.length === 0)
+      return { state: 'ok', message: 'no differences between configuration and host', details };
+    const more = lines.length > SHOWN ? [`and ${lines.length - SHOWN} more, which the log has`] : [];
+    return { state: 'warning', message: [...lines.slice(0, SHOWN), ...more].join('; '), details };
+  }
+
+  /** Aborts the current runs, and resolves when their repairs have ended. */
+  async close(): Promise<void> {
+    this.#closing.abort();
+    await Promise.all(this.#running.values());
+  }
+
+  #runOnce(comparison: Comparison): Promise<void> {
+    const running =
+      this.#running.get(comparison) ??
+      this.#reconcile(comparison)
+        .catch((error: unknown) => [`cannot compare ${comparison.name}: ${describeError(error)}`])
+        .then((lines) => this.#finish(comparison, lines));
+    this.#running.set(comparison, running);
+    return running;
+  }
+
+  /** Returns the differences that last, and that the repair does not remove. */
+  async #reconcile(comparison: Comparison): Promise<string[]> {
+    const first = await this.#differences(comparison);
+    const known = this.#remaining.get(comparison) ?? [];
+    const lasting = first.every((line) => known.includes(line))
+      ? first
+      : await this.#confirm(comparison, first);
+    if (lasting.length === 0 || comparison.repair === undefined) return lasting;
+    try {
+      await comparison.repair();
+    } catch (error) {
+      return [...lasting, `cannot repair ${comparison.name}: ${describeError(error)}`];
+    }
+    const after = await this.#differences(comparison);
+    for (const difference of lasting.filter((line) => !after.includes(line))) {
+      this.#repaired++;
+      this.#log.warn('repaired a difference', { difference });
+    }
+    return lasting.filter((line) => after.includes(line));
+  }
+
+  async #confirm(comparison: Comparison, lines: string[]): Promise<string[]> {
+    await sleep(this.#times.settleMs, undefined, { signal: this.#closing.signal });
+    return (await this.#differences(comparison)).filter((line) => lines.includes(line));
+  }
+
+  /** Rejects after the timeout, also if the comparison ignores its signal. */
+  async #differences(comparison: Comparison): Promise<string[]> {
+    this.#closing.signal.throwIfAborted();
+    const { timeoutMs } = this.#times;
+    const done = new AbortController();
+    const abort = (): void => done.abort();
+    this.#closing.signal.addEventListener('abort', abort);
+    try {
+      const timeout = sleep(timeoutMs, undefined, { signal: done.signal }).then((): never => {
+        throw new Error(`no answer within ${timeoutMs / 1000} s`);
+      });
+      return await Promise.race([timeout, (async () => comparison.differences(done.signal))()]);
+    } finally {
+      this.#closing.signal.removeEventListener('abort', abort);
+      abort();
+    }
+  }
+
+  #finish(comparison: Comparison, lines: string[]): void {
+    this.#running.delete(comparison);
+    if (this.#closing.signal.aborted) return;
+    const known = this.#remaining.get(comparison) ?? [];
+    for (const difference of lines.filter((line) => !known.includes(line)))
+      this.#log.warn('found a difference', { difference });
+    this.#remaining.set(comparison, lines);
+  }
+}
