@@ -102,6 +102,9 @@ static __always_inline int host_frame(struct __sk_buff *skb, struct context *con
 	balance_track(context);
 	multihome_track(context);
 	fragment_store(packet, &packet->destination, packet->tuple.destination_port);
+	reason = remap_apply(skb, context);
+	if (reason)
+		return reason;
 	trace_forward(context, TRACE_TO_ENDPOINT);
 	answer_observe(skb, context);
 	if (context->service.translated && context->ct.reply &&

@@ -434,9 +434,11 @@ export interface CtEntry {
   way: number;
   attempt: number;
   natDevice: number;
+  clientPort: number;
+  unused2: number;
 }
-export const ctEntrySize = 152;
-export const ctEntryOffset = { expires: 0, generation: 4, sourceIdentity: 8, destinationIdentity: 12, sourceEndpoint: 16, destinationEndpoint: 18, natPort: 20, frontendPort: 22, stamp: 24, epoch: 28, low: 32, high: 48, frontend: 64, natAddress: 80, node: 96, expected: 112, handshake: 116, repliedAt: 120, serial: 124, link: 128, backend: 132, egressSet: 134, ingressSet: 136, flags: 138, path: 139, answered: 140, initiatorClosed: 141, responderClosed: 142, isVirtual: 143, isRelayed: 144, way: 145, attempt: 146, natDevice: 148 } as const;
+export const ctEntrySize = 160;
+export const ctEntryOffset = { expires: 0, generation: 4, sourceIdentity: 8, destinationIdentity: 12, sourceEndpoint: 16, destinationEndpoint: 18, natPort: 20, frontendPort: 22, stamp: 24, epoch: 28, low: 32, high: 48, frontend: 64, natAddress: 80, node: 96, expected: 112, handshake: 116, repliedAt: 120, serial: 124, link: 128, backend: 132, egressSet: 134, ingressSet: 136, flags: 138, path: 139, answered: 140, initiatorClosed: 141, responderClosed: 142, isVirtual: 143, isRelayed: 144, way: 145, attempt: 146, natDevice: 148, clientPort: 152, unused2: 154 } as const;
 export function decodeCtEntry(bytes: Buffer, at = 0): CtEntry {
   return {
     expires: bytes.readUInt32LE(at),
@@ -472,9 +474,11 @@ export function decodeCtEntry(bytes: Buffer, at = 0): CtEntry {
     way: bytes.readUInt8(at + 145),
     attempt: bytes.readUInt8(at + 146),
     natDevice: bytes.readUInt32LE(at + 148),
+    clientPort: bytes.readUInt16BE(at + 152),
+    unused2: bytes.readUInt16LE(at + 154),
   };
 }
-export function encodeCtEntry(value: CtEntry, bytes: Buffer = Buffer.alloc(152), at = 0): Buffer {
+export function encodeCtEntry(value: CtEntry, bytes: Buffer = Buffer.alloc(160), at = 0): Buffer {
   bytes.writeUInt32LE(value.expires, at);
   bytes.writeUInt32LE(value.generation, at + 4);
   bytes.writeUInt32LE(value.sourceIdentity, at + 8);
@@ -508,6 +512,8 @@ export function encodeCtEntry(value: CtEntry, bytes: Buffer = Buffer.alloc(152),
   bytes.writeUInt8(value.way, at + 145);
   bytes.writeUInt8(value.attempt, at + 146);
   bytes.writeUInt32LE(value.natDevice, at + 148);
+  bytes.writeUInt16BE(value.clientPort, at + 152);
+  bytes.writeUInt16LE(value.unused2, at + 154);
   return bytes;
 }
 

@@ -169,8 +169,10 @@ static __always_inline int container_decide(struct context *context, const struc
 		frontend_undo(context);
 	if (reason)
 		return reason;
-	if (mapping)
+	if (mapping) {
 		mapping->expires = context->ct.expires;
+		remap_unmasquerade(context);
+	}
 	balance_track(context);
 	multihome_track(context);
 	context->service.to_ipv6 = found && becomes_ipv6(packet);
@@ -197,6 +199,9 @@ static __always_inline int container_send(struct __sk_buff *skb, struct context 
 	if (reason)
 		return reason;
 	fragment_store(&context->packet, &outside, outside_port);
+	reason = remap_apply(skb, context);
+	if (reason)
+		return reason;
 	if (context->service.to_ipv6)
 		return family_reply(skb);
 	if (is_relayed(context))

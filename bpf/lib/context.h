@@ -118,21 +118,25 @@ struct context_policy {
 
 /*
  * The packet's connection.
- * Writers: `flow_verdict` (verdict.h, state.h, traffic.h), or fast.h in its place; balance.h sets `stamped` too.
+ * Writers: `flow_verdict` (verdict.h, remap.h, state.h, traffic.h), or fast.h in its place; balance.h sets `stamped` too,
+ * and rewrite.h `is_remapped`.
  * Readers: all features, during the verdict and after it.
  */
 struct context_ct {
 	struct ct_key key;
-	__u32 expires; /* in ticks */
-	__u8 state;    /* enum ct_state */
-	__u8 high;     /* the packet's source is the second end in `key` */
-	__u8 reply;    /* the packet is from the responder to the initiator */
-	__u8 is_open;  /* the connection had an entry before this packet */
-	__u8 changed;  /* the packet changed the state of its connection */
-	__u8 stamped;  /* the packet has extended the timeout of its connection */
-	__u8 replied;  /* the connection has had a reply */
-	__u8 answered; /* struct ct_entry */
-	__u8 counted;  /* enum edge_change: what the packet adds to `scratch.edge` */
+	__u32 expires;	    /* in ticks */
+	__be16 client_port; /* struct ct_entry */
+	__be16 mapped_port; /* the port that replaces it, 0 = none */
+	__u8 is_remapped;   /* `remap_apply` has changed the frame */
+	__u8 state;	    /* enum ct_state */
+	__u8 high;	    /* the packet's source is the second end in `key` */
+	__u8 reply;	    /* the packet is from the responder to the initiator */
+	__u8 is_open;	    /* the connection had an entry before this packet */
+	__u8 changed;	    /* the packet changed the state of its connection */
+	__u8 stamped;	    /* the packet has extended the timeout of its connection */
+	__u8 replied;	    /* the connection has had a reply */
+	__u8 answered;	    /* struct ct_entry */
+	__u8 counted;	    /* enum edge_change: what the packet adds to `scratch.edge` */
 };
 
 /*
@@ -155,11 +159,12 @@ struct context_service {
 	struct addr relay;    /* with is_relayed: the host that relays the connection from its published port */
 	__u32 affinity;	      /* time for which the client keeps the backend, in ticks; 0 = none */
 	__be16 frontend_port;
-	__u16 backend;	 /* number of the service's backend, 0 = not balanced */
-	__u8 translated; /* the connection uses a published port */
-	__u8 is_virtual; /* the frontend is a service's own address, not one of the host */
-	__u8 is_relayed; /* struct ct_entry */
-	__u8 to_ipv6;	 /* an IPv4 reply to an IPv6 client */
+	__u16 backend;	     /* number of the service's backend, 0 = not balanced */
+	__u8 translated;     /* the connection uses a published port */
+	__u8 is_virtual;     /* the frontend is a service's own address, not one of the host */
+	__u8 is_relayed;     /* struct ct_entry */
+	__u8 is_unpublished; /* relayed to a container that is no backend, or none any more */
+	__u8 to_ipv6;	     /* an IPv4 reply to an IPv6 client */
 };
 
 /*

@@ -313,14 +313,9 @@ static __always_inline bool frontend_needs_address(const struct context *context
 __noinline int frontend_store(void)
 {
 	const struct context *context = context_get();
-	struct ct_entry *entry;
-	struct ct_key key;
+	struct ct_entry *entry = context ? bpf_map_lookup_elem(&weir_ct, &context->ct.key) : 0;
 
-	if (!context)
-		return 0;
-	ct_key_of(&context->packet.tuple, &key);
-	entry = bpf_map_lookup_elem(&weir_ct, &key);
-	if (entry)
+	if (context && entry)
 		entry->frontend = context->service.frontend;
 	return 0;
 }

@@ -107,6 +107,11 @@ __noinline int event_send(__u32 word)
 		event->service = context->service.frontend;
 	event->source_port = packet->tuple.source_port;
 	event->destination_port = packet->tuple.destination_port;
+	/* both directions show the port that the server sees */
+	if (context->ct.mapped_port && context->ct.reply)
+		event->destination_port = context->ct.mapped_port;
+	else if (context->ct.mapped_port)
+		event->source_port = context->ct.mapped_port;
 	if (is_host_drop((__u8)(word >> 8)) && context->service.translated && !context->service.is_virtual)
 		event_show_frontend(event, context);
 	event->protocol = packet->protocol;

@@ -14,7 +14,6 @@ static __always_inline int unmasquerade(struct __sk_buff *skb, struct context *c
 	context->rewrite.old_address = packet->destination;
 	context->rewrite.new_address = nat->address;
 	context->rewrite.old_port = packet->tuple.destination_port;
-	context->rewrite.new_port = nat->port;
 	packet->destination = packet->tuple.destination = nat->address;
 	packet->tuple.destination_port = nat->port;
 	endpoint = side_resolve(&packet->destination, &context->destination);
@@ -27,6 +26,8 @@ static __always_inline int unmasquerade(struct __sk_buff *skb, struct context *c
 	if (nat->expires != context->ct.expires)
 		nat->expires = context->ct.expires;
 	balance_track(context);
+	remap_unmasquerade(context);
+	context->rewrite.new_port = packet->tuple.destination_port;
 	reason = rewrite_apply(skb);
 	/* the backend of a service */
 	if (!reason && context->service.translated)

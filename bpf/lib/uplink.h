@@ -61,11 +61,15 @@ static __always_inline int receive_request(struct __sk_buff *skb, struct context
 		return reason;
 	if (!context->service.translated) {
 		fragment_store(packet, &packet->destination, packet->tuple.destination_port);
-		return deliver_local(skb, context);
+		reason = remap_apply(skb, context);
+		return reason ? reason : deliver_local(skb, context);
 	}
 	balance_track(context);
 	multihome_track(context);
 	fragment_store(packet, &context->service.frontend, context->service.frontend_port);
+	reason = remap_apply(skb, context);
+	if (reason)
+		return reason;
 	if (needs_relay(context))
 		return relay_forward(skb, context, false);
 	if (context->ct.reply &&
@@ -78,14 +82,6 @@ static __always_inline int receive_request(struct __sk_buff *skb, struct context
 	else
 		reason = rewrite_destination(skb, context, &context->service.frontend, context->service.frontend_port);
 	return reason ? reason : deliver_local(skb, context);
-}
-
-static __always_inline const struct ct_entry *connection_find(const struct context *context)
-{
-	struct ct_key key;
-
-	ct_key_of(&context->packet.tuple, &key);
-	return bpf_map_lookup_elem(&weir_ct, &key);
 }
 
 /*

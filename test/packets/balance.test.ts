@@ -1,7 +1,6 @@
 /** Services: load balancing over several backends. `web` is the client, and the backends are ports of `db`. */
 import assert from 'node:assert/strict';
 import { CASTS } from '../support/cast.ts';
-import { readFrame } from '../support/frame.ts';
 import type { Packet } from '../support/packet.ts';
 import { balance, serviceAddress } from './balanced.ts';
 import { arriving, delivered, entering, leaving, packetFrom, packetTo, pass, runCases } from './case.ts';
@@ -135,18 +134,6 @@ for (const cast of CASTS) {
         packet: syn.tcp({ sourcePort: 41000 }),
         verdict: 'redirect',
         becomes: inside(syn.tcp({ sourcePort: 41000 })),
-      },
-      {
-        name: 'a client whose port is in use with the only backend is refused when it repeats its SYN',
-        where: leaving(web),
-        given: serving([first], [leaving(web), packetFrom(web, db.ip).tcp({ destinationPort: 8080 })]),
-        packet: syn,
-        verdict: 'DROP_PORT_CLASH',
-        check: (rig) => {
-          const { bytes } = rig.send('from_container', web.name, syn.bytes());
-          const { ipv4, ipv6, tcp } = readFrame(bytes);
-          assert.deepEqual([(ipv4 ?? ipv6)?.source, tcp?.sourcePort, tcp?.flags], [address, 80, 'RA']);
-        },
       },
       {
         name: 'a client reaches a backend through the address of the service',

@@ -89,6 +89,12 @@ for (const cast of CASTS) {
   };
   const relayOf = (rig: Rig): string[] =>
     [...rig.maps.ct.entries()].map(([, { isRelayed, node }]) => (isRelayed ? node : 'none'));
+  const mappedPort = (rig: Rig): number => {
+    const [{ lowPort, highPort }] = [...rig.maps.ct.entries()].find(
+      ([, { clientPort }]) => clientPort !== 0,
+    )!;
+    return lowPort === 80 ? highPort : lowPort;
+  };
   const bySecond = (
     name: string,
     packet: Packet,
@@ -118,7 +124,23 @@ for (const cast of CASTS) {
         pass(rig, leaving(db), answer);
       },
     }),
-    bySecond('a SYN does not move an open connection', syn, 'DROP_PORT_CLASH', stays),
+    {
+      ...bySecond('a SYN does not move an open connection, and opens another one', syn, 'redirect'),
+      becomes: (rig) => syn.tcp({ sourcePort: mappedPort(rig) }),
+      check: (rig) => assert.deepEqual(relayOf(rig).toSorted(), [first, second]),
+    },
+    {
+      ...bySecond('a connection with another source port moves too', data, 'redirect'),
+      given: (rig) => {
+        connect(rig, second);
+        send(rig, syn, first);
+        pass(rig, leaving(db), reply.tcp({ flags: 'SA', sequence: 500, destinationPort: mappedPort(rig) }));
+        for (const [key, { clientPort }] of [...rig.maps.ct.entries()])
+          if (clientPort === 0) rig.maps.ct.delete(key);
+      },
+      becomes: (rig) => data.tcp({ sourcePort: mappedPort(rig) }),
+      ...moves,
+    },
     bySecond(
       'a segment far from the window moves nothing',
       data.tcp({ sequence: 2 ** 30 }),

@@ -137,10 +137,15 @@ for (const cast of CASTS) {
           },
         },
       ),
-      arrival('a second relay cannot take over a connection', from(world.ip), 'DROP_PORT_CLASH', {
-        given: connected,
-        packet: inTunnel(from(world.ip), third),
-      }),
+      arrival(
+        'a second relay cannot take over a connection',
+        from(world.ip).tcp({ flags: 'A' }),
+        'DROP_PORT_CLASH',
+        {
+          given: connected,
+          packet: inTunnel(from(world.ip).tcp({ flags: 'A' }), third),
+        },
+      ),
       {
         name: 'a reply to a relayed client leaves unchanged through the tunnel',
         where: leaving(db),

@@ -72,7 +72,7 @@ for (const cast of CASTS) {
         name: 'a client of a published port cannot continue the connection on the container’s own address',
         where: entering(web),
         given: published([arriving, call]),
-        packet: callInside,
+        packet: callInside.tcp({ flags: 'A' }),
         verdict: 'DROP_PORT_CLASH',
       },
       {

@@ -261,13 +261,13 @@ for (const cast of CASTS) {
         verdict: 'DROP_INVALID_SOURCE_IP',
       },
       {
-        name: 'drops a second connection from the same client port through another published port',
+        name: 'a connection does not continue through another published port',
         where: arriving,
         given: (rig) => {
           published([arriving, call])(rig);
           publishTwice(rig);
         },
-        packet: call.tcp({ destinationPort: 9090 }),
+        packet: call.tcp({ destinationPort: 9090, flags: 'A' }),
         verdict: 'DROP_PORT_CLASH',
       },
       {

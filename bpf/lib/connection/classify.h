@@ -9,12 +9,22 @@ enum flow_kind {
 	FLOW_REOPENED,	/* a SYN of the initiator after a reset or one FIN: the connection may still be in use */
 	FLOW_REVERSING, /* a SYN of the responder, while both containers may still have their sockets */
 	FLOW_REVERSED,	/* the initiator accepts that SYN */
-	FLOW_CLASH,	/* has the same ends through another address, so that replies could not be told apart */
+	FLOW_CLASH,	/* has the same ends through another address, so it needs another source port (remap.h) */
 };
 
-/* Whether the packet uses the same published address as its connection, or none if the connection uses none. */
+static __always_inline bool ct_is_from_responder(const struct ct_entry *entry, const struct context *context)
+{
+	return context->ct.high != (entry->flags & CT_INITIATOR_HIGH);
+}
+
+/*
+ * Whether the packet uses the same published address as its connection, or none if the connection uses none, and the same
+ * port of the client.
+ */
 static __always_inline bool ct_frontend_matches(const struct ct_entry *entry, const struct context *context)
 {
+	if (entry->client_port != context->ct.client_port)
+		return false;
 	if (!(entry->flags & CT_SERVICE))
 		return !context->service.translated;
 	/* if a container has opened the connection from its own published port, only replies are sent there */
@@ -39,11 +49,13 @@ static __always_inline enum flow_kind syn_classify(const struct ct_entry *entry,
 
 		return is_direct && entry->answered ? FLOW_REVERSING : FLOW_NEW;
 	}
-	if ((entry->flags & CT_RESET) || entry->initiator_closed || entry->responder_closed)
-		return entry->answered && !ct_is_finished(entry) ? FLOW_REOPENED : FLOW_NEW;
-	if ((entry->path & CT_MIDSTREAM) && !entry->answered)
+	if (ct_is_finished(entry) || (!entry->answered && ((entry->flags & CT_RESET) || (entry->path & CT_MIDSTREAM))))
 		return FLOW_NEW;
-	return ct_frontend_matches(entry, context) ? FLOW_KNOWN : FLOW_CLASH;
+	if (!ct_frontend_matches(entry, context))
+		return FLOW_CLASH;
+	if ((entry->flags & CT_RESET) || entry->initiator_closed || entry->responder_closed)
+		return entry->answered ? FLOW_REOPENED : FLOW_NEW;
+	return FLOW_KNOWN;
 }
 
 static __always_inline enum flow_kind flow_classify(const struct ct_entry *entry, const struct context *context,

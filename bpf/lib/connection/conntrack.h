@@ -39,7 +39,7 @@ enum ct_path {
 	CT_ON_LINK = 1,		   /* both ends are on the same network: packets keep their TTL */
 	CT_AWAY = 2,		   /* one end is on another host */
 	CT_BOTH_WAYS = 4,	   /* the initiator is not known: policy has to allow both directions */
-	CT_CLASHED = 8,		   /* another connection was dropped, because it has the same ends */
+	CT_CLASHED = 8,		   /* another connection was dropped, because it has the same ends and no other port */
 	CT_REVERSING = 16,	   /* the responder has sent a SYN, which the initiator has not accepted yet */
 	CT_MIDSTREAM = 32,	   /* TCP: the first packet was no SYN, so its sender may be the server */
 	CT_STACK = 64,		   /* one end is the world, and only netfilter translates it */
@@ -110,7 +110,9 @@ struct ct_entry {
 	__u8 way;	 /* enum ct_way */
 	__u8 attempt;	 /* enum ct_attempt */
 	__u8 unused;
-	__u32 nat_device; /* uplink by which the initiator has last sent; 0 = not known */
+	__u32 nat_device;   /* uplink by which the initiator has last sent; 0 = not known */
+	__be16 client_port; /* the initiator's own port, if the key has another one (remap.h); else 0 */
+	__u16 unused2;
 };
 
 struct {

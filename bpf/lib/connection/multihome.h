@@ -37,7 +37,7 @@ __noinline int multihome_store(void)
 	tuple = &context->packet.tuple;
 	key.remote = tuple->source;
 	key.local = multihome_key(context->destination.container);
-	key.remote_port = tuple->source_port;
+	key.remote_port = context->ct.mapped_port ? context->ct.mapped_port : tuple->source_port;
 	key.local_port = tuple->destination_port;
 	key.protocol = tuple->protocol;
 	entry.address = tuple->destination;

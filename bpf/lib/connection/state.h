@@ -134,7 +134,7 @@ static __always_inline void ct_stamp_entry(struct ct_entry *entry, struct contex
 	if (context->delivery.by_router) {
 		entry->low.ifindex = entry->high.ifindex = 0;
 	} else if ((is_stacked || !(entry->flags & CT_SERVICE)) && !(entry->flags & CT_AUDITED) &&
-		   !ct_is_one_way(entry)) {
+		   !ct_is_one_way(entry) && !entry->client_port) {
 		entry->low = high ? context->destination.end : context->source.end;
 		entry->high = high ? context->source.end : context->destination.end;
 		/* another CPU may be setting a flag */

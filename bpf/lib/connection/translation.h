@@ -58,7 +58,7 @@ struct {
 
 /*
  * Deletes the translation of packets from one end of a connection to `local`, if it leads to the other end. Otherwise
- * another connection has it now.
+ * another connection has it now. `local` has a remote port if the packets arrive with another one than the key's.
  */
 static __always_inline void translation_delete(void *map, const struct ct_key *key, bool from_high,
 					       struct nat_key *local)
@@ -66,7 +66,8 @@ static __always_inline void translation_delete(void *map, const struct ct_key *k
 	const struct nat_entry *entry;
 
 	local->remote = from_high ? key->high : key->low;
-	local->remote_port = from_high ? key->high_port : key->low_port;
+	if (!local->remote_port)
+		local->remote_port = from_high ? key->high_port : key->low_port;
 	local->protocol = key->protocol;
 	entry = bpf_map_lookup_elem(map, local);
 	if (entry && entry->port == (from_high ? key->low_port : key->high_port) &&
@@ -84,5 +85,6 @@ static __always_inline void translations_delete(const struct ct_key *key, const 
 		return;
 	local.local = entry->frontend;
 	local.local_port = entry->frontend_port;
+	local.remote_port = entry->client_port;
 	translation_delete(&weir_balance, key, entry->flags & CT_INITIATOR_HIGH, &local);
 }

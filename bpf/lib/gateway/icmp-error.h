@@ -125,6 +125,9 @@ static __noinline int icmp_error_reply(struct __sk_buff *skb, __u32 reason)
 	}
 	if (packet->is_error || packet->fragment == FRAGMENT_LATER)
 		return 0;
+	/* the error quotes the ports that the container has sent */
+	if (context->ct.is_remapped && remap_swap(skb, context))
+		return 0;
 	if (packet->is6 && packet->l4 == L4_OFFSET6 + (packet->fragment ? EXTENSION_SIZE : 0))
 		icmp_error_send6(skb, context, device, type6, code6);
 	else if (!packet->is6)

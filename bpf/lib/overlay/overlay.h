@@ -302,8 +302,9 @@ static __always_inline int overlay_deliver(struct __sk_buff *skb, struct context
 	balance_track(context);
 	multihome_track(context);
 	fragment_store(packet, &packet->destination, packet->tuple.destination_port);
+	reason = remap_apply(skb, context);
 	/* the backend of a service */
-	if (context->service.translated && context->ct.reply)
+	if (!reason && context->service.translated && context->ct.reply)
 		reason = frontend_rewrite_source(skb, context);
 	/* the sender's host has decremented the TTL */
 	context->delivery.on_link = true;

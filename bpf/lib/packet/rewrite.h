@@ -227,3 +227,35 @@ static __noinline int rewrite_apply(struct __sk_buff *skb)
 		return rewrite_error(skb, &context->packet, &context->rewrite, &context->scratch.fields);
 	return rewrite_packet(skb, &context->packet, &context->rewrite, &context->scratch.fields);
 }
+
+/* Exchanges the client's own port and the mapped one, in the frame and in the flow. Returns 0 or a drop reason. */
+static __always_inline int remap_swap(struct __sk_buff *skb, struct context *context)
+{
+	struct tuple *tuple = &context->packet.tuple;
+	struct rewrite *rewrite = &context->rewrite;
+	__be16 *port = context->ct.reply ? &tuple->destination_port : &tuple->source_port;
+
+	rewrite->old_address = rewrite->new_address = context->ct.reply ? tuple->destination : tuple->source;
+	rewrite->old_port = *port;
+	rewrite->new_port = *port ^= context->ct.client_port ^ context->ct.mapped_port;
+	rewrite->is_source = !context->ct.reply;
+	context->ct.is_remapped ^= true;
+	return rewrite_apply(skb);
+}
+
+/*
+ * Gives an admitted packet of a remapped connection (remap.h) the client's port that its receiver knows. Call it after
+ * `fragment_store`, and before other translations. Returns 0 or a drop reason.
+ */
+static __always_inline int remap_apply(struct __sk_buff *skb, struct context *context)
+{
+	return context->ct.client_port ? remap_swap(skb, context) : 0;
+}
+
+/* The same for a reply to a masquerade port. It changes only the flow, because the caller replaces that port. */
+static __always_inline void remap_unmasquerade(struct context *context)
+{
+	if (context->ct.client_port)
+		context->packet.tuple.destination_port = context->ct.client_port;
+	context->ct.client_port = 0;
+}

@@ -4,12 +4,11 @@
  * sides that are on this host.
  */
 #pragma once
-#include "../connection/classify.h"
+#include "../connection/remap.h"
 #include "../connection/state.h"
 #include "../connection/table.h"
 #include "../connection/traffic.h"
 #include "../l7/legs.h"
-#include "../service/move.h"
 #include "../service/outbound.h"
 #include "../service/relayed.h"
 
@@ -90,6 +89,7 @@ static __always_inline void entry_begin(struct context *context, enum flow_kind 
 	entry->is_relayed = context->service.is_relayed;
 	entry->node = context->service.relay;
 	entry->backend = context->service.backend;
+	entry->client_port = context->ct.client_port;
 	entry->link = context->delivery.link;
 	entry->way = context->stack.way;
 	if (kind == FLOW_NEW && ct_is_resumed(&context->packet))
@@ -106,6 +106,8 @@ static __always_inline int flow_open(struct context *context, enum flow_kind kin
 {
 	int reason;
 
+	if (context->service.is_unpublished)
+		return DROP_NOT_PUBLISHED;
 	if (context->packet.is_error || context->packet.tuple.is_reply)
 		return DROP_NO_CONNECTION;
 	if (context->stack.host_masqueraded)
@@ -153,6 +155,10 @@ static __always_inline bool ct_stays_direct(const struct ct_entry *entry, __u32 
 static __always_inline void flow_load(struct context *context, const struct ct_entry *entry)
 {
 	context->ct.is_open = true;
+	if (entry->client_port && context->ct.reply) {
+		context->ct.client_port = entry->client_port;
+		context->ct.mapped_port = context->packet.tuple.destination_port;
+	}
 	if (entry->way != WAY_DIRECT || ct_stays_direct(entry, context->config.flags))
 		context->stack.way = entry->way;
 	context->nat.port = entry->nat_port;
@@ -241,7 +247,7 @@ static __always_inline int flow_reverse(struct context *context, struct ct_entry
 	return 0;
 }
 
-/* Drops the packet. Only a repeated SYN is refused, because a short connection ends before the next attempt. */
+/* Drops a packet that gets no other source port. Only a repeated SYN is refused, because a short connection ends before the next attempt. */
 static __always_inline int flow_clash(struct context *context, struct ct_entry *entry)
 {
 	context->outcome.is_refused = entry->path & CT_CLASHED;
@@ -267,12 +273,11 @@ static __always_inline int flow_admit(struct context *context, __u32 is_reply)
 	enum flow_kind kind = FLOW_NEW;
 	struct ct_entry *entry;
 
-	context->ct.high = ct_key_of(&context->packet.tuple, &context->ct.key);
-	context->ct.key.upstream = context->l7.upstream = leg_is_upstream(context);
-	entry = bpf_map_lookup_elem(&weir_ct, &context->ct.key);
+	context->l7.upstream = leg_is_upstream(context);
+	entry = connection_find(context);
 	if (entry) {
 		fresh = entry->stamp == ct_stamp();
-		from_responder = context->ct.high != (entry->flags & CT_INITIATOR_HIGH);
+		from_responder = ct_is_from_responder(entry, context);
 		if (flow_is_live(context, entry, fresh))
 			kind = flow_classify(entry, context, from_responder);
 		if (kind == FLOW_CLASH && !from_responder && connection_move())
@@ -286,8 +291,12 @@ static __always_inline int flow_admit(struct context *context, __u32 is_reply)
 		return flow_continue(context, entry, fresh);
 	if (entry && kind == FLOW_REVERSING)
 		return flow_reverse(context, entry);
-	if (entry && kind == FLOW_CLASH)
-		return flow_clash(context, entry);
+	if (entry && kind == FLOW_CLASH) {
+		if (from_responder || context->packet.is_error || ct_is_resumed(&context->packet) ||
+		    !remap_search(true))
+			return flow_clash(context, entry);
+		kind = FLOW_NEW;
+	}
 	return flow_open(context, kind, entry);
 }
 

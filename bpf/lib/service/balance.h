@@ -43,7 +43,8 @@ static __always_inline enum fit balance_fit(const struct context *context, const
 	entry = bpf_map_lookup_elem(&weir_ct, &key);
 	if (!entry || entry->expires < tick_now())
 		return FIT_NEW;
-	if (!(entry->flags & CT_SERVICE) || entry->frontend_port != context->service.frontend_port ||
+	if (!(entry->flags & CT_SERVICE) || entry->client_port ||
+	    entry->frontend_port != context->service.frontend_port ||
 	    !addr_equal(&entry->frontend, &context->service.frontend))
 		return FIT_CLASH;
 	/* without TCP, a new connection is not visible, so a client leaves a backend that has stopped to reply */
@@ -188,6 +189,8 @@ __noinline int balance_store(void)
 	key.protocol = tuple->protocol;
 	key.remote = context->ct.reply ? tuple->destination : tuple->source;
 	key.remote_port = context->ct.reply ? tuple->destination_port : tuple->source_port;
+	if (context->ct.client_port)
+		key.remote_port = context->ct.client_port;
 	key.local = context->service.frontend;
 	key.local_port = context->service.frontend_port;
 	entry.address = context->ct.reply ? tuple->source : tuple->destination;

@@ -46,6 +46,8 @@ static __always_inline int loopback_enter(struct __sk_buff *skb, struct context 
 		return DROP_STALE_OR_UNROUTABLE;
 	reason = flow_verdict(false);
 	if (!reason)
+		reason = remap_apply(skb, context);
+	if (!reason)
 		reason = route_clear(skb);
 	if (!reason)
 		reason = family_to_ipv4(skb);

@@ -37,7 +37,8 @@ __noinline int connection_move(void)
 	entry = bpf_map_lookup_elem(&weir_ct, &context->ct.key);
 	backend = relayed_find(&context->packet.tuple);
 	if (!entry || !backend || !(*backend & RELAYED_FLOATING) || !(entry->flags & CT_SERVICE) ||
-	    entry->frontend_port || !move_fits(entry, &context->packet))
+	    entry->frontend_port || entry->client_port != context->ct.client_port ||
+	    !move_fits(entry, &context->packet))
 		return false;
 	/* ends the fast path */
 	entry->low.ifindex = entry->high.ifindex = 0;

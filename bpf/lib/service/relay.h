@@ -114,8 +114,9 @@ static __noinline int relay_forward_own(struct __sk_buff *skb)
 }
 
 /*
- * On the backend's host: resolves both ends of a relayed packet. The sender must be a host of the cluster, the destination
- * a backend of a published service, and the client no container except one of the sender. Returns 0 or a drop reason.
+ * On the backend's host: resolves both ends of a relayed packet. The sender must be a host of the cluster, and the client
+ * no container except one of the sender. Only a backend of a published service takes new connections; a former one keeps
+ * those that it has. Returns 0 or a drop reason.
  */
 __noinline int relay_accept(void)
 {
@@ -138,8 +139,9 @@ __noinline int relay_accept(void)
 	client = ipcache_lookup(&tuple->source);
 	if (client && (client->flags & IPCACHE_REMOTE) && !addr_equal(&client->tunnel, &relay->tunnel))
 		return DROP_FOREIGN_SENDER;
-	if (!(context->destination.flags & ENDPOINT_SPANNED) || !relayed_find(tuple))
+	if (!(context->destination.flags & ENDPOINT_SPANNED))
 		return DROP_NOT_PUBLISHED;
+	context->service.is_unpublished = !relayed_find(tuple);
 	context->service.translated = context->service.is_relayed = true;
 	context->service.relay = relay->tunnel;
 	return 0;
@@ -157,9 +159,10 @@ static __always_inline int relay_receive(struct __sk_buff *skb, struct context *
 		return reason;
 	multihome_track(context);
 	fragment_store(packet, &packet->destination, packet->tuple.destination_port);
+	reason = remap_apply(skb, context);
 	/* the relay has decremented the TTL */
 	context->delivery.on_link = true;
-	return deliver_local(skb, context);
+	return reason ? reason : deliver_local(skb, context);
 }
 
 /* On the backend's host: sends an admitted reply to the relay. Returns 0 or a drop reason. */
@@ -233,7 +236,8 @@ static __always_inline int relay_deliver(struct __sk_buff *skb, struct context *
 			return reason;
 		balance_track(context);
 		fragment_store(&context->packet, &context->packet.destination, context->packet.tuple.destination_port);
-		return relay_return(skb);
+		reason = remap_apply(skb, context);
+		return reason ? reason : relay_return(skb);
 	}
 	nat = nat_find(&context->packet.tuple);
 	return nat ? unmasquerade(skb, context, nat) : deliver_host(context);

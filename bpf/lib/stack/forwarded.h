@@ -79,6 +79,8 @@ static __always_inline int forwarded_relay(struct __sk_buff *skb, struct context
 	if (reason)
 		return reason;
 	fragment_store(&context->packet, &context->packet.destination, context->packet.tuple.destination_port);
-	reason = relay_fit(skb, relay_mtu(node));
+	reason = remap_apply(skb, context);
+	if (!reason)
+		reason = relay_fit(skb, relay_mtu(node));
 	return reason ? reason : relay_send(skb, context, &backend->tunnel, RELAY_IDENTITY);
 }

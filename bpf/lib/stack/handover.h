@@ -121,8 +121,12 @@ __noinline int stack_recall(void)
 		return 0;
 	ct_key_of(&context->packet.tuple, &key);
 	entry = bpf_map_lookup_elem(&weir_ct, &key);
-	if (!entry || !(entry->flags & CT_SERVICE) || entry->is_relayed)
+	if (!entry || !(entry->flags & CT_SERVICE) || entry->is_relayed || entry->client_port) {
+		/* a client of netfilter, if another connection had its port */
+		context->service.translated = true;
+		context->service.translated = remap_search(false);
 		return 0;
+	}
 	context->service.translated = true;
 	context->service.frontend = entry->frontend;
 	context->service.frontend_port = entry->frontend_port;

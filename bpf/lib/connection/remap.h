@@ -1,0 +1,119 @@
+/* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
+/*
+ * Source port remapping. A client may use one port for two frontends that lead to the same server, which could not tell
+ * these connections apart. As in netfilter, the second one gets another source port. Its entry has that port in the key,
+ * and the client's own in `client_port`. Replies find the entry by their ports. The client's packets find it among a few
+ * candidate ports that depend only on the packet, so no further map has to be kept. `remap_apply` changes the frames.
+ */
+#pragma once
+#include "../service/move.h"
+#include "classify.h"
+#include "translation.h"
+
+/* Numbers of candidate ports. Each new UDP flow looks at all of its own, but a SYN only if its port has an entry. */
+#define REMAP_TRIES_TCP 16
+#define REMAP_TRIES_UDP 8
+/* These first ones are the same through all frontends and relays, so that a connection can move (move.h). */
+#define REMAP_TRIES_SHARED 4
+
+#define PRIVILEGED_HIGH 1023
+
+/*
+ * Returns a candidate for the packet's source port, or 0. It is privileged, and a masquerade port, if the client's own one
+ * is: servers and `client_resolve` decide by that.
+ */
+static __always_inline __be16 remap_candidate(const struct context *context, __u32 try)
+{
+	const __be16 own = context->packet.tuple.source_port;
+	const bool is_masqueraded = is_masquerade_port(own);
+	__u32 seed = own | try << 16, low = PRIVILEGED_HIGH + 1, high = 0xffff;
+	const struct config *config = config_get();
+	__be16 port;
+
+	if (bpf_ntohs(own) <= PRIVILEGED_HIGH) {
+		low = is_masqueraded ? RESERVED_LOW : RESERVED_HIGH + 1;
+		high = is_masqueraded ? RESERVED_HIGH : PRIVILEGED_HIGH;
+	} else if (is_masqueraded && config) {
+		low = config->nat_low;
+		high = config->nat_high;
+	}
+	if (try >= REMAP_TRIES_SHARED)
+		seed = hash_mix(seed ^ hash_address(&context->service.frontend) * 0x9e3779b1u) ^
+		       hash_address(&context->service.relay) * 0x85ebca6bu ^ context->service.frontend_port;
+	port = bpf_htons(low + hash_mix(seed * 0x9e3779b1u) % (high - low + 1));
+	return port != own && is_masquerade_port(port) == is_masqueraded ? port : 0;
+}
+
+/* Sets the context's key to that of the packet's flow, with another source port unless `port` is 0. */
+static __always_inline void remap_use(struct context *context, __be16 port)
+{
+	struct tuple *tuple = &context->packet.tuple;
+	const __be16 own = tuple->source_port;
+
+	context->ct.client_port = port ? own : 0;
+	context->ct.mapped_port = port;
+	tuple->source_port = port ? port : own;
+	context->ct.high = ct_key_of(tuple, &context->ct.key);
+	tuple->source_port = own;
+}
+
+/* Returns whether a candidate port is free if `is_new` is set, else whether the packet's connection has it. */
+__noinline int remap_try(__u32 try, __u32 is_new)
+{
+	struct context *context = context_get();
+	const struct ct_entry *entry;
+	__be16 port;
+
+	if (!context)
+		return false;
+	port = remap_candidate(context, try);
+	if (!port)
+		return false;
+	remap_use(context, port);
+	entry = bpf_map_lookup_elem(&weir_ct, &context->ct.key);
+	if (is_new)
+		return !entry || entry->expires < context_tick(context) || ct_is_finished(entry);
+	if (!entry || entry->client_port != context->ct.client_port || ct_is_from_responder(entry, context))
+		return false;
+	return ct_frontend_matches(entry, context) || (ct_is_resumed(&context->packet) && connection_move());
+}
+
+/*
+ * Looks for a free source port if `is_new` is set, else for the one that the packet's connection has. Returns whether
+ * there is one; the context's key has it then.
+ */
+__noinline int remap_search(__u32 is_new)
+{
+	struct context *context = context_get();
+	bool is_tcp;
+
+	if (!context || context->l7.upstream || !context->packet.tuple.source_port)
+		return false;
+	is_tcp = context->packet.tuple.protocol == IPPROTO_TCP;
+	if (!is_tcp && context->packet.tuple.protocol != IPPROTO_UDP)
+		return false;
+#pragma unroll
+	for (int try = 0; try < REMAP_TRIES_TCP; try++) {
+		if ((is_tcp || try < REMAP_TRIES_UDP) && remap_try(try, is_new))
+			return true;
+	}
+	remap_use(context, 0);
+	return false;
+}
+
+/* Returns the entry of the packet's connection, else any other with its addresses and ports, and sets the context's key. */
+static __always_inline struct ct_entry *connection_find(struct context *context)
+{
+	const struct packet *packet = &context->packet;
+	struct ct_entry *entry;
+	bool may_be_remapped;
+
+	remap_use(context, 0);
+	context->ct.key.upstream = context->l7.upstream;
+	entry = bpf_map_lookup_elem(&weir_ct, &context->ct.key);
+	if (entry)
+		may_be_remapped = !ct_is_from_responder(entry, context) && !ct_frontend_matches(entry, context);
+	else /* a remapped connection may outlast the one that had its port */
+		may_be_remapped = packet->protocol != IPPROTO_TCP || ct_is_resumed(packet);
+	return may_be_remapped && remap_search(false) ? bpf_map_lookup_elem(&weir_ct, &context->ct.key) : entry;
+}
