@@ -14,5 +14,5 @@ export { EMPTY_CONFIG, type Maps, openMaps, SIZABLE, type SizableMap } from './m
 export { DatapathObject, loadEarly } from './loader/object.ts';
 export type { DatapathOptions, EarlyLoad, ProgramName, UplinkProgram } from './loader/object.ts';
 export { mapSizesFor } from './loader/map-sizes.ts';
-export { attachSockets, frontendOfSocket } from './loader/sockets.ts';
+export { attachSockets, connectedSockets } from './loader/sockets.ts';
 export { BlockObject, type BlockMaps, type BlockProgram } from './loader/block-object.ts';

@@ -433,12 +433,11 @@ export interface CtEntry {
   isRelayed: number;
   way: number;
   attempt: number;
-  natDevice: number;
   clientPort: number;
-  unused2: number;
+  natDevice: number;
 }
 export const ctEntrySize = 160;
-export const ctEntryOffset = { expires: 0, generation: 4, sourceIdentity: 8, destinationIdentity: 12, sourceEndpoint: 16, destinationEndpoint: 18, natPort: 20, frontendPort: 22, stamp: 24, epoch: 28, low: 32, high: 48, frontend: 64, natAddress: 80, node: 96, expected: 112, handshake: 116, repliedAt: 120, serial: 124, link: 128, backend: 132, egressSet: 134, ingressSet: 136, flags: 138, path: 139, answered: 140, initiatorClosed: 141, responderClosed: 142, isVirtual: 143, isRelayed: 144, way: 145, attempt: 146, natDevice: 148, clientPort: 152, unused2: 154 } as const;
+export const ctEntryOffset = { expires: 0, generation: 4, sourceIdentity: 8, destinationIdentity: 12, sourceEndpoint: 16, destinationEndpoint: 18, natPort: 20, frontendPort: 22, stamp: 24, epoch: 28, low: 32, high: 48, frontend: 64, natAddress: 80, node: 96, expected: 112, handshake: 116, repliedAt: 120, serial: 124, link: 128, backend: 132, egressSet: 134, ingressSet: 136, flags: 138, path: 139, answered: 140, initiatorClosed: 141, responderClosed: 142, isVirtual: 143, isRelayed: 144, way: 145, attempt: 146, clientPort: 154, natDevice: 156 } as const;
 export function decodeCtEntry(bytes: Buffer, at = 0): CtEntry {
   return {
     expires: bytes.readUInt32LE(at),
@@ -473,9 +472,8 @@ export function decodeCtEntry(bytes: Buffer, at = 0): CtEntry {
     isRelayed: bytes.readUInt8(at + 144),
     way: bytes.readUInt8(at + 145),
     attempt: bytes.readUInt8(at + 146),
-    natDevice: bytes.readUInt32LE(at + 148),
-    clientPort: bytes.readUInt16BE(at + 152),
-    unused2: bytes.readUInt16LE(at + 154),
+    clientPort: bytes.readUInt16BE(at + 154),
+    natDevice: bytes.readUInt32LE(at + 156),
   };
 }
 export function encodeCtEntry(value: CtEntry, bytes: Buffer = Buffer.alloc(160), at = 0): Buffer {
@@ -511,9 +509,8 @@ export function encodeCtEntry(value: CtEntry, bytes: Buffer = Buffer.alloc(160),
   bytes.writeUInt8(value.isRelayed, at + 144);
   bytes.writeUInt8(value.way, at + 145);
   bytes.writeUInt8(value.attempt, at + 146);
-  bytes.writeUInt32LE(value.natDevice, at + 148);
-  bytes.writeUInt16BE(value.clientPort, at + 152);
-  bytes.writeUInt16LE(value.unused2, at + 154);
+  bytes.writeUInt16BE(value.clientPort, at + 154);
+  bytes.writeUInt32LE(value.natDevice, at + 156);
   return bytes;
 }
 
@@ -1100,50 +1097,31 @@ export function encodeSocketProbe(value: SocketProbe, bytes: Buffer = Buffer.all
   return bytes;
 }
 
-/** struct peer_key */
-export interface PeerKey {
-  socket: bigint;
-  address: string;
-  port: number;
+/** struct socket_route */
+export interface SocketRoute {
+  frontend: string;
+  backend: string;
+  frontendPort: number;
+  backendPort: number;
+  isConnected: number;
 }
-export const peerKeySize = 32;
-export const peerKeyOffset = { socket: 0, address: 8, port: 24 } as const;
-export function decodePeerKey(bytes: Buffer, at = 0): PeerKey {
+export const socketRouteSize = 40;
+export const socketRouteOffset = { frontend: 0, backend: 16, frontendPort: 32, backendPort: 34, isConnected: 36 } as const;
+export function decodeSocketRoute(bytes: Buffer, at = 0): SocketRoute {
   return {
-    socket: bytes.readBigUInt64LE(at),
-    address: addressFromBytes(bytes, at + 8),
-    port: bytes.readUInt16BE(at + 24),
+    frontend: addressFromBytes(bytes, at),
+    backend: addressFromBytes(bytes, at + 16),
+    frontendPort: bytes.readUInt16BE(at + 32),
+    backendPort: bytes.readUInt16BE(at + 34),
+    isConnected: bytes.readUInt32LE(at + 36),
   };
 }
-export function encodePeerKey(value: PeerKey, bytes: Buffer = Buffer.alloc(32), at = 0): Buffer {
-  bytes.writeBigUInt64LE(value.socket, at);
-  addressBytes(value.address).copy(bytes, at + 8);
-  bytes.writeUInt16BE(value.port, at + 24);
-  return bytes;
-}
-
-/** struct peer */
-export interface Peer {
-  address: string;
-  port: number;
-  backend: number;
-  expires: number;
-}
-export const peerSize = 24;
-export const peerOffset = { address: 0, port: 16, backend: 18, expires: 20 } as const;
-export function decodePeer(bytes: Buffer, at = 0): Peer {
-  return {
-    address: addressFromBytes(bytes, at),
-    port: bytes.readUInt16BE(at + 16),
-    backend: bytes.readUInt16LE(at + 18),
-    expires: bytes.readUInt32LE(at + 20),
-  };
-}
-export function encodePeer(value: Peer, bytes: Buffer = Buffer.alloc(24), at = 0): Buffer {
-  addressBytes(value.address).copy(bytes, at);
-  bytes.writeUInt16BE(value.port, at + 16);
-  bytes.writeUInt16LE(value.backend, at + 18);
-  bytes.writeUInt32LE(value.expires, at + 20);
+export function encodeSocketRoute(value: SocketRoute, bytes: Buffer = Buffer.alloc(40), at = 0): Buffer {
+  addressBytes(value.frontend).copy(bytes, at);
+  addressBytes(value.backend).copy(bytes, at + 16);
+  bytes.writeUInt16BE(value.frontendPort, at + 32);
+  bytes.writeUInt16BE(value.backendPort, at + 34);
+  bytes.writeUInt32LE(value.isConnected, at + 36);
   return bytes;
 }
 

@@ -48,7 +48,7 @@ const CODECS: Record<string, Codec> = {
   slotKey: { size: l.slotKeySize, decode: l.decodeSlotKey, encode: l.encodeSlotKey, unused: 2 },
   ctKey: { size: l.ctKeySize, decode: l.decodeCtKey, encode: l.encodeCtKey, unused: 0 },
   ctEnd: { size: l.ctEndSize, decode: l.decodeCtEnd, encode: l.encodeCtEnd, unused: 0 },
-  ctEntry: { size: l.ctEntrySize, decode: l.decodeCtEntry, encode: l.encodeCtEntry, unused: 1 },
+  ctEntry: { size: l.ctEntrySize, decode: l.decodeCtEntry, encode: l.encodeCtEntry, unused: 7 },
   edgeKey: { size: l.edgeKeySize, decode: l.decodeEdgeKey, encode: l.encodeEdgeKey, unused: 0 },
   edgeCount: { size: l.edgeCountSize, decode: l.decodeEdgeCount, encode: l.encodeEdgeCount, unused: 4 },
   share: { size: l.shareSize, decode: l.decodeShare, encode: l.encodeShare, unused: 0 },
@@ -95,8 +95,12 @@ const CODECS: Record<string, Codec> = {
   event: { size: l.eventSize, decode: l.decodeEvent, encode: l.encodeEvent, unused: 1 },
   answer: { size: l.answerSize, decode: l.decodeAnswer, encode: l.encodeAnswer, unused: 4 },
   metric: { size: l.metricSize, decode: l.decodeMetric, encode: l.encodeMetric, unused: 0 },
-  peerKey: { size: l.peerKeySize, decode: l.decodePeerKey, encode: l.encodePeerKey, unused: 6 },
-  peer: { size: l.peerSize, decode: l.decodePeer, encode: l.encodePeer, unused: 0 },
+  socketRoute: {
+    size: l.socketRouteSize,
+    decode: l.decodeSocketRoute,
+    encode: l.encodeSocketRoute,
+    unused: 0,
+  },
   blockKey: { size: l.blockKeySize, decode: l.decodeBlockKey, encode: l.encodeBlockKey, unused: 0 },
   blockEntry: { size: l.blockEntrySize, decode: l.decodeBlockEntry, encode: l.encodeBlockEntry, unused: 0 },
 };

@@ -12,28 +12,28 @@ int connect4(struct bpf_sock_addr *ctx)
 {
 	socket_report_netns(ctx);
 	socket_note_process(ctx);
-	return socket_translate4(ctx);
+	return socket_translate4(ctx, true);
 }
 
 SEC("cgroup/connect6")
 int connect6(struct bpf_sock_addr *ctx)
 {
 	socket_note_process(ctx);
-	return socket_translate6(ctx);
+	return socket_translate6(ctx, true);
 }
 
 SEC("cgroup/sendmsg4")
 int sendmsg4(struct bpf_sock_addr *ctx)
 {
 	socket_note_process(ctx);
-	return socket_translate4(ctx);
+	return socket_translate4(ctx, false);
 }
 
 SEC("cgroup/sendmsg6")
 int sendmsg6(struct bpf_sock_addr *ctx)
 {
 	socket_note_process(ctx);
-	return socket_translate6(ctx);
+	return socket_translate6(ctx, false);
 }
 
 SEC("cgroup/recvmsg4")
@@ -58,4 +58,11 @@ SEC("cgroup/getpeername6")
 int getpeername6(struct bpf_sock_addr *ctx)
 {
 	return socket_reverse6(ctx);
+}
+
+SEC("cgroup/sock_release")
+int release(struct bpf_sock *socket)
+{
+	socket_release(socket);
+	return SOCKET_PROCEED;
 }

@@ -87,6 +87,7 @@ export class Datapath {
   readonly #devices: EndpointDevices;
   readonly #host: HostDevice;
   readonly #sweeps: ConnectionSweeps;
+  readonly #sockets: ConnectedSockets;
   /** The networks that the host's configuration and the ipcache were last updated for. */
   #configuredNetworks = '';
   readonly #lock: Disposable;
@@ -141,6 +142,7 @@ export class Datapath {
     const limits = (this.connectionLimits = new ConnectionLimits({ object, endpoints: this.endpoints, log }));
     this.#sweeps = new ConnectionSweeps({ conntrack: this.conntrack, limits, supervisor, log });
     this.services = this.#openServices();
+    this.#sockets = new ConnectedSockets({ bpffs, log, maps });
     this.balancer = this.#openBalancer();
     this.names = new Names(maps.name);
     this.redirect = new RequestRedirect(object, netlink);
@@ -170,8 +172,7 @@ export class Datapath {
       isContainer: (address) => this.#isOurs(address),
     });
     balancer.onExposed.add((before, now) => this.hostRouting.noteExposed(before, now));
-    const sockets = new ConnectedSockets(this.#options);
-    balancer.onReplaced.add((before, now) => sockets.follow(before, now));
+    balancer.onUdpChanged.add(() => this.#sockets.noteChange());
     return balancer;
   }
 
@@ -333,6 +334,7 @@ export class Datapath {
     this.policyMap.close();
     this.services.close();
     this.balancer.close();
+    this.#sockets.close();
     this.redirect.close();
     await Promise.allSettled([
       this.#sweeps.close(),

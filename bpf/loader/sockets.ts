@@ -18,8 +18,8 @@ import {
   updateLink,
 } from '../../kernel/index.ts';
 import type { CgroupHook } from '../../kernel/index.ts';
-import { decodePeer, decodeSocketProbe, encodePeerKey, encodeSocketProbe } from '../layout.gen.ts';
-import type { Peer, PeerKey } from '../layout.gen.ts';
+import { decodeSocketProbe, decodeSocketRoute, encodeSocketProbe } from '../layout.gen.ts';
+import type { SocketRoute } from '../layout.gen.ts';
 import { SOCKET_ELF } from '../object-files.ts';
 import { pinnedSizes } from './map-sizes.ts';
 
@@ -34,7 +34,7 @@ const SHARED = [
   'weir_agent_socket',
 ];
 /** Published addresses that sockets use; pinned beside the links. */
-const PEER = 'weir_peer';
+const OWN = ['weir_socket_route', 'weir_connected', 'weir_peer'];
 const FIRST = Buffer.alloc(4);
 
 /** Folders of the pins. */
@@ -73,31 +73,36 @@ export function attachSockets(bpffs: string, setNetns: (netns: bigint) => void):
   }
 }
 
-/** Returns the destination that a socket of the host has asked for, if the programs have led it to this backend. */
-export function frontendOfSocket(bpffs: string, key: PeerKey): Peer | undefined {
-  const map = BpfMap.openPinned(join(bpffs, 'weir', 'sockets', PEER));
+/** Returns the UDP sockets of the host that are connected to a Service of Kubernetes, by their cookies. */
+export function connectedSockets(bpffs: string): Map<bigint, SocketRoute> {
+  const map = BpfMap.openPinned(join(bpffs, 'weir', 'sockets', 'weir_connected'));
   try {
-    const value = map?.lookup(encodePeerKey(key));
-    return value && decodePeer(value);
+    const entries = map?.entries() ?? [];
+    return new Map(
+      Array.from(entries, ({ key, value }) => [key.readBigUInt64LE(), decodeSocketRoute(value)]),
+    );
   } finally {
     map?.close();
   }
 }
 
-/** If the pinned map of socket peers has another layout, it is deleted, and its entries are lost. */
+/** If one of the programs' own pinned maps has another layout, they are deleted, and their entries are lost. */
 function load(folders: Folders): BpfObject {
   try {
     return loadOnto(folders);
   } catch (error) {
     if (!(error instanceof HostError) || error.code !== 'MAP_INCOMPATIBLE') throw error;
-    unpin(join(folders.own, PEER));
+    for (const name of OWN) unpin(join(folders.own, name));
     return loadOnto(folders);
   }
 }
 
 function loadOnto({ maps, own }: Folders): BpfObject {
   const shared = SHARED.map((name) => [name, join(maps, name)]);
-  const mapPins = Object.fromEntries([...shared, [PEER, join(own, PEER)]]) as Record<string, string>;
+  const mapPins = Object.fromEntries([...shared, ...OWN.map((name) => [name, join(own, name)])]) as Record<
+    string,
+    string
+  >;
   return BpfObject.load(readFileSync(SOCKET_ELF), {
     name: 'weir_socket',
     mapPins,

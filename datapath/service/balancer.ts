@@ -73,8 +73,8 @@ export class Balancer {
   readonly onPublished = new Listeners();
   /** Called in its place for a port with Kubernetes' rules, with its former and its new frontends. */
   readonly onExposed = new Listeners<[before: readonly Frontend[], now: readonly Frontend[]]>();
-  /** Called after any port has changed or was removed. */
-  readonly onReplaced = new Listeners<[before: BalancedPort, now: BalancedPort | undefined]>();
+  /** Called when a UDP port with Kubernetes' rules may have lost a backend, also one of an earlier process. */
+  readonly onUdpChanged = new Listeners();
   readonly #options: BalancerOptions;
   readonly #entries = new Map<string, Entry>();
   readonly #numbers: BackendNumbers;
@@ -209,6 +209,7 @@ export class Balancer {
       entries.some(({ port }) => port.external?.[0] !== undefined),
     );
     for (const address of ipcache.services) if (!this.#uses.has(address)) ipcache.remove(address);
+    this.onUdpChanged.emit();
   }
 
   /** Closes the sockets that reserve ports of the host; the services stay active. */
@@ -340,7 +341,7 @@ export class Balancer {
   #announce(key: string, before: Entry | undefined, now: Entry | undefined): void {
     const [former = [], published = []] = [before?.published, now?.published];
     this.#index(key, before, now);
-    if (before !== undefined) this.onReplaced.emit(before.port, now?.port);
+    if (before?.port.isKubernetes && before.port.protocol === 'udp') this.onUdpChanged.emit();
     const changed = [...former, ...published];
     if (changed.some(({ isKubernetes }) => isKubernetes)) this.onExposed.emit(former, published);
     else if (changed.length > 0) this.onPublished.emit();

@@ -1,60 +1,61 @@
 /**
- * A connected UDP socket of the host has the address of its backend, so it cannot move to another one. When the backend is
- * removed, its process gets ECONNABORTED, and can connect again.
+ * A connected UDP socket of the host has the address of its backend, so it cannot move to another one. When a Service of
+ * Kubernetes no longer has that backend, the socket's process gets ECONNABORTED, and can connect again.
  */
-import { describeError } from '../../base/index.ts';
+import { describeError, familyOf } from '../../base/index.ts';
 import type { Log } from '../../base/index.ts';
-import { frontendOfSocket } from '../../bpf/index.ts';
+import { connectedSockets } from '../../bpf/index.ts';
+import type { Maps, SocketRoute } from '../../bpf/index.ts';
 import { selectConnections } from '../../kernel/index.ts';
-import type { BalancedPort } from './balanced-port.ts';
+import { PROTOCOL } from './places.ts';
+import { ANY } from './port-table.ts';
 
 /** The changes of this time share one listing of all sockets. */
 const GATHER_MS = 50;
 
-function portsOf({ addresses, port, hostPorts, external = [], floating = [] }: BalancedPort): number[] {
-  return [
-    ...(addresses.length > 0 ? [port] : []),
-    ...hostPorts,
-    ...[...external, ...floating].map((each) => each.port),
-  ];
+export interface ConnectedSocketsOptions {
+  bpffs: string;
+  log: Log;
+  maps: Pick<Maps, 'service' | 'backend'>;
 }
 
 export class ConnectedSockets {
-  readonly #bpffs: string;
-  readonly #log: Log;
-  /** "ADDRESS PORT" of removed backends → the ports that have led to them. */
-  readonly #removed = new Map<string, number[]>();
+  readonly #options: ConnectedSocketsOptions;
+  #timer: NodeJS.Timeout | undefined;
 
-  constructor({ bpffs, log }: { bpffs: string; log: Log }) {
-    this.#bpffs = bpffs;
-    this.#log = log;
+  constructor(options: ConnectedSocketsOptions) {
+    this.#options = options;
   }
 
-  /** Call it after a port has changed or was removed. */
-  follow(before: BalancedPort, now: BalancedPort | undefined): void {
-    if (!before.isKubernetes || before.protocol !== 'udp') return;
-    const isWaiting = this.#removed.size > 0;
-    const kept = new Set(now?.backends.map(({ address, port }) => `${address} ${port}`));
-    for (const { address, port } of before.backends) {
-      const name = `${address} ${port}`;
-      if (!kept.has(name)) this.#removed.set(name, [...(this.#removed.get(name) ?? []), ...portsOf(before)]);
-    }
-    if (!isWaiting && this.#removed.size > 0) setTimeout(() => this.#end(), GATHER_MS).unref();
+  /** Compares the sockets with the maps soon. Call it after backends for UDP may have changed. */
+  noteChange(): void {
+    this.#timer ??= setTimeout(() => this.#endStale(), GATHER_MS).unref();
   }
 
-  #end(): void {
+  /** The maps are not accessed afterwards. */
+  close(): void {
+    clearTimeout(this.#timer);
+  }
+
+  #endStale(): void {
+    const { bpffs, log } = this.#options;
+    this.#timer = undefined;
     try {
-      selectConnections((_, remote, socket) => {
-        const address = remote.address.replace(/^::ffff:(?=.*\.)/, '');
-        const ports = this.#removed.get(`${address} ${remote.port}`);
-        return (
-          ports?.includes(frontendOfSocket(this.#bpffs, { socket, address, port: remote.port })?.port ?? 0) ??
-          false
-        );
-      }, 'udp');
+      const stale = new Map([...connectedSockets(bpffs)].filter(([, route]) => !this.#hasBackend(route)));
+      if (stale.size > 0) selectConnections((_local, _remote, cookie) => stale.has(cookie), 'udp');
     } catch (error) {
-      this.#log.warn('sockets of the host keep a removed backend', { reason: describeError(error) });
+      log.warn('sockets of the host keep a removed backend', { reason: describeError(error) });
     }
-    this.#removed.clear();
+  }
+
+  #hasBackend({ frontend, frontendPort, backend, backendPort }: SocketRoute): boolean {
+    const { maps } = this.#options;
+    const key = { address: frontend, port: frontendPort, protocol: PROTOCOL.udp };
+    const service = maps.service.get(key) ?? maps.service.get({ ...key, address: ANY[familyOf(frontend)] });
+    for (let slot = 0; service !== undefined && slot < service.slots; slot++) {
+      const target = maps.backend.get({ service: service.id, slot });
+      if (target?.address === backend && target.port === backendPort) return true;
+    }
+    return false;
   }
 }

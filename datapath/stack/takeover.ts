@@ -17,7 +17,9 @@ function translationOf(flow: Flow, isOurs: (address: string) => boolean): Tracke
   if (isOurs(destination.address)) {
     const isInside = isOurs(source.address) || entry.sourceIdentity === RESERVED.host;
     if (!isPublished || isInside || entry.link !== 0) return undefined;
-    return { protocol, source, destination: frontend, newDestination: destination, hasLabel: true };
+    const translated = { protocol, destination: frontend, newDestination: destination, hasLabel: true };
+    if (entry.clientPort === 0) return { ...translated, source };
+    return { ...translated, source: { ...source, port: entry.clientPort }, newSource: source };
   }
   const masqueraded = { address: entry.natAddress, port: entry.natPort };
   const newSource = isPublished ? frontend : masqueraded;
@@ -38,7 +40,7 @@ function isOpen({ protocol, source, destination, entry }: Flow): boolean {
 
 /** Returns how many connections netfilter has taken, and how many it has refused. */
 export async function takeOver(
-  conntrack: Pick<Conntrack, 'flows'>,
+  conntrack: Pick<Conntrack, 'flows' | 'amend'>,
   tracked: TrackedConnections,
   isOurs: (address: string) => boolean,
 ): Promise<{ taken: number; refused: number }> {
@@ -48,6 +50,8 @@ export async function takeOver(
     if (!connection) continue;
     try {
       tracked.replace(connection, Math.max(flow.expiresSeconds, 1));
+      // netfilter changes the client's port from now on
+      if (connection.source.port !== flow.source.port) conntrack.amend(flow, { clientPort: 0 });
       result.taken++;
     } catch (error) {
       if (!(error instanceof KernelError)) throw error;

@@ -19,6 +19,7 @@ export const CGROUP_HOOKS = {
   recvmsg6: 20,
   getpeername4: 29,
   getpeername6: 30,
+  release: 34,
 } as const;
 
 export type CgroupHook = keyof typeof CGROUP_HOOKS;

@@ -10,7 +10,13 @@ import { createSocket } from 'node:dgram';
 import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { attachSockets, DatapathObject, EMPTY_CONFIG, ServiceFlag } from '../../bpf/index.ts';
+import {
+  attachSockets,
+  DatapathObject,
+  EMPTY_CONFIG,
+  connectedSockets,
+  ServiceFlag,
+} from '../../bpf/index.ts';
 import type { Maps } from '../../bpf/index.ts';
 import { hasFeature } from '../../kernel/index.ts';
 import { scratchBpffs } from './scratch.ts';
@@ -117,6 +123,61 @@ test('replies to datagrams come from the published port, on connected and unconn
       socket.close();
     }
   });
+});
+
+test('sockets keep their published port while thousands of others come and go', async (context) => {
+  const stream = await published('0.0.0.0', 'tcp', async () => {
+    const socket = connect(PORT, '127.0.0.1');
+    await once(socket, 'connect');
+    return socket;
+  });
+  const [connected, unconnected, direct] = [createSocket('udp4'), createSocket('udp4'), createSocket('udp4')];
+  context.after(() => {
+    stream.destroy();
+    for (const socket of [connected, unconnected, direct]) socket.close();
+  });
+  await published('0.0.0.0', 'udp', async () => {
+    for (const socket of [connected, direct])
+      await once((socket.connect(PORT, '127.0.0.1'), socket), 'connect');
+    direct.disconnect();
+    await once((direct.connect(udp.address().port, BACKEND), direct), 'connect');
+    unconnected.send('ping', PORT, '127.0.0.1');
+    await once(unconnected, 'message');
+    const others = `import socket\nfor _ in range(6000): socket.socket(type=socket.SOCK_DGRAM).sendto(b'', ('127.0.0.1', ${PORT + 1}))`;
+    const discard = { address: '0.0.0.0', port: PORT + 1, protocol: PROTOCOL.udp };
+    maps.service.set(discard, { address: BACKEND, port: 9, flags: 0, id: 1, slots: 0, affinity: 0 });
+    assert.equal(spawnSync('python3', ['-c', others]).status, 0);
+  });
+  assert.deepEqual([stream.remotePort, connected.remoteAddress().port], [PORT, PORT]);
+  assert.equal(direct.remoteAddress().address, BACKEND, 'after it has connected to the container itself');
+  udp.send('late', unconnected.address().port, '127.0.0.1');
+  assert.equal((await once(unconnected, 'message'))[1].port, PORT);
+});
+
+test('a UDP socket is listed while it is connected to a Service of Kubernetes', async (context) => {
+  const key = { address: '0.0.0.0', port: PORT, protocol: PROTOCOL.udp };
+  const flags = ServiceFlag.SERVICE_BALANCED | ServiceFlag.SERVICE_KUBERNETES;
+  maps.backend.set({ service: 9, slot: 0 }, { address: BACKEND, port: 9, number: 1 });
+  maps.service.set(key, { address: '0.0.0.0', port: 0, flags, id: 9, slots: 1, affinity: 0 });
+  context.after(() => maps.service.delete(key));
+  const listed = (): string[] =>
+    Array.from(
+      connectedSockets(bpffs.path).values(),
+      (route) => `${route.frontend}:${route.frontendPort} ${route.backend}`,
+    );
+  const socket = createSocket('udp4');
+  const connectAgain = async (port: number): Promise<void> => {
+    socket.connect(port, '127.0.0.1');
+    await once(socket, 'connect');
+    socket.disconnect();
+  };
+  await connectAgain(PORT);
+  assert.deepEqual(listed(), [`127.0.0.1:${PORT} ${BACKEND}`]);
+  await connectAgain(9);
+  assert.deepEqual(listed(), [], 'after it has connected to another port');
+  await connectAgain(PORT);
+  await once(socket.close(), 'close');
+  assert.deepEqual(listed(), []);
 });
 
 test('a UDP socket keeps its backend when others are added', async (context) => {

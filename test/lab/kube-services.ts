@@ -18,7 +18,7 @@ export function serverNamed(name: string, port = TARGET_PORT): string[] {
   const script = `
     const [, name, port] = process.argv;
     const answer = ({ url, socket }) => url === '/client' ? socket.remoteAddress.replace('::ffff:', '') : name;
-    require('http').createServer((request, response) => response.end(answer(request))).listen(port);
+    require('http').createServer({ keepAliveTimeout: 0 }, (request, response) => response.end(answer(request))).listen(port);
     const udp = require('dgram').createSocket('udp6').bind(port);
     udp.on('message', (_, from) => udp.send(name, from.port, from.address));`;
   return [process.execPath, '-e', script, name, String(port)];

@@ -15,6 +15,7 @@ import { Client, datagramTo, serverNamed, serviceObject, sliceObject } from './k
 import { LabKubernetes, NO_KUBERNETES } from './kube.ts';
 import type { LabNamespace } from './namespace.ts';
 import { until } from './run.ts';
+import { sharingPorts } from './shared-ports.ts';
 
 const WAIT_MS = 60_000;
 const options = { skip: NO_KUBERNETES };
@@ -35,6 +36,11 @@ const [EXTERNAL1, EXTERNAL2] = [
   { 4: '198.51.100.2', 6: '2001:db8::2' },
 ];
 const SERVICE = '/api/v1/namespaces/default/services/web';
+/** Prints the reply to one datagram, and the errors of its socket. */
+const CONNECTED_SOCKET = `
+    const socket = require('dgram').createSocket('udp4');
+    socket.on('message', (data) => console.log(String(data))).on('error', ({ code }) => console.log(code));
+    socket.connect(Number(process.argv[2]), process.argv[1], () => socket.send('?'));`;
 
 let lab: ClusterLab;
 let kubernetes: LabKubernetes;
@@ -284,49 +290,111 @@ test(
     };
     await serve([b]);
     await expect('b');
-    const script = `
-    const socket = require('dgram').createSocket('udp4');
-    socket.on('message', (data) => console.log(String(data))).on('error', ({ code }) => console.log(code));
-    socket.connect(Number(process.argv[2]), process.argv[1], () => socket.send('?'));`;
     const [balanced = [], direct = []] = [
       [CLUSTER_IP[4], '53'],
       [b[4], '8080'],
-    ].map((to) => linesOf(node1.machine, [process.execPath, '-e', script, ...to]));
+    ].map((to) => linesOf(node1.machine, [process.execPath, '-e', CONNECTED_SOCKET, ...to]));
     await becomes('connected', async () => [...balanced, ...direct].join(), 'b,b');
+    const others = `import socket\nfor _ in range(6000): socket.socket(type=socket.SOCK_DGRAM).sendto(b'', ('${CLUSTER_IP[4]}', 53))`;
+    await node1.run(['python3', '-c', others]);
     await serve([MACHINE]);
     await expect('machine');
     await becomes('connected', async () => [...balanced, ...direct].join(), 'b,ECONNABORTED,b');
   },
 );
 
-test('TCP connections to a terminating backend continue', options, async () => {
-  await serve([b]);
-  await gets(outside, PUBLIC1, 'b');
-  const script = `
+test(
+  'a connected socket of the host is told about a backend that was removed while the agent was stopped',
+  options,
+  async () => {
+    await serve([b]);
+    await becomes('UDP', () => host1.run(datagramTo(CLUSTER_IP[4])), 'b');
+    const lines = linesOf(node1.machine, [process.execPath, '-e', CONNECTED_SOCKET, CLUSTER_IP[4], '53']);
+    await becomes('connected', async () => lines.join(), 'b');
+    await node1.killAgent();
+    await serve([MACHINE]);
+    await lab.startAgent(0);
+    await becomes('connected', async () => lines.join(), 'b,ECONNABORTED');
+  },
+);
+
+test('one client port reaches one pod through all of its addresses', options, async () => {
+  await serve([a]);
+  for (const family of FAMILIES) {
+    const clients = [
+      [
+        outside,
+        [
+          [NODE1, 30_080],
+          [NODE2, 30_080],
+          [EXTERNAL1, 80],
+          [EXTERNAL2, 80],
+        ],
+      ],
+      [
+        a.client,
+        [
+          [CLUSTER_IP, 80],
+          [NODE1, 30_080],
+        ],
+      ],
+      [
+        b.client,
+        [
+          [CLUSTER_IP, 80],
+          [a, 8080],
+          [NODE2, 30_080],
+          [EXTERNAL1, 80],
+        ],
+      ],
+    ] as const;
+    for (const [client, ends] of clients) {
+      const targets = ends.map(([address, port]) => [address[family], port] as const);
+      for (const [address, port] of targets)
+        await gets(client, [`${family === 4 ? address : `[${address}]`}:${port}`], 'a');
+      assert.equal(
+        await client.run(
+          sharingPorts(targets, { ports: 50, request: 'GET / HTTP/1.1\r\nHost: web\r\n\r\n' }),
+        ),
+        'ok',
+      );
+    }
+  }
+});
+
+for (const change of ['terminates', 'is no longer selected'])
+  test(`TCP connections continue to a backend that ${change}`, options, async () => {
+    await serve([b]);
+    await gets(outside, PUBLIC1, 'b');
+    const script = `
     const socket = require('net').connect(80, process.argv[1]).on('error', ({ code }) => console.log(code));
     const ask = () => socket.write('GET / HTTP/1.1\\r\\nHost: web\\r\\n\\r\\n');
     socket.on('data', (data) => { console.log(String(data).split('\\n').at(-1)); setTimeout(ask, 100); });
     ask();`;
-  const talk = (address: Dual): string[] => [process.execPath, '-e', script, address[4]];
-  const inPod = ['nsenter', '--net=/run/netns/a'];
-  const streams = [
-    linesOf(router, talk(EXTERNAL1)),
-    ...[EXTERNAL1, CLUSTER_IP].map((address) => linesOf(node1.machine, [...inPod, ...talk(address)])),
-  ];
-  await until('all are connected', async () => streams.every((lines) => lines.length > 0), WAIT_MS);
-  const conditions = { ready: false, serving: true, terminating: true };
-  await kubernetes.apply([
-    sliceObject('web', [{ address: b[4], node: 'node2', conditions }, { address: MACHINE[4] }]),
-  ]);
-  await becomes('UDP', () => outside.run(datagramTo(EXTERNAL1[4])), 'machine');
-  await node1.run(['nft', 'flush', 'chain', 'ip', 'weir', 'resets']); // makes the agent look at all connections
-  await until('the repair', async () =>
-    /priority set/.test(await node1.run(['nft', 'list', 'chain', 'ip', 'weir', 'resets'])),
-  );
-  const counts = streams.map(({ length }) => length);
-  await until('all go on', async () => streams.every(({ length }, at) => length > counts[at]! + 5), WAIT_MS);
-  assert.deepEqual([...new Set(streams.flat())], ['b']);
-});
+    const talk = (address: Dual): string[] => [process.execPath, '-e', script, address[4]];
+    const inPod = ['nsenter', '--net=/run/netns/a'];
+    const streams = [
+      linesOf(router, talk(EXTERNAL1)),
+      ...[EXTERNAL1, CLUSTER_IP].map((address) => linesOf(node1.machine, [...inPod, ...talk(address)])),
+    ];
+    await until('all are connected', async () => streams.every((lines) => lines.length > 0), WAIT_MS);
+    const conditions = { ready: false, serving: true, terminating: true };
+    const former = change === 'terminates' ? [{ address: b[4], node: 'node2', conditions }] : [];
+    await kubernetes.apply([sliceObject('web', [...former, { address: MACHINE[4] }])]);
+    await becomes('UDP', () => host2.run(datagramTo(CLUSTER_IP[4])), 'machine');
+    await becomes('UDP', () => outside.run(datagramTo(EXTERNAL1[4])), 'machine');
+    await node1.run(['nft', 'flush', 'chain', 'ip', 'weir', 'resets']); // makes the agent look at all connections
+    await until('the repair', async () =>
+      /priority set/.test(await node1.run(['nft', 'list', 'chain', 'ip', 'weir', 'resets'])),
+    );
+    const counts = streams.map(({ length }) => length);
+    await until(
+      'all go on',
+      async () => streams.every(({ length }, at) => length > counts[at]! + 5),
+      WAIT_MS,
+    );
+    assert.deepEqual([...new Set(streams.flat())], ['b']);
+  });
 
 test(
   'the rules outlast the agent, return after a flush, and nft can save and load them',

@@ -10,6 +10,7 @@ import { lab } from './lab-test.ts';
 import type { LabNamespace } from './namespace.ts';
 import { create, createOnAll } from './network-tests.ts';
 import { until } from './run.ts';
+import { sharingPorts } from './shared-ports.ts';
 
 const [RELAY, BACKEND, IDLE] = ['192.168.80.1', '192.168.80.2', '192.168.80.3'];
 const CLIENT = '192.168.80.67';
@@ -44,6 +45,7 @@ for (const way of ['vxlan', 'native', 'encrypted'])
     let idle: LabHost;
     let outside: LabNamespace;
     let web: string;
+    let site: string;
     const printed = async (command: string[], on = outside): Promise<string> =>
       (await on.attempt(command)).stdout.trim();
     const page = (address: string): Promise<string> => printed(['curl', '-sm2', `${address}:8080`]);
@@ -66,7 +68,7 @@ for (const way of ['vxlan', 'native', 'encrypted'])
         await idle.run(['ip', 'addr', 'add', 'fd80::3/64', 'dev', await deviceOf(idle), 'nodad']);
         const serve = 'echo site >/www/index.html; head -c 4000000 /dev/zero >/www/large; httpd -h /www';
         const command = ['sh', '-c', `${serve}; exec probe mirror 7`];
-        await start(second, 'site', { network: 'shop', labels: LABELS, command });
+        site = await start(second, 'site', { network: 'shop', labels: LABELS, command });
         const pid = await second.docker('inspect', '-f', '{{.State.Pid}}', 'site');
         second.machine.background(['nsenter', '-t', pid, '-n', process.execPath, '-e', ECHO]);
         web = await start(host, 'web', { network: 'office', labels: ['app=web'] });
@@ -109,6 +111,100 @@ for (const way of ['vxlan', 'native', 'encrypted'])
         assert.equal(await printed(script(datagram)), String(size));
       }
     });
+
+    relay.test('one client port reaches the backend through all hosts and addresses', async (host) => {
+      await start(host, 'peer', { network: 'shop' });
+      await start(second, 'beside', { network: 'shop' });
+      const inside = async (on: LabHost, name: string): Promise<string[]> => [
+        'nsenter',
+        '-n',
+        '-t',
+        await on.docker('inspect', '-f', '{{.State.Pid}}', name),
+      ];
+      const virtualOf = async (on: LabHost): Promise<string> =>
+        (await on.weirJson<api.Service[]>('service', 'list')).find(
+          ({ name, frontend }) => name === 'echo' && frontend.address.includes('.'),
+        )!.frontend.address;
+      const published = [RELAY, BACKEND, IDLE].map((address) => [address, 8009] as const);
+      const clients = [
+        [outside, [], published],
+        [
+          host.machine,
+          await inside(host, 'peer'),
+          [
+            [site, 9],
+            [await virtualOf(host), 9],
+            [RELAY, 8009],
+          ],
+        ],
+        [
+          second.machine,
+          await inside(second, 'beside'),
+          [
+            [site, 9],
+            [await virtualOf(second), 9],
+            [BACKEND, 8009],
+          ],
+        ],
+        [
+          host.machine,
+          [],
+          [
+            [site, 9],
+            [IDLE, 8009],
+            [BACKEND, 8009],
+          ],
+        ],
+      ] as const;
+      for (const [machine, enter, targets] of clients)
+        for (const isUdp of [false, true])
+          assert.equal(
+            (await machine.run([...enter, ...sharingPorts(targets, { ports: 60, isUdp })])).trim(),
+            'ok',
+          );
+      await Promise.all([remove(host, 'peer'), remove(second, 'beside')]);
+    });
+
+    relay.test(
+      'a connection through another host continues when the selector no longer matches its backend',
+      async () => {
+        await second.weir(
+          'service',
+          'create',
+          'kept',
+          '--network',
+          'shop',
+          '--port',
+          '9',
+          '--selector',
+          'app=site',
+          '--publish',
+          '8091',
+        );
+        const probe = script(
+          `net.connect(8091, '${IDLE}').on('data', done).on('error', ({ code }) => done(code)).write('open')`,
+        );
+        await until('it is open', async () => (await printed(probe)) === 'open');
+        const flag = `${outside.folder}/changed`;
+        const held = `const c = net.connect(8091, '${IDLE}', () => c.write('first'));
+        c.on('data', (d) => String(d) === 'first' ? fs.writeFileSync('${flag}.open', '') : (console.log(String(d)), process.exit()));
+        setInterval(() => fs.existsSync('${flag}') && c.write('kept'), 500); setTimeout(process.exit, 60000)`;
+        const answer = printed([process.execPath, '-e', held]);
+        await until(
+          'it is in use',
+          async () => (await outside.attempt(['test', '-e', `${flag}.open`])).code === 0,
+        );
+        await second.weir('service', 'update', 'kept', '--selector', 'app=other');
+        await until(
+          'new connections are refused',
+          async () => (await printed(probe)) === 'ECONNREFUSED',
+          60_000,
+        );
+        await outside.run(['touch', flag]);
+        assert.match(await answer, /^kept/);
+        await second.weir('service', 'delete', 'kept');
+      },
+    );
 
     relay.test('policy decides on the real client', async (host) => {
       const allow = async (...ingress: object[]): Promise<void> => {

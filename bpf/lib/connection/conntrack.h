@@ -109,10 +109,9 @@ struct ct_entry {
 	__u8 is_relayed; /* another host relays it from its published port */
 	__u8 way;	 /* enum ct_way */
 	__u8 attempt;	 /* enum ct_attempt */
-	__u8 unused;
-	__u32 nat_device;   /* uplink by which the initiator has last sent; 0 = not known */
+	__u8 unused[7];
 	__be16 client_port; /* the initiator's own port, if the key has another one (remap.h); else 0 */
-	__u16 unused2;
+	__u32 nat_device;   /* uplink by which the initiator has last sent; 0 = not known */
 };
 
 struct {

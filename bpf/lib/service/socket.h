@@ -18,8 +18,40 @@
 #define SOCKET_REFUSE 0 /* EPERM */
 
 /*
- * Maps a container's address back to the published address that the socket used. Replies must seem to come from
- * there. For a service with affinity, the published address is also mapped to the backend of all sockets of the host.
+ * The destination that a socket has asked for, and the container to which it was led. Replies must seem to come from the
+ * former. A connected socket keeps that of `connect`, any other one that of its latest datagram.
+ */
+struct socket_route {
+	struct addr frontend;
+	struct addr backend;
+	__be16 frontend_port;
+	__be16 backend_port;
+	__u32 is_connected;
+};
+
+/* The kernel keeps each entry with its socket, so no other socket can displace it. */
+struct {
+	__uint(type, BPF_MAP_TYPE_SK_STORAGE);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__type(key, int);
+	__type(value, struct socket_route);
+} weir_socket_route SEC(".maps");
+
+/*
+ * Copies for the agent, by the cookie of the socket: the UDP sockets that are connected to a Service of Kubernetes
+ * (connected-sockets.ts). Linux does not list the storage of UDP sockets.
+ */
+struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__uint(max_entries, 65536);
+	__type(key, __u64);
+	__type(value, struct socket_route);
+} weir_connected SEC(".maps");
+
+/*
+ * The same for all destinations that UDP sockets name with their datagrams: a container's address leads to the published
+ * one. For a service with affinity, the published address is also mapped to the backend of all sockets of the host.
  */
 struct peer_key {
 	__u64 socket; /* socket cookie, or ALL_SOCKETS with the protocol */
@@ -155,7 +187,7 @@ static __always_inline const struct backend *socket_continue(const struct servic
 
 /* Replaces `address` and `port` by the container behind a frontend. Returns whether there is one. */
 static __always_inline bool socket_target(const struct service *service, struct bpf_sock_addr *ctx,
-					  struct addr *address, __be16 *port)
+					  struct addr *address, __be16 *port, bool connects)
 {
 	const __u64 cookie = bpf_get_socket_cookie(ctx);
 	const struct peer_key client = { .socket =
@@ -172,8 +204,7 @@ static __always_inline bool socket_target(const struct service *service, struct 
 	if (service->flags & SERVICE_MESH)
 		return false;
 	/* a UDP socket may name its destination for each datagram */
-	backend = service->affinity || ctx->protocol == IPPROTO_UDP ? socket_continue(service, &client)
-								    : socket_choose(service, cookie);
+	backend = service->affinity || !connects ? socket_continue(service, &client) : socket_choose(service, cookie);
 	if (!backend)
 		return false;
 	*address = backend->address;
@@ -201,14 +232,56 @@ static __always_inline enum socket_result socket_refuse(const struct bpf_sock_ad
 	return SOCKET_CHANGED;
 }
 
-/*
- * Replaces `address` and `port` if the socket sends to a published port or to a service. Stores the socket's original
- * destination for replies.
- */
-static __always_inline enum socket_result socket_resolve(struct bpf_sock_addr *ctx, struct addr *address, __be16 *port)
+static __always_inline struct socket_route *socket_route_get(struct bpf_sock_addr *ctx, __u64 flags)
 {
-	struct peer_key key = { .socket = bpf_get_socket_cookie(ctx) };
-	struct peer peer = { .address = *address, .port = *port };
+	struct bpf_sock *socket = ctx->sk;
+
+	return socket ? bpf_sk_storage_get(&weir_socket_route, socket, 0, flags) : 0;
+}
+
+/* Deletes the route of a UDP socket that connects again. */
+static __always_inline void socket_forget(struct bpf_sock_addr *ctx)
+{
+	const __u64 cookie = bpf_get_socket_cookie(ctx);
+	struct bpf_sock *socket = ctx->sk;
+
+	if (socket && !bpf_sk_storage_delete(&weir_socket_route, socket))
+		bpf_map_delete_elem(&weir_connected, &cookie);
+}
+
+/* Deletes what the kernel does not delete with a socket. */
+static __always_inline void socket_release(struct bpf_sock *socket)
+{
+	__u64 cookie;
+
+	if (socket->protocol != IPPROTO_UDP)
+		return;
+	cookie = bpf_get_socket_cookie(socket);
+	bpf_map_delete_elem(&weir_connected, &cookie);
+}
+
+/* Stores a socket's original destination for replies. `flags` are those of the service. */
+static __always_inline void socket_remember(struct bpf_sock_addr *ctx, const struct socket_route *route, __u8 flags)
+{
+	const struct peer_key key = { .socket = bpf_get_socket_cookie(ctx),
+				      .address = route->backend,
+				      .port = route->backend_port };
+	const struct peer peer = { .address = route->frontend, .port = route->frontend_port };
+	struct socket_route *own = socket_route_get(ctx, BPF_SK_STORAGE_GET_F_CREATE);
+
+	if (own && (route->is_connected || !own->is_connected))
+		*own = *route;
+	if (!route->is_connected)
+		bpf_map_update_elem(&weir_peer, &key, &peer, BPF_ANY);
+	else if (ctx->protocol == IPPROTO_UDP && (flags & SERVICE_KUBERNETES))
+		bpf_map_update_elem(&weir_connected, &key.socket, route, BPF_ANY);
+}
+
+/* Replaces `address` and `port` if the socket connects or sends to a published port or to a service. */
+static __always_inline enum socket_result socket_resolve(struct bpf_sock_addr *ctx, struct addr *address, __be16 *port,
+							 bool connects)
+{
+	struct socket_route route = { .frontend = *address, .frontend_port = *port, .is_connected = connects };
 	const struct service *service;
 	const struct ipcache_entry *entry;
 	bool is_exact;
@@ -216,6 +289,8 @@ static __always_inline enum socket_result socket_resolve(struct bpf_sock_addr *c
 
 	if (!socket_is_host(ctx))
 		return SOCKET_UNCHANGED;
+	if (connects && ctx->protocol == IPPROTO_UDP)
+		socket_forget(ctx);
 	entry = ipcache_lookup(address);
 	flags = entry ? entry->flags : 0;
 	/* ports that are published on all addresses are not on these */
@@ -226,7 +301,7 @@ static __always_inline enum socket_result socket_resolve(struct bpf_sock_addr *c
 	if (!is_exact && !(service->flags & SERVICE_EXTERNAL) && !is_local_address(address))
 		return SOCKET_UNCHANGED;
 	if (addr_is4(&service->address) == addr_is4(address)) {
-		if (!socket_target(service, ctx, address, port))
+		if (!socket_target(service, ctx, address, port, connects))
 			return service->flags & SERVICE_KUBERNETES ? socket_refuse(ctx, address, port)
 								   : SOCKET_UNCHANGED;
 	} else if (addr_is_link_local6(address)) {
@@ -235,9 +310,9 @@ static __always_inline enum socket_result socket_resolve(struct bpf_sock_addr *c
 	} else {
 		return SOCKET_UNCHANGED;
 	}
-	key.address = *address;
-	key.port = *port;
-	bpf_map_update_elem(&weir_peer, &key, &peer, BPF_ANY);
+	route.backend = *address;
+	route.backend_port = *port;
+	socket_remember(ctx, &route, service->flags);
 	return SOCKET_CHANGED;
 }
 
@@ -249,8 +324,18 @@ static __always_inline bool socket_restore(struct bpf_sock_addr *ctx, struct add
 		.address = *address,
 		.port = *port,
 	};
-	const struct peer *peer = socket_is_host(ctx) ? bpf_map_lookup_elem(&weir_peer, &key) : 0;
+	const struct socket_route *route;
+	const struct peer *peer;
 
+	if (!socket_is_host(ctx))
+		return false;
+	route = socket_route_get(ctx, 0);
+	if (route && route->backend_port == *port && addr_equal(&route->backend, address)) {
+		*address = route->frontend;
+		*port = route->frontend_port;
+		return true;
+	}
+	peer = bpf_map_lookup_elem(&weir_peer, &key);
 	if (!peer)
 		return false;
 	*address = peer->address;
@@ -269,18 +354,18 @@ static __always_inline bool socket_is_refused(struct bpf_sock_addr *ctx, const s
 }
 
 static __always_inline enum socket_result socket_translate(struct bpf_sock_addr *ctx, struct addr *address,
-							   __be16 *port)
+							   __be16 *port, bool connects)
 {
 	if (socket_is_refused(ctx, address))
 		return SOCKET_DENIED;
-	return docker_dns_replace(ctx, address, port) ? SOCKET_CHANGED : socket_resolve(ctx, address, port);
+	return docker_dns_replace(ctx, address, port) ? SOCKET_CHANGED : socket_resolve(ctx, address, port, connects);
 }
 
-static __always_inline int socket_translate4(struct bpf_sock_addr *ctx)
+static __always_inline int socket_translate4(struct bpf_sock_addr *ctx, bool connects)
 {
 	struct addr address = addr_from4(ctx->user_ip4);
 	__be16 port = ctx->user_port;
-	const enum socket_result result = socket_translate(ctx, &address, &port);
+	const enum socket_result result = socket_translate(ctx, &address, &port, connects);
 
 	if (result == SOCKET_CHANGED)
 		socket_rewrite4(ctx, &address, port);
@@ -288,11 +373,11 @@ static __always_inline int socket_translate4(struct bpf_sock_addr *ctx)
 }
 
 /* An IPv6 socket uses IPv4-mapped addresses for IPv4, as the maps do. */
-static __always_inline int socket_translate6(struct bpf_sock_addr *ctx)
+static __always_inline int socket_translate6(struct bpf_sock_addr *ctx, bool connects)
 {
 	struct addr address = socket_address6(ctx);
 	__be16 port = ctx->user_port;
-	const enum socket_result result = socket_translate(ctx, &address, &port);
+	const enum socket_result result = socket_translate(ctx, &address, &port, connects);
 
 	if (result == SOCKET_CHANGED)
 		socket_rewrite6(ctx, &address, port);
