@@ -1541,6 +1541,7 @@ export const StackTag = {
   STACK_REDIRECTED: 1996488707,
   STACK_COPY: 1996488708,
   STACK_RESET: 1996488709,
+  STACK_ACCEPTED: 1996488710,
 } as const;
 
 /** enum event_type */

@@ -15,6 +15,7 @@ enum stack_tag {
 	STACK_REDIRECTED = 0x77000003, /* the same, after a rule of the host has changed the destination */
 	STACK_COPY = 0x77000004,       /* only for netfilter's connection tracking */
 	STACK_RESET = 0x77000005,      /* see stray-reset.h */
+	STACK_ACCEPTED = 0x77000006,   /* see input_return */
 };
 
 /* In the mark: only weir's own rule in the host's firewall has accepted the packet. */

@@ -11,7 +11,7 @@
 
 static __always_inline bool is_input(const struct __sk_buff *skb)
 {
-	return skb->priority == STACK_INPUT || skb->priority == STACK_REDIRECTED;
+	return skb->priority == STACK_INPUT || skb->priority == STACK_REDIRECTED || skb->priority == STACK_ACCEPTED;
 }
 
 /* At the egress of the loopback device: notes the client's device, which the packet loses there. */
@@ -21,12 +21,29 @@ static __always_inline void input_note(struct __sk_buff *skb)
 		skb->mark = skb->ingress_ifindex;
 }
 
+/*
+ * Lets a first packet that the host's rules for input have accepted arrive again on its client's device, where netfilter
+ * now translates it (datapath/stack/host-consent.ts). Each device takes a multicast frame. Returns the tc action.
+ */
+static __always_inline int input_return(struct __sk_buff *skb)
+{
+	const __u8 group = 1;
+	const __u32 input = skb->mark;
+
+	skb->priority = skb->mark = 0;
+	if (bpf_skb_store_bytes(skb, 0, &group, sizeof(group), 0))
+		return TC_ACT_SHOT;
+	return bpf_redirect(input, BPF_F_INGRESS);
+}
+
 /* Returns the tc action. The host has the packet already, so it is never passed on. */
 static __always_inline int input_receive(struct __sk_buff *skb)
 {
 	struct context *context = context_begin(skb, DIRECTION_INGRESS);
 	int reason;
 
+	if (skb->priority == STACK_ACCEPTED)
+		return input_return(skb);
 	if (!context || parse(skb) || !frontend_resolve(context, false) ||
 	    (context->packet.is_error && !connection_find(context)))
 		return TC_ACT_SHOT;
