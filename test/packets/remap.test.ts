@@ -243,11 +243,12 @@ for (const cast of CASTS) {
       assert.ok(sourcePort !== own && sourcePort >= low && sourcePort <= high, `${own} became ${sourcePort}`);
     }
     prepare();
-    for (let own = OWN; own < OWN + 100; own++) {
+    rig.configure({ natLow: 2000, natHigh: OWN - 1 });
+    for (let own = OWN; own < OWN + 200; own += 2) {
       exchange(direct, 'tcp', 'S', own);
       const { sourcePort } = exchange(service, 'tcp', 'S', own);
       assert.ok(
-        sourcePort > 1023 && (sourcePort < NAT.low || sourcePort > NAT.high),
+        sourcePort > 1023 && (sourcePort < 2000 || sourcePort >= OWN),
         `${own} became ${sourcePort}`,
       );
     }

@@ -19,29 +19,38 @@
 #define PRIVILEGED_HIGH 1023
 
 /*
- * Returns a candidate for the packet's source port, or 0. It is privileged, and a masquerade port, if the client's own one
- * is: servers and `client_resolve` decide by that.
+ * Returns the port that a hash selects. It is privileged, and a masquerade port, if the client's own one is: servers and
+ * `client_resolve` decide by that.
  */
+static __always_inline __u16 remap_port(__be16 own, __u32 hash, const struct config *config)
+{
+	const __u32 masquerade_ports = config->nat_high - config->nat_low + 1;
+	__u32 port;
+
+	if (bpf_ntohs(own) <= PRIVILEGED_HIGH)
+		return is_masquerade_port(own) ? RESERVED_LOW + hash % (RESERVED_HIGH - RESERVED_LOW + 1)
+					       : RESERVED_HIGH + 1 + hash % (PRIVILEGED_HIGH - RESERVED_HIGH);
+	if (is_masquerade_port(own))
+		return config->nat_low + hash % masquerade_ports;
+	port = PRIVILEGED_HIGH + 1 + hash % (0xffff - PRIVILEGED_HIGH - masquerade_ports);
+	return port < config->nat_low ? port : port + masquerade_ports;
+}
+
+/* Returns a candidate for the packet's source port, or 0. */
 static __always_inline __be16 remap_candidate(const struct context *context, __u32 try)
 {
 	const __be16 own = context->packet.tuple.source_port;
-	const bool is_masqueraded = is_masquerade_port(own);
-	__u32 seed = own | try << 16, low = PRIVILEGED_HIGH + 1, high = 0xffff;
 	const struct config *config = config_get();
+	__u32 seed = own | try << 16;
 	__be16 port;
 
-	if (bpf_ntohs(own) <= PRIVILEGED_HIGH) {
-		low = is_masqueraded ? RESERVED_LOW : RESERVED_HIGH + 1;
-		high = is_masqueraded ? RESERVED_HIGH : PRIVILEGED_HIGH;
-	} else if (is_masqueraded && config) {
-		low = config->nat_low;
-		high = config->nat_high;
-	}
+	if (!config)
+		return 0;
 	if (try >= REMAP_TRIES_SHARED)
 		seed = hash_mix(seed ^ hash_address(&context->service.frontend) * 0x9e3779b1u) ^
 		       hash_address(&context->service.relay) * 0x85ebca6bu ^ context->service.frontend_port;
-	port = bpf_htons(low + hash_mix(seed * 0x9e3779b1u) % (high - low + 1));
-	return port != own && is_masquerade_port(port) == is_masqueraded ? port : 0;
+	port = bpf_htons(remap_port(own, hash_mix(seed * 0x9e3779b1u), config));
+	return port == own ? 0 : port;
 }
 
 /* Sets the context's key to that of the packet's flow, with another source port unless `port` is 0. */
