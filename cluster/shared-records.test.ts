@@ -191,3 +191,19 @@ test('records that a host sends itself count until it has written them, but not 
   assert.deepEqual(Object.fromEntries(seen()), { 'two/b': 2, 'one/a': 1 });
   await store.close();
 });
+
+test('writes large records in transactions that etcd accepts', async () => {
+  const store = await openEmbeddedStore({ file: join(folder, 'large.json'), log: silentLog });
+  const apply = mock.method(store, 'apply');
+  const records = new SharedRecords<string>({
+    store,
+    local: store,
+    prefix: 'things/',
+    node: 'one',
+    onChange: () => {},
+  });
+  await records.publish(new Map(Array.from({ length: 100 }, (_, at) => [`name${at}`, 'x'.repeat(20_000)])));
+  assert.ok(apply.mock.calls.every((call) => JSON.stringify(call.arguments).length < 1_500_000));
+  assert.equal((await store.list('things/')).length, 100);
+  await store.close();
+});

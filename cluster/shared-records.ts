@@ -10,6 +10,8 @@ import type { Entry, Operation, Store, Watch, WatchEvent } from '../kvstore/inde
 
 /** Largest number of operations in one transaction; etcd's default limit is 128. */
 const BATCH = 100;
+/** Largest number of bytes in one transaction, unless one record has more; etcd's default limit is 1.5 MB. */
+const BATCH_BYTES = 500_000;
 /** Time after which a host starts without the shared store. */
 const RESTORE_MS = 1_000;
 /** Time for which records that a host has sent itself take precedence over a list of the shared store. */
@@ -102,7 +104,7 @@ export class SharedRecords<T> {
           .filter(([name, value]) => !isDeepStrictEqual(this.#own.get(name)?.value, value))
           .map(([name, value]) => ({ name, value })),
       ];
-      for (let at = 0; at < changes.length; at += BATCH) await this.#write(changes.slice(at, at + BATCH));
+      for (const batch of batchesOf(changes)) await this.#write(batch);
       return this.#written;
     });
   }
@@ -246,6 +248,21 @@ export class SharedRecords<T> {
   #nameOf(key: string): string {
     return key.slice(this.#options.prefix.length);
   }
+}
+
+function* batchesOf<T>(changes: readonly T[]): Generator<T[]> {
+  let batch: T[] = [];
+  let bytes = 0;
+  for (const change of changes) {
+    const size = Buffer.byteLength(JSON.stringify(change));
+    if (batch.length === BATCH || (batch.length > 0 && bytes + size > BATCH_BYTES)) {
+      yield batch;
+      [batch, bytes] = [[], 0];
+    }
+    batch.push(change);
+    bytes += size;
+  }
+  if (batch.length > 0) yield batch;
 }
 
 function nodeOf(key: string): string {

@@ -17,6 +17,7 @@ export function memoryStore(entries = new Map<string, Entry>(), isAway = () => f
   const store: Partial<Store> = {
     list: call(list),
     put: call(put),
+    revisionOf: call(revisionOf),
     get: call((key) => entries.get(key)),
     delete: call((key) => entries.delete(key)),
     create: call((key, value) => !entries.has(key) && put(key, value) > 0),

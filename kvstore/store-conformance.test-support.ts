@@ -33,6 +33,7 @@ export function storeConformance(implementation: string, open: () => Promise<Sto
     ...batches,
     ...watching,
     ...leases,
+    ...sizes,
     ...random,
   }))
     define(name, run);
@@ -68,6 +69,23 @@ const reading: Record<string, Case> = {
     assert.equal(await store.delete('a'), false);
     assert.equal(await store.get('a'), undefined);
   },
+  'each write has a higher revision than all earlier ones, of any key': async (store) => {
+    const revisions = [await store.put('a', 1), await store.put('b', 1), await store.put('a', 1)];
+    await store.delete('a');
+    await store.create('a', 1);
+    revisions.push(await store.revisionOf('a'), await store.apply([{ put: 'b', value: 2 }]));
+    assert.ok(revisions.every((revision, at) => revision > (revisions[at - 1] ?? 0)));
+    assert.deepEqual(
+      (await store.list('')).map(({ revision }) => revision),
+      revisions.slice(-2),
+    );
+    assert.equal(await store.revisionOf('missing'), 0);
+  },
+  'calls reject after close': async (store, subject) => {
+    await subject.restart();
+    await assert.rejects(store.get('a'));
+    await assert.rejects(store.put('a', 1));
+  },
   'entries and revisions survive a restart': async (store, subject) => {
     await store.put('a', 1);
     const revision = await store.put('b', [2]);
@@ -91,6 +109,13 @@ const conditions: Record<string, Case> = {
     assert.equal(await store.compareAndSwap('a', 'y', revision), true);
     assert.equal(await store.compareAndSwap('a', 'z', revision), false);
     assert.equal((await store.get('a'))?.value, 'y');
+  },
+  'compareAndSwap fails if the key was deleted and created again with the same value': async (store) => {
+    const revision = await store.put('a', 'x');
+    await store.delete('a');
+    assert.equal(await store.compareAndSwap('a', 'y', revision), false);
+    await store.create('a', 'x');
+    assert.equal(await store.compareAndSwap('a', 'y', revision), false);
   },
   'concurrent increments with compareAndSwap are not lost': async (store) => {
     await store.put('n', 0);
@@ -173,6 +198,20 @@ const watching: Record<string, Case> = {
     watch.close();
     assert.deepEqual(events.map(textOf), ['put p/b', 'delete p/a']);
   },
+  'events have the revisions of their writes, and a resync that of the store': async (store) => {
+    const events: WatchEvent[] = [];
+    const listed = await store.put('other', 1);
+    const watch = store.watch('p/', (event) => events.push(event));
+    await waitForEvents(events, () => events.length === 1);
+    const written = [await store.put('p/a', 1), await store.apply([{ delete: 'p/a' }])];
+    await waitForEvents(events, () => events.length === 3);
+    watch.close();
+    const [first = 0, ...others] = events.map(
+      (event) => (event.type === 'put' ? event.entry : event).revision,
+    );
+    assert.ok(first >= listed && first < written[0]!);
+    assert.deepEqual(others, written);
+  },
   'a watcher that throws does not affect other watchers': async (store) => {
     const events: WatchEvent[] = [];
     const bad = store.watch('', () => {
@@ -189,6 +228,28 @@ const watching: Record<string, Case> = {
 };
 
 const leases: Record<string, Case> = {
+  'each lease has an id of its own, also after a restart': async (store, subject) => {
+    const ids = [(await store.lease(10)).id, (await store.lease(10)).id];
+    ids.push((await (await subject.restart()).lease(10)).id);
+    assert.equal(new Set(ids).size, 3);
+  },
+  'any write without a lease takes a key out of its lease': async (store) => {
+    const lease = await store.lease(60);
+    await store.compareAndSwap('swapped', 2, await store.put('swapped', 1, { lease }));
+    await store.put('applied', 1, { lease });
+    await store.apply([{ put: 'applied', value: 2 }]);
+    await lease.revoke();
+    assert.equal((await store.list('')).length, 2);
+  },
+  'a watch reports the deletion of the keys of a revoked lease': async (store) => {
+    const events: WatchEvent[] = [];
+    const lease = await store.lease(60);
+    const watch = store.watch('', (event) => events.push(event), await store.put('a', 1, { lease }));
+    await lease.revoke();
+    await waitForEvents(events, () => events.length === 1);
+    watch.close();
+    assert.deepEqual(events.map(textOf), ['delete a']);
+  },
   'revoke deletes the keys of the lease, and no others': async (store) => {
     const [one, two] = [await store.lease(60), await store.lease(60)];
     await store.put('one', 1, { lease: one });
@@ -201,6 +262,27 @@ const leases: Record<string, Case> = {
       ['kept', 'two'],
     );
     await assert.rejects(store.put('late', 1, { lease: one }));
+  },
+};
+
+/** Five of them exceed gRPC's default limit for a message. */
+const LARGE = 'x'.repeat(1_100_000);
+
+const sizes: Record<string, Case> = {
+  'a list and a watch deliver several large values': async (store) => {
+    const keys = ['a', 'b', 'c', 'd', 'e'];
+    const start = await store.put('first', 1);
+    for (const key of keys) await store.put(`p/${key}`, LARGE);
+    const received: string[] = [];
+    const watch = store.watch('p/', (event) => received.push(textOf(event)), start);
+    await eventually(() => assert.equal(received.at(-1), 'put p/e'));
+    watch.close();
+    assert.equal(received.length, keys.length);
+    assert.equal((await store.list('p/')).filter(({ value }) => value === LARGE).length, keys.length);
+  },
+  'apply takes 128 operations': async (store) => {
+    await store.apply(Array.from({ length: 128 }, (_, n) => ({ put: `key${n}`, value: n })));
+    assert.equal((await store.list('key')).length, 128);
   },
 };
 

@@ -10,8 +10,12 @@ export interface Entry {
 
 export type Operation = { put: string; value: unknown } | { delete: string };
 
-/** Keys under a lease are deleted when it is revoked, or at most `ttlSeconds` after its process died. Renewed by the store. */
+/**
+ * Keys under a lease are deleted when it is revoked, or at most `ttlSeconds` after its process died. Renewed by the store.
+ * During an outage they may be deleted too, and return with a new revision. So a lock needs `compareAndSwap` as well.
+ */
 export interface Lease {
+  /** No other lease has it, on any host. */
   readonly id: string;
   revoke(): Promise<void>;
 }
@@ -33,6 +37,8 @@ export interface Watch {
  */
 export interface Store {
   get(key: string): Promise<Entry | undefined>;
+  /** Returns the revision of a key without reading its value; 0 if it does not exist. */
+  revisionOf(key: string): Promise<number>;
   /** Returns the entries whose key starts with `prefix`, sorted by key. */
   list(prefix: string): Promise<Entry[]>;
   /** Writes a key and returns the revision. */
@@ -43,7 +49,10 @@ export interface Store {
   compareAndSwap(key: string, value: unknown, revision: number): Promise<boolean>;
   /** Deletes a key. Returns false if it does not exist. */
   delete(key: string): Promise<boolean>;
-  /** Applies all operations atomically, with one revision and one sync. Returns the revision. Each key may occur once. */
+  /**
+   * Applies all operations atomically, with one revision and one sync. Returns the revision. Each key may occur once. A
+   * shared store takes at most 128 operations, and 1.5 MB.
+   */
   apply(operations: Operation[]): Promise<number>;
   lease(ttlSeconds: number): Promise<Lease>;
   /**

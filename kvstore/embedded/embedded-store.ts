@@ -128,6 +128,11 @@ class EmbeddedStore implements Store, GroupTarget {
     return stored && entryOf(key, stored);
   }
 
+  async revisionOf(key: string): Promise<number> {
+    this.#mustBeOpen();
+    return this.state.entries.get(key)?.revision ?? 0;
+  }
+
   async list(prefix: string): Promise<Entry[]> {
     this.#mustBeOpen();
     return this.#listNow(prefix);

@@ -8,7 +8,7 @@ import { silentLog } from '../../base/index.ts';
 import { until } from '../../base/wait.test-support.ts';
 import { storeConformance } from '../store-conformance.test-support.ts';
 import type { Store, WatchEvent } from '../store.ts';
-import { EtcdServer } from './etcd-server.test-support.ts';
+import { EtcdServer } from '../etcd-server.test-support.ts';
 import { EtcdStore } from './etcd-store.ts';
 
 const server = await EtcdServer.start();
@@ -92,6 +92,7 @@ test('a watch loses nothing when connections break or the server is killed', asy
     await recovered(writer);
     await writer.put(`after${round}`, round);
     await writer.delete(`before${round}`);
+    await until('the watch continues', () => seen.keys().includes(`after${round}`));
   }
   const expected = Array.from({ length: BREAKS }, (_, round) => `after${round}=${round}`).join();
   await until('all events', () => seen.keys() === expected);

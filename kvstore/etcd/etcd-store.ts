@@ -1,12 +1,13 @@
 /** The store of a cluster: etcd. All hosts see the same entries. */
 import { handleWhen, retry } from 'cockatiel';
-import { Etcd3, isRecoverableError, GRPCDeadlineExceededError, GRPCUnavailableError } from 'etcd3';
+import { Etcd3, GRPCDeadlineExceededError } from 'etcd3';
 import type { IOptions, Namespace } from 'etcd3';
-import { describeError, HostError, KeyedLock, UserError } from '../../base/index.ts';
+import { KeyedLock, monotonicClock, UserError } from '../../base/index.ts';
 import type { Log } from '../../base/index.ts';
 import type { Entry, Lease, Operation, Store, Watch, WatchEvent } from '../store.ts';
 import { checkedKey, encodeOperations, encodeValue } from '../value.ts';
 import { entryOf } from './entry.ts';
+import { isUnanswered, isUnsent, storeError } from './failure.ts';
 import { EtcdLease } from './lease.ts';
 import { Members } from './members.ts';
 import { Recovery } from './recovery.ts';
@@ -30,6 +31,8 @@ export interface EtcdOptions {
 const CALL_MS = 3_000;
 /** Timeout of a request that can be repeated. If the leader fails, its pending requests are never answered. */
 const SHORT_CALL_MS = 1_000;
+/** Longest timeout of a read on a slow link. */
+const SLOW_CALL_MS = 48_000;
 /** Time that a request waits for etcd to answer again, if the previous one has failed. */
 const RECOVERY_MS = 1_000;
 const PROBE_MS = 300;
@@ -37,20 +40,27 @@ const PROBE_MS = 300;
 const KEEPALIVE = { 'grpc.keepalive_time_ms': 6_000, 'grpc.keepalive_timeout_ms': 2_000 };
 /** Attempts for a request, each with another member. */
 const ATTEMPTS = 3;
-const REPEATED = retry(handleWhen(isRecoverableError), { maxAttempts: ATTEMPTS });
-/** Entries in one response. A response must not exceed 4 MB. */
+const REPEATED = retry(handleWhen(isUnanswered), { maxAttempts: ATTEMPTS });
+/** Entries in one response, unless they are too large for it. */
 const PAGE = 500;
+/** Bytes of a message. etcd sends up to 1,000 missed changes in one, so a watch lists the entries if it is larger. */
+const MAX_MESSAGE = 32 << 20;
+/** Each entry that can be written can also be read. */
+const SIZES = {
+  'grpc.max_receive_message_length': MAX_MESSAGE,
+  'grpc.max_send_message_length': MAX_MESSAGE / 2,
+};
 
-/**
- * Whether a request was certainly not sent. Only then a write can be repeated, because other failed writes may have
- * taken effect.
- */
-function isUnsent(error: unknown): boolean {
-  const { message } = error as Error;
-  return (
-    (error instanceof GRPCUnavailableError && message.includes('No connection established')) ||
-    (error instanceof GRPCDeadlineExceededError && /Waiting for (LB pick|name resolution)$/i.test(message))
-  );
+/** The part of gRPC's description of a call that is used here. */
+interface Call {
+  methodDefinition: { path: string };
+  metadata: { set(key: string, value: string): void };
+}
+
+/** A member that is cut off from the others gets no changes. Without this header, it keeps its watches open and silent. */
+function requireLeader(call: Call): Call {
+  if (call.methodDefinition.path.endsWith('/Watch')) call.metadata.set('hasleader', 'true');
+  return call;
 }
 
 /** Returns the options of the client library. */
@@ -65,6 +75,8 @@ export function clientOptions({
     hosts: urls,
     grpcOptions: {
       ...KEEPALIVE,
+      ...SIZES,
+      callInvocationTransformer: requireLeader,
       ...(serverName && { 'grpc.ssl_target_name_override': serverName }),
       // the client opens a channel after each failure, but channels with equal options share their connection
       get 'weir.connection'() {
@@ -104,6 +116,8 @@ export class EtcdStore implements Store {
   readonly #leases = new Set<EtcdLease>();
   readonly #watches = new Set<EtcdWatch>();
   readonly #recovery = new Recovery(() => this.#keys.get('probe').options(within(PROBE_MS)).exec());
+  /** Description of a read → its timeout, if that is longer than usual. */
+  readonly #slowReads = new Map<string, number>();
   #isClosed = false;
 
   constructor(options: EtcdOptions) {
@@ -113,8 +127,14 @@ export class EtcdStore implements Store {
   }
 
   async get(key: string): Promise<Entry | undefined> {
-    const { kvs } = await this.#read(`read ${key}`, () => this.#keys.get(key).exec());
+    const { kvs } = await this.#read(`read ${key}`, (limit) => this.#keys.get(key).options(limit).exec());
     return kvs[0] && entryOf({ ...kvs[0], key: Buffer.from(key) });
+  }
+
+  async revisionOf(key: string): Promise<number> {
+    const request = { key: Buffer.from(this.#options.prefix + key), keys_only: true };
+    const { kvs } = await this.#read(`find ${key}`, (limit) => this.#client.kv.range(request, limit));
+    return Number(kvs[0]?.mod_revision ?? 0);
   }
 
   async list(prefix: string): Promise<Entry[]> {
@@ -125,7 +145,7 @@ export class EtcdStore implements Store {
     const json = encodeValue(checkedKey(key), value);
     const lease = options.lease as EtcdLease | undefined;
     return this.#write(key, async () => {
-      for (const other of this.#leases) if (other !== lease) other.forget(key);
+      this.#forget(key, lease);
       const { header } =
         lease === undefined ? await this.#keys.put(key).value(json).exec() : await lease.put(key, json);
       return Number(header.revision);
@@ -141,13 +161,14 @@ export class EtcdStore implements Store {
     return this.#write(key, async () => {
       const put = this.#keys.put(key).value(json);
       const { succeeded } = await this.#keys.if(key, 'Mod', '==', revision).then(put).commit();
+      if (succeeded) this.#forget(key);
       return succeeded;
     });
   }
 
   delete(key: string): Promise<boolean> {
     return this.#write(key, async () => {
-      for (const lease of this.#leases) lease.forget(key);
+      this.#forget(key);
       const { deleted } = await this.#keys.delete().key(key).exec();
       return Number(deleted) > 0;
     });
@@ -160,6 +181,7 @@ export class EtcdStore implements Store {
     const changes = encoded.map(([key, json]) =>
       json === undefined ? this.#keys.delete().key(key) : this.#keys.put(key).value(json),
     );
+    for (const [key] of encoded) this.#forget(key);
     // a transaction needs a condition; this one always holds
     const always = this.#keys.if(first[0], 'Version', '>', -1);
     const { header } = await this.#call('write several keys', () =>
@@ -225,18 +247,28 @@ export class EtcdStore implements Store {
   /** Reads all pages at one revision. */
   async #list(prefix: string): Promise<{ entries: Entry[]; revision: number }> {
     const entries: Entry[] = [];
-    let revision = 0;
-    let isMore = true;
+    const range = this.#keys.range({ prefix });
+    let [revision, size, isMore] = [0, PAGE, true];
     while (isMore) {
       const from = entries.at(-1)?.key;
-      const range = this.#keys.range({ prefix });
       const start = from === undefined ? range.start : Buffer.from(`${from}\0`);
-      const { kvs, header, more } = await this.#read(`list ${prefix}`, () =>
-        this.#keys.getAll().inRange({ start, end: range.end }).limit(PAGE).revision(revision).exec(),
-      );
-      entries.push(...kvs.map(entryOf));
-      revision ||= Number(header.revision);
-      isMore = more;
+      try {
+        const { kvs, header, more } = await this.#read(`list ${prefix}`, (limit) =>
+          this.#keys
+            .getAll()
+            .inRange({ start, end: range.end })
+            .limit(size)
+            .revision(revision)
+            .options(limit)
+            .exec(),
+        );
+        entries.push(...kvs.map(entryOf));
+        revision ||= Number(header.revision);
+        isMore = more;
+      } catch (error) {
+        if (size === 1 || !(error instanceof UserError)) throw error;
+        size = Math.ceil(size / 8); // the page was too large
+      }
     }
     return { entries, revision };
   }
@@ -245,9 +277,28 @@ export class EtcdStore implements Store {
     return this.#writes.run(key, () => this.#call(`write ${key}`, write));
   }
 
-  /** Runs a read. It is repeated after any failure, because it has no side effects. */
-  #read<T>(what: string, request: () => Promise<T>): Promise<T> {
-    return this.#call(what, () => REPEATED.execute(request));
+  /** Keeps the leases from writing a key again after an outage, because it was written without them. */
+  #forget(key: string, kept?: EtcdLease): void {
+    for (const lease of this.#leases) if (lease !== kept) lease.forget(key);
+  }
+
+  /**
+   * Runs a read. It is repeated if there is no answer, because it has no side effects. After a timeout, the same read gets
+   * more time: a large answer on a slow link would never arrive.
+   */
+  #read<T>(what: string, request: (limit: { deadline: number }) => Promise<T>): Promise<T> {
+    return this.#call(what, async () => {
+      const [ms, start] = [this.#slowReads.get(what) ?? CALL_MS, monotonicClock.now()];
+      try {
+        const answer = await REPEATED.execute(() => request(within(ms)));
+        if (monotonicClock.now() - start < SHORT_CALL_MS) this.#slowReads.delete(what);
+        return answer;
+      } catch (error) {
+        if (error instanceof GRPCDeadlineExceededError && !isUnsent(error))
+          this.#slowReads.set(what, Math.min(4 * ms, SLOW_CALL_MS));
+        throw error;
+      }
+    });
   }
 
   async #call<T>(what: string, request: () => Promise<T>): Promise<T> {
@@ -255,17 +306,8 @@ export class EtcdStore implements Store {
       await this.#recovery.wait(RECOVERY_MS);
       return await request();
     } catch (error) {
-      if (isRecoverableError(error as Error)) this.#recovery.start(error);
-      if (describeError(error).includes('too large'))
-        throw new UserError('ENTRY_TOO_LARGE', `${what} in etcd`, {
-          cause: error,
-          hint: 'etcd accepts 1.5 MB; start its members with a larger --max-request-bytes',
-        });
-      throw new HostError('STORE_UNREACHABLE', `${what} in etcd at ${this.#options.urls.join()}`, {
-        cause: new Error(describeError(error)),
-        hint: 'check that a majority of its members runs and is reachable; running containers are not affected',
-        retryable: true,
-      });
+      if (isUnanswered(error)) this.#recovery.start(error);
+      throw storeError(what, this.#options.urls, error);
     }
   }
 }

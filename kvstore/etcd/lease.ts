@@ -1,4 +1,5 @@
 /** A lease that survives outages: if it expires, it is granted again, and its keys are written again. */
+import { randomUUID } from 'node:crypto';
 import type { IPutResponse, Lease as Granted, Namespace } from 'etcd3';
 import { describeError } from '../../base/index.ts';
 import type { KeyedLock, Log } from '../../base/index.ts';
@@ -15,6 +16,8 @@ interface LeaseOptions {
 }
 
 export class EtcdLease implements Lease {
+  /** Not etcd's id, which changes when the lease is granted again. */
+  readonly id = randomUUID();
   readonly #keys: Namespace;
   readonly #options: LeaseOptions;
   /** Entries under the lease. */
@@ -27,10 +30,6 @@ export class EtcdLease implements Lease {
     this.#keys = keys;
     this.#options = options;
     this.#granted = this.#start();
-  }
-
-  get id(): string {
-    return `${this.#options.ttlSeconds} s`;
   }
 
   async grant(): Promise<void> {
@@ -50,8 +49,8 @@ export class EtcdLease implements Lease {
 
   async revoke(): Promise<void> {
     this.#end();
-    await this.#granted.revoke();
     this.#options.onRevoked();
+    await this.#granted.revoke();
   }
 
   /** Stops renewing the lease. */

@@ -1,4 +1,4 @@
-/** Lists, adds and removes the members of an etcd cluster. */
+/** Lists, adds and removes the members of an etcd cluster, and maintains their databases. */
 import { Etcd3 } from 'etcd3';
 import { describeError, HostError } from '../../base/index.ts';
 import { clientOptions } from './etcd-store.ts';
@@ -24,7 +24,16 @@ export interface EtcdMemberState {
   errors: string[];
 }
 
+export interface EtcdAlarms {
+  /** Such as NOSPACE and CORRUPT. */
+  names: string[];
+  /** The latest revision. */
+  revision: number;
+}
+
 const STATE_MS = 1_000;
+/** Timeout for rewriting a database of 2 GB. */
+const REWRITE_MS = 120_000;
 
 export class EtcdMembership {
   readonly #client: Etcd3;
@@ -74,6 +83,40 @@ export class EtcdMembership {
       const { header, leader, isLearner, version, dbSize, errors } = answer;
       const role = isLearner ? 'new' : header.member_id === leader ? 'leader' : 'follower';
       return { role: leader === '0' ? 'alone' : role, version, bytes: Number(dbSize), errors };
+    } finally {
+      client.close();
+    }
+  }
+
+  /** Returns the alarms of all members, as one of them knows them. */
+  async alarms(): Promise<EtcdAlarms> {
+    const { errors, header } = await this.#call('read the alarms', () => this.#client.maintenance.status());
+    const names = new Set(errors.flatMap((text) => /alarm:\s*(\w+)/.exec(text)?.[1] ?? []));
+    return { names: [...names].toSorted(), revision: Number(header.revision) };
+  }
+
+  /** Deletes the history, shrinks the database of each member that answers, and ends the alarm NOSPACE. */
+  async reclaim(): Promise<void> {
+    const { kv, maintenance } = this.#client;
+    const { revision } = await this.alarms();
+    await kv
+      .compact({ revision, physical: true }, { deadline: Date.now() + REWRITE_MS })
+      .catch((error: unknown) => {
+        if (!describeError(error).includes('has been compacted')) throw error;
+      });
+    for (const { clientUrl } of await this.list()) await this.#defragment(clientUrl);
+    const { alarms } = await maintenance.alarm({ action: 'Get' });
+    for (const { memberID, alarm } of alarms)
+      if (alarm === 'Nospace') await maintenance.alarm({ action: 'Deactivate', memberID, alarm });
+  }
+
+  /** Skips a member that does not work. If it is full when it returns, it raises the alarm again. */
+  async #defragment(url: string): Promise<void> {
+    const state = await this.stateOf(url).catch(() => undefined);
+    if (state === undefined || state.role === 'new') return;
+    const client = new Etcd3(clientOptions({ ...this.#options, urls: [url] }));
+    try {
+      await client.maintenance.defragment({ deadline: Date.now() + REWRITE_MS });
     } finally {
       client.close();
     }

@@ -1,15 +1,18 @@
 /**
- * A watch that survives outages: it continues after the last event, or lists all entries again if etcd has compacted
- * that revision.
+ * A watch that survives outages: it continues after the last event, or lists all entries again if etcd cannot
+ * deliver the changes since then.
  */
 import type { Namespace, Watcher } from 'etcd3';
 import { describeError } from '../../base/index.ts';
 import type { Log } from '../../base/index.ts';
 import type { Entry, Watch, WatchEvent } from '../store.ts';
 import { entryOf } from './entry.ts';
+import { isTooLarge } from './failure.ts';
 
 const FIRST_RETRY_MS = 100;
 const MAX_RETRY_MS = 1_000;
+/** Attempts to continue after the same revision. The next change may be one that never arrives. */
+const MAX_ATTEMPTS = 3;
 
 export interface EtcdWatchOptions {
   keys: Namespace;
@@ -29,6 +32,8 @@ export class EtcdWatch implements Watch {
   #revision: number | undefined;
   /** Id of the etcd cluster. It changes when its data is restored. */
   #history: string | undefined;
+  /** Attempts to continue since the last event. */
+  #attempts = 0;
   #retry: NodeJS.Timeout | undefined;
   #retryMs = FIRST_RETRY_MS;
   #isClosed = false;
@@ -51,7 +56,7 @@ export class EtcdWatch implements Watch {
 
   async #run(): Promise<void> {
     try {
-      if (this.#revision !== undefined && !(await this.#isContinued())) this.#revision = undefined;
+      if (!(await this.#canContinue())) this.#revision = undefined;
       if (this.#revision === undefined) await this.#resync();
       if (!this.#isClosed) this.#listen(this.#revision ?? 0);
     } catch (error) {
@@ -60,11 +65,12 @@ export class EtcdWatch implements Watch {
   }
 
   /** Whether etcd still has the history of this watch. It may have been restored from a backup, or started again empty. */
-  async #isContinued(): Promise<boolean> {
+  async #canContinue(): Promise<boolean> {
     const before = this.#history;
     const { revision, history } = await this.#options.head();
     this.#history = history;
-    return revision >= this.#revision! && (before === undefined || before === history);
+    if (this.#revision === undefined || this.#attempts >= MAX_ATTEMPTS) return false;
+    return revision >= this.#revision && (before === undefined || before === history);
   }
 
   async #resync(): Promise<void> {
@@ -80,6 +86,7 @@ export class EtcdWatch implements Watch {
       .startRevision(String(revision + 1))
       .watcher();
     this.#watcher = watcher;
+    this.#attempts++;
     watcher
       .on('put', (kv) => {
         const entry = entryOf(kv);
@@ -89,7 +96,10 @@ export class EtcdWatch implements Watch {
         this.#deliver({ type: 'delete', key: key.toString(), revision: Number(at) }, Number(at));
       })
       // the client would resume after the server's revision, and lose events that it has not received
-      .on('disconnected', (error) => this.#again(error))
+      .on('disconnected', (error) => {
+        if (isTooLarge(error)) this.#revision = undefined;
+        this.#again(error);
+      })
       .on('error', (error) => {
         // etcd has ended it. If it is cancelled again, the client's stream stops, and with it all other watches.
         this.#watcher = undefined;
@@ -101,6 +111,7 @@ export class EtcdWatch implements Watch {
   #deliver(event: WatchEvent, revision: number): void {
     if (this.#isClosed) return;
     this.#revision = revision;
+    this.#attempts = 0;
     this.#retryMs = FIRST_RETRY_MS;
     try {
       this.#options.onEvent(event);

@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import test from 'node:test';
 import { type api, silentLog } from '../../base/index.ts';
 // oxlint-disable-next-line no-restricted-imports -- index.ts exports no test support
-import { EtcdServer } from '../../kvstore/etcd/etcd-server.test-support.ts';
+import { EtcdServer } from '../../kvstore/etcd-server.test-support.ts';
 import { openEtcdStore } from '../../kvstore/index.ts';
 import { call, Place } from '../kernel/place.ts';
 import { until } from '../lab/run.ts';

@@ -47,18 +47,25 @@ export class EtcdServer implements AsyncDisposable {
   readonly #ports: { client: number; peer: number };
   #process: ChildProcess | undefined;
   #isStalled = false;
+  /** The proxy closes each connection after so many bytes from the server. */
+  maxBytes = Infinity;
+  /** Speed of the proxy. */
+  bytesPerSecond = Infinity;
+  /** Further flags of the server. */
+  readonly #flags: Record<string, string>;
   /** URL of the proxy. */
   url = '';
   /** URL of the server itself. */
   readonly directUrl: string;
 
-  private constructor(ports: { client: number; peer: number }) {
+  private constructor(ports: { client: number; peer: number }, flags: Record<string, string>) {
+    this.#flags = flags;
     this.#ports = ports;
     this.directUrl = `http://${HOST}:${ports.client}`;
   }
 
-  static async start(): Promise<EtcdServer> {
-    const server = new EtcdServer({ client: await freePort(), peer: await freePort() });
+  static async start(flags: Record<string, string> = {}): Promise<EtcdServer> {
+    const server = new EtcdServer({ client: await freePort(), peer: await freePort() }, flags);
     server.url = `http://${HOST}:${await listen(server.#proxy)}`;
     await server.run();
     return server;
@@ -76,6 +83,7 @@ export class EtcdServer implements AsyncDisposable {
       'initial-advertise-peer-urls': peers,
       'initial-cluster': `default=${peers}`,
       'log-level': 'error',
+      ...this.#flags,
     };
     const options = Object.entries(flags).flatMap(([name, value]) => [`--${name}`, value]);
     this.#process = spawn('etcd', options, { stdio: 'ignore' });
@@ -134,7 +142,13 @@ export class EtcdServer implements AsyncDisposable {
     ] as const) {
       this.#sockets.add(from);
       from.on('error', () => {});
-      from.on('data', (chunk) => to.write(chunk));
+      from.on('data', (chunk) => {
+        if (server.bytesRead > this.maxBytes) return void from.destroy();
+        to.write(chunk);
+        if (this.bytesPerSecond === Infinity) return;
+        from.pause();
+        setTimeout(() => from.resume(), (1000 * chunk.length) / this.bytesPerSecond);
+      });
       from.once('close', () => {
         this.#sockets.delete(from);
         to.destroy();
