@@ -43,7 +43,7 @@ export function reportRules(
     const report = reportHostRule(compiled, policy.rules, host.hosts ?? []);
     const warnings = [
       ...report.warnings,
-      ...checkLabels(selectorsOf(rule)),
+      ...checkLabels(rule),
       ...rangeWarnings(rule, host.containerRanges),
       ...(host.hasOthers && isForWorldOnly(rule.ingress) ? [OTHER_HOSTS] : []),
     ];
@@ -61,7 +61,7 @@ export function reportRules(
       identities: subjects.length,
       warnings: [
         ...(subjects.length === 0 && !remote.some((each) => subject.matches(each)) ? [SELECTS_NOTHING] : []),
-        ...checkLabels(containerSelectorsOf(rule)),
+        ...checkLabels(rule),
         ...names.check(compiled, subjects),
         ...requests.check(compiled, subjects).map((message): RuleWarning => ({ kind: 'requests', message })),
         ...authenticationWarnings(compiled, host),
@@ -73,16 +73,23 @@ export function reportRules(
   return policy.rules.filter(({ rule }) => wanted.has(rule)).map(reportOf);
 }
 
-/** The labels and networks of other clusters count only for selectors that name a cluster. */
-function labelCheckOf(host: HostState): (selectors: readonly LabelSelector[]) => RuleWarning[] {
+/** The labels and networks of other clusters count only for denials, and for selectors that name a cluster. */
+function labelCheckOf(host: HostState): (rule: Rule) => RuleWarning[] {
   const identities = [...host.identities, ...(host.remote ?? [])];
   const own = new KnownLabels({ ...host, identities: identities.filter(({ id }) => !isMeshIdentity(id)) });
   const ofMesh = identities
     .filter(({ id }) => isMeshIdentity(id))
     .flatMap(({ labels }) => [...LabelIndex.of(labels).networks]);
   let all: KnownLabels | undefined;
-  return (selectors) => {
-    const wide = selectors.filter(namesCluster);
+  return (rule) => {
+    const selectors = containerSelectorsOf(rule);
+    const denied = [
+      ...(rule.ingressDeny ?? []).flatMap(({ fromEndpoints = [] }) => fromEndpoints),
+      ...(rule.egressDeny ?? []).flatMap(({ toEndpoints = [] }) => toEndpoints),
+    ];
+    const wide = selectors.filter(
+      (each) => namesCluster(each) || (ofMesh.length > 0 && denied.includes(each)),
+    );
     if (wide.length === 0) return own.check(selectors);
     all ??= new KnownLabels({ ...host, identities, networks: [...new Set([...host.networks, ...ofMesh])] });
     return [...own.check(selectors.filter((each) => !wide.includes(each))), ...all.check(wide)];

@@ -24,7 +24,7 @@ import { endpointSelectorOf, Selector, type SelectorScope } from './selector.ts'
 export interface PeerSpec {
   /** Reserved identities and peer classes. PEER_DNS stands for the DNS servers of the subject. */
   ids: number[];
-  /** Matches every endpoint on a network of the subject. */
+  /** Matches every endpoint on a network of the subject. In a denial, this and the next include other clusters. */
   allOnNetwork: boolean;
   /** Matches every endpoint of this cluster, on every network. */
   allEndpoints: boolean;
@@ -162,14 +162,14 @@ export function compileRule(rule: Rule, number: number, cluster?: string): Compi
 }
 
 function compileNew(rule: Rule, number: number, cluster: string | undefined): CompiledRule {
-  const scope = { cluster };
+  const [scope, denied] = [{ cluster }, { cluster, isOfDenial: true }];
   const items: CompiledRule['items'] = {
     ingress: [
-      ...(rule.ingressDeny ?? []).map((item) => compileItem('deny', fromIngress(item, scope), item)),
+      ...(rule.ingressDeny ?? []).map((item) => compileItem('deny', fromIngress(item, denied), item)),
       ...(rule.ingress ?? []).map((item) => compileItem('allow', fromIngress(item, scope), item)),
     ],
     egress: [
-      ...(rule.egressDeny ?? []).flatMap((item) => compileEgress('deny', item, rule, scope)),
+      ...(rule.egressDeny ?? []).flatMap((item) => compileEgress('deny', item, rule, denied)),
       ...(rule.egress ?? []).flatMap((item) => compileEgress('allow', item, rule, scope)),
     ],
   };

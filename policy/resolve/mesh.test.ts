@@ -48,7 +48,7 @@ const from = (selector: LabelSelector): Pick<Rule, 'ingress'> => ({
 });
 const US = { matchLabels: { 'weir:cluster': 'us' } };
 
-test('an item that does not name a cluster matches no container of another one', () => {
+test('an allow that does not name a cluster matches no container of another one', () => {
   const items: IngressItem[] = [
     { fromEndpoints: [{}] },
     { fromEndpoints: [{ matchLabels: { app: 'api' } }] },
@@ -68,6 +68,46 @@ test('an item that does not name a cluster matches no container of another one',
   assert.deepEqual(allowedBy({ ingress: [{ fromCIDR: ['0.0.0.0/0'] }] }), []);
   for (const item of [{ fromEndpoints: [{}] }, { fromEntities: ['cluster' as const] }])
     assert.deepEqual(allowedBy({ ingress: [item, { fromRequires: [US] }] }), []);
+});
+
+test('a denial that does not name a cluster matches the containers of all clusters', () => {
+  const items: IngressItem[] = [
+    { fromEndpoints: [{}] },
+    { fromEndpoints: [{ matchLabels: { app: 'api' } }] },
+    { fromEndpoints: [{ matchLabels: { 'weir:network': 'shop' } }] },
+    { fromEndpoints: [{ matchExpressions: [{ key: 'trust', operator: 'NotIn', values: ['high'] }] }] },
+    { fromEntities: ['cluster'] },
+  ];
+  for (const item of items) {
+    const text = JSON.stringify(item);
+    assert.deepEqual(allowedBy({ ingressDeny: [item], enableDefaultDeny: { ingress: false } }), [], text);
+    assert.deepEqual(allowedBy({ ingressDeny: [item] }, from(US)), [], text);
+  }
+});
+
+test('a denial of egress matches the containers of all clusters that have its labels', () => {
+  const verdictOf = (app: string): string => {
+    const egressDeny = [{ toEndpoints: [{ matchLabels: { app } }] }];
+    const policy = compile(
+      [{ endpointSelector: {}, egressDeny, enableDefaultDeny: { egress: false } }],
+      'eu',
+    );
+    const { entries } = resolve(policy, own(256, 'shop'), [PEERS.us], CONTEXT);
+    return decide(entries, { ...queryOf(PEERS.us), direction: 'egress' }).verdict;
+  };
+  assert.deepEqual([verdictOf('api'), verdictOf('db')], ['deny', 'allow']);
+});
+
+test('a denial with weir:cluster can be limited to this cluster', () => {
+  const selectors: LabelSelector[] = [
+    { matchLabels: { app: 'api', 'weir:cluster': 'eu' } },
+    { matchExpressions: [{ key: 'weir:cluster', operator: 'DoesNotExist' }] },
+  ];
+  for (const selector of selectors)
+    assert.deepEqual(
+      allowedBy({ ingressDeny: [{ fromEndpoints: [selector] }], enableDefaultDeny: { ingress: false } }),
+      ['us', 'asia'],
+    );
 });
 
 test('the entity all and items with only ports allow and deny other clusters too', () => {
@@ -145,6 +185,7 @@ test('a rule selects the containers of this cluster by its name, and never those
 test('the host firewall has no entries for other clusters', () => {
   const policy = compile([
     { nodeSelector: {}, ingress: [{ fromEndpoints: [US, {}] }, { fromEntities: ['cluster'] }] },
+    { nodeSelector: {}, ingressDeny: [{ fromEndpoints: [{}] }, { fromEntities: ['cluster'] }] },
   ]);
   const entries = resolveHost(policy, { name: 'a', labels: [] }, [PEERS.us, PEERS.own]) ?? [];
   assert.deepEqual(

@@ -284,6 +284,7 @@ export class SubjectPolicy {
     const ids = new Set(peers.ids);
     if (peers.allOnNetwork) ids.add(PEER_NETWORK);
     for (const peer of this.#selected(peers)) ids.add(peer.id);
+    if (verdict === 'deny') for (const peer of this.#allOfMesh(peers)) ids.add(peer.id);
     // PEER_NETWORK does not include peers on closed networks, so each of them gets an entry.
     if (peers.allOnNetwork && this.#isOnClosedNetwork)
       for (const peer of this.#peers.endpoints) if (this.#sharesNetwork(peer)) ids.add(peer.id);
@@ -345,6 +346,14 @@ export class SubjectPolicy {
       for (const peer of this.#peers.endpoints) if (peer.id !== RESERVED.init) yield peer;
     for (const selector of spec.selectors)
       for (const peer of this.#peers.matching(selector)) if (this.#reaches(selector, peer)) yield peer;
+  }
+
+  /** Returns the containers of other clusters that `{}` or the entity `cluster` denies. */
+  #allOfMesh({ allEndpoints, allOnNetwork }: PeerSpec): Peer[] {
+    if (this.#meshNetworks.length === 0 || !(allEndpoints || allOnNetwork)) return [];
+    return [...this.#peers.endpoints.ofMesh].filter(
+      (peer) => allEndpoints || isOnAny(peer, this.#meshNetworks),
+    );
   }
 
   #selects(spec: PeerSpec, peer: Peer): boolean {

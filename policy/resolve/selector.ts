@@ -24,10 +24,12 @@ export interface SelectorScope {
   cluster?: string | undefined;
   /** The selector is for the subjects of a rule, which are never in another cluster. */
   isOfSubjects?: boolean;
+  /** The selector is for denied peers. It matches all clusters, unless it has a condition on them. */
+  isOfDenial?: boolean;
 }
 
 /**
- * A label selector prepared for matching. It matches containers of other clusters only if it has a condition on
+ * A label selector prepared for matching. It allows containers of other clusters only if it has a condition on
  * `weir:cluster`. Those of this cluster lack that label, and meet the condition as if they had it.
  */
 export class Selector {
@@ -46,11 +48,14 @@ export class Selector {
   /** All other conditions. */
   readonly #requirements: Requirement[];
 
-  constructor(selector: LabelSelector, { cluster, isOfSubjects = false }: SelectorScope = {}) {
+  constructor(
+    selector: LabelSelector,
+    { cluster, isOfSubjects = false, isOfDenial = false }: SelectorScope = {},
+  ) {
     const all = requirementsOf(selector);
     this.#onCluster = all.filter(({ name }) => name === CLUSTER_LABEL);
     this.#requirements = all.filter(({ name }) => name !== CLUSTER_LABEL);
-    this.reachesMesh = this.#onCluster.length > 0 && !isOfSubjects;
+    this.reachesMesh = isOfDenial || (this.#onCluster.length > 0 && !isOfSubjects);
     this.reachesOwn = this.#onCluster.every((requirement) => includesOwn(requirement, cluster));
     this.text = JSON.stringify(selector);
     this.isEmpty = all.length === 0;
