@@ -79,10 +79,10 @@ function send(where: Where, packet: Packet): string | undefined {
 /** Returns "delivered", or the drop reason. */
 function receive(
   packet: Packet,
-  { from = OWNER, identity = ANNOUNCED, device = 'mesh' } = {},
+  { from = OWNER, identity = ANNOUNCED, device = 'mesh', receiver = undefined as number | undefined } = {},
 ): string | undefined {
   const delivered = rig.metric(0, 1).packets;
-  const events = real.fromTunnel(device, inWireguard(packet.bytes(), { from, to: OWN, identity }));
+  const events = real.fromTunnel(device, inWireguard(packet.bytes(), { from, to: OWN, identity, receiver }));
   return rig.metric(0, 1).packets > delivered ? 'delivered' : dropOf(events);
 }
 
@@ -136,6 +136,7 @@ for (const { family, web, webBack, db, host, uplink, world } of CASTS)
         from: OWN,
         to: OWNER,
         identity: web.identity,
+        receiver: ANNOUNCED,
       });
       assert.deepEqual([action, bytes.toString('hex')], [REDIRECT, expected.toString('hex')]);
       assert.deepEqual(new Set(events.map(({ encrypted }) => encrypted)), new Set([1]));
@@ -155,6 +156,13 @@ for (const { family, web, webBack, db, host, uplink, world } of CASTS)
         assert.equal(receive(packet, { identity: relay }), 'DROP_FOREIGN_SENDER');
         assert.equal(receive(packet, { identity: 0 }), 'DROP_FOREIGN_SENDER');
         assert.equal(receive(packet), 'delivered');
+      });
+
+      test(`${when} accepts nothing that was allowed for a former identity of the receiver`, () => {
+        given();
+        for (const receiver of [web.identity + 1, web.identity + 256])
+          assert.equal(receive(packet, { receiver }), 'DROP_INVALID_IDENTITY', `identity ${receiver}`);
+        assert.equal(receive(packet, { receiver: web.identity }), 'delivered');
       });
 
       test(`${when} accepts only the host that owns the address`, () => {

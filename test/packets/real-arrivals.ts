@@ -26,10 +26,18 @@ function endOf(number: number, isIpv6: boolean): string {
   return isIpv6 ? `fd77:6569::${bytes.toString('hex', 0, 2)}:${bytes.toString('hex', 2)}` : bytes.join('.');
 }
 
-/** Returns a frame with the headers that it has inside WireGuard. `from` and `to` are the numbers of both keys. */
+/**
+ * Returns a frame with the headers that it has inside WireGuard. `from` and `to` are the numbers of both keys. `receiver` is
+ * the identity that a host of another cluster expects at the destination; version 0.2.0 sends none.
+ */
 export function inWireguard(
   frame: Buffer,
-  { from, to, identity }: Record<'from' | 'to' | 'identity', number>,
+  {
+    from,
+    to,
+    identity,
+    receiver,
+  }: { from: number; to: number; identity: number; receiver?: number | undefined },
 ): Buffer {
   const isIpv6 = frame.readUInt16BE(12) === 0x86dd;
   const gre = Buffer.from([0x20, 0, ...frame.subarray(12, ETHERNET), 0, 0, 0, 0]);
@@ -39,7 +47,19 @@ export function inWireguard(
     .ethernet({ source: '02:00:00:00:00:01', destination: '02:00:00:00:00:02' })
     .ip(isIpv6 ? ends : { ...ends, dontFragment: true, id: 0 })
     .payload(Buffer.concat([gre, frame.subarray(ETHERNET)]));
-  return Buffer.concat([frame.subarray(0, ETHERNET), outer.bytes().subarray(ETHERNET)]);
+  const packet = outer.bytes().subarray(ETHERNET);
+  if (receiver !== undefined) tag(packet, isIpv6, receiver);
+  return Buffer.concat([frame.subarray(0, ETHERNET), packet]);
+}
+
+function tag(header: Buffer, isIpv6: boolean, identity: number): void {
+  header[isIpv6 ? 3 : 1] = (1 + ((identity >> 8) % 63)) << 2;
+  header[isIpv6 ? 7 : 8] = identity & 0xff;
+  if (isIpv6) return;
+  header.writeUInt16BE(0, 10);
+  let sum = 0;
+  for (let at = 0; at < 20; at += 2) sum += header.readUInt16BE(at);
+  header.writeUInt16BE(0xffff - (sum % 0xffff), 10);
 }
 
 export class RealArrivals {

@@ -112,19 +112,34 @@ static __always_inline int arrival_deliver(struct __sk_buff *skb)
 	return reason ? drop(skb, DIRECTION_INGRESS, reason) : context->outcome.action;
 }
 
+/* Drops a packet that was allowed for a former identity of its destination. Returns the tc action. */
+static __always_inline int arrival_refuse(struct __sk_buff *skb)
+{
+	struct context *context = context_begin(skb, DIRECTION_INGRESS);
+
+	if (context && !parse(skb)) { /* for the event */
+		tunnel_source(context);
+		side_resolve(&context->packet.destination, &context->destination);
+	}
+	return drop(skb, DIRECTION_INGRESS, DROP_INVALID_IDENTITY);
+}
+
 /* Delivers a packet from a WireGuard device. Returns the tc action. */
 static __always_inline int wireguard_receive(struct __sk_buff *skb)
 {
 	const struct config *config = config_get();
 	struct context *context = context_get();
-	int action;
+	int action, tag;
 
 	if (!config || !context)
 		return TC_ACT_SHOT;
-	if (!wireguard_pop(skb, skb->ifindex == config->mesh, &context->arrival.sender, &context->arrival.identity)) {
+	tag = wireguard_pop(skb, skb->ifindex == config->mesh, &context->arrival.sender, &context->arrival.identity);
+	if (tag < 0) {
 		context_begin(skb, DIRECTION_INGRESS);
 		return drop(skb, DIRECTION_INGRESS, DROP_FOREIGN_SENDER);
 	}
+	if (tag_is_outdated(skb, tag))
+		return arrival_refuse(skb);
 	action = fast_receive(skb, &context->arrival.sender, context->arrival.identity);
 	if (action == FAST_MISS)
 		action = arrival_deliver(skb);

@@ -4,11 +4,15 @@
  * take them from it. Inside WireGuard, a packet has an IP header and a GRE header (RFC 2890) whose key is the identity.
  * The addresses in that IP header are the numbers of both hosts' keys. WireGuard chooses the peer by the destination,
  * and accepts a source only from the peer that has this key.
+ *
+ * Between clusters, the IP header also has a tag of the identity that the sender expects at the destination. Its egress
+ * policy has allowed the packet for that identity, but its record of the address may be outdated.
  */
 #pragma once
 #include "../config.h"
 #include "node.h"
 #include "../packet/packet.h"
+#include "../policy/ipcache.h"
 
 #define WIREGUARD_PORT 8473 /* UDP port of the first device; the second one has the next port */
 #define WIREGUARD_TTL 64
@@ -57,6 +61,51 @@ struct wireguard_header6 {
 	struct gre_header gre;
 };
 
+/*
+ * Returns the tag of an identity. Its low byte is sent as the TTL, and its high byte as the TOS without the ECN bits, or
+ * as the end of the flow label: version 0.2.0 ignores these fields, and segmentation copies them. The high byte is never
+ * 0, which stands for no tag.
+ */
+static __always_inline __u32 tag_of(__u32 identity)
+{
+	return (1 + (identity >> 8) % 63) << 10 | (identity & 0xff);
+}
+
+#define TAG_NONE WIREGUARD_TTL
+#define TAG_HIGH 0xfc00
+
+static __always_inline bool destination_read(struct __sk_buff *skb, struct addr *address)
+{
+	*address = addr_from4(0);
+	if (skb->protocol == bpf_htons(ETH_P_IP))
+		return !bpf_skb_load_bytes(skb, ETH_HLEN + offsetof(struct iphdr, daddr), &address->word[3], 4);
+	return !bpf_skb_load_bytes(skb, ETH_HLEN + offsetof(struct ipv6hdr, daddr), address, sizeof(*address));
+}
+
+/* Returns the tag for a packet to another cluster. Probes have none. */
+static __always_inline __u32 tag_expected(struct __sk_buff *skb)
+{
+	const struct ipcache_entry *entry;
+	struct addr destination;
+
+	if (!destination_read(skb, &destination))
+		return TAG_NONE;
+	entry = ipcache_lookup(&destination);
+	return entry && entry->announced ? tag_of(entry->announced) : TAG_NONE;
+}
+
+/* Whether a packet has the tag of another identity than that of its destination. */
+static __noinline bool tag_is_outdated(struct __sk_buff *skb, __u32 tag)
+{
+	const struct endpoint *endpoint;
+	struct addr destination;
+
+	if (!(tag & TAG_HIGH) || !destination_read(skb, &destination))
+		return false;
+	endpoint = bpf_map_lookup_elem(&weir_endpoint, &destination);
+	return endpoint && tag_of(endpoint->identity) != tag;
+}
+
 /* Whether no packet in the clear may be sent to another host or accepted from one. */
 static __always_inline bool encryption_is_required(void)
 {
@@ -101,14 +150,16 @@ static __always_inline int wireguard_insert(struct __sk_buff *skb, const void *h
 	return bpf_skb_store_bytes(skb, ETH_HLEN, header, size, BPF_F_RECOMPUTE_CSUM);
 }
 
-static __always_inline int wireguard_push4(struct __sk_buff *skb, const struct wireguard *way, __u32 identity)
+static __always_inline int wireguard_push4(struct __sk_buff *skb, const struct wireguard *way, __u32 identity,
+					   __u32 tag)
 {
 	struct wireguard_header4 header = {
 		.ip = { .version = 4,
 			.ihl = 5,
+			.tos = tag >> 8,
 			.tot_len = bpf_htons(skb->len - ETH_HLEN + sizeof(header)),
 			.frag_off = bpf_htons(IP_DONT_FRAGMENT),
-			.ttl = WIREGUARD_TTL,
+			.ttl = tag,
 			.protocol = IPPROTO_GRE,
 			.saddr = bpf_htonl(way->own_number),
 			.daddr = bpf_htonl(way->number) },
@@ -119,13 +170,15 @@ static __always_inline int wireguard_push4(struct __sk_buff *skb, const struct w
 	return wireguard_insert(skb, &header, sizeof(header), BPF_F_ADJ_ROOM_ENCAP_L3_IPV4);
 }
 
-static __always_inline int wireguard_push6(struct __sk_buff *skb, const struct wireguard *way, __u32 identity)
+static __always_inline int wireguard_push6(struct __sk_buff *skb, const struct wireguard *way, __u32 identity,
+					   __u32 tag)
 {
 	struct wireguard_header6 header = {
 		.ip = { .version = 6,
+			.flow_lbl = { 0, 0, tag >> 8 },
 			.payload_len = bpf_htons(skb->len - ETH_HLEN + sizeof(header.gre)),
 			.nexthdr = IPPROTO_GRE,
-			.hop_limit = WIREGUARD_TTL,
+			.hop_limit = tag,
 			.saddr.in6_u.u6_addr32 = { WIREGUARD_PREFIX6, 0, 0, bpf_htonl(way->own_number) },
 			.daddr.in6_u.u6_addr32 = { WIREGUARD_PREFIX6, 0, 0, bpf_htonl(way->number) } },
 		.gre = { GRE_HAS_KEY, bpf_htons(ETH_P_IPV6), bpf_htonl(identity) },
@@ -138,20 +191,21 @@ static __always_inline int wireguard_push6(struct __sk_buff *skb, const struct w
 static __noinline int wireguard_send(struct __sk_buff *skb, const struct addr *host, __u32 identity)
 {
 	const struct wireguard *way = bpf_map_lookup_elem(&weir_wireguard, host);
+	const __u32 tag = is_mesh_host(host) ? tag_expected(skb) : TAG_NONE;
 	int error;
 
 	if (!way)
 		return -1;
-	error = skb->protocol == bpf_htons(ETH_P_IP) ? wireguard_push4(skb, way, identity)
-						     : wireguard_push6(skb, way, identity);
+	error = skb->protocol == bpf_htons(ETH_P_IP) ? wireguard_push4(skb, way, identity, tag)
+						     : wireguard_push6(skb, way, identity, tag);
 	return error < 0 ? -1 : bpf_redirect(way->ifindex, 0);
 }
 
 /*
  * Replaces the headers of a packet from a WireGuard device by an Ethernet header. Sets the host that has sent it and
- * `identity`. Returns false if the packet has other headers or no host has the key.
+ * `identity`. Returns the tag, or a negative number if the packet has other headers or no host has the key.
  */
-static __always_inline bool wireguard_pop(struct __sk_buff *skb, bool is_mesh, struct addr *sender, __u32 *identity)
+static __always_inline int wireguard_pop(struct __sk_buff *skb, bool is_mesh, struct addr *sender, __u32 *identity)
 {
 	const __be16 protocol = skb->protocol;
 	const bool is4 = protocol == bpf_htons(ETH_P_IP);
@@ -167,22 +221,26 @@ static __always_inline bool wireguard_pop(struct __sk_buff *skb, bool is_mesh, s
 	if (is4 ? bpf_skb_load_bytes(skb, 0, &header, sizeof(header.v4)) < 0 || header.v4.ip.ihl != 5 ||
 			    header.v4.ip.protocol != IPPROTO_GRE
 		: bpf_skb_load_bytes(skb, 0, &header, sizeof(header.v6)) < 0 || header.v6.ip.nexthdr != IPPROTO_GRE)
-		return false;
+		return -1;
 	gre = is4 ? header.v4.gre : header.v6.gre;
 	if (gre.flags != GRE_HAS_KEY || gre.protocol != protocol || !gre.key)
-		return false;
+		return -1;
 	number = bpf_ntohl(is4 ? header.v4.ip.saddr : header.v6.ip.saddr.in6_u.u6_addr32[3]);
 	if (is_mesh) {
 		*sender = (struct addr){ .word = { MESH_PREFIX0, MESH_PREFIX1, 0, bpf_htonl(number) } };
 	} else {
 		known = bpf_map_lookup_elem(&weir_node_key, &number);
 		if (!known)
-			return false;
+			return -1;
 		*sender = *known;
 	}
 	*identity = bpf_ntohl(gre.key);
-	return bpf_skb_adjust_room(skb, -size, BPF_ADJ_ROOM_MAC,
-				   BPF_F_ADJ_ROOM_FIXED_GSO | BPF_F_ADJ_ROOM_NO_CSUM_RESET) >= 0 &&
-	       bpf_skb_change_head(skb, ETH_HLEN, 0) >= 0 &&
-	       bpf_skb_store_bytes(skb, offsetof(struct ethhdr, h_proto), &protocol, sizeof(protocol), 0) >= 0;
+	if (bpf_skb_adjust_room(skb, -size, BPF_ADJ_ROOM_MAC, BPF_F_ADJ_ROOM_FIXED_GSO | BPF_F_ADJ_ROOM_NO_CSUM_RESET) <
+		    0 ||
+	    bpf_skb_change_head(skb, ETH_HLEN, 0) < 0 ||
+	    bpf_skb_store_bytes(skb, offsetof(struct ethhdr, h_proto), &protocol, sizeof(protocol), 0) < 0)
+		return -1;
+	if (is4)
+		return (header.v4.ip.tos << 8 & TAG_HIGH) | header.v4.ip.ttl;
+	return (header.v6.ip.flow_lbl[2] << 8 & TAG_HIGH) | header.v6.ip.hop_limit;
 }
