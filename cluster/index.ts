@@ -29,22 +29,19 @@ export {
   revokeCertificates,
   watchRevoked,
 } from './certificates/revocations.ts';
-export { loadServerIssuer } from './certificates/load.ts';
+export { loadServerIssuer, loadSigning } from './certificates/load.ts';
 export type { ServerIssuer } from './certificates/server-issuer.ts';
 export { JOIN_PORT, serveJoins } from './managed/join-protocol.ts';
 export { answerCheck, checkPaths } from './managed/join-check.ts';
 export { hostInOtherCluster, hostWithData, reservationsOf, takeReserved } from './managed/recovery.ts';
-export {
-  admit,
-  createToken,
-  keepAuthority,
-  ManagedCluster,
-  revokeTokens,
-} from './managed/managed-cluster.ts';
+export { admit, createToken, extend, keepAuthority, revokeTokens } from './managed/admission.ts';
+export { keepAuthorityKey, renewExpired } from './managed/expiry.ts';
+export { validityProblem } from './certificates/validity.ts';
+export { ManagedCluster } from './managed/managed-cluster.ts';
 export type { Admitted } from './managed/managed-cluster.ts';
 export { CLIENT_PORT, hasEtcd, PEER_PORT } from './managed/etcd-process.ts';
 export { addressIn, closedPorts, obstacleOf } from './managed/member-checks.ts';
-export { MESH_PREFIX as MESH_TOKEN_PREFIX } from './managed/token.ts';
+export { expiryOf, MESH_PREFIX as MESH_TOKEN_PREFIX } from './managed/token.ts';
 export { Turn } from './managed/turn.ts';
 export type { Membership, Place } from './managed/membership.ts';
 export { CERTIFICATE_FILES } from './managed/membership.ts';

@@ -1,11 +1,18 @@
 /** Background tasks for the certificates of a cluster that weir manages itself. */
 import { backgroundTasks } from '../../base/index.ts';
 import type { Subsystem, Task } from '../../base/index.ts';
-import { recordCertificate, watchRevoked, type ManagedCluster } from '../../cluster/index.ts';
+import {
+  keepAuthorityKey,
+  recordCertificate,
+  renewExpired,
+  watchRevoked,
+  type ManagedCluster,
+} from '../../cluster/index.ts';
 import type { Store, Watch } from '../../kvstore/index.ts';
 import type { Environment } from '../subsystem.ts';
 
 const RENEW_MS = 3_600_000;
+const EXPIRY = { everyMs: 60_000, maxRetryMs: 5_000 };
 /**
  * Interval for requests to other hosts whether this one was evicted. It cannot read that from etcd, which refuses its
  * certificate then.
@@ -17,6 +24,8 @@ const REVOCATION_CHECK_MS = 60_000;
 export interface CertificateOptions {
   managed: ManagedCluster;
   store: Store;
+  /** Returns the addresses of the other hosts. */
+  others: () => string[];
   restart: () => void;
   onEvicted: () => Promise<void>;
 }
@@ -24,12 +33,15 @@ export interface CertificateOptions {
 /** Renews the certificate of this host, refuses revoked ones, and detects that its own was revoked. */
 export function openCertificates(
   { supervisor, config }: Environment,
-  { managed, store, restart, onEvicted }: CertificateOptions,
+  { managed, store, others, restart, onEvicted }: CertificateOptions,
 ): Required<Pick<Subsystem, 'serve' | 'close'>> {
   const record = (): Promise<void> =>
     recordCertificate(store, config.nodeName, managed.ownPair().certificate);
   const renew = async (): Promise<void> => {
     if (await managed.renew(store)) restart();
+  };
+  const renewIfExpired = async (): Promise<void> => {
+    if (await renewExpired(managed, others())) restart();
   };
   const checkEviction = async (): Promise<void> => {
     const isConnected = await store.probe().then(
@@ -42,6 +54,8 @@ export function openCertificates(
     { name: 'record the certificate of this host', run: record },
     { name: 'check whether this host was evicted', everyMs: EVICTION_CHECK_MS, run: checkEviction },
     { name: 'renew the certificate of this host', everyMs: RENEW_MS, run: renew },
+    { name: 'renew an expired certificate', ...EXPIRY, run: renewIfExpired },
+    { name: 'keep the key of the CA', ...EXPIRY, run: () => keepAuthorityKey(managed, store) },
   ]);
   let revoked: readonly string[] | undefined;
   const refuseRevoked = async (): Promise<void> => {

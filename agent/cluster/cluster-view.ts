@@ -3,7 +3,7 @@ import { UserError } from '../../base/index.ts';
 import type { api } from '../../base/index.ts';
 import { openEtcdMembership } from '../../kvstore/index.ts';
 import type { EtcdMembership } from '../../kvstore/index.ts';
-import type { Cluster, ManagedCluster } from '../../cluster/index.ts';
+import { type Cluster, type ManagedCluster, validityProblem } from '../../cluster/index.ts';
 
 /** Minimum number of members with which a single one can fail. */
 const ENOUGH = 3;
@@ -63,8 +63,17 @@ export async function clusterOf(parts: Sources): Promise<api.ClusterStatus> {
     const all = await etcd.list().catch(() => []);
     const urls = all.length === 0 ? known : all.flatMap(({ clientUrl }) => clientUrl || []).toSorted();
     const members = await Promise.all(urls.map((url) => memberOf(etcd, url)));
-    const problems = parts.managed.problems;
-    const verdict = judge(members, managed && problems.length === 0);
+    const hasAlarm = members.some(({ message }) => message.includes('alarm:'));
+    const problems = [
+      ...parts.managed.problems,
+      ...(hasAlarm ? ['etcd has an alarm: see `weir status`'] : []),
+    ];
+    const isCut = members.every(({ role }) => role === 'unreachable');
+    const refused = isCut ? validityProblem(access.certificates, managed) : undefined;
+    const verdict =
+      refused === undefined
+        ? judge(members, managed && problems.length === 0)
+        : { state: 'failure' as const, message: refused };
     const state = verdict.state === 'ok' && problems.length > 0 ? 'warning' : verdict.state;
     const message = [verdict.message, ...problems].join('; ');
     return { name, managed, hosts: nodes.list().length, state, message, members };

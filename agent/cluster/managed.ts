@@ -3,7 +3,7 @@ import type { Server } from 'node:https';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { backgroundTasks } from '../../base/index.ts';
 import type { Subsystem } from '../../base/index.ts';
-import { admit, answerCheck, isRevoked, serveJoins } from '../../cluster/index.ts';
+import { admit, answerCheck, extend, isRevoked, serveJoins } from '../../cluster/index.ts';
 import { openEtcdMembership, type Store } from '../../kvstore/index.ts';
 import type { Datapath } from '../../datapath/index.ts';
 import type { Networks } from '../../endpoint/index.ts';
@@ -78,7 +78,10 @@ export function openManagedCluster(
       await admission.serve();
       endAnnouncement = await managed.announce(mdnsAddresses(parts));
       if (restart === undefined) return;
-      opened.push(openCertificates(environment, { managed, store: cluster.store, restart, onEvicted }));
+      const others = (): string[] => Array.from(parts.hosts!.peers.values(), ({ address }) => address);
+      opened.push(
+        openCertificates(environment, { managed, store: cluster.store, others, restart, onEvicted }),
+      );
       const etcd = await openMembers(environment, parts, { cluster, restart });
       members = etcd.members;
       opened.push(etcd);
@@ -119,6 +122,7 @@ function openJoins({ log }: Environment, parts: Sources, { store, urls, nodes }:
       ...(await admit(store, request, { urls, names: nodes.list().map(({ name }) => name) })),
       isEncrypted: ['starting', 'on', 'rotating'].includes(parts.encryption?.setting.current?.phase ?? 'off'),
     }),
+    extend: (certificate) => extend(store, certificate),
     isRevoked: (serial) => isRevoked(store, serial),
   });
 }

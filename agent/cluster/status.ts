@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describeError } from '../../base/index.ts';
 import type { api } from '../../base/index.ts';
-import type { Cluster, ManagedCluster } from '../../cluster/index.ts';
+import { type Cluster, type ManagedCluster, validityProblem } from '../../cluster/index.ts';
 import type { Datapath } from '../../datapath/index.ts';
 import type { Store } from '../../kvstore/index.ts';
 import type { AgentConfig } from '../config/config.ts';
@@ -77,9 +77,11 @@ async function kvstore(parts: Sources, problemsOf: () => string[]): Promise<api.
     };
   } catch (error) {
     const reason = describeError(error).replace(/ \(.*/, '');
+    const { membership, etcdProblem } = parts.managed;
+    const cause = validityProblem(cluster.access.certificates, membership !== undefined) ?? etcdProblem;
     const advice =
       missingPlace(parts) === undefined
-        ? (parts.managed.etcdProblem ?? 'start most hosts with etcd, see `weir cluster status`')
+        ? (cause ?? 'start most hosts with etcd and their agents, see `weir cluster status`')
         : 'this host lacks its address';
     return {
       state: 'warning',

@@ -59,18 +59,11 @@ export async function createRequest(
 export async function signRequest(authority: KeyPair, request: string, subject: Subject): Promise<string> {
   const parsed = new x509.Pkcs10CertificateRequest(request);
   if (!(await parsed.verify())) throw new Error('the certificate signing request has an invalid signature');
-  const issuer = new x509.X509Certificate(authority.certificate);
   const addresses = ['127.0.0.1', '::1', ...subject.addresses];
-  const certificate = await x509.X509CertificateGenerator.create({
+  return issue(authority, {
     subject: `CN=${subject.name}`,
-    issuer: issuer.subject,
     publicKey: parsed.publicKey,
-    signingKey: await keyOf(authority.key),
-    signingAlgorithm: ALGORITHM,
     serialNumber: serialNumber(),
-    ...validFor(HOST_DAYS),
-    // not from now on: if a clock is wrong for a moment, the certificate would not be valid for months
-    notBefore: issuer.notBefore,
     extensions: [
       new x509.ExtendedKeyUsageExtension(USAGES),
       new x509.SubjectAlternativeNameExtension([
@@ -78,6 +71,28 @@ export async function signRequest(authority: KeyPair, request: string, subject: 
         ...addresses.map((value) => ({ type: 'ip' as const, value })),
       ]),
     ],
+  });
+}
+
+/** Returns a host's certificate with a new end. It keeps its serial number, so that a revocation applies to both. */
+export function extendCertificate(authority: KeyPair, certificate: string): Promise<string> {
+  const { subject, publicKey, serialNumber: serial, extensions } = new x509.X509Certificate(certificate);
+  return issue(authority, { subject, publicKey, serialNumber: positive(serial), extensions });
+}
+
+async function issue(
+  authority: KeyPair,
+  fields: Pick<x509.X509Certificate, 'subject' | 'publicKey' | 'serialNumber' | 'extensions'>,
+): Promise<string> {
+  const issuer = new x509.X509Certificate(authority.certificate);
+  const certificate = await x509.X509CertificateGenerator.create({
+    ...fields,
+    issuer: issuer.subject,
+    signingKey: await keyOf(authority.key),
+    signingAlgorithm: ALGORITHM,
+    ...validFor(HOST_DAYS),
+    // not from now on: if a clock is wrong for a moment, the certificate would not be valid for months
+    notBefore: issuer.notBefore,
   });
   return certificate.toString('pem');
 }

@@ -19,6 +19,11 @@ export async function recordCertificate(store: Store, node: string, certificate:
   if ((await store.get(key)) === undefined) await store.put(key, validTo);
 }
 
+/** Whether a certificate was recorded, and not revoked since. */
+export async function isRecorded(store: Store, { subject, serialNumber }: X509Certificate): Promise<boolean> {
+  return (await store.get(`${VALID}${subject.replace(/^CN=/, '')}/${serialNumber}`)) !== undefined;
+}
+
 /** Revokes all recorded certificates of a host, and returns their number. */
 export async function revokeCertificates(store: Store, node: string): Promise<number> {
   const found = await store.list(`${VALID}${node}/`);

@@ -8,6 +8,8 @@ import { discover } from '../discovery/discovery.ts';
 /** Time to discover hosts. They answer within a tenth of it. */
 const DISCOVERY_MS = 2_000;
 
+const OUT_OF_DATE = new Set<unknown>(['CERT_HAS_EXPIRED', 'CERT_NOT_YET_VALID']);
+
 export interface Hints {
   /** Host that is tried before all others, because it decides which network card this one uses. */
   preferred?: string | undefined;
@@ -28,11 +30,14 @@ export interface Found {
 export async function findHost(token: Token, hints: Hints, log: Log): Promise<Found> {
   const { preferred, seeds, addresses } = hints;
   const reasons = new Set<string>();
+  let outOfDate: string | undefined;
   const check = async (host: string): Promise<Found> => {
     try {
       return { host, authority: await fetchAuthority(host, token.authority), source: await sourceTo(host) };
     } catch (error) {
       reasons.add(`${host}: ${(error as Error).message}`);
+      if (OUT_OF_DATE.has((error as NodeJS.ErrnoException).code))
+        outOfDate = `${host}: ${(error as Error).message}`;
       throw error;
     }
   };
@@ -46,6 +51,14 @@ export async function findHost(token: Token, hints: Hints, log: Log): Promise<Fo
   try {
     return await Promise.any([...known.map(check), later]);
   } catch {
+    if (outOfDate !== undefined)
+      throw new HostError(
+        'CLUSTER_UNREACHABLE',
+        `the clock of this host shows ${new Date(Date.now()).toISOString()}, and by that time it cannot trust ${outOfDate}`,
+        {
+          hint: 'correct the clock here; if it is right, see the clock and `weir status` there',
+        },
+      );
     throw new HostError('CLUSTER_UNREACHABLE', `no host of cluster ${token.cluster} answers`, {
       cause: new Error([...reasons].slice(0, known.length + 1).join('; ')),
       hint: `open TCP port ${JOIN_PORT} there, or add the address of a host after the token`,

@@ -10,7 +10,7 @@ import type { Store } from '../../kvstore/index.ts';
 import { PEER_CHANNEL_PORT } from '../nodes/peer-channel.ts';
 import { CLIENT_PORT, PEER_PORT } from './etcd-process.ts';
 import { endOf, hostOf, JOIN_PORT, requestCheck, sourceTo } from './join-protocol.ts';
-import { requireToken } from './managed-cluster.ts';
+import { requireToken } from './admission.ts';
 import type { Contact } from './managed-cluster.ts';
 import { addressIn } from './member-checks.ts';
 import { Arrivals, listenOn, probePort, sendDatagrams, UDP_PORTS } from './ports.ts';

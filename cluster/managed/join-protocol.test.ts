@@ -6,9 +6,11 @@ import { connect } from 'node:net';
 import type { AddressInfo, Server } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { after, test } from 'node:test';
-import { createLog, UserError } from '../../base/index.ts';
+import { createLog, silentLog, UserError } from '../../base/index.ts';
 import { createAuthority, createHostPair } from '../certificates/authority.ts';
+import { findHost } from './find-host.ts';
 import { fetchAuthority, requestAdmission, serveJoins } from './join-protocol.ts';
+import { fingerprintOf } from './token.ts';
 
 const authority = await createAuthority('shop');
 const pair = await createHostPair(authority, { name: 'host1', addresses: [] });
@@ -58,4 +60,31 @@ test('closes connections above a limit, because everybody can open them', async 
   const refused = sockets.slice(100).map((socket) => once(socket.resume(), 'close'));
   await Promise.all(refused);
   for (const socket of sockets) socket.destroy();
+});
+
+test('a host whose clock is behind that of the cluster is told so, not to open a port', async (context) => {
+  context.mock.timers.enable({ apis: ['Date'], now: Date.now() + 86_400_000 });
+  const later = await createAuthority('shop');
+  const own = await createHostPair(later, { name: 'host1', addresses: [] });
+  context.mock.timers.reset();
+  const refuse = (): Promise<never> => Promise.reject(new Error('not asked'));
+  const ahead = await serveJoins({
+    pair: own,
+    authority: later.certificate,
+    port: 0,
+    log: silentLog,
+    admit: refuse,
+    isRevoked: refuse,
+  });
+  context.after(() => void ahead.close());
+  const token = {
+    cluster: 'shop',
+    hosts: [hostOf(ahead)],
+    authority: fingerprintOf(later.certificate),
+    secret: 'x',
+  };
+  await assert.rejects(findHost(token, { seeds: [], addresses: [] }, silentLog), {
+    message: /clock of this host shows .* not yet valid/,
+    hint: /correct the clock/,
+  });
 });

@@ -53,6 +53,8 @@ export interface JoinServerOptions {
   admit: (request: JoinRequest) => Promise<Admission>;
   /** Checks the network path to a host that wants to join. Rejects with UserError if its token is not valid. */
   check?: (request: unknown) => Promise<unknown>;
+  /** Returns the certificate of a host with a new end. Rejects with UserError if the host does not belong to the cluster. */
+  extend?: (certificate: string) => Promise<string>;
   /** Whether the certificate with a serial number was revoked. */
   isRevoked: (serial: string) => Promise<boolean>;
   log: Log;
@@ -79,7 +81,7 @@ export async function serveJoins(options: JoinServerOptions): Promise<Server> {
   return server;
 }
 
-function handlerOf({ authority, admit, check, isRevoked, log }: JoinServerOptions): Express {
+function handlerOf({ authority, admit, check, extend, isRevoked, log }: JoinServerOptions): Express {
   const app = express().disable('x-powered-by');
   app.get('/authority', (_request, response) => void response.type('text').send(authority));
   app.get('/revoked/:serial', async (request, response) => {
@@ -108,13 +110,17 @@ function handlerOf({ authority, admit, check, isRevoked, log }: JoinServerOption
     }
   };
   app.post('/join', express.json({ limit: MAX_BODY }), join);
-  if (check !== undefined)
-    app.post('/check', express.json({ limit: MAX_BODY }), (request, response) =>
-      check(request.body).then(
+  const post = (path: string, answer: (body: unknown) => Promise<unknown>): void => {
+    app.post(path, express.json({ limit: MAX_BODY }), (request, response) =>
+      answer(request.body).then(
         (result) => void response.json(result),
         (error: unknown) => refuse(request, response, error),
       ),
     );
+  };
+  if (check !== undefined) post('/check', check);
+  if (extend !== undefined)
+    post('/extend', async (body) => extend((body as { certificate: string }).certificate));
   // without this, Express answers with a stack trace and logs it
   app.use((_error: unknown, _request: Request, response: Response, _next: NextFunction) => {
     response.status(400).json({ message: 'the request is not valid' });
@@ -181,6 +187,16 @@ export async function requestAdmission(
 ): Promise<Admission> {
   const options = { path: '/join', ca: authority, ...POST };
   return JSON.parse(await call(host, options, JSON.stringify(wanted))) as Admission;
+}
+
+/** Asks a host to extend a certificate that has expired. */
+export async function requestExtension(
+  host: string,
+  authority: string,
+  certificate: string,
+): Promise<string> {
+  const options = { path: '/extend', ca: authority, ...POST };
+  return String(JSON.parse(await call(host, options, JSON.stringify({ certificate }))));
 }
 
 /** Returns whether a certificate was revoked, as reported by a host. This request needs no client certificate. */

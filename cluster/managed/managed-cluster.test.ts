@@ -8,7 +8,8 @@ import { silentLog } from '../../base/index.ts';
 import { openEmbeddedStore } from '../../kvstore/index.ts';
 import { createAuthority, createHostPair, createRequest } from '../certificates/authority.ts';
 import { evict } from '../nodes/eviction.ts';
-import { admit, createToken, keepAuthority, ManagedCluster, revokeTokens } from './managed-cluster.ts';
+import { admit, createToken, keepAuthority, revokeTokens } from './admission.ts';
+import { ManagedCluster } from './managed-cluster.ts';
 import { decodeToken } from './token.ts';
 
 const DAY_MS = 86_400_000;
@@ -35,7 +36,10 @@ test('a token admits a host for a day, unless its name is taken', async () => {
   await assert.rejects(admit(store, { ...wanted, name: 'host1' }, present), { code: 'JOIN_REFUSED' });
   await assert.rejects(admit(store, { ...wanted, secret: 'other' }, present), { code: 'JOIN_REFUSED' });
   mock.timers.enable({ apis: ['Date'], now: Date.now() + DAY_MS + 1000 });
-  await assert.rejects(admit(store, wanted, present), { code: 'JOIN_REFUSED' });
+  await assert.rejects(admit(store, wanted, present), {
+    code: 'JOIN_REFUSED',
+    message: /expired .* clock of that host/,
+  });
   mock.timers.reset();
   await revokeTokens(store);
   await assert.rejects(admit(store, wanted, present), { code: 'JOIN_REFUSED' });

@@ -3,23 +3,21 @@
  * after each of these.
  */
 import { existsSync, readFileSync } from 'node:fs';
-import { randomBytes, X509Certificate } from 'node:crypto';
+import { X509Certificate } from 'node:crypto';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { HostError, KeyedLock, UserError, writeDurably } from '../../base/index.ts';
 import type { Log } from '../../base/index.ts';
 import type { Store } from '../../kvstore/index.ts';
 import type { KeyPair } from '../certificates/authority.ts';
-import { recordCertificate } from '../certificates/revocations.ts';
+import { loadSigning } from '../certificates/load.ts';
+import { authorityIn } from './admission.ts';
 import type { Found, Hints } from './find-host.ts';
-import { readmit } from '../nodes/eviction.ts';
-import { hasBlock } from '../slots/identity-blocks.ts';
 import { CLIENT_PORT, EtcdProcess, PEER_PORT, urlOf } from './etcd-process.ts';
 import { fetchRevocation, JOIN_PORT, requestAdmission } from './join-protocol.ts';
-import type { Admission, JoinRequest } from './join-protocol.ts';
 import { CERTIFICATE_FILES, MembershipFolder, REVOKED_FILE } from './membership.ts';
 import type { Membership, Place } from './membership.ts';
-import { decodeToken, encodeToken, fingerprintOf } from './token.ts';
+import { decodeToken, fingerprintOf } from './token.ts';
 import type { Token } from './token.ts';
 
 export interface ManagedClusterOptions {
@@ -41,18 +39,12 @@ export interface Admitted {
 /** A host that was found with a token, and that can admit this one. */
 export type Contact = Found & { token: Token };
 
-/** Modules that are loaded only when needed, because they would slow down every start. */
-const certificates = async () => import('../certificates/signing.ts');
+/** Loaded only when needed, because it would slow down every start. */
 const discovery = async () => import('../discovery/discovery.ts');
 
-const AUTHORITY = 'trust/authority';
-const SECRETS = 'trust/secrets/';
-const TOKEN_MS = 86_400_000;
 const RENEWAL_MS = 120 * 86_400_000;
 /** Time in which etcd ends if it cannot start. */
 const FAILURE_MS = 500;
-/** Maximum number of hosts in a token. */
-const MAX_HOSTS = 5;
 
 export class ManagedCluster {
   readonly folder: MembershipFolder;
@@ -142,7 +134,7 @@ export class ManagedCluster {
     const text = serials.toSorted().join();
     const source = `${this.#revoked}.txt`; // the serial numbers in the list
     if (existsSync(this.#revoked) && existsSync(source) && readFileSync(source, 'utf8') === text) return;
-    const { createRevocationList } = await certificates();
+    const { createRevocationList } = await loadSigning();
     await writeDurably(this.#revoked, await createRevocationList(this.ownPair(), serials));
     await writeDurably(source, text);
   }
@@ -171,7 +163,7 @@ export class ManagedCluster {
    */
   async init(cluster: string, { address, card }: Place, node = this.#options.node): Promise<KeyPair> {
     this.#requireNone();
-    const { createAuthority, createHostPair } = await certificates();
+    const { createAuthority, createHostPair } = await loadSigning();
     const authority = await createAuthority(cluster);
     const own = await createHostPair(authority, { name: node, addresses: [address] });
     const peers = `${node}=${urlOf(address, PEER_PORT)}`;
@@ -210,7 +202,7 @@ export class ManagedCluster {
   async apply({ host, authority, token }: Contact, { address, card }: Place): Promise<Admitted> {
     const { node: name } = this.#options;
     const { cluster, secret } = token;
-    const { createRequest } = await certificates();
+    const { createRequest } = await loadSigning();
     const { request, key } = await createRequest(name);
     const wanted = { secret, name, address, request };
     const { certificate, urls, isEncrypted = false } = await requestAdmission(host, authority, wanted);
@@ -288,8 +280,8 @@ export class ManagedCluster {
    * files would leave a pair that does not fit together.
    */
   async #certify(store: Store, membership: Membership): Promise<void> {
-    const authority = (await store.get(AUTHORITY))!.value as KeyPair;
-    const { createRequest, signRequest } = await certificates();
+    const authority = await authorityIn(store);
+    const { createRequest, signRequest } = await loadSigning();
     const { node: name, address } = membership;
     const { request } = await createRequest(name, this.ownPair().key);
     const certificate = await signRequest(authority, request, { name, addresses: [address] });
@@ -331,63 +323,4 @@ export class ManagedCluster {
       authority: read(CERTIFICATE_FILES.authority),
     };
   }
-}
-
-/** Stores the authority in the shared store, so that every host can admit others. */
-export async function keepAuthority(store: Store, authority: KeyPair): Promise<void> {
-  await store.create(AUTHORITY, authority);
-}
-
-/** Returns a new token for the next 24 hours. `hosts` are addresses of hosts of the cluster. */
-export async function createToken(
-  store: Store,
-  { cluster }: Membership,
-  hosts: readonly string[],
-): Promise<string> {
-  const secret = randomBytes(24).toString('base64url');
-  const { certificate } = (await store.get(AUTHORITY))!.value as KeyPair;
-  await store.put(SECRETS + fingerprintOf(secret), { expires: Date.now() + TOKEN_MS });
-  return encodeToken({
-    cluster,
-    secret,
-    authority: fingerprintOf(certificate),
-    hosts: hosts.slice(0, MAX_HOSTS).map((host) => new URL(urlOf(host, JOIN_PORT)).host),
-  });
-}
-
-/** Makes all tokens invalid. */
-export async function revokeTokens(store: Store): Promise<void> {
-  for (const { key } of await store.list(SECRETS)) await store.delete(key);
-}
-
-/** Rejects with UserError JOIN_REFUSED unless a secret is that of a valid token. */
-export async function requireToken(store: Store, secret: string): Promise<void> {
-  const found = await store.get(SECRETS + fingerprintOf(secret));
-  const { expires = 0 } = (found?.value ?? {}) as { expires?: number };
-  if (expires < Date.now()) throw new UserError('JOIN_REFUSED', 'the token is not valid or has expired');
-}
-
-/** Admits a host with a valid token. Rejects with UserError JOIN_REFUSED. */
-export async function admit(
-  store: Store,
-  { secret, name, address, request }: JoinRequest,
-  { urls, names }: { urls: string[]; names: readonly string[] },
-): Promise<Admission> {
-  await requireToken(store, secret);
-  if (names.includes(name))
-    throw new UserError(
-      'JOIN_REFUSED',
-      `the cluster has a host ${name} already; start the agent with --node-name`,
-    );
-  if (await hasBlock(store, name))
-    throw new UserError(
-      'JOIN_REFUSED',
-      `the cluster has a host ${name} that does not run; if it is lost, run \`weir cluster evict ${name}\` and \`weir cluster token\` on another one`,
-    );
-  await readmit(store, name);
-  const authority = (await store.get(AUTHORITY))!.value as KeyPair;
-  const { signRequest } = await certificates();
-  const certificate = await signRequest(authority, request, { name, addresses: [address] });
-  await recordCertificate(store, name, certificate);
-  return { certificate, urls };
 }

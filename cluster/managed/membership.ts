@@ -27,6 +27,8 @@ export const CERTIFICATE_FILES = {
 } as const;
 /** List of revoked certificates, for etcd. */
 export const REVOKED_FILE = 'revoked.crl';
+/** The key of the cluster's authority. Only members of etcd have it. */
+export const AUTHORITY_KEY_FILE = 'ca.key';
 const MEMBERSHIP = 'membership.json';
 
 export class MembershipFolder {
@@ -55,6 +57,7 @@ export class MembershipFolder {
 
   /** Deletes the data of etcd, which a removed member cannot use again. */
   removeData(): void {
+    rmSync(join(this.path, AUTHORITY_KEY_FILE), { force: true });
     rmSync(join(this.path, 'etcd'), { recursive: true, force: true });
   }
 

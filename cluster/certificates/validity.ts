@@ -1,0 +1,53 @@
+/** Explains why etcd, or this host, refuses a certificate for its dates. */
+import { X509Certificate } from 'node:crypto';
+import type { Certificates } from '../cluster.ts';
+
+export function hasExpired(certificate: string | Buffer): boolean {
+  return Date.parse(new X509Certificate(certificate).validTo) < Date.now();
+}
+
+const REMEDIES = {
+  managed: {
+    authority: 'run `weir cluster recover`, which creates a new one',
+    certificate:
+      'start a host with etcd and allow TCP port 2481 to it, and weir renews the certificate; if no host can use etcd, run `weir cluster recover`',
+  },
+  own: {
+    authority: 'replace ca.crt in the folder of etcd-certificates, and restart the agent',
+    certificate: 'replace client.crt in the folder of etcd-certificates, and restart the agent',
+  },
+};
+const NAMES = { authority: "the certificate of etcd's CA", certificate: 'the certificate of this host' };
+
+/** Returns one line with the remedy, or undefined if both certificates are valid by this host's clock. */
+export function validityProblem(
+  certificates: Certificates | undefined,
+  isManaged: boolean,
+): string | undefined {
+  if (certificates === undefined) return undefined;
+  const clock = `by this host's clock, which shows ${minuteOf(Date.now())}`;
+  // the user's ca.crt may have several certificates, so that of the host comes first
+  for (const part of isManaged
+    ? (['authority', 'certificate'] as const)
+    : (['certificate', 'authority'] as const)) {
+    const { from, to } = datesOf(certificates[part]);
+    if (Date.now() < from)
+      return `${NAMES[part]} is not valid before ${minuteOf(from)} ${clock}: correct the clock`;
+    if (Date.now() > to)
+      return `${NAMES[part]} has expired at ${minuteOf(to)} ${clock}: correct the clock if it is wrong, or else ${REMEDIES[isManaged ? 'managed' : 'own'][part]}`;
+  }
+  return undefined;
+}
+
+function datesOf(certificate: Buffer): { from: number; to: number } {
+  try {
+    const { validFrom, validTo } = new X509Certificate(certificate);
+    return { from: Date.parse(validFrom), to: Date.parse(validTo) };
+  } catch {
+    return { from: 0, to: Infinity }; // the errors of the client report it
+  }
+}
+
+function minuteOf(time: number): string {
+  return `${new Date(time).toISOString().slice(0, 16).replace('T', ' ')} UTC`;
+}

@@ -1,0 +1,109 @@
+/** What the hosts of a cluster do for others: they create tokens, admit new hosts, and extend expired certificates. */
+import { randomBytes, X509Certificate } from 'node:crypto';
+import { UserError } from '../../base/index.ts';
+import type { Store } from '../../kvstore/index.ts';
+import type { KeyPair } from '../certificates/authority.ts';
+import { loadSigning } from '../certificates/load.ts';
+import { isRecorded, recordCertificate } from '../certificates/revocations.ts';
+import { readmit } from '../nodes/eviction.ts';
+import { hasBlock } from '../slots/identity-blocks.ts';
+import { urlOf } from './etcd-process.ts';
+import { JOIN_PORT } from './join-protocol.ts';
+import type { Admission, JoinRequest } from './join-protocol.ts';
+import type { Membership } from './membership.ts';
+import { encodeToken, expiryOf, fingerprintOf } from './token.ts';
+
+const AUTHORITY = 'trust/authority';
+const SECRETS = 'trust/secrets/';
+const TOKEN_MS = 86_400_000;
+/** Maximum number of hosts in a token. */
+const MAX_HOSTS = 5;
+
+export async function authorityIn(store: Store): Promise<KeyPair> {
+  return (await store.get(AUTHORITY))!.value as KeyPair;
+}
+
+/** Stores the authority in the shared store, so that every host can admit others. */
+export async function keepAuthority(store: Store, authority: KeyPair): Promise<void> {
+  await store.create(AUTHORITY, authority);
+}
+
+/** Returns a new token for the next 24 hours. `hosts` are addresses of hosts of the cluster. */
+export async function createToken(
+  store: Store,
+  { cluster }: Membership,
+  hosts: readonly string[],
+): Promise<string> {
+  const secret = randomBytes(24).toString('base64url');
+  const { certificate } = await authorityIn(store);
+  await store.put(SECRETS + fingerprintOf(secret), { expires: Date.now() + TOKEN_MS });
+  return encodeToken({
+    cluster,
+    secret,
+    authority: fingerprintOf(certificate),
+    hosts: hosts.slice(0, MAX_HOSTS).map((host) => new URL(urlOf(host, JOIN_PORT)).host),
+  });
+}
+
+/** Makes all tokens invalid. */
+export async function revokeTokens(store: Store): Promise<void> {
+  for (const { key } of await store.list(SECRETS)) await store.delete(key);
+}
+
+/** Rejects with UserError JOIN_REFUSED unless a secret is that of a valid token. */
+export async function requireToken(store: Store, secret: string): Promise<void> {
+  const found = await store.get(SECRETS + fingerprintOf(secret));
+  if (found === undefined)
+    throw new UserError(
+      'JOIN_REFUSED',
+      'the token is not valid; run `weir cluster token` there for a new one',
+    );
+  const expired = expiryOf((found.value as { expires?: number } | undefined)?.expires ?? 0, 'that host');
+  if (expired !== undefined)
+    throw new UserError(
+      'JOIN_REFUSED',
+      `${expired}; run \`weir cluster token\` there for a new one, or if it is new, correct the clocks of the cluster's hosts`,
+    );
+}
+
+/** Admits a host with a valid token. Rejects with UserError JOIN_REFUSED. */
+export async function admit(
+  store: Store,
+  { secret, name, address, request }: JoinRequest,
+  { urls, names }: { urls: string[]; names: readonly string[] },
+): Promise<Admission> {
+  await requireToken(store, secret);
+  if (names.includes(name))
+    throw new UserError(
+      'JOIN_REFUSED',
+      `the cluster has a host ${name} already; start the agent with --node-name`,
+    );
+  if (await hasBlock(store, name))
+    throw new UserError(
+      'JOIN_REFUSED',
+      `the cluster has a host ${name} that does not run; if it is lost, run \`weir cluster evict ${name}\` and \`weir cluster token\` on another one`,
+    );
+  await readmit(store, name);
+  const authority = await authorityIn(store);
+  const { signRequest } = await loadSigning();
+  const certificate = await signRequest(authority, request, { name, addresses: [address] });
+  await recordCertificate(store, name, certificate);
+  return { certificate, urls };
+}
+
+/**
+ * Returns a host's certificate with a new end. The caller need not prove anything: the result is useless without the host's
+ * key. Rejects with UserError JOIN_REFUSED unless the cluster has issued and recorded it, and has not revoked it.
+ */
+export async function extend(store: Store, certificate: string): Promise<string> {
+  const [parsed, authority] = [new X509Certificate(certificate), await authorityIn(store)];
+  if (
+    !parsed.verify(new X509Certificate(authority.certificate).publicKey) ||
+    !(await isRecorded(store, parsed))
+  )
+    throw new UserError(
+      'JOIN_REFUSED',
+      'the cluster does not know its certificate; run `weir cluster leave --force`, and join again',
+    );
+  return (await loadSigning()).extendCertificate(authority, certificate);
+}
