@@ -3,8 +3,8 @@ import { test, type TestContext } from 'node:test';
 import { until } from '../base/wait.test-support.ts';
 import { MESH_KEYS } from '../cluster/index.ts';
 import { LAST_MESH_INDEX } from '../identity/index.ts';
+import { nextIndex } from './indexes.ts';
 import { dial, Link } from './link.ts';
-import { nextIndex } from './registry.ts';
 import { type Site, startSite } from './site.test-support.ts';
 import { decodeToken, encodeToken } from './token.ts';
 
@@ -113,9 +113,15 @@ test('own, wrong, expired and rotated tokens are refused', async (context) => {
   const invalid = (message: RegExp): object => ({ code: 'TOKEN_INVALID', message });
   await refuses(eu, eu, invalid(/from this cluster/));
   await refuses(us, eu, invalid(/does not accept/), encodeToken({ ...token, secret: 'wrong' }));
-  await refuses(us, eu, invalid(/expired/), encodeToken({ ...token, expires: 1 }));
+  await refuses(us, eu, invalid(/expired .* clock/), encodeToken({ ...token, secret: 'gone', expires: 1 }));
   await eu.commands.token({ rotate: true });
   await refuses(us, eu, invalid(/does not accept/), encodeToken(token));
+});
+
+test('a valid token works on a host whose clock is past its end', async (context) => {
+  const [eu, us] = await pair(context);
+  const token = encodeToken({ ...decodeToken(await eu.token()), expires: 1 });
+  assert.equal((await us.toward(eu).connect(token)).isNew, true);
 });
 
 test('the cluster that has made a token refuses it after its time, and deletes it', async (context) => {

@@ -1,7 +1,8 @@
 /** Connects this cluster with the one that has made a token. joining.ts describes the exchange. */
 import { HostError, UserError } from '../base/index.ts';
-import { MESH_KEYS, type MeshMember, type MeshPeer } from '../cluster/index.ts';
+import { expiryOf, MESH_KEYS, type MeshMember, type MeshPeer } from '../cluster/index.ts';
 import { checkHosts, requireDistinct } from './admission.ts';
+import { nextIndex } from './indexes.ts';
 import {
   fingerprintOf,
   type Hello,
@@ -12,7 +13,7 @@ import {
 } from './joining.ts';
 import { dial, type DialFailure, Link } from './link.ts';
 import { fieldsOf, isSameMember, parseAddresses } from './member.ts';
-import { nextIndex, type Registered } from './registry.ts';
+import type { Registered } from './registry.ts';
 import type { Token } from './token.ts';
 
 const MAX_TEXT = 400;
@@ -52,7 +53,6 @@ export async function connect(
   if (known !== undefined && (await mayBeConnected(options, token, hello, known)))
     return { isNew: false, unchecked: [] };
   requireDistinct(token, self, peers);
-  requireUnexpired(token);
   nextIndex(registered);
   const unchecked = await checkHosts(options.hosts, { self, peer: { name: token.name, cidr: token.cidr } });
   await exchange(await reach(options, token), hello, async (answer, link) => {
@@ -60,13 +60,6 @@ export async function connect(
     link.send({ isStored: true });
   });
   return { isNew: true, unchecked };
-}
-
-function requireUnexpired({ name, expires }: Token): void {
-  if (expires > Date.now()) return;
-  throw new UserError('TOKEN_INVALID', `the token has expired at ${new Date(expires).toISOString()}`, {
-    hint: `run \`weir mesh token\` in cluster ${name} for a new one`,
-  });
 }
 
 /**
@@ -129,16 +122,26 @@ async function reach(options: ConnectOptions, token: Token): Promise<Link> {
   throw unreached(options, token, failures);
 }
 
-function unreached(options: ConnectOptions, { name, addresses }: Token, failures: DialFailure[]): Error {
+/** The other cluster decides whether a token has expired, so the clock of this host only explains a failure. */
+function unreached(
+  options: ConnectOptions,
+  { name, addresses, expires }: Token,
+  failures: DialFailure[],
+): Error {
+  const expired = expiryOf(expires, 'this host');
   const own = options.addresses();
   if (addresses.some((address, at) => failures[at] === 'rejected' && !own.includes(address)))
-    return new UserError('TOKEN_INVALID', `cluster ${name} does not accept the token`, {
-      hint: 'run `weir mesh token` there for a new one',
-    });
+    return new UserError(
+      'TOKEN_INVALID',
+      `cluster ${name} does not accept the token${expired ? `: ${expired}` : ''}`,
+      {
+        hint: 'run `weir mesh token` there for a new one; if this one is new, correct the clocks of the hosts there',
+      },
+    );
   const reasons = failures.map((failure, at) => `${addresses[at]} ${FAILURES[failure]}`).join(', ');
   return new HostError(
     'MESH_UNREACHABLE',
-    `cannot reach cluster ${name} on TCP port ${options.port}: ${reasons}`,
+    `cannot reach cluster ${name} on TCP port ${options.port}: ${reasons}${expired ? `; and ${expired}` : ''}`,
     {
       hint: 'open the port there, and set mesh-address on hosts behind NAT; or run `weir mesh token` here and connect there, since one direction is enough',
     },

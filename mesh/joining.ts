@@ -130,7 +130,7 @@ export class Joining {
     const { registry, hosts, addresses } = this.#options;
     if (self === undefined || !(await registry.validTokens()).includes(id))
       throw new UserError('TOKEN_INVALID', 'the token is not valid any more', {
-        hint: 'run `weir mesh token` there for a new one',
+        hint: 'run `weir mesh token` there for a new one; if this one is new, correct the clocks of the hosts there',
       });
     requireDistinct(peer, self, peers);
     await checkHosts(hosts, { self, peer });

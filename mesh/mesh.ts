@@ -4,6 +4,7 @@ import type { Server } from 'node:tls';
 import { describeError, KeyedLock, Listeners, type Task } from '../base/index.ts';
 import { MESH_PORTS, type MeshPeer } from '../cluster/index.ts';
 import { keyIn } from '../span/index.ts';
+import { repairIndexes, withDistinctIndexes } from './indexes.ts';
 import { admitting } from './room.ts';
 import type { Joining } from './joining.ts';
 import { type Caller, type Link, listen } from './link.ts';
@@ -15,7 +16,7 @@ import { keepCopies } from './peer-records.ts';
 import type { PeerContainer, PeerState, PeerView } from './peer-view.ts';
 import { openPeerServices, type PeerServices } from './services.ts';
 import { BEAT_MS } from './session.ts';
-import { stateOf } from './state.ts';
+import { overlapsOf, stateOf } from './state.ts';
 
 /** Runs of the task for the paths between two looks at the routes. */
 const ROUTE_RUNS = 10;
@@ -36,7 +37,9 @@ export class Mesh {
   /** By name. */
   readonly #peers = new Map<string, Peer>();
   readonly #changes = new KeyedLock();
-  #tasks: Partial<Record<'peers' | 'links' | 'paths' | 'probes' | 'store' | 'retry' | 'listener', Task>> = {};
+  #tasks: Partial<
+    Record<'peers' | 'links' | 'paths' | 'probes' | 'store' | 'retry' | 'listener' | 'indexes', Task>
+  > = {};
   #server: Server | undefined;
   #listenerProblem: string | undefined;
   /** Runs of the task for the paths until it reads the hosts and their routes again. */
@@ -100,6 +103,7 @@ export class Mesh {
       probes: start('probe hosts of other clusters', () =>
         this.#peers.size > 0 ? this.#paths.probe() : undefined,
       ),
+      indexes: start('repair the indexes of other clusters', () => this.#repairIndexes()),
       retry: start('connect containers of other clusters', () => this.#retry()),
     };
   }
@@ -140,6 +144,7 @@ export class Mesh {
         deviceProblem: this.#paths.problem,
         listenerProblem: this.#listenerProblem,
         problems: [
+          overlapsOf(peer, this.#options.settings.peers.values()),
           records.problem ?? [],
           importer.problem ?? [],
           ofServices.flatMap(({ cluster, message }) =>
@@ -158,20 +163,28 @@ export class Mesh {
   #followSettings(): Promise<void> {
     return this.#changes.run('', async () => {
       const { settings, store, log } = this.#options;
+      const wanted = new Map(withDistinctIndexes(settings.peers.values()).map((peer) => [peer.name, peer]));
       const former = [...this.#peers].filter(
-        ([name, peer]) => !isSameConnection(peer.settings, settings.peers.get(name)),
+        ([name, peer]) => !isSameConnection(peer.settings, wanted.get(name)),
       );
       for (const [name, peer] of former) {
         await peer.remove();
         this.#peers.delete(name);
         log.info('disconnected from a cluster', { cluster: name });
       }
-      const added = [...settings.peers.values()].filter(({ name }) => !this.#peers.has(name));
+      const added = [...wanted.values()].filter(({ name }) => !this.#peers.has(name));
       for (const peer of added.toSorted((a, b) => a.index - b.index)) await this.#add(peer);
       this.#runsLeft = 0;
-      for (const name of ['store', 'links', 'paths', 'probes', 'retry'] as const) this.#tasks[name]?.wake();
+      for (const name of ['store', 'links', 'paths', 'probes', 'retry', 'indexes'] as const)
+        this.#tasks[name]?.wake();
       await keepCopies(store, [...settings.peers.values()]);
     });
+  }
+
+  async #repairIndexes(): Promise<void> {
+    const { settings, cluster } = this.#options;
+    const indexes = new Set(Array.from(settings.peers.values(), ({ index }) => index));
+    if (indexes.size < settings.peers.size) await repairIndexes(cluster.store);
   }
 
   async #add(settings: MeshPeer): Promise<void> {

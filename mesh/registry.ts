@@ -1,11 +1,11 @@
 /** Reads and changes the keys of the mesh in the shared store. A change resolves when this host's settings show it. */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { HostError, UserError } from '../base/index.ts';
+import { HostError } from '../base/index.ts';
 import { MESH_KEYS, revokeMeshTokens } from '../cluster/index.ts';
 import type { MeshMember, MeshPeer, MeshSettings } from '../cluster/index.ts';
-import { LAST_MESH_INDEX } from '../identity/index.ts';
 import type { Store } from '../kvstore/index.ts';
+import { nextIndex, withDistinctIndexes } from './indexes.ts';
 import { fieldsOf } from './member.ts';
 import type { StoredToken } from './token.ts';
 
@@ -19,6 +19,8 @@ const TOKEN_MS = 24 * 3_600_000;
 
 export interface Registered {
   self: (MeshMember & { lastIndex?: number }) | undefined;
+  /** Of the entry of `self`. */
+  revision: number;
   peers: MeshPeer[];
 }
 
@@ -33,16 +35,8 @@ export function newSecret(): string {
   return randomBytes(32).toString('base64url');
 }
 
-/** Returns the first free index after the last one: packets and flows may still carry that of a former peer. */
-export function nextIndex({ self, peers }: Registered): number {
-  const last = self?.lastIndex ?? 0;
-  for (let step = 0; step < LAST_MESH_INDEX; step++) {
-    const index = ((last + step) % LAST_MESH_INDEX) + 1;
-    if (!peers.some((peer) => peer.index === index)) return index;
-  }
-  throw new UserError('MESH_FULL', `cluster ${self?.name} is connected with ${LAST_MESH_INDEX} clusters`, {
-    hint: 'remove one there with `weir mesh disconnect`',
-  });
+function busy(): HostError {
+  return new HostError('MESH_BUSY', 'another `weir mesh` command is running', { hint: 'try again' });
 }
 
 export class Registry {
@@ -55,23 +49,22 @@ export class Registry {
   }
 
   async read(): Promise<Registered> {
-    const self = (await this.#store.get(MESH_KEYS.self))?.value as Registered['self'];
+    const { value: self, revision = 0 } = (await this.#store.get(MESH_KEYS.self)) ?? {};
     const peers = (await this.#store.list(MESH_KEYS.peers)).map(({ key, value }) => ({
       ...(value as MeshPeer),
       name: key.slice(MESH_KEYS.peers.length),
     }));
-    return { self, peers };
+    return { self: self as Registered['self'], revision, peers: withDistinctIndexes(peers) };
   }
 
   /** Runs a task while no other one runs in the cluster. Rejects with HostError MESH_BUSY after `waitMs`. */
   async locked<T>(waitMs: number, task: (registered: Registered) => Promise<T>): Promise<T> {
     const lease = await this.#store.lease(LOCK_TTL_SECONDS);
     try {
-      const own = await this.#store.put(LOCKS + lease.id, {}, { lease });
+      await this.#store.put(LOCKS + lease.id, {}, { lease });
       const deadline = performance.now() + waitMs;
-      while ((await this.#store.list(LOCKS)).some(({ revision }) => revision < own)) {
-        if (performance.now() > deadline)
-          throw new HostError('MESH_BUSY', 'another `weir mesh` command is running', { hint: 'try again' });
+      while ((await this.#holder()) !== LOCKS + lease.id) {
+        if (performance.now() > deadline) throw busy();
         await sleep(4 * POLL_MS);
       }
       return await task(await this.read());
@@ -81,10 +74,9 @@ export class Registry {
   }
 
   /** Call it in `locked`. The tokens of a former name or range become invalid. */
-  async setSelf({ name, cidr }: MeshMember, { self }: Registered): Promise<void> {
-    const tokens = (await this.#store.list(MESH_KEYS.tokens)).map(({ key }) => ({ delete: key }));
-    const value = { name, cidr, lastIndex: self?.lastIndex };
-    await this.#store.apply([{ put: MESH_KEYS.self, value }, ...tokens]);
+  async setSelf({ name, cidr }: MeshMember, registered: Registered): Promise<void> {
+    await this.deleteTokens();
+    await this.#replaceSelf({ name, cidr, lastIndex: registered.self?.lastIndex }, registered);
     await this.#settled(({ self: shown }) => shown?.name === name && shown.cidr === cidr);
   }
 
@@ -92,10 +84,8 @@ export class Registry {
   async addPeer(peer: Omit<MeshPeer, 'index'>, registered: Registered): Promise<void> {
     const { name, cidr, secret, addresses } = peer;
     const index = nextIndex(registered);
-    await this.#store.apply([
-      { put: MESH_KEYS.self, value: { ...registered.self, lastIndex: index } },
-      { put: MESH_KEYS.peers + name, value: { index, cidr, secret, addresses } },
-    ]);
+    await this.#replaceSelf({ ...registered.self, lastIndex: index }, registered);
+    await this.#store.put(MESH_KEYS.peers + name, { index, cidr, secret, addresses });
     await this.#settled(({ peers }) => peers.get(name)?.secret === secret);
   }
 
@@ -130,6 +120,16 @@ export class Registry {
 
   async deleteTokens(): Promise<void> {
     await revokeMeshTokens(this.#store);
+  }
+
+  /** Returns the key that has waited longest. One that was lost in an outage returns as the newest. */
+  async #holder(): Promise<string | undefined> {
+    return (await this.#store.list(LOCKS)).toSorted((a, b) => a.revision - b.revision)[0]?.key;
+  }
+
+  /** Rejects if another command has made a change. It can get the lock during an outage, or have version 0.2.0. */
+  async #replaceSelf(value: object, { revision }: Registered): Promise<void> {
+    if (!(await this.#store.compareAndSwap(MESH_KEYS.self, value, revision))) throw busy();
   }
 
   /** The change is stored, so it is no failure if the watch is late, or a later change has replaced it. */

@@ -1,4 +1,5 @@
 /** Describes the connection with another cluster, and what to do about its faults. Pure functions. */
+import { cidrsOverlap, parseCidr } from '../base/index.ts';
 import { MESH_PORTS, type MeshMember, type ProbedHost } from '../cluster/index.ts';
 import type { DialFailure } from './link.ts';
 import type { PeerFault, PeerState } from './peer-view.ts';
@@ -51,6 +52,16 @@ export function stateOf(findings: Findings): PeerState {
   const isWhole = reachable === hosts.length && faults.length === 0;
   const state = reachable === 0 ? 'unreachable' : isWhole ? 'connected' : 'partial';
   return { name: peer.name, cidr: peer.cidr, state, hosts, containers, faults };
+}
+
+/** Version 0.2.0 has accepted clusters with overlapping ranges if they connected at once. */
+export function overlapsOf({ name, cidr }: MeshMember, peers: Iterable<MeshMember>): string[] {
+  return [...peers]
+    .filter((other) => other.name !== name && cidrsOverlap(parseCidr(cidr), parseCidr(other.cidr)))
+    .map(
+      (other) =>
+        `its range overlaps that of cluster ${other.name}: remove one of them with \`weir mesh disconnect\``,
+    );
 }
 
 function ownFaults({ peer, own, deviceProblem, listenerProblem }: Findings): PeerFault[] {
