@@ -1,7 +1,8 @@
 /** Watches the other hosts of the cluster, and publishes this one: its addresses, containers and networks. */
 import { backgroundTasks } from '../../base/index.ts';
 import type { Subsystem, Task, TaskOptions, Log } from '../../base/index.ts';
-import type { Watch, Store } from '../../kvstore/index.ts';
+import { openEtcdMembership } from '../../kvstore/index.ts';
+import type { EtcdMembership, Watch, Store } from '../../kvstore/index.ts';
 import type { Datapath } from '../../datapath/index.ts';
 import type { Endpoints, Networks, NetworkSpecs } from '../../endpoint/index.ts';
 import type { IdentityAllocator } from '../../identity/index.ts';
@@ -20,6 +21,7 @@ import {
 } from '../../span/index.ts';
 import { nodeFacts } from './node.ts';
 import type { Cluster, ManagedCluster } from '../../cluster/index.ts';
+import { compareAlarms, comparePolicy, type EtcdOperator } from './comparisons.ts';
 import { evictionHandler, followEviction, forgetEviction, wasEvicted, withEviction } from './eviction.ts';
 import { openManagedCluster } from './managed.ts';
 import { spanOptions } from './span-options.ts';
@@ -73,8 +75,11 @@ export function openClusterSync(environment: Environment, parts: Sources): Subsy
   const managed = openManagedCluster(environment, parts, { cluster, onEvicted });
   let eviction: Watch | undefined;
   let publishing: Task[] = [];
+  let etcd: Promise<EtcdMembership> | undefined;
+  const openEtcd = (): Promise<EtcdMembership> => (etcd ??= openEtcdMembership(cluster.access));
   return {
     status: clusterChecks(parts, problems),
+    comparisons: [comparePolicy(policy, store), compareAlarms(openEtcd, () => operatorOf(parts.managed))],
     restore: () => void policy.share(store),
     serve: async () => {
       if (await wasEvicted(environment, store)) {
@@ -94,11 +99,17 @@ export function openClusterSync(environment: Environment, parts: Sources): Subsy
     },
     close: async () => {
       eviction?.close();
+      (await etcd)?.close();
       // all at once: a task that waits for a lost etcd may end only after the agent has started again
       const stopped = publishing.map((task) => task.stop());
       await Promise.all([managed.close(), tasks.close(), definitions.close(), ...stopped]);
     },
   };
+}
+
+function operatorOf({ membership }: ManagedCluster): EtcdOperator {
+  if (membership === undefined) return 'user';
+  return membership.etcd === undefined ? 'other hosts' : 'this host';
 }
 
 /** Publishes this host. Others have to know a new subnet at once, or they choose the same one. */

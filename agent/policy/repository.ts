@@ -144,8 +144,17 @@ export class PolicyRepository {
 
   /** Tries again to apply the shared policy if that has failed. */
   repair(): Promise<void> {
-    if (this.#problem === undefined || this.#shared === undefined) return Promise.resolve();
+    return this.#problem === undefined || this.#shared === undefined ? Promise.resolve() : this.catchUp();
+  }
+
+  /** Reads the shared policy and applies it, without waiting for the watch. Never rejects. */
+  catchUp(): Promise<void> {
     return this.#inTurn(() => this.#catchUp());
+  }
+
+  /** Whether the shared entry with this revision is in force, after the changes that have arrived. 0: there is none. */
+  hasFollowed(revision: number): Promise<boolean> {
+    return this.#inTurn(async () => (revision === 0 ? this.rules.length === 0 : revision === this.#followed));
   }
 
   /**
