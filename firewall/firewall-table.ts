@@ -1,7 +1,11 @@
-/** Keeps the table `inet weir-firewall` in the kernel. */
+/**
+ * Keeps the table `inet weir-firewall` in the kernel, and its guard: a copy that outlasts `nft flush ruleset`, but not
+ * the process that holds it. So each of the two is in force where the other one ends.
+ */
 import { HOST_FIREWALL_TABLE } from '../datapath/index.ts';
-import { NftTable, readChains, readCounters, removeNftTable } from '../kernel/index.ts';
+import { HeldTable, NftTable, readChains, readCounters, removeNftTable } from '../kernel/index.ts';
 import type { Chain, Counter, TableContent } from '../kernel/index.ts';
+import { guardOf } from './table-content.ts';
 import type { COUNTING_CHAINS } from './table-content.ts';
 
 export type FirewallCounters = Record<(typeof COUNTING_CHAINS)[number], Counter>;
@@ -11,14 +15,20 @@ const NONE: Counter = { packets: 0, bytes: 0 };
 
 /** Each change is one transaction. Methods throw KernelError. */
 export class FirewallTable {
+  readonly #guard = new HeldTable(NAME);
   #table: NftTable | undefined;
+
+  get guard(): Readonly<Pick<HeldTable, 'isSupported' | 'lacksHolder'>> {
+    return this.#guard;
+  }
 
   /** Makes the kernel have this table, or none. `chains` are those that it has now. */
   write(content: TableContent | undefined, chains: readonly Chain[] = readChains()): void {
-    if (content !== undefined) return void (this.#table ??= new NftTable(NAME)).repair(content, chains);
-    if (chains.some(({ family, table }) => family === NAME.family && table === NAME.table))
+    if (content !== undefined) (this.#table ??= new NftTable(NAME)).repair(content, chains);
+    else if (chains.some(({ family, table }) => family === NAME.family && table === NAME.table))
       removeNftTable(NAME);
-    this.close();
+    this.#guard.write(content && guardOf(content), chains);
+    if (content === undefined) this.close();
   }
 
   /** Costs much less than reading all chains. */
@@ -32,8 +42,9 @@ export class FirewallTable {
     return { dropped: found.get('dropped') ?? NONE, audited: found.get('audited') ?? NONE };
   }
 
-  /** The table stays in force. */
+  /** The tables stay in force. */
   close(): void {
+    this.#guard.close();
     this.#table?.close();
     this.#table = undefined;
   }

@@ -72,6 +72,10 @@ export class HostFirewall {
     return this.#tableProblem;
   }
 
+  get guard(): FirewallTable['guard'] {
+    return this.#table.guard;
+  }
+
   /** Why the next boot would not load the present table. */
   get fileProblem(): string | undefined {
     return this.#fileProblem;

@@ -1,5 +1,5 @@
 /** The host firewall in `weir status` and in the metrics. */
-import type { api } from '../base/index.ts';
+import type { api, Comparison } from '../base/index.ts';
 import { counter, gauge } from '../observe/index.ts';
 import type { Metric } from '../observe/index.ts';
 import type { HostFirewall } from './host-firewall.ts';
@@ -7,6 +7,10 @@ import { FIREWALL_MODES } from './saved-firewall.ts';
 import { COUNTING_CHAINS } from './table-content.ts';
 
 const MODE_NOTES = { enforce: '', audit: ': denied packets pass', off: ': all ports are open' } as const;
+const UNGUARDED =
+  'before Linux 5.12, `nft flush ruleset` opens the host until the rules are loaded again (docs/reference/host-firewall.md#after-a-flush)';
+const NO_HOLDER =
+  'no process holds the host firewall, so `nft flush ruleset` would open the host while the agent is stopped: install the program sleep, and restart the agent';
 
 /** Returns undefined if no rule selects the host. */
 export function firewallStatus(firewall: HostFirewall): api.Component | undefined {
@@ -15,11 +19,23 @@ export function firewallStatus(firewall: HostFirewall): api.Component | undefine
   if (!policy.isEnforced && fileProblem === undefined) return undefined;
   const { length } = policy.rules;
   const message = `${length} ${length === 1 ? 'rule' : 'rules'}, mode ${mode}${MODE_NOTES[mode]}`;
+  const notes = firewall.guard.isSupported ? [] : [UNGUARDED];
   const warnings = [
     fileProblem && `the next boot would load former rules: ${fileProblem}`,
     formerName && `a rule selects this host by its former name: replace it, or set node-name: ${formerName}`,
   ].filter((warning) => warning !== undefined);
-  return { state: warnings.length > 0 ? 'warning' : 'ok', message: [message, ...warnings].join('; ') };
+  return {
+    state: warnings.length > 0 ? 'warning' : 'ok',
+    message: [message, ...warnings, ...notes].join('; '),
+  };
+}
+
+export function guardComparison(firewall: HostFirewall): Comparison {
+  return {
+    name: 'the guard of the host firewall',
+    differences: () => (firewall.guard.lacksHolder ? [NO_HOLDER] : []),
+    repair: () => firewall.repair(),
+  };
 }
 
 export function firewallMetrics(firewall: HostFirewall): Metric[] {

@@ -21,6 +21,7 @@ export interface TableFacts {
 /** The chains that count denied packets. They never change, so their counters outlast changes of the rules. */
 export const COUNTING_CHAINS = ['dropped', 'audited'] as const;
 
+const TO_DROPPED = nft.goTo(COUNTING_CHAINS[0]);
 const [TCP, UDP, SCTP] = [6, 17, 132];
 /** After connection tracking, and before any destination is translated. */
 const BEFORE_DNAT = -150;
@@ -144,6 +145,17 @@ export function tableOf(facts: TableFacts): TableContent {
   };
 }
 
+/**
+ * Returns the same rules for the table's guard, or none if they drop nothing. They run after the table's own, so they
+ * deny, count and log only while that is missing.
+ */
+export function guardOf({ sets, chains }: TableContent): TableContent | undefined {
+  const isDropping = chains.some(({ rules }) => rules.flat().includes(TO_DROPPED));
+  const later = (chain: NftChain): NftChain =>
+    chain.base ? { ...chain, base: { ...chain.base, priority: chain.base.priority + 1 } } : chain;
+  return isDropping ? { sets, chains: chains.map(later) } : undefined;
+}
+
 /** Leads each kind of client to its chain. */
 function sortingOf({ clusterHosts, masqueradePorts }: TableFacts): TableContent {
   const families = [...new Set(clusterHosts.map(familyOf))].toSorted((a, b) => a - b);
@@ -177,7 +189,7 @@ function denialChains({ policy, isAudit }: TableFacts): NftChain[] {
   const verdicts = [...policy.entries.map(({ verdict }) => verdict), policy.otherwise];
   const numbers = new Set(verdicts.filter(({ allowed }) => !allowed).map(({ rule = 0 }) => rule));
   const [dropped, audited] = COUNTING_CHAINS;
-  const counted = nft.goTo(isAudit ? audited : dropped);
+  const counted = isAudit ? nft.goTo(audited) : TO_DROPPED;
   const logging = [...numbers].map((rule): NftChain => {
     const log = nft.log(NFLOG_GROUP, `${isAudit ? 'audit' : 'drop'} ${rule}`);
     const ofNew = [

@@ -44,6 +44,7 @@ export type { AddressAndPort, Among, TrackedConnection } from './firewall/connec
 export * as nft from './firewall/expressions.ts';
 export { type Counter, readCounters } from './firewall/nftables.ts';
 export { DYNAMIC_SIZE, INTERVAL_END, type NftSet } from './firewall/sets.ts';
+export { HeldTable } from './firewall/held-table.ts';
 export { LiveSet } from './firewall/live-set.ts';
 export { NftTable } from './firewall/table.ts';
 export type { NftChain, TableContent } from './firewall/table.ts';

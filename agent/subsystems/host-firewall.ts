@@ -1,6 +1,6 @@
 /** The firewall of this host. `policy` gives it the rules, and `enforcement` ends its restoring. */
 import type { api } from '../../base/index.ts';
-import { HostFirewall, firewallStatus } from '../../firewall/index.ts';
+import { HostFirewall, firewallStatus, guardComparison } from '../../firewall/index.ts';
 import { hostOf } from '../config/node-labels.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { datapathSubsystem } from './datapath.ts';
@@ -34,6 +34,11 @@ export const hostFirewallSubsystem = defineSubsystem({
       if (hostFirewall.policy.isEnforced) datapath.hostRouting.update();
       return firewallStatus(hostFirewall);
     };
-    return { hostFirewall, status: { 'host-firewall': status }, close: () => hostFirewall.close() };
+    return {
+      hostFirewall,
+      status: { 'host-firewall': status },
+      comparisons: [guardComparison(hostFirewall)],
+      close: () => hostFirewall.close(),
+    };
   },
 });

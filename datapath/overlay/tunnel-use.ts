@@ -5,7 +5,7 @@
 import { describeError } from '../../base/index.ts';
 import type { Log } from '../../base/index.ts';
 import { findPacketFilter, watchPacketFilters } from '../../kernel/index.ts';
-import { HOST_CLIENTS_TABLE, HOST_FIREWALL_TABLE, TABLE } from '../stack/marks.ts';
+import { isOwnTable } from '../stack/marks.ts';
 import type { Netlink } from '../../kernel/index.ts';
 import type { Segment } from './way.ts';
 
@@ -41,7 +41,7 @@ export class TunnelUse {
   constructor(options: TunnelUseOptions) {
     const { mode = 'auto' } = options;
     this.#options = {
-      findFilter: () => findPacketFilter(TABLE, HOST_FIREWALL_TABLE, HOST_CLIENTS_TABLE),
+      findFilter: () => findPacketFilter(isOwnTable),
       watchFilters: watchPacketFilters,
       ...options,
       mode,

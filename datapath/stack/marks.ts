@@ -6,6 +6,15 @@ export const TABLE = 'weir';
 export const HOST_FIREWALL_TABLE = 'weir-firewall';
 /** The tables in which firewall/ notes the host's clients. They drop nothing. */
 export const HOST_CLIENTS_TABLE = 'weir-clients';
+
+/** Whether a table is one of these, or the guard of the host firewall. */
+export function isOwnTable(name: string): boolean {
+  return (
+    [TABLE, HOST_FIREWALL_TABLE, HOST_CLIENTS_TABLE].includes(name) ||
+    name.startsWith(`${HOST_FIREWALL_TABLE}-`)
+  );
+}
+
 export const OWN_DEVICES = 'weir+';
 /**
  * The bit of the mark for packets to containers that the host forwards only because of weir's rules. The datapath drops

@@ -78,11 +78,11 @@ export function listIn(
 }
 
 /** Returns table and name of the first chain that has rules for packets of the host itself, or drops them. */
-export function findHostChain(exceptTables: readonly string[]): string | undefined {
+export function findHostChain(isExcepted: (table: string) => boolean): string | undefined {
   const chain = list('chains').find(({ family, found }) => {
     const hook = hookOf(found);
     if (hook === undefined || readText(found, CHAIN.type) === 'nat') return false;
-    if (exceptTables.includes(readText(found, CHAIN.table) ?? '')) return false;
+    if (isExcepted(readText(found, CHAIN.table) ?? '')) return false;
     if (family !== NETDEV && !HOST_HOOKS.includes(hook)) return false;
     return readNumber(found, CHAIN.policy) !== ACCEPT || readNumber(found, CHAIN.use) !== 0;
   });

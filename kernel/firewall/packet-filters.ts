@@ -50,9 +50,9 @@ export function removeBranch(from: Chain, name: string): void {
  * Describes the first firewall rule or IPsec policy that applies to packets that this host itself sends or receives;
  * undefined if there is none. The caller's own tables do not count.
  */
-export function findPacketFilter(...ownTables: string[]): string | undefined {
+export function findPacketFilter(isOwnTable: (name: string) => boolean = () => false): string | undefined {
   if (hasIpsecPolicies()) return 'IPsec policies';
-  const chain = findHostChain(ownTables);
+  const chain = findHostChain(isOwnTable);
   if (chain !== undefined) return `firewall rules in ${chain}`;
   const isFiltered = legacyTables().some(({ table }) => LEGACY_FILTERS.includes(table));
   return isFiltered ? 'firewall rules of iptables-legacy' : undefined;

@@ -5,6 +5,7 @@ import { FLAG } from '../netlink/message.ts';
 import { NetlinkSocket } from '../netlink/socket.ts';
 import { HOOKS } from './chain.ts';
 import type { Chain } from './chain.ts';
+import { isUnsupported } from './dump.ts';
 import type { Rule } from './expressions.ts';
 import { appendRule, CHAIN_NAME, commit, flushChain } from './nftables-write.ts';
 import type { Step, TableName } from './nftables-write.ts';
@@ -26,6 +27,7 @@ export interface TableContent {
 
 const GET = { table: (10 << 8) | 1, generation: (10 << 8) | 16 } as const;
 const [TABLE_NAME, TABLE_HANDLE, GENERATION] = [1, 4, 1];
+const [TABLE_FLAGS, OWNER] = [2, 2];
 const CHAIN = { hook: 4, type: 7 } as const;
 const HOOK = { number: 1, priority: 2 } as const;
 const NOTHING: Elements = new Map();
@@ -57,8 +59,20 @@ export class NftTable {
   #chains = new Map<string, NftChain | undefined>();
   #sets = new Map<string, Elements>();
 
-  constructor(name: TableName) {
+  constructor(name: TableName, socket?: NetlinkSocket) {
     this.#name = name;
+    this.#socket = socket;
+  }
+
+  /** Creates the table with its socket as the owner. Returns false if the kernel has no such flag. */
+  claim(): boolean {
+    try {
+      commit(this.#open(), this.#name, [['newTable', FLAG.create, u32be(TABLE_FLAGS, OWNER)]]);
+      return true;
+    } catch (error) {
+      if (isUnsupported(error)) return false;
+      throw error;
+    }
   }
 
   /** Returns a number that each transaction of any program increments. */

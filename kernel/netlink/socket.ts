@@ -84,6 +84,11 @@ export class NetlinkSocket {
     this.#fd = openSocket({ protocol, groups: 0 });
   }
 
+  /** For a child process that keeps the socket open. */
+  get fd(): number {
+    return this.#fd;
+  }
+
   /**
    * Sends a request and returns the messages before the acknowledgement. Throws KernelError with the kernel's error
    * text.

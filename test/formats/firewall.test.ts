@@ -12,7 +12,7 @@ const SAMPLE = join(CHECKOUT, 'test/formats/firewall-1');
 
 function chainsAfter(action: string): string[] {
   execFileSync(WEIR, ['firewall-table', action, '--state-dir', SAMPLE, '--run-dir', '/nonexistent']);
-  return readChains().flatMap(({ table, name }) => (table === 'weir-firewall' ? name : []));
+  return readChains().flatMap(({ table, name }) => (table.startsWith('weir-firewall') ? name : []));
 }
 
 test('weir firewall-table loads the first format of firewall.json, and removes the table', () => {

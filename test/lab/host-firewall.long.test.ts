@@ -265,6 +265,52 @@ test('the agent repairs the table, and nft can load it from a saved rule set', a
   await expectSome();
 });
 
+const holders = async (): Promise<string[]> =>
+  [...(await tables()).matchAll(/weir-firewall-(\d+)/g)].map(([, pid]) => pid!);
+
+test('a flush opens no port, with the agent, without it, and after a load from the state folder', async (host) => {
+  const flushes = host.machine.background(['sh', '-c', 'while nft flush ruleset; do sleep 0.01; done']);
+  for (const _ of [1, 2, 3]) await expectSome();
+  flushes.kill();
+  await host.killAgent();
+  await sh(host, 'nft flush ruleset');
+  await expectSome();
+  await host.weir('firewall-table', 'load');
+  await sh(host, 'nft flush ruleset');
+  await expectSome();
+  assert.equal((await holders()).length, 1);
+  await host.weir('firewall-table', 'remove');
+  await expectPorts(fromRouter([PORTS.hostNetwork]), []);
+  await host.agent();
+});
+
+test('a saved rule set loads beside the guard, and leaves no copy of it', async (host) => {
+  const before = await holders();
+  await sh(
+    host,
+    // nft cannot read what it lists of iptables' rules
+    "{ echo 'flush ruleset'; nft list ruleset inet; } >/run/saved",
+    "grep -q 'flags owner' /run/saved",
+    'nft -f /run/saved',
+  );
+  assert.deepEqual(await holders(), before);
+  await expectSome();
+});
+
+test('the agent replaces a holder that was killed, and the guard of an earlier agent', async (host) => {
+  const [first] = await holders();
+  await sh(host, `kill ${first}`);
+  await eventually(async () => {
+    assert.equal((await statusOf(host)).components['drift']?.state, 'ok');
+    assert.ok(!(await holders()).includes(first!));
+  });
+  await site.restart();
+  assert.equal((await holders()).length, 1);
+  await setPolicy(host, [hostRule({ toPorts: toPorts(PORTS.hostNetwork) })]);
+  await expectPorts(fromRouter([PORTS.hostNetwork]), fromRouter([PORTS.process]));
+  await setPolicy(host, SOME);
+});
+
 test('the table is loaded from the state folder without the agent, also beside a damaged store', async (host) => {
   await host.killAgent();
   await sh(

@@ -166,8 +166,9 @@ test(
       'systemctl stop nftables; systemctl start nftables',
     ]) {
       await sh(step);
-      await eventually(async () => assert.match(await sh('nft list tables'), /inet weir-firewall/, step));
+      await eventually(async () => assert.match(await sh('nft list tables'), /inet weir-firewall$/m, step));
     }
+    assert.match(await sh('systemctl stop nftables; nft list tables'), /inet weir-firewall-\d+/);
     await sh('mv /weir.kept /etc/weir/weir.yaml; systemctl unmask weir.socket weir docker.socket docker');
     await sh('systemctl start weir docker');
   },
