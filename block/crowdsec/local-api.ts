@@ -1,4 +1,4 @@
-/** Reads the stream of decisions from CrowdSec's local API. */
+/** Reads decisions from CrowdSec's local API. */
 import { readFile } from 'node:fs/promises';
 import type { IncomingMessage } from 'node:http';
 import { json } from 'node:stream/consumers';
@@ -15,6 +15,8 @@ export interface LocalApi {
 }
 
 export interface Ban {
+  /** Its row in CrowdSec's database. Later decisions have higher ones. */
+  id: number;
   prefix: Prefix;
   /** Time left; negative if it has ended. */
   seconds: number;
@@ -25,22 +27,54 @@ export interface Decisions {
   deleted: Ban[];
 }
 
-/** Returns all bans, or the changes since the last request with this key. Throws an error with a message for users. */
+/**
+ * Returns the changes since the last request with this key, or with `isStartup` all bans. Since CrowdSec 1.7, the lists
+ * are empty or cut short after an error of its database. Throws an error with a message for users.
+ */
 export async function pullDecisions(
   api: LocalApi,
   isStartup: boolean,
   signal: AbortSignal,
 ): Promise<Decisions> {
-  const response = await get(api, `/v1/decisions/stream?startup=${isStartup}&scopes=ip,range`, signal);
-  const { statusCode } = response;
-  if (statusCode !== 200) response.destroy();
-  if (statusCode === 401 || statusCode === 403)
-    throw new Error(`it refuses the key in ${api.keyFile}; create one with cscli bouncers add weir`);
-  if (statusCode !== 200) throw new Error(`it responds with status ${statusCode}`);
-  const body = await json(response).catch(() => undefined);
+  const body = await bodyOf(
+    api,
+    await get(api, `/v1/decisions/stream?startup=${isStartup}&scopes=ip,range`, signal),
+  );
   if (typeof body !== 'object' || body === null || !('new' in body) || !('deleted' in body))
     throw new Error('the response is not a complete stream of decisions');
   return { added: bansOf(body.new), deleted: bansOf(body.deleted) };
+}
+
+/**
+ * Returns the bans with an ID above `after`; CrowdSec 1.4 returns all. Unlike the stream, this is one query, and fails if
+ * the database does. Returns undefined if the server has only the stream. Throws an error with a message for users.
+ */
+export async function listBans(
+  api: LocalApi,
+  after: number,
+  signal: AbortSignal,
+): Promise<Ban[] | undefined> {
+  const response = await get(
+    api,
+    `/v1/decisions?scopes=ip,range${after > 0 ? `&id_gt=${after}` : ''}`,
+    signal,
+  );
+  if (response.statusCode === 404) return void response.destroy();
+  const body = await bodyOf(api, response);
+  if (body === undefined) throw new Error('the response is not a complete list of decisions');
+  return body === null || Array.isArray(body) ? bansOf(body) : undefined;
+}
+
+/** Returns undefined if it is not JSON. */
+async function bodyOf({ keyFile }: LocalApi, response: IncomingMessage): Promise<unknown> {
+  const { statusCode = 0 } = response;
+  if (statusCode === 200) return json(response).catch(() => undefined);
+  response.destroy();
+  if (statusCode === 401 || statusCode === 403)
+    throw new Error(`it refuses the key in ${keyFile}; create one with cscli bouncers add weir`);
+  throw new Error(
+    `it responds with status ${statusCode}${statusCode >= 500 ? ", for a reason in CrowdSec's log" : ''}`,
+  );
 }
 
 async function get(
@@ -64,10 +98,10 @@ async function get(
 function bansOf(decisions: unknown): Ban[] {
   if (!Array.isArray(decisions)) return [];
   return decisions.flatMap((decision: Record<string, unknown> | null) => {
-    const { type, scope, value, duration, simulated } = decision ?? {};
+    const { id, type, scope, value, duration, simulated } = decision ?? {};
     const isBan = /^ban$/i.test(String(type)) && /^(?:ip|range)$/i.test(String(scope)) && simulated !== true;
     const prefix = isBan ? tryPrefix(String(value)) : undefined;
-    return prefix === undefined ? [] : { prefix, seconds: secondsOf(String(duration)) };
+    return prefix === undefined ? [] : { id: Number(id) || 0, prefix, seconds: secondsOf(String(duration)) };
   });
 }
 

@@ -143,6 +143,17 @@ test('bans outlast a restart of both sides, and follow what has changed meanwhil
   await expectList(host, 'crowdsec', '192.0.2.7', '192.0.2.40');
 });
 
+test('an import that the agent reads while it runs arrives whole', async (host) => {
+  const addresses = Array.from({ length: 15_000 }, (_, at) => `198.18.${at >> 8}.${at & 255}`);
+  const file = join(host.machine.folder, 'import.csv');
+  writeFileSync(file, `value\n${addresses.join('\n')}\n`);
+  await host.run([...crowdsecProgram(host, 'cscli'), 'decisions', 'import', '-i', file], {
+    timeoutMs: 300_000,
+  });
+  const isWhole = async (): Promise<boolean> => /15002 bans/.test((await host.attemptWeir('status')).stdout);
+  await until('all bans are in force', isWhole, 120_000);
+});
+
 test('the bans go when CrowdSec is no longer configured', async (host) => {
   await host.killAgent();
   await host.agent();
