@@ -147,9 +147,13 @@ test('an import that the agent reads while it runs arrives whole', async (host) 
   const addresses = Array.from({ length: 15_000 }, (_, at) => `198.18.${at >> 8}.${at & 255}`);
   const file = join(host.machine.folder, 'import.csv');
   writeFileSync(file, `value\n${addresses.join('\n')}\n`);
-  await host.run([...crowdsecProgram(host, 'cscli'), 'decisions', 'import', '-i', file], {
-    timeoutMs: 300_000,
-  });
+  const command = [...crowdsecProgram(host, 'cscli'), 'decisions', 'import', '-i', file];
+  // CrowdSec 1.4 gives up an import if a poll of any bouncer has locked its database
+  await until(
+    'the import succeeds',
+    async () => (await host.attempt(command, { timeoutMs: 300_000 })).code === 0,
+    600_000,
+  );
   const isWhole = async (): Promise<boolean> => /15002 bans/.test((await host.attemptWeir('status')).stdout);
   await until('all bans are in force', isWhole, 120_000);
 });
