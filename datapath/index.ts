@@ -57,6 +57,9 @@ export {
 } from './overlay/encrypted-ways.ts';
 export type { EncryptionState, PeerKey, WireguardDevice } from './overlay/encrypted-ways.ts';
 export type { HostEncryption, HostFacts, HostKey, HostMesh, Routing, Way } from './overlay/way.ts';
+export type { NetworkOwners } from './stack/host-routing.ts';
+export { bridgeRules, closedChains } from './stack/obstacles.ts';
+export { hostRulesComparison } from './stack/status.ts';
 export { datapathChecks } from './status.ts';
 export type { RequestSets } from './policy/request-map.ts';
 export type { SetPair } from './policy/set-pairs.ts';

@@ -33,7 +33,7 @@ export type { AddressOptions, InterfaceAddress, Scope } from './netlink/interfac
 export { mapLayout } from './ebpf/map-layout.ts';
 export type { MapLayout } from './ebpf/map-layout.ts';
 export { isKernelAtLeast } from './host/kernel-version.ts';
-export { isContained } from './host/host-view.ts';
+export { hostProc, isContained } from './host/host-view.ts';
 export type { GsoLimits, Link } from './netlink/link.ts';
 export type { Neighbour } from './netlink/neighbour.ts';
 export * from './netlink/netlink.ts';
@@ -64,7 +64,7 @@ export { rawSocketProtocols } from './host/raw-sockets.ts';
 export { hasChecksumOffload, setChecksumOffload } from './host/offload.ts';
 export { pipeWith } from './host/pipe.ts';
 export { selectTexts } from './host/sqlite.ts';
-export { argumentsOfProgram, type SocketOwner, socketOwners } from './host/socket-owners.ts';
+export { argumentsOfProgram, processesNamed, type SocketOwner, socketOwners } from './host/socket-owners.ts';
 export { establishedSockets, listeningSockets, type Transport } from './host/socket-table.ts';
 export * from './host/ssh-connections.ts';
 export { hasPort, portUser } from './host/port-user.ts';

@@ -1,5 +1,5 @@
 /** The datapath in the kernel. It stays active after the agent has stopped. */
-import { Datapath, datapathChecks } from '../../datapath/index.ts';
+import { Datapath, datapathChecks, hostRulesComparison, type NetworkOwners } from '../../datapath/index.ts';
 import { isOfDocker } from '../../endpoint/index.ts';
 import { describeService } from '../../service/index.ts';
 import { addressOfNode } from '../../span/index.ts';
@@ -52,10 +52,7 @@ export const datapathSubsystem = defineSubsystem({
         nativeCidrs: [...config.nativeCidr, ...(config.upstreamProxy ? [config.upstreamProxyRange] : [])],
         nodeAddresses: ipam.nodeAddresses,
         subnets: () => networks.subnets(),
-        owners: () => ({
-          docker: networks.list().some(isOfDocker),
-          others: !networks.list().every(isOfDocker),
-        }),
+        owners: () => ownersOf(networks.list(), datapath),
         ...(cluster && { tunnelSources: () => tunnelSources({ config, datapath }, cluster.id) }),
         hostAddress: () => addressOfNode({ config, datapath }),
         context: {
@@ -80,6 +77,17 @@ export const datapathSubsystem = defineSubsystem({
       void policyLabels.follow(datapath.enforcement.declared);
     });
     const status = datapathChecks(datapath, enlargedMaps);
-    return { datapath, status, restore: () => datapath.start(), close: () => datapath.close() };
+    const comparisons = [hostRulesComparison(datapath.hostRouting)];
+    return { datapath, status, comparisons, restore: () => datapath.start(), close: () => datapath.close() };
   },
 });
+
+function ownersOf(networks: Parameters<typeof isOfDocker>[0][], datapath: Datapath): NetworkOwners {
+  return {
+    docker: networks.some(isOfDocker),
+    others: !networks.every(isOfDocker),
+    // only Docker has a resolver in its containers
+    otherAddresses: () =>
+      datapath.endpoints.list().flatMap(({ owner, addresses }) => (owner?.lacksResolver ? addresses : [])),
+  };
+}

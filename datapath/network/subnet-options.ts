@@ -54,6 +54,13 @@ export function specialSubnets(
   });
 }
 
+/** Returns the subnets whose addresses other machines may use, by one of Docker's options. */
+export function openSubnets(subnets: readonly SubnetWithOptions[]): { cidr: string; trusted: string[] }[] {
+  return subnets.flatMap(({ cidr, outside: { mode, trusted = [] } = {} }) =>
+    mode === 'routed' || mode === 'nat-unprotected' || trusted.length > 0 ? { cidr, trusted } : [],
+  );
+}
+
 /** Makes the map contain exactly the options of these subnets. Call it again when devices or addresses have changed. */
 export function writeSubnetOptions(
   map: Maps['subnet'],

@@ -5,9 +5,9 @@
 import { removeBranch, setBranch } from '../../kernel/index.ts';
 import type { Chain, FirewallRule, NewFirewallRule } from '../../kernel/index.ts';
 import { endOfDockerRules, isForwardChain } from './docker-rules.ts';
-import { OWN_DEVICES, RESTRICTED } from './marks.ts';
+import { LEFT_TO_HOST, OWN_DEVICES, RESTRICTED } from './marks.ts';
 
-const ACCEPT_CHAIN = 'WEIR-FORWARD';
+export const ACCEPT_CHAIN = 'WEIR-FORWARD';
 
 /**
  * Adds, moves or repairs the rule in each FORWARD chain of iptables that exists. Writes nothing if the rule is in place.
@@ -20,6 +20,7 @@ export function ensureAcceptRule(chains: readonly Chain[], hasExposed = false): 
     const mayDrop = forward.drops || position < others.length;
     const rules: NewFirewallRule[] = [
       ...(mayDrop ? [{ output: OWN_DEVICES, action: RESTRICTED }] : []),
+      { output: OWN_DEVICES, mark: LEFT_TO_HOST, action: 'return' },
       { output: OWN_DEVICES, action: 'accept' },
       { input: OWN_DEVICES, action: 'accept' },
       ...(hasExposed ? [{ mark: RESTRICTED, action: 'accept' } as const] : []),
@@ -58,7 +59,7 @@ function acceptChainOf(chains: readonly Chain[], { firewall, family, table }: Ch
 function hasRules(chain: Chain | undefined, wanted: readonly NewFirewallRule[]): boolean {
   const present = chain?.rules.map(({ devices, affects }) => [affects, ...devices]);
   const expected = wanted.map(({ input, output, action }) => [
-    action !== 'accept',
+    typeof action === 'number',
     ...[input ?? output ?? []].flat(),
   ]);
   return JSON.stringify(present ?? []) === JSON.stringify(expected);

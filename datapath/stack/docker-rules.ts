@@ -1,5 +1,19 @@
 /** Recognizes Docker's rules in the host's firewall. Pure functions. */
+import type { Family } from '../../base/index.ts';
 import type { Chain, FirewallRule } from '../../kernel/index.ts';
+import { isOwnTable } from './marks.ts';
+
+/**
+ * How clients reach a published port of Docker's bridge.
+ * - `accepted`: its rules translate them, and accept them in FORWARD.
+ * - `translated`: the host's rules in FORWARD decide, as with Docker's nftables backend.
+ * - `proxied`: it has no rules, so they pass INPUT to docker-proxy.
+ * - `unfiltered`: the same, on a host without rules for input.
+ */
+export type DockerWay = 'accepted' | 'translated' | 'proxied' | 'unfiltered';
+
+/** The tables of Docker's nftables backend. */
+export const DOCKER_TABLE = 'docker-bridges';
 
 /** Whether a chain is FORWARD of the table `filter` of iptables, in which Docker accepts its traffic. */
 export function isForwardChain({ family, table, name, hook }: Chain): boolean {
@@ -21,9 +35,31 @@ export function endOfDockerRules(rules: readonly FirewallRule[]): number {
   return end < 0 ? rules.length : end;
 }
 
-/** Whether FORWARD drops by default, and not because Docker has set that. */
-export function isClosedWithoutDocker(chains: readonly Chain[]): boolean {
-  const forward = chains.filter(isForwardChain);
-  const rules = forward.flatMap((chain) => chain.rules);
-  return forward.some(({ drops }) => drops) && !rules.some(({ jump = '' }) => jump.startsWith('DOCKER'));
+/** Whether a chain sees packets of this family. */
+export function isOfFamily(chain: Chain, family: Family): boolean {
+  return chain.family !== (family === 4 ? 'ip6' : 'ip');
+}
+
+/** `isOff`: whether dockerd is told to write no rules for this family. */
+export function dockerWayOf(family: Family, all: readonly Chain[], isOff: boolean): DockerWay {
+  const chains = all.filter((chain) => isOfFamily(chain, family));
+  if (!isOff && chains.some(({ table }) => table === DOCKER_TABLE)) return 'translated';
+  if (isOff || !chains.some(({ table, name }) => table === 'nat' && name === 'DOCKER'))
+    // The second pass loses a fragmented first datagram of IPv6, for which Docker before 27 has no rules by default.
+    return family === 4 || chains.some(isHostInput) ? 'proxied' : 'unfiltered';
+  const rules = chains.filter(isForwardChain).flatMap((chain) => chain.rules);
+  return rules.some(({ jump = '' }) => jump.startsWith('DOCKER')) ? 'accepted' : 'translated';
+}
+
+function isHostInput({ hook, table, drops, rules }: Chain): boolean {
+  return hook === 'input' && !isOwnTable(table) && (drops || rules.length > 0);
+}
+
+/** Whether Docker writes such a rule of iptables. It names its bridges one by one. */
+export function mayBeOfDocker({ devices, affects, jump }: FirewallRule, chain: Chain): boolean {
+  if (chain.name.startsWith('DOCKER')) return chain.name !== 'DOCKER-USER';
+  if (chain.family === 'inet' || devices.some((device) => device !== 'docker0')) return false;
+  // with icc=false, it drops what stays on the bridge
+  if (isForwardChain(chain)) return jump?.startsWith('DOCKER') ?? (!affects || devices.length > 1);
+  return ['nat POSTROUTING', 'raw PREROUTING'].includes(`${chain.table} ${chain.name}`);
 }

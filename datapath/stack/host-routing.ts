@@ -2,8 +2,8 @@
  * Lets the host's stack forward and translate the traffic between containers and the world. Keeps weir's tables and its
  * accept rule in place when other programs change the firewall.
  */
-import { cidrContains, describeError, Listeners, parseCidr } from '../../base/index.ts';
-import type { Log, Supervisor, Task } from '../../base/index.ts';
+import { describeError, Listeners, parseCidr } from '../../base/index.ts';
+import type { Family, Log, Supervisor, Task } from '../../base/index.ts';
 import { ConfigFlag } from '../../bpf/index.ts';
 import type { Maps } from '../../bpf/index.ts';
 import {
@@ -13,31 +13,40 @@ import {
   TrackedConnections,
   watchPacketFilters,
 } from '../../kernel/index.ts';
-import type { Chain, Netlink, TrackedConnection } from '../../kernel/index.ts';
+import type { Chain, Netlink } from '../../kernel/index.ts';
 import type { Conntrack } from '../conntrack.ts';
-import { specialSubnets } from '../network/subnet-options.ts';
+import { openSubnets, specialSubnets } from '../network/subnet-options.ts';
 import type { SubnetWithOptions } from '../network/subnet-options.ts';
 import type { Frontend } from '../service/frontend.ts';
 import type { PortRange } from '../service/reserved-ports.ts';
 import type { Uplinks } from '../uplink/uplinks.ts';
 import { ensureAcceptRule } from './accept-rule.ts';
-import { isClosedWithoutDocker } from './docker-rules.ts';
+import { dockerWayOf } from './docker-rules.ts';
+import type { DockerWay } from './docker-rules.ts';
+import { DockerSettings } from './docker-settings.ts';
 import { enableIpv4Forwarding, enableIpv6Forwarding, forwardedForWeir } from './forwarding.ts';
 import { ipv4ForwardingOf, ipv6Forwarding, unforwardedDevices } from './forwarding.ts';
+import { askedPorts } from './host-consent.ts';
+import type { AskedPort } from './host-consent.ts';
 import { PUBLISHED } from './marks.ts';
+import { keepsAddress } from './masquerade-rules.ts';
 import { OwnTables, removeTables } from './own-tables.ts';
+import type { Published } from './own-tables.ts';
 import { StaleConnections } from './stale-connections.ts';
 import type { StaleOptions } from './stale-connections.ts';
+import { isPublic } from './tables.ts';
 import type { HostFacts } from './tables.ts';
 import { takeOver } from './takeover.ts';
 
 /** `direct`: past the host's stack. The others mean the same: through it. */
 export type HostRoutingMode = 'auto' | 'kernel' | 'direct';
 
-/** For the networks of `others`, no dockerd enables IPv4 forwarding, and nobody expects ports to bypass ufw. */
+/** For the networks of `others`, no dockerd enables IPv4 forwarding. */
 export interface NetworkOwners {
   docker: boolean;
   others: boolean;
+  /** Returns the addresses of this host's containers that are not Docker's. */
+  otherAddresses?: () => string[];
 }
 
 export interface HostRoutingOptions extends Pick<StaleOptions, 'isOurs' | 'isLive'> {
@@ -67,8 +76,6 @@ export interface HostRoutingState {
   chains: readonly Chain[];
   /** Whether the kernel has refused the chains for input. */
   lacksInput: boolean;
-  /** Whether published ports need a rule in the FORWARD chain. */
-  obeysPolicy?: boolean;
   /** What the last check could not do, as "cannot …". */
   problem?: string;
 }
@@ -98,6 +105,9 @@ export class HostRouting {
   readonly onNotified = new Listeners();
   readonly #options: HostRoutingOptions;
   readonly #tables = new OwnTables();
+  readonly #docker = new DockerSettings();
+  /** As last written. */
+  #asked: readonly AskedPort[] = [];
   readonly #tracked = new TrackedConnections(PUBLISHED);
   readonly #stale: StaleConnections;
   #state: HostRoutingState;
@@ -134,6 +144,7 @@ export class HostRouting {
       this.onNotified.emit();
       this.#task?.wake();
     });
+    this.#docker.refresh();
     this.#facts = this.#readFacts([]);
     if (isDirect) this.#setFlags(0);
     this.update();
@@ -174,12 +185,13 @@ export class HostRouting {
 
   /** Call it after published ports have changed. Does not throw: the next check tries again, and status has the error. */
   notePorts(): void {
+    this.#noteDockerd();
     const facts = this.#facts;
     if (facts === undefined) return;
     this.#attempt("write weir's tables", () => {
-      const frontends = this.#options.frontends();
-      this.#tables.update(facts, frontends);
-      if (this.#stale.follow(frontends)) this.#draining?.wake();
+      const published = this.#published(facts);
+      this.#tables.update(facts, published);
+      if (this.#stale.follow(published.frontends)) this.#draining?.wake();
     });
   }
 
@@ -197,7 +209,7 @@ export class HostRouting {
 
   /** Writes what has changed. Does nothing before `start`. Throws KernelError. */
   writeTables(): void {
-    if (this.#facts !== undefined) this.#tables.update(this.#facts, this.#options.frontends());
+    if (this.#facts !== undefined) this.#tables.update(this.#facts, this.#published(this.#facts));
   }
 
   /** Call it after an endpoint was removed. */
@@ -224,6 +236,14 @@ export class HostRouting {
     return this.#state;
   }
 
+  /** Returns the host's rules, and the traffic that passes them. Does not throw. */
+  survey(): { chains: readonly Chain[]; families: Family[]; asked: readonly AskedPort[] } {
+    this.#noteDockerd();
+    const subnets = this.#options.isDirect ? [] : this.#options.subnets();
+    const families = [...new Set(subnets.map(({ cidr }) => parseCidr(cidr).family))];
+    return { chains: this.update().chains, families, asked: this.#asked };
+  }
+
   /** The tables and the accept rule stay as they are. */
   async close(): Promise<void> {
     this.#facts = undefined;
@@ -231,6 +251,18 @@ export class HostRouting {
     await Promise.all([this.#task?.stop(), this.#draining?.stop()]);
     this.#tables.close();
     this.#tracked.close();
+  }
+
+  /** Another dockerd may have other settings. */
+  #noteDockerd(): void {
+    if (this.#facts?.hasDocker === true && this.#docker.refresh()) this.noteDevices();
+  }
+
+  #published(facts: HostFacts): Published {
+    const frontends = this.#options.frontends();
+    const translated = frontends.filter((each) => isPublic(each) && (!facts.isDirect || each.isFloating));
+    this.#asked = askedPorts(translated, facts, new Set(this.#options.owners?.().otherAddresses?.()));
+    return { frontends, asked: this.#asked };
   }
 
   /** Returns the delay of the next run. */
@@ -286,17 +318,16 @@ export class HostRouting {
     this.#attempt("write weir's tables", () => this.#repairTables(state.chains), before);
     if (this.#deferredSince === undefined)
       this.#attempt("add weir's accept rule", () => ensureAcceptRule(state.chains, this.#hasExposed), before);
-    if (this.#facts !== undefined) this.#state.obeysPolicy = this.#facts.obeysPolicy;
     this.#state.lacksInput = this.#tables.withoutInput.size > 0;
   }
 
   #repairTables(chains: readonly Chain[]): void {
     const facts = (this.#facts = this.#readFacts(chains));
-    const frontends = this.#options.frontends();
-    const wasDamaged = this.#tables.repair(facts, frontends, chains);
+    const published = this.#published(facts);
+    const wasDamaged = this.#tables.repair(facts, published, chains);
     if (facts.closesIpv6) enableIpv6Forwarding();
     enableIpv4Forwarding(facts.closesIpv4From);
-    const isChanged = this.#stale.follow(frontends);
+    const isChanged = this.#stale.follow(published.frontends);
     // until the takeover, programs of an earlier release may translate what netfilter has not
     const isEarly = this.#flags !== STACK_FLAGS;
     if (wasDamaged) this.#stale.sweepAll((connection) => isEarly || keepsAddress(connection, facts));
@@ -330,6 +361,8 @@ export class HostRouting {
     const plain = uplinks.current
       .map(({ name }) => name)
       .filter((name) => this.#hasExposed && !bridges.includes(name));
+    const wayOf = (family: Family): DockerWay =>
+      dockerWayOf(family, chains, this.#docker.withoutRules.includes(family));
     const isInside = (bridge: string): boolean => !uplinks.current.some(({ name }) => name === bridge);
     return {
       isDirect,
@@ -342,7 +375,9 @@ export class HostRouting {
       insideBridges: namedUplinks.length > 0 ? bridges.filter(isInside) : [],
       closesIpv4From,
       closesIpv6,
-      obeysPolicy: owners.others && !owners.docker && isClosedWithoutDocker(chains),
+      dockerWays: { 4: wayOf(4), 6: wayOf(6) },
+      hasDocker: owners.docker,
+      openSubnets: openSubnets(subnets),
       floating,
       hasExposed: this.#hasExposed,
       plainUplinks: plain,
@@ -359,15 +394,4 @@ export class HostRouting {
     const current = config.get(0);
     if (current !== undefined) config.set(0, { ...current, flags: (current.flags & ~STACK_FLAGS) | flags });
   }
-}
-
-/** Whether a connection of a container is not masqueraded on purpose. */
-function keepsAddress(
-  { source, destination }: TrackedConnection,
-  { subnets, nativeCidrs }: HostFacts,
-): boolean {
-  const routed = subnets.flatMap((subnet) => (subnet.source === undefined ? subnet.cidr : []));
-  const isIn = (cidrs: readonly string[], address: string): boolean =>
-    cidrs.some((cidr) => cidrContains(parseCidr(cidr), address));
-  return isIn(routed, source.address) || isIn(nativeCidrs, destination.address);
 }

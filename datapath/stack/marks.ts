@@ -22,10 +22,14 @@ export const OWN_DEVICES = 'weir+';
  * packets to other machines, it asks weir's accept rule to forward them to a backend.
  */
 export const RESTRICTED = 0x4000_0000;
+/** The bit of the mark with which a new connection passes weir's accept rule, so that the host's later rules decide. */
+export const LEFT_TO_HOST = 0x2000_0000;
 /** The label of connections that netfilter has led to a published port. Unlike a mark, no rule overwrites it by accident. */
 export const PUBLISHED = 119;
 /** A further label of those to ports with Kubernetes' rules, whose backend may be another machine. */
 export const EXPOSED = 118;
+/** The label of a first packet on its way through the host's rules for input. netfilter never stores its connection. */
+export const UNASKED = 117;
 /** The UDP ports of VXLAN and WireGuard. */
 export const TUNNEL_PORTS = { first: 8472, last: 8475 };
 export const [TCP, UDP, SCTP] = [6, 17, 132];

@@ -1,8 +1,8 @@
 /** The part of weir's tables that translates source addresses. Pure functions. */
-import { parseCidr } from '../../base/index.ts';
+import { cidrContains, parseCidr } from '../../base/index.ts';
 import type { Cidr, Family } from '../../base/index.ts';
 import { nft } from '../../kernel/index.ts';
-import type { NftSet, TableContent } from '../../kernel/index.ts';
+import type { NftChain, NftSet, TableContent, TrackedConnection } from '../../kernel/index.ts';
 import type { Frontend } from '../service/frontend.ts';
 import type { PortRange } from '../service/reserved-ports.ts';
 import { EXPOSED, OWN_DEVICES, PUBLISHED, SCTP, TCP, TUNNEL_PORTS, UDP } from './marks.ts';
@@ -18,6 +18,10 @@ export interface MasqueradeOptions {
   nativeCidrs: readonly Cidr[];
   /** Conditions, each for some of Docker's bridges as the output device. */
   dockerBridges: readonly nft.Rule[];
+  /** The same for the input device. */
+  fromDocker: readonly nft.Rule[];
+  /** Subnets of this family whose addresses other machines may use. */
+  openSubnets: readonly { cidr: string; trusted: readonly string[] }[];
   /** Whether there are ports with Kubernetes' rules. */
   hasExposed: boolean;
 }
@@ -26,6 +30,7 @@ export interface MasqueradeOptions {
 export const UNMASQUERADED = 'unmasqueraded';
 
 const TO_MACHINE = 'to-machine';
+const KEEP = 'keep-client';
 
 /** RESERVED_LOW and RESERVED_HIGH in config.h. */
 const RESERVED = { first: 512, last: 599 };
@@ -85,14 +90,15 @@ function translations(
 }
 
 /**
- * Policy needs the client's address, so no later rule may masquerade a connection to a published port, as Docker's do for
- * clients on its bridges. If netfilter has to change the port, a masquerade port stays one.
+ * Policy needs the client's address, so no later rule may masquerade a connection that the host forwards to a container:
+ * Docker's do that for clients on its bridges, and Tailscale's for its peers. If netfilter has to change the port, a
+ * masquerade port stays one.
  */
-function keptClients({ family, masqueradePorts, hasExposed }: MasqueradeOptions): nft.Rule[] {
-  const published = nft.hasLabel(PUBLISHED);
+function keptClients(options: MasqueradeOptions): NftChain[] {
+  const { family, masqueradePorts, hasExposed, fromDocker, openSubnets } = options;
+  const keep = nft.goTo(KEEP);
   const inRange = [TCP, UDP, SCTP].flatMap((protocol) =>
     masqueradeRanges(masqueradePorts).map((range) => [
-      published,
       nft.protocol(protocol),
       nft.ports(nft.SOURCE_PORT, range),
       nft.snat(family, undefined, range),
@@ -100,7 +106,26 @@ function keptClients({ family, masqueradePorts, hasExposed }: MasqueradeOptions)
   );
   // another machine would reply to the client itself
   const toMachine = [nft.hasLabel(EXPOSED), nft.notOutput(OWN_DEVICES), nft.goTo(TO_MACHINE)];
-  return [...(hasExposed ? [toMachine] : []), ...inRange, [published, nft.snat(family)]];
+  const trusted = openSubnets.flatMap(({ cidr, trusted: devices }) =>
+    devices.map((name) => [nft.input(name), nft.within(nft.DESTINATION, parseCidr(cidr)), keep]),
+  );
+  // the programs drop what arrives masqueraded, which separates Docker's networks from weir's
+  const others = [[nft.isLocal(nft.SOURCE)], [nft.input(OWN_DEVICES)], ...fromDocker];
+  return [
+    {
+      name: 'keep-clients',
+      base: { hook: 'postrouting', type: 'nat', priority: 95 },
+      rules: [
+        ...(hasExposed ? [toMachine] : []),
+        [nft.hasLabel(PUBLISHED), keep],
+        [nft.notOutput(OWN_DEVICES), nft.accept],
+        ...trusted,
+        ...others.map((rule) => [...rule, nft.accept]),
+        [keep],
+      ],
+    },
+    { name: KEEP, rules: [...inRange, [nft.snat(family)]] },
+  ];
 }
 
 /** Masquerades after the nat rules of iptables and firewalld, so that those come first. */
@@ -130,11 +155,7 @@ export function masqueradeRules(options: MasqueradeOptions): TableContent {
   return {
     sets: [map],
     chains: [
-      {
-        name: 'keep-clients',
-        base: { hook: 'postrouting', type: 'nat', priority: 95 },
-        rules: keptClients(options),
-      },
+      ...keptClients(options),
       {
         name: 'postrouting',
         base: { hook: 'postrouting', type: 'nat', priority: 120 },
@@ -148,4 +169,15 @@ export function masqueradeRules(options: MasqueradeOptions): TableContent {
       { name: UNMASQUERADED, rules: exceptions.map((rule) => [...rule, nft.accept]) },
     ],
   };
+}
+
+/** Whether a connection of a container is not masqueraded on purpose. */
+export function keepsAddress(
+  { source, destination }: TrackedConnection,
+  { subnets, nativeCidrs }: Pick<MasqueradeOptions, 'subnets'> & { nativeCidrs: readonly string[] },
+): boolean {
+  const routed = subnets.flatMap((subnet) => (subnet.source === undefined ? subnet.cidr : []));
+  const isIn = (cidrs: readonly string[], address: string): boolean =>
+    cidrs.some((cidr) => cidrContains(parseCidr(cidr), address));
+  return isIn(routed, source.address) || isIn(nativeCidrs, destination.address);
 }

@@ -1,9 +1,17 @@
-/** Finds firewalls that drop the traffic of containers whatever weir's accept rule says. Pure functions. */
-import type { Chain } from '../../kernel/index.ts';
-import { isForwardChain } from './docker-rules.ts';
+/** Finds rules of the host that treat weir's containers otherwise than their owner expects. Only the status uses them. Pure functions. */
+import { familyOf } from '../../base/index.ts';
+import type { Family } from '../../base/index.ts';
+import type { Chain, FirewallRule } from '../../kernel/index.ts';
+import { ACCEPT_CHAIN } from './accept-rule.ts';
+import { DOCKER_TABLE, isForwardChain, isOfFamily, mayBeOfDocker } from './docker-rules.ts';
+import type { AskedPort } from './host-consent.ts';
+import { isOwnTable, SCTP, TCP, UDP } from './marks.ts';
 
 /** firewalld's chains for the zone and the policy that the package installs. */
 const FIREWALLD_CHAINS = ['filter_FWD_weir', 'filter_FWD_policy_weir-forwarding'];
+const GUIDE = 'docs/guides/firewalls.md';
+const PROTOCOLS: Record<number, string> = { [TCP]: 'tcp', [UDP]: 'udp', [SCTP]: 'sctp' };
+const IPTABLES_TABLES = ['filter', 'nat', 'mangle', 'raw', 'security'];
 
 /** Whether firewalld runs without weir's zone or policy. */
 export function lacksFirewalldZone(chains: readonly Chain[]): boolean {
@@ -11,15 +19,126 @@ export function lacksFirewalldZone(chains: readonly Chain[]): boolean {
   return names.includes('filter_FORWARD') && !FIREWALLD_CHAINS.every((name) => names.includes(name));
 }
 
+function namesWeir({ devices }: FirewallRule): boolean {
+  return devices.some((device) => device.startsWith('weir'));
+}
+
+function tableOf({ firewall, family, table }: Chain, chains: readonly Chain[]): Chain[] {
+  return chains.filter(
+    (chain) => chain.firewall === firewall && chain.family === family && chain.table === table,
+  );
+}
+
+function isOfIptables({ family, table, name, hook }: Chain): boolean {
+  return family !== 'inet' && IPTABLES_TABLES.includes(table) && name !== hook;
+}
+
+function titleOf({ family, table, name }: Chain): string {
+  return `chain ${name} (${family} ${table})`;
+}
+
+/** Returns the rules of a chain and of those that it leads to, without weir's. */
+function rulesFrom(start: Chain, chains: readonly Chain[]): FirewallRule[] {
+  const byName = new Map(tableOf(start, chains).map((chain) => [chain.name, chain]));
+  const reached = new Set([start]);
+  for (const { rules } of reached)
+    for (const { jump = '' } of rules)
+      if (byName.has(jump) && jump !== ACCEPT_CHAIN) reached.add(byName.get(jump)!);
+  return [...reached].flatMap(({ rules }) => rules);
+}
+
 /** Describes the chains of nftables that drop forwarded packets by default, in tables that name no device of weir. */
-export function closedChains(chains: readonly Chain[]): string[] {
-  const namesWeir = ({ rules }: Chain): boolean =>
-    rules.some(({ devices }) => devices.some((device) => device.startsWith('weir')));
+export function closedChains(chains: readonly Chain[], families: readonly Family[]): string[] {
   return chains
     .filter((chain) => chain.hook === 'forward' && chain.drops && !isForwardChain(chain))
-    .filter(
-      ({ family, table }) =>
-        !chains.some((chain) => chain.family === family && chain.table === table && namesWeir(chain)),
-    )
-    .map(({ family, table, name }) => `chain ${name} (${family} ${table})`);
+    .filter((chain) => families.some((family) => isOfFamily(chain, family)))
+    .filter((chain) => !tableOf(chain, chains).some(({ rules }) => rules.some(namesWeir)))
+    .map(
+      (chain) =>
+        `${titleOf(chain)} drops by default, and has no rule for weir's containers: add the two of ${GUIDE}#nftables`,
+    );
+}
+
+/** Describes the chains with more rules of the host for Docker's bridges than for weir's devices. */
+export function bridgeRules(chains: readonly Chain[], families: readonly Family[]): string[] {
+  return chains.flatMap((chain) => {
+    const { table, rules } = chain;
+    // firewalld has zones in place of rules
+    if (isOwnTable(table) || [DOCKER_TABLE, 'firewalld'].includes(table)) return [];
+    if (!families.some((family) => isOfFamily(chain, family))) return [];
+    const count = (device: string): number =>
+      rules.filter((rule) => rule.devices.includes(device) && matters(rule, chain, chains)).length;
+    const device = ['br-+', 'docker0'].find((each) => count(each) > rules.filter(namesWeir).length);
+    if (device === undefined) return [];
+    const [theirs, ours] = [device, 'weir+'].map((name) =>
+      isOfIptables(chain) ? name : `"${name.replace('+', '*')}"`,
+    );
+    return `${titleOf(chain)} has rules for ${theirs} that miss weir's containers: add each for ${ours} too (${GUIDE}#rules-for-dockers-bridges)`;
+  });
+}
+
+/** A rule that only accepts changes nothing where nothing is dropped, or where weir has its own accept rule. */
+function matters(rule: FirewallRule, chain: Chain, chains: readonly Chain[]): boolean {
+  if (mayBeOfDocker(rule, chain)) return false;
+  if (rule.affects || rule.jump !== undefined) return true;
+  if (isForwardChain(chain)) return false;
+  const others = chain.hook === undefined ? tableOf(chain, chains) : [chain];
+  return others.some(
+    ({ drops, rules }) => drops || rules.some(({ affects, jump }) => affects || (jump ?? '') !== ''),
+  );
+}
+
+/** Describes the published ports that a chain closes by default, unless one of its rules names the port. */
+export function closedPorts(chains: readonly Chain[], ports: readonly AskedPort[]): string[] {
+  const closing = chains.filter((chain) =>
+    chain.hook === 'input' ? closesInput(chain) : isForwardChain(chain) && chain.drops,
+  );
+  const lines = closing.flatMap((chain) => {
+    const isInput = chain.hook === 'input';
+    const rules =
+      chain.table === 'firewalld'
+        ? tableOf(chain, chains).flatMap((each) => each.rules)
+        : rulesFrom(chain, chains);
+    const named = rules.flatMap((rule) => rule.ports);
+    if (!isInput && rules.some((rule) => namesWeir(rule) && !rule.affects && rule.ports.length === 0))
+      return [];
+    const isUfw = rules.some(({ jump = '' }) => /^ufw6?-user-/.test(jump));
+    return ports.flatMap(({ frontend: { address, protocol, port, targets }, asksInput, asksForward }) => {
+      if (!(isInput ? asksInput : asksForward) || !isOfFamily(chain, familyOf(address))) return [];
+      const [seen, name] = [isInput ? port : targets[0]!.port, PROTOCOLS[protocol]!];
+      if (named.some(({ first, last }) => first <= seen && seen <= last)) return [];
+      const [allow, deny] = commandsFor(chain, isUfw, name, seen);
+      return `the host's firewall closes the published port ${port}/${name}, as it would on a bridge: run \`${allow}\`, or \`${deny}\` to keep it closed`;
+    });
+  });
+  return [...new Set(lines)];
+}
+
+function closesInput({ drops, table, name }: Chain): boolean {
+  return drops || (table === 'firewalld' && name === 'filter_INPUT');
+}
+
+/** Returns the commands that allow and that deny a port in a chain. */
+function commandsFor(chain: Chain, isUfw: boolean, protocol: string, port: number): string[] {
+  const { firewall, family, table, name, hook } = chain;
+  if (isUfw)
+    return ['allow', 'deny'].map((verb) =>
+      hook === 'input'
+        ? `ufw ${verb} ${port}/${protocol}`
+        : `ufw route ${verb} proto ${protocol} to any port ${port}`,
+    );
+  if (table === 'firewalld')
+    return [
+      `--add-port ${port}/${protocol}`,
+      `--add-rich-rule 'rule port port=${port} protocol=${protocol} reject'`,
+    ].map((flag) => `firewall-cmd ${flag}`);
+  if (!isOfIptables(chain))
+    return ['accept', 'drop'].map(
+      (verdict) => `nft add rule ${family} ${table} ${name} ${protocol} dport ${port} ${verdict}`,
+    );
+  const program = `${family}tables${firewall === 'nf_tables' ? '' : '-legacy'}`;
+  const place = hook === 'input' ? name : `${name} -o weir+`;
+  return ['ACCEPT', 'DROP'].map(
+    (target) => `${program} -A ${place} -p ${protocol} --dport ${port} -j ${target}`,
+  );
 }

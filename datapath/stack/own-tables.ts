@@ -9,6 +9,8 @@ import { TABLE } from './marks.ts';
 import { tableOf } from './tables.ts';
 import type { HostFacts, TablePorts } from './tables.ts';
 
+export type Published = Omit<TablePorts, 'exposed'>;
+
 /** Methods throw KernelError. */
 export class OwnTables {
   /** The families for which the kernel has refused the chains for input. */
@@ -33,18 +35,18 @@ export class OwnTables {
   }
 
   /** Writes what has changed since the last call. */
-  update(facts: HostFacts, frontends: readonly Frontend[]): void {
+  update(facts: HostFacts, published: Published): void {
     for (const [family, table] of this.#tables) {
-      const ports = this.#portsOf(family, facts, frontends);
+      const ports = this.#portsOf(family, facts, published);
       table.update(tableOf(family, facts, ports, !this.withoutInput.has(family)));
       this.#exposed[family].settle();
     }
   }
 
   /** Writes what differs from the kernel's tables. Returns whether they were not as last written. */
-  repair(facts: HostFacts, frontends: readonly Frontend[], chains: readonly Chain[]): boolean {
+  repair(facts: HostFacts, published: Published, chains: readonly Chain[]): boolean {
     const results = [...this.#tables].map(([family, table]) => {
-      const ports = this.#portsOf(family, facts, frontends);
+      const ports = this.#portsOf(family, facts, published);
       const write = (takesInput: boolean): boolean => {
         const wasDamaged = table.repair(tableOf(family, facts, ports, takesInput), chains);
         this.#exposed[family].settle();
@@ -68,8 +70,8 @@ export class OwnTables {
     for (const table of this.#tables.values()) table.close();
   }
 
-  #portsOf(family: Family, { hasExposed }: HostFacts, frontends: readonly Frontend[]): TablePorts {
-    return { frontends, exposed: hasExposed ? this.#exposed[family].content() : undefined };
+  #portsOf(family: Family, { hasExposed }: HostFacts, published: Published): TablePorts {
+    return { ...published, exposed: hasExposed ? this.#exposed[family].content() : undefined };
   }
 }
 

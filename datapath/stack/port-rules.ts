@@ -6,6 +6,7 @@ import { nft } from '../../kernel/index.ts';
 import type { NftChain, NftSet, TableContent } from '../../kernel/index.ts';
 import type { Frontend } from '../service/frontend.ts';
 import { isWildcard } from '../service/port-table.ts';
+import { askInput } from './host-consent.ts';
 import { OWN_DEVICES, PUBLISHED, TCP, UDP } from './marks.ts';
 import { clientSets, matchOf, serviceChain } from './service-rules.ts';
 
@@ -15,6 +16,8 @@ export interface PortOptions {
   frontends: readonly Frontend[];
   /** Names of the devices on which the ports are open. Default: all. */
   devices: readonly string[] | undefined;
+  /** Those of the frontends whose new connections pass the host's rules for input first. */
+  asking?: readonly Frontend[];
 }
 
 /** The sets with all published ports. */
@@ -55,8 +58,11 @@ export function translationRules(options: PortOptions, isDirect: boolean): Table
   const maps = portSets('ports', { ...options, frontends: plain }, [nft.DESTINATION[family], nft.PORT]);
   const chains = services.map(serviceChain);
   const sets = portSets(PORTS, options);
+  const asking = options.asking?.length
+    ? portSets('asking-input', { ...options, frontends: options.asking })
+    : [];
   return {
-    sets: [...sets, ...maps, ...services.flatMap(clientSets)],
+    sets: [...sets, ...asking, ...maps, ...services.flatMap(clientSets)],
     chains: [
       {
         name: 'prerouting',
@@ -69,6 +75,7 @@ export function translationRules(options: PortOptions, isDirect: boolean): Table
       {
         name: 'published',
         rules: [
+          ...asking.map(askInput),
           // in Linux 6.1, a rule cannot ask whether a map has a key
           ...(isDirect ? [] : sets.map((set) => [nft.inSet(set), nft.addLabel(PUBLISHED)])),
           ...maps.map((map) => [nft.dnatByMap(family, map)]),

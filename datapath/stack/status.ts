@@ -1,15 +1,13 @@
 /** The line `firewall` of `weir status`: the way of traffic to and from the world, and what hinders it. */
-import type { api } from '../../base/index.ts';
+import type { api, Comparison } from '../../base/index.ts';
 import type { HostRouting, HostRoutingState } from './host-routing.ts';
-import { closedChains, lacksFirewalldZone } from './obstacles.ts';
+import { bridgeRules, closedChains, closedPorts, lacksFirewalldZone } from './obstacles.ts';
 
 const NEARLY_FULL = 0.9;
 const PASSES = "traffic to and from the world passes the host's stack";
 const FLOATING_PASSES = "traffic of floating addresses passes the host's stack";
 const NEEDS_DIRECT =
   '; a kernel without nf_tables needs --host-routing direct (docs/reference/host.md#direct-host-routing)';
-const NEEDS_RULE =
-  '; FORWARD drops by default, so each published port needs a rule there (docs/guides/firewalls.md#ufw)';
 const DIRECT =
   "--host-routing direct: the host's firewall and IPsec policies do not apply to traffic to and from the world";
 
@@ -34,7 +32,7 @@ function direct({ problem }: HostRoutingState, floating: api.Component | undefin
 }
 
 function throughStack(
-  { chains, problem, lacksInput, isDirect, obeysPolicy }: HostRoutingState,
+  { chains, problem, lacksInput, isDirect }: HostRoutingState,
   unforwarded: string[],
   { tracked, most }: ReturnType<HostRouting['usage']>,
 ): api.Component {
@@ -64,9 +62,20 @@ function throughStack(
       state: 'warning',
       message: `${passes}, but IPv6 clients do not reach containers without IPv6: install the kernel modules nft_dup_ipv4 and nft_dup_ipv6`,
     };
-  const notes = closedChains(chains).map(
-    (chain) => `; ${chain} drops by default and has no rule for "weir*" (docs/guides/firewalls.md#nftables)`,
-  );
-  if (obeysPolicy === true) notes.push(NEEDS_RULE);
-  return { state: 'ok', message: `${passes}${notes.join('')}` };
+  return { state: 'ok', message: passes };
+}
+
+/** The host's rules are the administrator's, so nothing is repaired. */
+export function hostRulesComparison(routing: Pick<HostRouting, 'survey'>): Comparison {
+  return {
+    name: "the host's firewall rules",
+    differences: () => {
+      const { chains, families, asked } = routing.survey();
+      return [
+        ...closedChains(chains, families),
+        ...bridgeRules(chains, families),
+        ...closedPorts(chains, asked),
+      ];
+    },
+  };
 }

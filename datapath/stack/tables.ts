@@ -8,14 +8,16 @@ import { floatingRules } from '../floating/rules.ts';
 import type { Frontend } from '../service/frontend.ts';
 import { exposedRules } from './exposed-hooks.ts';
 import type { ExposedContent } from './exposed-rules.ts';
-import { EXPOSED, OWN_DEVICES, PUBLISHED, RESTRICTED } from './marks.ts';
+import { forwardConsent, inputConsent, obeysPolicy } from './host-consent.ts';
+import type { AskedPort, ConsentFacts } from './host-consent.ts';
+import { EXPOSED, LEFT_TO_HOST, OWN_DEVICES, PUBLISHED, RESTRICTED } from './marks.ts';
 import { masqueradeRules, UNMASQUERADED } from './masquerade-rules.ts';
 import type { MasqueradeOptions } from './masquerade-rules.ts';
 import { inputRules, translationRules } from './port-rules.ts';
 import { affinityRules } from './service-rules.ts';
 
 /** What the tables depend on besides published ports. */
-export interface HostFacts extends Pick<MasqueradeOptions, 'masqueradePorts' | 'subnets'> {
+export interface HostFacts extends Pick<MasqueradeOptions, 'masqueradePorts' | 'subnets'>, ConsentFacts {
   isDirect: boolean;
   nativeCidrs: readonly string[];
   /** The setting `uplink`. If it is empty, all devices carry traffic of containers. */
@@ -32,8 +34,6 @@ export interface HostFacts extends Pick<MasqueradeOptions, 'masqueradePorts' | '
   closesIpv4From: readonly string[];
   /** weir's policy for firewalld accepts all packets to containers. */
   hasFirewalld: boolean;
-  /** Whether the policy of the FORWARD chain closes published ports, as it does for Podman's and CNI's bridges. */
-  obeysPolicy: boolean;
   /** The floating addresses. */
   floating: readonly string[];
   /** Whether there are, or have been, node ports or other public ports with Kubernetes' rules. */
@@ -45,6 +45,8 @@ export interface HostFacts extends Pick<MasqueradeOptions, 'masqueradePorts' | '
 /** The ports of one table. */
 export interface TablePorts {
   frontends: readonly Frontend[];
+  /** Those of the frontends on which the host's firewall decides. */
+  asked: readonly AskedPort[];
   /** Of the table's family. */
   exposed: ExposedContent | undefined;
 }
@@ -60,9 +62,10 @@ const RESETS: NftChain = {
 };
 
 /** A bridge that Docker creates while the agent is stopped must be closed too, so these are no list of devices. */
-function dockerBridges({ exits }: HostFacts): nft.Rule[] {
-  const others = exits.filter((name) => name.startsWith('br-')).map(nft.notOutput);
-  return [[nft.output('docker0')], [nft.output('docker_gwbridge')], [nft.output('br-+'), ...others]];
+function dockerBridges({ exits }: HostFacts, side: 'input' | 'output' = 'output'): nft.Rule[] {
+  const [is, isNot] = side === 'input' ? [nft.input, nft.notInput] : [nft.output, nft.notOutput];
+  const others = exits.filter((name) => name.startsWith('br-')).map(isNot);
+  return [[is('docker0')], [is('docker_gwbridge')], [is('br-+'), ...others]];
 }
 
 function namedDevices({ namedUplinks, insideBridges }: HostFacts): string[] | undefined {
@@ -71,7 +74,7 @@ function namedDevices({ namedUplinks, insideBridges }: HostFacts): string[] | un
 
 function toContainers(
   family: Family,
-  { closesIpv6, closesIpv4From, hasFirewalld, obeysPolicy }: HostFacts,
+  { closesIpv6, closesIpv4From, hasFirewalld }: HostFacts,
   hasAffinity: boolean,
 ): nft.Rule[] {
   const published = nft.hasLabel(PUBLISHED);
@@ -79,7 +82,7 @@ function toContainers(
   const admit = [nft.setPriority(StackTag.STACK_PUBLISHED), nft.accept];
   return [
     [nft.isReply, nft.accept],
-    ...(obeysPolicy ? [[published, nft.state('new'), nft.hasMark(RESTRICTED), nft.drop]] : []),
+    [nft.state('new'), nft.removeMark(LEFT_TO_HOST)],
     // until a client has answered, its address may be spoofed
     ...(hasAffinity ? [[published, nft.state('established'), nft.jump(AFFINITY)]] : []),
     [published, ...admit],
@@ -122,16 +125,21 @@ function forwardChain(family: Family, facts: HostFacts): NftChain {
   };
 }
 
+/** Whether other machines may use a port. */
+export function isPublic({ address }: Frontend): boolean {
+  return !/^(?:127\.|::1$)/.test(address);
+}
+
 /** `takesInput`: whether the kernel has the expression `dup`. */
 export function tableOf(
   family: Family,
   facts: HostFacts,
-  { frontends: all, exposed }: TablePorts,
+  { frontends: all, asked: allAsked, exposed }: TablePorts,
   takesInput = true,
 ): TableContent {
-  const ofFamily = all.filter(
-    ({ address }) => familyOf(address) === family && !/^(?:127\.|::1$)/.test(address),
-  );
+  const ofFamily = all.filter((frontend) => familyOf(frontend.address) === family && isPublic(frontend));
+  const asked = allAsked.filter(({ frontend }) => familyOf(frontend.address) === family);
+  const asking = asked.flatMap(({ frontend, asksInput }) => (asksInput ? frontend : []));
   const frontends = ofFamily.filter(({ isFloating }) => !isFloating);
   const addresses = facts.floating.filter((address) => familyOf(address) === family);
   const floating = ofFamily.filter(({ address, isFloating }) => isFloating && addresses.includes(address));
@@ -140,7 +148,9 @@ export function tableOf(
   const subnets = facts.subnets.filter(({ cidr }) => cidr.includes(':') === (family === 6));
   const devices = namedDevices(facts);
   const parts = [
-    translationRules({ family, frontends, devices }, facts.isDirect),
+    translationRules({ family, frontends, devices, asking }, facts.isDirect),
+    forwardConsent(family, facts, asked),
+    ...(asking.length > 0 ? [inputConsent(family, takesInput)] : []),
     floatingRules(addresses, { family, frontends: floating, devices }),
     masqueradeRules({
       ...facts,
@@ -149,8 +159,12 @@ export function tableOf(
       subnets,
       nativeCidrs,
       dockerBridges: dockerBridges(facts),
+      fromDocker: dockerBridges(facts, 'input'),
+      openSubnets: facts.openSubnets.filter(({ cidr }) => parseCidr(cidr).family === family),
     }),
-    ...(exposed ? [exposedRules({ ...facts, family, devices }, exposed)] : []),
+    ...(exposed
+      ? [exposedRules({ ...facts, family, devices, obeysPolicy: obeysPolicy(family, facts) }, exposed)]
+      : []),
     ...(takesInput ? [inputRules({ family, frontends, devices })] : []),
   ];
   const affinity = [...translated, ...floating]

@@ -6,6 +6,8 @@ export const HOOKS = ['prerouting', 'input', 'forward', 'output', 'postrouting',
 export interface FirewallRule {
   /** The names in its conditions on the input and output device. A name that ends with "+" is a prefix. */
   devices: string[];
+  /** The destination ports in its conditions. */
+  ports: { first: number; last: number }[];
   /** Whether the rule does more than to accept or count packets, or to continue in another chain. */
   affects: boolean;
   /** Whether it leads packets to the address of their input device. */
@@ -36,7 +38,7 @@ export interface NewFirewallRule {
   /** A bit that the packet's mark must have. */
   mark?: number;
   /** A verdict, or the bits to set in the packet's mark. */
-  action: 'accept' | 'drop' | number;
+  action: 'accept' | 'drop' | 'return' | number;
 }
 
 /** A chain to write, and the place of the only jump to it. */

@@ -32,7 +32,16 @@ export interface PortRange {
   last: number;
 }
 
-const META = { priority: 2, mark: 3, input: 6, output: 7, family: 15, protocol: 16, decrypted: 25 } as const;
+const META = {
+  priority: 2,
+  mark: 3,
+  input: 6,
+  output: 7,
+  family: 15,
+  protocol: 16,
+  frame: 19,
+  decrypted: 25,
+} as const;
 const HEADER = { network: 1, transport: 2 } as const;
 const OPERATOR = { equal: 0, notEqual: 1, less: 2, atMost: 3, atLeast: 5 } as const;
 const CT = { state: 0, direction: 1, status: 2, labels: 13 } as const;
@@ -131,6 +140,7 @@ function device(key: number, name: string, operator?: number): Term {
 /** Devices are names, because a saved rule set with the index of a missing device does not load. "+" ends a prefix. */
 export const input = (name: string): Term => device(META.input, name);
 export const output = (name: string): Term => device(META.output, name);
+export const notInput = (name: string): Term => device(META.input, name, OPERATOR.notEqual);
 export const notOutput = (name: string): Term => device(META.output, name, OPERATOR.notEqual);
 export const protocol = (number: number): Term => [meta(META.protocol), compare(Buffer.of(number))];
 export const priority = (value: number): Term => [meta(META.priority), compare(word(value))];
@@ -145,6 +155,7 @@ export const tcpFlags = (flags: number): Term => [
   compare(Buffer.of(flags)),
 ];
 export const hasIpsec: Term = [expression('rt', u32be(1, 1), u32be(2, 4)), compare(Buffer.of(1))];
+export const isMulticastFrame: Term = [meta(META.frame), compare(Buffer.of(2))];
 export const wasEncrypted: Term = [meta(META.decrypted), compare(Buffer.of(1))];
 
 export function within(side: typeof SOURCE, { family, address, length }: Cidr): Term {
@@ -210,11 +221,7 @@ function hasBit(key: number, bit: number): Term {
   return [connection(key), bitwise(word(bit)), compare(word(0), OPERATOR.notEqual)];
 }
 
-export function hasMark(bit: number): Term {
-  return [meta(META.mark), bitwise(word(bit)), compare(word(0), OPERATOR.notEqual)];
-}
-
-/** The same for a table of iptables-nft. */
+/** The packet's mark has this bit, in a table of iptables-nft. */
 export function markMatch(bit: number): Term {
   return [expression('match', text(1, 'mark'), u32be(2, 1), bytes(3, encodeMarkMatch(bit)))]; // name, revision, data
 }
@@ -242,6 +249,7 @@ function verdict(code: number, ...chain: Buffer[]): Term {
 
 export const drop = verdict(0);
 export const accept = verdict(1);
+export const back = verdict(-5);
 export const jump = (chain: string): Term => verdict(-3, text(2, chain));
 export const goTo = (chain: string): Term => verdict(-4, text(2, chain));
 export const count: Term = [expression('counter')];
@@ -273,7 +281,17 @@ export function addMark(bits: number): Term {
   ];
 }
 
-/** The same for a table of iptables-nft, which can only read rules in the form that it writes itself. */
+export function removeMark(bits: number): Term {
+  return [meta(META.mark), bitwise(word(~bits)), expression('meta', u32be(2, META.mark), u32be(3, 1))];
+}
+
+/** Makes the host treat a frame as one to its own link-layer address. */
+export const setHostFrame: Term = [
+  immediate(Buffer.of(0)),
+  expression('meta', u32be(2, META.frame), u32be(3, 1)),
+];
+
+/** The same as `addMark` for a table of iptables-nft, which can only read rules in the form that it writes itself. */
 export function markTarget(bits: number): Term {
   return [expression('target', text(1, 'MARK'), u32be(2, 2), bytes(3, encodeMarkTarget(bits)))]; // name, revision, data
 }
@@ -297,6 +315,9 @@ function overwrite(header: number, offset: number, value: Uint8Array, checksum: 
   const sum = checksum.map((number, at) => u32be(6 + at, number));
   return [immediate(value), expression('payload', u32be(5, 1), ...place, ...sum)];
 }
+
+/** Clears the flag "don't fragment" of a whole IPv4 packet. */
+export const allowFragments = overwrite(HEADER.network, 6, Buffer.alloc(2), [1, 10, 0]);
 
 /** Makes a packet of TCP or UDP come from the loopback address, with both ports 0. */
 export function orphan(family: Family, number: number): Term {

@@ -5,6 +5,7 @@ import { KernelError } from '../failure.ts';
 import { AF_INET, AF_INET6, SOCK_CLOEXEC, SOCK_DGRAM } from '../netlink/socket-address.ts';
 import { HOOKS } from './chain.ts';
 import type { Chain, FirewallRule } from './chain.ts';
+import { portsOfMatch } from './conditions.ts';
 
 /** The socket of each family, and offsets in its struct ipt_entry or ip6t_entry. */
 export const FAMILIES = {
@@ -26,7 +27,7 @@ export interface Table {
   table: string;
 }
 
-export interface Entry extends Pick<FirewallRule, 'devices'> {
+export interface Entry extends Pick<FirewallRule, 'devices' | 'ports'> {
   at: number;
   /** The whole entry. `data` is a part of it. */
   bytes: Buffer;
@@ -103,12 +104,13 @@ function withoutFrames(entries: readonly Entry[], policies: ReadonlySet<number>)
 }
 
 /** `chains` are indexed by the offset of their first entry, which is the verdict of a jump. */
-function ruleOf({ devices, target, data }: Entry, chains: ReadonlyMap<number, Chain>): FirewallRule {
-  if (target !== '') return { devices, affects: true, redirects: target === 'REDIRECT' };
+function ruleOf({ devices, ports, target, data }: Entry, chains: ReadonlyMap<number, Chain>): FirewallRule {
+  if (target !== '') return { devices, ports, affects: true, redirects: target === 'REDIRECT' };
   const verdict = data.readInt32LE();
   const jump = chains.get(verdict)?.name;
   return {
     devices,
+    ports,
     affects: verdict === VERDICT.drop,
     redirects: false,
     ...(jump !== undefined && { jump }),
@@ -128,11 +130,19 @@ export function decodeEntries({ family }: Table, all: Buffer): Entry[] {
       at,
       bytes: entry,
       devices,
+      ports: portsIn(entry.subarray(layout.size, entry.readUInt16LE(layout.target))),
       target: textOf(target.subarray(TARGET.name)),
       data: target.subarray(TARGET.data),
     });
   }
   return entries;
+}
+
+/** Each match begins as a target does. */
+function portsIn(matches: Buffer): Entry['ports'] {
+  if (matches.length === 0) return [];
+  const own = portsOfMatch(textOf(matches.subarray(TARGET.name)), matches.subarray(TARGET.data));
+  return [...own, ...portsIn(matches.subarray(matches.readUInt16LE()))];
 }
 
 export function textOf(bytes: Buffer): string {

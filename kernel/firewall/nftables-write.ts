@@ -20,7 +20,7 @@ const MESSAGE = {
   newElements: 12,
   deleteElements: 14,
 } as const;
-const VERDICTS = { accept: nft.accept, drop: nft.drop } as const;
+const VERDICTS = { accept: nft.accept, drop: nft.drop, return: nft.back } as const;
 const TABLE = 1;
 export const CHAIN_NAME = 3;
 const RULE = { chain: 2, handle: 3, expressions: 4, position: 6 } as const;

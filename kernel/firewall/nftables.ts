@@ -3,6 +3,8 @@ import { decodeAttributes, decodeList, readNested, readText, text } from '../net
 import type { Attributes } from '../netlink/attribute.ts';
 import { HOOKS } from './chain.ts';
 import type { Chain, FirewallRule } from './chain.ts';
+import { devicesOf, portsOf } from './conditions.ts';
+import type { Expression, ReadSet } from './conditions.ts';
 import { dump } from './dump.ts';
 
 /** The netlink protocol, with its multicast group for changes. */
@@ -25,9 +27,9 @@ const HOOK_NUMBER = 1;
 const RULE = { table: 1, chain: 2, handle: 3, expressions: 4 } as const;
 const EXPRESSION = { name: 1, data: 2 } as const;
 const COUNTER = { bytes: 1, packets: 2 } as const;
-const META_KEY = 2;
-const DEVICE_NAMES: readonly number[] = [6, 7];
-const COMPARED = 3;
+const SET_NAME = 2;
+const ELEMENTS = 3;
+const ELEMENT = { key: 1, flags: 3 } as const;
 const DATA = { value: 1, verdict: 2 } as const;
 const IMMEDIATE_DATA = 2;
 const VERDICT = { code: 1, chain: 2 } as const;
@@ -40,11 +42,6 @@ const LOOKUP_RESULT = 3;
 const PASSIVE = new Set('cmp range bitwise byteorder match counter limit fib rt'.split(' '));
 /** Expressions that either read or write a field, and the attribute that they have if they write. */
 const WRITING: Readonly<Record<string, number>> = { meta: 3, ct: 4, payload: 5, exthdr: 7 };
-
-interface Expression {
-  name: string;
-  data: Attributes;
-}
 
 function list(what: keyof typeof GET, body = Buffer.alloc(HEADER)): { family: number; found: Attributes }[] {
   const request = { type: GET[what], body, action: `list ${what} of nf_tables` };
@@ -108,7 +105,7 @@ export function nftChains(): Chain[] {
   }
   for (const { family, found } of list('rules')) {
     const chain = chains.get(`${family} ${readText(found, RULE.table)} ${readText(found, RULE.chain)}`);
-    chain?.rules.push(decodeRule(found));
+    chain?.rules.push(decodeRule(found, (set) => elementsOf(chain, set)));
   }
   return [...chains.values()];
 }
@@ -140,12 +137,23 @@ function expressionsOf(rule: Attributes): Expression[] {
   });
 }
 
-function decodeRule(rule: Attributes): FirewallRule {
+function elementsOf(table: Chain, set: string): ReturnType<ReadSet> {
+  return listIn(table, 'elements', text(SET_NAME, set))
+    .flatMap((found) => decodeList(found.get(ELEMENTS) ?? Buffer.alloc(0)))
+    .flatMap(([, value]) => {
+      const element = decodeAttributes(value);
+      const key = readNested(element, ELEMENT.key).get(DATA.value);
+      return key ? { key, isEnd: readNumber(element, ELEMENT.flags) === 1 } : [];
+    });
+}
+
+function decodeRule(rule: Attributes, readSet: ReadSet): FirewallRule {
   const expressions = expressionsOf(rule);
   const last = expressions.at(-1);
   const jump = last?.name === 'immediate' ? readText(verdictOf(last), VERDICT.chain) : undefined;
   return {
-    devices: expressions.flatMap((expression, at) => deviceOf(expression, expressions[at + 1]) ?? []),
+    devices: devicesOf(expressions, readSet),
+    ports: portsOf(expressions, readSet),
     handle: rule.get(RULE.handle)?.readBigUInt64BE() ?? 0n,
     affects: expressions.some(isAffecting),
     redirects: expressions.some(isRedirect),
@@ -171,13 +179,4 @@ function isAffecting(expression: Expression): boolean {
     default:
       return name in WRITING ? data.has(WRITING[name] ?? 0) : !PASSIVE.has(name);
   }
-}
-
-/** A condition on a device consists of two expressions: one loads its name, the next one compares it. */
-function deviceOf(load: Expression, comparison: Expression | undefined): string | undefined {
-  if (load.name !== 'meta' || comparison?.name !== 'cmp') return undefined;
-  const value = readNested(comparison.data, COMPARED).get(DATA.value);
-  if (!DEVICE_NAMES.includes(readNumber(load.data, META_KEY) ?? 0) || value === undefined) return undefined;
-  // a prefix has no terminating zero
-  return `${value.toString()}+`.replace(/\0.*$/s, '');
 }

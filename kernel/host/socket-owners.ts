@@ -21,12 +21,18 @@ export function socketsOfPrograms(names: readonly string[]): Set<number> {
   return new Set(pids.flatMap((pid) => descriptorsOf(pid).flatMap((fd) => socketAt(pid, fd) ?? [])));
 }
 
-/** Returns the arguments of each process of this network namespace that has this name. */
-export function argumentsOfProgram(name: string): string[][] {
+/** Returns the processes of this network namespace that have this name. */
+export function processesNamed(name: string): number[] {
   return processes()
     .filter((pid) => nameOf(pid) === name)
-    .filter(namespaceTest())
-    .map((pid) => tryRead(() => readFileSync(pathOf(pid, 'cmdline'), 'utf8').split('\0')) ?? []);
+    .filter(namespaceTest());
+}
+
+/** Returns the arguments of each process of this network namespace that has this name. */
+export function argumentsOfProgram(name: string): string[][] {
+  return processesNamed(name).map(
+    (pid) => tryRead(() => readFileSync(pathOf(pid, 'cmdline'), 'utf8').split('\0')) ?? [],
+  );
 }
 
 /**

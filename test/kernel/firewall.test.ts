@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { execSync } from 'node:child_process';
 import { after, before, test } from 'node:test';
 import { ConfigFlag } from '../../bpf/index.ts';
-import { datapathChecks, tearDownHost } from '../../datapath/index.ts';
+import { bridgeRules, closedChains, datapathChecks, tearDownHost } from '../../datapath/index.ts';
 import type { Datapath } from '../../datapath/index.ts';
-import { lockFolder, Netlink } from '../../kernel/index.ts';
+import { lockFolder, Netlink, readChains } from '../../kernel/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import * as rig from './datapath-rig.ts';
 import { scratchBpffs } from './scratch.ts';
@@ -140,6 +140,7 @@ for (const command of COMMANDS) {
     await rig.until('the accept rule', () => rulesOf('FORWARD').includes(JUMP));
     assert.deepEqual(rulesOf('WEIR-FORWARD'), [
       '-A WEIR-FORWARD -o weir+ -j MARK --set-xmark 0x40000000/0x40000000',
+      '-A WEIR-FORWARD -o weir+ -m mark --mark 0x20000000/0x20000000 -j RETURN',
       '-A WEIR-FORWARD -o weir+ -j ACCEPT',
       '-A WEIR-FORWARD -i weir+ -j ACCEPT',
     ]);
@@ -171,6 +172,55 @@ for (const command of COMMANDS) {
     assert.match(sh(`${command}-save -c`), /kept -j WEIR/, 'a rule in place is not written again');
   });
 }
+
+test("finds the host's rules for Docker's bridges, and forward chains that drop, until weir's devices have them too", () => {
+  const lines = (): string[] => [...bridgeRules(readChains(), [4]), ...closedChains(readChains(), [4])];
+  assert.deepEqual(lines(), [], "Docker's own rules");
+  const steps = [
+    ['iptables-nft -I DOCKER-USER -i br-+ -d 169.254.169.254 -j DROP', /DOCKER-USER .* br-\+ .* weir\+/],
+    ['iptables-legacy -w -I FORWARD -i docker0 -d 10.0.0.0/8 -j REJECT', /FORWARD .* docker0 .* weir\+/],
+  ] as const;
+  for (const [command, line] of steps) {
+    sh(command);
+    assert.match(lines().join(), line);
+    sh(command.replace(/br-\+|docker0/, 'weir+'));
+    assert.deepEqual(lines(), []);
+  }
+  const load = (input: string) => execSync('nft -f -', { input: `${input}\n` });
+  load(`table inet own { chain forward { type filter hook forward priority 0; policy drop
+    iifname { "docker0", "br-*" } accept; }; }`);
+  assert.match(lines().join(), /forward \(inet own\) has rules for "br-\*".*drops by default/);
+  load('add rule inet own forward iifname { "weir*", "wg0" } accept');
+  assert.deepEqual(lines(), []);
+  load('delete table inet own');
+});
+
+test('reads the ports that rules name, in each form', () => {
+  sh(
+    `nft 'add table ip own; add chain ip own PORTS; add rule ip own PORTS tcp dport 80; add rule ip own PORTS udp dport 90-99'`,
+  );
+  sh(`nft 'add rule ip own PORTS tcp dport { 1, 500-511 }; add rule ip own PORTS tcp sport 7'`);
+  for (const program of ['iptables-nft', 'iptables-legacy'])
+    for (const rule of [
+      '-N PORTS',
+      ...['--dport 80', '--dport 90:99', '-m multiport --dports 1,500:511', '--sport 7'].map(
+        (each) => `-A PORTS -p tcp ${each}`,
+      ),
+    ])
+      sh(`${program} -w ${rule}`);
+  const chains = readChains().filter(({ name }) => name === 'PORTS');
+  assert.equal(chains.length, 3);
+  for (const { rules } of chains)
+    assert.deepEqual(
+      rules.map(({ ports }) =>
+        [1, 2, 7, 80, 99, 100, 511, 512].filter((port) =>
+          ports.some(({ first, last }) => first <= port && port <= last),
+        ),
+      ),
+      [[80], [99], [1, 511], []],
+    );
+  sh('nft delete table ip own');
+});
 
 test('keeps the stack and reports a failure while the accept rule cannot be added', async () => {
   sh('iptables-legacy -w -F FORWARD');

@@ -67,6 +67,12 @@ for (const backend of ['nft', 'legacy'])
     assert.ok(!(await answers(outside, '192.168.77.1:8080')));
 
     await sh(host, 'iptables -F; iptables -X; ip6tables -F; nft delete table ip weir');
+    // without Docker's rules, the policy closes the ports of its bridges too
+    await until('the advice', async () =>
+      /--dport 80 -j ACCEPT/.test((await host.attemptWeir('status')).stdout),
+    );
+    assert.ok(!(await answers(outside, '192.168.77.1:8080')));
+    await sh(host, 'iptables -A FORWARD -o weir+ -p tcp --dport 80 -j ACCEPT');
     await expectForwarding(host, outside);
     await eventually(async () =>
       assert.equal((await host.weirJson<api.Status>('status')).components['firewall']?.state, 'ok'),

@@ -67,12 +67,14 @@ test('containers reach the world and get clients, and the host forwards nothing 
   await until('the container reaches the world again', () => web.reaches(`http://${OUTSIDE}`));
   assert.equal(await reaches('192.168.142.2'), false);
   await host.run(['iptables', '-P', 'FORWARD', 'DROP']);
-  await until('the status says so', async () => /needs a rule/.test(await host.run([WEIR, 'status'])));
+  const advice = async (): Promise<string | undefined> =>
+    /port 8080\/tcp.*? run `(.*?)`/.exec((await host.attempt([WEIR, 'status'])).stdout)?.[1];
+  await until('the status says so', async () => (await advice()) !== undefined);
   assert.deepEqual(
     [await web.reaches(`http://${OUTSIDE}`), await reaches(`http://${HOST}:8080`)],
     [true, false],
   );
-  await host.run(['iptables', '-I', 'FORWARD', '-p', 'tcp', '--dport', '80', '-j', 'ACCEPT']);
+  await host.run(['sh', '-c', (await advice())!]);
   await until('a rule opens the port', () => reaches(`http://${HOST}:8080`));
   for (const server of servers) server.kill();
   await web.succeed('DEL', { network });

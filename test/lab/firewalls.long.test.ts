@@ -3,17 +3,15 @@
  * exactly where the same port of Docker's bridge is.
  */
 import assert from 'node:assert/strict';
-import { join } from 'node:path';
 import type { api } from '../../base/index.ts';
 import { compile } from './compile.ts';
 import { start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
-import { HOST, ROUTER, sh, SIDES, StackLab, WORLD } from './host-stack-lab.ts';
+import { HOST, mountFirewalls, ROUTER, sh, SIDES, StackLab, WORLD } from './host-stack-lab.ts';
 import { CHECKOUT } from './host.ts';
 import type { LabHost } from './host.ts';
-import { run, until } from './run.ts';
+import { until } from './run.ts';
 
-const FIREWALLS = await run([join(CHECKOUT, 'scripts/fetch-firewalls')], { timeoutMs: 5 * 60_000 });
 /** Containers without IPv6. Each publishes `probe mirror` at `port`, and its port 11 at the next one. */
 const PLAIN = [
   { name: 'control4', subnet: '172.30.4.0/24', address: '172.30.4.2', port: 8140 },
@@ -129,14 +127,7 @@ test('rules for input see the state of an IPv6 client’s connection, and a ban 
 });
 
 test('ufw, alone and with rules for DOCKER-USER as ufw-docker has them', async (host) => {
-  for (const part of ['usr', 'etc']) {
-    const own = `${host.machine.folder}/firewalls-${part}`;
-    await sh(
-      host,
-      `mkdir ${own} ${own}.work`,
-      `mount -t overlay overlay -o lowerdir=${FIREWALLS}/${part}:/${part},upperdir=${own},workdir=${own}.work /${part}`,
-    );
-  }
+  await mountFirewalls(host);
   await sh(host, 'ufw logging off', 'ufw --force enable');
   await expectPorts(ONLY_IPV4);
   await expectWorld();

@@ -213,6 +213,38 @@ compare(
   },
 );
 
+/** The rules with which Tailscale masquerades what it forwards from its device, here eth1. */
+const TAILSCALE = [
+  'FORWARD -i eth1 -j MARK --set-xmark 0x40000/0xff0000',
+  'FORWARD -m mark --mark 0x40000/0xff0000 -j ACCEPT',
+  'FORWARD -o eth1 -j ACCEPT',
+  'POSTROUTING -t nat -m mark --mark 0x40000/0xff0000 -j MASQUERADE',
+];
+
+async function tailscale(host: LabHost, action: '-I' | '-D'): Promise<void> {
+  for (const program of ['iptables', 'ip6tables'])
+    for (const rule of TAILSCALE.toReversed()) await host.run([program, action, ...rule.split(' ')]);
+}
+
+for (const options of [[`${BRIDGE}.trusted_host_interfaces=eth1`], modes('routed')])
+  compare(
+    `with ${options[0]?.slice(BRIDGE.length + 1)}, a client that the host would masquerade reaches a published port`,
+    { options, flags: PUBLISHED },
+    async (host, web, isWeir) => {
+      await tailscale(host, '-I');
+      try {
+        const direct = (await openTo(partner, web)).filter((name) => !name.endsWith('host'));
+        // on a bridge, Tailscale's rules open all ports
+        const expected = (isWeir ? [80] : [80, 81]).flatMap((port) =>
+          FAMILIES.map((family) => `${family} ${port}`),
+        );
+        assert.deepEqual(direct, expected);
+      } finally {
+        await tailscale(host, '-D');
+      }
+    },
+  );
+
 compare(
   'isolated separates an internal network from its host',
   { options: ['--internal', ...modes('isolated')] },

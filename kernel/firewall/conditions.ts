@@ -1,0 +1,103 @@
+/** Reads the devices and ports that a rule of nf_tables or a match of iptables names. */
+import { readNested, readText } from '../netlink/attribute.ts';
+import type { Attributes } from '../netlink/attribute.ts';
+import type { PortRange } from './expressions.ts';
+
+export interface Expression {
+  name: string;
+  data: Attributes;
+}
+
+/** Values from `first` to `last` of a field, in the packet's byte order. */
+type Span = readonly [first: Buffer, last: Buffer];
+/** Returns the elements of a set in the rule's table. */
+export type ReadSet = (name: string) => { key: Buffer; isEnd: boolean }[];
+
+const VALUE = 1;
+const CMP = { operator: 2, data: 3 } as const;
+const AT_LEAST = 5;
+const RANGE = { from: 3, to: 4 } as const;
+const LOOKUP_SET = 1;
+const MATCH = { name: 1, data: 3 } as const;
+const META_KEY = 2;
+const DEVICE_NAMES: readonly number[] = [6, 7];
+/** Register, header, offset and size of the destination port. Another register is for a part of a longer key. */
+const PORT_LOAD = [1, 2, 2, 2];
+const ALL_PORTS = { first: 0, last: 0xffff };
+
+function numberOf({ data }: Expression, type: number): number | undefined {
+  return data.get(type)?.readUInt32BE();
+}
+
+function valueOf(expression: Expression | undefined, type: number): Buffer | undefined {
+  return expression && readNested(expression.data, type).get(VALUE);
+}
+
+/** One expression loads a field, and the next ones compare it. */
+function spansOf([test, next]: readonly Expression[], readSet: ReadSet): Span[] {
+  const span = (first?: Buffer, last = first): Span[] => (first && last ? [[first, last]] : []);
+  if (test === undefined) return [];
+  switch (test.name) {
+    case 'cmp': {
+      const isRange = numberOf(test, CMP.operator) === AT_LEAST && next?.name === 'cmp';
+      return span(valueOf(test, CMP.data), isRange ? valueOf(next, CMP.data) : undefined);
+    }
+    case 'range':
+      return span(valueOf(test, RANGE.from), valueOf(test, RANGE.to));
+    case 'lookup':
+      return readSet(readText(test.data, LOOKUP_SET) ?? '')
+        .toSorted((a, b) => a.key.compare(b.key) || Number(b.isEnd) - Number(a.isEnd))
+        .flatMap(({ key, isEnd }, at, all) => {
+          const end = all[at + 1];
+          return isEnd ? [] : span(key, end?.isEnd ? before(end.key) : key);
+        });
+    default:
+      return [];
+  }
+}
+
+/** An interval of a set ends before its last element. */
+function before(key: Buffer): Buffer {
+  const last = Buffer.from(key);
+  const at = last.findLastIndex((byte) => byte > 0);
+  return last.fill(last[at]! - 1, at, at + 1).fill(0xff, at + 1);
+}
+
+/** A prefix ends with "+". */
+export function devicesOf(expressions: readonly Expression[], readSet: ReadSet): string[] {
+  return expressions.flatMap((load, at) => {
+    if (load.name !== 'meta' || !DEVICE_NAMES.includes(numberOf(load, META_KEY) ?? 0)) return [];
+    // a prefix has no terminating zero, or is an interval
+    return spansOf(expressions.slice(at + 1), readSet).map(([first, last]) =>
+      `${first.toString()}+`.replace(/\0.*$/s, first.equals(last) ? '' : '+'),
+    );
+  });
+}
+
+export function portsOf(expressions: readonly Expression[], readSet: ReadSet): PortRange[] {
+  return expressions.flatMap((load, at) => {
+    if (load.name === 'match')
+      return portsOfMatch(readText(load.data, MATCH.name) ?? '', load.data.get(MATCH.data));
+    if (load.name !== 'payload' || PORT_LOAD.some((value, index) => numberOf(load, index + 1) !== value))
+      return [];
+    return spansOf(expressions.slice(at + 1), readSet).map(([first, last]) => ({
+      first: first.readUInt16BE(),
+      last: last.readUInt16BE(),
+    }));
+  });
+}
+
+/** Reads struct xt_tcp, xt_udp or xt_multiport_v1. */
+export function portsOfMatch(name: string, data: Buffer | undefined): PortRange[] {
+  const port = (index: number): number => data?.readUInt16LE(2 * index) ?? 0;
+  if (name === 'tcp' || name === 'udp') {
+    const range = { first: port(2), last: port(3) };
+    return range.first === ALL_PORTS.first && range.last === ALL_PORTS.last ? [] : [range];
+  }
+  if (name !== 'multiport' || data === undefined || data[0] === 0) return []; // 0: source ports
+  const beginsRange = (index: number): boolean => data[32 + index] === 1;
+  return Array.from({ length: data[1] ?? 0 }, (_, index) => ({
+    first: port(1 + index),
+    last: port(1 + index + Number(beginsRange(index))),
+  }));
+}
