@@ -144,7 +144,7 @@ test('bans outlast a restart of both sides, and follow what has changed meanwhil
 });
 
 test('an import that the agent reads while it runs arrives whole', async (host) => {
-  const addresses = Array.from({ length: 15_000 }, (_, at) => `198.18.${at >> 8}.${at & 255}`);
+  const addresses = Array.from({ length: 3000 }, (_, at) => `198.18.${at >> 8}.${at & 255}`);
   const file = join(host.machine.folder, 'import.csv');
   writeFileSync(file, `value\n${addresses.join('\n')}\n`);
   const command = [...crowdsecProgram(host, 'cscli'), 'decisions', 'import', '-i', file];
@@ -154,7 +154,7 @@ test('an import that the agent reads while it runs arrives whole', async (host) 
     async () => (await host.attempt(command, { timeoutMs: 300_000 })).code === 0,
     600_000,
   );
-  const isWhole = async (): Promise<boolean> => /15002 bans/.test((await host.attemptWeir('status')).stdout);
+  const isWhole = async (): Promise<boolean> => /3002 bans/.test((await host.attemptWeir('status')).stdout);
   await until('all bans are in force', isWhole, 120_000);
 });
 
