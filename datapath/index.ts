@@ -58,7 +58,7 @@ export {
 export type { EncryptionState, PeerKey, WireguardDevice } from './overlay/encrypted-ways.ts';
 export type { HostEncryption, HostFacts, HostKey, HostMesh, Routing, Way } from './overlay/way.ts';
 export type { NetworkOwners } from './stack/host-routing.ts';
-export { bridgeRules, closedChains } from './stack/obstacles.ts';
+export { bridgeRules, closedChains, closedPorts } from './stack/obstacles.ts';
 export { hostRulesComparison } from './stack/status.ts';
 export { datapathChecks } from './status.ts';
 export type { RequestSets } from './policy/request-map.ts';

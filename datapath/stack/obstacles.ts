@@ -91,7 +91,7 @@ function matters(rule: FirewallRule, chain: Chain, chains: readonly Chain[]): bo
 /** Describes the published ports that a chain closes by default, unless one of its rules names the port. */
 export function closedPorts(chains: readonly Chain[], ports: readonly AskedPort[]): string[] {
   const closing = chains.filter((chain) =>
-    chain.hook === 'input' ? closesInput(chain) : isForwardChain(chain) && chain.drops,
+    chain.hook === 'input' ? closesInput(chain) : isForwardChain(chain) && dropsRest(chain),
   );
   const lines = closing.flatMap((chain) => {
     const isInput = chain.hook === 'input';
@@ -114,13 +114,19 @@ export function closedPorts(chains: readonly Chain[], ports: readonly AskedPort[
   return [...new Set(lines)];
 }
 
-function closesInput({ drops, table, name }: Chain): boolean {
-  return drops || (table === 'firewalld' && name === 'filter_INPUT');
+function dropsRest({ drops, rules }: Chain): boolean {
+  return drops || rules.some(({ dropsAll }) => dropsAll);
+}
+
+function closesInput(chain: Chain): boolean {
+  return dropsRest(chain) || (chain.table === 'firewalld' && chain.name === 'filter_INPUT');
 }
 
 /** Returns the commands that allow and that deny a port in a chain. */
 function commandsFor(chain: Chain, isUfw: boolean, protocol: string, port: number): string[] {
-  const { firewall, family, table, name, hook } = chain;
+  const { firewall, family, table, name, hook, rules } = chain;
+  // after the host's bans, and before a rule that drops the rest
+  const end = rules.findIndex(({ dropsAll }) => dropsAll);
   if (isUfw)
     return ['allow', 'deny'].map((verb) =>
       hook === 'input'
@@ -134,11 +140,12 @@ function commandsFor(chain: Chain, isUfw: boolean, protocol: string, port: numbe
     ].map((flag) => `firewall-cmd ${flag}`);
   if (!isOfIptables(chain))
     return ['accept', 'drop'].map(
-      (verdict) => `nft add rule ${family} ${table} ${name} ${protocol} dport ${port} ${verdict}`,
+      (verdict) =>
+        `nft ${end < 0 ? 'add' : 'insert'} rule ${family} ${table} ${name}${end < 0 ? '' : ` position ${rules[end]?.handle}`} ${protocol} dport ${port} ${verdict}`,
     );
   const program = `${family}tables${firewall === 'nf_tables' ? '' : '-legacy'}`;
-  const place = hook === 'input' ? name : `${name} -o weir+`;
+  const place = `${end < 0 ? `-A ${name}` : `-I ${name} ${end + 1}`}${hook === 'input' ? '' : ' -o weir+'}`;
   return ['ACCEPT', 'DROP'].map(
-    (target) => `${program} -A ${place} -p ${protocol} --dport ${port} -j ${target}`,
+    (target) => `${program} ${place} -p ${protocol} --dport ${port} -j ${target}`,
   );
 }

@@ -10,6 +10,8 @@ export interface FirewallRule {
   ports: { first: number; last: number }[];
   /** Whether the rule does more than to accept or count packets, or to continue in another chain. */
   affects: boolean;
+  /** Whether it drops or rejects each packet that reaches it. */
+  dropsAll?: boolean;
   /** Whether it leads packets to the address of their input device. */
   redirects: boolean;
   /** The chain in which packets continue. */

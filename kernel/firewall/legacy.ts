@@ -28,6 +28,7 @@ export interface Table {
 }
 
 export interface Entry extends Pick<FirewallRule, 'devices' | 'ports'> {
+  hasConditions: boolean;
   at: number;
   /** The whole entry. `data` is a part of it. */
   bytes: Buffer;
@@ -104,8 +105,18 @@ function withoutFrames(entries: readonly Entry[], policies: ReadonlySet<number>)
 }
 
 /** `chains` are indexed by the offset of their first entry, which is the verdict of a jump. */
-function ruleOf({ devices, ports, target, data }: Entry, chains: ReadonlyMap<number, Chain>): FirewallRule {
-  if (target !== '') return { devices, ports, affects: true, redirects: target === 'REDIRECT' };
+function ruleOf(
+  { devices, ports, hasConditions, target, data }: Entry,
+  chains: ReadonlyMap<number, Chain>,
+): FirewallRule {
+  if (target !== '')
+    return {
+      devices,
+      ports,
+      affects: true,
+      redirects: target === 'REDIRECT',
+      dropsAll: target === 'REJECT' && !hasConditions,
+    };
   const verdict = data.readInt32LE();
   const jump = chains.get(verdict)?.name;
   return {
@@ -113,6 +124,7 @@ function ruleOf({ devices, ports, target, data }: Entry, chains: ReadonlyMap<num
     ports,
     affects: verdict === VERDICT.drop,
     redirects: false,
+    dropsAll: verdict === VERDICT.drop && !hasConditions,
     ...(jump !== undefined && { jump }),
   };
 }
@@ -130,6 +142,8 @@ export function decodeEntries({ family }: Table, all: Buffer): Entry[] {
       at,
       bytes: entry,
       devices,
+      hasConditions:
+        entry.readUInt16LE(layout.target) > layout.size || entry.subarray(0, layout.target).some(Boolean),
       ports: portsIn(entry.subarray(layout.size, entry.readUInt16LE(layout.target))),
       target: textOf(target.subarray(TARGET.name)),
       data: target.subarray(TARGET.data),

@@ -157,8 +157,18 @@ function decodeRule(rule: Attributes, readSet: ReadSet): FirewallRule {
     handle: rule.get(RULE.handle)?.readBigUInt64BE() ?? 0n,
     affects: expressions.some(isAffecting),
     redirects: expressions.some(isRedirect),
+    dropsAll:
+      last !== undefined &&
+      isDrop(last) &&
+      expressions.slice(0, -1).every(({ name }) => ['counter', 'log'].includes(name)),
     ...(jump !== undefined && { jump }),
   };
+}
+
+function isDrop(expression: Expression): boolean {
+  const { name, data } = expression;
+  if (name === 'immediate') return isAffecting(expression);
+  return name === 'reject' || (name === 'target' && readText(data, TARGET_NAME) === 'REJECT');
 }
 
 function isRedirect({ name, data }: Expression): boolean {

@@ -3,7 +3,13 @@ import assert from 'node:assert/strict';
 import { execSync } from 'node:child_process';
 import { after, before, test } from 'node:test';
 import { ConfigFlag } from '../../bpf/index.ts';
-import { bridgeRules, closedChains, datapathChecks, tearDownHost } from '../../datapath/index.ts';
+import {
+  bridgeRules,
+  closedChains,
+  closedPorts,
+  datapathChecks,
+  tearDownHost,
+} from '../../datapath/index.ts';
 import type { Datapath } from '../../datapath/index.ts';
 import { lockFolder, Netlink, readChains } from '../../kernel/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
@@ -193,6 +199,31 @@ test("finds the host's rules for Docker's bridges, and forward chains that drop,
   load('add rule inet own forward iifname { "weir*", "wg0" } accept');
   assert.deepEqual(lines(), []);
   load('delete table inet own');
+});
+
+test('the advice for a closed port puts its rule after the bans, and before the one that rejects the rest', () => {
+  const frontend = {
+    address: '0.0.0.0',
+    protocol: 6,
+    port: 8080,
+    targets: [{ address: '10.210.0.10', port: 80, weight: 1 }],
+  };
+  const lines = () => closedPorts(readChains(), [{ frontend, asksInput: true, asksForward: false }]);
+  const iptables = ['iptables-nft', 'iptables-legacy'];
+  for (const program of iptables) sh(`${program} -w -A INPUT -s 192.0.2.9 -j DROP`);
+  assert.deepEqual(lines(), []);
+  for (const program of iptables) sh(`${program} -w -A INPUT -j REJECT`);
+  sh(
+    `nft 'table inet own { chain input { type filter hook input priority 0; ip saddr 192.0.2.9 drop; counter reject; }; }'`,
+  );
+  for (const line of lines()) sh(/`(.*?)`/.exec(line)![1]!.replace(/^iptables /, 'iptables-nft '));
+  assert.deepEqual(lines(), []);
+  for (const listing of [
+    ...iptables.map((program) => sh(`${program} -w -S INPUT`)),
+    listed('table inet own'),
+  ])
+    assert.match(listing, /192\.0\.2\.9.*\n.*8080.*accept\n.*reject/i);
+  sh('iptables-nft -F INPUT; iptables-legacy -w -F INPUT; nft delete table inet own');
 });
 
 test('reads the ports that rules name, in each form', () => {

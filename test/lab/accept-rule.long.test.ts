@@ -72,7 +72,7 @@ for (const backend of ['nft', 'legacy'])
       /--dport 80 -j ACCEPT/.test((await host.attemptWeir('status')).stdout),
     );
     assert.ok(!(await answers(outside, '192.168.77.1:8080')));
-    await sh(host, 'iptables -A FORWARD -o weir+ -p tcp --dport 80 -j ACCEPT');
+    await sh(host, 'iptables -A FORWARD -p tcp --dport 80 -j ACCEPT');
     await expectForwarding(host, outside);
     await eventually(async () =>
       assert.equal((await host.weirJson<api.Status>('status')).components['firewall']?.state, 'ok'),
