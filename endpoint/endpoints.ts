@@ -121,6 +121,8 @@ export class Endpoints {
     return this.#calls.run(endpointId, async () => {
       const endpoint = this.#table.get(endpointId, networkId);
       const network = this.#options.networks.get(networkId);
+      // after a power cut, dockerd may have given up on removing them
+      for (const { key } of this.#table.formerPublishers(endpoint)) await this.unpublish(key);
       await this.#ports.publish(endpoint, portsOn(network, ports, addressesOf(endpoint)));
     });
   }

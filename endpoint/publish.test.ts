@@ -102,3 +102,17 @@ test('rejects ports for an unknown endpoint or another network', async () => {
     code: 'ENDPOINT_UNKNOWN',
   });
 });
+
+test('a container takes its ports from the endpoint of its last start, but not from its other networks', async () => {
+  const host = await running();
+  await host.endpoints.publish({ ...ids, ports: [web] });
+  await host.network('n-db', {}, { pool: '10.210.1.0/24' });
+  host.runtime.addEndpoint('e2', 'db', 'web');
+  await host.run('e2', 'n-db', '10.210.1.5', '/ns/web');
+  await host.endpoints.publish({ networkId: 'n-db', endpointId: 'e2', ports: [] });
+  assert.deepEqual([...host.datapath.ports.keys()], ['e1']);
+  host.runtime.addEndpoint('e3', 'app', 'web');
+  await host.run('e3', 'n-app', '10.210.0.6', '/ns/after-reboot');
+  await host.endpoints.publish({ ...ids, endpointId: 'e3', ports: [web] });
+  assert.deepEqual([...host.datapath.ports.keys()], ['e3']);
+});

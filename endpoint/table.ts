@@ -60,6 +60,14 @@ export class EndpointTable {
     return this.all().filter((endpoint) => endpoint.sandbox === sandbox && endpoint.state === 'joined');
   }
 
+  /** Returns the endpoints that have this one's ports from an earlier start of its container, in another sandbox. */
+  formerPublishers({ container, sandbox, ports }: Endpoint): Endpoint[] {
+    if (container === undefined || ports.length > 0) return [];
+    const isFormer = (other: Endpoint): boolean =>
+      other.container?.id === container.id && other.sandbox !== sandbox;
+    return this.all().filter((other) => other.ports.length > 0 && isFormer(other));
+  }
+
   /** Adds a new endpoint to the table without storing it. Throws UserError ADDRESS_IN_USE. */
   add(request: EndpointRequest): Endpoint {
     const { endpointId, networkId, mac, addresses } = request;
