@@ -69,6 +69,8 @@ export interface Member {
   addresses: readonly string[];
   /** See `Container`. */
   networks?: readonly string[];
+  /** Set for a hook of Compose, which must not be a backend of a service. */
+  isHook?: true;
 }
 
 /** Receives the containers that join and leave networks. */
@@ -95,6 +97,8 @@ export interface Container {
   ignoredLabels?: string[];
   /** Rules that can only restrict: labels that may come from the image, or the annotations of a pod. */
   imageRules?: PolicyTexts;
+  /** Set for a hook of Compose: the name of its service's container. Rules for that name apply to the hook. */
+  hookOf?: string;
   /** Set for a pod of Kubernetes. Its labels get the source `k8s`. */
   pod?: { uid: string; labels: Record<string, string> };
   /** Names of all networks with which the container is configured, of any driver. */
@@ -114,7 +118,10 @@ export interface EndpointFacts {
 export interface Runtime {
   /** Finds the container of a sandbox without waiting for the runtime. Resolves to undefined if it cannot. */
   containerIn(sandbox: string): Promise<Container | undefined>;
-  /** Asks the runtime for the container of an endpoint. Rejects if it does not know it, or does not answer in time. */
+  /**
+   * Asks the runtime for the container of an endpoint. Rejects if it does not know it, or does not answer in time. With
+   * UserError LABELS_UNKNOWN, the container must not start.
+   */
   identify(networkId: string, endpointId: string): Promise<EndpointFacts>;
   /** Returns the path at which the agent can open the network namespace of a sandbox; undefined if there is none. */
   namespaceOf(sandbox: string): string | undefined;

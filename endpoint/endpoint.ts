@@ -162,8 +162,8 @@ export function sameEndpoint(known: Endpoint, { networkId, addresses }: Endpoint
 }
 
 /** Returns what is part of a container's identity only if a rule names it: its name, and keys of a pod's labels. */
-export function namesOf({ name, pod }: Container = UNKNOWN): string[] {
-  return [name, ...Object.keys(pod?.labels ?? {}).map((key) => `${POD_SOURCE}:${key}`)];
+export function namesOf({ name, hookOf = name, pod }: Container = UNKNOWN): string[] {
+  return [hookOf, ...Object.keys(pod?.labels ?? {}).map((key) => `${POD_SOURCE}:${key}`)];
 }
 
 /** Adds a network of another driver to a container, or removes it. */

@@ -395,6 +395,7 @@ export class Endpoints {
       await this.setNetworkName(endpoint.networkId, facts.networkName);
       return facts.container;
     } catch (error) {
+      if (error instanceof UserError && error.code === 'LABELS_UNKNOWN') throw error;
       const reason = describeError(error);
       log.warn('container starts without identity', { endpoint: endpoint.key.slice(0, 12), reason });
       return container;

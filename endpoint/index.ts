@@ -44,6 +44,7 @@ export type {
   NetworkRequest,
 } from './requests.ts';
 export { withSecretLabel } from './secret-label.ts';
+export { withoutHooks } from './service-membership.ts';
 export { withSourceLabel } from './source-label.ts';
 export { endpointsStatus } from './status.ts';
 export type { NetworkSettings } from './networks.ts';

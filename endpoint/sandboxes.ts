@@ -74,6 +74,7 @@ export class Sandboxes {
 
   #labelsOfContainer(container: Container): string[] {
     const { filter, hasName = () => false, guestLabels = () => [] } = this.#options;
+    const name = container.hookOf ?? container.name;
     return [
       ...filter.identityLabels(container.labels),
       ...podIdentityLabels(container.pod?.labels ?? {}, hasName),
@@ -82,7 +83,7 @@ export class Sandboxes {
       ...secretLabels(labelledSecrets(container.labels)),
       ...inspectLabels(container.labels),
       ...onlyLabels(container.labels),
-      ...(hasName(container.name) ? [`${NAME_LABEL}=${container.name}`] : []),
+      ...(hasName(name) ? [`${NAME_LABEL}=${name}`] : []),
     ];
   }
 

@@ -10,6 +10,14 @@ export interface ServiceMembershipOptions {
   log: Log;
 }
 
+/** Returns `services` without the labels of hooks, so that no selector makes one a backend. */
+export function withoutHooks(services: Membership): Membership {
+  return {
+    join: (member) => services.join(member.isHook === true ? { ...member, labels: {} } : member),
+    leave: (key) => services.leave(key),
+  };
+}
+
 export class ServiceMembership {
   readonly #options: ServiceMembershipOptions;
 
@@ -36,6 +44,7 @@ export class ServiceMembership {
       networks,
       addresses: addressesOf(addresses),
       ...(imageRules && { imageRules }),
+      ...(container.hookOf !== undefined && { isHook: true }),
     });
   }
 

@@ -5,6 +5,7 @@ import {
   Endpoints,
   endpointsStatus,
   guestLabels,
+  withoutHooks,
   withSecretLabel,
   withSourceLabel,
 } from '../../endpoint/index.ts';
@@ -58,7 +59,7 @@ export const endpointsSubsystem = defineSubsystem({
       meshRanges: () => inputs.meshPrefixes.foreign.map(({ cidr }) => cidr),
       membership: withSourceLabel(
         { claims: sourceClaims, networks, ifindexOf, log },
-        withSecretLabel(inputs, policyLabels.before(services)),
+        withSecretLabel(inputs, policyLabels.before(withoutHooks(services))),
       ),
       hasName: (name) => policyLabels.hasName(name),
       allowIn: (sandbox) => allowTable.identityIn(sandbox),

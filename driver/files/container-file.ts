@@ -1,4 +1,4 @@
-/** Reads Docker's file about one container, `config.v2.json`. */
+/** Reads Docker's files about one container, `config.v2.json` and `hostconfig.json`. */
 import { existsSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { type ProxyVariable, proxyVariablesOf } from '../../policy/index.ts';
@@ -71,6 +71,11 @@ interface NetworkContent {
   DNSNames?: string[] | null;
 }
 
+interface HostConfig {
+  Dns?: string[] | null;
+  VolumesFrom?: string[] | null;
+}
+
 export function containerFile(folder: string, id: string): string {
   return join(folder, 'containers', id, 'config.v2.json');
 }
@@ -98,14 +103,18 @@ export function readContainerFile(folder: string, id: string): ContainerFile {
   };
 }
 
+/** Returns the settings that a container was created with; none if it is unknown. */
+export function readHostConfig(folder: string, id: string): HostConfig {
+  try {
+    return JSON.parse(readFileSync(join(folder, 'containers', id, 'hostconfig.json'), 'utf8')) as HostConfig;
+  } catch {
+    return {};
+  }
+}
+
 /** Returns the DNS servers that a container was created with; empty if it has none or is unknown. */
 export function readDnsServers(folder: string, id: string): string[] {
-  try {
-    const text = readFileSync(join(folder, 'containers', id, 'hostconfig.json'), 'utf8');
-    return (JSON.parse(text) as { Dns?: string[] | null }).Dns ?? [];
-  } catch {
-    return [];
-  }
+  return readHostConfig(folder, id).Dns ?? [];
 }
 
 function networkOf(content: NetworkContent | null): ContainerNetwork {

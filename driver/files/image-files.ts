@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Labels } from '../../endpoint/index.ts';
 import type { ImageFiles } from '../labels/own-labels.ts';
-import { type ContainerFile, readContainerFile } from './container-file.ts';
+import { type ContainerFile, readContainerFile, readHostConfig } from './container-file.ts';
 import type { DockerFolderSource } from './docker-folder.ts';
 
 /** The folder of a containerd that dockerd has started, in Docker's data folder. */
@@ -42,6 +42,12 @@ export class DockerImageFiles implements ImageFiles {
   namesOf(containerId: string): ReadonlyMap<string, string[]> {
     const networks = [...(this.#file(containerId)?.networks ?? [])];
     return new Map(networks.map(([name, { aliases }]) => [name, aliases]));
+  }
+
+  volumeSourcesOf(containerId: string): (ContainerFile | undefined)[] {
+    const folder = this.#options.folder()?.path;
+    const sources = folder === undefined ? [] : (readHostConfig(folder, containerId).VolumesFrom ?? []);
+    return sources.filter((source) => /^[0-9a-f]{64}$/.test(source)).map((id) => this.#file(id));
   }
 
   #file(containerId: string): ContainerFile | undefined {

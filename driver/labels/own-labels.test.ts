@@ -104,6 +104,7 @@ test('without the image, a service counts only if the names of the container con
     const files = {
       imageLabelsOf: () => Promise.resolve(undefined),
       namesOf: () => new Map([[network, ['api']]]),
+      volumeSourcesOf: () => [],
     };
     return (await ownLabels({ files }).of(containerOf(all, name), gone)).labels;
   };

@@ -13,6 +13,7 @@ import {
   ownKeys,
 } from '../../endpoint/index.ts';
 import type { Container, CountedLabels, ImageLabelsMode, Labels, Records } from '../../endpoint/index.ts';
+import { hookLabels, serviceOfHook } from './compose-hook.ts';
 
 const PREFIX = 'own-labels/';
 
@@ -32,6 +33,8 @@ export interface ImageFiles {
   imageLabelsOf(containerId: string): Promise<Labels | undefined>;
   /** Returns the DNS names of a container by network name. */
   namesOf(containerId: string): ReadonlyMap<string, string[]>;
+  /** Returns the containers that its `--volumes-from` names by their full IDs, with undefined for one that is gone. */
+  volumeSourcesOf(containerId: string): (LabelledContainer | undefined)[];
 }
 
 /** Resolves to the labels of an image, or to undefined if it does not exist. Rejects if that is not known. */
@@ -76,16 +79,22 @@ export class OwnLabels {
   }
 
   /**
-   * Returns the labels that count. Rejects as `request` does, and with HostError IMAGE_UNKNOWN if all labels of the image
-   * are to be ignored but were never known.
+   * Returns the labels that count: for a hook of Compose, with those of its service. Rejects as `request` does, with
+   * UserError LABELS_UNKNOWN if that service is not found, and with HostError IMAGE_UNKNOWN if all labels of the image are
+   * to be ignored but were never known.
    */
   async of(container: LabelledContainer, request: ImageRequest): Promise<CountedLabels> {
-    const { mode } = this.#options;
+    const { mode, files } = this.#options;
     const { labels, image } = container;
     if (!needsImage(labels, mode)) return { labels };
     const { own, isIncomplete } = await this.decide(container, request);
     if (mode === 'ignore' && isIncomplete === true) throw unknown(image);
-    return countedLabels(labels, own, mode);
+    const counted = countedLabels(labels, own, mode);
+    const service = serviceOfHook(container, own, files);
+    if (service === undefined) return counted;
+    // the service's labels may replace those of their common image
+    const ofHook = service.image === image ? { labels: {} } : counted;
+    return hookLabels(ofHook, await this.of(service, request), service.name);
   }
 
   /** Makes the decision unless there is one. Uses `request` only if the files do not have the image, and rejects as it does. */
