@@ -1,6 +1,6 @@
 /** Follows the containers of Podman and nerdctl that use the network of a pod or of another container. */
 import { watch } from 'node:fs';
-import type { Supervisor, Task } from '../base/index.ts';
+import { KeyedLock, type Supervisor, type Task } from '../base/index.ts';
 import type { Container, Endpoints, Guests, ListedGuest } from '../endpoint/index.ts';
 import type { AttachmentTable } from './attachments/table.ts';
 import { guestsInContainerd } from './containerd/changes.ts';
@@ -41,6 +41,7 @@ export class GuestSync {
   readonly #options: GuestSyncOptions;
   /** By store. */
   readonly #watchers = new Map<string, Watcher>();
+  readonly #runs = new KeyedLock();
   #task: Task | undefined;
 
   constructor(options: GuestSyncOptions) {
@@ -56,8 +57,13 @@ export class GuestSync {
       everyMs: PERIOD_MS,
       maxRetryMs: PERIOD_MS,
       isVital: true,
-      run: () => this.#compare(),
+      run: () => this.sync(),
     });
+  }
+
+  /** Resolves when the rules of all guests are in force. */
+  sync(): Promise<void> {
+    return this.#runs.run('', () => this.#compare());
   }
 
   async stop(): Promise<void> {

@@ -152,6 +152,18 @@ static bool spool(void)
 	return fd >= 0 && write_call(fd) && !close(fd) && !renameat(dir, name, dir, name + 1);
 }
 
+/*
+ * Podman's OCI hook runs for all containers of the host, so only a refusal of the agent stops one. If the agent is away,
+ * it reports such a container later.
+ */
+static int run_hook(void)
+{
+	if (!ask(ANSWER_REMOVAL) || answer.bytes[0] != '2')
+		return 0;
+	fwrite(answer.bytes + 1, 1, answer.length - 1, stderr);
+	return 1;
+}
+
 int main(int count, char **args)
 {
 	const char *command = count > 1 ? args[1] : getenv("CNI_COMMAND");
@@ -168,6 +180,8 @@ int main(int count, char **args)
 	if (!strcmp(command, "info"))
 		return puts("{\"version\":\"" WEIR_VERSION "\",\"api_version\":\"1.0.0\"}") < 0;
 	read_call(args + 1);
+	if (is_netavark && !strcmp(command, "start-hook"))
+		return run_hook();
 	if (strcmp(command, is_netavark ? "teardown" : "DEL")) {
 		ask_patiently(!strcmp(command, "STATUS"));
 	} else if (!ask(ANSWER_REMOVAL)) {

@@ -1,9 +1,9 @@
 /**
- * Follows what runtimes do without a call of the plugin: they rename containers, and start some on other networks, or in
- * the network namespace of a pod or of another container.
+ * Follows what runtimes do without a call of the plugin: they rename containers, and start some in the network
+ * namespace of a pod or of another container.
  */
 import { type api, describeError } from '../base/index.ts';
-import type { Container, Endpoints, OwnNetworks } from '../endpoint/index.ts';
+import type { Container, Endpoints } from '../endpoint/index.ts';
 import type { Changes } from './attachments/contract.ts';
 import type { AttachmentTable } from './attachments/table.ts';
 import { changesInContainerd } from './containerd/changes.ts';
@@ -20,7 +20,6 @@ const SOURCES: Record<string, (store: string, containers: Container[]) => Promis
 export interface UnreportedOptions {
   attachmentTable: Pick<AttachmentTable, 'all'>;
   endpoints: Pick<Endpoints, 'containers' | 'rename'>;
-  ownNetworks: Pick<OwnNetworks, 'named'>;
 }
 
 export class Unreported {
@@ -52,24 +51,17 @@ export class Unreported {
   }
 
   async #follow(runtime: string, store: string, ids: ReadonlySet<string>): Promise<string[]> {
-    const { endpoints, ownNetworks } = this.#options;
+    const { endpoints } = this.#options;
     const containers = new Map(
       endpoints.containers().flatMap((each) => (ids.has(each.id) ? [[each.id, each]] : [])),
     );
     try {
-      const { renamed, idleLabels, withRules } = await SOURCES[runtime]!(store, [...containers.values()]);
+      const { renamed, idleLabels } = await SOURCES[runtime]!(store, [...containers.values()]);
       for (const [id, name] of renamed) await endpoints.rename(id, name);
-      const exposed = [...withRules].flatMap(([name, networks]) => {
-        const other = networks.find((each) => each !== 'none' && ownNetworks.named(each) === undefined);
-        return other === undefined
-          ? []
-          : `the rules of ${name} do not apply on network ${other}, which is not weir's`;
-      });
-      const idle = idleLabels.map(
+      return idleLabels.map(
         ({ key, guest, owner }) =>
           `the label ${key} of ${guest} has no effect, as it uses the network of ${owner}`,
       );
-      return [...idle, ...exposed];
     } catch (error) {
       return [`cannot follow the names and labels of containers: ${describeError(error)}`];
     }

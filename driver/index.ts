@@ -25,6 +25,7 @@ export { GuestSync } from './client/guest-sync.ts';
 export { LabelSync } from './client/label-sync.ts';
 export { OwnLabels } from './labels/own-labels.ts';
 export * from './socket/index.ts';
+export { compareDockerPorts, compareDockerRules } from './comparisons.ts';
 export { DockerRuntime } from './runtime.ts';
 export { dockerStatus } from './status.ts';
 export { poolUse } from './plugin/pool-use.ts';

@@ -286,6 +286,13 @@ export class Endpoints {
     return this.#table.all().flatMap(({ container }) => container ?? []);
   }
 
+  /** Returns the sandboxes with their containers; undefined for one that is not known yet. */
+  sandboxes(): Map<string, Container | undefined> {
+    return new Map(
+      this.#table.all().flatMap(({ sandbox, container }) => (sandbox ? [[sandbox, container]] : [])),
+    );
+  }
+
   /** Returns the path of the network namespace of the container with this address. */
   sandboxOf(address: string): string | undefined {
     return this.#table.withAddress(address)?.sandbox;

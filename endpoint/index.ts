@@ -29,6 +29,7 @@ export { guestLabels, Guests, type ListedGuest } from './guests.ts';
 export { guestsStatus } from './guests-status.ts';
 export * from './image-labels.ts';
 export { parseMac } from './mac.ts';
+export * from './missing-ports.ts';
 export * from './network-options.ts';
 export { OwnNetworks } from './own-networks.ts';
 export { isOfDocker } from './requests.ts';
@@ -46,6 +47,7 @@ export type {
 export { withSecretLabel } from './secret-label.ts';
 export { withoutHooks } from './service-membership.ts';
 export { withSourceLabel } from './source-label.ts';
+export * from './unenforced-rules.ts';
 export { endpointsStatus } from './status.ts';
 export type { NetworkSettings } from './networks.ts';
 export { selectEndpoint, selectEndpoints, selectIdentity } from './select.ts';

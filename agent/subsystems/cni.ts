@@ -1,7 +1,15 @@
 /** Serves the plugin for CNI and netavark, and removes what their containers leave. */
-import type { Task } from '../../base/index.ts';
+import type { Comparison, Log, Task } from '../../base/index.ts';
 import { Attachments, attachmentsStatus, CniCalls, findWorkload, RelaySocket } from '../../cni/index.ts';
 import { GuestSync, NetavarkCalls, Unreported, PodmanNetworks } from '../../cni/index.ts';
+import {
+  compareOtherPorts,
+  compareOtherRules,
+  PodmanContainers,
+  QuadletUnits,
+  START_HOOK,
+  StartHook,
+} from '../../cni/index.ts';
 import { Netlink } from '../../kernel/index.ts';
 import { defineSubsystem, type InputsOf } from '../subsystem.ts';
 import { datapathSubsystem } from './datapath.ts';
@@ -37,11 +45,10 @@ export const cniSubsystem = defineSubsystem({
     const log = inputs.log.child('cni');
     const netlink = Netlink.open();
     const attachments = new Attachments({ ...inputs, netlink, log });
-    const networks = new PodmanNetworks(inputs);
-    const netavark = new NetavarkCalls({ attachments, networks, imageLabels: config.imageLabels, log });
     const unreported = new Unreported(inputs);
     const guests = new GuestSync(inputs);
     attachments.onAttached.add(() => guests.wake());
+    const podman = openPodman(inputs, { attachments, syncGuests: () => guests.sync(), log });
     const calls = new CniCalls({
       attachments,
       workloadOf: (request) => findWorkload(request, config.imageLabels, inputs.pods),
@@ -49,7 +56,7 @@ export const cniSubsystem = defineSubsystem({
     });
     const socket = new RelaySocket({
       runDir: config.runDir,
-      handle: (call, obstacle) => (call.args.length > 0 ? netavark : calls).handle(call, obstacle),
+      handle: (call, obstacle) => (call.args.length > 0 ? podman : calls).handle(call, obstacle),
       log,
     });
     const useBackends = followBackends(inputs, attachments);
@@ -69,6 +76,7 @@ export const cniSubsystem = defineSubsystem({
         podman: () => unreported.status('podman'),
         containerd: () => unreported.status('containerd'),
       },
+      comparisons: [...podman.comparisons, compareOtherPorts(attachments, inputs)],
       serve: async () => {
         useBackends();
         // before new containers ask for the ports and addresses of those that have ended; the task reports a failure
@@ -84,6 +92,25 @@ export const cniSubsystem = defineSubsystem({
     };
   },
 });
+
+/** Returns the handler of netavark's calls and of the OCI hook, and the comparisons of rules in labels. */
+function openPodman(
+  inputs: InputsOf<typeof NEEDS>,
+  own: { attachments: Attachments; syncGuests: () => Promise<void>; log: Log },
+): Pick<NetavarkCalls, 'handle'> & { comparisons: Comparison[] } {
+  const { imageLabels, policyLabels } = inputs.config;
+  const [podman, quadlet] = [new PodmanContainers(inputs.attachmentTable), new QuadletUnits()];
+  const netavark = new NetavarkCalls({ ...own, networks: new PodmanNetworks(inputs), quadlet, imageLabels });
+  const hook = new StartHook({ ...inputs, ...own, podman });
+  const hasRules = policyLabels !== 'off';
+  return {
+    handle: async (call, obstacle) => {
+      if (call.args[0] !== START_HOOK) return netavark.handle(call, obstacle);
+      return hasRules ? hook.handle(call) : { isFailure: false };
+    },
+    comparisons: hasRules ? compareOtherRules({ ...inputs, ...own, podman, quadlet }) : [],
+  };
+}
 
 /** These runtimes report no health, so a container takes connections while it has an interface. Returns the update of all. */
 function followBackends(

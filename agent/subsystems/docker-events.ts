@@ -2,12 +2,15 @@
 import { backgroundTasks } from '../../base/index.ts';
 import {
   checkDockerFiles,
+  compareDockerPorts,
+  compareDockerRules,
   GuestSync,
   LabelSync,
   Reconciler,
   releaseLostAddresses,
 } from '../../driver/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
+import { datapathSubsystem } from './datapath.ts';
 import { dockerAddressesSubsystem } from './docker-addresses.ts';
 import { dockerLabelsSubsystem } from './docker-labels.ts';
 import { dockerServicesSubsystem } from './docker-services.ts';
@@ -16,12 +19,15 @@ import { endpointsSubsystem } from './endpoints.ts';
 import { guestsSubsystem } from './guests.ts';
 import { networksSubsystem } from './networks.ts';
 import { readySubsystem } from './ready.ts';
+import { runtimeSubsystem } from './runtime.ts';
 
 export const dockerEventsSubsystem = defineSubsystem({
   name: 'Docker events',
   needs: [
     networksSubsystem,
+    datapathSubsystem,
     dockerSubsystem,
+    runtimeSubsystem,
     endpointsSubsystem,
     guestsSubsystem,
     dockerLabelsSubsystem,
@@ -68,6 +74,8 @@ export const dockerEventsSubsystem = defineSubsystem({
       await reconciler.stop();
       await Promise.all([labels.stop(), guests.stop()]);
     };
-    return { serve, close };
+    const rules =
+      inputs.config.policyLabels === 'off' ? [] : [compareDockerRules(inputs, () => guests.sync())];
+    return { serve, close, comparisons: [...rules, compareDockerPorts(inputs)] };
   },
 });

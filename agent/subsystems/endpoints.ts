@@ -1,6 +1,6 @@
 /** The endpoints of containers, of any runtime. */
-import { monotonicClock } from '../../base/index.ts';
-import { Claims, SandboxRoutes } from '../../datapath/index.ts';
+import { type Comparison, monotonicClock } from '../../base/index.ts';
+import { Claims, type Datapath, SandboxRoutes } from '../../datapath/index.ts';
 import {
   Endpoints,
   endpointsStatus,
@@ -75,10 +75,23 @@ export const endpointsSubsystem = defineSubsystem({
       endpoints,
       sourceClaims,
       status: { endpoints: () => endpointsStatus(endpoints) },
+      comparisons: compareMaps(datapath),
       restore: () => endpoints.restore(),
     };
   },
 });
+
+/** Compares the endpoints with the BPF maps. `HostRouting` does the same for netfilter at each change there. */
+function compareMaps({ services, endpoints }: Datapath): Comparison[] {
+  const identities = (): string[] =>
+    endpoints
+      .misidentified()
+      .map(({ owner }) => `the datapath lacks the identity of ${owner?.containerName}: restart the agent`);
+  return [
+    { name: 'published ports', differences: () => services.differences(), repair: () => services.repair() },
+    { name: 'the identities of endpoints', differences: identities, repair: () => endpoints.rewrite() },
+  ];
+}
 
 async function updateContainers(endpoints: Endpoints, ids: ReadonlySet<string>): Promise<void> {
   const changed = endpoints.list().filter(({ containerId }) => ids.has(containerId));

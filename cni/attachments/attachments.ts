@@ -98,6 +98,11 @@ export class Attachments {
     return this.#table.all();
   }
 
+  /** Returns the attachments of the containers for which no call is running. */
+  settled(): AttachmentRecord[] {
+    return this.list().filter(({ containerId }) => !this.#calls.isBusy(containerId));
+  }
+
   /** Returns the addresses of an attachment that works. Throws UserError ENDPOINT_UNKNOWN or ATTACHMENT_BROKEN. */
   check(name: AttachmentName): readonly string[] {
     const record = this.#table.find(keyOf(name));
@@ -145,6 +150,7 @@ export class Attachments {
       owner: container.id,
       sandbox: sibling?.sandbox ?? `${runtime}/${randomUUID()}`,
       namespace,
+      ...(ports.length > 0 && { ports }),
       request: hashOf([namespace.inode, container.labels, aliases, dns, addresses, mac, ports]),
     };
   }

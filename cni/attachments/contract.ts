@@ -37,8 +37,6 @@ export interface Changes {
   renamed: Map<string, string>;
   /** weir's labels, other than rules, of the containers that use the network of another one, which does not have them. */
   idleLabels: { key: string; guest: string; owner: string }[];
-  /** The networks of the other containers that have rules in their labels, running or not, by their name. */
-  withRules: Map<string, string[]>;
 }
 
 export interface AttachRequest extends AttachmentName, Workload {
@@ -71,6 +69,8 @@ export interface AttachmentRecord extends AttachmentName, Omit<Workload, 'contai
   namespace: { path: string; inode: number };
   /** The settings of the host when the container started. It keeps them. */
   hostDns: DnsSettings;
+  /** The ports that the runtime has asked for. Missing if there are none, and in records of 0.2.0. */
+  ports?: PortRequest[];
   /** Hash of the request, by which a repeated one is recognized. */
   request: string;
 }

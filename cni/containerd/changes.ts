@@ -19,7 +19,7 @@ export async function changesInContainerd(
   containerd: Containerd,
   connected: readonly Container[],
 ): Promise<Changes> {
-  const changes: Changes = { renamed: new Map(), idleLabels: [], withRules: new Map() };
+  const changes: Changes = { renamed: new Map(), idleLabels: [] };
   const byId = new Map(connected.map((container) => [container.id, container]));
   const follow = async (found: Found): Promise<void> => {
     const { id, labels } = found.container;
@@ -29,11 +29,9 @@ export async function changesInContainerd(
     if (known !== undefined) return;
     const networks = jsonIn(labels, 'networks').texts();
     const host = connected.find((each) => networks.includes(GUEST + each.id));
-    const keys = await ownWeirKeys(containerd, found, host?.labels);
-    if (host === undefined && keys.some(isPolicyKey)) changes.withRules.set(name, networks);
-    else if (host !== undefined)
-      for (const key of keys.filter((each) => !isPolicyKey(each)))
-        changes.idleLabels.push({ key, guest: name, owner: host.name });
+    if (host === undefined) return;
+    for (const key of await ownWeirKeys(containerd, found, host.labels))
+      if (!isPolicyKey(key)) changes.idleLabels.push({ key, guest: name, owner: host.name });
   };
   for (const namespace of namespacesOf(connected))
     for (const container of await containerd.list(namespace, `labels."${NAME}"`))
@@ -60,7 +58,7 @@ function namespacesOf(containers: readonly Container[]): Set<string> {
 }
 
 /** Returns the keys of weir's labels that are neither the image's nor among `others`. */
-async function ownWeirKeys(containerd: Containerd, found: Found, others: Labels = {}): Promise<string[]> {
+async function ownWeirKeys(containerd: Containerd, found: Found, others: Labels): Promise<string[]> {
   const { labels } = found.container;
   const differing = ownKeys(labels, others).filter(configuresWeir);
   if (differing.length === 0) return [];

@@ -1,5 +1,6 @@
 import type { Containerd } from './messages.ts';
 
+export const CONTAINERD_SOCKET = '/run/containerd/containerd.sock';
 const LIMIT_MS = 10_000;
 
 /** Connects to containerd for the time of `work`, whose calls have a common time limit. */

@@ -56,7 +56,7 @@ async function find(containerd: Containerd, full: string): Promise<Found | undef
 }
 
 /** The user of `ctr` chooses the ID, and can use it again. weir needs one that is unique, also in its first digits. */
-function idOf({ namespace, container: { id, createdAt } }: Found): string {
+export function idOf({ namespace, container: { id, createdAt } }: Found): string {
   return RANDOM_ID.test(id) ? id : hashOf([namespace, id, createdAt.seconds, createdAt.nanos]);
 }
 

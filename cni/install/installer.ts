@@ -2,6 +2,7 @@
 import { existsSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { type api, HostError, KeyedLock, UserError } from '../../base/index.ts';
+import { START_HOOK } from '../podman/start-hook.ts';
 import { RELAY_MARK, RELAY_RUN_DIR } from '../relay-program.ts';
 import {
   configurationOf,
@@ -20,6 +21,9 @@ const OTHER_BIN_DIRS = ['/usr/local/libexec/cni', '/usr/local/lib/cni', '/usr/li
 const CONF_DIR = '/etc/cni/net.d';
 const NETAVARK_DIR = '/usr/local/libexec/netavark';
 const PACKAGED_NETAVARK = '/usr/libexec/netavark/weir';
+/** Podman has this folder. Its hooks are read from below it. */
+const OF_PODMAN = '/usr/share/containers';
+const HOOK_FILE = `${OF_PODMAN}/oci/hooks.d/weir.json`;
 /** The latest that containerd 1.x accepts. */
 const CNI_VERSION = '1.0.0';
 
@@ -51,6 +55,8 @@ export class Installer {
       const placements = placeConfigurations({ folder, networks, isDefault }, files);
       const result: api.CniFile[] = [];
       for (const path of programs) result.push(await this.#copy(path, files));
+      if (programs.includes(join(NETAVARK_DIR, NAME)) && existsSync(OF_PODMAN))
+        result.push(await addHook(files));
       for (const placement of placements) {
         const text = networks.includes(placement.network)
           ? configurationOf(placement.network, cniVersion)
@@ -149,7 +155,7 @@ export class Installer {
 
 /** Without `text`, only moves the file. */
 async function configure(
-  { path, from }: Placement,
+  { path, from }: Omit<Placement, 'network'>,
   text: string | undefined,
   files: InstalledFiles,
 ): Promise<api.CniFile> {
@@ -158,6 +164,13 @@ async function configure(
   if (text === undefined) return { ...file, change: 'none' };
   if (existsSync(path) && files.isEdited(path)) return { ...file, change: 'kept' };
   return { ...file, change: (await files.write(path, text, 0o644)) ? 'written' : 'none' };
+}
+
+/** The package has the same file, packaging/podman-hook.json, with the path of its own relay. */
+async function addHook(files: InstalledFiles): Promise<api.CniFile> {
+  const hook = { path: join(NETAVARK_DIR, NAME), args: [NAME, START_HOOK] };
+  const text = JSON.stringify({ version: '1.0.0', hook, when: { always: true }, stages: ['createRuntime'] });
+  return configure({ path: HOOK_FILE }, `${text}\n`, files);
 }
 
 function isRelay(path: string): boolean {

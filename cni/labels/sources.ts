@@ -5,11 +5,10 @@ import type { Workload } from '../attachments/contract.ts';
 import type { CniRequest } from '../protocol/cni-request.ts';
 import { workloadOfArgs, workloadOfNomad } from './args.ts';
 import { type PodSource, workloadOfPod } from './pod.ts';
-import { withContainerd } from '../containerd/connect.ts';
+import { CONTAINERD_SOCKET, withContainerd } from '../containerd/connect.ts';
 import { workloadOfContainerd } from '../containerd/workload.ts';
 
 const CNITOOL = /^cnitool-[0-9a-f]{20}$/;
-const CONTAINERD_SOCKET = '/run/containerd/containerd.sock';
 
 /** Rejects with UserError. */
 export async function findWorkload(

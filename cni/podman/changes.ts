@@ -1,12 +1,12 @@
 /** Finds what Podman has done without a call. */
-import { type Container, ownKeys } from '../../endpoint/index.ts';
+import type { Container } from '../../endpoint/index.ts';
 import { isPolicyKey } from '../../policy/index.ts';
 import type { Changes } from '../attachments/contract.ts';
 import type { PodmanStore } from './store.ts';
 import { labelsOfGuests } from './workload.ts';
 
 export async function changesInPodman(store: PodmanStore, connected: readonly Container[]): Promise<Changes> {
-  const changes: Changes = { renamed: new Map(), idleLabels: [], withRules: new Map() };
+  const changes: Changes = { renamed: new Map(), idleLabels: [] };
   for (const container of connected) {
     // it may just have been removed; a store that cannot be read fails below
     const stored = await store.container(container.id).catch(() => undefined);
@@ -14,11 +14,6 @@ export async function changesInPodman(store: PodmanStore, connected: readonly Co
       changes.renamed.set(container.id, stored.name);
     for (const { guest, key } of await labelsOfGuests(store, container))
       if (!isPolicyKey(key)) changes.idleLabels.push({ guest, key, owner: container.name });
-  }
-  for (const { id, name, labels, imageId, networks } of await store.withRules()) {
-    if (connected.some((container) => container.id === id)) continue;
-    const ofImage = await store.imageLabels(imageId).catch(() => ({}));
-    if (ownKeys(labels, ofImage).some(isPolicyKey)) changes.withRules.set(name, [...networks.keys()]);
   }
   return changes;
 }

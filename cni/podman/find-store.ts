@@ -5,11 +5,11 @@
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { basename } from 'node:path';
 
-const SQLITE = 'db.sql';
+export const SQLITE = 'db.sql';
 /** The relay, netavark and Podman, with room for wrappers. */
 const MAX_ANCESTORS = 6;
 /** For a caller whose files the agent cannot see. */
-const DEFAULT_STORE = `/var/lib/containers/storage/${SQLITE}`;
+export const DEFAULT_STORE = `/var/lib/containers/storage/${SQLITE}`;
 
 /** Returns the path of the SQLite database that a process or its nearest ancestor has open. */
 export function findStore(caller = 0): string {

@@ -9,6 +9,7 @@ import { messageOf } from '../protocol/cni-error.ts';
 import { Field } from '../protocol/fields.ts';
 import { findStore } from './find-store.ts';
 import { PODMAN, type PodmanNetworks } from './networks.ts';
+import type { QuadletUnits } from './quadlet.ts';
 import { interfaceOf, nameOf, portsOf } from './setup-request.ts';
 import { PodmanStore } from './store.ts';
 import { readWorkload } from './workload.ts';
@@ -16,6 +17,7 @@ import { readWorkload } from './workload.ts';
 export interface NetavarkCallsOptions {
   attachments: Attachments;
   networks: PodmanNetworks;
+  quadlet: Pick<QuadletUnits, 'checkCaller' | 'checkNetwork'>;
   imageLabels: ImageLabelsMode;
   log: Log;
 }
@@ -47,6 +49,8 @@ export class NetavarkCalls {
   }
 
   async #run({ args: [command = '', namespace = ''], pid }: Call, input: Field): Promise<object | void> {
+    if (command === 'create') this.#options.quadlet.checkNetwork(input.get('name').text());
+    if (command === 'setup') this.#options.quadlet.checkCaller(pid);
     if (command === 'create') return this.#options.networks.create(input, `/proc/${pid ?? 'self'}/root`);
     if (command === 'setup') return this.#setUp(input, namespace, findStore(pid));
     if (command === 'teardown') return this.#tearDown(input);

@@ -25,6 +25,12 @@ export interface StoredContainer {
   podId: string;
   /** Whether it holds the network namespace of its pod. */
   isInfra: boolean;
+  /** ID of the container whose network namespace it uses; empty if there is none. */
+  networkOwner: string;
+  /** Such as "bridge", which stands for named networks of any driver, "pasta" or "none". */
+  networkMode: string;
+  /** Whether it gets its network after the OCI runtime has created it. */
+  isConnectedLate: boolean;
   annotations: Labels;
   /** The options of `--network NAME:…`, for each of its networks. */
   networks: Map<string, Labels>;
@@ -55,7 +61,7 @@ export class PodmanStore {
       'SELECT JSON FROM ContainerConfig WHERE ID IN (SELECT ID FROM ContainerDependency WHERE DependencyID = ?)',
       id,
     );
-    return rows.filter((row) => Field.parse(row).get('netNsCtr').text() === id).map(containerOf);
+    return rows.map(containerOf).filter(({ networkOwner }) => networkOwner === id);
   }
 
   /** Returns all containers that use the network namespace of another one. */
@@ -64,17 +70,26 @@ export class PodmanStore {
       `SELECT JSON FROM ContainerConfig WHERE CAST(JSON AS TEXT) LIKE '%"netNsCtr"%'`,
     );
     return rows.flatMap((row) => {
-      const [{ id, name, labels }, owner] = [containerOf(row), Field.parse(row).get('netNsCtr').text()];
+      const { id, name, labels, networkOwner: owner } = containerOf(row);
       return owner === '' ? [] : { id, name, labels, owner };
     });
   }
 
-  /** Returns the containers that have a network of their own and may have rules in labels, running or not. */
-  async withRules(): Promise<StoredContainer[]> {
+  async has(id: string): Promise<boolean> {
+    return (await this.#select('SELECT ID FROM ContainerConfig WHERE ID = ?', id)).length > 0;
+  }
+
+  /** Returns the containers that are running or paused, with the IDs of their process and of its conmon. */
+  async running(): Promise<{ id: string; pid: number; monitor: number }[]> {
+    const field = (name: string): string => `json_extract(CAST(JSON AS TEXT), '$.${name}')`;
     const rows = await this.#select(
-      `SELECT JSON FROM ContainerConfig WHERE CAST(JSON AS TEXT) LIKE '%"weir.%'`,
+      `SELECT ID || ' ' || ${field('pid')} || ' ' || ${field('conmonPid')} FROM ContainerState WHERE ${field('pid')} > 0`,
     );
-    return rows.filter((row) => Field.parse(row).get('netNsCtr').text() === '').map(containerOf);
+    return rows
+      .map((row) => row.split(' '))
+      .flatMap(([id = '', pid, monitor]) =>
+        id === '' ? [] : { id, pid: Number(pid), monitor: Number(monitor) },
+      );
   }
 
   async pod(id: string): Promise<{ name: string; labels: Labels }> {
@@ -87,7 +102,7 @@ export class PodmanStore {
     const root = await this.#one('its root', 'SELECT GraphRoot FROM DBConfig');
     const name = `=${Buffer.from(`sha256:${id}`).toString('base64')}`;
     // the database has no driver if Podman has chosen one itself
-    const files = [root, ...otherStores()].flatMap((store) =>
+    const files = [root, ...configuredFolders()].flatMap((store) =>
       ['overlay', 'vfs', 'btrfs', 'zfs'].map((driver) => join(store, `${driver}-images`, id, name)),
     );
     const file = files.find((each) => existsSync(each));
@@ -123,6 +138,9 @@ function containerOf(json: string): StoredContainer {
     imageId: config.get('rootfsImageID').text(),
     podId: config.get('pod').text(),
     isInfra: config.get('pause').value === true,
+    networkOwner: config.get('netNsCtr').text(),
+    networkMode: config.get('networkMode').text(),
+    isConnectedLate: config.get('postConfigureNetNS').value === true,
     annotations: labelsIn(config.get('spec').get('annotations')),
     networks: new Map(networks.map(([name, network]) => [name, labelsIn(network.get('options'))])),
     dns: {
@@ -140,10 +158,10 @@ function containerOf(json: string): StoredContainer {
 }
 
 /**
- * Returns all paths in storage.conf, among them `imagestore` and `additionalimagestores`. The others do no harm: the ID of an
- * image is the hash of the file that is looked for.
+ * Returns all paths in storage.conf, among them `graphroot`, `imagestore` and `additionalimagestores`. The others do no
+ * harm: they have no database, and the ID of an image is the hash of the file that is looked for.
  */
-function otherStores(): string[] {
+export function configuredFolders(): string[] {
   const texts = STORAGE_CONFS.filter((file) => existsSync(file)).map((file) => readFileSync(file, 'utf8'));
   const settings = texts.join('\n').replaceAll(/^\s*#.*/gm, '');
   return settings.match(/(?<=["'])\/[^"'\n]+(?=["'])/g) ?? [];

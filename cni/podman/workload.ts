@@ -59,6 +59,23 @@ export async function labelsOfGuests(
   return found;
 }
 
+/** Returns the name and the labels that a container would have on a weir network, with those of its image and its options. */
+export async function allLabels(
+  store: PodmanStore,
+  stored: StoredContainer,
+): Promise<{ name: string; labels: Labels }> {
+  const pod = stored.podId === '' ? { name: '', labels: {} } : await store.pod(stored.podId);
+  const options = Object.fromEntries([...stored.networks.values()].flatMap((each) => Object.entries(each)));
+  const labels = { ...pod.labels, ...(!stored.isInfra && stored.labels), ...options };
+  return { name: stored.isInfra ? pod.name : stored.name, labels };
+}
+
+/** Returns those of them that are not the image's. */
+export async function ownLabels(store: PodmanStore, stored: StoredContainer): Promise<Labels> {
+  const own = pick(stored.labels, ownKeys(stored.labels, await store.imageLabels(stored.imageId)));
+  return (await allLabels(store, { ...stored, labels: own })).labels;
+}
+
 async function readLabels(
   store: PodmanStore,
   id: string,

@@ -1,6 +1,7 @@
 /**
  * A call of the plugin, as `relay.c` sends it: its arguments, an empty word, its CNI_ variables as NAME=VALUE, an empty word,
  * and its input. Each word ends with a zero byte. The answer is the exit code as one digit, and then the output.
+ * The digit 2 is a refusal of the OCI hook, which an older agent never sends.
  */
 
 export interface Call {
@@ -16,6 +17,8 @@ export interface Answer {
   isFailure: boolean;
   /** Printed as JSON; undefined for no output. */
   output?: object | undefined;
+  /** Only for the OCI hook: why the container must not start. */
+  refusal?: string;
   /** Whether the same call may succeed later. */
   isTemporary?: boolean;
 }
@@ -27,7 +30,8 @@ export function decodeCall(bytes: Buffer): Call {
   return { args, env: Object.fromEntries(take().map(splitPair)), input: words.join('\0') };
 }
 
-export function encodeAnswer({ isFailure, output }: Answer): string {
+export function encodeAnswer({ isFailure, output, refusal }: Answer): string {
+  if (refusal !== undefined) return `2${refusal}\n`;
   return `${isFailure ? 1 : 0}${output === undefined ? '' : `${JSON.stringify(output)}\n`}`;
 }
 

@@ -251,6 +251,22 @@ export class EndpointTable {
     devices.repair(this.list().filter((endpoint) => endpoint.owner !== undefined));
   }
 
+  /** Returns the active endpoints to which the maps give another identity than their owner's, or none. */
+  misidentified(): Endpoint[] {
+    const { device, endpoint } = this.#options.maps;
+    return this.list().filter(
+      ({ owner, ifindex, addresses }) =>
+        owner !== undefined &&
+        (device.get(ifindex)?.endpoint.identity !== owner.identity ||
+          addresses.some((address) => endpoint.get(address)?.identity !== owner.identity)),
+    );
+  }
+
+  /** Writes the map entries of these endpoints again. */
+  rewrite(): void {
+    for (const endpoint of this.misidentified()) this.#write(endpoint);
+  }
+
   #unprotected(): Endpoint[] {
     const { devices } = this.#options;
     return this.list().filter((each) => each.owner !== undefined && devices.lacksPrograms(deviceOf(each)));

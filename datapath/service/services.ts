@@ -202,6 +202,25 @@ export class Services {
     if (leaked.length > 0) this.onChange.emit();
   }
 
+  /** Returns one line for each published port that the map lacks, or leads elsewhere. */
+  differences(): string[] {
+    return this.#changed().map(
+      (entry) => `the datapath lacks the published ${nameOf(hostPortOf(entry))}: restart the agent`,
+    );
+  }
+
+  /** Writes these ports again. */
+  repair(): void {
+    this.#write(this.#changed());
+  }
+
+  #changed(): Entry[] {
+    return this.#table.all().filter((entry) => {
+      const present = this.#options.map.get(keyOf(entry));
+      return present?.address !== entry.address || present.port !== entry.port;
+    });
+  }
+
   /** Closes the sockets that hold the ports; the ports stay published. */
   close(): void {
     for (const entry of this.#table.all()) entry.held?.[Symbol.dispose]();

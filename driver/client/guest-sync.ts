@@ -1,5 +1,5 @@
 /** Follows Docker's containers with `--network container:NAME`, for which it does not call the driver. */
-import type { Supervisor, Task } from '../../base/index.ts';
+import { KeyedLock, type Supervisor, type Task } from '../../base/index.ts';
 import type { Guests, ListedGuest } from '../../endpoint/index.ts';
 import { isPolicyKey } from '../../policy/index.ts';
 import type { LabelledContainer } from '../labels/own-labels.ts';
@@ -18,6 +18,7 @@ export interface GuestSyncOptions {
 
 export class GuestSync {
   readonly #options: GuestSyncOptions;
+  readonly #runs = new KeyedLock();
   #task: Task | undefined;
 
   constructor(options: GuestSyncOptions) {
@@ -32,7 +33,7 @@ export class GuestSync {
       everyMs: PERIOD_MS,
       maxRetryMs: 1_000,
       isVital: true,
-      run: (signal) => this.#compare(signal),
+      run: (signal) => this.sync(signal),
     });
   }
 
@@ -43,6 +44,11 @@ export class GuestSync {
     if (['destroy', 'rename'].includes(action) && isKnown) this.#task?.wake();
     // the list of all containers is too slow for each `docker run`
     else if (['create', 'start'].includes(action) && (await this.#mayBeGuest(id))) this.#task?.wake();
+  }
+
+  /** Resolves when the rules of all guests are in force. */
+  sync(stop?: AbortSignal): Promise<void> {
+    return this.#runs.run('', () => this.#compare(stop));
   }
 
   async stop(): Promise<void> {
@@ -56,7 +62,7 @@ export class GuestSync {
     );
   }
 
-  async #compare(stop: AbortSignal): Promise<void> {
+  async #compare(stop?: AbortSignal): Promise<void> {
     const { docker, guests } = this.#options;
     if (!docker.isWatching) return;
     const all = await withinMs(REQUEST_MS, (signal) => docker.containers(undefined, signal), stop);

@@ -1,6 +1,7 @@
 /** Reads Docker's files about one container, `config.v2.json` and `hostconfig.json`. */
 import { existsSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
+import type { WantedPort } from '../../endpoint/index.ts';
 import { type ProxyVariable, proxyVariablesOf } from '../../policy/index.ts';
 
 export interface ContainerFile {
@@ -19,6 +20,10 @@ export interface ContainerFile {
   storage: string;
   /** Whether dockerd counts it as running. The process may have ended already. */
   isRunning: boolean;
+  /** 0 unless it runs. */
+  pid: number;
+  /** Such as "80/tcp". */
+  exposed: string[];
   /** Whether its process has ended, which dockerd does not store until the container has left its networks. */
   hasEnded: boolean;
   /** Whether it has a HEALTHCHECK. */
@@ -52,7 +57,12 @@ interface Content {
   Driver: string;
   /** `Pid` is 0 if the container is created, stopped, or waiting for a restart. */
   State: { Pid: number; FinishedAt: string; Health?: object | null };
-  Config: { Hostname?: string; Env?: string[] | null; Labels?: Record<string, string> | null };
+  Config: {
+    Hostname?: string;
+    Env?: string[] | null;
+    Labels?: Record<string, string> | null;
+    ExposedPorts?: object | null;
+  };
   NetworkSettings: {
     SandboxID?: string;
     Networks?: Record<string, NetworkContent | null> | null;
@@ -74,6 +84,8 @@ interface NetworkContent {
 interface HostConfig {
   Dns?: string[] | null;
   VolumesFrom?: string[] | null;
+  PortBindings?: Record<string, { HostPort?: string }[] | null> | null;
+  PublishAllPorts?: boolean;
 }
 
 export function containerFile(folder: string, id: string): string {
@@ -95,6 +107,8 @@ export function readContainerFile(folder: string, id: string): ContainerFile {
     manifest: content.ImageManifest?.digest ?? '',
     storage: content.Driver,
     isRunning: content.State.Pid !== 0,
+    pid: content.State.Pid,
+    exposed: Object.keys(content.Config.ExposedPorts ?? {}),
     hasEnded: content.State.Pid !== 0 && !existsSync(`/proc/${content.State.Pid}`),
     isChecked: (content.State.Health ?? null) !== null,
     finishedAt: Date.parse(content.State.FinishedAt),
@@ -115,6 +129,20 @@ export function readHostConfig(folder: string, id: string): HostConfig {
 /** Returns the DNS servers that a container was created with; empty if it has none or is unknown. */
 export function readDnsServers(folder: string, id: string): string[] {
   return readHostConfig(folder, id).Dns ?? [];
+}
+
+/** Returns the ports of a container's `-p` and `-P`. */
+export function readPorts(folder: string, { id, exposed }: ContainerFile): WantedPort[] {
+  const { PortBindings, PublishAllPorts } = readHostConfig(folder, id);
+  return exposed.flatMap((name) => {
+    const [port, protocol = 'tcp'] = name.split('/');
+    const bound = PortBindings?.[name] ?? [];
+    const bindings = bound.length === 0 && PublishAllPorts === true ? [{ HostPort: '' }] : bound;
+    return bindings.flatMap(({ HostPort = '' }) => {
+      const [hostPort = 0, hostPortEnd = hostPort] = HostPort.split('-').map(Number);
+      return Number(port) > 0 ? { protocol, port: Number(port), hostPort, hostPortEnd } : [];
+    });
+  });
 }
 
 function networkOf(content: NetworkContent | null): ContainerNetwork {

@@ -2,11 +2,11 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { HostError, monotonicClock } from '../../base/index.ts';
-import type { Container } from '../../endpoint/index.ts';
+import type { Container, WantedPort } from '../../endpoint/index.ts';
 import { isPolicyKey, type ProxyVariable } from '../../policy/index.ts';
 import { NO_NETWORKS } from '../client/docker-client.ts';
 import type { OwnLabels } from '../labels/own-labels.ts';
-import { containerFile, type ContainerFile, readContainerFile } from './container-file.ts';
+import { containerFile, type ContainerFile, readContainerFile, readPorts } from './container-file.ts';
 import { ContainerList } from './container-list.ts';
 import { DnsServers } from './dns-servers.ts';
 import type { DockerFolder, DockerFolderSource } from './docker-folder.ts';
@@ -26,6 +26,7 @@ export class DockerFiles {
   readonly #options: DockerFilesOptions;
   readonly #containers = new ContainerList();
   readonly #names = new DockerNames(() => monotonicClock.now());
+  readonly #ports = new WeakMap<ContainerFile, WantedPort[]>();
   readonly dnsServers: DnsServers;
 
   constructor(options: DockerFilesOptions) {
@@ -90,17 +91,31 @@ export class DockerFiles {
    * these do not apply. `isOurs` returns whether a network belongs to weir, and `isWanted` selects other labels.
    */
   unprotected(isOurs: (networkId: string) => boolean, isWanted = isPolicyKey): string[] {
-    const folder = this.#options.folder()?.path;
-    if (folder === undefined) return [];
-    const isExposed = ({ isRunning, labels, networks }: ContainerFile): boolean =>
-      isRunning &&
+    const isExposed = ({ labels, networks }: ContainerFile): boolean =>
       Object.keys(labels).some(isWanted) &&
       [...networks].some(([name, { id }]) => name !== 'none' && !isOurs(id));
+    return this.running()
+      .filter(isExposed)
+      .map(({ name }) => name);
+  }
+
+  /** Returns the running containers; none if the files cannot be read. */
+  running(): ContainerFile[] {
+    return this.#all().filter(({ isRunning }) => isRunning);
+  }
+
+  /** Returns the ports that one of them is to publish. */
+  portsOf(file: ContainerFile): WantedPort[] {
+    const folder =
+      file.exposed.length === 0 || this.#ports.has(file) ? undefined : this.#options.folder()?.path;
+    if (folder !== undefined) this.#ports.set(file, readPorts(folder, file));
+    return this.#ports.get(file) ?? [];
+  }
+
+  #all(): ContainerFile[] {
+    const folder = this.#options.folder()?.path;
     try {
-      return this.#containers
-        .read(folder)
-        .filter(isExposed)
-        .map(({ name }) => name);
+      return folder === undefined ? [] : this.#containers.read(folder);
     } catch {
       return []; // `verify` reports it
     }
@@ -108,15 +123,7 @@ export class DockerFiles {
 
   /** Returns the proxies in the environments of containers by ID, for those that have some. */
   proxyVariables(): Map<string, ProxyVariable[]> {
-    const folder = this.#options.folder()?.path;
-    try {
-      const files = folder === undefined ? [] : this.#containers.read(folder);
-      return new Map(
-        files.filter(({ proxies }) => proxies.length > 0).map(({ id, proxies }) => [id, proxies]),
-      );
-    } catch {
-      return new Map(); // `verify` reports it
-    }
+    return new Map(this.#all().flatMap(({ id, proxies }) => (proxies.length > 0 ? [[id, proxies]] : [])));
   }
 
   /** Returns whether a container runs and has no HEALTHCHECK; false if that is not known. */

@@ -20,7 +20,7 @@ const START = `
   done
   mount --bind "$1/../var/lib/weir" /var/lib/weir
   printf '%s\\n' 'version = 2' 'disabled_plugins = ["io.containerd.grpc.v1.cri"]' >"$1/config.toml"
-  exec containerd --config "$1/config.toml" --root "$1/root" --state "$2.state" --address "$2" 2>>"$1/log"`;
+  exec containerd --config "$1/config.toml" --root "$1/root" --state "$(dirname "$2")" --address "$2" 2>>"$1/log"`;
 
 export interface CtrOptions {
   namespace?: string;

@@ -189,11 +189,6 @@ shared.test('the labels of a pod count, and those of its members are not lost si
     `run --rm --network shop --annotation weir.egress=none ${IMAGE} true`,
     /annotation weir\.egress/,
   );
-  await cli(`create --name bridged -l weir.egress=none ${IMAGE} true`);
-  await until('the status names it', async () =>
-    /rules of bridged do not apply/.test((await host.attemptWeir('status')).stdout),
-  );
-  await cli('rm bridged');
 });
 
 shared.test('`podman kube play` gives a pod its labels', async () => {

@@ -10,6 +10,7 @@ import { attempt, type Result, run, type RunOptions } from './run.ts';
 const SETUP = `
   mkdir -p "$1"/{etc,etc.work,usr/libexec/netavark,usr.work,storage}
   cp "$4" "$1/usr/libexec/netavark/weir"
+  install -D "$5" "$1/usr/share/containers/oci/hooks.d/weir.json"
   cp /etc/resolv.conf "$1/etc/"
   mount -t overlay overlay -o "lowerdir=/etc:$2/etc,upperdir=$1/etc,workdir=$1/etc.work" /etc
   mount -t overlay overlay -o "lowerdir=$3/usr:$2/usr:/usr,upperdir=$1/usr,workdir=$1/usr.work" /usr
@@ -21,6 +22,8 @@ const SETUP = `
     '[engine]' 'cgroup_manager="cgroupfs"' 'events_logger="file"' >/etc/containers/containers.conf
   echo held
   exec cat`;
+
+const HOOK = join(CHECKOUT, 'packaging/podman-hook.json');
 
 const fetchPackage = (name: string): Promise<string> =>
   run([join(CHECKOUT, 'scripts/fetch-package'), name], { timeoutMs: 300_000 });
@@ -37,7 +40,7 @@ export class LabPodman {
     const packages = [await fetchPackage('podman/trixie'), await fetchPackage('catatonit')];
     const folder = join(host.machine.folder, 'podman');
     const unshare = ['unshare', '--mount', '--propagation', 'unchanged', 'bash', '-euc', SETUP, 'hold'];
-    const holder = host.machine.background([...unshare, folder, ...packages, RELAY]);
+    const holder = host.machine.background([...unshare, folder, ...packages, RELAY, HOOK]);
     holder.stderr?.pipe(process.stderr);
     await new Promise((resolve, reject) => {
       holder.stdout?.once('data', resolve);

@@ -1,0 +1,48 @@
+/** Compares the ports that a runtime has asked for with those of the container's endpoints. */
+import type { PortRequest, PublishedPort } from './contract.ts';
+import type { EndpointView } from './endpoint.ts';
+import type { Networks } from './networks.ts';
+
+export type WantedPort = Pick<PortRequest, 'port' | 'hostPort' | 'hostPortEnd'> & { protocol: string };
+
+/**
+ * Returns a line if a container lacks one of these ports. `endpoints` are all of its own. Which of them has the ports is the
+ * runtime's choice, so nothing is missing if one of their networks ignores ports.
+ */
+export function missingPorts(
+  wanted: readonly WantedPort[],
+  endpoints: readonly EndpointView[],
+  networks: Pick<Networks, 'find'>,
+): string[] {
+  const open = endpoints
+    .flatMap(({ networkId }) => networks.find(networkId) ?? [])
+    .filter(({ internal }) => !internal);
+  if (open.length === 0 || open.some(({ ports }) => ports === 'ignore')) return [];
+  const present = new Map<string, PublishedPort[]>();
+  for (const each of endpoints.flatMap(({ ports }) => ports))
+    present.set(nameOf(each), [...(present.get(nameOf(each)) ?? []), each]);
+  const [first, ...others] = wanted.filter(
+    (each) => !present.get(nameOf(each))?.some((port) => fits(port, each)),
+  );
+  if (first === undefined) return [];
+  const more = others.length > 0 ? ` and ${others.length} more` : '';
+  const name = endpoints[0]?.containerName;
+  return [`container ${name} lacks its published port ${nameOf(first)}${more}: restart it`];
+}
+
+function nameOf({ port, protocol }: Pick<WantedPort, 'port' | 'protocol'>): string {
+  return `${port}/${protocol}`;
+}
+
+/** With the gateway mode `routed`, a port is on the container's address instead of the host's. */
+function fits({ hostAddress, address, hostPort }: PublishedPort, wanted: WantedPort): boolean {
+  const isInRange = hostPort >= wanted.hostPort && hostPort <= Math.max(wanted.hostPort, wanted.hostPortEnd);
+  return wanted.hostPort === 0 || isInRange || hostAddress === address;
+}
+
+/** Returns endpoints by the ID of their container. */
+export function byContainer(endpoints: readonly EndpointView[]): Map<string, EndpointView[]> {
+  const found = new Map<string, EndpointView[]>();
+  for (const each of endpoints) found.set(each.containerId, [...(found.get(each.containerId) ?? []), each]);
+  return found;
+}
