@@ -66,7 +66,8 @@ export async function allLabels(
 ): Promise<{ name: string; labels: Labels }> {
   const pod = stored.podId === '' ? { name: '', labels: {} } : await store.pod(stored.podId);
   const options = Object.fromEntries([...stored.networks.values()].flatMap((each) => Object.entries(each)));
-  const labels = { ...pod.labels, ...(!stored.isInfra && stored.labels), ...options };
+  // the infra container sends nothing, and is on the host's network if its pod shares none
+  const labels = { ...(!stored.isInfra && { ...pod.labels, ...stored.labels }), ...options };
   return { name: stored.isInfra ? pod.name : stored.name, labels };
 }
 
