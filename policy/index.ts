@@ -135,7 +135,8 @@ export type { HttpRequest, KafkaRequest, Request, RequestVerdict } from './reque
 export { defaultDenyOf } from './declared/default-deny.ts';
 export type { ProxyLimits } from './requests/proxy-limits.ts';
 export { allowsEveryRequest, changesOf, headerMatchesOf } from './requests/http.ts';
-export { ENCODED_SLASH, pathProblem, targetHint, targetOf } from './requests/target.ts';
+export { type Spelling, SPELLINGS } from './requests/spellings.ts';
+export { pathProblem, targetHint, targetOf } from './requests/target.ts';
 export { parsePattern } from './requests/pattern.ts';
 export { decideKafka, KAFKA_API_KEYS, kafkaApiName } from './requests/kafka.ts';
 export { decideRequest } from './requests/match.ts';

@@ -195,7 +195,20 @@ test('a large tree of paths gets a limited number of rules, and does not widen o
 
 test('suggested rules can be imported and allow every request that was seen, whatever its text', () => {
   const segment = fc.oneof(
-    fc.constantFrom('', 'a', 'b', '7', 'é', '%2F', 'x:80', 'x'.repeat(300), '$'.repeat(30)),
+    fc.constantFrom(
+      '',
+      'a',
+      'b',
+      '7',
+      'é',
+      '%2F',
+      ';a',
+      'a;b',
+      'a%3B',
+      'x:80',
+      'x'.repeat(300),
+      '$'.repeat(30),
+    ),
     fc.string({ maxLength: 6 }).map((text) => text.replaceAll(' ', '')),
   );
   const line = fc
@@ -204,7 +217,7 @@ test('suggested rules can be imported and allow every request that was seen, wha
       fc.array(segment, { maxLength: 15, size: 'max' }),
     )
     .map(([method, segments]) => `${method} /${segments.join('/')}`)
-    .filter((text) => pathProblem(text) === undefined);
+    .filter((text) => pathProblem(text) === undefined && !/[/\\;]\.([/\\;?]|$)/.test(text));
   const check = (lines: string[]): void => expectExact(suggestedFor(lines.map(http)), lines.map(http), []);
   fc.assert(fc.property(fc.array(line, { minLength: 1, maxLength: 30, size: 'max' }), check), {
     numRuns: 20,

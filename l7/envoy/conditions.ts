@@ -1,8 +1,7 @@
 /** Translates clauses into conditions of Envoy's RBAC filters, which it calls permissions. */
-import { complementToRe2, ENCODED_SLASH, headerMatchesOf, literalToPcre } from '../../policy/index.ts';
-import { patternToRe2, targetOf } from '../../policy/index.ts';
-import type { HeaderMatch, HttpRule } from '../../policy/index.ts';
-import { DOT, SEPARATOR } from '../path-pattern.ts';
+import { complementToRe2, headerMatchesOf, literalToPcre } from '../../policy/index.ts';
+import { patternToRe2, SPELLINGS, targetOf } from '../../policy/index.ts';
+import type { HeaderMatch, HttpRule, Spelling } from '../../policy/index.ts';
 
 export type Condition = object;
 
@@ -22,8 +21,6 @@ function header(name: string, regex: string): Condition {
 const complements = new Map<string, string | undefined>();
 const MAX_COMPLEMENTS = 10_000;
 
-const HEX = String.raw`\da-fA-F`;
-const BAD_ESCAPE = `%(?:00.*|[${HEX}]?(?:[^${HEX}].*)?)`;
 const CONNECT = header(':method', '(?i)CONNECT');
 
 /**
@@ -31,12 +28,11 @@ const CONNECT = header(':method', '(?i)CONNECT');
  * any of them.
  */
 export const IS_AMBIGUOUS = header(':authority', '.*,.*');
-const HAS_ENCODED_SLASH = header(':path', `[^?]*${ENCODED_SLASH}.*`);
+const HAS_ENCODED_SLASH = header(':path', withOneOf([SPELLINGS.encodedSlash]));
 
-/** Has the meaning of `pathProblem`. */
-function hasProblem(isFolder: boolean): Condition {
-  const segment = String.raw`${SEPARATOR}${DOT}{${isFolder ? 2 : 1},2}(?:(?:${SEPARATOR}|\?).*)?`;
-  return header(':path', `[^?]*(?:${segment}|${BAD_ESCAPE})|.*#.*`);
+/** Returns a pattern for the targets whose path has one of these. */
+function withOneOf(spellings: readonly Spelling[]): string {
+  return `[^?]*(?:${spellings.map((each) => each.regex(String.raw`(?:\?|$)`)).join('|')}).*`;
 }
 
 /** Has the meaning of `decideHttp` for a request that is not ambiguous, and a rule that is supported. */
@@ -62,7 +58,8 @@ function targetConditions(rule: HttpRule): Condition[] {
     all([HAS_ENCODED_SLASH, header(':path', patternToRe2(target.encoded))]),
     ...(mayConnect ? [all([CONNECT, header(':authority', plain)])] : []),
   ]);
-  return [fits, not(hasProblem(target.isFolder))];
+  const refused = withOneOf([SPELLINGS.parent, SPELLINGS.badEscape, ...target.refused]);
+  return [fits, not(header(':path', `${refused}|.*#.*`))];
 }
 
 /** Every value must match. For Envoy, that is: the header is present, and no value is one of the others. */

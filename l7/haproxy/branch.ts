@@ -2,10 +2,9 @@
  * Translates clauses into patterns for the keys that rules-config.ts and config.ts build. After its tag, the key has these lines:
  * target, method, host, the ruler and the headers; or server name and the ruler.
  */
-import { ENCODED_SLASH, headerMatchesOf, lineToPcre, literalToPcre } from '../../policy/index.ts';
-import { parsePattern, patternToPcre, targetOf } from '../../policy/index.ts';
-import type { Clause, HeaderMatch, HttpRule } from '../../policy/index.ts';
-import { DOT, SEPARATOR } from '../path-pattern.ts';
+import { headerMatchesOf, lineToPcre, literalToPcre } from '../../policy/index.ts';
+import { parsePattern, patternToPcre, SPELLINGS, targetOf } from '../../policy/index.ts';
+import type { Clause, HeaderMatch, HttpRule, Spelling } from '../../policy/index.ts';
 import { type Branch, isTooLarge } from './combine.ts';
 
 const LEADING_BYTE = /(?:[A-Za-z\d]|\\x[\da-f]{2})(?!\{)/gy;
@@ -15,22 +14,22 @@ const ANY_LINE = String.raw`[^\n]*+\n`;
 const AUTHORITY = String.raw`(?:[A-Za-z][A-Za-z\d+.-]*+://[^/?\x23\\\n]*+)?+`;
 const IS_PATH = String.raw`(?=[/\n]|\*\n|[\w.:\[\]-]++\nCONNECT\n)`;
 
-const inPath = (pattern: string): string => String.raw`(?=[^?\n]*?${pattern})`;
-const segment = (dots: string): string => inPath(String.raw`${SEPARATOR}${dots}(?:${SEPARATOR}|[?\n])`);
-const BAD_ESCAPE = inPath(String.raw`%(?:00|(?![\da-fA-F]{2}))`);
-const FRAGMENT = String.raw`(?=[^\x23\n]*+\x23)`;
-const IS_USUAL = String.raw`(?=(?:[^?\n%\\.\x23]++|(?<![/;])\.)*+(?:\?[^\x23\n]*+)?+\n)`;
-/** The empty groups that `FLAGS` sets: for a `pathProblem` with `isFolder` and without, and for `hasEncodedSlash`. */
-const FLAG = { ofFolder: 1, ofPath: 2, isEncoded: 3 };
-const FLAGS = `(?>${IS_USUAL}|${[
-  `${segment(`${DOT}{2}`)}|${BAD_ESCAPE}|${FRAGMENT}`,
-  `(?(${FLAG.ofFolder})|${segment(DOT)})`,
-  inPath(ENCODED_SLASH),
-]
-  .map((condition) => `(?:(?:${condition})()|)`)
+const inPath = (spelling: Spelling): string => String.raw`[^?\n]*?${spelling.regex(String.raw`[?\n]`)}`;
+/** Has the meaning of `pathProblem`. */
+const HAS_PROBLEM = String.raw`${inPath(SPELLINGS.parent)}|${inPath(SPELLINGS.badEscape)}|[^\x23\n]*+\x23`;
+/** Most targets need no further test. */
+const IS_USUAL = String.raw`(?![^?\n]*?/[/;])(?=(?:[^?\n%\\.\x23]++|(?<![/;])\.)*+(?:\?[^\x23\n]*+)?+\n)`;
+/** `FLAGS` sets an empty group for each of these that a path has, after group 1 for `HAS_PROBLEM`. */
+const FLAGGED: Spelling[] = [
+  ...[SPELLINGS.dot, SPELLINGS.encodedSlash, SPELLINGS.emptySegment, SPELLINGS.emptyEnd],
+  ...[SPELLINGS.onlyParameter, SPELLINGS.encodedSemicolon],
+];
+const flagOf = (spelling: Spelling): number => FLAGGED.indexOf(spelling) + 2;
+const FLAGS = `(?>${IS_USUAL}|${[HAS_PROBLEM, ...FLAGGED.map(inPath)]
+  .map((condition) => `(?:(?=${condition})()|)`)
   .join('')})`;
-/** The group in which the pattern of `httpPattern` captures the ruler. */
-export const HTTP_RULER = 4;
+/** The group in which the pattern of `httpPattern` captures the ruler. HAProxy can return the groups up to 9. */
+export const HTTP_RULER = FLAGGED.length + 2;
 
 /** Completes a pattern of HTTP branches. */
 export function httpPattern(branches: string): string {
@@ -71,8 +70,13 @@ function targetTokens(rule: HttpRule, isCompact: boolean): string[] {
   const encoded = isRefused ? [...plain.slice(0, -1), '(?!)'] : written;
   const shared = plain.findIndex((token, at) => token !== encoded[at] || at === plain.length - 1);
   const [ofPlain, ofEncoded] = [plain, encoded].map((tokens) => tokens.slice(shared).join(''));
-  const rest = isSame ? ofPlain : `(?(${FLAG.isEncoded})${ofEncoded}|${ofPlain})`;
-  return [...plain.slice(0, shared), `(?(${target.isFolder ? FLAG.ofFolder : FLAG.ofPath})(?!))${rest}`];
+  const rest = isSame ? ofPlain : `(?(${flagOf(SPELLINGS.encodedSlash)})${ofEncoded}|${ofPlain})`;
+  const flags = [1, ...target.refused.filter((each) => FLAGGED.includes(each)).map(flagOf)];
+  return [
+    ...target.refused.filter((each) => !FLAGGED.includes(each)).map((each) => `(?!${inPath(each)})`),
+    ...plain.slice(0, shared),
+    `${flags.map((flag) => `(?(${flag})(?!))`).join('')}${rest}`,
+  ];
 }
 
 /** Asserts that the header is present, and that each of its values fits. The name must be in lower case. */

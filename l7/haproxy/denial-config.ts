@@ -2,8 +2,7 @@
  * The answers to denied requests. If the client's own rules deny a request, the answer names it, and the item of
  * `weir.egress` that would allow it. The rules of a server stay hidden.
  */
-import { ENTITIES } from '../../policy/index.ts';
-import { DOT, SEPARATOR } from '../path-pattern.ts';
+import { ENTITIES, SPELLINGS } from '../../policy/index.ts';
 import { IS_DRAINED } from './answers-config.ts';
 import { ACTION } from './maps.ts';
 
@@ -15,8 +14,9 @@ const MAX_PATH = 512;
 
 /** Neither an entity nor an address, which would be another peer in an item. */
 const NAME = String.raw`(?!(?:${ENTITIES.join('|')})\x20)(?![^\x20]{254})(?=[^\x20]*[a-z][\w-]*\x20)[a-z\d][\w-]*(?:\.[\w-]+)*`;
+const DOTS = [SPELLINGS.parent, SPELLINGS.dot].map(({ regex }) => regex(String.raw`\z`)).join('|');
 /** Only `.+()` need an escape in a pattern, and nothing in single quotes or in a label. */
-const PATH = String.raw`(?!.*${SEPARATOR}${DOT}{1,2}(?:${SEPARATOR}|\z))/(?:[\w./~@:=&;!+()-]|%(?!00)[\da-fA-F]{2})*`;
+const PATH = String.raw`(?!.*(?:${DOTS}))/(?:[\w./~@:=&;!+()-]|%(?!00)[\da-fA-F]{2})*`;
 /** For the text `METHOD HOST PATH`. */
 const FITS_ITEM = String.raw`^(?:GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS)\x20${NAME}\x20(?!.{${MAX_PATH}})${PATH}\z`;
 

@@ -26,22 +26,27 @@ function escape(text: string): string {
   });
 }
 
-/** Whether a pattern of a segment has an encoded slash, which `ANY` would not match. */
-export function hasSlash(pattern: string): boolean {
-  return /%2f|%5c|\\\\/i.test(pattern);
+/** Whether `ANY` would not match a segment with this pattern: it has an encoded slash, or starts with a semicolon. */
+export function needsSpelling(pattern: string): boolean {
+  return /%2f|%5c|\\\\|^(\\x3b|%3b)/i.test(pattern);
 }
 
-function segmentPattern(segment: string): string {
+/** A wildcard with a count would match no path with a semicolon. */
+function segmentPattern(segment: string, hasSemicolon: boolean): string {
   // no other pattern matches it
   if (/(^|[;\\]|%(2f|5c|3b))(\.|%2e)($|[;\\]|%(2f|5c|3b))/i.test(segment)) return REST;
   const pattern = IDS.find(([id]) => id.test(segment))?.[1] ?? segment.split(HIDDEN).map(escape).join(ANY);
   if (pattern.length <= MAX_SEGMENT) return pattern;
-  return hasSlash(pattern) ? REST : `[^/?]{${Math.min(segment.length, MAX_SEGMENT)},}`;
+  if (needsSpelling(pattern)) return REST;
+  return hasSemicolon ? ANY : `[^/?]{${Math.min(segment.length, MAX_SEGMENT)},}`;
 }
 
 /** Returns the patterns between the slashes of a path without a query. The first one is empty if it starts with one. */
 export function segmentPatterns(path: string): string[] {
   const segments = path.split('/', MAX_SEGMENTS + 1);
-  const patterns = segments.map((segment, at) => (at === MAX_SEGMENTS ? REST : segmentPattern(segment)));
+  const hasSemicolon = /;|%3b/i.test(path);
+  const patterns = segments.map((segment, at) =>
+    at === MAX_SEGMENTS ? REST : segmentPattern(segment, hasSemicolon),
+  );
   return patterns.includes(REST) ? patterns.slice(0, patterns.indexOf(REST) + 1) : patterns;
 }

@@ -83,7 +83,7 @@ function hasSameEnds(a: RequestEvent, b: RequestEvent): boolean {
 
 /** Whether a rule on methods and paths can allow a request. One that is not valid HTTP has no method. */
 function isAllowable({ method, path }: HttpRequest): boolean {
-  return method !== '' && pathProblem(path, true) === undefined;
+  return method !== '' && pathProblem(path) === undefined;
 }
 
 export class RequestLog {

@@ -1,5 +1,5 @@
 /** A bounded set of patterns that match all paths that were added. It widens them only where there are too many. */
-import { ANY, hasSlash, REST, segmentPatterns } from './path-pattern.ts';
+import { ANY, needsSpelling, REST, segmentPatterns } from './path-pattern.ts';
 
 /** More names than this in one folder become a pattern for any name. */
 const MAX_SIBLINGS = 16;
@@ -25,7 +25,7 @@ function childrenOf(entries: readonly Entry[], depth: number): Map<string, Entry
 }
 
 function fitsAny(name: string): boolean {
-  return name !== '' && name !== REST && !hasSlash(name);
+  return name !== '' && name !== REST && !needsSpelling(name);
 }
 
 /** Widens the segments in place where the same folder has been widened before. */

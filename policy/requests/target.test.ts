@@ -76,6 +76,45 @@ test('the segment . passes only below a folder', () => {
   ]);
 });
 
+test('a wildcard matches a parameter only if the path still matches without it', () => {
+  check([
+    [String.raw`.*\.png`, '/a.png /a%20b%3F.png', '/secret;.png /secret;a=/;.png /secret%3B.png'],
+    [String.raw`[^;]*\.png`, '/a.png', '/secret%3b.png'],
+    [String.raw`.*\.png(;jsessionid=\w+)?`, '/a.png;jsessionid=1', '/secret;.png;jsessionid=1'],
+    [String.raw`(.|;)*\.png`, '/a;b.png', '/a;b'],
+    ['/app/.*', '/app/;jsessionid=1 /app/a;v=1/b;v=2?c;d /app/%3B', '/app;/a /app/..;/a'],
+    ['/users/[^/]+', '/users/1;v=2 /users/a%3Bb', '/users/;a /users/%3Ba'],
+    ['/users/[^/]+/.*', '/users/1;v=2/a /users/1/;jsessionid=1', '/users/;a/b'],
+    ['/users/[^/]{2,9}/a', '/users/12;v/a', '/users/1;v/a /users/1%3Bv/a'],
+    ['/v1/[^/]+:get', '/v1/a:get', '/v1/a;:get'],
+    [String.raw`/a\?q=.+x`, '/a?q=;x /a?q=%3Bx', '/a;?q=ax'],
+  ]);
+});
+
+test('an empty segment passes only where the path still matches without it', () => {
+  check([
+    ['/api/.*/status', '/api/a/b/status', '/api//status /api/;a/status /api/%2F/status'],
+    ['/api/[^/]*/status', '/api/a/status', '/api//status /api/;/status'],
+    ['/users/.+', '/users/a//b /users/./a /users/%2F/a', '/users// /users/. /users/./ /users/.;a /users//;a'],
+    [String.raw`/img/.*\.png`, '/img//a.png /img/https://a/b.png', '/img//a'],
+    ['/repos/[^/]+/.*', '/repos/a//b//', '/repos//b'],
+    ['/queues/%2F/.*/get', '/queues/%2F/a/get', '/queues//a/get'],
+  ]);
+});
+
+test('a class that excludes a letter, a digit or one of -._~ excludes its escape too', () => {
+  check([
+    ['/[^_].*', '/index /%41 /a?%5F', '/_cat /%5Fcat /%5fcat'],
+    ['/www/[^.]+', '/www/a%20b /www/%7Ea', '/www/%2Eenv /www/a%2ephp'],
+    ['/[^.]+%2Erb', '/a%2Erb', '/a.rb'],
+    ['/files/[^/]+', '/files/a%2Erb /files/100%25', '/files/%2e%2e'],
+  ]);
+});
+
+test('the segment .. is refused also if it is encoded twice', () => {
+  check([['/public/.*', '/public/a%252Fb /public/%252ea', '/public/%252e%252E/a /public/..%252fa']]);
+});
+
 const PIECES =
   String.raw`a / . .* .+ [^/]* (/[^/]+)* (a|\?)? \? (a/?){1,2} [^a]{1,2} (.|aa)+ (.*a)? (.+a)?`.split(' ');
 const TARGETS = [1, 2, 3, 4].reduce(
@@ -93,6 +132,20 @@ test('a target passes only if the pattern matches it, and without \\? also its p
       else if (split(target) && !path.includes('{')) assert.ok(whole(target), where);
       if (split(target) && !path.includes('\\?')) assert.ok(whole(alone), where);
     }
+  }
+});
+
+test('a path that passes still matches after a server has removed its parameters and empty segments', () => {
+  const pieces = String.raw`a / .* .+ [^/]* [^/]+ (/[^/]+)* [^a]{1,2} (.*a)?`.split(' ');
+  const paths = [1, 2, 3, 4].reduce(
+    (all) => [...new Set([...all, ...all.flatMap((text) => ['a', '/', ';'].map((sign) => text + sign))])],
+    ['/'],
+  );
+  for (const path of pieces.flatMap((first) => pieces.map((second) => `/${first}${second}`))) {
+    if (path.includes('//')) continue;
+    const whole = automatonOf(parsePattern(path));
+    for (const sent of paths.filter((each) => whole(each) && matchesTarget({ path }, each)))
+      assert.ok(whole(sent.replaceAll(/;[^/]*/g, '').replaceAll(/\/+/g, '/')), `${path} ${sent}`);
   }
 });
 

@@ -4,7 +4,9 @@ import { automatonOf } from './automaton.ts';
 import { ALL_BYTES, type ByteSet, bytesOf, hasAtMost, withBothCases } from './byte-set.ts';
 import { byte, choice, contains, NEVER, partsIn, sequence } from './compose.ts';
 import { IN_LINE, parsePattern, type Pattern } from './pattern.ts';
-import { type BytePattern, MARK, namesMark, QuerySplit } from './query-split.ts';
+import { type BytePattern, namesMark, QuerySplit } from './query-split.ts';
+import { hasSpelling, type Spelling, SPELLINGS } from './spellings.ts';
+import { bytesInPath, guardWildcards } from './wildcards.ts';
 
 /** The patterns are for the path with its query. */
 export interface Target {
@@ -12,12 +14,9 @@ export interface Target {
   plain: Pattern;
   /** For a path with one. That matches only where the pattern spells it out, or where a slash would match too. */
   encoded: Pattern;
-  /** A segment `.` can only be below a folder in which the pattern allows everything, and does not lead out of it. */
-  isFolder: boolean;
+  /** A path with one of these matches neither pattern. Nor does one with a `pathProblem`. */
+  refused: Spelling[];
 }
-
-/** Many servers read these as a slash. PCRE and RE2 have the same syntax for it. */
-export const ENCODED_SLASH = String.raw`(?:%2[fF]|%5[cC]|\\)`;
 
 const [SLASH, BACKSLASH, PERCENT] = [bytesOf('/'), bytesOf('\\'), bytesOf('%')];
 const [DOTS, SEPARATORS] = [bytesOf('.%'), bytesOf('/\\;')];
@@ -29,42 +28,49 @@ const spelled = new WeakSet<Pattern>();
 /** Classes with a count such as `{1,200}`. With a choice for escapes, they would be too large for the proxy. */
 const counted = new WeakSet<Pattern>();
 
-const PLAIN = new QuerySplit(({ set }) => byte(set & ~MARK));
+const PLAIN = new QuerySplit((part) => byte(bytesInPath(part)));
 const ENCODED = new QuerySplit(withoutEncodedSlash);
 
-/** Returns why a path matches no pattern: a server could read it as another path than the rules do. */
-export function pathProblem(target: string, isFolder = false): string | undefined {
-  const [path = ''] = target.split('?', 1);
+/** For `targetHint`, which knows no rule. */
+const HINTS: [Spelling, string][] = [
+  [SPELLINGS.dot, 'a dot segment'],
+  [SPELLINGS.encodedSlash, 'an encoded slash, which only .* or its own spelling in a pattern matches'],
+  [
+    SPELLINGS.emptySegment,
+    'an empty segment, which only a last /.* or its own spelling in a pattern matches',
+  ],
+  [
+    { regex: () => ';|%3[bB]' },
+    'a semicolon, which only a wildcard at the end of a segment or its own spelling in a pattern matches',
+  ],
+];
+
+/** Returns why a path matches no pattern at all: a server could read it as any other path. */
+export function pathProblem(target: string): string | undefined {
   if (target.includes('#')) return 'the target has a fragment';
-  if (/%(?![\da-f]{2})|%00/i.test(path)) return 'the path has an invalid escape';
-  const decoded = path.replace(/%(..)/g, (_, hex: string) => String.fromCodePoint(Number.parseInt(hex, 16)));
-  const dots = isFolder ? /(^|[/\\;])\.\.($|[/\\;])/ : /(^|[/\\;])\.\.?($|[/\\;])/;
-  return dots.test(decoded) ? 'the path has a dot segment' : undefined;
-}
-
-const HAS_ENCODED_SLASH = new RegExp(`^[^?]*${ENCODED_SLASH}`);
-
-export function hasEncodedSlash(target: string): boolean {
-  return HAS_ENCODED_SLASH.test(target);
+  if (hasSpelling(target, SPELLINGS.badEscape)) return 'the path has an invalid escape';
+  return hasSpelling(target, SPELLINGS.parent) ? 'the path has a dot segment' : undefined;
 }
 
 /** Returns why the patterns of rules may have failed on a target that looks as if it fits. */
 export function targetHint(target: string): string | undefined {
-  const hint = 'the path has an encoded slash, which only .* or its own spelling in a pattern matches';
-  return pathProblem(target) ?? (hasEncodedSlash(target) ? hint : undefined);
+  const [, hint] = HINTS.find(([spelling]) => hasSpelling(target, spelling)) ?? [];
+  return pathProblem(target) ?? (hint && `the path has ${hint}`);
 }
 
 export function matchesTarget(rule: HttpRule, text: string): boolean {
   const target = targetOf(rule);
   if (target === undefined) return true;
-  if (pathProblem(text, target.isFolder) !== undefined) return false;
-  return automatonOf(hasEncodedSlash(text) ? target.encoded : target.plain)(text);
+  if (pathProblem(text) !== undefined || target.refused.some((each) => hasSpelling(text, each))) return false;
+  return automatonOf(hasSpelling(text, SPELLINGS.encodedSlash) ? target.encoded : target.plain)(text);
 }
 
 /** Returns undefined for a rule without a path. Throws as `parsePattern`. */
 export function targetOf({ path, anyQuery }: HttpRule): Target | undefined {
   if (path === undefined) return undefined;
-  const pattern = withEscapes(parsePattern(path));
+  const parsed = parsePattern(path);
+  const { guarded, refused } = guardWildcards(parsed, path);
+  const pattern = withEscapes(guarded);
   const [only, second] = partsIn(pattern);
   const alternatives = only?.kind === 'choice' && second === undefined ? only.parts : [pattern];
   const written = (split: QuerySplit): Pattern =>
@@ -73,11 +79,10 @@ export function targetOf({ path, anyQuery }: HttpRule): Target | undefined {
         anyQuery && !contains(each, namesMark) ? sequence([split.path(each), ANY_QUERY]) : split.target(each),
       ),
     ) ?? NEVER;
-  const isFolder = isFolderPattern(pattern, byte(SLASH));
   return {
     plain: written(PLAIN),
     encoded: mayMatchEncodedSlash(pattern) ? written(ENCODED) : NEVER,
-    isFolder,
+    refused: isFolderPattern(parsed, byte(SLASH)) ? refused : [SPELLINGS.dot, ...refused],
   };
 }
 
@@ -106,7 +111,7 @@ function isLetter(part: Pattern | undefined): part is BytePattern {
 }
 
 function withoutEncodedSlash(part: BytePattern): Pattern | undefined {
-  const set = part.set & ~MARK;
+  const set = bytesInPath(part);
   if (spelled.has(part) || set === BACKSLASH || (set & SLASH) !== 0n) return byte(set);
   const isWildcard = (set & PERCENT) !== 0n && set !== PERCENT && !counted.has(part);
   return choice([byte(set & ~PERCENT & ~BACKSLASH), isWildcard ? OTHER_ESCAPE : undefined]);
@@ -118,7 +123,7 @@ function mayMatchEncodedSlash(pattern: Pattern): boolean {
   return contains(pattern, fits);
 }
 
-/** Whether only a last `/.*` or `/.+` of a pattern can match a dot segment. */
+/** Whether only a last `/.*` or `/.+` can match the segment `.`, which then does not lead out of that folder. */
 function isFolderPattern(pattern: Pattern, previous: Pattern | undefined, isLast = true): boolean {
   if (!contains(pattern, (set) => (set & DOTS) !== 0n)) return true;
   const before = previous?.kind === 'byte' ? previous.set : ALL_BYTES;

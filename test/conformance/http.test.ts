@@ -149,13 +149,15 @@ test('accepts 48 KB of headers, and checks the last one', async () => {
 
 test('lets no spelling of a target reach a denied path', async () => {
   await rig.engine.apply([httpSlot(WEB, PUBLIC, { path: '.*\\.png' })]);
-  const dots = ['..', '%2e%2E', '.%2e', '..;', '..%2f', '..\\', '..%5C', '%00', '%zz'];
+  const dots = ['..', '%2e%2E', '.%2e', '..;', '..%2f', '..\\', '..%5C', '%00', '%zz', '%252e%252e'];
   for (const [target = '', host = 'api'] of [
     ...dots.map((segment) => [`/public/${segment}/secret`]),
     ...[
       ['//secret'],
       ['/secret?/public/a'],
       ['/secret?.png'],
+      ['/secret;.png'],
+      ['/secret%3B.png'],
       ['/./a.png'],
       ['/secret#.png'],
       ['http://api/secret'],
@@ -171,6 +173,18 @@ test('lets no spelling of a target reach a denied path', async () => {
   const record = await rig.record((each) => pathOf(each) === '/public/../secret');
   assert.equal(record.reason, 'the path has a dot segment');
   assert.equal(await rig.connect(WEB).status('GET http://api/public/a..b?/../'), 200);
+});
+
+test('lets no parameter, empty segment or escape stand for a part of the path', async () => {
+  const paths = ['/users/[^/]+', '/api/.*/status', '/files/.+', '/search/[^_].*', '/app/.*'];
+  await rig.engine.apply([httpSlot(WEB, ...paths.map((path) => ({ path })))]);
+  const denied = '/users/;a /users/%3ba /api//status /api/;/status /files// /files/./ /search/%5Fall';
+  const allowed = '/users/1;v=2 /users/a%3Bb /files/a//b /search/%61_ /app/;jsessionid=1 /app//a;b/c';
+  const [talk, passed] = [rig.connect(WEB), [] as string[]];
+  for (const target of `${denied} ${allowed}`.split(' '))
+    if ((await talk.status(`GET ${target}`)) !== 403) passed.push(target);
+  assert.equal(passed.join(' '), allowed);
+  assert.match((await rig.record((each) => pathOf(each) === '/users/;a')).reason ?? '', /empty segment/);
 });
 
 test('lets neither a query nor an encoded slash stand for a part of the path', async () => {

@@ -44,6 +44,9 @@ const PIECES = [
   '(a|b|/)+',
   '(\\?a)?',
   '[/?]',
+  '.+',
+  '[^a]',
+  ';',
 ];
 const VALUES = ['1', '12', 'a', '', '1, 2', 'a "b" \\1 %[src] #', 'ä'];
 
@@ -67,7 +70,7 @@ function randomSide(): SlotSide {
 }
 
 function randomRequest(): HttpRequest {
-  const pieces = ['a', 'a', 'b', 'b', '/', '/', 'A', '.', '?', '%2e', ';', '%2F', '%2f', '%'];
+  const pieces = ['a', 'a', 'b', 'b', '/', '/', 'A', '.', '?', '%2e', ';', '%2F', '%2f', '%', '%3B', '%61'];
   return {
     kind: 'http',
     method: random.pick(['GET', 'PUT', 'POST']),

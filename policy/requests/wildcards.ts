@@ -1,0 +1,135 @@
+/**
+ * Keeps the wildcards of a path from matching text that a server removes or decodes. Servlet containers remove the
+ * **parameters** of a segment, from `;` to the next slash. Most servers merge slashes, and all decode `%5F` to `_`.
+ */
+import { type ByteSet, byteRange, bytesOf, hasAtMost } from './byte-set.ts';
+import type { Pattern } from './pattern.ts';
+import { type BytePattern, MARK } from './query-split.ts';
+import { escapesOf, hasSpelling, type Spelling, SPELLINGS } from './spellings.ts';
+
+const [SLASH, SEMICOLON] = [bytesOf('/'), bytesOf(';')];
+/** The end of a pattern counts as the mark of a query: both end the path. */
+const END = MARK;
+const SEGMENT_ENDS = SLASH | SEMICOLON | END;
+/** A class with both is negated, and matches escapes without naming them. */
+const NEGATED = bytesOf('%') | byteRange(255);
+/** RFC 3986 gives these the same meaning as their escapes. */
+const UNRESERVED = [...'-._~0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz'];
+
+/** A byte or class, how often it repeats, and the bytes that can be next to it. */
+interface Run {
+  part: BytePattern;
+  min: number;
+  max: number;
+  before: ByteSet;
+  after: ByteSet;
+}
+
+const withoutSemicolon = new WeakSet<Pattern>();
+
+/** Returns the bytes that a part of `guardWildcards`' result matches before the query. */
+export function bytesInPath(part: BytePattern): ByteSet {
+  return part.set & ~MARK & (withoutSemicolon.has(part) ? ~SEMICOLON : -1n);
+}
+
+/**
+ * Returns an equivalent pattern whose parts have `bytesInPath`, and the spellings with which no path may match it.
+ * `text` is the pattern as the user wrote it: what that spells out is not refused.
+ */
+export function guardWildcards(pattern: Pattern, text: string): { guarded: Pattern; refused: Spelling[] } {
+  const runs: Run[] = [];
+  const guarded = mapRuns(pattern, 0n, END, (run) => (runs.push(run), guardParameters(run)));
+  const literals = literalsOf(text);
+  const isSpelled = (spelling: Spelling): boolean => hasSpelling(literals, spelling);
+  const negated = runs.filter(({ part }) => (part.set & NEGATED) === NEGATED);
+  const common = negated.reduce((set, { part }) => set & part.set, -1n);
+  const excluded = UNRESERVED.filter((each) => !has(common, bytesOf(each)) && !isSpelled(escapesOf([each])));
+  const refused = [
+    ...new Set([...runs.flatMap(emptySpellings), ...negated.flatMap(semicolonSpellings)]),
+  ].filter((spelling) => spelling === SPELLINGS.emptyEnd || !isSpelled(spelling));
+  return { guarded, refused: excluded.length === 0 ? refused : [...refused, escapesOf(excluded)] };
+}
+
+function has(set: ByteSet, bytes: ByteSet): boolean {
+  return (set & bytes) !== 0n;
+}
+
+/** Only the optional repeats at the end of a segment can be removed from a path without changing the verdict. */
+function takesParameters({ part, min, max, after }: Run): boolean {
+  return has(part.set, SEMICOLON) && max > min && !has(after, ~SEGMENT_ENDS);
+}
+
+function guardParameters(run: Run): Pattern {
+  const { part, min, max } = run;
+  // a small class such as [,;] names the semicolon
+  if (!has(part.set, SEMICOLON) || hasAtMost(part.set, 4)) return repeated(part, min, max);
+  const strict = { ...part };
+  withoutSemicolon.add(strict);
+  if (!takesParameters(run)) return repeated(strict, min, max);
+  const optional = repeated(part, 0, max - min);
+  return min === 0 ? optional : { kind: 'sequence', parts: [repeated(strict, min, min), optional] };
+}
+
+function repeated(part: Pattern, min: number, max: number): Pattern {
+  return min === 1 && max === 1 ? part : { kind: 'repeat', part, min, max };
+}
+
+/** A reverse proxy in front of a servlet container decodes `%3B`. */
+function semicolonSpellings(run: Run): Spelling[] {
+  if (takesParameters(run) && run.min === 0) return [];
+  const isWholeSegment = takesParameters(run) && run.min === 1 && run.before === SLASH;
+  return [isWholeSegment ? SPELLINGS.onlyParameter : SPELLINGS.encodedSemicolon];
+}
+
+/** `/.+` would match `//`, and `/[^/]*` with `/a` behind it `//a`. */
+function emptySpellings({ part, min, before, after }: Run): Spelling[] {
+  const isOfSlashes = has(part.set, SLASH) && part.set !== SLASH;
+  if (!has(before, SLASH)) return [];
+  const takesSlash = isOfSlashes && min > 0;
+  const isInner = takesSlash ? has(after, ~END) : has(after, SLASH) && min === 0;
+  return [
+    ...(isInner ? [SPELLINGS.emptySegment] : []),
+    ...(takesSlash && has(after, END) ? [SPELLINGS.emptyEnd] : []),
+  ];
+}
+
+/** Returns the text of a pattern with its escapes resolved, and `x` for each class and each `?`. */
+function literalsOf(text: string): string {
+  return text
+    .replaceAll(/\\x([\da-f]{2})|\\(.)|\[(?:\\.|[^\]])*\]/gi, (_, hex?: string, sign?: string) =>
+      hex === undefined ? (sign ?? 'x') : String.fromCodePoint(Number.parseInt(hex, 16)),
+    )
+    .replaceAll('?', 'x');
+}
+
+function mapRuns(pattern: Pattern, before: ByteSet, after: ByteSet, map: (run: Run) => Pattern): Pattern {
+  if (pattern.kind === 'byte') return map({ part: pattern, min: 1, max: 1, before, after });
+  if (pattern.kind === 'repeat') {
+    const { part, min, max } = pattern;
+    if (part.kind === 'byte') return map({ part, min, max, before, after });
+    const [last, first] = max > 1 ? [edgeOf(part, before, 'last'), edgeOf(part, after, 'first')] : [0n, 0n];
+    return { ...pattern, part: mapRuns(part, before | last, after | first, map) };
+  }
+  if (!('parts' in pattern)) return pattern;
+  if (pattern.kind === 'choice')
+    return { ...pattern, parts: pattern.parts.map((part) => mapRuns(part, before, after, map)) };
+  const [befores, afters] = [[before], [after]];
+  for (const part of pattern.parts) befores.push(edgeOf(part, befores.at(-1)!, 'last'));
+  for (const part of pattern.parts.toReversed()) afters.unshift(edgeOf(part, afters[0]!, 'first'));
+  return {
+    ...pattern,
+    parts: pattern.parts.map((part, at) => mapRuns(part, befores[at]!, afters[at + 1]!, map)),
+  };
+}
+
+/** Returns the first or last bytes of a pattern's matches. `beyond` has those that take their place in an empty one. */
+function edgeOf(pattern: Pattern, beyond: ByteSet, edge: 'first' | 'last'): ByteSet {
+  if (pattern.kind === 'byte') return pattern.set;
+  if (pattern.kind === 'repeat')
+    return edgeOf(pattern.part, beyond, edge) | (pattern.min === 0 ? beyond : 0n);
+  if (!('parts' in pattern)) return beyond;
+  if (pattern.kind === 'choice')
+    return pattern.parts.reduce((set, part) => set | edgeOf(part, beyond, edge), 0n);
+  const outward = edge === 'first' ? pattern.parts.toReversed() : pattern.parts;
+  return outward.reduce((set, part) => edgeOf(part, set, edge), beyond);
+}
