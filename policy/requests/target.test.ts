@@ -142,7 +142,7 @@ test('a path that passes still matches after a server has removed its parameters
     ['/'],
   );
   for (const path of pieces.flatMap((first) => pieces.map((second) => `/${first}${second}`))) {
-    if (path.includes('//')) continue;
+    if (/\/\(?\//.test(path)) continue; // it spells out an empty segment
     const whole = automatonOf(parsePattern(path));
     for (const sent of paths.filter((each) => whole(each) && matchesTarget({ path }, each)))
       assert.ok(whole(sent.replaceAll(/;[^/]*/g, '').replaceAll(/\/+/g, '/')), `${path} ${sent}`);

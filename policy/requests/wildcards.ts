@@ -14,7 +14,7 @@ const SEGMENT_ENDS = SLASH | SEMICOLON | END;
 /** A class with both is negated, and matches escapes without naming them. */
 const NEGATED = bytesOf('%') | byteRange(255);
 /** RFC 3986 gives these the same meaning as their escapes. */
-const UNRESERVED = [...'-._~0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz'];
+const UNRESERVED = Array.from('-._~0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz');
 
 /** A byte or class, how often it repeats, and the bytes that can be next to it. */
 interface Run {
