@@ -83,9 +83,9 @@ function semicolonSpellings(run: Run): Spelling[] {
 
 /** `/.+` would match `//`, and `/[^/]*` with `/a` behind it `//a`. */
 function emptySpellings({ part, min, before, after }: Run): Spelling[] {
-  const isOfSlashes = has(part.set, SLASH) && part.set !== SLASH;
   if (!has(before, SLASH)) return [];
-  const takesSlash = isOfSlashes && min > 0;
+  if (part.set === SLASH) return [SPELLINGS.emptySegment];
+  const takesSlash = has(part.set, SLASH) && min > 0;
   const isInner = takesSlash ? has(after, ~END) : has(after, SLASH) && min === 0;
   return [
     ...(isInner ? [SPELLINGS.emptySegment] : []),
