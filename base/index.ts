@@ -28,3 +28,4 @@ export * from './unfinished-calls.ts';
 export * from './weir-labels.ts';
 export * from './yaml.ts';
 export * from './credentials.ts';
+export { replacedFilesOf, replacedFilesWarning } from './replaced-files.ts';

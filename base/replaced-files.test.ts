@@ -1,0 +1,32 @@
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { copyFileSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { replacedFilesOf } from './replaced-files.ts';
+
+test('names the program and the libraries of a process once an update has replaced them', async (context) => {
+  const folder = mkdtempSync(join(tmpdir(), 'weir-replaced-'));
+  context.after(() => rmSync(folder, { recursive: true }));
+  const install = (source: string, name: string): void => {
+    copyFileSync(source, join(folder, 'new'));
+    renameSync(join(folder, 'new'), join(folder, name));
+  };
+  const [libc = ''] = /\/\S*\/libc[.-]\S*/.exec(readFileSync('/proc/self/maps', 'utf8')) ?? [];
+  install('/bin/cat', 'cat');
+  install(libc, 'libc.so.6');
+  const child = spawn(join(folder, 'cat'), { env: { LD_LIBRARY_PATH: folder } });
+  context.after(() => child.kill());
+  child.stdin.write('ready');
+  await once(child.stdout, 'data');
+  assert.deepEqual(replacedFilesOf(child.pid!), []);
+  install(libc, 'libc.so.6');
+  assert.deepEqual(replacedFilesOf(child.pid!), ['libc.so.6']);
+  install('/bin/cat', 'cat');
+  assert.deepEqual(replacedFilesOf(child.pid!), ['cat', 'libc.so.6']);
+  child.kill();
+  await once(child, 'exit');
+  assert.deepEqual(replacedFilesOf(child.pid!), []);
+});
