@@ -7,8 +7,14 @@ import { closeSync, copyFileSync, existsSync, openSync, readFileSync, statSync, 
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { describeError, HostError, monotonicClock } from '../../base/index.ts';
-import type { Log } from '../../base/index.ts';
+import {
+  describeError,
+  HostError,
+  monotonicClock,
+  replacedFilesOf,
+  replacedFilesWarning,
+} from '../../base/index.ts';
+import type { Comparison, Log } from '../../base/index.ts';
 import { CERTIFICATE_FILES, REVOKED_FILE } from './membership.ts';
 import type { Membership } from './membership.ts';
 
@@ -90,6 +96,7 @@ export class EtcdProcess {
   readonly #log: Log;
   #problem: string | undefined;
   #startedAt = 0;
+  #isFirstStart = true;
   /** The ends in a row, with the reason of the last one. */
   #ends: { count: number; reason: string } | undefined;
 
@@ -115,17 +122,31 @@ export class EtcdProcess {
     return problem !== undefined && !OF_HOST.test(problem) && (this.#ends?.count ?? 0) >= DAMAGED_ENDS;
   }
 
+  /** Finds a member whose program has been updated since its start. */
+  get comparison(): Comparison {
+    return {
+      name: 'the program of etcd',
+      differences: () => replacedFilesWarning('etcd', runningIn(this.#folder)?.pid),
+    };
+  }
+
   #hasLasted(): boolean {
     return monotonicClock.now() - this.#startedAt > STABLE_MS;
   }
 
-  /** Starts the member if it does not run. Throws HostError ETCD_MISSING if etcd is not installed. */
+  /**
+   * Starts the member if it does not run. The first call also replaces one whose program has been updated. Throws
+   * HostError ETCD_MISSING if etcd is not installed.
+   */
   async start(membership: Membership): Promise<void> {
     this.#limitLog();
     const running = runningIn(this.#folder);
     const current = ['--client-crl-file', urlOf(membership.address, PEER_PORT)];
-    if (current.every((argument) => running?.command.includes(argument))) return;
-    if (running !== undefined) await this.stop(); // an earlier version of weir has started it, or the host has moved
+    const isUpdated = this.#isFirstStart && running && replacedFilesOf(running.pid).length > 0 && hasEtcd();
+    this.#isFirstStart = false;
+    // other arguments are those of an earlier version of weir, or of the host's former address
+    if (!isUpdated && current.every((argument) => running?.command.includes(argument))) return;
+    if (running !== undefined) await this.stop();
     await this.#spawn(membership);
   }
 
