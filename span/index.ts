@@ -24,6 +24,7 @@ export {
   setKey,
   setPeers,
 } from './encryption/wireguard.ts';
+export { compareWireguardPrograms } from './encryption/wireguard-process.ts';
 export type { ClusterHosts } from './hosts.ts';
 export type { SpanOptions } from './options.ts';
 export { openOutageExchange } from './outage.ts';

@@ -1,7 +1,7 @@
 /** The encryption between hosts. Without a cluster, removes the devices and keys of a former one. */
 import { join } from 'node:path';
 import type { Subsystem } from '../../base/index.ts';
-import { Encryption, removeEncryption } from '../../span/index.ts';
+import { compareWireguardPrograms, Encryption, removeEncryption } from '../../span/index.ts';
 import { KEY_FOLDER } from '../config/config.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { clusterSubsystem } from './cluster.ts';
@@ -15,8 +15,9 @@ export const encryptionSubsystem = defineSubsystem({
   open: (inputs): Subsystem & { encryption: Encryption | undefined } => {
     const { config, supervisor, log, cluster, store, datapath, health } = inputs;
     const folder = join(config.stateDir, KEY_FOLDER);
+    const comparisons = [compareWireguardPrograms()]; // a mesh needs no cluster
     if (cluster === undefined || health === undefined)
-      return { encryption: undefined, restore: () => removeEncryption(datapath, folder) };
+      return { encryption: undefined, comparisons, restore: () => removeEncryption(datapath, folder) };
     const encryption = new Encryption({
       cluster,
       store,
@@ -28,6 +29,7 @@ export const encryptionSubsystem = defineSubsystem({
     });
     return {
       encryption,
+      comparisons,
       restore: () => encryption.restore(),
       serve: () => encryption.serve(),
       close: () => encryption.close(),

@@ -1,11 +1,14 @@
 /** Creates WireGuard devices, with the kernel or wireguard-go, and configures both kinds with the program `wg`. */
 import { spawn } from 'node:child_process';
-import { closeSync, readFileSync } from 'node:fs';
+import { closeSync, existsSync, readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
-import { describeError, HostError } from '../../base/index.ts';
+import { delimiter, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { describeError, HostError, replacedFilesOf } from '../../base/index.ts';
 import type { Datapath } from '../../datapath/index.ts';
 import { ensureSysctl, KernelError, pipeWith } from '../../kernel/index.ts';
 import type { Netlink } from '../../kernel/index.ts';
+import { wireguardProcessOf } from './wireguard-process.ts';
 
 export interface Peer {
   /** "ADDRESS:PORT" */
@@ -30,13 +33,17 @@ const MTU = 16_384;
 /** Makes a new peer start the handshake at once, and keeps stateful firewalls open. */
 const KEEPALIVE_SECONDS = '25';
 const TEST_DEVICE = 'weir-wgtest';
+const POLL_MS = 20;
+
+function searchPath(): string {
+  return `${process.env['PATH'] ?? '/usr/bin'}:/usr/sbin`;
+}
 
 /** Resolves to the output of a program. Errors never contain it, because that of `wg` has the private key. */
 function run(program: keyof typeof PACKAGES, args: readonly string[], input?: number): Promise<string> {
-  const env = { PATH: `${process.env['PATH'] ?? '/usr/bin'}:/usr/sbin` };
   // wireguard-go continues in the background, and must not get the signals of the agent's terminal
   const child = spawn(program, args, {
-    env,
+    env: { PATH: searchPath() },
     cwd: '/',
     detached: true,
     timeout: TIMEOUT_MS,
@@ -78,13 +85,14 @@ export async function createDevice(netlink: Netlink, name: string): Promise<void
 
 /**
  * Creates or repairs a device, and returns its index. Call it before the device has peers, so that no packet reaches the
- * host's stack without the program.
+ * host's stack without the program. A device whose wireguard-go has been updated is replaced, and keeps key and peers.
  */
 export async function openDevice(
   netlink: Netlink,
   object: Pick<Datapath['object'], 'attach'>,
   name: string,
 ): Promise<number> {
+  const configuration = await removeOutdated(netlink, name);
   if (netlink.link(name) === undefined) await createDevice(netlink, name);
   const link = netlink.link(name);
   if (link === undefined) throw new Error(`wireguard-go has ended, and device ${name} is missing`);
@@ -92,7 +100,40 @@ export async function openDevice(
   await object.attach('from_wireguard', { name, ifindex: link.index }, 'ingress');
   if (link.mtu !== MTU) netlink.setMtu(link.index, MTU);
   netlink.setLinkUp(link.index);
+  for (const section of configuration) await runWithInput(['addconf', name, '/dev/stdin'], section);
   return link.index;
+}
+
+/**
+ * Deletes a device whose wireguard-go runs an old program. Returns the sections of its configuration, because the store
+ * with the peers may be unreachable. Each of them fits into a pipe.
+ */
+async function removeOutdated(netlink: Netlink, name: string): Promise<string[]> {
+  const link = netlink.link(name);
+  const pid = link?.kind === 'tun' ? wireguardProcessOf(name) : undefined;
+  if (link === undefined || pid === undefined || replacedFilesOf(pid).length === 0) return [];
+  if (
+    !searchPath()
+      .split(delimiter)
+      .some((folder) => existsSync(join(folder, 'wireguard-go')))
+  )
+    return [];
+  const configuration = await run('wg', ['showconf', name]);
+  await netlink.deleteLink(link.index);
+  // until it has ended, it keeps the port and the control socket
+  for (let waited = 0; waited < TIMEOUT_MS && existsSync(`/proc/${pid}/fd/0`); waited += POLL_MS)
+    await sleep(POLL_MS);
+  return configuration.split(/^(?=\[Peer\])/m);
+}
+
+/** Passes keys through a pipe: the AppArmor profile of Ubuntu lets `wg` read only the files in /etc/wireguard. */
+async function runWithInput(args: readonly string[], text: string): Promise<void> {
+  const input = pipeWith(text);
+  try {
+    await run('wg', args, input);
+  } finally {
+    closeSync(input);
+  }
 }
 
 export function endpointOf(address: string, port: number): string {
@@ -128,14 +169,11 @@ export async function readDevice(name: string): Promise<Configuration> {
   return { publicKey, port: Number(port), peers: new Map(entries) };
 }
 
-/** Passes the key through a pipe: the AppArmor profile of Ubuntu lets `wg` read only the files in /etc/wireguard. */
 export async function setKey(name: string, { file, port }: { file: string; port: number }): Promise<void> {
-  const key = pipeWith(readFileSync(file, 'utf8'));
-  try {
-    await run('wg', ['set', name, 'private-key', '/dev/stdin', 'listen-port', String(port)], key);
-  } finally {
-    closeSync(key);
-  }
+  await runWithInput(
+    ['set', name, 'private-key', '/dev/stdin', 'listen-port', String(port)],
+    readFileSync(file, 'utf8'),
+  );
 }
 
 /** Replaces the peers of a device that has the peers `present`. Those that stay keep their sessions. */
