@@ -6,6 +6,7 @@
  * does so for all but the first request of HTTP/1, later ones only on a used connection to the server.
  */
 import { SHARED } from '../process.ts';
+import { explain, note } from './causes.ts';
 import { isAtLeast } from './find.ts';
 
 /** Name of a server and of the section behind it, which answers 403 and reads the rest of the request. */
@@ -14,6 +15,18 @@ export const IS_DRAINED = '{ var(txn.drained) -m found }';
 
 /** A body of this size may not fit into the buffer. */
 const LARGE = 32_768;
+
+/** Time for an answer that must arrive whole. */
+const WHOLE_MS = 10_000;
+/** HAProxy's status if that time is over. */
+const NOT_WHOLE = 504;
+/** Streams of messages, whose clients expect a last one, or connect again at any end. */
+const STREAM_TYPES = [
+  'application/grpc',
+  'application/connect+',
+  'text/event-stream',
+  'application/vnd.amazon.eventstream',
+];
 
 export function socketOf(listener: string): string {
   return `unix@${SHARED}/${listener}.sock`;
@@ -28,6 +41,26 @@ export function unansweredRules(version: string): string[] {
     'tcp-response inspect-delay 24d',
     `tcp-response content accept if ${getsAnswer}`,
     'tcp-response content reject unless { status -m found }',
+    ...(hidesCuts(version) ? wholeAnswerRules() : []),
+  ];
+}
+
+/** Whether it ends a stream of HTTP/2 as if it were complete when the server ends within its answer. */
+function hidesCuts(version: string): boolean {
+  return !isAtLeast(version, '3.0.9') || version.startsWith('3.1');
+}
+
+/** Without a length, the client could not tell. So such an answer passes only if all of it is in the buffer. */
+function wholeAnswerRules(): string[] {
+  const isStream = `{ res.fhdr(content-type) -m beg -i ${STREAM_TYPES.join(' ')} }`;
+  const isTunnel = '{ status 101 } || METH_CONNECT';
+  return [
+    `http-response allow if { fc_http_major eq 1 } || { res.fhdr(content-length) -m found } || ${isStream} || ${isTunnel}`,
+    `http-response ${note('unframed')}`,
+    `http-response wait-for-body time ${WHOLE_MS}`,
+    `http-response deny status ${NOT_WHOLE} default-errorfiles unless { internal.htx.has_eom -m bool }`,
+    'http-response unset-var(txn.cause)',
+    explain('unframed', NOT_WHOLE),
   ];
 }
 

@@ -14,6 +14,8 @@ const CAUSES = {
   client: "the server does not accept the proxy's client certificate, or demands one",
   h2: 'the server speaks only HTTP/2, which a client gets only if it offers nothing else',
   handshake: 'the TLS handshake with the server failed',
+  unframed:
+    'the answer has no Content-Length, and is cut, large or slow; with HTTP/2 this HAProxy could not report a cut: use HTTP/1.1, or HAProxy 3.0.9, 3.2 or 3.4',
   server: 'the server cannot be reached, or has sent no valid answer',
 };
 type Cause = keyof typeof CAUSES;
@@ -48,6 +50,11 @@ export function refuse(cause: Cause, status: number, condition: string): string[
     `http-request ${note(cause)} ${condition}`,
     String.raw`http-request deny status ${status} content-type text/plain string "weir: ${CAUSES[cause]}\r\n" if { var(txn.cause) -m found }`,
   ];
+}
+
+/** Returns a rule that replaces HAProxy's answer with this status. */
+export function explain(cause: Cause, status: number): string {
+  return String.raw`http-error status ${status} content-type text/plain string "weir: ${CAUSES[cause]}\r\n"`;
 }
 
 /** For a backend: tells the client why the server has failed, and notes that for the log. */

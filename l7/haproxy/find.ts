@@ -15,8 +15,8 @@ export function findHaproxy(folders = programFolders()): Program {
 
 export function isAtLeast(version: string, oldest: string): boolean {
   const rankOf = (text: string): number => {
-    const [major = 0, minor = 0] = text.split('.').map((part) => Number.parseInt(part, 10));
-    return major * 1000 + minor;
+    const [major = 0, minor = 0, patch = 0] = text.split('.').map((part) => Number.parseInt(part, 10));
+    return (major * 1000 + minor) * 1000 + patch;
   };
   return rankOf(version) >= rankOf(oldest);
 }
@@ -29,5 +29,10 @@ function examine(path: string): Program {
   });
   if (version === undefined) return refuse('does not print its version');
   if (!isAtLeast(version, OLDEST)) return refuse(`is version ${version}`);
+  // It remembers the version of HTTP for each `server`, and one of weir's stands for all destinations.
+  if (version.startsWith('3.3'))
+    return {
+      problem: `${path} is version ${version}, which mixes up servers with and without HTTP/2; install HAProxy 3.0, 3.2 or 3.4`,
+    };
   return /^Built with PCRE2? version/m.test(output) ? { path, version } : refuse('was built without PCRE');
 }

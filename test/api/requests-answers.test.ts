@@ -1,11 +1,13 @@
 /** Servers that do not answer, stop in an answer, or answer before the end of a request. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
+import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import * as http2 from 'node:http2';
 import * as https from 'node:https';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { after, beforeEach, test } from 'node:test';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import { CLIENT, haproxyVersion, httpSide, httpSlot, OTHER_CLIENT, pathOf } from './requests-rig.ts';
@@ -19,6 +21,7 @@ await rig.reopen({ roots: () => world.root });
 after(() => rig[Symbol.asyncDispose]());
 const clients = new Clients();
 const IS_OLD = haproxyVersion().startsWith('2.');
+const HIDES_CUTS = IS_OLD || haproxyVersion().startsWith('3.1.');
 const NAME = 'api.test';
 const seen: { url: string; from: string; headers: string }[] = [];
 
@@ -35,6 +38,8 @@ function answer(request: http2.Http2ServerRequest, response: http2.Http2ServerRe
     if (url === '/reset' && stream !== undefined) stream.close(2);
     else if (url === '/close' || url === '/reset') close();
     else if (url === '/cut') response.write('part', () => setTimeout(close, 50));
+    else if (url === '/ok?parts') response.write('first', () => setTimeout(() => response.end('last'), 50));
+    else if (url === '/ok?large') response.write(Buffer.alloc(1_000_000), () => response.end());
     else response.end('ok');
   });
 }
@@ -165,9 +170,27 @@ test('an answer that the server has cut is an error for the client', async () =>
     for (const options of [[], ['-dx']]) assert.equal(await curl(slot, ['/cut'], ...options), '200 18');
 });
 
-const skip = IS_OLD && 'HAProxy 2 ends every stream of HTTP/2 as if it were complete';
-test('an answer that the server has cut is an error for a client with only HTTP/2', { skip }, async () => {
-  assert.equal(await curl(PLAIN_H2, ['/cut'], '--http2-prior-knowledge'), '200 92');
+test('an answer that the server has cut is an error for a client with only HTTP/2', async () => {
+  assert.equal(await curl(PLAIN_H2, ['/cut'], '--http2-prior-knowledge'), HIDES_CUTS ? '504 0' : '200 92');
+  for (const slot of [H1, H2]) {
+    const stream = (await clients.session(slot, NAME)).request({ ':path': '/cut' });
+    const [[head], body] = await Promise.all([once(stream, 'response'), text(stream).catch(() => undefined)]);
+    if (HIDES_CUTS) assert.match(`${head[':status']} ${body}`, /^504 weir: .*use HTTP\/1\.1/);
+    else assert.notEqual(stream.rstCode, http2.constants.NGHTTP2_NO_ERROR);
+  }
+});
+
+test('a client with only HTTP/2 gets a whole answer without a length, or the reason why it cannot', async () => {
+  rig.records.length = 0;
+  assert.equal(await curl(PLAIN_H2, ['/ok?parts'], '--http2-prior-knowledge'), '200 0');
+  assert.equal((await rig.record(({ status }) => status === 200)).reason, undefined);
+  assert.equal(
+    await curl(PLAIN_H2, ['/ok?large'], '--http2-prior-knowledge'),
+    HIDES_CUTS ? '504 0' : '200 0',
+  );
+  if (HIDES_CUTS)
+    assert.match((await rig.record(({ status }) => status === 504)).reason ?? '', /no Content-Length/);
+  assert.equal(await curl(H1, ['/ok?large']), '200 0');
 });
 
 /** Python sends the whole body before it reads. */

@@ -171,6 +171,17 @@ test('says how to install HAProxy if it is missing, too old or without PCRE', ()
     assert.match(problems[at] ?? '', new RegExp(`${what}.*apt-get install haproxy`));
 });
 
+test('refuses HAProxy 3.3, and names the versions that work', () => {
+  const folder = join(rig.folder, 'bin3.3');
+  mkdirSync(folder);
+  const script = '#!/bin/sh\necho HAProxy version 3.3.0; echo Built with PCRE2 version';
+  writeFileSync(join(folder, 'haproxy'), script, { mode: 0o755 });
+  assert.match(
+    JSON.stringify(findHaproxy([folder])),
+    /"problem":.*version 3\.3\.0.*install HAProxy 3\.0, 3\.2 or 3\.4/,
+  );
+});
+
 test('a failed start has the alerts of HAProxy, whatever it prints after them', async () => {
   const path = join(mkdtempSync(join(tmpdir(), 'weir-haproxy-')), 'haproxy');
   const lines = [

@@ -82,6 +82,7 @@ export async function serveTls(
     });
     if (url === '/held') return void request.resume().on('end', () => response.end('ok'));
     if (url !== '/stream') return void response.writeHead(200, { 'content-length': 2 }).end('ok');
+    response.setHeader('content-type', 'text/event-stream');
     response.write('first\n');
     request.pipe(response);
   };
