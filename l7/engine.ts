@@ -1,6 +1,7 @@
 /** The interface between the agent and a proxy that enforces rules on requests. */
 import type { Listeners, Log, Supervisor } from '../base/index.ts';
 import type { Direction, HttpRule, Request, RequestFilter, RequestKind } from '../policy/index.ts';
+import type { ProxyProcess } from './process.ts';
 
 /** The listener of a slot is on this port plus the slot's number, on 127.0.0.1 and ::1. Same as in bpf/lib/l7/. */
 export const FIRST_PORT = 10_000;
@@ -139,6 +140,8 @@ export interface Engine {
   readonly onLost: Listeners<[count: number]>;
   /** Why the proxy does not work, or has been restarted recently; undefined if all is well. */
   readonly problem: string | undefined;
+  /** Undefined before the first `apply`, and after `close`. */
+  readonly process: ProxyProcess | undefined;
   /**
    * Resolves when the next request in each slot obeys these rules, and all other slots deny everything. Starts the
    * proxy if necessary, and keeps it running. Calls do not overlap.

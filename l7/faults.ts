@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import type { Datapath } from '../datapath/index.ts';
 import { inNetworkNamespace, listeningPorts } from '../kernel/index.ts';
 import { FIRST_PORT } from './engine.ts';
-import { type ProcessRecord, readRecords } from './process-record.ts';
+import { isServing, type ProcessRecord, readRecords } from './process-record.ts';
 import type { Assigned } from './slots.ts';
 
 export interface UsedProxy {
@@ -48,7 +48,7 @@ export function withoutListeners(
 }
 
 function servingIn(folder: string): ProcessRecord | undefined {
-  return readRecords(folder).find(({ deadline }) => deadline === undefined);
+  return readRecords(folder).find(isServing);
 }
 
 function processFault(folder: string): string | undefined {

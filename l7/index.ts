@@ -8,6 +8,7 @@ export type { Engine, Slot, SlotSide } from './engine.ts';
 export { FIRST_PORT, UNTRUSTED } from './engine.ts';
 export { openEnvoy } from './envoy/index.ts';
 export { findHaproxy, openHaproxy } from './haproxy/index.ts';
+export { proxyComparisons } from './comparisons.ts';
 export { ProxyCheck } from './proxy-check.ts';
 export { stopProxyProcess } from './process.ts';
 export { Requests, stopProxies } from './requests.ts';

@@ -1,10 +1,12 @@
 /** Files that name the processes of a proxy, so that a later agent finds them. */
 import { existsSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { monotonicClock } from '../base/index.ts';
 
 /** Time for the requests in progress when a process is stopped. */
 export const STOP_MS = 60_000;
+const POLL_MS = 20;
 
 export interface ProcessRecord {
   pid: number;
@@ -33,6 +35,17 @@ export function birthOf(pid: number): string | undefined {
 
 export function isRunning({ pid, birth }: ProcessRecord): boolean {
   return birthOf(pid) === birth;
+}
+
+/** Whether the process has not been asked to stop. */
+export function isServing({ deadline }: ProcessRecord): boolean {
+  return deadline === undefined;
+}
+
+/** Resolves when the process has ended, or after `limitMs`. */
+export async function untilEnded(record: ProcessRecord, limitMs: number): Promise<void> {
+  const deadline = monotonicClock.now() + limitMs;
+  while (monotonicClock.now() < deadline && isRunning(record)) await sleep(POLL_MS);
 }
 
 export function writeRecord(folder: string, record: ProcessRecord): void {

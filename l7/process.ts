@@ -4,33 +4,25 @@
  * Only root can enter the folder. The proxy starts in its subfolder `work`, and so reaches its files and sockets by
  * relative paths, or below /proc/self/cwd. No other process of any user but root can.
  */
-import { spawn } from 'node:child_process';
-import { chmodSync, chownSync, closeSync, mkdirSync, openSync, readFileSync } from 'node:fs';
-import { existsSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, chownSync, existsSync, mkdirSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { describeError, HostError, Listeners, monotonicClock } from '../base/index.ts';
-import type { Log, Supervisor, Task } from '../base/index.ts';
-import { inNetworkNamespace } from '../kernel/index.ts';
-import { birthOf, isRunning, readRecords, retire, signal, STOP_MS, writeRecord } from './process-record.ts';
+import { describeError, Listeners, monotonicClock, replacedFilesOf } from '../base/index.ts';
+import type { Supervisor, Task } from '../base/index.ts';
+import { hangs } from './hang.ts';
+import { isRunning, isServing, readRecords, retire, signal, STOP_MS, untilEnded } from './process-record.ts';
 import type { ProcessRecord } from './process-record.ts';
+import { idOf, outputIn, type SpawnOptions, spawnProxy, startError } from './spawn-proxy.ts';
 
-/** User and group of the proxies. Debian and systemd give this number to no account. */
-const PROXY_ID = 65_527;
-/** The same for a process in the host's network namespace, which the others must not control. */
-const ON_HOST_ID = 65_526;
-/** The host's root cgroup, as the managed plugin sees it. It exists only with cgroup v2. */
-const HOST_CGROUP = '/host/cgroup/cgroup.procs';
 const CHECK_MS = 300;
 const POLL_MS = 10;
 const START_MS = 30_000;
+/** A process that waits for a disk does not end at once. */
+const KILL_MS = 5_000;
 /** How long `problem` reports a restart. */
 const REPORT_MS = 300_000;
 /** So many replaced processes get `finishMs`. Older ones get `STOP_MS` from then on. */
 const MAX_REPLACED = 4;
-const OUTPUT_FILE = 'output.log';
-/** HAProxy's errors. Many warnings can follow them. */
-const ALERT = /(?<=^\[ALERT\][^:]*: ).*/gm;
 
 /** Where the proxy finds `ProxyProcessOptions.shared`. */
 export const SHARED = '/proc/self/fd/3';
@@ -39,36 +31,36 @@ export const NODE = [process.execPath, '--preserve-symlinks', '--preserve-symlin
 /** By default, garbage grows to 32 MB, and two compilers that a proxy can do without take 4 MB. */
 export const NODE_FLAGS = ['--max-semi-space-size=2', '--no-maglev', '--no-sparkplug'];
 
-export interface ProxyProcessOptions {
-  /** For messages: "the HTTP proxy". */
-  name: string;
-  /** Path of the network namespace. */
-  namespace: string;
-  folder: string;
-  /** The program, which may be in a folder that only root can enter, and its arguments. */
-  command: readonly string[];
-  /** A folder that the proxy can read as `SHARED`, even if it cannot enter the folders above. */
-  shared?: string;
-  /** Opens the descriptors that a new process gets after `shared`. They are closed when it has started. */
-  inherit?: () => number[];
-  /** Whether `namespace` is the host's. The process has no capability then, and a user of its own. */
-  isOnHost?: boolean;
-  /** A process that was started with another version, command or namespace is stopped softly and replaced. */
+export interface ProxyProcessOptions extends SpawnOptions {
+  /**
+   * A process that was started with another version, command or namespace is stopped softly and replaced. So is one of an
+   * earlier agent whose program or libraries have changed.
+   */
   version: string;
   /** Returns the socket in the working folder by which a process gets its rules. One that has lost it is replaced. */
   socketOf: (pid: number) => string;
-  /** Makes the proxy close its listeners at once, and end after the requests in progress. */
-  stopSignal: NodeJS.Signals;
   /** Time that a replaced process has for them. Default: `STOP_MS`. */
   finishMs?: number;
   /** For the log, if a process is replaced. */
   reason?: string | undefined;
   /** Called before a process that serves is replaced. */
   beforeReplace?: (pid: number) => Promise<void>;
+  /**
+   * With these further arguments, a new process takes the listeners of the one that serves, so that no connection is lost.
+   * After its signal, that one may apply its rules for `lingerMs`, and `start` waits for this.
+   */
+  handOver?: { flags: readonly string[]; lingerMs: number };
+  /** Sends a request to the process with this ID, and resolves at its answer. It has no timeout. */
+  probe(pid: number, signal: AbortSignal): Promise<unknown>;
   /** Whether the process with this ID serves. Called repeatedly after a start; a rejection counts as false. */
   isReady(pid: number): Promise<boolean>;
   supervisor: Supervisor;
-  log: Log;
+}
+
+interface Probe {
+  record: ProcessRecord;
+  verdict: Promise<boolean>;
+  isHung?: boolean;
 }
 
 export function workFolder(folder: string): string {
@@ -90,7 +82,11 @@ export class ProxyProcess {
   #starting: Promise<void> | undefined;
   #task: Task | undefined;
   #failure: string | undefined;
-  #endedAt = -Infinity;
+  /** When and why a process has ended last without being asked to. */
+  #end: { at: number; cause: string } | undefined;
+  /** The request of `hangs` that has no answer yet. It stays if the process hangs. */
+  #probe: Probe | undefined;
+  #closing = new AbortController();
 
   constructor(options: ProxyProcessOptions) {
     this.#options = options;
@@ -99,9 +95,13 @@ export class ProxyProcess {
   /** Why the proxy does not run, or that it has been restarted recently. */
   get problem(): string | undefined {
     if (this.#failure !== undefined) return this.#failure;
-    const ago = monotonicClock.now() - this.#endedAt;
+    const ago = monotonicClock.now() - (this.#end?.at ?? -Infinity);
     if (ago > REPORT_MS) return undefined;
-    return `${this.#options.name} ended unexpectedly ${Math.round(ago / 1000)} s ago and was restarted`;
+    return `${this.name} ${this.#end?.cause} ${Math.round(ago / 1000)} s ago and was restarted`;
+  }
+
+  get name(): string {
+    return this.#options.name;
   }
 
   /** ID of the process that was ready last. */
@@ -119,7 +119,7 @@ export class ProxyProcess {
     this.#createFolders();
     const temporary = join(this.#options.folder, 'file.tmp');
     writeFileSync(temporary, content, { mode: 0o600 });
-    chownSync(temporary, 0, this.#id);
+    chownSync(temporary, 0, idOf(this.#options));
     chmodSync(temporary, 0o640);
     renameSync(temporary, this.path(name));
   }
@@ -140,23 +140,36 @@ export class ProxyProcess {
     return this.#ensure();
   }
 
+  /** Sends a request, and resolves to whether the process hangs. For a slow one, that can take any time. */
+  hangs(): Promise<boolean> {
+    const record = this.#current;
+    if (record === undefined || !isRunning(record)) return Promise.resolve(false);
+    if (this.#probe?.record === record && this.#probe.isHung !== false) return this.#probe.verdict;
+    const probe: Probe = { record, verdict: this.#hangs(record).then((isHung) => (probe.isHung = isHung)) };
+    return (this.#probe = probe).verdict;
+  }
+
+  /** Kills the process if `hangs` has found that it hangs, and starts another. */
+  async replaceHung(): Promise<void> {
+    if (this.#probe?.isHung !== true || this.#probe.record !== this.#current) return;
+    await this.#killHung(this.#probe.record);
+    if (this.#task !== undefined) await this.#ensure();
+  }
+
   /** Stops the process softly, kills it after `limitMs`, and resolves when it has ended. `start` may follow. */
   async stop(limitMs = STOP_MS): Promise<void> {
     await this.close();
     await stopProxyProcess(this.#options.folder, limitMs);
-    this.#failure = undefined;
-    this.#endedAt = -Infinity;
+    this.#failure = this.#end = undefined;
   }
 
   /** Leaves the process running, and no longer restarts it. */
   async close(): Promise<void> {
+    this.#closing.abort();
     await this.#task?.stop();
     await this.#starting?.catch(() => undefined); // the caller of `start` gets the error
     this.#task = this.#current = undefined;
-  }
-
-  get #id(): number {
-    return this.#options.isOnHost === true ? ON_HOST_ID : PROXY_ID;
+    this.#closing = new AbortController();
   }
 
   #ensure(): Promise<void> {
@@ -172,136 +185,115 @@ export class ProxyProcess {
   async #check(): Promise<void> {
     const { folder, namespace, command, version } = this.#options;
     const signature = JSON.stringify([version, command, statSync(namespace).ino]);
-    const records = readRecords(folder);
-    const serving = records.find((one) => one.signature === signature && one.deadline === undefined);
-    const found = serving && existsSync(this.path(this.#options.socketOf(serving.pid))) ? serving : undefined;
-    await this.#retire(
-      records.filter((record) => record !== found),
-      found === serving ? this.#options.reason : 'its control socket is gone',
-    );
-    if (found !== undefined && found.pid === this.#current?.pid) return;
-    if (this.#current !== undefined && !isRunning(this.#current)) this.#noteEnd();
+    const records = await this.#withoutHung(readRecords(folder));
+    const serving = records.find((one) => one.signature === signature && isServing(one));
+    const flaw = serving && this.#flawOf(serving);
+    const found = flaw === undefined ? serving : undefined;
+    const others = records.filter((record) => record !== found);
+    const former = others.find(isServing);
+    if (former !== undefined) await this.#announce(former, flaw);
+    const successor = former && found === undefined ? await this.#succeed(former, signature) : undefined;
+    this.#retire(others);
+    if (found !== undefined && found.pid === this.pid) return;
+    if (this.#current !== undefined && !isRunning(this.#current)) this.#noteEnd(this.#current);
     this.#current = undefined;
-    const record = found ?? (await this.#spawn(signature));
+    const record = found ?? successor ?? (await this.#spawn(signature));
+    if (former !== undefined) await untilEnded(former, this.#options.handOver?.lingerMs ?? 0);
     await this.#untilReady(record);
     this.#current = record;
     this.#failure = undefined;
     this.onReady.emit();
   }
 
-  async #retire(
-    records: readonly ProcessRecord[],
-    reason = 'its program or settings have changed',
-  ): Promise<void> {
-    const { name, folder, log, beforeReplace, finishMs = STOP_MS } = this.#options;
-    const serving = records.find(({ deadline }) => deadline === undefined);
-    if (serving !== undefined) {
-      log.info(`replacing ${name}`, { pid: serving.pid, reason });
-      await beforeReplace?.(serving.pid);
+  /** Kills the processes of an earlier agent that hang: they would keep their listeners. */
+  async #withoutHung(records: ProcessRecord[]): Promise<ProcessRecord[]> {
+    const unknown = records.filter((record) => isServing(record) && record.pid !== this.pid);
+    for (const record of unknown) if (await this.#hangs(record)) await this.#killHung(record);
+    return unknown.length === 0 ? records : records.filter(isRunning);
+  }
+
+  /** Returns why a process with the right signature must be replaced. */
+  #flawOf({ pid }: ProcessRecord): string | undefined {
+    if (!existsSync(this.path(this.#options.socketOf(pid)))) return 'its control socket is gone';
+    // the administrator chooses the time for this, by a restart of the agent
+    const files = pid === this.pid ? [] : replacedFilesOf(pid);
+    return files.length === 0 ? undefined : `it runs an old version of ${files.join(', ')}`;
+  }
+
+  async #announce({ pid }: ProcessRecord, flaw: string | undefined): Promise<void> {
+    const { name, log, beforeReplace, reason = 'its program or settings have changed' } = this.#options;
+    log.info(`replacing ${name}`, { pid, reason: flaw ?? reason });
+    await beforeReplace?.(pid);
+  }
+
+  /** Starts a process with the listeners of `former`. Returns undefined if that is not possible. */
+  async #succeed(former: ProcessRecord, signature: string): Promise<ProcessRecord | undefined> {
+    const { name, namespace, handOver, log } = this.#options;
+    try {
+      if (handOver === undefined || statSync(`/proc/${former.pid}/ns/net`).ino !== statSync(namespace).ino)
+        return undefined;
+      const record = await this.#spawn(signature, handOver.flags);
+      await this.#untilReady(record);
+      return record;
+    } catch (error) {
+      log.info(`${name} gets new listeners`, { reason: describeError(error) });
+      return undefined;
     }
+  }
+
+  #retire(records: readonly ProcessRecord[]): void {
+    const { folder, finishMs = STOP_MS } = this.#options;
     const last = Number.MAX_SAFE_INTEGER;
     const newestFirst = records.toSorted((a, b) => (b.deadline ?? last) - (a.deadline ?? last));
     for (const [at, record] of newestFirst.entries())
       retire(folder, record, at < MAX_REPLACED ? finishMs : STOP_MS);
   }
 
-  #noteEnd(): void {
-    const { name, log } = this.#options;
-    this.#endedAt = monotonicClock.now();
-    log.warn(`${name} has ended, restarting it`, { output: this.#output() });
+  #hangs({ pid }: ProcessRecord): Promise<boolean> {
+    return hangs(pid, (aborted) => this.#options.probe(pid, aborted), this.#closing.signal);
+  }
+
+  async #killHung(record: ProcessRecord): Promise<void> {
+    this.#options.log.warn(`${this.name} does not answer, killing it`, { pid: record.pid });
+    this.#end = { at: monotonicClock.now(), cause: 'stopped answering' };
+    signal(record, 'SIGKILL');
+    await untilEnded(record, KILL_MS);
+  }
+
+  #noteEnd(record: ProcessRecord): void {
+    if (this.#probe?.record === record && this.#probe.isHung === true) return;
+    this.#end = { at: monotonicClock.now(), cause: 'ended unexpectedly' };
+    this.#options.log.warn(`${this.name} has ended, restarting it`, {
+      output: outputIn(this.#options.folder),
+    });
   }
 
   #createFolders(): void {
     mkdirSync(this.path(''), { recursive: true });
     chmodSync(this.#options.folder, 0o700);
-    chownSync(this.path(''), 0, this.#id);
+    chownSync(this.path(''), 0, idOf(this.#options));
     chmodSync(this.path(''), 0o1770);
   }
 
-  async #spawn(signature: string): Promise<ProcessRecord> {
-    const { name, folder, namespace, command, shared, inherit, stopSignal, log } = this.#options;
+  async #spawn(signature: string, flags: readonly string[] = []): Promise<ProcessRecord> {
+    const { name, command, log } = this.#options;
     this.#createFolders();
-    openPluginRoot();
-    rmSync(join(folder, OUTPUT_FILE), { force: true });
-    const output = openSync(join(folder, OUTPUT_FILE), 'a', 0o600);
-    const files = shared === undefined ? [] : [openSync(shared, 'r')];
-    try {
-      files.push(...(inherit?.() ?? []));
-      const child = inNetworkNamespace(namespace, () =>
-        spawn('setpriv', [...unprivileged(this.#id), '--', ...command], {
-          detached: true,
-          cwd: this.path(''),
-          env: { PATH: process.env['PATH'] ?? '/usr/bin:/bin' },
-          stdio: ['ignore', output, output, ...files],
-        }),
-      );
-      if (child.pid === undefined)
-        throw this.#error(describeError(await new Promise((resolve) => child.once('error', resolve))));
-      child.unref();
-      child.once('exit', () => child.pid === this.#current?.pid && this.#task?.wake());
-      const record = { pid: child.pid, birth: birthOf(child.pid) ?? '', signature, stopSignal };
-      try {
-        writeRecord(folder, record);
-      } catch (error) {
-        child.kill('SIGKILL'); // no agent would find it
-        throw error;
-      }
-      leavePlugin(child.pid, log);
-      log.info(`started ${name}`, { pid: child.pid });
-      return record;
-    } finally {
-      for (const file of [output, ...files]) closeSync(file);
-    }
+    const options = { ...this.#options, command: [...command, ...flags], cwd: this.path(''), signature };
+    const record = await spawnProxy(options, (pid) => pid === this.pid && this.#task?.wake());
+    log.info(`started ${name}`, { pid: record.pid });
+    return record;
   }
 
   async #untilReady(record: ProcessRecord): Promise<void> {
     const deadline = monotonicClock.now() + START_MS;
     while (!(await this.#options.isReady(record.pid).catch(() => false))) {
-      if (!isRunning(record)) throw this.#error(this.#output() || 'it has ended');
+      if (!isRunning(record)) throw startError(this.name, outputIn(this.#options.folder) || 'it has ended');
       if (monotonicClock.now() > deadline) {
         signal(record, 'SIGKILL');
-        throw this.#error('it does not respond');
+        throw startError(this.name, 'it does not respond');
       }
       await sleep(POLL_MS);
     }
-  }
-
-  /** Returns the errors that the process has printed, or else the end of its output, as one line. */
-  #output(): string {
-    try {
-      const text = readFileSync(join(this.#options.folder, OUTPUT_FILE), 'utf8');
-      const alerts = text.match(ALERT)?.join('; ').slice(0, 1000);
-      return (alerts ?? text.slice(-500)).replaceAll(/\s+/g, ' ').trim();
-    } catch {
-      return '';
-    }
-  }
-
-  #error(reason: string): HostError {
-    return new HostError('PROXY_FAILED', `start ${this.#options.name}: ${reason}`);
-  }
-}
-
-/** Returns the arguments of setpriv. */
-function unprivileged(id: number): string[] {
-  const capabilities = id === PROXY_ID ? '-all,+net_raw' : '-all';
-  return [
-    ...[`--reuid=${id}`, `--regid=${id}`, '--clear-groups', '--no-new-privs'],
-    ...['--inh-caps', '--ambient-caps', '--bounding-set'].map((set) => `${set}=${capabilities}`),
-  ];
-}
-
-/** Docker gives the root folder of a managed plugin mode 0700, so only root could load libraries there. */
-function openPluginRoot(): void {
-  if (existsSync('/host/proc/sys') && (statSync('/').mode & 0o001) === 0) chmodSync('/', 0o711);
-}
-
-/** When a managed plugin ends, all processes of its cgroup are killed. */
-function leavePlugin(pid: number, log: Log): void {
-  try {
-    if (existsSync(HOST_CGROUP)) writeFileSync(HOST_CGROUP, String(pid));
-  } catch (error) {
-    log.warn('a proxy will end with the plugin', { reason: describeError(error) });
   }
 }
 

@@ -1,7 +1,7 @@
 /** The life cycle of one engine: it runs while its slots are in use. */
 import { describeError } from '../base/index.ts';
 import type { Engine, Slot } from './engine.ts';
-import { stopProxyProcess } from './process.ts';
+import { type ProxyProcess, stopProxyProcess } from './process.ts';
 import { readRecords } from './process-record.ts';
 
 export class Proxy {
@@ -30,6 +30,10 @@ export class Proxy {
   /** Why the last rules are not in force. */
   get failure(): string | undefined {
     return this.#failure;
+  }
+
+  get process(): ProxyProcess | undefined {
+    return this.#engine?.process;
   }
 
   get problem(): string | undefined {

@@ -2,9 +2,10 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describeError, KeyedLock, Listeners, monotonicClock } from '../base/index.ts';
-import type { api, Log, Supervisor, Task } from '../base/index.ts';
+import type { api, Comparison, Log, Supervisor, Task } from '../base/index.ts';
 import type { Datapath } from '../datapath/index.ts';
 import type { ProxyLimits, RequestKind } from '../policy/index.ts';
+import { proxyComparisons } from './comparisons.ts';
 import { type Engine, type EngineOptions, type RequestRecord, type Slot, SLOTS } from './engine.ts';
 import { faultsOf, lacksSlot, type UsedProxy, withoutListeners } from './faults.ts';
 import type { Program } from './find-program.ts';
@@ -164,6 +165,10 @@ export class Requests {
       message: kinds === '' ? 'no rules on requests apply' : `rules for ${kinds}`,
       details,
     };
+  }
+
+  comparisons(): Comparison[] {
+    return proxyComparisons('the proxies', () => NAMES.flatMap((name) => this.#proxies[name].process ?? []));
   }
 
   #delays(): string[] {

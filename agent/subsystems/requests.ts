@@ -28,19 +28,20 @@ const NEEDS = [
 ] as const;
 type Inputs = InputsOf<typeof NEEDS>;
 
-/** The first signature is slow, so it is made before a DNS answer has to wait for it. */
-function prepareSigning({ datapath, secrets, authority }: Inputs): void {
+/**
+ * The first signature loads a library. So whatever brings the first intercepted name waits for one: the start of a
+ * container or of the agent, or a command. No DNS answer has to then. Returns the function for that.
+ */
+function prepareSigning({ datapath, policy, secrets, authority }: Inputs): () => Promise<void> {
   const opensTls = ({ egress = [] }: Rule): boolean =>
     egress.some(({ toFQDNs, toPorts }) => toFQDNs && toPorts?.some(({ rules }) => rules?.http));
-  let isPrepared = false;
-  const prepare = (): void => {
-    if (isPrepared) return;
-    isPrepared = datapath.enforcement.rules.some(opensTls) || secrets.list().some(({ names }) => names);
-    if (isPrepared) void authority.prepare();
-  };
-  datapath.enforcement.onDeclared.add(prepare);
-  datapath.enforcement.onApplied.add(prepare);
-  secrets.onChanged.add(prepare);
+  const isNeeded = (): boolean =>
+    datapath.enforcement.rules.some(opensTls) || secrets.list().some(({ names }) => names);
+  let prepared: Promise<void> | undefined;
+  const prepare = async (): Promise<void> => (prepared ??= isNeeded() ? authority.prepare() : undefined);
+  datapath.enforcement.onDeclared.add(() => void prepare());
+  for (const listeners of [datapath.onActivated, policy.onApplied, secrets.onChanged]) listeners.add(prepare);
+  return prepare;
 }
 
 export const requestsSubsystem = defineSubsystem({
@@ -65,7 +66,7 @@ export const requestsSubsystem = defineSubsystem({
     requests.onRequest.add(requestPublisher(inputs, config.requestValues === 'show'));
     requests.onLost.add((count) => monitor.lost(count));
     policy.onApplied.add(() => requests.settled());
-    prepareSigning(inputs);
+    const prepare = prepareSigning(inputs);
     const status = async (): Promise<api.Component> => {
       const own = await requests.status();
       const warning =
@@ -75,7 +76,8 @@ export const requestsSubsystem = defineSubsystem({
     return {
       requests,
       status: { requests: status },
-      restore: () => requests.start(),
+      comparisons: requests.comparisons(),
+      restore: async () => void (await Promise.all([requests.start(), prepare()])),
       close: () => requests.close(),
     };
   },

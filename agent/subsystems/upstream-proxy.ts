@@ -52,6 +52,7 @@ export const upstreamProxySubsystem = defineSubsystem({
         addressOf: (name) => proxy.addressOf(name),
       }),
       status: { 'upstream-proxy': () => proxy.status() },
+      comparisons: proxy.comparisons(),
       restore: () => proxy.start(),
       close: () => proxy.close(),
     };

@@ -7,13 +7,18 @@ import { HostError, http } from '../../base/index.ts';
 const ANSWER_MS = 30_000;
 
 /** Rejects unless the answer has status 200. */
-export async function ask(socketPath: string, method: 'GET' | 'POST', path: string): Promise<string> {
+export async function ask(
+  socketPath: string,
+  method: 'GET' | 'POST',
+  path: string,
+  signal = AbortSignal.timeout(ANSWER_MS),
+): Promise<string> {
   const sent = http.request({
     socketPath,
     method,
     path,
     agent: false,
-    signal: AbortSignal.timeout(ANSWER_MS),
+    signal,
   });
   const [response] = (await once(sent.end(), 'response')) as [IncomingMessage];
   const body = await text(response);

@@ -14,6 +14,7 @@ import { configOf, SOCKET, WORK } from './config.ts';
 import { type Decisions, decisionsOf, refusedNamesIn } from './decisions.ts';
 import { findEnvoy } from './find.ts';
 import { load } from './load.ts';
+import { probeWorker } from './probe.ts';
 import { RecordReader } from './records.ts';
 import { KINDS, resourceOf } from './resources.ts';
 
@@ -57,6 +58,10 @@ class Envoy implements Engine {
     this.#options = options;
     this.#program = program;
     this.#log = new AccessLog(options.folder);
+  }
+
+  get process(): ProxyProcess | undefined {
+    return this.#process;
   }
 
   get problem(): string | undefined {
@@ -124,6 +129,11 @@ class Envoy implements Engine {
       socketOf: () => SOCKET,
       // Envoy has no signal for a soft stop
       stopSignal: 'SIGTERM',
+      probe: (_, signal) =>
+        Promise.all([
+          ask(process.path(SOCKET), 'GET', '/ready', signal),
+          probeWorker(this.#options.namespace, signal),
+        ]),
       isReady: async () => (await ask(process.path(SOCKET), 'GET', '/ready')) !== '',
     });
     process.write(CONFIG_FILE, config);

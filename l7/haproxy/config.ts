@@ -50,7 +50,7 @@ function common(options: ConfigOptions): string {
   noreuseport
   maxconn ${connectionLimits(options.maxFiles).all}
   hard-stop-after ${FINISH_MS}
-  stats socket ${SHARED}/${SOCKET} mode 600 level admin
+  stats socket ${SHARED}/${SOCKET} mode 600 level admin expose-fd listeners
   stats timeout 24d
   tune.bufsize ${63 * 1024 + CHANGE_ROOM}
   tune.maxrewrite ${CHANGE_ROOM}

@@ -14,9 +14,11 @@ const BATCH_MS = 50;
 const BACKLOG_MS = 5;
 const READ_SIZE = 65_536;
 
-export async function ask(socket: string, command: string): Promise<string> {
+/** With a signal, it has no timeout. */
+export async function ask(socket: string, command: string, signal?: AbortSignal): Promise<string> {
   const connection = connect(socket);
-  connection.setTimeout(ANSWER_MS, () => connection.destroy(new Error('HAProxy does not respond')));
+  if (signal !== undefined) addAbortSignal(signal, connection);
+  else connection.setTimeout(ANSWER_MS, () => connection.destroy(new Error('HAProxy does not respond')));
   connection.write(`${command}\n`);
   return (await text(connection)).trim();
 }

@@ -14,7 +14,7 @@ import { FAILURES_MAP, FAILURES_TEXT } from './causes.ts';
 import { Certificates } from './certificates.ts';
 import { ChangedNames } from './changed-names.ts';
 import { configOf, FINISH_MS, SOCKET } from './config.ts';
-import { busyKeys, followRing, processId } from './control.ts';
+import { ask, busyKeys, followRing, processId } from './control.ts';
 import { findHaproxy } from './find.ts';
 import { HANDSHAKE, parseHandshake } from './handshake-record.ts';
 import { LoadedMaps } from './loaded-maps.ts';
@@ -22,6 +22,7 @@ import { linesOf, mapsOf, type SlotLines } from './maps.ts';
 import { ReadPosition } from './read-position.ts';
 import { loggedAt, parseRecord, RING } from './records.ts';
 import { ReplacedLogs } from './replaced.ts';
+import { YOUNG_MS } from './rules-config.ts';
 import { SitePlanner } from './site-plan.ts';
 import { SavedTlsSetup } from './tls-setup.ts';
 
@@ -72,6 +73,10 @@ class Haproxy implements Engine {
     this.#position = new ReadPosition(options.folder);
     this.#setup = new SavedTlsSetup(options.folder);
     this.#changedNames = new ChangedNames(options.folder);
+  }
+
+  get process(): ProxyProcess | undefined {
+    return this.#process;
   }
 
   get problem(): string | undefined {
@@ -169,6 +174,9 @@ class Haproxy implements Engine {
       reason,
       socketOf: () => SOCKET,
       beforeReplace: (pid) => this.#followReplaced(process.path(SOCKET), pid),
+      handOver: { flags: ['-x', `${SHARED}/${SOCKET}`], lingerMs: YOUNG_MS },
+      // its only thread also serves the requests
+      probe: (_, signal) => ask(process.path(SOCKET), 'show info', signal),
       isReady: async (pid) => (await processId(process.path(SOCKET))) === pid,
     });
     process.write(CONFIG_FILE, config);

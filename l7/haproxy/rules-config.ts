@@ -21,17 +21,22 @@ const HEADER = String.raw`[!\x23-\x27*+.^\x60|~\w-]++:[^\x00\r\n]*+\r\n`;
  */
 const IS_VALID = String.raw`(?i)^.*+\n(?:[/*].*+\n.*+\n.*+|${TARGET}${NAME}(?:[/?].*+)?+\n.*+\n(?:\k<name>(?(<port>)\k<port>|:(?:80|443))?)?)\nx++\n(?:${HEADER})*+\r\n\z`;
 
+/** A replaced process still takes the requests of connections that it has accepted within this time. */
+export const YOUNG_MS = 2_000;
+const IS_TOO_LATE = `{ stopping } !{ date(0,ms),sub(sess.accepted) 0:${YOUNG_MS} }`;
+
 export const HTTP_FRONTEND = [
   'mode http',
   KEEP_ENDS,
+  'tcp-request session set-var(sess.accepted) date(0,ms)',
   'timeout http-request 10m',
   'timeout http-keep-alive 2h',
   'option h1-case-adjust-bogus-client',
   'capture request header host len 255',
   'capture request header content-type len 16',
   // A replaced process has old rules. A client with HTTP/2 repeats the request on a new connection.
-  'http-request set-log-level silent if { stopping }',
-  'http-request reject if { stopping }',
+  `http-request set-log-level silent if ${IS_TOO_LATE}`,
+  `http-request reject if ${IS_TOO_LATE}`,
 ];
 
 export const HTTP_BACKEND = [

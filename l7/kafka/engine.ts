@@ -7,14 +7,14 @@ import type { Socket } from 'node:net';
 import { join, relative } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { HostError, Listeners } from '../../base/index.ts';
+import { HostError, KeyedLock, Listeners } from '../../base/index.ts';
 import type { Engine, EngineOptions, RequestRecord, Slot } from '../engine.ts';
+import { hangs } from '../hang.ts';
 import { folderWithPackages, NODE, NODE_FLAGS, ProxyProcess, SHARED } from '../process.ts';
 import { controlSocket, RULES_FILE } from './control.ts';
 import type { FromProxy, ToProxy } from './control.ts';
 
 const NAME = 'the Kafka proxy';
-const REPLY_MS = 10_000;
 
 /** Returns the engine for slots of kind `kafka`. It starts no process before `apply`. */
 export function openKafka(options: EngineOptions): Engine {
@@ -27,9 +27,17 @@ class KafkaEngine implements Engine {
   readonly #options: EngineOptions;
   #process: ProxyProcess | undefined;
   #control: Socket | undefined;
+  /** The process at the other end of `#control`. */
+  #controlled: number | undefined;
+  /** An answer does not name its request. */
+  readonly #lock = new KeyedLock();
 
   constructor(options: EngineOptions) {
     this.#options = options;
+  }
+
+  get process(): ProxyProcess | undefined {
+    return this.#process;
   }
 
   get problem(): string | undefined {
@@ -40,12 +48,16 @@ class KafkaEngine implements Engine {
     const process = this.#open();
     process.write(RULES_FILE, JSON.stringify(slots));
     await process.start();
-    try {
-      await this.#reload(process.pid!);
-    } catch {
-      await process.stop(0); // it has just ended, or hangs with the old rules
-      await process.start();
-    }
+    const reloaded = this.#reload(process.pid!);
+    const isLoaded =
+      !(await hangs(process.pid!, () => reloaded)) &&
+      (await reloaded.then(
+        () => true,
+        () => false,
+      ));
+    if (isLoaded) return;
+    await process.stop(0); // it has just ended, or hangs with the old rules
+    await process.start();
   }
 
   async stop(): Promise<void> {
@@ -70,21 +82,26 @@ class KafkaEngine implements Engine {
       version: createHash('sha256').update(readFileSync(script)).digest('hex'),
       socketOf: controlSocket,
       stopSignal: 'SIGTERM',
-      isReady: (pid) => this.#connect(pid).then(() => this.#reload(pid).then(() => true)),
+      probe: (pid) => this.#reload(pid),
+      isReady: (pid) => this.#reload(pid).then(() => true),
     }));
   }
 
-  /** Resolves when the proxy has read the rules again. */
-  async #reload(pid: number): Promise<void> {
-    const control = this.#control?.writable ? this.#control : await this.#connect(pid);
-    control.write(`${JSON.stringify({ reload: true } satisfies ToProxy)}\n`);
-    const timer = setTimeout(() => control.destroy(), REPLY_MS);
-    const [error] = (await once(control, 'reloaded').finally(() => clearTimeout(timer))) as [string?];
-    if (error !== undefined) throw new HostError('PROXY_FAILED', `change the rules of ${NAME}: ${error}`);
+  /** Resolves when the proxy has read the rules again. Rejects if it ends before. */
+  #reload(pid: number): Promise<void> {
+    if (pid !== this.#controlled) this.#control?.destroy();
+    return this.#lock.run('', async () => {
+      const control =
+        this.#control?.writable && pid === this.#controlled ? this.#control : await this.#connect(pid);
+      control.write(`${JSON.stringify({ reload: true } satisfies ToProxy)}\n`);
+      const [error] = (await once(control, 'reloaded')) as [string?];
+      if (error !== undefined) throw new HostError('PROXY_FAILED', `change the rules of ${NAME}: ${error}`);
+    });
   }
 
   async #connect(pid: number): Promise<Socket> {
     this.#control?.destroy();
+    this.#controlled = pid;
     const folder = openSync(this.#open().path(''), 'r'); // the whole path may be too long for a socket
     const control = (this.#control = connect(`/proc/self/fd/${folder}/${controlSocket(pid)}`));
     control.on('error', () => undefined).on('close', () => control.emit('reloaded', 'it does not respond'));

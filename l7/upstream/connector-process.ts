@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import { closeSync, openSync, readFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join, relative } from 'node:path';
+import { addAbortSignal } from 'node:stream';
 import { json } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import type { Log, Supervisor } from '../../base/index.ts';
@@ -47,17 +48,23 @@ export function connectorProcess(
     finishMs: FINISH_MS,
     isOnHost: true,
     inherit: () => [device.openListener(), openSync(`/proc/self/fd/${device.namespace}`, 'r')],
+    probe: (pid, signal) => reportOf(process, pid, signal).then(onReport),
     isReady: (pid) => reportOf(process, pid).then((report) => (onReport(report), true)),
   });
   return process;
 }
 
-/** Takes the failures since the last call. Rejects if the connector does not answer. */
-export async function reportOf(process: ProxyProcess, pid: number): Promise<Report> {
+/** Takes the failures since the last call. Rejects if the connector does not answer; with a signal, only when that aborts. */
+export async function reportOf(
+  process: ProxyProcess,
+  pid: number,
+  signal = AbortSignal.timeout(REPLY_MS),
+): Promise<Report> {
   const folder = openSync(process.path(''), 'r'); // the whole path may be too long for a socket
   try {
-    const socket = connect(`/proc/self/fd/${folder}/${controlSocket(pid)}`);
-    return (await json(socket.setTimeout(REPLY_MS, () => socket.destroy()))) as Report;
+    return (await json(
+      addAbortSignal(signal, connect(`/proc/self/fd/${folder}/${controlSocket(pid)}`)),
+    )) as Report;
   } finally {
     closeSync(folder);
   }

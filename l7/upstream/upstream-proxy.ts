@@ -2,8 +2,9 @@
 import { once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type api, describeError, Listeners, type Task } from '../../base/index.ts';
+import { type api, type Comparison, describeError, Listeners, type Task } from '../../base/index.ts';
 import { ConnectorDevice, type Datapath, type Repair } from '../../datapath/index.ts';
+import { proxyComparisons } from '../comparisons.ts';
 import type { RequestRecord } from '../engine.ts';
 import { type ProxyProcess, stopProxyProcess } from '../process.ts';
 import type { ResolvedNames } from '../sites/sources.ts';
@@ -96,6 +97,10 @@ export class UpstreamProxy {
     const warnings = this.#warnings();
     if (warnings.length > 0) return { state: 'warning', message: warnings.join('; ') };
     return { state: 'ok', message: `allowed names are reached through ${addressOf(this.#proxy)}` };
+  }
+
+  comparisons(): Comparison[] {
+    return proxyComparisons('the connector', () => [this.#process]);
   }
 
   /** Leaves the connector running. */

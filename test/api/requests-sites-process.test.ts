@@ -144,6 +144,26 @@ test('replaces its process softly for new roots, but not when an origin or a cer
   assert.deepEqual([await status(a), rig.pids], [200, pids]);
 });
 
+test('a replacement of the process fails no new connection', async () => {
+  await open(a);
+  const outcomes = new Set<unknown>();
+  const replaced = new AbortController();
+  const ask = async (): Promise<void> => {
+    while (!replaced.signal.aborted) {
+      const talk = await clients.talk(SLOT, a.name).catch((error: Error) => void outcomes.add(error.message));
+      if (talk !== undefined) outcomes.add(await talk.status('GET /', HOST));
+      talk?.socket.destroy();
+    }
+  };
+  const [{ pids }, askers] = [rig, [ask(), ask(), ask()]];
+  await apply(siteSlot(SLOT, { names: [a], headers: [{ ...KEY, name: 'x-rare' }] }));
+  replaced.abort();
+  await Promise.all(askers);
+  assert.ok(rig.pids.some((pid) => !pids.includes(pid)));
+  assert.deepEqual([...outcomes], [200]);
+  await until('one process', () => rig.pids.length === 1);
+});
+
 test('a replaced process has a day for its requests, records them, and takes no new one', async () => {
   const reasons: unknown[] = [];
   const log: Log = {

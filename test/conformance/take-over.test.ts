@@ -2,8 +2,11 @@
 import assert from 'node:assert/strict';
 import { createServer, type ServerResponse } from 'node:http';
 import { after, test } from 'node:test';
+import { Drift } from '../../base/index.ts';
+import { proxyComparisons } from '../../l7/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
-import { httpSlot, pathOf, ProxyRig, requestText, type Talk, until } from '../api/requests-rig.ts';
+import { isLong } from '../support/long.ts';
+import { httpSlot, pathOf, ProxyRig, requestText, SILENT, type Talk, until } from '../api/requests-rig.ts';
 
 enterOwnNamespace();
 const SLOT = 1;
@@ -64,6 +67,36 @@ test('reports the requests from the time without an agent, and no others again',
   await rig.record((record) => pathOf(record) === '/meanwhile');
   assert.deepEqual(rig.records, []);
 });
+
+async function compare(): Promise<string> {
+  const drift = new Drift(SILENT, { settleMs: 0, waitMs: 60_000, timeoutMs: 60_000 });
+  drift.add(proxyComparisons('the proxy', () => [rig.engine.process!]));
+  await drift.compare();
+  return `${drift.status().state} ${JSON.stringify(drift.status().details)}`;
+}
+
+test('a comparison replaces a process that hangs, and leaves no trace in one that answers', async () => {
+  await allow('/a');
+  const { pids } = rig;
+  rig.records.length = 0;
+  assert.deepEqual([await compare(), rig.pids], ['ok {"differences":0,"repaired":0}', pids]);
+  await rig.connect(SLOT).status('GET /last');
+  await rig.record((record) => pathOf(record) === '/last');
+  assert.deepEqual(rig.records, []);
+  process.kill(pids[0]!, 'SIGSTOP');
+  assert.equal(await compare(), 'ok {"differences":0,"repaired":1}');
+  assert.deepEqual(await statuses(rig.connect(SLOT)), [200, 403]);
+  assert.match(rig.engine.problem ?? '', /stopped answering/);
+});
+
+if (isLong)
+  test('a new engine replaces a process that hangs', async () => {
+    await allow('/a');
+    await rig.reopen();
+    process.kill(rig.pids[0]!, 'SIGSTOP');
+    await allow('/b');
+    assert.deepEqual(await statuses(rig.connect(SLOT)), [403, 200]);
+  });
 
 test('stops after the requests in progress', async () => {
   await allow('/held');

@@ -44,14 +44,14 @@ function proxyOf(host: LabHost): number {
   return pidsOfProxy(host, 'haproxy')[0]!;
 }
 
-status.test('a proxy that is stopped is a failure, with exit code 1, until it continues', async (host) => {
+status.test('a proxy that does not answer is replaced, and the status says so', async (host) => {
   const pid = proxyOf(host);
   process.kill(pid, 'SIGSTOP');
-  const { code, stdout } = await host.attemptWeir('status');
-  process.kill(pid, 'SIGCONT');
-  assert.match(stdout, /^requests: +Failure +connections are dropped: the HTTP proxy is stopped/m);
-  assert.equal(code, 1);
+  const reports = /^requests: +(Failure .* the HTTP proxy is stopped|Warning .* stopped answering)/m;
+  assert.match((await host.attemptWeir('status')).stdout, reports);
+  await until('another proxy runs', async () => ![pid, undefined].includes(proxyOf(host)));
   await expectRecovery(host);
+  assert.match(await host.attemptWeir('status').then(({ stdout }) => stdout), /stopped answering \d+ s ago/);
 });
 
 status.test.long(

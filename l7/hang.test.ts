@@ -1,0 +1,43 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { hangDetector, type Sample } from './hang.ts';
+
+/** Returns the number of the first of 10,000 samples at which the process counts as hung, or 0. */
+function hungAt(sampleAt: (at: number) => Sample): number {
+  const isHung = hangDetector();
+  return Array.from({ length: 10_000 }, (_, at) => isHung(sampleAt(at))).indexOf(true) + 1;
+}
+
+test('a process hangs if it sleeps or is stopped while a request waits', () => {
+  for (const states of ['S', 'SSSS', 'T', 't'])
+    assert.equal(
+      hungAt(() => ({ states, ticks: 5 })),
+      12,
+    );
+});
+
+test('a process hangs if it computes for 20 s without an answer', () => {
+  assert.equal(
+    hungAt((at) => ({ states: 'R', ticks: 9_000 + 25 * at })),
+    81,
+  );
+});
+
+test('a process does not hang while one of its threads waits for a CPU, however long', () => {
+  for (const states of ['R', 'SSRS'])
+    assert.equal(
+      hungAt((at) => ({ states, ticks: Math.floor(at / 100) })),
+      0,
+    );
+});
+
+test('a process that waits for a disk hangs only after a minute without progress', () => {
+  assert.equal(
+    hungAt((at) => ({ states: 'D', ticks: Math.floor(at / 200) })),
+    0,
+  );
+  assert.equal(
+    hungAt(() => ({ states: 'D', ticks: 0 })),
+    241,
+  );
+});
