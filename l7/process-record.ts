@@ -43,7 +43,7 @@ export function isServing({ deadline }: ProcessRecord): boolean {
 }
 
 /** Resolves when the process has ended, or after `limitMs`. */
-export async function untilEnded(record: ProcessRecord, limitMs: number): Promise<void> {
+export async function untilEnded(record: ProcessRecord, limitMs = 0): Promise<void> {
   const deadline = monotonicClock.now() + limitMs;
   while (monotonicClock.now() < deadline && isRunning(record)) await sleep(POLL_MS);
 }

@@ -187,18 +187,16 @@ export class ProxyProcess {
     const signature = JSON.stringify([version, command, statSync(namespace).ino]);
     const records = await this.#withoutHung(readRecords(folder));
     const serving = records.find((one) => one.signature === signature && isServing(one));
-    const flaw = serving && this.#flawOf(serving);
+    const flaw = this.#flawOf(serving);
     const found = flaw === undefined ? serving : undefined;
     const others = records.filter((record) => record !== found);
     const former = others.find(isServing);
-    if (former !== undefined) await this.#announce(former, flaw);
-    const successor = former && found === undefined ? await this.#succeed(former, signature) : undefined;
+    const successor = former && (await this.#prepareEnd(former, flaw, found ? undefined : signature));
     this.#retire(others);
     if (found !== undefined && found.pid === this.pid) return;
-    if (this.#current !== undefined && !isRunning(this.#current)) this.#noteEnd(this.#current);
-    this.#current = undefined;
+    this.#forgetCurrent();
     const record = found ?? successor ?? (await this.#spawn(signature));
-    if (former !== undefined) await untilEnded(former, this.#options.handOver?.lingerMs ?? 0);
+    if (former !== undefined) await untilEnded(former, this.#options.handOver?.lingerMs);
     await this.#untilReady(record);
     this.#current = record;
     this.#failure = undefined;
@@ -213,17 +211,25 @@ export class ProxyProcess {
   }
 
   /** Returns why a process with the right signature must be replaced. */
-  #flawOf({ pid }: ProcessRecord): string | undefined {
+  #flawOf(record: ProcessRecord | undefined): string | undefined {
+    if (record === undefined) return undefined;
+    const { pid } = record;
     if (!existsSync(this.path(this.#options.socketOf(pid)))) return 'its control socket is gone';
     // the administrator chooses the time for this, by a restart of the agent
     const files = pid === this.pid ? [] : replacedFilesOf(pid);
     return files.length === 0 ? undefined : `it runs an old version of ${files.join(', ')}`;
   }
 
-  async #announce({ pid }: ProcessRecord, flaw: string | undefined): Promise<void> {
+  /** Comes before the signal for `former`. With a signature, it returns the result of `#succeed`. */
+  async #prepareEnd(
+    former: ProcessRecord,
+    flaw?: string,
+    signature?: string,
+  ): Promise<ProcessRecord | undefined> {
     const { name, log, beforeReplace, reason = 'its program or settings have changed' } = this.#options;
-    log.info(`replacing ${name}`, { pid, reason: flaw ?? reason });
-    await beforeReplace?.(pid);
+    log.info(`replacing ${name}`, { pid: former.pid, reason: flaw ?? reason });
+    await beforeReplace?.(former.pid);
+    return signature === undefined ? undefined : this.#succeed(former, signature);
   }
 
   /** Starts a process with the listeners of `former`. Returns undefined if that is not possible. */
@@ -260,7 +266,11 @@ export class ProxyProcess {
     await untilEnded(record, KILL_MS);
   }
 
-  #noteEnd(record: ProcessRecord): void {
+  /** Reports its end, unless it was killed because it hung. */
+  #forgetCurrent(): void {
+    const record = this.#current;
+    this.#current = undefined;
+    if (record === undefined || isRunning(record)) return;
     if (this.#probe?.record === record && this.#probe.isHung === true) return;
     this.#end = { at: monotonicClock.now(), cause: 'ended unexpectedly' };
     this.#options.log.warn(`${this.name} has ended, restarting it`, {

@@ -104,11 +104,15 @@ function httpBackend(name: string, { version, changedNames }: ConfigOptions, own
 function frontend(kind: HaproxyKind, map: string, options: ConfigOptions): string {
   const { first, count } = SLOTS[kind];
   const slots = Array.from({ length: count }, (_, at) => first + at).filter((n) => mapName(kind, n) === map);
-  const addresses = options.hasIpv6 ? ['127.0.0.1', '[::1]'] : ['127.0.0.1'];
+  // Linux sets v6only for ::1 anyway. Without the word, a new process would not recognize the socket of the old one.
+  const binds = (port: number): string[] => [
+    `127.0.0.1:${port}`,
+    ...(options.hasIpv6 ? [`[::1]:${port} v6only`] : []),
+  ];
   const limits = connectionLimits(options.maxFiles);
   const lines = [
     ...slots.flatMap((slot) =>
-      addresses.map((address) => `bind ${address}:${FIRST_PORT + slot} transparent name ${slot}`),
+      binds(FIRST_PORT + slot).map((address) => `bind ${address} transparent name ${slot}`),
     ),
     `log ring@${RING} len 16384 format raw local0`,
     `log-format "${logFormat(kind, options.recordsValues)}"`,

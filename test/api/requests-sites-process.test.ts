@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { after, beforeEach, test } from 'node:test';
 import { type Log, monotonicClock } from '../../base/index.ts';
-import type { Slot } from '../../l7/index.ts';
+import { FIRST_PORT, type Slot } from '../../l7/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import {
   CLIENT,
@@ -155,12 +155,15 @@ test('a replacement of the process fails no new connection', async () => {
       talk?.socket.destroy();
     }
   };
+  const sockets = (): string[] =>
+    rig.proxy.run(['ss', '-Hltne', `sport = :${FIRST_PORT + SLOT}`]).stdout.match(/ino:\d+/g)!;
+  const before = sockets();
   const [{ pids }, askers] = [rig, [ask(), ask(), ask()]];
   await apply(siteSlot(SLOT, { names: [a], headers: [{ ...KEY, name: 'x-rare' }] }));
   replaced.abort();
   await Promise.all(askers);
   assert.ok(rig.pids.some((pid) => !pids.includes(pid)));
-  assert.deepEqual([...outcomes], [200]);
+  assert.deepEqual([[...outcomes], sockets()], [[200], before]);
   await until('one process', () => rig.pids.length === 1);
 });
 

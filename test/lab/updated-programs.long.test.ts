@@ -40,7 +40,7 @@ const { test } = lab(
   },
   async (host) => {
     const second = cluster.hosts[1]!;
-    await Promise.all(cluster.hosts.flatMap((each, at) => [each.image(IMAGE), cluster.startAgent(at)]));
+    await Promise.all(cluster.hosts.flatMap((each, at) => [each.image(IMAGE), cluster.startAgent(at, [])]));
     const [, token = ''] = /cluster join (\S+)/.exec(await host.weir('cluster', 'init', '--encrypt')) ?? [];
     await second.weir('cluster', 'join', token);
     await createOnAll([host, second], 'shop');
@@ -65,7 +65,7 @@ async function oldFilesOf(host: LabHost): Promise<string[]> {
 
 async function restart(at: number): Promise<void> {
   await cluster.hosts[at]!.killAgent();
-  await cluster.startAgent(at);
+  await cluster.startAgent(at, []);
 }
 
 test('the status names updated programs until a restart of the agent has replaced their processes', async (host) => {
