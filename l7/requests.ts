@@ -54,6 +54,8 @@ export interface RequestsOptions extends SiteSources {
   recordsValues: boolean;
   /** Whether `weir.egress` cannot allow anything, because of the setting `policy-labels`. */
   ignoresItems?: boolean;
+  /** Whether a container may resolve an intercepted name. The proxy runs then, so that no answer waits for its start. */
+  expectsSites?: () => boolean;
   supervisor: Supervisor;
   log: Log;
 }
@@ -290,7 +292,7 @@ export class Requests {
     const { enforcement, object } = this.#options.datapath;
     const keys = slotKeysOf(this.#options.datapath);
     const text = keys.map(textOf).join();
-    if (!this.#isStale && !this.#sites.isDue && text === this.#keys) return;
+    if (!this.#isDue() && text === this.#keys) return;
     if (text !== this.#keys) this.#sites.review();
     this.#isStale = false;
     this.#loadingSince = monotonicClock.now();
@@ -315,6 +317,10 @@ export class Requests {
       return;
     this.#isStale = true;
     throw new Error(this.#status().message);
+  }
+
+  #isDue(): boolean {
+    return this.#isStale || this.#sites.isDue || (!this.#proxies.http.isOpen && this.#isNeeded('http'));
   }
 
   /** Returns the slots of a proxy that are in force afterwards. */
@@ -350,7 +356,8 @@ export class Requests {
 
   #isNeeded(name: EngineName): boolean {
     const { sets } = this.#options.datapath.enforcement.requests;
-    return [...sets.values()].some(({ kind }) => ENGINE_OF[kind] === name);
+    if ([...sets.values()].some(({ kind }) => ENGINE_OF[kind] === name)) return true;
+    return name === 'http' && this.#options.expectsSites?.() === true;
   }
 
   /** Stops the proxies that no rule needs, and removes the namespace after the last one. */

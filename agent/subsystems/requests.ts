@@ -28,13 +28,22 @@ const NEEDS = [
 ] as const;
 type Inputs = InputsOf<typeof NEEDS>;
 
+function opensTls({ egress = [], secret, inspect }: Rule): boolean {
+  if ((secret ?? inspect) !== undefined) return true;
+  return egress.some(({ toFQDNs, toPorts }) => toFQDNs && toPorts?.some(({ rules }) => rules?.http));
+}
+
+/** The rules of a name reach the datapath only when it has resolved. */
+function expectsSites({ datapath: { enforcement, endpoints } }: Inputs): boolean {
+  if (!enforcement.rules.some(opensTls)) return false;
+  return endpoints.list().some(({ owner }) => owner && enforcement.hasNames(owner.identity));
+}
+
 /**
  * The first signature loads a library. So whatever brings the first intercepted name waits for one: the start of a
  * container or of the agent, or a command. No DNS answer has to then. Returns the function for that.
  */
 function prepareSigning({ datapath, policy, secrets, authority }: Inputs): () => Promise<void> {
-  const opensTls = ({ egress = [] }: Rule): boolean =>
-    egress.some(({ toFQDNs, toPorts }) => toFQDNs && toPorts?.some(({ rules }) => rules?.http));
   const isNeeded = (): boolean =>
     datapath.enforcement.rules.some(opensTls) || secrets.list().some(({ names }) => names);
   let prepared: Promise<void> | undefined;
@@ -61,6 +70,7 @@ export const requestsSubsystem = defineSubsystem({
       bundle: join(trustFolderOf(config), 'bundle.crt'),
       http: proxyCheck.engine,
       recordsValues: config.requestValues === 'show',
+      expectsSites: () => expectsSites(inputs),
       ignoresItems: config.policyLabels !== 'on',
     });
     requests.onRequest.add(requestPublisher(inputs, config.requestValues === 'show'));
