@@ -79,7 +79,11 @@ export function openClusterSync(environment: Environment, parts: Sources): Subsy
   const openEtcd = (): Promise<EtcdMembership> => (etcd ??= openEtcdMembership(cluster.access));
   return {
     status: clusterChecks(parts, problems),
-    comparisons: [comparePolicy(policy, store), compareAlarms(openEtcd, () => operatorOf(parts.managed))],
+    comparisons: [
+      parts.managed.comparison,
+      comparePolicy(policy, store),
+      compareAlarms(openEtcd, () => operatorOf(parts.managed)),
+    ],
     restore: () => void policy.share(store),
     serve: async () => {
       if (await wasEvicted(environment, store)) {

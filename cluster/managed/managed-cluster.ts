@@ -7,6 +7,7 @@ import { X509Certificate } from 'node:crypto';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { HostError, KeyedLock, UserError, writeDurably } from '../../base/index.ts';
+import type { Comparison } from '../../base/index.ts';
 import type { Log } from '../../base/index.ts';
 import type { Store } from '../../kvstore/index.ts';
 import type { KeyPair } from '../certificates/authority.ts';
@@ -63,6 +64,11 @@ export class ManagedCluster {
     this.#options = options;
     this.folder = new MembershipFolder(options.stateDir);
     this.#etcd = new EtcdProcess(this.folder.path, options.log);
+  }
+
+  /** Finds a member of etcd on this host whose program has been updated. */
+  get comparison(): Comparison {
+    return this.#etcd.comparison;
   }
 
   get membership(): Membership | undefined {
