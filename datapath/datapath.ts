@@ -87,7 +87,6 @@ export class Datapath {
   readonly #devices: EndpointDevices;
   readonly #host: HostDevice;
   readonly #sweeps: ConnectionSweeps;
-  readonly #sockets: ConnectedSockets;
   /** The networks that the host's configuration and the ipcache were last updated for. */
   #configuredNetworks = '';
   readonly #lock: Disposable;
@@ -142,7 +141,6 @@ export class Datapath {
     const limits = (this.connectionLimits = new ConnectionLimits({ object, endpoints: this.endpoints, log }));
     this.#sweeps = new ConnectionSweeps({ conntrack: this.conntrack, limits, supervisor, log });
     this.services = this.#openServices();
-    this.#sockets = new ConnectedSockets({ bpffs, log, maps });
     this.balancer = this.#openBalancer();
     this.names = new Names(maps.name);
     this.redirect = new RequestRedirect(object, netlink);
@@ -164,6 +162,7 @@ export class Datapath {
 
   #openBalancer(): Balancer {
     const balancer = new Balancer({
+      sockets: new ConnectedSockets({ ...this.#options, maps: this.object.maps }),
       maps: this.object.maps,
       ipcache: this.ipcache,
       reserve: (port, service) => this.services.reserve(port, service),
@@ -172,7 +171,6 @@ export class Datapath {
       isContainer: (address) => this.#isOurs(address),
     });
     balancer.onExposed.add((before, now) => this.hostRouting.noteExposed(before, now));
-    balancer.onUdpChanged.add(() => this.#sockets.noteChange());
     return balancer;
   }
 
@@ -334,7 +332,6 @@ export class Datapath {
     this.policyMap.close();
     this.services.close();
     this.balancer.close();
-    this.#sockets.close();
     this.redirect.close();
     await Promise.allSettled([
       this.#sweeps.close(),

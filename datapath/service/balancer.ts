@@ -11,6 +11,7 @@ import { configureExternal } from '../config.ts';
 import type { Ipcache } from '../policy/ipcache.ts';
 import { BackendNumbers, isBalanced } from './backend-numbers.ts';
 import type { BalancedPort } from './balanced-port.ts';
+import type { ConnectedSockets } from './connected-sockets.ts';
 import type { Frontend } from './frontend.ts';
 import { type HeldPorts, holdPorts, releaseHeld } from './held-ports.ts';
 import { backendsAt, type Place, placesOf, PROTOCOL, setOf } from './places.ts';
@@ -24,6 +25,8 @@ export interface BalancerOptions {
   ipcache: Pick<Ipcache, 'services' | 'addService' | 'remove'>;
   /** Reserves a port of the host. Throws UserError PORT_IN_USE if a container or process has it. */
   reserve: (port: HostPort, owner: string) => Disposable;
+  /** Follows the UDP backends of Kubernetes, and is closed with the balancer. */
+  sockets?: ConnectedSockets;
   hasIpv6: boolean;
   /** Whether the host has `host-routing: direct`. */
   isDirect?: boolean;
@@ -73,8 +76,6 @@ export class Balancer {
   readonly onPublished = new Listeners();
   /** Called in its place for a port with Kubernetes' rules, with its former and its new frontends. */
   readonly onExposed = new Listeners<[before: readonly Frontend[], now: readonly Frontend[]]>();
-  /** Called when a UDP port with Kubernetes' rules may have lost a backend, also one of an earlier process. */
-  readonly onUdpChanged = new Listeners();
   readonly #options: BalancerOptions;
   readonly #entries = new Map<string, Entry>();
   readonly #numbers: BackendNumbers;
@@ -209,11 +210,12 @@ export class Balancer {
       entries.some(({ port }) => port.external?.[0] !== undefined),
     );
     for (const address of ipcache.services) if (!this.#uses.has(address)) ipcache.remove(address);
-    this.onUdpChanged.emit();
+    this.#options.sockets?.noteChange();
   }
 
   /** Closes the sockets that reserve ports of the host; the services stay active. */
   close(): void {
+    this.#options.sockets?.close();
     for (const { held } of this.#entries.values()) releaseHeld(held);
   }
 
@@ -341,7 +343,7 @@ export class Balancer {
   #announce(key: string, before: Entry | undefined, now: Entry | undefined): void {
     const [former = [], published = []] = [before?.published, now?.published];
     this.#index(key, before, now);
-    if (before?.port.isKubernetes && before.port.protocol === 'udp') this.onUdpChanged.emit();
+    if (before?.port.isKubernetes && before.port.protocol === 'udp') this.#options.sockets?.noteChange();
     const changed = [...former, ...published];
     if (changed.some(({ isKubernetes }) => isKubernetes)) this.onExposed.emit(former, published);
     else if (changed.length > 0) this.onPublished.emit();

@@ -52,7 +52,8 @@ export class ConnectedSockets {
     const { maps } = this.#options;
     const key = { address: frontend, port: frontendPort, protocol: PROTOCOL.udp };
     const service = maps.service.get(key) ?? maps.service.get({ ...key, address: ANY[familyOf(frontend)] });
-    for (let slot = 0; service !== undefined && slot < service.slots; slot++) {
+    if (service === undefined) return false;
+    for (let slot = 0; slot < service.slots; slot++) {
       const target = maps.backend.get({ service: service.id, slot });
       if (target?.address === backend && target.port === backendPort) return true;
     }

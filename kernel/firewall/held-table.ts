@@ -52,6 +52,10 @@ export class HeldTable {
     else if (former === undefined || isOrphan) this.#held = this.#create(content);
     else former.table.update(content);
     if (former !== undefined && former !== this.#held) release(former);
+    this.#removeOthers(chains);
+  }
+
+  #removeOthers(chains: readonly Chain[]): void {
     const { family, table: prefix } = this.#prefix;
     const names = chains.flatMap((chain) => (chain.family === family ? chain.table : []));
     for (const table of new Set(names))

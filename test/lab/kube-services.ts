@@ -33,6 +33,12 @@ export function datagramTo(address: string): string[] {
   return [process.execPath, '-e', script, address];
 }
 
+/** Prints the reply to one datagram, and the errors of its socket. */
+export const CONNECTED_SOCKET = `
+    const socket = require('dgram').createSocket('udp4');
+    socket.on('message', (data) => console.log(String(data))).on('error', ({ code }) => console.log(code));
+    socket.connect(Number(process.argv[2]), process.argv[1], () => socket.send('?'));`;
+
 /** Runs commands in a machine, or after `prefix` in a namespace of it. */
 export class Client {
   readonly #machine: LabNamespace;

@@ -11,7 +11,14 @@ import { ClusterLab } from './cluster-lab.ts';
 import { addressIn, CniContainer } from './cni.ts';
 import { hostRule } from './host-firewall-lab.ts';
 import { LabHost } from './host.ts';
-import { Client, datagramTo, serverNamed, serviceObject, sliceObject } from './kube-services.ts';
+import {
+  Client,
+  CONNECTED_SOCKET,
+  datagramTo,
+  serverNamed,
+  serviceObject,
+  sliceObject,
+} from './kube-services.ts';
 import { LabKubernetes, NO_KUBERNETES } from './kube.ts';
 import type { LabNamespace } from './namespace.ts';
 import { until } from './run.ts';
@@ -36,11 +43,6 @@ const [EXTERNAL1, EXTERNAL2] = [
   { 4: '198.51.100.2', 6: '2001:db8::2' },
 ];
 const SERVICE = '/api/v1/namespaces/default/services/web';
-/** Prints the reply to one datagram, and the errors of its socket. */
-const CONNECTED_SOCKET = `
-    const socket = require('dgram').createSocket('udp4');
-    socket.on('message', (data) => console.log(String(data))).on('error', ({ code }) => console.log(code));
-    socket.connect(Number(process.argv[2]), process.argv[1], () => socket.send('?'));`;
 
 let lab: ClusterLab;
 let kubernetes: LabKubernetes;
@@ -321,32 +323,11 @@ test(
 test('one client port reaches one pod through all of its addresses', options, async () => {
   await serve([a]);
   for (const family of FAMILIES) {
+    const end = (address: Dual, port = 80): [Dual, number] => [address, port];
     const clients = [
-      [
-        outside,
-        [
-          [NODE1, 30_080],
-          [NODE2, 30_080],
-          [EXTERNAL1, 80],
-          [EXTERNAL2, 80],
-        ],
-      ],
-      [
-        a.client,
-        [
-          [CLUSTER_IP, 80],
-          [NODE1, 30_080],
-        ],
-      ],
-      [
-        b.client,
-        [
-          [CLUSTER_IP, 80],
-          [a, 8080],
-          [NODE2, 30_080],
-          [EXTERNAL1, 80],
-        ],
-      ],
+      [outside, [end(NODE1, 30_080), end(NODE2, 30_080), end(EXTERNAL1), end(EXTERNAL2)]],
+      [a.client, [end(CLUSTER_IP), end(NODE1, 30_080)]],
+      [b.client, [end(CLUSTER_IP), end(a, 8080), end(NODE2, 30_080), end(EXTERNAL1)]],
     ] as const;
     for (const [client, ends] of clients) {
       const targets = ends.map(([address, port]) => [address[family], port] as const);

@@ -247,10 +247,7 @@ for (const cast of CASTS) {
     for (let own = OWN; own < OWN + 200; own += 2) {
       exchange(direct, 'tcp', 'S', own);
       const { sourcePort } = exchange(service, 'tcp', 'S', own);
-      assert.ok(
-        sourcePort > 1023 && (sourcePort < 2000 || sourcePort >= OWN),
-        `${own} became ${sourcePort}`,
-      );
+      assert.ok(sourcePort > 1023 && (sourcePort < 2000 || sourcePort >= OWN), `${own} became ${sourcePort}`);
     }
   });
 
