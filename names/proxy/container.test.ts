@@ -265,7 +265,7 @@ test('malformed queries and a container that has ended cause no error, and other
   udp.send(query('db'), datagrams.address().port, LOCAL);
   const ended = connect((server.address() as AddressInfo).port, LOCAL).on('error', () => {});
   ended.write(framed(query('db')));
-  await assert.rejects(once(ended, 'close'), { code: 'ECONNRESET' });
+  await once(ended, 'close');
   hasEnded = false;
   assert.equal(await ask('db'), DOCKER);
   udp.close();

@@ -4,7 +4,6 @@
  */
 import type { Socket as Datagrams } from 'node:dgram';
 import type { Server, Socket } from 'node:net';
-import { resetIfAborted } from '../../kernel/index.ts';
 import { answerQuery, answerWithAll } from './answer.ts';
 import type { Resolve } from './answer.ts';
 import { send } from './connection.ts';
@@ -44,7 +43,7 @@ export interface Route {
 
 export interface ContainerDnsOptions {
   /** Receive the container's queries. They are closed with this object. */
-  sockets?: { datagrams?: Datagrams | undefined; server: Server };
+  sockets?: { datagrams: Datagrams; server: Server };
   /** Whether Docker itself resolves a name for the container. */
   isOfDocker?: (name: string) => boolean;
   resolve: Resolve;
@@ -97,7 +96,10 @@ export class ContainerDns {
     this.#upstreams = new Upstreams({ port, open });
     if (sockets === undefined) return;
     const { datagrams, server } = sockets;
-    datagrams?.on('message', (query, client) => this.receive(query, client));
+    datagrams.on('message', (query, { address, port }) => {
+      const reply = (response: Buffer): void => datagrams.send(response, port, address, () => {});
+      if (port !== 0) orIgnore(() => this.handleDatagram(query, port, reply));
+    });
     server.on('connection', (socket) => this.accept(socket)).maxConnections = MAX_CLIENTS;
     server.on('error', () => {}); // a connection was not accepted, for example without free descriptors
   }
@@ -106,7 +108,7 @@ export class ContainerDns {
   close(): void {
     const { sockets } = this.#options;
     this.#isClosed = true;
-    sockets?.datagrams?.close();
+    sockets?.datagrams.close();
     sockets?.server.close();
     this.#upstreams.close();
     for (const socket of [...this.#clients.keys(), ...this.#servers]) socket.destroy();
@@ -119,13 +121,6 @@ export class ContainerDns {
 
   #hold(handle: () => void): void {
     if (this.#held.push(handle) > MAX_HELD) this.#held.shift();
-  }
-
-  /** Handles a query for the UDP socket of this object. */
-  receive(query: Buffer, { address, port }: { address: string; port: number }): void {
-    const { datagrams } = this.#options.sockets ?? {};
-    const reply = (response: Buffer): void => datagrams?.send(response, port, address, () => {});
-    if (port !== 0) orIgnore(() => this.handleDatagram(query, port, reply));
   }
 
   /** Handles a query from a port of the container. */
@@ -224,7 +219,6 @@ export class ContainerDns {
   accept(client: Socket): void {
     const queries = new MessageSplitter();
     this.#clients.set(client, 0);
-    resetIfAborted(client);
     client
       .on('error', () => {})
       .on('close', () => this.#clients.delete(client))
