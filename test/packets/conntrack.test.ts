@@ -70,6 +70,7 @@ for (const cast of CASTS) {
             ...{ natAddress: '::', node: '::', expected: 0, handshake: 0, repliedAt: 0 },
             ...{ isVirtual: 0, isRelayed: 0, link: 0, way: 0, egressSet: 0, ingressSet: 0 },
             backend: 0,
+            clientPort: 0,
             low: { ifindex: rig.ifindex(web.name), mac: web.mac, gatewayMac: web.gatewayMac },
             high: { ifindex: rig.ifindex(db.name), mac: db.mac, gatewayMac: db.gatewayMac },
           });
