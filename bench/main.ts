@@ -11,6 +11,7 @@ import { cniAdd } from './cni-add.ts';
 import { connectRate } from './connect-rate.ts';
 import { convergence } from './convergence.ts';
 import { dnsDenial } from './dns-denial.ts';
+import { dnsLookups } from './dns-lookups.ts';
 import { dnsRules } from './dns-rules.ts';
 import { dockerApi } from './docker-api.ts';
 import { dockerRun } from './docker-run.ts';
@@ -75,6 +76,7 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   convergence: { run: convergence, rounds: 100 },
   'floating-failover': { run: floatingFailover, rounds: 5 },
   'dns-denial': { run: dnsDenial, rounds: 9 },
+  'dns-lookups': { run: dnsLookups, rounds: 15 },
   'dns-rules': { run: dnsRules, rounds: 9 },
   requests: { run: requests, rounds: 15 },
   https: { run: https, rounds: 15 },

@@ -6,7 +6,6 @@
  */
 #include "lib/overlay/arrival.h"
 #include "lib/container.h"
-#include "lib/dns/docker-dns.h"
 #include "lib/connection/fast.h"
 #include "lib/l7/connector.h"
 #include "lib/l7/listener.h"
@@ -275,21 +274,4 @@ int from_loopback(struct __sk_buff *skb)
 	if (skb->priority == STACK_COPY || skb->protocol != bpf_htons(ETH_P_IPV6) || !loopback_needs_ipv4(skb))
 		return TC_ACT_UNSPEC;
 	return loopback_receive(skb);
-}
-
-/*
- * Egress and ingress of the loopback device of a container with DNS rules: only the agent reaches Docker's DNS server. The
- * programs for sockets do not see raw packets, and sockets that were connected earlier.
- */
-SEC("tc")
-int to_docker_dns(struct __sk_buff *skb)
-{
-	docker_dns_mark(skb);
-	return TC_ACT_UNSPEC;
-}
-
-SEC("tc")
-int from_docker_dns(struct __sk_buff *skb)
-{
-	return docker_dns_is_bypass(skb) ? TC_ACT_SHOT : TC_ACT_UNSPEC;
 }

@@ -16,3 +16,4 @@ export type { DatapathOptions, EarlyLoad, ProgramName, UplinkProgram } from './l
 export { mapSizesFor } from './loader/map-sizes.ts';
 export { attachSockets, connectedSockets } from './loader/sockets.ts';
 export { BlockObject, type BlockMaps, type BlockProgram } from './loader/block-object.ts';
+export { loadResolver } from './loader/resolver-object.ts';

@@ -58,6 +58,8 @@ EXPORT(struct, socket_probe);
 EXPORT(struct, socket_route);
 EXPORT(struct, event);
 EXPORT(struct, answer);
+EXPORT(struct, unanswered_key);
+EXPORT(struct, unanswered);
 EXPORT(struct, metric);
 EXPORT(struct, block_key);
 EXPORT(struct, block_entry);

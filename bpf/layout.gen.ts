@@ -1226,9 +1226,11 @@ export interface Answer {
   server: string;
   clientPort: number;
   serverPort: number;
+  endpoint: number;
+  protocol: number;
 }
 export const answerSize = 48;
-export const answerOffset = { time: 0, client: 8, server: 24, clientPort: 40, serverPort: 42 } as const;
+export const answerOffset = { time: 0, client: 8, server: 24, clientPort: 40, serverPort: 42, endpoint: 44, protocol: 46 } as const;
 export function decodeAnswer(bytes: Buffer, at = 0): Answer {
   return {
     time: bytes.readBigUInt64LE(at),
@@ -1236,6 +1238,8 @@ export function decodeAnswer(bytes: Buffer, at = 0): Answer {
     server: addressFromBytes(bytes, at + 24),
     clientPort: bytes.readUInt16BE(at + 40),
     serverPort: bytes.readUInt16BE(at + 42),
+    endpoint: bytes.readUInt16LE(at + 44),
+    protocol: bytes.readUInt16LE(at + 46),
   };
 }
 export function encodeAnswer(value: Answer, bytes: Buffer = Buffer.alloc(48), at = 0): Buffer {
@@ -1244,6 +1248,55 @@ export function encodeAnswer(value: Answer, bytes: Buffer = Buffer.alloc(48), at
   addressBytes(value.server).copy(bytes, at + 24);
   bytes.writeUInt16BE(value.clientPort, at + 40);
   bytes.writeUInt16BE(value.serverPort, at + 42);
+  bytes.writeUInt16LE(value.endpoint, at + 44);
+  bytes.writeUInt16LE(value.protocol, at + 46);
+  return bytes;
+}
+
+/** struct unanswered_key */
+export interface UnansweredKey {
+  client: string;
+  port: number;
+  id: number;
+  endpoint: number;
+}
+export const unansweredKeySize = 24;
+export const unansweredKeyOffset = { client: 0, port: 16, id: 18, endpoint: 20 } as const;
+export function decodeUnansweredKey(bytes: Buffer, at = 0): UnansweredKey {
+  return {
+    client: addressFromBytes(bytes, at),
+    port: bytes.readUInt16BE(at + 16),
+    id: bytes.readUInt16BE(at + 18),
+    endpoint: bytes.readUInt16LE(at + 20),
+  };
+}
+export function encodeUnansweredKey(value: UnansweredKey, bytes: Buffer = Buffer.alloc(24), at = 0): Buffer {
+  addressBytes(value.client).copy(bytes, at);
+  bytes.writeUInt16BE(value.port, at + 16);
+  bytes.writeUInt16BE(value.id, at + 18);
+  bytes.writeUInt16LE(value.endpoint, at + 20);
+  return bytes;
+}
+
+/** struct unanswered */
+export interface Unanswered {
+  time: bigint;
+  server: string;
+  length: number;
+}
+export const unansweredSize = 32;
+export const unansweredOffset = { time: 0, server: 8, length: 24 } as const;
+export function decodeUnanswered(bytes: Buffer, at = 0): Unanswered {
+  return {
+    time: bytes.readBigUInt64LE(at),
+    server: addressFromBytes(bytes, at + 8),
+    length: bytes.readUInt32LE(at + 24),
+  };
+}
+export function encodeUnanswered(value: Unanswered, bytes: Buffer = Buffer.alloc(32), at = 0): Buffer {
+  bytes.writeBigUInt64LE(value.time, at);
+  addressBytes(value.server).copy(bytes, at + 8);
+  bytes.writeUInt32LE(value.length, at + 24);
   return bytes;
 }
 

@@ -93,7 +93,14 @@ const CODECS: Record<string, Codec> = {
     unused: 0,
   },
   event: { size: l.eventSize, decode: l.decodeEvent, encode: l.encodeEvent, unused: 1 },
-  answer: { size: l.answerSize, decode: l.decodeAnswer, encode: l.encodeAnswer, unused: 4 },
+  answer: { size: l.answerSize, decode: l.decodeAnswer, encode: l.encodeAnswer, unused: 0 },
+  unansweredKey: {
+    size: l.unansweredKeySize,
+    decode: l.decodeUnansweredKey,
+    encode: l.encodeUnansweredKey,
+    unused: 2,
+  },
+  unanswered: { size: l.unansweredSize, decode: l.decodeUnanswered, encode: l.encodeUnanswered, unused: 4 },
   metric: { size: l.metricSize, decode: l.decodeMetric, encode: l.encodeMetric, unused: 0 },
   socketRoute: {
     size: l.socketRouteSize,
@@ -146,6 +153,6 @@ function bigintText(_key: string, value: unknown): unknown {
 }
 
 test('the objects have no .rodata section, whose BTF Linux 5.10 refuses', () => {
-  for (const name of ['datapath', 'socket'])
+  for (const name of ['datapath', 'socket', 'resolver'])
     assert.ok(!readFileSync(new URL(`./${name}.bpf.o`, import.meta.url)).includes('.rodata'), name);
 });

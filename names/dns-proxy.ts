@@ -9,12 +9,13 @@ import type { Subsystem } from '../base/index.ts';
 import { GatewayDns } from './gateway-dns.ts';
 import type { NamesOptions } from './options.ts';
 import { DatagramProxy } from './proxy/datagrams.ts';
-import { UNRESTRICTED } from './proxy/name-rules.ts';
+import { orIgnore, UNRESTRICTED } from './proxy/name-rules.ts';
 import { DnsProxy } from './proxy/proxy.ts';
 import { deniedQueryEvent, refusedAnswerEvent } from './rules/denied-query.ts';
 import { DnsRules, type DnsRulesOptions } from './rules/dns-rules.ts';
 import type { SeenQueries } from './seen/seen-queries.ts';
 
+const TASK = 'answer and forward DNS queries';
 const DNS_PORT = 53;
 const [TCP, UDP] = [6, 17];
 
@@ -26,7 +27,7 @@ interface Options
 }
 
 /**
- * While it is not running, queries go directly to the DNS server, and those of containers with DNS rules are dropped.
+ * While it is not running, queries go directly to the DNS server, and those of containers with DNS rules wait for it.
  */
 export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules; gateways: GatewayDns } {
   const { datapath, endpoints, runtime, seen } = options;
@@ -73,14 +74,14 @@ export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules
     redirect = await DnsRedirect.open(object);
     for (const fd of redirect.openListeners()) await proxy.listen({ fd });
     for (const socket of redirect.openDatagrams()) datagrams.serve(socket);
+    answerWaiting(redirect, { datagrams, gateways, rules });
   };
-  const faults = (): string[] => redirect?.faults() ?? [];
   let repair: Repair | undefined;
   return {
     dnsRules: rules,
     gateways,
     serve: () => {
-      repair = datapath.repairs.add({ name: 'answer and forward DNS queries', faults, repair: run });
+      repair = datapath.repairs.add({ name: TASK, faults: () => redirect?.faults() ?? [], repair: run });
       repair.request();
     },
     close: async () => {
@@ -88,6 +89,17 @@ export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules
       stop();
     },
   };
+}
+
+/** Answers the queries that an earlier agent has left. A container may have ended since, or have rules without names. */
+function answerWaiting(
+  redirect: DnsRedirect,
+  parts: { datagrams: DatagramProxy; gateways: GatewayDns; rules: DnsRules },
+): void {
+  const { datagrams, gateways, rules } = parts;
+  for (const { query, client, server } of redirect.takeUnanswered())
+    if ((gateways.of(client.address, server) ?? rules.of(client.address, server, UDP)) !== undefined)
+      orIgnore(() => datagrams.handle(query, client, server));
 }
 
 function openRules(options: Options): DnsRules {

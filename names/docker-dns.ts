@@ -4,10 +4,10 @@
  * servers. Names of services would not
  * resolve then, DNS rules would allow nothing, and a container without any access could still send data in DNS queries.
  * The agent also answers on networks of the cluster, where Docker knows only the replicas of this host. All other
- * containers keep Docker's server.
+ * containers keep Docker's server, and weir gets copies of its answers.
  */
 import type { Subsystem, Task } from '../base/index.ts';
-import { admitToDockerDns } from '../datapath/index.ts';
+import { DockerResolvers } from '../datapath/index.ts';
 import type { Owner } from '../datapath/index.ts';
 import { RESERVED } from '../identity/index.ts';
 import { KernelError } from '../kernel/index.ts';
@@ -28,8 +28,8 @@ class DockerDns {
   readonly #served = new Map<string, ServedContainer>();
   /** Numbers of attempts for containers that start. */
   #attempts = new Map<string, number>();
-  /** Network namespaces of containers that may not resolve all names. */
-  #restricted: ReadonlySet<string> | undefined;
+  /** Network namespaces that may have filters. */
+  #sandboxes: ReadonlySet<string> = new Set();
 
   constructor(options: DockerDnsOptions) {
     this.#options = options;
@@ -48,41 +48,36 @@ class DockerDns {
     }
     this.#attempts = new Map([...this.#attempts].filter(([key]) => wanted.has(key)));
     const results = [...wanted].map(([key, client]) => this.#attempt(key, client));
-    this.#admitOthers([...wanted.values()].filter(({ hasRules }) => hasRules));
+    this.#detachOthers([...wanted.values()]);
     const error = results.find((result) => result instanceof KernelError);
     if (error !== undefined) throw error;
     return results.includes(false);
   }
 
-  /** Containers with DNS rules get no answers then, and all others those of Docker. */
+  /** Queries of containers with DNS rules wait then, and all others get the answers of Docker. */
   close(): void {
     for (const served of this.#served.values()) served.close();
     this.#served.clear();
+    this.#options.resolvers.close();
   }
 
-  /** Containers without rules reach Docker again, also if an earlier process has restricted them. */
-  #admitOthers(clients: Client[]): void {
-    const { datapath, endpoints, runtime } = this.#options;
-    const restricted = new Set(clients.map(({ sandbox }) => sandbox));
-    this.#restricted ??= new Set(
-      datapath.endpoints
-        .list()
-        .filter(({ owner }) => owner?.lacksResolver !== true)
-        .flatMap(({ addresses: [address = ''] }) => endpoints.sandboxOf(address) ?? []),
-    );
-    for (const sandbox of this.#restricted) {
-      const path = restricted.has(sandbox) ? undefined : runtime.namespaceOf(sandbox);
-      if (path !== undefined) admitToDockerDns(path);
+  /** A container that has left weir's networks has Docker's server alone again. */
+  #detachOthers(clients: Client[]): void {
+    const { resolvers, runtime } = this.#options;
+    const sandboxes = new Set(clients.map(({ sandbox }) => sandbox));
+    for (const sandbox of this.#sandboxes) {
+      const path = sandboxes.has(sandbox) ? undefined : runtime.namespaceOf(sandbox);
+      if (path !== undefined) resolvers.detach(path);
     }
-    this.#restricted = restricted;
+    this.#sandboxes = sandboxes;
   }
 
-  /** Returns one endpoint of each container that needs the agent. */
+  /** Returns one endpoint of each container. */
   #wanted(): Map<string, Client> {
     const { datapath, endpoints, replicas } = this.#options;
     const clients = new Map<string, Client>();
     const inCluster = replicas.clients();
-    for (const { addresses, owner } of datapath.endpoints.list()) {
+    for (const { addresses, endpointId, owner } of datapath.endpoints.list()) {
       if (owner === undefined || owner.lacksResolver === true) continue;
       const [address = ''] = addresses;
       const hasRules = this.#hasRules(owner, address);
@@ -91,25 +86,21 @@ class DockerDns {
       const client = {
         sandbox,
         address,
+        endpointId,
         owner,
+        needsAgent: hasRules || this.#hasOtherNeed(owner, keyOf({ sandbox, endpointId })),
         hasRules,
         isWaiting: hasRules && owner.identity === RESERVED.init,
         hasReplicas: inCluster.has(owner.containerId),
       };
-      if (!this.#needsAgent(client)) continue;
-      // rules allow no external name on an internal network, but on the container's other networks
-      if (!owner.noWorld || !clients.has(sandbox)) clients.set(sandbox, client);
+      const other = clients.get(sandbox);
+      if (other === undefined || isPreferred(client, other)) clients.set(sandbox, client);
     }
     return new Map([...clients.values()].map((client) => [keyOf(client), client]));
   }
 
-  #needsAgent(client: Client): boolean {
-    const { names } = this.#options.datapath;
-    return (
-      client.hasRules ||
-      names.isUsedBy(client.owner.groups) ||
-      this.#served.get(keyOf(client))?.hasJustWaited === true
-    );
+  #hasOtherNeed({ groups }: Owner, key: string): boolean {
+    return this.#options.datapath.names.isUsedBy(groups) || this.#served.get(key)?.hasJustWaited === true;
   }
 
   /**
@@ -127,6 +118,10 @@ class DockerDns {
   #attempt(key: string, client: Client): boolean | KernelError {
     const served = this.#served.get(key) ?? this.#find(client);
     if (served === undefined) return this.#isLate(key);
+    return client.needsAgent ? this.#serve(key, served, client) : this.#watch(key, served, client);
+  }
+
+  #serve(key: string, served: ServedContainer, client: Client): boolean | KernelError {
     const isReady = this.#readServers(served, client) || this.#isLate(key);
     const isDue = isReady || client.isWaiting || this.#served.has(key);
     // nginx resolves its upstreams once, as soon as it starts
@@ -135,6 +130,13 @@ class DockerDns {
     const error = update(served, client, isReady);
     if (error !== undefined) return isDue && error;
     return isReady && (!client.isWaiting || this.#isLate(key));
+  }
+
+  #watch(key: string, served: ServedContainer, client: Client): boolean | KernelError {
+    const error = update(served, client, true);
+    if (error !== undefined) return this.#isLate(key) && error;
+    this.#served.set(key, served);
+    return true;
   }
 
   #find(client: Client): ServedContainer | undefined {
@@ -168,16 +170,22 @@ function update(served: ServedContainer, client: Client, isReady: boolean): Kern
   }
 }
 
-function keyOf({ sandbox, address }: Client): string {
-  return `${sandbox} ${address}`;
+/** Rules allow no external name on an internal network, but on the container's other networks. */
+function isPreferred(client: Client, other: Client): boolean {
+  return client.needsAgent === other.needsAgent ? !client.owner.noWorld : client.needsAgent;
+}
+
+function keyOf({ sandbox, endpointId }: Pick<Client, 'sandbox' | 'endpointId'>): string {
+  return `${sandbox} ${endpointId}`;
 }
 
 /** `prepare` answers the queries of a container that starts now, from the first one on. */
 export function openDockerDns(
-  options: Omit<DockerDnsOptions, 'replicas'>,
+  options: Omit<DockerDnsOptions, 'replicas' | 'resolvers'>,
 ): Subsystem & { prepare: () => void } {
   const { datapath, supervisor } = options;
-  const dockerDns = new DockerDns({ ...options, replicas: new Replicas(options) });
+  const resolvers = new DockerResolvers(datapath.object.maps);
+  const dockerDns = new DockerDns({ ...options, resolvers, replicas: new Replicas(options) });
   let task: Task | undefined;
   const wake = (): void => task?.wake();
   datapath.onLinkChange.add(wake);

@@ -12,5 +12,6 @@ export { openLocalNames } from './local-names.ts';
 export { answerQuery } from './proxy/answer.ts';
 export { DnsProxy } from './proxy/proxy.ts';
 export { EarlierAnswers } from './rules/earlier-answers.ts';
+export { HostForwarding } from './seen/host-forwarding.ts';
 export { openSeenQueries } from './seen/reader.ts';
 export { ProxiedNames, type ProxyExceptions } from './rules/proxied-names.ts';

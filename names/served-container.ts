@@ -1,16 +1,8 @@
-/** Replaces and protects Docker's DNS server in the network namespace of one container, as far as the container needs it. */
+/** Watches, replaces and guards Docker's DNS server in the network namespace of one container, as far as the container needs it. */
 import { connect } from 'node:net';
 import { monotonicClock } from '../base/index.ts';
-import {
-  admitToDockerDns,
-  connectToDockerDns,
-  DOCKER_DNS,
-  openDockerDatagrams,
-  protectDockerDns,
-  replaceDockerDns,
-} from '../datapath/index.ts';
-import type { Owner } from '../datapath/index.ts';
-import { ContainerDns } from './proxy/container.ts';
+import { DOCKER_DNS, type DockerResolvers, type Owner, type QueryShare } from '../datapath/index.ts';
+import { ContainerDns, type ContainerDnsOptions } from './proxy/container.ts';
 import type { NamesOptions } from './options.ts';
 import type { Replicas } from './replicas.ts';
 import type { DnsRules } from './rules/dns-rules.ts';
@@ -24,12 +16,16 @@ export interface ServingParts extends Pick<NamesOptions, 'datapath' | 'files'> {
   dnsRules: DnsRules;
   seen: SeenQueries;
   replicas: Pick<Replicas, 'of'>;
+  resolvers: DockerResolvers;
 }
 
 export interface Client {
   sandbox: string;
   address: string;
+  endpointId: number;
   owner: Owner;
+  /** Whether Docker's server may not be enough. Otherwise, weir only reads its answers. */
+  needsAgent: boolean;
   /** Whether it may not resolve all names. */
   hasRules: boolean;
   /** Whether queries that no rule allows have to wait, because its labels are not known yet. */
@@ -47,7 +43,10 @@ export class ServedContainer {
   #client: Client;
   /** Undefined if the container keeps Docker's server. */
   #dns: ContainerDns | undefined;
-  #isProtected = false;
+  /** The queries that the agent takes in place of Docker's server. */
+  #share: QueryShare = 'none';
+  /** Undefined until the filters are attached. */
+  #guarded: QueryShare | undefined;
   #waitedAt = -Infinity;
 
   constructor(parts: ServingParts, path: string, client: Client) {
@@ -68,31 +67,61 @@ export class ServedContainer {
   update(client: Client): void {
     const { servers } = this;
     this.#client = client;
-    this.#protect(servers === undefined ? client.isWaiting : client.hasRules && servers.length > 0);
+    const share = this.#wantedShare();
+    const isBypass = servers === undefined ? client.isWaiting : client.hasRules && servers.length > 0;
+    this.#attach(isBypass ? 'all' : share === 'tcp' ? 'tcp' : 'none');
     if (client.isWaiting) this.#waitedAt = monotonicClock.now();
-    if (this.#isForwardedInside && !client.hasReplicas) this.close();
-    else (this.#dns ??= this.#serve()).resume();
+    if (share !== this.#share) this.#take(share);
+    this.#dns?.resume();
   }
 
   close(): void {
     this.#dns?.close();
     this.#dns = undefined;
+    this.#share = 'none';
   }
 
-  #protect(isOn: boolean): void {
-    if (isOn === this.#isProtected) return;
-    if (isOn) protectDockerDns(this.path, this.#parts.datapath.object);
-    else admitToDockerDns(this.path);
-    this.#isProtected = isOn;
+  #attach(guarded: QueryShare): void {
+    if (guarded === this.#guarded) return;
+    this.#parts.resolvers.attach(this.path, { endpointId: this.#client.endpointId, guarded });
+    this.#guarded = guarded;
   }
 
-  #serve(): ContainerDns {
-    const { datapath, dnsRules, files, replicas, seen } = this.#parts;
-    const { agentSocket, endpoint } = datapath.object.maps;
+  #wantedShare(): QueryShare {
+    const { needsAgent, hasReplicas, owner } = this.#client;
+    if (!needsAgent) return 'none';
+    if (!this.#isForwardedInside || hasReplicas) return 'all';
+    // if the agent ends during a query, the client connects again, but Docker would give up
+    return this.#parts.datapath.enforcement.hasNames(owner.identity) ? 'tcp' : 'none';
+  }
+
+  #take(share: QueryShare): void {
+    const { resolvers } = this.#parts;
+    this.close();
+    if (share === 'none') return;
+    const server = resolvers.takeConnections(this.path);
+    try {
+      this.#dns = this.#serve({
+        server,
+        datagrams: share === 'all' ? resolvers.takeDatagrams(this.path) : undefined,
+      });
+    } catch (error) {
+      server.close();
+      throw error;
+    }
+    this.#share = share;
+    if (share !== 'all') return;
+    for (const { query, client } of resolvers.takeUnanswered(this.#client.endpointId))
+      this.#dns.receive(query, client);
+  }
+
+  #serve(sockets: NonNullable<ContainerDnsOptions['sockets']>): ContainerDns {
+    const { datapath, dnsRules, files, replicas, resolvers, seen } = this.#parts;
+    const { endpoint } = datapath.object.maps;
     const [{ path }, { address }] = [this, this.#client];
     const groups = (): number[] => endpoint.get(address)?.groups ?? [];
     return new ContainerDns({
-      sockets: replaceDockerDns(path, agentSocket),
+      sockets,
       isOfDocker: (name) => files.resolves(this.#client.owner.containerId, name),
       isWaiting: () => this.#client.isWaiting && !this.#isForwardedInside,
       isForwardedInside: () => this.#isForwardedInside,
@@ -111,9 +140,9 @@ export class ServedContainer {
         }),
       docker: DOCKER_DNS,
       port: PORT,
-      openDatagrams: () => openDockerDatagrams(path, agentSocket),
+      openDatagrams: () => resolvers.openDatagrams(path),
       connect: (server) =>
-        server === DOCKER_DNS ? connectToDockerDns(path, agentSocket) : connect({ host: server, port: PORT }),
+        server === DOCKER_DNS ? resolvers.connect(path) : connect({ host: server, port: PORT }),
     });
   }
 }

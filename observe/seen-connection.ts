@@ -32,7 +32,7 @@ export interface ConnectionEnds extends Named {
    * `name` is one that was known when the connection began.
    */
   resolved?: { container: string; address: string; isHost: boolean; name?: string };
-  /** Set if the peer is an address that the container may have resolved where weir does not see it. */
+  /** Only from releases up to 0.2.0: the peer is an address that the container may have resolved unseen. */
   isUnnamed?: true;
   /** If the peer is a DNS name: the address that it had, as a peer. */
   address?: string;

@@ -12,7 +12,6 @@ export function endNamesOf({ datapath, learnedNames, connections }: NameSources)
     nameOf: (address, container) =>
       datapath.enforcement.namesOf(address).find((name) => learnedNames.has({ container, name, address })) ??
       connections.resolved.namesOf(container, address)[0],
-    isHidden: (client) => connections.resolved.isHidden(client),
     filtersOf: (flow, distance) => filtersOf(datapath, flow, distance),
   };
 }

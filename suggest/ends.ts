@@ -17,8 +17,6 @@ export interface EndNames {
   remote: (address: string) => { name: string; labels: readonly string[] } | undefined;
   /** Returns a DNS name that the container with this ID has resolved to an address. */
   nameOf: (address: string, container: string) => string | undefined;
-  /** See `ResolvedNames.isHidden`. */
-  isHidden?: (client: string) => boolean;
 }
 
 export interface ConnectionSources extends EndNames {
@@ -79,7 +77,7 @@ function namedEndsOf(
   if (direction === 'ingress') return { ...own, peer: HOSTS[identity] ?? 'world' };
   return {
     ...own,
-    ...destinationOf(names, subject.containerId, { address, identity, client: event.source }),
+    ...destinationOf(names, subject.containerId, { address, identity }),
   };
 }
 
@@ -133,11 +131,10 @@ function endsBetween(client: Named, server: Named): (ConnectionEnds & Pick<SeenC
 function destinationOf(
   names: EndNames,
   container: string,
-  { address, identity, client }: { address: string; identity: number; client: string },
-): Pick<ConnectionEnds, 'peer' | 'resolved' | 'isUnnamed'> {
+  { address, identity }: { address: string; identity: number },
+): Pick<ConnectionEnds, 'peer' | 'resolved'> {
   const name = names.nameOf(address, container);
   return {
-    ...(!(identity in HOSTS) && names.isHidden?.(client) === true && { isUnnamed: true }),
     peer: identity === RESERVED.host ? 'host' : bracketed(address),
     resolved: { container, address, isHost: identity in HOSTS, ...(name !== undefined && { name }) },
   };

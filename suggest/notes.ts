@@ -21,7 +21,7 @@ export function notesOn(own: readonly SeenConnection[], gone: readonly string[])
   const notes: string[] = [];
   if (unseen.length > 0)
     notes.push(
-      `Docker has hidden its lookups from weir, so it gets ${listOf(unseen)} in place of names, and DNS for all names; for the names, see docs/reference/dns.md#learn-the-names`,
+      `an earlier release of weir could not see its lookups, so it gets ${listOf(unseen)} in place of names, and DNS for all names; for the names, restart it, use it, and pass a --since that begins after the restart`,
     );
   if (gone.length > 0)
     notes.push(

@@ -167,7 +167,7 @@ test('does not suggest a name that only another container has resolved', () => {
         enforcement: { namesOf: () => ['api.example.com'] },
       },
       learnedNames: { has: ({ container }) => container === resolver },
-      connections: { resolved: { isHidden: () => false, namesOf: () => [] } },
+      connections: { resolved: { namesOf: () => [] } },
     });
     return endsOf(endNamesOf(sources), event, 'egress')?.resolved?.name;
   });

@@ -1,5 +1,5 @@
 /** Connects DNS for containers with the monitor and with suggestions for rules. */
-import { EarlierAnswers, openDnsProxy, openSeenQueries } from '../../names/index.ts';
+import { EarlierAnswers, HostForwarding, openDnsProxy, openSeenQueries } from '../../names/index.ts';
 import { cachedForBatch } from '../views/flow-names.ts';
 import { endNamesOf, endsOfQuery } from '../../suggest/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
@@ -41,13 +41,15 @@ export const dnsSubsystem = defineSubsystem({
           datapath.endpoints.list().find((each) => each.addresses.includes(address))?.owner?.containerId,
       ),
     });
-    const reader = openSeenQueries(inputs, (query) => {
+    const forwarding = new HostForwarding(inputs);
+    const reader = openSeenQueries(inputs, forwarding.clientOf, (query) => {
       earlier.add(query);
       monitor.publishDns(query);
     });
     const { seen } = reader;
     // so that a connection's flow has the name that the container has just resolved
     monitor.onBatch.add(() => void seen.drain());
+    datapath.onRemoving.add(() => void seen.drain()); // the answers to a short job
     monitor.onDroppedQuery.add(({ time, source, sourcePort }) =>
       seen.droppedName(time, { address: source, port: sourcePort }),
     );
@@ -73,6 +75,7 @@ export const dnsSubsystem = defineSubsystem({
     datapath.onActivated.add(async () => allowEarlier());
     return {
       seen,
+      forwarding,
       dnsRules: proxy.dnsRules,
       serve: async () => {
         await reader.serve?.();

@@ -1,64 +1,53 @@
-/** Tells suggestions what containers resolve, and where weir cannot see it. */
-import type { Owner } from '../../datapath/index.ts';
+/** Tells suggestions which containers need DNS, and which servers Docker queries for them from the host. */
+import { DOCKER_DNS } from '../../datapath/index.ts';
 import { isEndpointIdentity } from '../../identity/index.ts';
-import { answerEntry, isOutsideAnswer, namedBy } from '../../suggest/index.ts';
-import { defineSubsystem, type InputsOf } from '../subsystem.ts';
+import { answerEntry, endNamesOf, endsOfQuery, isOutsideAnswer, namedBy } from '../../suggest/index.ts';
+import { defineSubsystem } from '../subsystem.ts';
 import { datapathSubsystem } from './datapath.ts';
-import { dockerSubsystem } from './docker.ts';
-import { endpointsSubsystem } from './endpoints.ts';
+import { dnsSubsystem } from './dns.ts';
+import { learnedNamesSubsystem } from './learned-names.ts';
 import { monitorSubsystem } from './monitor.ts';
-import { runtimeSubsystem } from './runtime.ts';
 
 /** A container's answers are noted no more often. */
 const NOTE_MS = 1_000;
-
-const NEEDS = [
-  datapathSubsystem,
-  dockerSubsystem,
-  runtimeSubsystem,
-  endpointsSubsystem,
-  monitorSubsystem,
-] as const;
-type Inputs = InputsOf<typeof NEEDS>;
+const DNS_PORT = 53;
+const [TCP, UDP] = [6, 17] as const;
 
 export const dockerLookupsSubsystem = defineSubsystem({
   name: 'DNS queries for suggestions',
-  needs: NEEDS,
+  needs: [datapathSubsystem, learnedNamesSubsystem, monitorSubsystem, dnsSubsystem],
   open: (inputs) => {
-    const { connections, datapath, flowLog } = inputs;
+    const { connections, datapath, flowLog, forwarding } = inputs;
     const { names } = inputs.monitor;
     const isInside = (address: string): boolean =>
       isEndpointIdentity(names.partyAt(address).identity) || names.serviceName(address) !== undefined;
-    const noted = new WeakMap<readonly string[], number>();
-    flowLog.onFlow.add(({ dns, source: { containerName, labels } }) => {
+    const endNames = endNamesOf(inputs);
+    const storeServers = (client: string, protocol: number, lastSeen: number): void => {
+      const endpoint = datapath.endpoints.list().find(({ addresses }) => addresses.includes(client));
+      if (endpoint === undefined) return;
+      for (const server of forwarding.serversOf(endpoint)) {
+        const [address = ''] = server.split('%'); // of a link-local address, without its device
+        for (const ends of endsOfQuery(endNames, endpoint, {
+          address,
+          identity: names.partyAt(address).identity,
+        }))
+          connections.store({ ...ends, protocol, port: DNS_PORT, lastSeen });
+      }
+    };
+    const noted = {
+      [TCP]: new WeakMap<readonly string[], number>(),
+      [UDP]: new WeakMap<readonly string[], number>(),
+    };
+    flowLog.onFlow.add(({ dns, source, destination, protocol: protocolName }) => {
+      const { containerName, labels } = source;
       if (dns === undefined || !containerName) return;
-      const now = Date.now();
-      if (Math.abs(now - (noted.get(labels) ?? 0)) < NOTE_MS || !isOutsideAnswer(dns, isInside)) return;
-      noted.set(labels, now);
+      const [now, protocol] = [Date.now(), protocolName === 'TCP' ? TCP : UDP] as const;
+      if (Math.abs(now - (noted[protocol].get(labels) ?? 0)) < NOTE_MS || !isOutsideAnswer(dns, isInside))
+        return;
+      noted[protocol].set(labels, now);
       connections.store(answerEntry(namedBy(containerName, labels), now));
-    });
-    const known = new WeakMap<Owner, boolean | undefined>();
-    connections.resolved.onHiddenCheck.add((client) => {
-      const owner = datapath.endpoints.list().find(({ addresses }) => addresses.includes(client))?.owner;
-      if (owner?.lacksResolver === true) return false;
-      // the agent answers in place of Docker if a container has rules on DNS, or services
-      if (owner === undefined || !datapath.enforcement.allowsDns(owner.identity)) return false;
-      if (connections.resolved.has(owner.containerId)) return false;
-      known.set(owner, known.get(owner) ?? isForwardedByHost(inputs, owner, client));
-      return known.get(owner) === true;
+      if (destination.ip === DOCKER_DNS) storeServers(source.ip, protocol, now);
     });
     return {};
   },
 });
-
-/** Whether Docker forwards a container's queries from the host's network namespace; undefined if that is not known. */
-function isForwardedByHost(
-  { endpoints, runtime, files }: Inputs,
-  owner: Owner,
-  client: string,
-): boolean | undefined {
-  const sandbox = endpoints.sandboxOf(client);
-  const path = sandbox === undefined ? undefined : runtime.namespaceOf(sandbox);
-  const servers = path === undefined ? undefined : files.dnsServers.hostServersOf(path, owner.containerId);
-  return servers && servers.length > 0;
-}

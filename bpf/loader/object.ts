@@ -41,8 +41,6 @@ export type ProgramName =
   | 'from_l7'
   | 'to_l7'
   | 'to_connector'
-  | 'from_docker_dns'
-  | 'to_docker_dns'
   | 'to_uplink'
   | 'to_loopback'
   | 'reclaim'

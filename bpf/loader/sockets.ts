@@ -25,14 +25,7 @@ import { pinnedSizes } from './map-sizes.ts';
 
 const HOOKS = Object.keys(CGROUP_HOOKS) as CgroupHook[];
 /** Maps of the datapath that these programs use. */
-const SHARED = [
-  'weir_process',
-  'weir_config',
-  'weir_ipcache',
-  'weir_service',
-  'weir_backend',
-  'weir_agent_socket',
-];
+const SHARED = ['weir_process', 'weir_config', 'weir_ipcache', 'weir_service', 'weir_backend'];
 /** Published addresses that sockets use; pinned beside the links. */
 const OWN = ['weir_socket_route', 'weir_connected', 'weir_peer'];
 const FIRST = Buffer.alloc(4);

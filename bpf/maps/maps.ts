@@ -33,7 +33,7 @@ export const MAPS = [
     'weir_direct',
     'weir_handshake',
     'weir_query',
-    'weir_agent_socket',
+    'weir_unanswered',
     'weir_subnet',
     'weir_host_tunnel',
   ],
@@ -167,12 +167,12 @@ export function openMaps(object: Pick<BpfObject, 'map'>) {
     proxy: typed('weir_proxy', number32, codec(l.proxySize, l.encodeProxy, l.decodeProxy)),
     direct: typed('weir_direct', clientPort, number32),
     query: typed('weir_query', clientPort, address),
-    agentSocket: typed('weir_agent_socket', number32, number32),
     uplink: typed('weir_uplink', number32, codec(l.uplinkSize, l.encodeUplink, l.decodeUplink)),
     metrics: typed('weir_metrics', number32, codec<layout.Metric>(l.metricSize, encodeMetric, decodeMetric)),
     traffic: object.map('weir_traffic'),
     turn: typed('weir_turn', number32, number32),
     events: object.map('weir_events'),
+    unanswered: object.map('weir_unanswered'),
     answers: object.map('weir_answers'),
   };
 }

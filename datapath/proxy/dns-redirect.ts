@@ -11,6 +11,7 @@ import { isIPv6, Socket } from 'node:net';
 import { familyOf } from '../../base/index.ts';
 import type { DatapathObject } from '../../bpf/index.ts';
 import {
+  closedFirst,
   createNetworkNamespace,
   ensureSysctl,
   inNetworkNamespace,
@@ -20,6 +21,7 @@ import {
   openUdpServers,
   startConnecting,
 } from '../../kernel/index.ts';
+import { takeUnanswered, type UnansweredQuery } from './unanswered.ts';
 import { families, faultOf, setUpInside } from './namespace.ts';
 
 const DNS_PORT = 53;
@@ -84,7 +86,9 @@ export class DnsRedirect {
 
   /** Returns the descriptors of the sockets on which the proxy has to listen, one for each family. */
   openListeners(): number[] {
-    return inNetworkNamespace(this.#path, () => families().map((family) => openAnyAddress(family, DNS_PORT)));
+    return inNetworkNamespace(this.#path, () =>
+      families().map((family) => closedFirst(openAnyAddress(family, DNS_PORT))),
+    );
   }
 
   /** Opens sockets for queries in datagrams to all servers. */
@@ -101,6 +105,11 @@ export class DnsRedirect {
         .on('error', () => {})
         .bind({ fd }),
     );
+  }
+
+  /** Returns the queries that an earlier agent has not answered, once. */
+  takeUnanswered(): UnansweredQuery[] {
+    return takeUnanswered(this.#object.maps, 0);
   }
 
   /** Returns the server of a query that a container has sent from this port. */

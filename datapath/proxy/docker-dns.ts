@@ -1,104 +1,118 @@
 /**
- * The agent's sockets in the network namespaces of containers. While they are open, programs for sockets send there what
- * the container sends to Docker's DNS server (bpf/lib/dns/docker-dns.h).
+ * Docker's DNS server in the network namespaces of containers. Filters on their loopback devices pass its queries to the
+ * agent's sockets while these are open, and otherwise copy its answers (bpf/lib/dns/resolver.h).
  */
 import { closeSync, existsSync } from 'node:fs';
 import { createSocket } from 'node:dgram';
 import type { Socket as Datagrams } from 'node:dgram';
 import { createServer, Socket } from 'node:net';
 import type { Server } from 'node:net';
-import type { DatapathObject, Maps } from '../../bpf/index.ts';
+import { loadResolver, type Maps } from '../../bpf/index.ts';
 import {
-  attachClsact,
+  attachClsactWithClass,
+  type BpfObject,
+  closedFirst,
   detachClsact,
-  endConnections,
   inNetworkNamespace,
   openBound,
   openServer,
   startConnecting,
 } from '../../kernel/index.ts';
+import { takeUnanswered, type UnansweredQuery } from './unanswered.ts';
 
 export const DOCKER_DNS = '127.0.0.11';
 const DOCKER_PORT = 53;
-const AGENT = { address: '127.0.0.12', port: 253 } as const;
+const AGENT_PORT = 253;
 const LOCAL = '127.0.0.1';
 /** Index of the loopback device in every network namespace. */
 const LOOPBACK = 1;
 
-/** The map by which the programs recognize the agent's sockets. */
-type Known = Maps['agentSocket'];
+/** A part of a container's queries. */
+export type QueryShare = 'none' | 'tcp' | 'all';
 
-/** Receive the queries of a container. */
-export interface DockerDnsSockets {
-  datagrams: Datagrams;
-  server: Server;
-}
+/** In all methods, `sandbox` is the path of a container's network namespace. They throw KernelError. */
+export class DockerResolvers {
+  readonly #maps: Maps;
+  #loaded: BpfObject | undefined;
 
-/**
- * Opens the sockets in a container. `sandbox` is the path of its network namespace. Programs that keep a connection to
- * Docker's DNS server, such as nginx, have to connect again. Throws KernelError.
- */
-export function replaceDockerDns(sandbox: string, known: Known): DockerDnsSockets {
-  const open = (transport: 'TCP' | 'UDP'): number =>
-    inNetworkNamespace(sandbox, () => openServer(AGENT.address, AGENT.port, transport));
-  return orClose(open('TCP'), (listener) =>
-    orClose(open('UDP'), (fd) => {
-      known.set(fd, 0);
-      inNetworkNamespace(sandbox, () => endConnections(DOCKER_DNS));
-      const server = createServer({ allowHalfOpen: true, noDelay: true }).listen({ fd: listener });
-      return { datagrams: datagramsOf(fd), server };
-    }),
-  );
-}
-
-/**
- * Drops all packets of a container to Docker's DNS server, except those of the agent, until `admitToDockerDns` is called.
- * Throws KernelError.
- */
-export function protectDockerDns(sandbox: string, object: Pick<DatapathObject, 'program'>): void {
-  inNetworkNamespace(sandbox, () => {
-    attachClsact(object.program('to_docker_dns'), LOOPBACK, 'egress');
-    attachClsact(object.program('from_docker_dns'), LOOPBACK, 'ingress');
-  });
-}
-
-/** Does nothing if the packets are not dropped, or if the container has ended. Throws KernelError. */
-export function admitToDockerDns(sandbox: string): void {
-  try {
-    inNetworkNamespace(sandbox, () => {
-      for (const direction of ['ingress', 'egress'] as const) detachClsact(LOOPBACK, direction);
-    });
-  } catch (error) {
-    if (existsSync(sandbox)) throw error;
+  constructor(maps: Maps) {
+    this.#maps = maps;
   }
-}
 
-/** Opens a socket for queries to Docker's DNS server in a container. Throws KernelError. */
-export function openDockerDatagrams(sandbox: string, known: Known): Datagrams {
-  const { fd } = inNetworkNamespace(sandbox, () => openBound(LOCAL, 'UDP'));
-  return orClose(fd, () => {
-    known.set(fd, 0);
-    return datagramsOf(fd);
-  });
-}
+  /** A host without Docker does not need the programs. */
+  get #object(): BpfObject {
+    return (this.#loaded ??= loadResolver(this.#maps));
+  }
 
-/** Connects to Docker's DNS server in a container. Throws KernelError. */
-export function connectToDockerDns(sandbox: string, known: Known): Socket {
-  const { fd } = inNetworkNamespace(sandbox, () => openBound(LOCAL));
-  return orClose(fd, () => {
-    known.set(fd, 0);
-    startConnecting(fd, DOCKER_DNS, DOCKER_PORT);
-    return new Socket({ fd, readable: true, writable: true });
-  });
-}
+  /**
+   * Attaches or replaces the filters, which outlast this process. Queries that are `guarded` never reach Docker's server: they
+   * wait while the agent has no socket for them.
+   */
+  attach(sandbox: string, { endpointId, guarded }: { endpointId: number; guarded: QueryShare }): void {
+    const egress = this.#object.program('resolver_egress');
+    const ingress = this.#object.program(`guard_${guarded}`);
+    inNetworkNamespace(sandbox, () => attachClsactWithClass({ egress, ingress }, LOOPBACK, endpointId));
+  }
 
-/** Returns the result of `use`. If it throws, closes the descriptor. */
-function orClose<T>(fd: number, use: (fd: number) => T): T {
-  try {
-    return use(fd);
-  } catch (error) {
-    closeSync(fd);
-    throw error;
+  /** Does nothing if there are no filters, or if the container has ended. */
+  detach(sandbox: string): void {
+    try {
+      inNetworkNamespace(sandbox, () => {
+        for (const direction of ['ingress', 'egress'] as const) detachClsact(LOOPBACK, direction);
+      });
+    } catch (error) {
+      if (existsSync(sandbox)) throw error;
+    }
+  }
+
+  /** Opens the socket that gets the container's UDP queries in place of Docker's server. */
+  takeDatagrams(sandbox: string): Datagrams {
+    return this.#open(sandbox, () => openServer(DOCKER_DNS, AGENT_PORT, 'UDP'), datagramsOf);
+  }
+
+  /** Returns the UDP queries that have waited for that socket, once. */
+  takeUnanswered(endpointId: number): UnansweredQuery[] {
+    return takeUnanswered(this.#maps, endpointId);
+  }
+
+  /** Opens the socket that gets the container's TCP connections in place of Docker's server. */
+  takeConnections(sandbox: string): Server {
+    const listen = (fd: number): Server =>
+      createServer({ allowHalfOpen: true, noDelay: true }).listen({ fd });
+    return this.#open(sandbox, () => closedFirst(openServer(DOCKER_DNS, AGENT_PORT, 'TCP')), listen);
+  }
+
+  /** Opens a socket for queries to Docker's server. */
+  openDatagrams(sandbox: string): Datagrams {
+    return this.#open(sandbox, () => openBound(LOCAL, 'UDP').fd, datagramsOf);
+  }
+
+  /** Connects to Docker's server. */
+  connect(sandbox: string): Socket {
+    const connect = (fd: number): Socket => {
+      startConnecting(fd, DOCKER_DNS, DOCKER_PORT);
+      return new Socket({ fd, readable: true, writable: true });
+    };
+    return this.#open(sandbox, () => openBound(LOCAL).fd, connect);
+  }
+
+  close(): void {
+    this.#loaded?.close();
+    this.#loaded = undefined;
+  }
+
+  /** Opens a socket that the filters recognize as the agent's, and returns the result of `use`. Closes it if that throws. */
+  #open<T>(sandbox: string, open: () => number, use: (fd: number) => T): T {
+    const fd = inNetworkNamespace(sandbox, open);
+    try {
+      const key = Buffer.alloc(4);
+      key.writeInt32LE(fd);
+      this.#object.map('weir_own_socket').update(key, Buffer.alloc(4));
+      return use(fd);
+    } catch (error) {
+      closeSync(fd);
+      throw error;
+    }
   }
 }
 

@@ -4,6 +4,9 @@
  * qdisc, which stays until it is removed. Programs with SEC("tc") support both.
  */
 import { ERRNO, expect } from '../failure.ts';
+import { encodeBpfFilter, NEW_FILTER } from '../netlink/filter.ts';
+import { FLAG } from '../netlink/message.ts';
+import { NetlinkSocket } from '../netlink/socket.ts';
 import { callAsync, libbpf } from './libbpf.ts';
 import { closeFd, openPinnedLink } from './pin.ts';
 
@@ -152,12 +155,45 @@ export function attachClsact(
   direction: Direction,
   slot: FilterSlot = 'first',
 ): void {
-  const hook = clsactHook(ifindex, direction);
-  const created = libbpf().bpf_tc_hook_create(hook);
-  if (created !== -ERRNO.EEXIST) expect(created, `create a clsact qdisc on interface ${ifindex}`);
+  const hook = createClsact(ifindex, direction);
   const attached = libbpf().bpf_tc_attach(hook, clsactSlot(slot, programFd, BPF_TC_F_REPLACE));
   expect(attached, tcxAction(ifindex, direction));
   if (slot === 'first' || slot === 'second') renewFront(ifindex, direction);
+}
+
+/**
+ * Like `attachClsact` for both directions, with a number of 16 bits that the programs read in `tc_classid`. libbpf cannot
+ * set it.
+ */
+export function attachClsactWithClass(
+  programs: Record<Direction, number>,
+  ifindex: number,
+  classId: number,
+): void {
+  createClsact(ifindex, 'ingress');
+  const socket = new NetlinkSocket();
+  try {
+    for (const direction of ['egress', 'ingress'] as const) {
+      const place = { ifindex, direction, handle: HANDLE.first, priority: PRIORITY };
+      const body = encodeBpfFilter({ ...place, classId, program: programs[direction] });
+      socket.request({
+        type: NEW_FILTER,
+        flags: FLAG.create | FLAG.replace,
+        body,
+        action: tcxAction(ifindex, direction),
+      });
+    }
+  } finally {
+    socket.close();
+  }
+}
+
+/** Creates the qdisc unless it exists, and returns the hook. */
+function createClsact(ifindex: number, direction: Direction): Buffer {
+  const hook = clsactHook(ifindex, direction);
+  const created = libbpf().bpf_tc_hook_create(hook);
+  if (created !== -ERRNO.EEXIST) expect(created, `create a clsact qdisc on interface ${ifindex}`);
+  return hook;
 }
 
 /** Makes the filter `front` the newest one, if it exists. A copy does its work meanwhile. */

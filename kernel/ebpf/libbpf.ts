@@ -122,6 +122,7 @@ export interface Libbpf {
 
 const LIBC = {
   flock: 'int flock(int fd, int operation)',
+  fcntl: 'int fcntl(int fd, int command, int argument)',
   getpagesize: 'int getpagesize()',
   ioctl: 'int ioctl(int fd, unsigned long request, void *argument)',
   mmap: 'void *mmap(void *at, size_t size, int protection, int flags, int fd, long offset)',
@@ -148,6 +149,7 @@ const LIBC = {
 /** Functions of libc that Node does not provide. They return -1 on error; see `lastErrno`. */
 export interface Libc {
   flock(fd: number, operation: number): number;
+  fcntl(fd: number, command: number, argument: number): number;
   getpagesize(): number;
   ioctl(fd: number, request: number, argument: Buffer): number;
   mmap(at: null, size: number, protection: number, flags: number, fd: number, offset: number): Pointer;

@@ -1,5 +1,6 @@
 /** TCP and UDP sockets that Node cannot open. Node can use their descriptors. */
 import { closeSync } from 'node:fs';
+import type { Socket } from 'node:net';
 import { familyOf } from '../../base/index.ts';
 import type { Family } from '../../base/index.ts';
 import { ERRNO, KernelError } from '../failure.ts';
@@ -13,6 +14,7 @@ import {
   SOCK_STREAM,
   socketAddress,
 } from '../netlink/socket-address.ts';
+import { descriptorOf } from './peer-credentials.ts';
 
 export type Transport = 'TCP' | 'UDP';
 
@@ -26,9 +28,12 @@ const TRANSPARENT = {
     [41, 26],
   ],
 } as const;
-/** SO_REUSEADDR, because closed connections keep the port; SO_REUSEPORT, so that several UDP sockets can share a port. */
-const SHARED = { TCP: [[1, 2]], UDP: [[1, 15]] } as const;
+const REUSE_ADDRESS = [1, 2] as const;
+const REUSE_PORT = [1, 15] as const;
 const SOL_SOCKET = 1;
+const F_DUPFD_CLOEXEC = 1030;
+const HIGH_DESCRIPTOR = 8192;
+const SO_LINGER = 13;
 const SO_ATTACH_REUSEPORT_CBPF = 51;
 const SO_RCVBUFFORCE = 33;
 /** Space for 1,000 DNS queries, with the kernel's overhead. */
@@ -60,10 +65,20 @@ export function openAnyAddress(family: Family, port: number, transport: Transpor
 
 /** Binds a socket to a port of an address, whether the host has it or not, and returns its descriptor. */
 export function openServer(address: string, port: number, transport: Transport): number {
+  // closed connections keep the port
+  return bindServer(address, port, transport, transport === 'TCP' ? [REUSE_ADDRESS] : []);
+}
+
+function bindServer(
+  address: string,
+  port: number,
+  transport: Transport,
+  reuse: (readonly [number, number])[],
+): number {
   const family = familyOf(address);
   const fd = open(family, transport);
   const at = socketAddress(address, port);
-  const options = [...TRANSPARENT[family], ...SHARED[transport]];
+  const options = [...TRANSPARENT[family], ...reuse];
   return checked(
     fd,
     `bind ${transport} port ${port} of ${address}`,
@@ -80,7 +95,7 @@ export function openServer(address: string, port: number, transport: Transport):
 export function openUdpServers(address: string, port: number, count: number): number[] {
   const fds: number[] = [];
   try {
-    while (fds.length < count) fds.push(openServer(address, port, 'UDP'));
+    while (fds.length < count) fds.push(bindServer(address, port, 'UDP', [REUSE_PORT]));
     distribute(fds[0]!, familyOf(address), count);
     const size = Buffer.alloc(4);
     size.writeUInt32LE(RECEIVE_BUFFER);
@@ -125,6 +140,34 @@ export function openBound(address: string, transport: Transport = 'TCP'): { fd: 
     () => libc().bind(fd, at, at.length) === 0 && libc().getsockname(fd, at, size) === 0,
   );
   return { fd, port: at.readUInt16BE(2) };
+}
+
+/**
+ * Makes the kernel reset a connection if it is closed before its end or its timeout, also if this process is killed. The
+ * resolver of glibc connects again after a reset, but fails after an orderly close.
+ */
+export function resetIfAborted(socket: Socket): void {
+  const linger = (isOn: number): void =>
+    void libc().setsockopt(
+      descriptorOf(socket),
+      SOL_SOCKET,
+      SO_LINGER,
+      Buffer.from([isOn, 0, 0, 0, 0, 0, 0, 0]),
+      8,
+    );
+  linger(1);
+  for (const event of ['finish', 'timeout']) socket.prependOnceListener(event, () => linger(0));
+}
+
+/**
+ * Replaces the descriptor of a listening socket by a high one, if the limit allows it. Linux closes the sockets of a killed
+ * process from the highest descriptor down, so a client whose connection is reset cannot connect to this process again.
+ */
+export function closedFirst(fd: number): number {
+  const high = libc().fcntl(fd, F_DUPFD_CLOEXEC, HIGH_DESCRIPTOR);
+  if (high < 0) return fd;
+  closeSync(fd);
+  return high;
 }
 
 /** Starts to connect a socket. Reading and writing wait for the result. */

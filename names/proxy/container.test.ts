@@ -265,7 +265,7 @@ test('malformed queries and a container that has ended cause no error, and other
   udp.send(query('db'), datagrams.address().port, LOCAL);
   const ended = connect((server.address() as AddressInfo).port, LOCAL).on('error', () => {});
   ended.write(framed(query('db')));
-  await once(ended, 'close');
+  await assert.rejects(once(ended, 'close'), { code: 'ECONNRESET' });
   hasEnded = false;
   assert.equal(await ask('db'), DOCKER);
   udp.close();

@@ -4,6 +4,7 @@
  */
 import type { Socket as Datagrams } from 'node:dgram';
 import type { Server, Socket } from 'node:net';
+import { resetIfAborted } from '../../kernel/index.ts';
 import { answerQuery, answerWithAll } from './answer.ts';
 import type { Resolve } from './answer.ts';
 import { send } from './connection.ts';
@@ -43,7 +44,7 @@ export interface Route {
 
 export interface ContainerDnsOptions {
   /** Receive the container's queries. They are closed with this object. */
-  sockets?: { datagrams: Datagrams; server: Server };
+  sockets?: { datagrams?: Datagrams | undefined; server: Server };
   /** Whether Docker itself resolves a name for the container. */
   isOfDocker?: (name: string) => boolean;
   resolve: Resolve;
@@ -96,10 +97,7 @@ export class ContainerDns {
     this.#upstreams = new Upstreams({ port, open });
     if (sockets === undefined) return;
     const { datagrams, server } = sockets;
-    datagrams.on('message', (query, { address, port }) => {
-      const reply = (response: Buffer): void => datagrams.send(response, port, address, () => {});
-      if (port !== 0) orIgnore(() => this.handleDatagram(query, port, reply));
-    });
+    datagrams?.on('message', (query, client) => this.receive(query, client));
     server.on('connection', (socket) => this.accept(socket)).maxConnections = MAX_CLIENTS;
     server.on('error', () => {}); // a connection was not accepted, for example without free descriptors
   }
@@ -108,7 +106,7 @@ export class ContainerDns {
   close(): void {
     const { sockets } = this.#options;
     this.#isClosed = true;
-    sockets?.datagrams.close();
+    sockets?.datagrams?.close();
     sockets?.server.close();
     this.#upstreams.close();
     for (const socket of [...this.#clients.keys(), ...this.#servers]) socket.destroy();
@@ -121,6 +119,13 @@ export class ContainerDns {
 
   #hold(handle: () => void): void {
     if (this.#held.push(handle) > MAX_HELD) this.#held.shift();
+  }
+
+  /** Handles a query for the UDP socket of this object. */
+  receive(query: Buffer, { address, port }: { address: string; port: number }): void {
+    const { datagrams } = this.#options.sockets ?? {};
+    const reply = (response: Buffer): void => datagrams?.send(response, port, address, () => {});
+    if (port !== 0) orIgnore(() => this.handleDatagram(query, port, reply));
   }
 
   /** Handles a query from a port of the container. */
@@ -219,6 +224,7 @@ export class ContainerDns {
   accept(client: Socket): void {
     const queries = new MessageSplitter();
     this.#clients.set(client, 0);
+    resetIfAborted(client);
     client
       .on('error', () => {})
       .on('close', () => this.#clients.delete(client))

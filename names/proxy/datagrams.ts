@@ -62,7 +62,7 @@ export class DatagramProxy {
     socket.on('message', (query, client) => {
       orIgnore(() => {
         const server = this.#options.serverOf(client);
-        if (server !== undefined) this.#handle(query, client, server);
+        if (server !== undefined) this.handle(query, client, server);
       });
     });
   }
@@ -74,7 +74,8 @@ export class DatagramProxy {
     this.#upstreams.close();
   }
 
-  #handle(query: Buffer, client: Client, server: string): void {
+  /** Answers or forwards a query. */
+  handle(query: Buffer, client: Client, server: string): void {
     if (query.length < HEADER || client.port === 0) return;
     const reply = (response: Buffer): void => this.#reply(response, client, server);
     const gateway = this.#options.gatewayOf?.(client.address, server);
@@ -129,7 +130,7 @@ export class DatagramProxy {
       this.#servers.set(server, sockets);
       this.#unused.add(server);
       for (const socket of sockets)
-        socket.on('message', (query, client) => orIgnore(() => this.#handle(query, client, server)));
+        socket.on('message', (query, client) => orIgnore(() => this.handle(query, client, server)));
       return sockets[0];
     } catch {
       return undefined; // the client repeats its query

@@ -1,6 +1,7 @@
 /** Accepts DNS over TCP from containers. */
 import { connect as connectHere, createServer } from 'node:net';
 import type { AddressInfo, Server, Socket } from 'node:net';
+import { resetIfAborted } from '../../kernel/index.ts';
 import type { Resolve } from './answer.ts';
 import { reset, serveConnection } from './connection.ts';
 import type { ContainerDns } from './container.ts';
@@ -95,6 +96,7 @@ export class DnsProxy {
   }
 
   #serve(socket: Socket, address: string, { host, port }: Address): void {
+    resetIfAborted(socket);
     const ends = { client: { address, port: socket.remotePort ?? 0 }, server: { address: host, port } };
     serveConnection({
       onResponse: (response) => this.#options.onResponse?.(response, { ...ends, protocol: TCP }),

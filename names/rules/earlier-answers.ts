@@ -37,7 +37,8 @@ export class EarlierAnswers {
     this.#options = options;
   }
 
-  add({ client, server, dns }: SeenQuery): void {
+  add({ client, server, dns, isForgeable }: SeenQuery): void {
+    if (isForgeable === true) return;
     const container = dns.addresses.length === 0 ? undefined : this.#options.containerAt(client.address);
     if (container !== undefined)
       this.#answers.add(`${container} ${client.address} ${server.address}`, dns.query, dns.addresses);

@@ -17,18 +17,40 @@ function message(flags = '8180', type = '0001'): Buffer {
 }
 
 /** The ring has a copy of each message from the time of the boot. */
-function setUp(messages: Buffer[]): { seen: SeenQueries; queries: SeenQuery[] } {
+function setUp(
+  messages: Buffer[],
+  origin = { endpoint: 0, protocol: 0 },
+): { seen: SeenQueries; queries: SeenQuery[] } {
   const time = 0n;
   const ends = { client: CLIENT.address, clientPort: CLIENT.port, server: SERVER.address, serverPort: 53 };
-  const records = messages.map((bytes) => Buffer.concat([encodeAnswer({ time, ...ends }), bytes]));
+  const records = messages.map((bytes) => Buffer.concat([encodeAnswer({ time, ...ends, ...origin }), bytes]));
   const consume = (onRecord: (bytes: Buffer) => void): number => records.splice(0).map(onRecord).length;
   const queries: SeenQuery[] = [];
-  return { seen: new SeenQueries({ consume }, (query) => queries.push(query)), queries };
+  return {
+    seen: new SeenQueries(
+      { consume },
+      (query) => queries.push(query),
+      (id) => (id === 7 ? '10.0.0.7' : undefined),
+    ),
+    queries,
+  };
 }
 
 test('describes a response by its question and its addresses', () => {
   assert.deepEqual(describeResponse(message()), DNS);
   assert.equal(describeResponse(message('8180', '0063'))?.type, '99');
+});
+
+test("Docker's answers get the address of their endpoint, and are forgeable over TCP", () => {
+  const read = (endpoint: number, protocol: number): unknown[] => {
+    const { seen, queries } = setUp([message()], { endpoint, protocol });
+    seen.drain();
+    return queries.map(({ client, isForgeable }) => [client.address, isForgeable]);
+  };
+  assert.deepEqual(
+    [read(7, 17), read(7, 6), read(8, 17)],
+    [[['10.0.0.7', undefined]], [['10.0.0.7', true]], []],
+  );
 });
 
 test('an error and a cut record have no addresses, and a query is no response', () => {

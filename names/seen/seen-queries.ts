@@ -6,7 +6,7 @@ import { isResponse, questionOf } from '../proxy/message.ts';
 import { orIgnore, type QueryEnds } from '../proxy/name-rules.ts';
 import { describeResponse } from './query.ts';
 
-const UDP = 17;
+const [TCP, UDP] = [6, 17] as const;
 const NS_PER_MS = 1e6;
 /** Docker passes on an answer at once, so few others come between. */
 const MAX_RECENT = 256;
@@ -18,20 +18,27 @@ export interface SeenQuery extends QueryEnds {
   /** Of the answer, in ms since 1970. */
   time: number;
   dns: api.FlowDns;
+  /** Set if the container may have made up the answer, which must allow nothing then. */
+  isForgeable?: true;
 }
+
+/** Returns the address of an endpoint, or undefined if Docker's answer for this name is not to be reported. */
+export type ClientOf = (endpointId: number, name: string) => string | undefined;
 
 type Ring = Pick<RingBuffer, 'consume'>;
 
 export class SeenQueries {
   readonly #ring: Ring;
   readonly #publish: (query: SeenQuery) => void;
+  readonly #clientOf: ClientOf;
   /** The latest queries, the oldest of which is replaced next. */
   readonly #recent: (SeenQuery | undefined)[] = [];
   #next = 0;
   /** The names in dropped queries, by `keyOf`, until the event of the drop is read. */
   readonly #dropped = new Map<string, string>();
 
-  constructor(ring: Ring, publish: (query: SeenQuery) => void) {
+  constructor(ring: Ring, publish: (query: SeenQuery) => void, clientOf: ClientOf) {
+    this.#clientOf = clientOf;
     this.#ring = ring;
     // a failure to report a query must not keep the container from getting the answer
     this.#publish = (query) => orIgnore(() => publish(query));
@@ -43,15 +50,20 @@ export class SeenQueries {
     return this.#ring.consume((record) => {
       const dns = describeResponse(record.subarray(answerSize));
       if (dns === undefined) return this.#keepDropped(record);
-      const { time, client, clientPort, server, serverPort } = decodeAnswer(record);
+      const { time, client, clientPort, server, serverPort, endpoint, protocol } = decodeAnswer(record);
+      const address = endpoint === 0 ? client : this.#clientOf(endpoint, dns.query);
+      if (address === undefined) return;
       boot ??= Date.now() - Number(process.hrtime.bigint()) / NS_PER_MS;
-      this.#add({
+      const query: SeenQuery = {
         time: Math.round(boot + Number(time) / NS_PER_MS),
-        client: { address: client, port: clientPort },
+        client: { address, port: clientPort },
         server: { address: server, port: serverPort },
-        protocol: UDP,
+        protocol: protocol === TCP ? TCP : UDP,
         dns,
-      });
+      };
+      if (endpoint === 0) this.#add(query);
+      // a segment can begin in the middle of a message, whose content the container may control
+      else this.#publish(protocol === UDP ? query : { ...query, isForgeable: true });
     });
   }
 

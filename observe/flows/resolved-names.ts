@@ -1,5 +1,4 @@
 /** Remembers which names each container has resolved to which addresses. */
-import { Listeners } from '../../base/index.ts';
 
 /** Limits on the number of names. */
 const CAPACITY = 20_000;
@@ -18,16 +17,9 @@ interface OfContainer {
  * later. The oldest ones go when a limit is reached.
  */
 export class ResolvedNames {
-  /** Called with the address of a container. A listener returns true if the answers to it never get here. */
-  readonly onHiddenCheck = new Listeners<[client: string], boolean>();
   /** By container ID, the one that has been silent the longest first. */
   readonly #containers = new Map<string, OfContainer>();
   #count = 0;
-
-  /** Whether the answers to the container with this address never get here. */
-  isHidden(client: string): boolean {
-    return this.onHiddenCheck.emit(client).includes(true);
-  }
 
   add(container: string, name: string, addresses: readonly string[]): void {
     if (addresses.length === 0) return;
@@ -49,10 +41,6 @@ export class ResolvedNames {
   /** Returns the names, the newest first. The list never changes. */
   namesOf(container: string, address: string): string[] {
     return this.#containers.get(container)?.names.get(address) ?? NONE;
-  }
-
-  has(container: string): boolean {
-    return this.#containers.has(container);
   }
 
   all(): { container: string; address: string; name: string }[] {

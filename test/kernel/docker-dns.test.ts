@@ -1,28 +1,26 @@
-/** The agent's sockets in a container take the place of Docker's DNS server, which is a simple server here. */
+/** The filters in a container, with a simple server in place of Docker's. netfilter redirects to it as Docker's rules do. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { readdirSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import { after, before, test } from 'node:test';
-import { attachSockets, DatapathObject } from '../../bpf/index.ts';
-import {
-  admitToDockerDns,
-  connectToDockerDns,
-  DOCKER_DNS,
-  openDockerDatagrams,
-  protectDockerDns,
-  replaceDockerDns,
-} from '../../datapath/index.ts';
-import { hasFeature, KernelError, testRun } from '../../kernel/index.ts';
+import { eventually } from '../../base/wait.test-support.ts';
+import { answerSize, DatapathObject, decodeAnswer, loadResolver } from '../../bpf/index.ts';
+import { DOCKER_DNS, DockerResolvers, type QueryShare } from '../../datapath/index.ts';
+import { hasFeature, KernelError, RingBuffer, testRun } from '../../kernel/index.ts';
 import { Packet } from '../support/packet.ts';
 import { Sandbox } from './sandbox.ts';
 import { scratchBpffs } from './scratch.ts';
 
+const ENDPOINT = 0xfedc;
+const PORT = 40_053;
+/** As long as the header of a DNS message. */
+const QUERY = 'query-header';
 const SERVER = `
   require('dgram').createSocket('udp4', function (query, from) { this.send(String(query).replace('query', 'docker'), from.port, from.address); })
-    .bind(53, '${DOCKER_DNS}', () => {
-      require('net').createServer((socket) => socket.end('docker')).listen(53, '${DOCKER_DNS}', () => console.log('ready'));
+    .bind(${PORT}, '${DOCKER_DNS}', () => {
+      require('net').createServer((socket) => socket.on('error', () => {}).end('docker')).listen(${PORT}, '${DOCKER_DNS}', () => console.log('ready'));
     });`;
 /** Prints the answers to all kinds of sockets, and the addresses from which they seem to come. */
 const CLIENT = `
@@ -43,36 +41,42 @@ const CLIENT = `
 
 const bpffs = scratchBpffs();
 const object = new DatapathObject({ bpffs: bpffs.path, tcx: hasFeature('tcx') });
+const resolvers = new DockerResolvers(object.maps);
 let container: Sandbox;
+/** The kernels of `scripts/run-kernel` have none, so the server listens on port 53 there. */
+let hasNat = false;
 
 before(async () => {
-  attachSockets(bpffs.path, () => {});
   container = await Sandbox.open();
-  const server = container.start([process.execPath, '-e', SERVER], ['ignore', 'pipe', 'inherit']);
-  await once(server.stdout!, 'data');
+  hasNat = ['tcp', 'udp'].every((protocol) => {
+    const rule = `OUTPUT -d ${DOCKER_DNS} -p ${protocol} --dport 53 -j DNAT --to-destination ${DOCKER_DNS}:${PORT}`;
+    return container.run(['iptables', '-t', 'nat', '-A', ...rule.split(' ')]).status === 0;
+  });
+  await once(node(hasNat ? SERVER : SERVER.replaceAll(String(PORT), '53')).stdout!, 'data');
 });
 after(async () => {
   await container[Symbol.asyncDispose]();
+  resolvers.close();
   object.close();
   bpffs[Symbol.dispose]();
 });
 
-/** Answers as the agent. */
-function serve(): { close: () => void } {
-  const { datagrams, server } = replaceDockerDns(container.namespace, object.maps.agentSocket);
+const node = (script: string): ReturnType<Sandbox['start']> =>
+  container.start([process.execPath, '-e', script], ['pipe', 'pipe', 'inherit']);
+const attach = (guarded: QueryShare): void =>
+  resolvers.attach(container.namespace, { endpointId: ENDPOINT, guarded });
+
+/** Answers as the agent. Returns a function that ends it. */
+function serve(): () => void {
+  const datagrams = resolvers.takeDatagrams(container.namespace);
+  const server = resolvers.takeConnections(container.namespace);
   datagrams.on('message', (_query, { address, port }) => datagrams.send('agent', port, address));
   server.on('connection', (socket) => socket.end('agent'));
-  return {
-    close: () => {
-      datagrams.close();
-      server.close();
-    },
-  };
+  return () => [datagrams, server].forEach((each) => each.close());
 }
 
 async function answers(): Promise<string[]> {
-  const client = container.start([process.execPath, '-e', CLIENT], ['ignore', 'pipe', 'inherit']);
-  return (await text(client.stdout!)).trim().split('\n').toSorted();
+  return (await text(node(CLIENT).stdout!)).trim().split('\n').toSorted();
 }
 
 function all(from: string): string[] {
@@ -86,8 +90,8 @@ function all(from: string): string[] {
 }
 
 test('a process in the container cannot take over its DNS', async () => {
-  const script = `require('dgram').createSocket('udp4').bind(253, () => console.log('ready'));`;
-  const other = container.start([process.execPath, '-e', script], ['ignore', 'pipe', 'inherit']);
+  attach('none');
+  const other = node(`require('dgram').createSocket('udp4').bind(253, () => console.log('ready'));`);
   await once(other.stdout!, 'data');
   assert.deepEqual(await answers(), all('docker'));
   other.kill();
@@ -98,56 +102,104 @@ test('closes the socket if the container has no route to Docker', () => {
   const route = ['unreachable', DOCKER_DNS, 'table', 'local'];
   container.ip('route', 'add', ...route);
   const before = readdirSync('/proc/self/fd').length;
-  assert.throws(() => connectToDockerDns(container.namespace, object.maps.agentSocket), KernelError);
+  assert.throws(() => resolvers.connect(container.namespace), KernelError);
   assert.equal(readdirSync('/proc/self/fd').length, before);
   container.ip('route', 'delete', ...route);
 });
 
-test('queries to Docker reach the agent only while its sockets are open, and the container sees the same server', async () => {
+for (const guarded of ['none', 'tcp', 'all'] as const)
+  test(`the agent gets the queries to Docker and reaches Docker itself, with ${guarded} guarded`, async (context) => {
+    attach(guarded);
+    context.after(serve());
+    assert.deepEqual(await answers(), all('agent'));
+    const own = resolvers.openDatagrams(container.namespace);
+    own.send('query', 53, DOCKER_DNS);
+    assert.equal(String(((await once(own, 'message')) as [Buffer])[0]), 'docker');
+    own.close();
+    assert.equal(await text(resolvers.connect(container.namespace)), 'docker');
+  });
+
+test('Docker gets the queries again when the agent has closed its sockets, or has removed the guard', async () => {
+  attach('none');
+  serve()();
   assert.deepEqual(await answers(), all('docker'));
-  const agent = serve();
-  assert.deepEqual(await answers(), all('agent'));
-  const own = openDockerDatagrams(container.namespace, object.maps.agentSocket);
-  own.send('query', 53, DOCKER_DNS);
-  assert.equal(
-    String(((await once(own, 'message')) as [Buffer])[0]),
-    'docker',
-    'the agent itself reaches Docker',
-  );
-  assert.equal(await text(connectToDockerDns(container.namespace, object.maps.agentSocket)), 'docker');
-  own.close();
-  agent.close();
+  attach('all');
+  resolvers.detach(container.namespace);
   assert.deepEqual(await answers(), all('docker'));
-  serve().close(); // connections that the former agent has closed keep its port for a minute
 });
 
-test('only the agent reaches Docker if the container has DNS rules', async () => {
-  const client = `
-    const socket = require('dgram').createSocket('udp4').on('message', (text) => console.log(String(text)));
-    socket.connect(53, '${DOCKER_DNS}', () => socket.send('query1'));
-    process.stdin.on('data', (text) => socket.send('query' + text, () => console.log('sent')));`;
-  const early = container.start([process.execPath, '-e', client], ['pipe', 'pipe', 'inherit']);
-  const lines = createInterface(early.stdout!)[Symbol.asyncIterator]();
+test('guarded queries wait for the agent, also those of a socket that has reached Docker before', async (context) => {
+  attach('none');
+  const client = node(`
+    const print = (text) => console.log(String(text));
+    const socket = require('dgram').createSocket('udp4').on('message', print);
+    socket.connect(53, '${DOCKER_DNS}', () => socket.send('query'));
+    process.stdin.on('data', () => {
+      require('net').connect(53, '${DOCKER_DNS}').on('data', print);
+      setImmediate(() => socket.send('${QUERY}', () => print('sent')));
+    });`);
+  const lines = createInterface(client.stdout!)[Symbol.asyncIterator]();
   const next = async (): Promise<unknown> => (await lines.next()).value;
-  assert.equal(await next(), 'docker1');
-  protectDockerDns(container.namespace, object);
-  early.stdin!.write('2');
+  assert.equal(await next(), 'docker');
+  attach('all');
+  client.stdin!.write('go');
   assert.equal(await next(), 'sent');
-  const own = openDockerDatagrams(container.namespace, object.maps.agentSocket);
-  own.send('query', 53, DOCKER_DNS);
-  await once(own, 'message');
-  own.close();
-  assert.equal(await text(connectToDockerDns(container.namespace, object.maps.agentSocket)), 'docker');
-  admitToDockerDns(container.namespace);
-  early.stdin!.write('3');
-  const rest = new Set([await next(), await next()]);
-  assert.deepEqual(rest, new Set(['sent', 'docker3']));
+  assert.deepEqual(resolvers.takeUnanswered(ENDPOINT - 1), []);
+  const waiting = await eventually(
+    async () => resolvers.takeUnanswered(ENDPOINT)[0] ?? assert.fail('no query'),
+  );
+  assert.equal(String(waiting.query), QUERY);
+  const datagrams = resolvers.takeDatagrams(container.namespace);
+  datagrams.send('late', waiting.client.port, waiting.client.address);
+  assert.equal(await next(), 'late');
+  datagrams.close();
+  context.after(serve());
+  assert.equal(await next(), 'agent');
+  client.kill();
 });
 
-test('drops raw packets to Docker that bypass the egress program', () => {
+test('a query that the agent has read waits until it is answered', async () => {
+  attach('none');
+  const datagrams = resolvers.takeDatagrams(container.namespace);
+  const client = node(
+    `require('dgram').createSocket('udp4', () => process.exit()).send('${QUERY}', 53, '${DOCKER_DNS}')`,
+  );
+  const [query, { address, port }] = (await once(datagrams, 'message')) as [
+    Buffer,
+    { address: string; port: number },
+  ];
+  assert.equal(object.maps.unanswered.count(), 1);
+  datagrams.send(query, port, address);
+  await once(client, 'exit');
+  datagrams.close();
+  assert.equal(object.maps.unanswered.count(), 0);
+});
+
+test("copies Docker's answers with the endpoint, but none that the container sends from Docker's address", async (context) => {
+  if (!hasNat) return context.skip('the kernel has no NAT');
+  attach('none');
+  const ring = new RingBuffer(object.maps.answers);
+  ring.consume(() => {});
+  const client = node(`
+    const { createSocket } = require('dgram');
+    const query = () => createSocket('udp4', () => process.exit()).bind(5000).send('${QUERY}', 53, '${DOCKER_DNS}');
+    createSocket('udp4').bind(53, '${DOCKER_DNS}').send('forged-header', 5001, '127.0.0.1', query);`);
+  await once(client, 'exit');
+  const copies: unknown[] = [];
+  ring.consume((record) => {
+    const { endpoint, protocol, clientPort } = decodeAnswer(record);
+    copies.push([endpoint, protocol, clientPort, String(record.subarray(answerSize))]);
+  });
+  ring.close();
+  assert.deepEqual(copies, [[ENDPOINT, 17, 5000, 'docker-header']]);
+});
+
+test('the guard drops raw packets to Docker that bypass the egress filter', () => {
+  const programs = loadResolver(object.maps);
   const run = (destination: string): number => {
     const data = new Packet().ip({ source: '127.0.0.1', destination }).udp({ destinationPort: 53 });
-    return testRun(object.program('from_docker_dns'), { data: data.bytes() }).retval;
+    return testRun(programs.program('guard_all'), { data: data.bytes() }).retval;
   };
   assert.deepEqual([run(DOCKER_DNS), run('127.0.0.1')], [2, 2 ** 32 - 1]); // SHOT, UNSPEC
+  programs.close();
 });

@@ -18,8 +18,8 @@ const FORMER_FIELDS = {
   'struct nat_entry {': '\t__u32 former;\n\t__u32 unused_then;',
   'struct device {': '\t__u64 former;',
 };
-/** The kernel does not list the entries of sockets, and the shares count tickets of queues, which start empty. */
-const NOT_COPIED = ['weir_agent_socket', 'weir_share'];
+/** The shares count tickets of queues, which start empty. */
+const NOT_COPIED = ['weir_share'];
 /** A field of struct ct_key, under its former name. */
 const RENAMED = ['initiator_high', 'high_asks'] as const;
 

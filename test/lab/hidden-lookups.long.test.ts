@@ -1,4 +1,6 @@
-/** Suggestions on a host whose DNS server has a loopback address, so that Docker forwards queries where weir sees none. */
+/**
+ * A host whose DNS server has a loopback address, so that Docker forwards queries from the host, as Docker 28 always does.
+ */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { after } from 'node:test';
@@ -6,14 +8,22 @@ import { fileURLToPath } from 'node:url';
 import type { api } from '../../base/index.ts';
 import { eventually } from '../../base/wait.test-support.ts';
 import { setPolicy } from './api.ts';
-import { IMAGE, importLabImage } from './containers.ts';
+import { AgentProcess } from './agent-process.ts';
+import { IMAGE, importLabImage, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
-import { LabHost } from './host.ts';
+import { LabHost, WEIR } from './host.ts';
 import { Lan } from './lan.ts';
 import { lab } from './lab-test.ts';
 
 const DNS_SERVER = fileURLToPath(new URL('./dns-server.js', import.meta.url));
 const SERVER = '192.168.85.2';
+/** Removes the programs for sockets, hides the root cgroup, and runs a command in a cgroup namespace below it. */
+const CONTAINED = `set -e
+  rm -rf /sys/fs/bpf/weir/sockets
+  mkdir /run/cgroup; mount -t cgroup2 none /run/cgroup
+  group=/run/cgroup/$(basename "$0"); mkdir -p "$group"; echo $$ >"$group/cgroup.procs"
+  umount /run/cgroup
+  exec unshare --cgroup --mount --propagation slave sh -c 'umount -l /sys/fs/cgroup; mount -t tmpfs none /proc/1; exec "$@"' - "$@"`;
 
 let segment: Lan | undefined;
 const names = lab(
@@ -36,54 +46,87 @@ const names = lab(
 );
 after(() => segment?.[Symbol.asyncDispose]());
 
+/** Runs a short job, and returns the HTTP status that it has got. */
+function job(host: LabHost, name: string, url: string, ...flags: string[]): Promise<string> {
+  const command = `curl -so /dev/null -w '%{http_code}' ${url}; true`;
+  return host.docker(
+    'run',
+    '--rm',
+    '--name',
+    name,
+    '--network',
+    'shop',
+    ...flags,
+    IMAGE,
+    'sh',
+    '-c',
+    command,
+  );
+}
+
+function assertSuggested(host: LabHost, name: string, wanted: string): Promise<void> {
+  return eventually(async () => {
+    const all = await host.weirJson<api.PolicySuggestion[]>('policy', 'suggest');
+    const found = all.find((each) => each.name === name);
+    assert.deepEqual([found?.egress.join(', '), found?.notes], [wanted, undefined]);
+  });
+}
+
 names.test(
-  'a suggestion keeps a site working whose lookups weir cannot see, and gets its name after learning',
+  'suggests the names that a container without rules has resolved, over UDP and TCP',
   async (host) => {
-    const job = (name: string, url: string, ...flags: string[]): Promise<string> =>
-      host.docker(
-        'run',
-        '--rm',
-        '--name',
-        name,
-        '--network',
-        'shop',
-        ...flags,
-        IMAGE,
-        'sh',
-        '-c',
-        `curl -so /dev/null -w '%{http_code}' ${url}; true`,
-      );
-    const suggested = (name: string, wanted: string): Promise<api.PolicySuggestion> =>
-      eventually(async () => {
-        const found = (await host.weirJson<api.PolicySuggestion[]>('policy', 'suggest')).find(
-          (each) => each.name === name,
-        );
-        assert.equal(found?.egress.join(', '), wanted);
-        return found;
-      });
-    assert.equal(await job('nightly', 'api.example'), '404');
-    const { egress, notes } = await suggested('nightly', `${SERVER}:80, world:53, world:53/udp`);
-    assert.match(notes?.[0] ?? '', /hidden its lookups/);
-    assert.equal(await job('adopted', 'api.example', '--label', `weir.egress=${egress.join()}`), '404');
+    assert.equal(await job(host, 'nightly', 'api.example'), '404');
+    await assertSuggested(host, 'nightly', 'api.example:80');
+    assert.equal(await job(host, 'adopted', 'api.example', '--label', 'weir.egress=api.example:80'), '404');
+    assert.equal(await job(host, 'streamed', 'api.example', '--env', 'RES_OPTIONS=use-vc'), '404');
+    await assertSuggested(host, 'streamed', 'api.example:80');
+  },
+);
+
+names.test('suggests DNS without names only for a container that has got an answer', async (host) => {
+  assert.equal(await job(host, 'literal', `missing.example -o /dev/null ${SERVER}`), '000404');
+  await assertSuggested(host, 'literal', `${SERVER}:80`);
+  const lookup = (...flags: string[]): Promise<string> =>
+    host.docker('run', '--rm', '--network', 'shop', ...flags, IMAGE, 'nslookup', '-type=a', 'api.example');
+  await lookup('--name', 'checker');
+  await assertSuggested(host, 'checker', 'world:53/udp'); // no other peer allows a loopback address
+  assert.match(await lookup('--label', 'weir.egress=world:53/udp'), new RegExp(SERVER));
+});
+
+names.test('flows and totals have the names, and no lookups of containers', async (host) => {
+  await start(host, 'db', { network: 'shop' });
+  await start(host, 'app', { network: 'shop' });
+  for (const name of ['db', 'api.example']) await host.docker('exec', 'app', 'curl', '-s', name);
+  await eventually(async () => assert.match(await host.weir('top'), /app .*api\.example/));
+  const flows = await host.weir('observe', '--container', 'app', '-o', 'json');
+  assert.match(flows, /"dnsNames":\["api\.example"\]/);
+  assert.doesNotMatch(flows, /"query":"db/);
+});
+
+names.test(
+  'an address that a container has resolved before the import of its name stays allowed',
+  async (host) => {
+    const dns = { toPorts: [{ ports: [{ port: '53' }], rules: { dns: [{ matchName: 'api.example' }] } }] };
+    const egress = [{ toFQDNs: [{ matchName: 'api.example' }] }, dns];
+    await setPolicy(host, [{ endpointSelector: { matchLabels: { 'weir:name': 'app' } }, egress }]);
     assert.equal(
-      await job('mixed', 'api.example', '--label', `weir.egress=other.example:80,${egress.join()}`),
+      await host.docker('exec', 'app', 'curl', '-so', '/dev/null', '-w', '%{http_code}', SERVER),
       '404',
     );
-    const toPorts = [{ ports: [{ port: '53', protocol: 'ANY' }], rules: { dns: [{ matchPattern: '*' }] } }];
-    await setPolicy(host, [
-      {
-        endpointSelector: { matchLabels: { learn: '1' } },
-        enableDefaultDeny: { egress: false },
-        egress: [{ toPorts }],
-      },
-    ]);
-    assert.equal(
-      await job('early', `missing.example -o /dev/null ${SERVER}`, '--label', 'learn=1'),
-      '000404',
-    );
-    assert.equal(await job('nightly', 'api.example', '--label', 'learn=1'), '404');
-    assert.equal((await suggested('nightly', 'api.example:80')).notes, undefined);
-    await suggested('early', `${SERVER}:80`);
     await setPolicy(host, []);
   },
 );
+
+names.test('DNS rules work if the agent lacks the root cgroup, as in LXC', async (host) => {
+  await host.killAgent();
+  const agent = new AgentProcess(
+    host.machine.background(['sh', '-c', CONTAINED, host.machine.folder, WEIR, 'agent']),
+  );
+  await agent.ready();
+  assert.match((await host.attemptWeir('status')).stdout, /root cgroup/);
+  for (const flags of [[], ['--dns-opt', 'use-vc']]) {
+    const label = (name: string): string[] => ['--label', `weir.egress=${name}:80`, ...flags];
+    assert.equal(await job(host, 'bot', 'api.example', ...label('api.example')), '404');
+    assert.equal(await job(host, 'bot', 'api.example', ...label('other.example')), '000');
+  }
+});

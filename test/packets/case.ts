@@ -73,8 +73,6 @@ const DIRECTION = {
   from_l7: 2,
   to_l7: 1,
   to_connector: 1,
-  from_docker_dns: 1,
-  to_docker_dns: 2,
   reclaim: 2,
 } as const;
 const MATCH = ['none', 'L3-Only', 'L3-L4', 'L4-Only', 'all', 'L3-Proto', 'Proto-Only'] as const;

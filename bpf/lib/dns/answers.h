@@ -5,47 +5,9 @@
  */
 #pragma once
 #include "../event.h"
+#include "answer-record.h"
 
-#define DNS_PORT 53
-#define ANSWER_MIN 12	     /* the header of a message */
-#define ANSWER_MAX 1232	     /* the usual limit with EDNS; longer messages are cut */
-#define QUERY_MAX 271	     /* the header and the longest question */
-#define DNS_IS_RESPONSE 0x80 /* in the third byte */
-
-/* Precedes the message in a record. */
-struct answer {
-	__u64 time; /* as in struct event */
-	struct addr client;
-	struct addr server;
-	__be16 client_port;
-	__be16 server_port;
-	__u32 unused;
-};
-
-struct answer_record {
-	struct answer answer;
-	__u8 message[ANSWER_MAX];
-};
-
-struct {
-	__uint(type, BPF_MAP_TYPE_RINGBUF);
-	__uint(max_entries, 1 << 19);
-} weir_answers SEC(".maps");
-
-/* Space in the ring can only be reserved with a constant size, and most answers are short. */
-struct {
-	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
-	__uint(max_entries, 1);
-	__type(key, __u32);
-	__type(value, struct answer_record);
-} weir_answer SEC(".maps");
-
-static __always_inline struct answer_record *answer_record_get(void)
-{
-	__u32 zero = 0;
-
-	return bpf_map_lookup_elem(&weir_answer, &zero);
-}
+#define QUERY_MAX 271 /* the header and the longest question */
 
 /* Emits the record, whose message has this length. Global, so that it is verified once. */
 __noinline int answer_send(__u32 length)
@@ -53,11 +15,8 @@ __noinline int answer_send(__u32 length)
 	struct answer_record *record = answer_record_get();
 	struct context *context = context_get();
 	const struct tuple *tuple;
-	__u64 size = length;
 
-	/* Linux 5.10 loses the limit if clang extends the number after the comparison */
-	asm volatile("" : "+r"(size));
-	if (!record || !context || size > ANSWER_MAX)
+	if (!record || !context)
 		return 0;
 	tuple = &context->packet.tuple;
 	record->answer.time = context_time(context);
@@ -73,8 +32,7 @@ __noinline int answer_send(__u32 length)
 		record->answer.client_port = tuple->source_port;
 		record->answer.server_port = tuple->destination_port;
 	}
-	if (bpf_ringbuf_output(&weir_answers, record, sizeof(record->answer) + size, BPF_RB_NO_WAKEUP))
-		metric_count(METRIC_LOST, 0, 0);
+	answer_emit(record, length);
 	return 0;
 }
 
@@ -82,15 +40,9 @@ __noinline int answer_send(__u32 length)
 static __noinline int answer_copy(struct __sk_buff *skb, __u32 l4)
 {
 	struct answer_record *record = answer_record_get();
-	const __u32 start = l4 + sizeof(struct udphdr);
-	__u64 length = skb->len - start;
+	const __u32 length = record ? message_load(skb, l4 + sizeof(struct udphdr), record->message, ANSWER_MAX) : 0;
 
-	asm volatile("" : "+r"(length));
-	if (length > ANSWER_MAX)
-		length = ANSWER_MAX;
-	/* clang would combine both comparisons to one from which the verifier learns no limits */
-	asm volatile("" : "+r"(length));
-	if (record && length >= ANSWER_MIN && !bpf_skb_load_bytes(skb, start, record->message, length))
+	if (length)
 		answer_send(length);
 	return 0;
 }
@@ -100,21 +52,13 @@ static __noinline int query_copy(struct __sk_buff *skb)
 {
 	struct answer_record *record = answer_record_get();
 	const struct context *context = context_get();
-	__u64 length;
-	__u32 start;
+	__u32 length;
 
 	if (!record || !context)
 		return 0;
-	start = context->packet.l4 + sizeof(struct udphdr);
-	length = skb->len - start;
-	asm volatile("" : "+r"(length));
-	if (length > QUERY_MAX)
-		length = QUERY_MAX;
-	asm volatile("" : "+r"(length));
-	if (length < ANSWER_MIN || bpf_skb_load_bytes(skb, start, record->message, length))
-		return 0;
+	length = message_load(skb, context->packet.l4 + sizeof(struct udphdr), record->message, QUERY_MAX);
 	/* the agent would take it for an answer that the container has got */
-	if (!(record->message[2] & DNS_IS_RESPONSE))
+	if (length && !(record->message[2] & DNS_IS_RESPONSE))
 		answer_send(length);
 	return 0;
 }

@@ -9,6 +9,7 @@
 #pragma once
 #include "../deliver.h"
 #include "dns.h"
+#include "unanswered.h"
 
 /* The device to the agent's network namespace. */
 struct proxy {
@@ -201,6 +202,28 @@ static __always_inline bool proxy_takes_datagram(struct __sk_buff *skb, const st
 	return !bpf_map_update_elem(&weir_query, key, &packet->destination, BPF_ANY);
 }
 
+/* Stores a container's UDP query until it is answered, or deletes the query that the agent's datagram answers. */
+static __noinline int proxy_track(struct __sk_buff *skb, __u32 is_answer)
+{
+	const struct context *context = context_get();
+	struct unanswered_key key = {};
+	const struct packet *packet;
+
+	if (!context || context->packet.protocol != IPPROTO_UDP)
+		return 0;
+	packet = &context->packet;
+	if (is_answer) {
+		key.client = packet->destination;
+		key.port = packet->tuple.destination_port;
+		unanswered_delete(skb, packet->l4 + sizeof(struct udphdr), &key);
+	} else {
+		key.client = packet->source;
+		key.port = packet->tuple.source_port;
+		unanswered_add(skb, packet->l4 + sizeof(struct udphdr), &key, &packet->destination);
+	}
+	return 0;
+}
+
 #define PROXY_SERVER 0
 #define PROXY_AGENT -1
 
@@ -225,6 +248,7 @@ static __noinline int proxy_require(struct __sk_buff *skb)
 	key.protocol = context->packet.protocol == IPPROTO_TCP ? 0 : context->packet.protocol;
 	if (bpf_map_lookup_elem(&weir_direct, &key))
 		return PROXY_SERVER;
+	proxy_track(skb, false);
 	if (key.protocol)
 		return proxy_takes_datagram(skb, &context->packet, &key) ? PROXY_AGENT : DROP_NO_DNS_PROXY;
 	state = proxy_socket_state(skb);
@@ -257,6 +281,7 @@ static __always_inline int proxy_reply(struct __sk_buff *skb, struct context *co
 		return DROP_STALE_OR_UNROUTABLE;
 	mac_copy(eth->h_dest, endpoint->mac);
 	mac_copy(eth->h_source, endpoint->gateway_mac);
+	proxy_track(skb, true);
 	metric_count(0, DIRECTION_INGRESS, skb->len);
 	context->outcome.action = bpf_redirect_peer(endpoint->ifindex, 0);
 	return 0;

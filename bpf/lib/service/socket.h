@@ -7,7 +7,6 @@
  */
 #pragma once
 #include "../config.h"
-#include "../dns/docker-dns.h"
 #include "../policy/ipcache.h"
 #include "../packet/packet.h"
 #include "../process.h"
@@ -358,7 +357,7 @@ static __always_inline enum socket_result socket_translate(struct bpf_sock_addr 
 {
 	if (socket_is_refused(ctx, address))
 		return SOCKET_DENIED;
-	return docker_dns_replace(ctx, address, port) ? SOCKET_CHANGED : socket_resolve(ctx, address, port, connects);
+	return socket_resolve(ctx, address, port, connects);
 }
 
 static __always_inline int socket_translate4(struct bpf_sock_addr *ctx, bool connects)
@@ -389,7 +388,7 @@ static __always_inline int socket_reverse4(struct bpf_sock_addr *ctx)
 	struct addr address = addr_from4(ctx->user_ip4);
 	__be16 port = ctx->user_port;
 
-	if (docker_dns_restore(&address, &port) || socket_restore(ctx, &address, &port))
+	if (socket_restore(ctx, &address, &port))
 		socket_rewrite4(ctx, &address, port);
 	return SOCKET_PROCEED;
 }
@@ -399,7 +398,7 @@ static __always_inline int socket_reverse6(struct bpf_sock_addr *ctx)
 	struct addr address = socket_address6(ctx);
 	__be16 port = ctx->user_port;
 
-	if (docker_dns_restore(&address, &port) || socket_restore(ctx, &address, &port))
+	if (socket_restore(ctx, &address, &port))
 		socket_rewrite6(ctx, &address, port);
 	return SOCKET_PROCEED;
 }

@@ -1,0 +1,70 @@
+/* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
+/* The ring buffer in which the agent gets copies of DNS messages (names/seen). */
+#pragma once
+#include "../metric.h"
+#include "../packet/addr.h"
+
+#define DNS_PORT 53
+#define ANSWER_MIN 12	     /* the header of a message */
+#define ANSWER_MAX 1232	     /* the usual limit with EDNS; longer messages are cut */
+#define DNS_IS_RESPONSE 0x80 /* in the third byte */
+
+/* Precedes the message in a record. */
+struct answer {
+	__u64 time; /* as in struct event */
+	struct addr client;
+	struct addr server;
+	__be16 client_port;
+	__be16 server_port;
+	/* only in answers of Docker's server, whose client has a loopback address; else 0 */
+	__u16 endpoint;
+	__u16 protocol; /* IANA number */
+};
+
+struct answer_record {
+	struct answer answer;
+	__u8 message[ANSWER_MAX];
+};
+
+struct {
+	__uint(type, BPF_MAP_TYPE_RINGBUF);
+	__uint(max_entries, 1 << 19);
+} weir_answers SEC(".maps");
+
+/* Space in the ring can only be reserved with a constant size, and most answers are short. */
+struct {
+	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
+	__uint(max_entries, 1);
+	__type(key, __u32);
+	__type(value, struct answer_record);
+} weir_answer SEC(".maps");
+
+static __always_inline struct answer_record *answer_record_get(void)
+{
+	__u32 zero = 0;
+
+	return bpf_map_lookup_elem(&weir_answer, &zero);
+}
+
+/* Copies the DNS message at `start` of a frame, or its first `max` bytes. Returns their number, or 0 without a message. */
+static __always_inline __u64 message_load(struct __sk_buff *skb, __u32 start, __u8 *message, __u64 max)
+{
+	__u64 length = skb->len - start;
+
+	/* Linux 5.10 loses the limit if clang extends the number after the comparison */
+	asm volatile("" : "+r"(length));
+	if (length > max)
+		length = max;
+	/* clang would combine both comparisons to one from which the verifier learns no limits */
+	asm volatile("" : "+r"(length));
+	return length >= ANSWER_MIN && !bpf_skb_load_bytes(skb, start, message, length) ? length : 0;
+}
+
+/* Emits a record whose message has this length. */
+static __always_inline void answer_emit(struct answer_record *record, __u64 length)
+{
+	asm volatile("" : "+r"(length));
+	if (length <= ANSWER_MAX &&
+	    bpf_ringbuf_output(&weir_answers, record, sizeof(record->answer) + length, BPF_RB_NO_WAKEUP))
+		metric_count(METRIC_LOST, 0, 0);
+}

@@ -1,0 +1,240 @@
+/* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
+/*
+ * Docker's DNS server has an address in the network namespace of each container. It may forward queries from the host's
+ * network namespace, where the datapath does not see them. So filters on the container's loopback device pass the queries to
+ * the agent while it has sockets in that namespace, and otherwise copy Docker's answers.
+ *
+ * Docker listens on random ports, to which netfilter redirects port 53 before the filters see a packet. netfilter would undo a
+ * change of the destination, so packets are assigned to the agent's sockets as they are.
+ *
+ * The class of the filters is the ID of an endpoint of the container. Nothing else tells its namespace from others.
+ */
+#pragma once
+#include <stddef.h>
+#include <linux/if_ether.h>
+#include <linux/in.h>
+#include <linux/ip.h>
+#include <linux/pkt_cls.h>
+#include <linux/tcp.h>
+#include <linux/udp.h>
+#include "unanswered.h"
+
+#define RESOLVER_ADDRESS bpf_htonl(0x7f00000b) /* 127.0.0.11 */
+/* Of the agent's sockets. Clients never get a port this low at random, and no service uses it. */
+#define AGENT_PORT 253
+#define FIRST_RANDOM_PORT 1024
+/* In tc_index of the agent's packets. No socket option sets this field, and packets that skip the egress filter lack it. */
+#define AGENT_MARK 0x7765
+#define IP_FRAGMENTED bpf_htons(0x3fff)
+#define TCP_DNS_PREFIX 2 /* the length of a message */
+
+/*
+ * The agent's sockets in containers, and the connections that they accept. Only the agent can add one, and the kernel removes
+ * it when the socket is closed.
+ */
+struct {
+	__uint(type, BPF_MAP_TYPE_SK_STORAGE);
+	__uint(map_flags, BPF_F_NO_PREALLOC | BPF_F_CLONE);
+	__type(key, int);
+	__type(value, __u32); /* not used */
+} weir_own_socket SEC(".maps");
+
+/* A TCP or UDP packet of IPv4. */
+struct local_packet {
+	struct bpf_sock_tuple tuple;
+	__u32 l4; /* offsets in the frame */
+	__u32 payload;
+	__u8 protocol;
+	bool is_syn;
+};
+
+/* Whether a frame has the address of Docker's server at this offset of the IP header. */
+static __always_inline bool resolver_is_at(struct __sk_buff *skb, __u32 offset)
+{
+	__be32 address = 0;
+
+	if (skb->protocol != bpf_htons(ETH_P_IP))
+		return false;
+	bpf_skb_load_bytes(skb, ETH_HLEN + offset, &address, sizeof(address));
+	return address == RESOLVER_ADDRESS;
+}
+
+/* Returns false for fragments and other protocols. */
+static __always_inline bool local_parse(struct __sk_buff *skb, struct local_packet *packet)
+{
+	struct tcphdr tcp;
+	struct iphdr ip;
+
+	if (bpf_skb_load_bytes(skb, ETH_HLEN, &ip, sizeof(ip)) || (ip.frag_off & IP_FRAGMENTED))
+		return false;
+	packet->tuple.ipv4.saddr = ip.saddr;
+	packet->tuple.ipv4.daddr = ip.daddr;
+	packet->protocol = ip.protocol;
+	packet->l4 = ETH_HLEN + ip.ihl * 4;
+	packet->payload = packet->l4 + sizeof(struct udphdr);
+	if (bpf_skb_load_bytes(skb, packet->l4, &packet->tuple.ipv4.sport, 2 * sizeof(__be16)))
+		return false;
+	if (ip.protocol != IPPROTO_TCP || bpf_skb_load_bytes(skb, packet->l4, &tcp, sizeof(tcp)))
+		return ip.protocol == IPPROTO_UDP;
+	packet->payload = packet->l4 + tcp.doff * 4;
+	packet->is_syn = tcp.syn;
+	return true;
+}
+
+static __always_inline bool is_agent(struct bpf_sock *socket)
+{
+	return socket && bpf_sk_storage_get(&weir_own_socket, socket, 0, 0);
+}
+
+/* Returns the agent's socket for queries of this protocol, which the caller must release, or NULL. */
+static __always_inline struct bpf_sock *agent_find(struct __sk_buff *skb, __u8 protocol)
+{
+	struct bpf_sock_tuple tuple = {};
+	struct bpf_sock *socket;
+
+	tuple.ipv4.daddr = RESOLVER_ADDRESS;
+	tuple.ipv4.dport = bpf_htons(AGENT_PORT);
+	if (protocol == IPPROTO_TCP)
+		socket = bpf_sk_lookup_tcp(skb, &tuple, sizeof(tuple.ipv4), BPF_F_CURRENT_NETNS, 0);
+	else
+		socket = bpf_sk_lookup_udp(skb, &tuple, sizeof(tuple.ipv4), BPF_F_CURRENT_NETNS, 0);
+	if (!socket || is_agent(socket))
+		return socket;
+	bpf_sk_release(socket);
+	return 0;
+}
+
+/* Assigns a packet to the agent's socket. Returns false if there is none. */
+static __always_inline bool agent_take(struct __sk_buff *skb, __u8 protocol)
+{
+	struct bpf_sock *socket = agent_find(skb, protocol);
+	long error;
+
+	if (!socket)
+		return false;
+	error = bpf_sk_assign(skb, socket, 0);
+	bpf_sk_release(socket);
+	return !error;
+}
+
+/* Whether a TCP packet belongs to a connection with the agent, or to one that has ended. */
+static __always_inline bool agent_has_connection(struct __sk_buff *skb, struct local_packet *packet)
+{
+	struct bpf_sock *socket;
+	bool has;
+
+	socket = bpf_skc_lookup_tcp(skb, &packet->tuple, sizeof(packet->tuple.ipv4), BPF_F_CURRENT_NETNS, 0);
+	if (!socket)
+		return false;
+	if (socket->state == BPF_TCP_NEW_SYN_RECV)
+		has = is_agent(bpf_get_listener_sock(socket));
+	else
+		has = socket->state == BPF_TCP_TIME_WAIT || is_agent(bpf_sk_fullsock(socket));
+	bpf_sk_release(socket);
+	return has;
+}
+
+/* What only the agent may send to Docker's server. */
+enum guard { GUARD_NONE, GUARD_TCP, GUARD_ALL };
+
+/*
+ * Handles a packet at ingress, and returns the tc action. What the agent does not take reaches Docker's server, unless it is
+ * guarded. It waits for the agent then: a datagram in weir_unanswered, and TCP by repeating its SYN.
+ */
+static __always_inline int resolver_receive(struct __sk_buff *skb, enum guard guard)
+{
+	struct local_packet packet = {};
+	struct unanswered_key key = {};
+	struct addr server;
+	bool is_guarded, is_taken;
+
+	if (skb->tc_index == AGENT_MARK || !resolver_is_at(skb, offsetof(struct iphdr, daddr)))
+		return TC_ACT_UNSPEC;
+	if (!local_parse(skb, &packet))
+		return guard == GUARD_ALL ? TC_ACT_SHOT : TC_ACT_UNSPEC;
+	is_guarded = guard == GUARD_ALL || (guard == GUARD_TCP && packet.protocol == IPPROTO_TCP);
+	if (packet.protocol == IPPROTO_TCP && !packet.is_syn && (!is_guarded || agent_has_connection(skb, &packet)))
+		return TC_ACT_UNSPEC;
+	is_taken = agent_take(skb, packet.protocol);
+	if (packet.protocol == IPPROTO_UDP && (is_taken || is_guarded)) {
+		key.client = addr_from4(packet.tuple.ipv4.saddr);
+		key.port = packet.tuple.ipv4.sport;
+		key.endpoint = skb->tc_classid;
+		server = addr_from4(RESOLVER_ADDRESS);
+		unanswered_add(skb, packet.payload, &key, &server);
+	}
+	return is_guarded && !is_taken ? TC_ACT_SHOT : TC_ACT_UNSPEC;
+}
+
+/* Gives a datagram of the agent the port that the client has queried. For TCP, netfilter does. */
+static __always_inline void agent_reply(struct __sk_buff *skb, const struct local_packet *packet)
+{
+	struct unanswered_key key = {};
+	const __be16 port = bpf_htons(DNS_PORT);
+
+	if (packet->protocol != IPPROTO_UDP)
+		return;
+	key.client = addr_from4(packet->tuple.ipv4.daddr);
+	key.port = packet->tuple.ipv4.dport;
+	key.endpoint = skb->tc_classid;
+	unanswered_delete(skb, packet->payload, &key);
+	bpf_l4_csum_replace(skb, packet->l4 + offsetof(struct udphdr, check), packet->tuple.ipv4.sport, port,
+			    BPF_F_MARK_MANGLED_0 | sizeof(port));
+	bpf_skb_store_bytes(skb, packet->l4 + offsetof(struct udphdr, source), &port, sizeof(port), 0);
+}
+
+/*
+ * Whether Docker's server has sent a packet. An answer can allow an address later, so the container must not be able to
+ * imitate it: netfilter changes the port to 53 only for Docker's sockets.
+ */
+static __always_inline bool is_from_resolver(const struct bpf_sock *socket, const struct local_packet *packet)
+{
+	const __u32 type = packet->protocol == IPPROTO_TCP ? 1 /* SOCK_STREAM */ : 2 /* SOCK_DGRAM */;
+
+	return socket->type == type && socket->src_ip4 == RESOLVER_ADDRESS && socket->src_port >= FIRST_RANDOM_PORT &&
+	       packet->tuple.ipv4.sport == bpf_htons(DNS_PORT);
+}
+
+/* Copies an answer of Docker's server, unless the agent has taken the query and reports the answer itself. */
+static __always_inline void resolver_copy(struct __sk_buff *skb, const struct local_packet *packet)
+{
+	const __u32 start = packet->payload + (packet->protocol == IPPROTO_TCP ? TCP_DNS_PREFIX : 0);
+	struct answer_record *record = answer_record_get();
+	struct bpf_sock *agent = agent_find(skb, IPPROTO_UDP);
+	__u64 length;
+
+	if (agent) {
+		bpf_sk_release(agent);
+		return;
+	}
+	if (!record || start >= skb->len)
+		return;
+	length = message_load(skb, start, record->message, ANSWER_MAX);
+	if (!length)
+		return;
+	record->answer.time = bpf_ktime_get_ns();
+	record->answer.client = addr_from4(packet->tuple.ipv4.daddr);
+	record->answer.server = addr_from4(RESOLVER_ADDRESS);
+	record->answer.client_port = packet->tuple.ipv4.dport;
+	record->answer.server_port = packet->tuple.ipv4.sport;
+	record->answer.endpoint = skb->tc_classid;
+	record->answer.protocol = packet->protocol;
+	answer_emit(record, length);
+}
+
+/* Handles a packet at egress, where its socket is known. */
+static __always_inline void resolver_send(struct __sk_buff *skb)
+{
+	const bool is_reply = resolver_is_at(skb, offsetof(struct iphdr, saddr));
+	struct local_packet packet = {};
+	struct bpf_sock *socket = skb->sk;
+
+	socket = socket ? bpf_sk_fullsock(socket) : 0;
+	skb->tc_index = is_agent(socket) ? AGENT_MARK : 0;
+	if (!is_reply || !socket || !local_parse(skb, &packet))
+		return;
+	if (skb->tc_index == AGENT_MARK)
+		agent_reply(skb, &packet);
+	else if (is_from_resolver(socket, &packet))
+		resolver_copy(skb, &packet);
+}
