@@ -16,7 +16,7 @@ class Peer implements Disposable {
 
   constructor(child: ChildProcess) {
     this.#child = child;
-    child.stderr?.pipe(process.stderr, { end: false });
+    child.stderr?.on('data', (text: Buffer) => process.stderr.write(text));
     this.#lines = createInterface({ input: child.stdout! })[Symbol.asyncIterator]();
   }
 

@@ -7,6 +7,7 @@ import type { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 import { FAMILIES, floatingOf, labelsOf, NEIGHBOUR, RouteLab } from './route-lab.ts';
 import { until } from './run.ts';
+import { sharingPorts } from './shared-ports.ts';
 
 const WEB = floatingOf(1);
 /** Ports on all addresses of each host: of a process, of weir's -p, and of the bridge's -p. */
@@ -138,6 +139,42 @@ path.test('a client with affinity gets the same backend from all hosts', async (
       seen.push(...(await fromOutside({ address, count: 20 })));
     }
     assert.match([...new Set(seen)].join(), /^kept\d \S+$/);
+  }
+});
+
+path.test(
+  'open connections stay when a selector no longer matches, on whichever host they enter',
+  async (host) => {
+    for (const index of [0, 1]) await site.serve(index, `former${index}`, ['app=former']);
+    const address = floatingOf(4)[4];
+    const service = `chosen --network shop --port 80 --selector app=former --publish ${address}:80`;
+    await host.weir('service', 'create', ...service.split(' '));
+    const servers = async (): Promise<number> => new Set(await fromOutside({ address, count: 20 })).size;
+    for (const index of [0, 1]) {
+      await site.routeTo(index);
+      await host.weir('service', 'update', 'chosen', '--selector', 'app=former');
+      await until('it is open', () => connects(clientsOf(index)['outside']!, urlOf(address)));
+      await until('both backends answer', async () => (await servers()) === 2);
+      using crowd = Crowd.on(site.neighbour, { address, count: 40 });
+      const before = await crowd.ask();
+      assert.ok(!before.includes(''));
+      await host.weir('service', 'update', 'chosen', '--selector', 'app=other');
+      for (const each of [0, 1])
+        await until('it is closed', async () => !(await connects(clientsOf(each)['host']!, urlOf(address))));
+      assert.deepEqual(await crowd.ask(), before);
+    }
+  },
+);
+
+path.test('one client port reaches one backend through two floating addresses', async () => {
+  await site.serve(0, 'twice', ['weir.service=twice:80', 'weir.publish=203.0.113.5:80:80,203.0.113.6:80:80']);
+  const targets = [5, 6].map((number) => [floatingOf(number)[4], 80] as const);
+  for (const index of [0, 1]) {
+    await site.routeTo(index);
+    for (const [address] of targets)
+      await until('it is open', () => connects(clientsOf(index)['outside']!, urlOf(address)));
+    const request = 'GET / HTTP/1.1\r\nHost: twice\r\n\r\n';
+    assert.equal((await site.neighbour.run(sharingPorts(targets, { ports: 30, request }))).trim(), 'ok');
   }
 });
 
