@@ -3,7 +3,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
-import { ClusterLab, createOnAll, sleep } from '../test/index.ts';
+import { callApi, ClusterLab, createOnAll, sleep } from '../test/index.ts';
 import type { LabHost } from '../test/index.ts';
 import type { Bar, FigureRow, Report } from './report.ts';
 import { spread } from './spread.ts';
@@ -14,6 +14,7 @@ const ENDPOINTS = 100;
 /** Includes the tasks that run twice a minute. */
 const IDLE_MS = 60_000;
 const SETTLE_MS = 5000;
+const DRIFT = { runs: 100, everySeconds: 30 };
 const KIB_PER_MB = 1024;
 const BYTES_PER_MB = 1024 * 1024;
 const TICKS_PER_SECOND = 100;
@@ -23,11 +24,19 @@ export function memory(pid: number, field: 'VmRSS' | 'VmHWM'): number {
   return Number(new RegExp(`^${field}:\\s+(\\d+) kB$`, 'm').exec(status)?.[1]) / KIB_PER_MB;
 }
 
-/** Returns the CPU time of a process in seconds. */
-export function cpuSeconds(pid: number): number {
+/** Returns the CPU time of a process in seconds, if wanted with that of its children that have ended. */
+export function cpuSeconds(pid: number, withChildren = false): number {
   const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-  return (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND;
+  const ticks = fields.slice(11, withChildren ? 15 : 13);
+  return ticks.reduce((sum, each) => sum + Number(each), 0) / TICKS_PER_SECOND;
+}
+
+/** Returns the share of a core that the periodic comparisons take at most: each request for the status runs them. */
+async function driftPercent({ agentPid, host }: Testbed): Promise<number> {
+  const before = cpuSeconds(agentPid, true);
+  for (let run = 0; run < DRIFT.runs; run++) await callApi(host, '/v1/status');
+  return ((cpuSeconds(agentPid, true) - before) / DRIFT.runs / DRIFT.everySeconds) * 100;
 }
 
 async function idlePercent(pid: number): Promise<number> {
@@ -61,6 +70,7 @@ export async function footprint(testbed: Testbed): Promise<Report> {
   const grown = memory(testbed.agentPid, 'VmRSS');
   const peak = memory(testbed.agentPid, 'VmHWM');
   const idle = await idlePercent(testbed.agentPid);
+  const drift = await driftPercent(testbed);
   await testbed.restartAgent();
   await sleep(SETTLE_MS);
   const maps = await mapMemory(testbed);
@@ -73,6 +83,7 @@ export async function footprint(testbed: Testbed): Promise<Report> {
       row('agent: resident memory after a restart', 'MB', memory(testbed.agentPid, 'VmRSS'), { atMost: 160 }),
       row('agent: most resident memory so far', 'MB', peak),
       row('agent: CPU while idle', '%', idle, { atMost: 1 }),
+      row('agent: CPU for the status line drift', '%', drift, { atMost: 0.1 }),
       row('pinned maps', 'MB', total, { atMost: Math.max(32, Math.round(totalmem() / BYTES_PER_MB / 100)) }),
       ...largest.map(([name, size]) => row(`pinned maps: ${name}`, 'MB', size)),
     ],

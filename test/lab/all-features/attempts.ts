@@ -1,6 +1,9 @@
 /** The clients with which features try their allows and denies. */
 import assert from 'node:assert/strict';
-import type { Result } from '../run.ts';
+import type { api } from '../../../base/index.ts';
+import { callApi } from '../api.ts';
+import { type Result, run } from '../run.ts';
+import { sharingPorts } from '../shared-ports.ts';
 import type { Attempt } from './site.ts';
 import type { Site } from './site.ts';
 
@@ -50,6 +53,20 @@ export function fails(from: string, url: string, ...flags: string[]): Attempt {
   return async (site, mark) => {
     const { stdout, stderr } = await curl(site, from, url + mark, ['-m', `${TIMEOUT.denied}`, ...flags]);
     assert.match(stdout, /^(000|[45]\d\d)$/, `status ${stdout} ${stderr}`);
+  };
+}
+
+/** Each source port of the client has a connection to port 80 of a container, and one to its service. */
+export function sharesPorts(from: string, backend: string, service: string): Attempt {
+  return async ({ hosts, workload }) => {
+    const services = await callApi<api.Service[]>(hosts[0], '/v1/services');
+    const { address, port } = services.find(({ name }) => name === service)!.frontend;
+    const targets = [
+      [workload.addressOf(backend), 80],
+      [address, port],
+    ] as const;
+    const command = sharingPorts(targets, { ports: 2, request: 'GET / HTTP/1.1\r\nHost: db\r\n\r\n' });
+    await run(['nsenter', '--net', '-t', `${workload.pidOf(from)}`, ...command]);
   };
 }
 

@@ -9,7 +9,7 @@ import { MOCK_BROKER } from '../kafka-mock.ts';
 import { writePreset } from '../preset-lab.ts';
 import { until } from '../run.ts';
 import { runSandbox } from '../sandbox-lab.ts';
-import { fails, getsForbidden, kcatIn, passes, TIMEOUT } from './attempts.ts';
+import { fails, getsForbidden, kcatIn, passes, sharesPorts, TIMEOUT } from './attempts.ts';
 import { MESH } from './mesh.ts';
 import type { Feature } from './site.ts';
 import { PATIENT_RESOLVER } from './workload.ts';
@@ -238,7 +238,10 @@ export const FEATURES: readonly Feature[] = [
   },
   {
     name: 'service',
-    allows: { 'a backend on the other host': passes('near', 'http://store:8000/') },
+    allows: {
+      'a backend on the other host': passes('near', 'http://store:8000/'),
+      'with the same client ports as its own address': sharesPorts('near', 'db', 'store'),
+    },
     denies: { 'a client that the backend does not allow': fails('far', 'http://store:8000/') },
   },
   {

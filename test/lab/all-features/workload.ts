@@ -99,9 +99,13 @@ export class Workload implements Disposable {
     return this.#running.get(name)!.address;
   }
 
+  pidOf(name: string): number {
+    return this.#running.get(name)!.pid;
+  }
+
   /** Runs a command with the network and files of a container. Unlike `docker exec`, it needs no dockerd. */
   attempt(name: string, command: string[], options?: RunOptions): Promise<Result> {
-    const pid = String(this.#running.get(name)!.pid);
+    const pid = String(this.pidOf(name));
     return attempt(
       [
         'nsenter',
