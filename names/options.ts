@@ -13,6 +13,8 @@ export interface Resolvers {
   };
   /** Whether the runtime's own server resolves a name for a container. */
   resolves(containerId: string, name: string): boolean;
+  /** Whether `resolves` is true for all such names. */
+  knowsAllNames(containerId: string): boolean;
   /** Whether it resolves a name to a container that does not have this name on the network. */
   resolvesOutside(containerId: string, name: string, network: string): boolean;
 }

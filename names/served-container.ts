@@ -123,6 +123,7 @@ export class ServedContainer {
     return new ContainerDns({
       sockets,
       isOfDocker: (name) => files.resolves(this.#client.owner.containerId, name),
+      hasUnknownNames: () => !files.knowsAllNames(this.#client.owner.containerId),
       isWaiting: () => this.#client.isWaiting && !this.#isForwardedInside,
       isForwardedInside: () => this.#isForwardedInside,
       replicasOf: (name) => (this.#client.hasReplicas ? replicas.of(this.#client.owner, name) : undefined),

@@ -205,4 +205,10 @@ test('knows the DNS names that Docker resolves for a container', (context) => {
   assert.equal(files.resolves(idOf('far'), 'web'), false, 'on another network');
   folder.container('starting', { networks: { app: { NetworkID: '' } } });
   assert.equal(files.resolves(idOf('starting'), 'web'), true, 'before Docker has stored its network');
+  assert.equal(files.resolves(idOf('db'), 'starting'), true, 'the name of such a container');
+  folder.container('short', { networks: { 'n-ap': { NetworkID: '' } } });
+  assert.equal(files.resolves(idOf('short'), 'web'), true, 'with the start of its ID');
+  folder.container('task', { networks: { wide: { NetworkID: 'x7'.padEnd(25, 'k') } } });
+  const known = ['db', 'task', 'unknown'].map((name) => files.knowsAllNames(idOf(name)));
+  assert.deepEqual(known, [true, false, false]);
 });

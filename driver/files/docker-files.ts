@@ -76,6 +76,16 @@ export class DockerFiles {
     }
   }
 
+  /** Returns whether `resolves` knows all names that Docker has for a container. */
+  knowsAllNames(containerId: string): boolean {
+    const folder = this.#options.folder()?.path;
+    try {
+      return folder !== undefined && this.#names.hasAll(folder, containerId);
+    } catch {
+      return false;
+    }
+  }
+
   /** Returns whether Docker resolves a name to a container that lacks it on a network; false if that is not known. */
   resolvesOutside(containerId: string, name: string, network: string): boolean {
     const folder = this.#options.folder()?.path;

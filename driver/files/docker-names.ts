@@ -5,6 +5,8 @@ import { ContainerList } from './container-list.ts';
 
 /** Limits how often the files are checked, which takes some milliseconds if there are a thousand containers. */
 const MAX_AGE_MS = 100;
+/** Other networks have 64 hexadecimal digits. */
+const SWARM_NETWORK_ID = /^[0-9a-z]{25}$/;
 
 export class DockerNames {
   readonly #containers = new ContainerList();
@@ -21,12 +23,15 @@ export class DockerNames {
 
   /** Whether Docker resolves a name, in lower case, for a container. `folder` is Docker's data folder. */
   has(folder: string, containerId: string, name: string): boolean {
-    const isNew = containerId !== '' && !this.#networks.has(containerId);
-    if (isNew || this.#now() - this.#readAt > MAX_AGE_MS) this.#read(folder);
-    const networks = this.#networks.get(containerId) ?? [];
+    const networks = this.#networksOf(folder, containerId) ?? [];
     if (networks.some((network) => this.#names.get(network)?.has(name) === true)) return true;
     const own = this.#files.find(({ id }) => id === containerId);
     return own !== undefined && targetsOf(own, name).length > 0;
+  }
+
+  /** Whether the files have all names that Docker resolves for a container. They lack a swarm's services and remote tasks. */
+  hasAll(folder: string, containerId: string): boolean {
+    return this.#networksOf(folder, containerId)?.every((id) => !SWARM_NETWORK_ID.test(id)) ?? false;
   }
 
   /**
@@ -52,25 +57,31 @@ export class DockerNames {
     );
   }
 
+  #networksOf(folder: string, containerId: string): string[] | undefined {
+    const isNew = containerId !== '' && !this.#networks.has(containerId);
+    if (isNew || this.#now() - this.#readAt > MAX_AGE_MS) this.#read(folder);
+    return this.#networks.get(containerId);
+  }
+
   #read(folder: string): void {
     const files = this.#containers.read(folder);
     this.#files = files;
     this.#readAt = this.#now();
-    // a container runs a moment before its file has the IDs of its networks
+    // a container runs a moment before its file has the IDs of its networks; it has what the user wrote until then
     const all = files.flatMap(({ networks }) => [...networks]);
     const ids = new Map(all.flatMap(([name, { id }]) => (id === '' ? [] : [[name, id] as const])));
+    const findId = (name: string, stored: string): string =>
+      stored || (ids.get(name) ?? [...ids.values()].find((id) => id.startsWith(name)) ?? name);
     this.#networks = new Map(
-      files.map(({ id, networks }) => [
-        id,
-        [...networks].map(([name, to]) => to.id || (ids.get(name) ?? name)),
-      ]),
+      files.map(({ id, networks }) => [id, [...networks].map(([name, to]) => findId(name, to.id))]),
     );
     this.#names = new Map();
-    for (const file of files) this.#add(file);
+    for (const file of files) this.#add(file, findId);
   }
 
-  #add({ name: container, networks }: ContainerFile): void {
-    for (const [network, { id, aliases, current }] of networks) {
+  #add({ name: container, networks }: ContainerFile, findId: (name: string, stored: string) => string): void {
+    for (const [network, { id: stored, aliases, current }] of networks) {
+      const id = findId(network, stored);
       const names = this.#names.get(id) ?? new Set();
       this.#names.set(id, names);
       for (const name of [container, ...aliases].map((text) => text.toLowerCase()))

@@ -82,6 +82,7 @@ async function serve(address: string): Promise<void> {
   open.push(udp, tcp);
 }
 
+let isInSwarm = false;
 before(async () => {
   await serve(DOCKER);
   await serve(HOST);
@@ -92,6 +93,7 @@ before(async () => {
   dns = new ContainerDns({
     sockets: { datagrams, server },
     isOfDocker: (name) => name === 'db' || name === 'mock.example',
+    hasUnknownNames: () => isInSwarm,
     resolve: (name) => (name === WEB ? [ADDRESSES['web']!] : undefined),
     isWaiting: () => isWaiting,
     onResponse: (response, { protocol }) => reported.push(`${protocol} ${questionOf(response)?.name}`),
@@ -141,7 +143,11 @@ test('without DNS rules, Docker gets all queries except those for services', asy
 
 test('with DNS rules, the host’s server gets allowed names, and Docker only those that it may know itself', async () => {
   isRestricted = true;
-  for (const name of ['db', 'mock.example', 'link']) assert.equal(await ask(name), DOCKER, name);
+  for (const name of ['db', 'mock.example']) assert.equal(await ask(name), DOCKER, name);
+  isInSwarm = true;
+  assert.deepEqual([await ask('link'), await ask('other.example')], [DOCKER, 'denied']);
+  isInSwarm = false;
+  assert.equal(await ask('link'), 'denied');
   assert.equal(learned.length, 0, 'a container can forge answers of Docker');
   for (const name of ['api.example', 'nas']) assert.equal(await ask(name), HOST, name);
   assert.ok(learned.includes('api.example 198.51.100.2'));
@@ -166,7 +172,7 @@ test('without labels, only queries that a rule allows are sent; the others wait 
   const udp = createSocket('udp4', (response) => answered.push(`udp ${sourceOf(response)}`));
   const tcp = connect((server.address() as AddressInfo).port, LOCAL);
   tcp.on('data', (bytes: Buffer) => answered.push(`tcp ${sourceOf(bytes.subarray(2))}`));
-  for (const name of ['link', 'api.example']) {
+  for (const name of ['db', 'api.example']) {
     udp.send(query(name), datagrams.address().port, LOCAL);
     tcp.write(framed(query(name)));
   }

@@ -47,6 +47,8 @@ export interface ContainerDnsOptions {
   sockets?: { datagrams?: Datagrams | undefined; server: Server };
   /** Whether Docker itself resolves a name for the container. */
   isOfDocker?: (name: string) => boolean;
+  /** Whether Docker may resolve further names without a dot, as those of a swarm. */
+  hasUnknownNames?: () => boolean;
   resolve: Resolve;
   /** Returns the addresses of all containers with a name if other hosts have some of them, null if it does not exist, else undefined. */
   replicasOf?: (name: string) => readonly string[] | null | undefined;
@@ -185,9 +187,13 @@ export class ContainerDns {
     const candidates = allowed.length > 0 ? allowed : routes;
     const [route] = candidates;
     if (route === undefined) return toDocker ?? refusalOf(query, questionOf(query)?.end, 'nameError');
-    // Docker may know them: links, swarm services. Otherwise, only the host's server and the root servers see them
-    if (toDocker !== undefined && /^[^.]+$/.test(name) && allowed.length === 0) return toDocker;
+    if (toDocker !== undefined && allowed.length === 0 && this.#mayBeOfDocker(name)) return toDocker;
     return refuse(query, route.rules, client) ?? candidates;
+  }
+
+  /** If Docker does not know such a name, it forwards it, and the host's server and the root servers see it. */
+  #mayBeOfDocker(name: string): boolean {
+    return /^[^.]+$/.test(name) && this.#options.hasUnknownNames?.() === true;
   }
 
   #answer(query: Buffer, client: Client, resolve = this.#options.resolve): Buffer | undefined {

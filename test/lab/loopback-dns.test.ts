@@ -96,6 +96,7 @@ names.test('no query leaves the host for a container whose rules allow no DNS', 
   await start(host, 'closed', { network: 'shop', labels: ['weir.egress=db:80'] });
   assert.equal(await get(host, 'closed', 'http://db'), '200');
   assert.match((await host.attemptDocker('exec', 'closed', 'nslookup', 'api.example')).stdout, /NXDOMAIN/);
+  assert.equal(await get(host, 'closed', 'http://data-in-a-name'), 'exit 6');
   const lookup = [
     'run',
     '--rm',
@@ -114,6 +115,9 @@ names.test('no query leaves the host for a container whose rules allow no DNS', 
   );
   await start(host, 'surfer', { network: 'shop', labels: ['weir.egress=world:80'] });
   assert.equal(await get(host, 'surfer', 'http://api.example'), '404');
+  await get(host, 'surfer', 'http://last-name');
+  await until('the server has logged all queries', async () => queries.includes('last-name'));
+  assert.doesNotMatch(queries, /data-in-a-name/);
 });
 
 names.test.long(
