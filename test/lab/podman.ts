@@ -6,9 +6,16 @@ import { IMAGE } from './containers.ts';
 import { CHECKOUT, type LabHost } from './host.ts';
 import { attempt, type Result, run, type RunOptions } from './run.ts';
 
-/** crun refuses hybrid cgroups. The store is not in the default place, so the agent has to find it. */
+/**
+ * crun refuses hybrid cgroups. The store is not in the default place, so the agent has to find it. /dev is a copy, because
+ * crun gives a container's standard input, which is /dev/null, to the root of its user namespace.
+ */
 const SETUP = `
-  mkdir -p "$1"/{etc,etc.work,usr/libexec/netavark,usr.work,storage}
+  mkdir -p "$1"/{etc,etc.work,usr/libexec/netavark,usr.work,storage,dev}
+  mount -t tmpfs -o mode=755 tmpfs "$1/dev"
+  cp -ax /dev/. "$1/dev"
+  mount --bind /dev/pts "$1/dev/pts"
+  mount --rbind "$1/dev" /dev
   cp "$4" "$1/usr/libexec/netavark/weir"
   install -D "$5" "$1/usr/share/containers/oci/hooks.d/weir.json"
   cp /etc/resolv.conf "$1/etc/"
