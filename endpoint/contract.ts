@@ -69,8 +69,8 @@ export interface Member {
   addresses: readonly string[];
   /** See `Container`. */
   networks?: readonly string[];
-  /** Set for a hook of Compose, which must not be a backend of a service. */
-  isHook?: true;
+  /** Set for a hook or a one-off container of Compose, which must not be a backend of a service. */
+  isTask?: true;
 }
 
 /** Receives the containers that join and leave networks. */
@@ -99,6 +99,8 @@ export interface Container {
   imageRules?: PolicyTexts;
   /** Set for a hook of Compose: the name of its service's container. Rules for that name apply to the hook. */
   hookOf?: string;
+  /** Set for a container of `docker compose run` that lacks the alias of its service. */
+  isOneOff?: true;
   /** Set for a pod of Kubernetes. Its labels get the source `k8s`. */
   pod?: { uid: string; labels: Record<string, string> };
   /** Names of all networks with which the container is configured, of any driver. */

@@ -6,7 +6,10 @@ import type { Container } from './contract.ts';
 export type Labels = Record<string, string>;
 
 /** The labels of a container, as they take effect. */
-export type CountedLabels = Pick<Container, 'labels' | 'ignoredLabels' | 'imageRules' | 'hookOf'>;
+export type CountedLabels = Pick<
+  Container,
+  'labels' | 'ignoredLabels' | 'imageRules' | 'hookOf' | 'isOneOff'
+>;
 
 /** Whether image labels count as labels of the container (`--image-labels`). */
 export type ImageLabelsMode = 'count' | 'ignore';

@@ -45,7 +45,7 @@ export type {
   NetworkRequest,
 } from './requests.ts';
 export { withSecretLabel } from './secret-label.ts';
-export { withoutHooks } from './service-membership.ts';
+export { withoutTasks } from './service-membership.ts';
 export { withSourceLabel } from './source-label.ts';
 export * from './unenforced-rules.ts';
 export { endpointsStatus } from './status.ts';

@@ -10,10 +10,10 @@ export interface ServiceMembershipOptions {
   log: Log;
 }
 
-/** Returns `services` without the labels of hooks, so that no selector makes one a backend. */
-export function withoutHooks(services: Membership): Membership {
+/** Returns `services` without the labels of Compose's hooks and one-off containers, so that no selector makes one a backend. */
+export function withoutTasks(services: Membership): Membership {
   return {
-    join: (member) => services.join(member.isHook === true ? { ...member, labels: {} } : member),
+    join: (member) => services.join(member.isTask === true ? { ...member, labels: {} } : member),
     leave: (key) => services.leave(key),
   };
 }
@@ -44,7 +44,7 @@ export class ServiceMembership {
       networks,
       addresses: addressesOf(addresses),
       ...(imageRules && { imageRules }),
-      ...(container.hookOf !== undefined && { isHook: true }),
+      ...((container.hookOf !== undefined || container.isOneOff === true) && { isTask: true }),
     });
   }
 

@@ -5,7 +5,7 @@ import {
   Endpoints,
   endpointsStatus,
   guestLabels,
-  withoutHooks,
+  withoutTasks,
   withSecretLabel,
   withSourceLabel,
 } from '../../endpoint/index.ts';
@@ -59,7 +59,7 @@ export const endpointsSubsystem = defineSubsystem({
       meshRanges: () => inputs.meshPrefixes.foreign.map(({ cidr }) => cidr),
       membership: withSourceLabel(
         { claims: sourceClaims, networks, ifindexOf, log },
-        withSecretLabel(inputs, policyLabels.before(withoutHooks(services))),
+        withSecretLabel(inputs, policyLabels.before(withoutTasks(services))),
       ),
       hasName: (name) => policyLabels.hasName(name),
       allowIn: (sandbox) => allowTable.identityIn(sandbox),

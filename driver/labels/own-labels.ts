@@ -13,6 +13,7 @@ import {
   ownKeys,
 } from '../../endpoint/index.ts';
 import type { Container, CountedLabels, ImageLabelsMode, Labels, Records } from '../../endpoint/index.ts';
+import { isOneOff } from './compose-run.ts';
 import { hookLabels, serviceOfHook } from './compose-hook.ts';
 
 const PREFIX = 'own-labels/';
@@ -91,7 +92,8 @@ export class OwnLabels {
     if (mode === 'ignore' && isIncomplete === true) throw unknown(image);
     const counted = countedLabels(labels, own, mode);
     const service = serviceOfHook(container, own, files);
-    if (service === undefined) return counted;
+    if (service === undefined)
+      return isOneOff(container.id, counted.labels, files) ? { ...counted, isOneOff: true } : counted;
     // the service's labels may replace those of their common image
     const ofHook = service.image === image ? { labels: {} } : counted;
     return hookLabels(ofHook, await this.of(service, request), service.name);

@@ -1,9 +1,9 @@
-/** The containers that Compose 5.3 and later starts for `pre_start`. They lack the labels of their service. */
+/** The containers that Compose starts for `run`, and from 5.3 on for `pre_start`. The latter lack the labels of their service. */
 import assert from 'node:assert/strict';
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { api } from '../../base/index.ts';
-import { IMAGE, importLabImage, start } from './containers.ts';
+import { IMAGE, importLabImage, reaches, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
 import { CHECKOUT, LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
@@ -133,6 +133,35 @@ test('a hook is no backend of a service, and takes no port', async (host) => {
   assert.deepEqual(during, []);
   assert.match(status.stdout, /no differences/);
   assert.deepEqual([...new Set(await backends())], ['hooked-app-1']);
+});
+
+test('a container of `compose run` has the rules of its service, and its clients only with --use-aliases', async (host) => {
+  const labels = {
+    role: 'job',
+    'weir.service': 'front:80',
+    'weir.publish': '8081:80',
+    'weir.egress': 'db:80',
+  };
+  define({ labels, pre_start: undefined }, '');
+  const backends = async (): Promise<string[]> => {
+    const services = await host.weirJson<api.Service[]>('service', 'list');
+    const names = services.flatMap((each) => each.backends.map(({ container }) => container ?? ''));
+    return [...new Set(names)].toSorted();
+  };
+  assert.equal((await compose('up', '-d')).code, 0);
+  try {
+    assert.equal((await compose('run', '-d', '--name', 'task', 'app')).code, 0);
+    assert.equal((await compose('run', '-d', '--name', 'stand-in', '--use-aliases', 'app')).code, 0);
+    assert.deepEqual(await backends(), ['hooked-app-1', 'stand-in']);
+    assert.equal(await reaches(host, 'task', addresses.get('db')!, 80), true);
+    assert.equal(await reaches(host, 'task', addresses.get('cache')!, 80), false);
+    await host.killAgent();
+    await host.agent();
+    assert.deepEqual(await backends(), ['hooked-app-1', 'stand-in']);
+    assert.match((await host.attemptWeir('status')).stdout, /no differences/);
+  } finally {
+    await host.attemptDocker('rm', '-f', 'task', 'stand-in');
+  }
 });
 
 test("a hook does not start without its service's container", async (host) => {
