@@ -62,6 +62,10 @@ export function statusOf(host: AgentHost): Promise<api.Status> {
   return callApi<api.Status>(host, '/v1/status');
 }
 
+export function servicesOf(host: AgentHost): Promise<api.Service[]> {
+  return callApi<api.Service[]>(host, '/v1/services');
+}
+
 /** Returns the edges of a client in the history of all hosts, without those of DNS. */
 export async function edgesOf(host: AgentHost, client: string): Promise<api.Edge[]> {
   const { edges } = await callApi<api.History>(host, '/v1/history');

@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 import type { api } from '../../base/index.ts';
 import { setPolicy } from './api.ts';
 import { importLabImage, start } from './containers.ts';
-import { DRIVERS } from './driver.ts';
+import { DRIVERS, PLUGIN_FOLDER } from './driver.ts';
 import { LabHost } from './host.ts';
 import { Lan } from './lan.ts';
 import { lab } from './lab-test.ts';
@@ -95,7 +95,13 @@ names.test(
     await host.killAgent();
     const resolve = ['--resolve', `api.example:80:${SERVER}`];
     assert.equal(await get(host, 'bot', 'http://api.example', ...resolve), '404');
-    assert.equal(await get(host, 'bot', 'http://api.example', ...BRIEF), 'exit 28', 'queries need the agent');
+    // dockerd starts a killed plugin again
+    if (PLUGIN_FOLDER === '')
+      assert.equal(
+        await get(host, 'bot', 'http://api.example', ...BRIEF),
+        'exit 28',
+        'queries need the agent',
+      );
     await host.agent();
     assert.equal(await get(host, 'bot', 'http://api.example', ...resolve), '404');
     assert.equal(await get(host, 'bot', 'http://api.example'), '404');

@@ -3,6 +3,7 @@
  * root folder of a clean system; by default, the machine uses a copy of this one.
  */
 import assert from 'node:assert/strict';
+import { lstatSync } from 'node:fs';
 import { after, before, test } from 'node:test';
 import { join } from 'node:path';
 import { eventually } from '../../base/wait.test-support.ts';
@@ -200,5 +201,13 @@ test('apt purge removes everything', NEEDS_SYSTEMD, async () => {
   assert.equal(await machine.run(['find', '/sys/fs/bpf', '-mindepth', '1', '-not', '-name', '*.debug']), '');
   const folders = ['/etc', '/opt', '/run', '/usr', '/var/lib'];
   const prune = ['-path', '/var/lib/docker', '-prune', '-o'];
-  assert.equal(await machine.run(['find', ...folders, ...prune, '-name', '*weir*', '-print']), '');
+  const found = await machine.run(['find', ...folders, ...prune, '-name', '*weir*', '-print']);
+  // the machine also sees the files of this one, such as another checkout
+  const isOwn = (path: string): boolean =>
+    path.startsWith('/run/') ||
+    lstatSync(join(machine.folder, 'changes', path), { throwIfNoEntry: false }) !== undefined;
+  assert.deepEqual(
+    found.split('\n').filter((path) => path !== '' && isOwn(path)),
+    [],
+  );
 });

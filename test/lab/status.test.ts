@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { variants } from '../support/long.ts';
 import { callApi, statusOf } from './api.ts';
 import { IMAGE, start } from './containers.ts';
+import { PLUGIN_FOLDER } from './driver.ts';
 import { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 import { create } from './network-tests.ts';
@@ -47,7 +48,8 @@ function proxyOf(host: LabHost): number {
 status.test('a proxy that does not answer is replaced, and the status says so', async (host) => {
   const pid = proxyOf(host);
   process.kill(pid, 'SIGSTOP');
-  const reports = /^requests: +(Failure .* the HTTP proxy is stopped|Warning .* stopped answering)/m;
+  // the agent may be before, in or after its repair
+  const reports = /^requests: +(Failure|Warning) .*(the HTTP proxy is stopped|stopped answering)/m;
   assert.match((await host.attemptWeir('status')).stdout, reports);
   await until('another proxy runs', async () => ![pid, undefined].includes(proxyOf(host)));
   await expectRecovery(host);
@@ -123,14 +125,18 @@ status.test('the device of the DNS proxy is created again after its deletion', a
   await expectRecovery(host);
 });
 
-status.test('of two commands that create a cluster at the same time, the second is refused', async (host) => {
-  await host.run([
-    'sh',
-    '-ec',
-    'ip link add eth0 type veth peer eth1; ip link set eth0 up; ip link set eth1 up; ip address add 192.0.2.1/24 dev eth0',
-  ]);
-  const init = (): Promise<string> =>
-    callApi(host, '/v1/cluster?address=192.0.2.1', undefined, 'POST').then(() => 'created', String);
-  const [first, second] = (await Promise.all([init(), init()])).toSorted();
-  assert.match(`${first} ${second}`, /CLUSTER_EXISTS.* created$/s);
-});
+status.test(
+  'of two commands that create a cluster at the same time, the second is refused',
+  async (host, context) => {
+    if (PLUGIN_FOLDER !== '') return context.skip('the plugin has no etcd');
+    await host.run([
+      'sh',
+      '-ec',
+      'ip link add eth0 type veth peer eth1; ip link set eth0 up; ip link set eth1 up; ip address add 192.0.2.1/24 dev eth0',
+    ]);
+    const init = (): Promise<string> =>
+      callApi(host, '/v1/cluster?address=192.0.2.1', undefined, 'POST').then(() => 'created', String);
+    const [first, second] = (await Promise.all([init(), init()])).toSorted();
+    assert.match(`${first} ${second}`, /CLUSTER_EXISTS.* created$/s);
+  },
+);

@@ -1,7 +1,6 @@
 /** The clients with which features try their allows and denies. */
 import assert from 'node:assert/strict';
-import type { api } from '../../../base/index.ts';
-import { callApi } from '../api.ts';
+import { servicesOf } from '../api.ts';
 import { type Result, run } from '../run.ts';
 import { sharingPorts } from '../shared-ports.ts';
 import type { Attempt } from './site.ts';
@@ -59,7 +58,7 @@ export function fails(from: string, url: string, ...flags: string[]): Attempt {
 /** Each source port of the client has a connection to port 80 of a container, and one to its service. */
 export function sharesPorts(from: string, backend: string, service: string): Attempt {
   return async ({ hosts, workload }) => {
-    const services = await callApi<api.Service[]>(hosts[0], '/v1/services');
+    const services = await servicesOf(hosts[0]);
     const { address, port } = services.find(({ name }) => name === service)!.frontend;
     const targets = [
       [workload.addressOf(backend), 80],
