@@ -1,6 +1,7 @@
 /** Tests traffic to and from the world on a host with rules of its own. Docker's bridge is the control. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
+import { createInterface } from 'node:readline';
 import { after } from 'node:test';
 import { compile } from './compile.ts';
 import { IMAGE, remove, start } from './containers.ts';
@@ -9,6 +10,7 @@ import { HOST, ROUTER, sh, SIDES, StackLab, WORLD } from './host-stack-lab.ts';
 import type { LabHost } from './host.ts';
 import { LabNamespace } from './namespace.ts';
 import { until } from './run.ts';
+import { sharingPorts } from './shared-ports.ts';
 
 const TUNNEL = { 4: '10.99.0.1', 6: '2001:db8:99::1' } as const;
 const FAR = '10.99.0.2';
@@ -140,6 +142,25 @@ test('a change of the way ends no connection, in either direction', async (host)
     const { sent, answered } = JSON.parse(stdout) as { sent: number; answered: number };
     assert.ok(sent > 10 && answered >= sent - 1, stdout);
   }
+});
+
+test('a connection that got another source port on the direct way continues in the stack', async (host, context) => {
+  context.after(() => remove(host, 'twice'));
+  const flags = ['-p', '8500:7', '-p', '8501:7'];
+  await start(host, 'twice', { network: BOX.name, flags, command: ['nc', '-ll', '-p', '7', '-e', 'cat'] });
+  await stack.restart('--host-routing', 'direct');
+  const targets = [8500, 8501].map((port) => [HOST[4], port] as const);
+  const client = stack.router.background(sharingPorts(targets, { ports: 4, pauses: true }));
+  const lines = createInterface(client.stdout!)[Symbol.asyncIterator]();
+  client.stderr?.pipe(process.stderr);
+  const first = await lines.next();
+  await stack.restart();
+  assert.equal(first.value, 'open');
+  await stack.configure(context, 'iptables -I DOCKER-USER -m conntrack --ctstate INVALID -j DROP');
+  await stack.configure(context, 'iptables -I DOCKER-USER -p tcp -m conntrack --ctstate SNAT');
+  client.stdin?.end('\n');
+  assert.equal((await lines.next()).value, 'ok');
+  assert.ok((await counted(host, 'DOCKER-USER')) > 0, 'netfilter changes the source port');
 });
 
 test('a firewall that accepts only known states and ports sees whole connections', async (_, context) => {

@@ -2,7 +2,7 @@
 
 const SCRIPT = `
 import json, socket, sys
-targets, count, request, is_udp = json.loads(sys.argv[1])
+targets, count, request, is_udp, pauses = json.loads(sys.argv[1])
 def ask(each):
     each.send(request.encode())
     assert each.recv(65536), 'closed'
@@ -19,11 +19,22 @@ for number in range(count):
         each.connect((address, target))
         ask(each)
         sockets.append(each)
+if pauses:
+    print('open', flush=True)
+    input()
 for each in sockets: ask(each)
 for each in sockets[::len(targets)]: each.close()
 for each in sockets:
     if each.fileno() >= 0: ask(each)
 print('ok')`;
+
+interface Sharing {
+  ports: number;
+  request?: string;
+  isUdp?: boolean;
+  /** Whether it prints "open" when all connections are, and then waits for a line of input. */
+  pauses?: boolean;
+}
 
 /**
  * Returns a command that opens a connection to each target from each of `ports` source ports, in changing order. It sends
@@ -31,7 +42,7 @@ print('ok')`;
  */
 export function sharingPorts(
   targets: readonly (readonly [address: string, port: number])[],
-  { ports, request = 'ping', isUdp = false }: { ports: number; request?: string; isUdp?: boolean },
+  { ports, request = 'ping', isUdp = false, pauses = false }: Sharing,
 ): string[] {
-  return ['python3', '-c', SCRIPT, JSON.stringify([targets, ports, request, isUdp])];
+  return ['python3', '-c', SCRIPT, JSON.stringify([targets, ports, request, isUdp, pauses])];
 }
