@@ -4,7 +4,14 @@ import type { Chain } from '../kernel/index.ts';
 import { otherFirewalls } from './exposure.ts';
 
 function chain(name: string, fields: Partial<Chain>, ...jumps: string[]): Chain {
-  const rules = jumps.map((jump) => ({ devices: [], ports: [], affects: false, redirects: false, jump }));
+  const rules = jumps.map((jump) => ({
+    devices: [],
+    protocol: 0,
+    ports: [],
+    affects: false,
+    redirects: false,
+    jump,
+  }));
   return { firewall: 'nf_tables', family: 'ip', table: 'filter', name, drops: false, rules, ...fields };
 }
 

@@ -6,7 +6,8 @@ import type { Family } from '../../base/index.ts';
 import { nft } from '../../kernel/index.ts';
 import type { NftChain, NftSet, TableContent } from '../../kernel/index.ts';
 import type { Frontend, Target } from '../service/frontend.ts';
-import { EXPOSED, PUBLISHED } from '../stack/marks.ts';
+import { askInputForFloating } from '../stack/host-consent.ts';
+import { EXPOSED, PUBLISHED, UNASKED } from '../stack/marks.ts';
 import { onDevices } from '../stack/port-rules.ts';
 import type { PortOptions } from '../stack/port-rules.ts';
 import { clientFields, clientSets, keptRules, matchOf, nameOf, sourceChain } from '../stack/service-rules.ts';
@@ -30,7 +31,7 @@ function slotsOf(family: Family, frontend: Frontend): NftSet {
 }
 
 /** Also a segment in the middle of a connection gets here, if another host has translated the earlier ones. */
-function portChain(family: Family, frontend: Frontend): NftChain {
+function portChain({ family, asking = [] }: PortOptions, frontend: Frontend): NftChain {
   const name = `floating-${nameOf(frontend)}`;
   if (frontend.targets.length === 0)
     return { name, rules: [[frontend.isDropped ? nft.drop : nft.reject(family)]] };
@@ -42,7 +43,8 @@ function portChain(family: Family, frontend: Frontend): NftChain {
   const labels = [PUBLISHED, ...(frontend.isKubernetes ? [EXPOSED] : [])].map((label) => [
     nft.addLabel(label),
   ]);
-  return { name, rules: [...labels, ...keptRules(frontend), choice] };
+  const ask = asking.includes(frontend) ? askInputForFloating(family) : [];
+  return { name, rules: [...ask, ...labels, ...keptRules(frontend), choice] };
 }
 
 /** `addresses` and the frontends are the floating ones of this family. */
@@ -54,7 +56,7 @@ export function floatingRules(addresses: readonly string[], options: PortOptions
   const [isFloating, isIcmp] = [nft.inSet(set), nft.protocol(ICMP[family])];
   const isHeld = [...isFloating, ...nft.isLocal(nft.DESTINATION)];
   const ports = frontends.map((frontend) => {
-    const chain = portChain(family, frontend);
+    const chain = portChain(options, frontend);
     return [...sourceChain(frontend, chain.name), chain];
   });
   const slots = frontends.filter(({ targets }) => targets.length > 0).map((each) => slotsOf(family, each));
@@ -90,6 +92,8 @@ export function floatingRules(addresses: readonly string[], options: PortOptions
         base: { hook: 'input', type: 'filter', priority: 190 },
         rules: [
           [isIcmp, nft.accept],
+          // a later chain takes it (host-consent.ts)
+          [nft.hasLabel(UNASKED), nft.accept],
           [isFloating, nft.drop],
         ],
       },

@@ -43,11 +43,11 @@ export function askedPorts(
   others: ReadonlySet<string>,
 ): AskedPort[] {
   return frontends.flatMap((frontend) => {
-    const { address, targets, isFloating, isKubernetes } = frontend;
+    const { address, targets, isKubernetes } = frontend;
     const family = familyOf(address);
     if (targets[0] === undefined || familyOf(targets[0].address) !== family) return [];
     const ofOthers = !facts.hasDocker || targets.some((target) => others.has(target.address));
-    const asksInput = !ofOthers && !isFloating && facts.dockerWays[family] === 'proxied';
+    const asksInput = !ofOthers && !isKubernetes && facts.dockerWays[family] === 'proxied';
     const asksForward = obeysPolicy(family, facts) || (ofOthers && !isKubernetes);
     return asksInput || asksForward ? { frontend, asksInput, asksForward } : [];
   });
@@ -87,8 +87,19 @@ export function forwardConsent(
   return { sets: [set], chains: isUsed ? chains : [] };
 }
 
-/** The first rule for a packet to a port in this set, before it is translated. */
-export const askInput = (ports: NftSet): nft.Rule => [nft.inSet(ports), nft.jump(ASK)];
+/** The first rules for a packet to a port in this set, before it is translated. */
+export function askInput(ports: NftSet): nft.Rule[] {
+  return [
+    [nft.inSet(ports), nft.jump(ASK)],
+    [nft.hasLabel(UNASKED), nft.accept],
+  ];
+}
+
+/** The same for a port of a floating address. */
+export function askInputForFloating(family: Family): nft.Rule[] {
+  // later chains would lead it to a port that is published on all addresses
+  return [[nft.jump(ASK)], [nft.hasLabel(UNASKED), nft.keepDestination(family)]];
+}
 
 /**
  * docker-proxy would get the clients of these ports, so the first packet of a connection passes INPUT. If that accepts it,
@@ -109,7 +120,7 @@ export function inputConsent(family: Family, takesInput: boolean): TableContent 
           [nft.input(OWN_DEVICES), nft.back],
           // the copy would fail the IPsec policy
           [nft.wasEncrypted, nft.back],
-          [nft.addLabel(UNASKED), nft.accept],
+          [nft.addLabel(UNASKED)],
         ],
       },
       {

@@ -99,13 +99,13 @@ export function closedPorts(chains: readonly Chain[], ports: readonly AskedPort[
       chain.table === 'firewalld'
         ? tableOf(chain, chains).flatMap((each) => each.rules)
         : rulesFrom(chain, chains);
-    const named = rules.flatMap((rule) => rule.ports);
     if (!isInput && rules.some((rule) => namesWeir(rule) && !rule.affects && rule.ports.length === 0))
       return [];
     const isUfw = rules.some(({ jump = '' }) => /^ufw6?-user-/.test(jump));
     return ports.flatMap(({ frontend: { address, protocol, port, targets }, asksInput, asksForward }) => {
       if (!(isInput ? asksInput : asksForward) || !isOfFamily(chain, familyOf(address))) return [];
       const [seen, name] = [isInput ? port : targets[0]!.port, PROTOCOLS[protocol]!];
+      const named = rules.flatMap((rule) => ([0, protocol].includes(rule.protocol) ? rule.ports : []));
       if (named.some(({ first, last }) => first <= seen && seen <= last)) return [];
       const [allow, deny] = commandsFor(chain, isUfw, name, seen);
       return `the host's firewall closes the published port ${port}/${name}, as it would on a bridge: run \`${allow}\`, or \`${deny}\` to keep it closed`;

@@ -75,7 +75,7 @@ export function translationRules(options: PortOptions, isDirect: boolean): Table
       {
         name: 'published',
         rules: [
-          ...asking.map(askInput),
+          ...asking.flatMap(askInput),
           // in Linux 6.1, a rule cannot ask whether a map has a key
           ...(isDirect ? [] : sets.map((set) => [nft.inSet(set), nft.addLabel(PUBLISHED)])),
           ...maps.map((map) => [nft.dnatByMap(family, map)]),

@@ -141,6 +141,7 @@ export function tableOf(
   const asked = allAsked.filter(({ frontend }) => familyOf(frontend.address) === family);
   const asking = asked.flatMap(({ frontend, asksInput }) => (asksInput ? frontend : []));
   const frontends = ofFamily.filter(({ isFloating }) => !isFloating);
+  const ordinary = asking.filter(({ isFloating }) => !isFloating);
   const addresses = facts.floating.filter((address) => familyOf(address) === family);
   const floating = ofFamily.filter(({ address, isFloating }) => isFloating && addresses.includes(address));
   const translated = facts.isDirect ? [] : frontends;
@@ -148,10 +149,10 @@ export function tableOf(
   const subnets = facts.subnets.filter(({ cidr }) => cidr.includes(':') === (family === 6));
   const devices = namedDevices(facts);
   const parts = [
-    translationRules({ family, frontends, devices, asking }, facts.isDirect),
+    translationRules({ family, frontends, devices, asking: ordinary }, facts.isDirect),
     forwardConsent(family, facts, asked),
     ...(asking.length > 0 ? [inputConsent(family, takesInput)] : []),
-    floatingRules(addresses, { family, frontends: floating, devices }),
+    floatingRules(addresses, { family, frontends: floating, devices, asking }),
     masqueradeRules({
       ...facts,
       family,

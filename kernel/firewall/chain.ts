@@ -6,6 +6,8 @@ export const HOOKS = ['prerouting', 'input', 'forward', 'output', 'postrouting',
 export interface FirewallRule {
   /** The names in its conditions on the input and output device. A name that ends with "+" is a prefix. */
   devices: string[];
+  /** The number of the one protocol that its conditions name, or 0. */
+  protocol: number;
   /** The destination ports in its conditions. */
   ports: { first: number; last: number }[];
   /** Whether the rule does more than to accept or count packets, or to continue in another chain. */

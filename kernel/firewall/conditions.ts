@@ -1,4 +1,4 @@
-/** Reads the devices and ports that a rule of nf_tables or a match of iptables names. */
+/** Reads the devices, protocol and ports that a rule of nf_tables or a match of iptables names. */
 import { readNested, readText } from '../netlink/attribute.ts';
 import type { Attributes } from '../netlink/attribute.ts';
 import type { PortRange } from './expressions.ts';
@@ -23,6 +23,9 @@ const META_KEY = 2;
 const DEVICE_NAMES: readonly number[] = [6, 7];
 /** Register, header, offset and size of the destination port. Another register is for a part of a longer key. */
 const PORT_LOAD = [1, 2, 2, 2];
+const META_PROTOCOL = 16;
+/** The same for the protocol in the header of IPv4. */
+const PROTOCOL_LOAD = [1, 1, 9, 1];
 const ALL_PORTS = { first: 0, last: 0xffff };
 
 function numberOf({ data }: Expression, type: number): number | undefined {
@@ -74,12 +77,25 @@ export function devicesOf(expressions: readonly Expression[], readSet: ReadSet):
   });
 }
 
+function loads(expression: Expression, field: readonly number[]): boolean {
+  return expression.name === 'payload' && field.every((value, at) => numberOf(expression, at + 1) === value);
+}
+
+/** Returns 0 unless the rule compares the protocol with one value. */
+export function namedProtocol(expressions: readonly Expression[]): number {
+  const at = expressions.findIndex((load) =>
+    load.name === 'meta' ? numberOf(load, META_KEY) === META_PROTOCOL : loads(load, PROTOCOL_LOAD),
+  );
+  const test = at < 0 ? undefined : expressions[at + 1];
+  const isEqual = test?.name === 'cmp' && numberOf(test, CMP.operator) === 0;
+  return (isEqual ? valueOf(test, CMP.data)?.[0] : undefined) ?? 0;
+}
+
 export function portsOf(expressions: readonly Expression[], readSet: ReadSet): PortRange[] {
   return expressions.flatMap((load, at) => {
     if (load.name === 'match')
       return portsOfMatch(readText(load.data, MATCH.name) ?? '', load.data.get(MATCH.data));
-    if (load.name !== 'payload' || PORT_LOAD.some((value, index) => numberOf(load, index + 1) !== value))
-      return [];
+    if (!loads(load, PORT_LOAD)) return [];
     return spansOf(expressions.slice(at + 1), readSet).map(([first, last]) => ({
       first: first.readUInt16BE(),
       last: last.readUInt16BE(),

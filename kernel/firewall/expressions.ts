@@ -348,6 +348,11 @@ export function dnat({ address, port }: { address: string; port: number }): Term
   return [...load, nat(NAT.destination, familyOf(address), 2)];
 }
 
+/** The destination keeps its address, and later chains cannot translate it. */
+export function keepDestination(family: Family): Term {
+  return [DESTINATION[family].load(1), nat(NAT.destination, family)];
+}
+
 /** The map has addresses with ports. */
 export function dnatByMap(family: Family, map: SetKey): Term {
   return [...lookUp(map, 1), nat(NAT.destination, family, FIRST_WORD + DESTINATION[family].size / 4)];

@@ -9,8 +9,8 @@ import { portsOfMatch } from './conditions.ts';
 
 /** The socket of each family, and offsets in its struct ipt_entry or ip6t_entry. */
 export const FAMILIES = {
-  ip: { domain: AF_INET, level: 0, devices: 16, target: 88, next: 90, size: 112 },
-  ip6: { domain: AF_INET6, level: 41, devices: 64, target: 140, next: 142, size: 168 },
+  ip: { domain: AF_INET, level: 0, devices: 16, protocol: 80, target: 88, next: 90, size: 112 },
+  ip6: { domain: AF_INET6, level: 41, devices: 64, protocol: 128, target: 140, next: 142, size: 168 },
 } as const;
 const GET = { info: 64, entries: 65 } as const;
 /** Offsets in struct ipt_getinfo, and its size. */
@@ -27,7 +27,7 @@ export interface Table {
   table: string;
 }
 
-export interface Entry extends Pick<FirewallRule, 'devices' | 'ports'> {
+export interface Entry extends Pick<FirewallRule, 'devices' | 'protocol' | 'ports'> {
   hasConditions: boolean;
   at: number;
   /** The whole entry. `data` is a part of it. */
@@ -106,12 +106,13 @@ function withoutFrames(entries: readonly Entry[], policies: ReadonlySet<number>)
 
 /** `chains` are indexed by the offset of their first entry, which is the verdict of a jump. */
 function ruleOf(
-  { devices, ports, hasConditions, target, data }: Entry,
+  { devices, protocol, ports, hasConditions, target, data }: Entry,
   chains: ReadonlyMap<number, Chain>,
 ): FirewallRule {
   if (target !== '')
     return {
       devices,
+      protocol,
       ports,
       affects: true,
       redirects: target === 'REDIRECT',
@@ -121,6 +122,7 @@ function ruleOf(
   const jump = chains.get(verdict)?.name;
   return {
     devices,
+    protocol,
     ports,
     affects: verdict === VERDICT.drop,
     redirects: false,
@@ -142,6 +144,7 @@ export function decodeEntries({ family }: Table, all: Buffer): Entry[] {
       at,
       bytes: entry,
       devices,
+      protocol: entry.readUInt16LE(layout.protocol),
       hasConditions:
         entry.readUInt16LE(layout.target) > layout.size || entry.subarray(0, layout.target).some(Boolean),
       ports: portsIn(entry.subarray(layout.size, entry.readUInt16LE(layout.target))),

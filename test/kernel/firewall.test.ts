@@ -216,6 +216,9 @@ test('the advice for a closed port puts its rule after the bans, and before the 
   sh(
     `nft 'table inet own { chain input { type filter hook input priority 0; ip saddr 192.0.2.9 drop; counter reject; }; }'`,
   );
+  for (const program of iptables) sh(`${program} -w -I INPUT -p udp --dport 8080 -j ACCEPT`);
+  sh('nft insert rule inet own input udp dport 8080 accept');
+  assert.equal(lines().length, 3, 'a rule for UDP says nothing on TCP');
   for (const line of lines()) sh(/`(.*?)`/.exec(line)![1]!.replace(/^iptables /, 'iptables-nft '));
   assert.deepEqual(lines(), []);
   for (const listing of [

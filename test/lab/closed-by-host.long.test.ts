@@ -3,6 +3,8 @@ import assert from 'node:assert/strict';
 import type { api } from '../../base/index.ts';
 import { eventually } from '../../base/wait.test-support.ts';
 import { CniContainer } from './cni.ts';
+import { remove, start } from './containers.ts';
+import { addressLine } from './floating-lab.ts';
 import { HOST, mountFirewalls, ROUTER, sh, SIDES, StackLab, WORLD } from './host-stack-lab.ts';
 import type { LabHost } from './host.ts';
 import { until } from './run.ts';
@@ -11,18 +13,20 @@ const stack = new StackLab('closed-by-host');
 const { test } = stack.lab;
 const [CONTROL, BOX] = SIDES;
 const ALL = ['tcp4', 'udp4', 'tcp6', 'udp6'];
+const FLOATING = { lan: '192.168.77.240', lan6: 'fd77::240' };
 const IPV4 = ['tcp4', 'udp4'];
 
-/** Asserts which of `kinds` reach each of the ports. */
+/** Asserts which kinds of clients reach each of the ports. */
 async function expectOpen(
   open: string[],
   ports: number[] = [CONTROL.port, BOX.port],
-  kinds = ALL,
+  addresses: Record<4 | 6, string> = HOST,
 ): Promise<void> {
   const tries = ports.flatMap((port) =>
-    kinds.map(async (kind) => {
+    ALL.map(async (kind) => {
       const answers = async (): Promise<boolean> =>
-        (await stack.seen(stack.router, HOST[kind.endsWith('4') ? 4 : 6], port, kind.slice(0, 3))) !== '';
+        (await stack.seen(stack.router, addresses[kind.endsWith('4') ? 4 : 6], port, kind.slice(0, 3))) !==
+        '';
       if (open.includes(kind)) await until(`${kind} reaches port ${port}`, answers);
       else assert.ok(!(await answers()), `${kind} reaches port ${port}`);
     }),
@@ -118,6 +122,33 @@ test('the first packet is not lost on its way through input, also if it is a lar
   await send('udp4', HOST[4], 4000);
   await send('udp6', HOST[6], 1400);
 });
+
+for (const way of ['kernel', 'direct'])
+  test(`the rules for input then decide on the clients of a floating address, with host-routing ${way}`, async (host, context) => {
+    if (way === 'direct') await stack.useDirect(context);
+    const names = Object.keys(FLOATING);
+    for (const [name, address] of Object.entries(FLOATING)) await host.weir('floating', 'add', name, address);
+    const publish = names.flatMap((name) => [`${name}:8400:7`, `${name}:8400:7/udp`]);
+    const labels = ['weir.service=site:7,site:7/udp', `weir.publish=${publish.join()}`];
+    await start(host, 'site', { network: BOX.name, labels, command: ['probe', 'mirror', '7'] });
+    const expect = (open: string[]): Promise<void> =>
+      expectOpen(open, [8400], { 4: FLOATING.lan, 6: FLOATING.lan6 });
+    try {
+      for (const address of Object.values(FLOATING))
+        await until(`the host has ${address}`, async () => (await addressLine(host, address)) !== '');
+      await expect([]);
+      await follow(host, '8400/tcp', 'open');
+      await expect(['tcp4', 'tcp6']);
+      await follow(host, '8400/udp', 'open');
+      await expect(ALL);
+      await stack.sees(ROUTER[4], stack.router, FLOATING.lan, 8400);
+      assert.equal(await drift(host), '');
+    } finally {
+      await sh(host, 'ufw delete allow 8400/tcp', 'ufw delete allow 8400/udp');
+      await remove(host, 'site');
+      for (const name of names) await host.weir('floating', 'delete', name);
+    }
+  });
 
 test('rules in FORWARD still apply then, and a new rule for input needs no agent', async (host, context) => {
   context.after(() => host.agent());
