@@ -97,6 +97,8 @@ test('disconnect ends the connections while the other cluster is down, and they 
   assert.equal((await disconnect(eu.host, 'us')).isMutual, false);
   await untilNoConnections(near, '10.222.');
   await untilForgotten(eu.hosts, 'us');
+  // as after a long outage; otherwise TCP may still deliver the farewell
+  for (const host of us.hosts) await host.run(['ss', '--kill', 'dport = :2483 or sport = :2483']);
   await us.restore();
   assert.equal(await far[0]!.get(near[0]!.ipv4), '');
   await assert.rejects(lab.connect('eu', 'us'), /run `weir mesh disconnect eu` in cluster us/);
