@@ -1595,6 +1595,7 @@ export const StackTag = {
   STACK_COPY: 1996488708,
   STACK_RESET: 1996488709,
   STACK_ACCEPTED: 1996488710,
+  STACK_HIDDEN: 1996488711,
 } as const;
 
 /** enum event_type */

@@ -51,6 +51,11 @@ export function dockerWayOf(family: Family, all: readonly Chain[], isOff: boolea
   return rules.some(({ jump = '' }) => jump.startsWith('DOCKER')) ? 'accepted' : 'translated';
 }
 
+/** Whether the rules are those of Docker 28 or later, which gives each container a rule in the table `raw` at its start. */
+export function guardsBridges(chains: readonly Chain[]): boolean {
+  return chains.some(({ table, name }) => table === DOCKER_TABLE || name === 'DOCKER-FORWARD');
+}
+
 function isHostInput({ hook, table, drops, rules }: Chain): boolean {
   return hook === 'input' && !isOwnTable(table) && (drops || rules.length > 0);
 }

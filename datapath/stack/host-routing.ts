@@ -21,7 +21,7 @@ import type { Frontend } from '../service/frontend.ts';
 import type { PortRange } from '../service/reserved-ports.ts';
 import type { Uplinks } from '../uplink/uplinks.ts';
 import { ensureAcceptRule } from './accept-rule.ts';
-import { dockerWayOf } from './docker-rules.ts';
+import { dockerWayOf, guardsBridges } from './docker-rules.ts';
 import type { DockerWay } from './docker-rules.ts';
 import { DockerSettings } from './docker-settings.ts';
 import { enableIpv4Forwarding, enableIpv6Forwarding, forwardedForWeir } from './forwarding.ts';
@@ -377,6 +377,7 @@ export class HostRouting {
       closesIpv6,
       dockerWays: { 4: wayOf(4), 6: wayOf(6) },
       hasDocker: owners.docker,
+      guardsBridges: guardsBridges(chains),
       openSubnets: openSubnets(subnets),
       floating,
       hasExposed: this.#hasExposed,

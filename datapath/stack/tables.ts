@@ -6,6 +6,7 @@ import { nft } from '../../kernel/index.ts';
 import type { NftChain, TableContent } from '../../kernel/index.ts';
 import { floatingRules } from '../floating/rules.ts';
 import type { Frontend } from '../service/frontend.ts';
+import { bridgeReplyChains } from './bridge-replies.ts';
 import { exposedRules } from './exposed-hooks.ts';
 import type { ExposedContent } from './exposed-rules.ts';
 import { forwardConsent, inputConsent, obeysPolicy } from './host-consent.ts';
@@ -34,6 +35,8 @@ export interface HostFacts extends Pick<MasqueradeOptions, 'masqueradePorts' | '
   closesIpv4From: readonly string[];
   /** weir's policy for firewalld accepts all packets to containers. */
   hasFirewalld: boolean;
+  /** Whether Docker drops packets to its containers that arrive on other devices. */
+  guardsBridges: boolean;
   /** The floating addresses. */
   floating: readonly string[];
   /** Whether there are, or have been, node ports or other public ports with Kubernetes' rules. */
@@ -177,6 +180,7 @@ export function tableOf(
     chains: [
       forwardChain(family, facts),
       RESETS,
+      ...(facts.guardsBridges && ofFamily.length > 0 ? bridgeReplyChains(family, facts.exits) : []),
       { name: 'to-containers', rules: toContainers(family, facts, affinity.length > 0) },
       { name: AFFINITY, rules: affinity },
       { name: 'from-containers', rules: fromContainers(facts, native) },

@@ -131,10 +131,13 @@ function lookUp({ name, key }: SetKey, register: number): Buffer[] {
 
 // Conditions
 
+/** A prefix has no terminating zero. */
+function deviceName(name: string): Buffer {
+  return Buffer.from(name.endsWith('+') ? name.slice(0, -1) : `${name}\0`);
+}
+
 function device(key: number, name: string, operator?: number): Term {
-  // a prefix has no terminating zero
-  const value = name.endsWith('+') ? Buffer.from(name.slice(0, -1)) : Buffer.from(`${name}\0`);
-  return [meta(key), compare(value, operator)];
+  return [meta(key), compare(deviceName(name), operator)];
 }
 
 /** Devices are names, because a saved rule set with the index of a missing device does not load. "+" ends a prefix. */
@@ -186,6 +189,12 @@ function addressType(key: number, type: keyof typeof ROUTE_TYPE): Term {
 /** The source or the destination is an address of the host. */
 export function isLocal(side: typeof SOURCE): Term {
   return addressType(side === SOURCE ? FIB.source : FIB.destination, 'local');
+}
+
+/** The route to the destination leads to this device. */
+export function routedTo(name: string): Term {
+  // register, result: name of the device, key
+  return [expression('fib', u32be(1, 1), u32be(2, 2), u32be(3, FIB.destination)), compare(deviceName(name))];
 }
 
 export const isTo = (type: keyof typeof ROUTE_TYPE): Term => addressType(FIB.destination, type);
@@ -309,11 +318,23 @@ export function remember({ name, key }: SetKey, seconds: number): Term {
   ];
 }
 
-/** Writes the value to a header. `checksum` is the type, offset and flags of the checksum that covers it. */
-function overwrite(header: number, offset: number, value: Uint8Array, checksum: readonly number[]): Term {
-  const place = [u32be(2, header), u32be(3, offset), u32be(4, value.length)];
+/** Writes register 1 to a header. `checksum` is the type, offset and flags of the checksum that covers it. */
+function store(header: number, offset: number, size: number, checksum: readonly number[]): Buffer {
+  const place = [u32be(2, header), u32be(3, offset), u32be(4, size)];
   const sum = checksum.map((number, at) => u32be(6 + at, number));
-  return [immediate(value), expression('payload', u32be(5, 1), ...place, ...sum)];
+  return expression('payload', u32be(5, 1), ...place, ...sum);
+}
+
+function overwrite(header: number, offset: number, value: Uint8Array, checksum: readonly number[]): Term {
+  return [immediate(value), store(header, offset, value.length, checksum)];
+}
+
+/** Inverts these bits in the first byte of the destination. */
+export function flipDestination(family: Family, bits: number): Term {
+  const { size, load } = DESTINATION[family];
+  const written =
+    family === 4 ? store(HEADER.network, 16, size, [1, 10, 1]) : store(HEADER.network, 24, size, [0, 0, 1]);
+  return [load(1), bitwise(Buffer.alloc(size, 0xff), Buffer.alloc(size).fill(bits, 0, 1)), written];
 }
 
 /** Clears the flag "don't fragment" of a whole IPv4 packet. */

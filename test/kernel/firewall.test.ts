@@ -92,8 +92,13 @@ test('a saved rule set loads before any device exists, with every kind of rule',
   const service = { protocol: 'tcp', addresses: ['10.210.0.200'], affinitySeconds: 60 } as const;
   datapath.balancer.set({ ...service, key: 'web', port: 80, hostPorts: [8090], backends });
   datapath.balancer.set({ ...service, key: 'empty', port: 81, hostPorts: [8091], backends: [] });
+  sh('nft add table ip docker-bridges; nft add chain ip docker-bridges raw-PREROUTING');
+  check();
   const saved = listed('ruleset');
+  sh('nft delete table ip docker-bridges');
+  check();
   for (const part of [
+    /fib daddr oifname "br-\*" ip6 daddr set/,
     /update @clients-/,
     /snat to 192\.0\.2\.8:/,
     /oifname "nic0" iifname "weir\*"/,

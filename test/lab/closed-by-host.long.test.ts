@@ -104,8 +104,8 @@ test('with iptables=false, the rules for input decide, although the rules of the
   await expectOpen(['tcp4', 'tcp6'], [BOX.port]);
   await follow(host, `${BOX.port + 1}/udp`, 'close');
   await follow(host, `${BOX.port + 2}/tcp`, 'close');
+  await follow(host, `${BOX.port}/udp`, 'open');
   assert.equal(await drift(host), '');
-  await sh(host, `ufw allow ${BOX.port}/udp`);
   await expectOpen(ALL);
   for (const family of [4, 6] as const)
     await stack.sees(ROUTER[family], stack.router, HOST[family], BOX.port);
