@@ -6,6 +6,8 @@ import { otherFirewalls } from './exposure.ts';
 function chain(name: string, fields: Partial<Chain>, ...jumps: string[]): Chain {
   const rules = jumps.map((jump) => ({
     devices: [],
+    outputs: [],
+    shape: '',
     protocol: 0,
     ports: [],
     affects: false,

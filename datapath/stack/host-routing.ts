@@ -237,11 +237,12 @@ export class HostRouting {
   }
 
   /** Returns the host's rules, and the traffic that passes them. Does not throw. */
-  survey(): { chains: readonly Chain[]; families: Family[]; asked: readonly AskedPort[] } {
+  survey(): { chains: readonly Chain[]; families: Family[]; asked: readonly AskedPort[]; hasPorts: boolean } {
     this.#noteDockerd();
     const subnets = this.#options.isDirect ? [] : this.#options.subnets();
     const families = [...new Set(subnets.map(({ cidr }) => parseCidr(cidr).family))];
-    return { chains: this.update().chains, families, asked: this.#asked };
+    const hasPorts = this.#options.frontends().some(isPublic);
+    return { chains: this.update().chains, families, asked: this.#asked, hasPorts };
   }
 
   /** The tables and the accept rule stay as they are. */

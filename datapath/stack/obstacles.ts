@@ -9,6 +9,7 @@ import { isOwnTable, SCTP, TCP, UDP } from './marks.ts';
 
 /** firewalld's chains for the zone and the policy that the package installs. */
 const FIREWALLD_CHAINS = ['filter_FWD_weir', 'filter_FWD_policy_weir-forwarding'];
+const BRIDGES = ['br-+', 'docker0'];
 const GUIDE = 'docs/guides/firewalls.md';
 const PROTOCOLS: Record<number, string> = { [TCP]: 'tcp', [UDP]: 'udp', [SCTP]: 'sctp' };
 const IPTABLES_TABLES = ['filter', 'nat', 'mangle', 'raw', 'security'];
@@ -19,8 +20,12 @@ export function lacksFirewalldZone(chains: readonly Chain[]): boolean {
   return names.includes('filter_FORWARD') && !FIREWALLD_CHAINS.every((name) => names.includes(name));
 }
 
+function isWeir(device: string): boolean {
+  return device.startsWith('weir');
+}
+
 function namesWeir({ devices }: FirewallRule): boolean {
-  return devices.some((device) => device.startsWith('weir'));
+  return devices.some(isWeir);
 }
 
 function tableOf({ firewall, family, table }: Chain, chains: readonly Chain[]): Chain[] {
@@ -47,28 +52,54 @@ function rulesFrom(start: Chain, chains: readonly Chain[]): FirewallRule[] {
   return [...reached].flatMap(({ rules }) => rules);
 }
 
-/** Describes the chains of nftables that drop forwarded packets by default, in tables that name no device of weir. */
-export function closedChains(chains: readonly Chain[], families: readonly Family[]): string[] {
+/**
+ * Describes the chains of nftables that drop forwarded packets by default, in tables without a rule for packets from
+ * weir's devices. With `hasPorts`, they also need one for packets to them.
+ */
+export function closedChains(
+  chains: readonly Chain[],
+  families: readonly Family[],
+  hasPorts = true,
+): string[] {
   return chains
-    .filter((chain) => chain.hook === 'forward' && chain.drops && !isForwardChain(chain))
+    .filter((chain) => chain.hook === 'forward' && dropsRest(chain) && !isForwardChain(chain))
+    .filter(({ table }) => !isOwnTable(table) && table !== 'firewalld')
     .filter((chain) => families.some((family) => isOfFamily(chain, family)))
-    .filter((chain) => !tableOf(chain, chains).some(({ rules }) => rules.some(namesWeir)))
-    .map(
-      (chain) =>
-        `${titleOf(chain)} drops by default, and has no rule for weir's containers: add the two of ${GUIDE}#nftables`,
-    );
+    .flatMap((chain) => {
+      const rules = tableOf(chain, chains).flatMap((each) => each.rules);
+      const count = (side: 'devices' | 'outputs'): number =>
+        rules.flatMap((rule) => rule[side]).filter(isWeir).length;
+      const lacking = [
+        ...(count('devices') > count('outputs') ? [] : ['from']),
+        ...(count('outputs') > 0 || !hasPorts ? [] : ['to']),
+      ];
+      if (lacking.length === 0) return [];
+      return `${titleOf(chain)} drops by default, and has no rule for packets ${lacking.join(' and ')} weir's containers: it needs the two of ${GUIDE}#nftables`;
+    });
 }
 
-/** Describes the chains with more rules of the host for Docker's bridges than for weir's devices. */
+/** Whether weir's devices lack one of a chain's rules for this device. Rules that only accept are counted. */
+function lacksRule(device: string, chain: Chain, chains: readonly Chain[]): boolean {
+  const theirs = chain.rules.filter((rule) => rule.devices.includes(device) && matters(rule, chain, chains));
+  const ours = chain.rules.filter(namesWeir);
+  const isNeutral = (name: string): boolean => !isWeir(name) && !BRIDGES.includes(name);
+  const key = ({ shape, devices, outputs }: FirewallRule): string =>
+    [shape, ...devices.filter(isNeutral), outputs.some((name) => !isNeutral(name))].join();
+  const known = new Set(ours.map(key));
+  const unmatched = theirs.filter(
+    (rule) => (rule.affects || rule.jump !== undefined) && !known.has(key(rule)),
+  );
+  // each rule without conditions and target stands for one that is meant for the bridges only
+  return theirs.length > ours.length || unmatched.length > ours.filter(({ shape }) => shape === '').length;
+}
+
+/** Describes the chains with rules of the host for Docker's bridges that weir's devices lack. */
 export function bridgeRules(chains: readonly Chain[], families: readonly Family[]): string[] {
   return chains.flatMap((chain) => {
-    const { table, rules } = chain;
     // firewalld has zones in place of rules
-    if (isOwnTable(table) || [DOCKER_TABLE, 'firewalld'].includes(table)) return [];
+    if (isOwnTable(chain.table) || [DOCKER_TABLE, 'firewalld'].includes(chain.table)) return [];
     if (!families.some((family) => isOfFamily(chain, family))) return [];
-    const count = (device: string): number =>
-      rules.filter((rule) => rule.devices.includes(device) && matters(rule, chain, chains)).length;
-    const device = ['br-+', 'docker0'].find((each) => count(each) > rules.filter(namesWeir).length);
+    const device = BRIDGES.find((each) => lacksRule(each, chain, chains));
     if (device === undefined) return [];
     const [theirs, ours] = [device, 'weir+'].map((name) =>
       isOfIptables(chain) ? name : `"${name.replace('+', '*')}"`,

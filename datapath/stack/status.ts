@@ -70,9 +70,9 @@ export function hostRulesComparison(routing: Pick<HostRouting, 'survey'>): Compa
   return {
     name: "the host's firewall rules",
     differences: () => {
-      const { chains, families, asked } = routing.survey();
+      const { chains, families, asked, hasPorts } = routing.survey();
       return [
-        ...closedChains(chains, families),
+        ...closedChains(chains, families, hasPorts),
         ...bridgeRules(chains, families),
         ...closedPorts(chains, asked),
       ];

@@ -6,6 +6,10 @@ export const HOOKS = ['prerouting', 'input', 'forward', 'output', 'postrouting',
 export interface FirewallRule {
   /** The names in its conditions on the input and output device. A name that ends with "+" is a prefix. */
   devices: string[];
+  /** Those of `devices` that are in conditions on the output device. */
+  outputs: string[];
+  /** Equal for rules that differ only in devices, counters and comments. Empty if the rule has nothing else. */
+  shape: string;
   /** The number of the one protocol that its conditions name, or 0. */
   protocol: number;
   /** The destination ports in its conditions. */

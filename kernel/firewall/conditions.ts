@@ -20,7 +20,8 @@ const RANGE = { from: 3, to: 4 } as const;
 const LOOKUP_SET = 1;
 const MATCH = { name: 1, data: 3 } as const;
 const META_KEY = 2;
-const DEVICE_NAMES: readonly number[] = [6, 7];
+export const SIDE = { input: 6, output: 7 } as const;
+const DEVICE_NAMES: readonly number[] = Object.values(SIDE);
 /** Register, header, offset and size of the destination port. Another register is for a part of a longer key. */
 const PORT_LOAD = [1, 2, 2, 2];
 const META_PROTOCOL = 16;
@@ -66,10 +67,32 @@ function before(key: Buffer): Buffer {
   return last.fill(last[at]! - 1, at, at + 1).fill(0xff, at + 1);
 }
 
+function loadsDevice(load: Expression | undefined, sides = DEVICE_NAMES): boolean {
+  return load?.name === 'meta' && sides.includes(numberOf(load, META_KEY) ?? 0);
+}
+
+/** See `FirewallRule.shape`. A set without a name counts by its elements. */
+export function ruleShape(expressions: readonly Expression[], readSet: ReadSet): string {
+  const parts = expressions.flatMap((expression, at) => {
+    const { name, data } = expression;
+    const isComment = name === 'match' && readText(data, MATCH.name) === 'comment';
+    if (name === 'counter' || isComment || loadsDevice(expression) || loadsDevice(expressions[at - 1]))
+      return [];
+    const isAnonymous = name === 'lookup' && readText(data, LOOKUP_SET)?.startsWith('__');
+    const values = isAnonymous ? spansOf([expression], readSet).flat() : [...data.values()];
+    return `${name}:${Buffer.concat(values).toString('base64')}`;
+  });
+  return parts.join();
+}
+
 /** A prefix ends with "+". */
-export function devicesOf(expressions: readonly Expression[], readSet: ReadSet): string[] {
+export function devicesOf(
+  expressions: readonly Expression[],
+  readSet: ReadSet,
+  sides = DEVICE_NAMES,
+): string[] {
   return expressions.flatMap((load, at) => {
-    if (load.name !== 'meta' || !DEVICE_NAMES.includes(numberOf(load, META_KEY) ?? 0)) return [];
+    if (!loadsDevice(load, sides)) return [];
     // a prefix has no terminating zero, or is an interval
     return spansOf(expressions.slice(at + 1), readSet).map(([first, last]) =>
       `${first.toString()}+`.replace(/\0.*$/s, first.equals(last) ? '' : '+'),

@@ -27,7 +27,7 @@ export interface Table {
   table: string;
 }
 
-export interface Entry extends Pick<FirewallRule, 'devices' | 'protocol' | 'ports'> {
+export interface Entry extends Pick<FirewallRule, 'devices' | 'outputs' | 'shape' | 'protocol' | 'ports'> {
   hasConditions: boolean;
   at: number;
   /** The whole entry. `data` is a part of it. */
@@ -106,14 +106,13 @@ function withoutFrames(entries: readonly Entry[], policies: ReadonlySet<number>)
 
 /** `chains` are indexed by the offset of their first entry, which is the verdict of a jump. */
 function ruleOf(
-  { devices, protocol, ports, hasConditions, target, data }: Entry,
+  { devices, outputs, shape, protocol, ports, hasConditions, target, data }: Entry,
   chains: ReadonlyMap<number, Chain>,
 ): FirewallRule {
+  const conditions = { devices, outputs, shape, protocol, ports };
   if (target !== '')
     return {
-      devices,
-      protocol,
-      ports,
+      ...conditions,
       affects: true,
       redirects: target === 'REDIRECT',
       dropsAll: target === 'REJECT' && !hasConditions,
@@ -121,9 +120,7 @@ function ruleOf(
   const verdict = data.readInt32LE();
   const jump = chains.get(verdict)?.name;
   return {
-    devices,
-    protocol,
-    ports,
+    ...conditions,
     affects: verdict === VERDICT.drop,
     redirects: false,
     dropsAll: verdict === VERDICT.drop && !hasConditions,
@@ -137,17 +134,27 @@ export function decodeEntries({ family }: Table, all: Buffer): Entry[] {
   for (let at = 0; at < all.length; at += all.readUInt16LE(at + layout.next)) {
     const entry = all.subarray(at, at + all.readUInt16LE(at + layout.next));
     const target = entry.subarray(entry.readUInt16LE(layout.target));
-    const devices = [0, 1]
-      .map((side) => textOf(entry.subarray(layout.devices + side * DEVICE_NAME)))
-      .filter(Boolean);
+    const sides = [0, 1].map((side) => textOf(entry.subarray(layout.devices + side * DEVICE_NAME)));
+    const matches = matchesIn(entry.subarray(layout.size, entry.readUInt16LE(layout.target)));
+    // a rule without a target jumps to the next one
+    const hasTarget =
+      textOf(target.subarray(TARGET.name)) !== '' || target.readInt32LE(TARGET.data) !== at + entry.length;
+    const shape = Buffer.concat([
+      entry.subarray(0, layout.devices),
+      entry.subarray(layout.protocol, layout.protocol + 2),
+      ...matches.flatMap(({ name, data }) => (name === 'comment' ? [] : data)),
+      ...(hasTarget ? [Buffer.from(textOf(target.subarray(TARGET.name))), target.subarray(TARGET.data)] : []),
+    ]);
     entries.push({
       at,
       bytes: entry,
-      devices,
+      devices: sides.filter(Boolean),
+      outputs: sides.slice(1).filter(Boolean),
+      shape: shape.some(Boolean) ? shape.toString('base64') : '',
       protocol: entry.readUInt16LE(layout.protocol),
       hasConditions:
         entry.readUInt16LE(layout.target) > layout.size || entry.subarray(0, layout.target).some(Boolean),
-      ports: portsIn(entry.subarray(layout.size, entry.readUInt16LE(layout.target))),
+      ports: matches.flatMap(({ name, data }) => portsOfMatch(name, data)),
       target: textOf(target.subarray(TARGET.name)),
       data: target.subarray(TARGET.data),
     });
@@ -156,10 +163,11 @@ export function decodeEntries({ family }: Table, all: Buffer): Entry[] {
 }
 
 /** Each match begins as a target does. */
-function portsIn(matches: Buffer): Entry['ports'] {
+function matchesIn(matches: Buffer): { name: string; data: Buffer }[] {
   if (matches.length === 0) return [];
-  const own = portsOfMatch(textOf(matches.subarray(TARGET.name)), matches.subarray(TARGET.data));
-  return [...own, ...portsIn(matches.subarray(matches.readUInt16LE()))];
+  const size = matches.readUInt16LE();
+  const first = { name: textOf(matches.subarray(TARGET.name)), data: matches.subarray(TARGET.data, size) };
+  return [first, ...matchesIn(matches.subarray(size))];
 }
 
 export function textOf(bytes: Buffer): string {

@@ -3,7 +3,7 @@ import { decodeAttributes, decodeList, readNested, readText, text } from '../net
 import type { Attributes } from '../netlink/attribute.ts';
 import { HOOKS } from './chain.ts';
 import type { Chain, FirewallRule } from './chain.ts';
-import { devicesOf, namedProtocol, portsOf } from './conditions.ts';
+import { devicesOf, namedProtocol, portsOf, ruleShape, SIDE } from './conditions.ts';
 import type { Expression, ReadSet } from './conditions.ts';
 import { dump } from './dump.ts';
 
@@ -153,6 +153,8 @@ function decodeRule(rule: Attributes, readSet: ReadSet): FirewallRule {
   const jump = last?.name === 'immediate' ? readText(verdictOf(last), VERDICT.chain) : undefined;
   return {
     devices: devicesOf(expressions, readSet),
+    outputs: devicesOf(expressions, readSet, [SIDE.output]),
+    shape: ruleShape(expressions, readSet),
     protocol: namedProtocol(expressions),
     ports: portsOf(expressions, readSet),
     handle: rule.get(RULE.handle)?.readBigUInt64BE() ?? 0n,

@@ -194,7 +194,16 @@ test("finds the host's rules for Docker's bridges, and forward chains that drop,
   for (const [command, line] of steps) {
     sh(command);
     assert.match(lines().join(), line);
-    sh(command.replace(/br-\+|docker0/, 'weir+'));
+    const own = command.replace(/br-\+|docker0/, 'weir+');
+    for (const other of [own.replace(/-d \d+/, '-d 11'), own.replace('-i ', '-o ')]) {
+      sh(other);
+      assert.match(lines().join(), line, other);
+    }
+    const bare = own.replace(/ -d .*/, '');
+    sh(bare);
+    assert.deepEqual(lines(), [], 'a rule without a target');
+    sh(bare.replace('-I', '-D'));
+    sh(`${own} -m comment --comment copy`);
     assert.deepEqual(lines(), []);
   }
   const load = (input: string) => execSync('nft -f -', { input: `${input}\n` });
@@ -202,7 +211,18 @@ test("finds the host's rules for Docker's bridges, and forward chains that drop,
     iifname { "docker0", "br-*" } accept; }; }`);
   assert.match(lines().join(), /forward \(inet own\) has rules for "br-\*".*drops by default/);
   load('add rule inet own forward iifname { "weir*", "wg0" } accept');
+  assert.match(lines().join(), /no rule for packets to weir's containers/);
+  assert.deepEqual(closedChains(readChains(), [4], false), []);
+  load('add rule inet own forward oifname "weir*" meta mark set meta mark | 0x40000000 accept');
   assert.deepEqual(lines(), []);
+  const ban = 'insert rule inet own forward iifname "br-*" ip daddr { 10.0.0.1, 10.0.0.9 } counter drop';
+  load(ban);
+  assert.match(lines().join(), /has rules for "br-\*"/);
+  load(ban.replace('br-', 'weir'));
+  assert.deepEqual(lines(), []);
+  load(`delete table inet own
+    table inet own { chain forward { type filter hook forward priority 0; counter reject; }; }`);
+  assert.match(lines().join(), /no rule for packets from and to weir's containers/);
   load('delete table inet own');
 });
 
