@@ -1,11 +1,12 @@
 /**
  * Answers DNS queries of containers in place of Docker's DNS server, where that bypasses the datapath: it may forward
- * queries from the host's network namespace, and forwards none from internal networks or without
- * servers. Names of services would not
- * resolve then, DNS rules would allow nothing, and a container without any access could still send data in DNS queries.
+ * queries from the host's network namespace, and forwards none from internal networks or without servers. Names of
+ * services would not resolve then, DNS rules would allow nothing, and a container without any access could still send
+ * data in DNS queries.
  * The agent also answers on networks of the cluster, where Docker knows only the replicas of this host. All other
  * containers keep Docker's server, and weir gets copies of its answers.
  */
+import { statSync } from 'node:fs';
 import type { Subsystem, Task } from '../base/index.ts';
 import { DockerResolvers } from '../datapath/index.ts';
 import type { Owner } from '../datapath/index.ts';
@@ -118,7 +119,8 @@ class DockerDns {
   #attempt(key: string, client: Client): boolean | KernelError {
     const served = this.#served.get(key) ?? this.#find(client);
     if (served === undefined) return this.#isLate(key);
-    return client.needsAgent ? this.#serve(key, served, client) : this.#watch(key, served, client);
+    const result = client.needsAgent ? this.#serve(key, served, client) : this.#watch(key, served, client);
+    return result instanceof KernelError && !isNamespace(served.path) ? this.#isLate(key) : result;
   }
 
   #serve(key: string, served: ServedContainer, client: Client): boolean | KernelError {
@@ -157,6 +159,11 @@ class DockerDns {
     this.#attempts.set(key, attempts);
     return attempts > MAX_ATTEMPTS;
   }
+}
+
+/** A dockerd that was killed leaves the file of an ended container's namespace, without its mount. */
+function isNamespace(path: string): boolean {
+  return statSync(path, { throwIfNoEntry: false })?.dev === statSync('/proc/self/ns/net').dev;
 }
 
 /** `isReady`: whether the container's servers are known. Rules cannot be applied without them. */

@@ -42,14 +42,20 @@ function titleOf({ family, table, name }: Chain): string {
   return `chain ${name} (${family} ${table})`;
 }
 
+/** Returns the rules before one that drops everything. */
+function liveRules({ rules }: Chain): FirewallRule[] {
+  const end = rules.findIndex(({ dropsAll }) => dropsAll);
+  return end < 0 ? rules : rules.slice(0, end);
+}
+
 /** Returns the rules of a chain and of those that it leads to, without weir's. */
 function rulesFrom(start: Chain, chains: readonly Chain[]): FirewallRule[] {
   const byName = new Map(tableOf(start, chains).map((chain) => [chain.name, chain]));
   const reached = new Set([start]);
-  for (const { rules } of reached)
-    for (const { jump = '' } of rules)
+  for (const chain of reached)
+    for (const { jump = '' } of liveRules(chain))
       if (byName.has(jump) && jump !== ACCEPT_CHAIN) reached.add(byName.get(jump)!);
-  return [...reached].flatMap(({ rules }) => rules);
+  return [...reached].flatMap(liveRules);
 }
 
 /**
@@ -66,7 +72,7 @@ export function closedChains(
     .filter(({ table }) => !isOwnTable(table) && table !== 'firewalld')
     .filter((chain) => families.some((family) => isOfFamily(chain, family)))
     .flatMap((chain) => {
-      const rules = tableOf(chain, chains).flatMap((each) => each.rules);
+      const rules = tableOf(chain, chains).flatMap(liveRules);
       const count = (side: 'devices' | 'outputs'): number =>
         rules.flatMap((rule) => rule[side]).filter(isWeir).length;
       const lacking = [

@@ -243,7 +243,8 @@ test('the advice for a closed port puts its rule after the bans, and before the 
   );
   for (const program of iptables) sh(`${program} -w -I INPUT -p udp --dport 8080 -j ACCEPT`);
   sh('nft insert rule inet own input udp dport 8080 accept');
-  assert.equal(lines().length, 3, 'a rule for UDP says nothing on TCP');
+  for (const program of iptables) sh(`${program} -w -A INPUT -p tcp --dport 8080 -j ACCEPT`);
+  assert.equal(lines().length, 3, 'neither a rule for UDP nor one behind the end counts');
   for (const line of lines()) sh(/`(.*?)`/.exec(line)![1]!.replace(/^iptables /, 'iptables-nft '));
   assert.deepEqual(lines(), []);
   for (const listing of [
