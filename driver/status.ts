@@ -3,8 +3,9 @@ import type { DockerClient } from './client/docker-client.ts';
 import { ignoredSwarmLabels } from './client/swarm-labels.ts';
 import { withinMs } from './client/time-limit.ts';
 
-/** Timeout for Docker's answer, which usually takes a few milliseconds. */
-const PING_MS = 1_000;
+/** Timeout for Docker's answer, which usually takes a few milliseconds, but seconds on a busy host. */
+const PING_MS = 4_000;
+
 export async function dockerStatus(docker: DockerClient, socket: string): Promise<api.Component> {
   try {
     await withinMs(PING_MS, (signal) => docker.networks(signal));
