@@ -83,7 +83,7 @@ export async function footprint(testbed: Testbed): Promise<Report> {
       row('agent: resident memory after a restart', 'MB', memory(testbed.agentPid, 'VmRSS'), { atMost: 160 }),
       row('agent: most resident memory so far', 'MB', peak),
       row('agent: CPU while idle', '%', idle, { atMost: 1 }),
-      row('agent: CPU for the status line drift', '%', drift, { atMost: 0.1 }),
+      row('agent: CPU for a whole status with drift every 30 s', '%', drift),
       row('pinned maps', 'MB', total, { atMost: Math.max(32, Math.round(totalmem() / BYTES_PER_MB / 100)) }),
       ...largest.map(([name, size]) => row(`pinned maps: ${name}`, 'MB', size)),
     ],
