@@ -5,11 +5,11 @@ import { renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { api } from '../../base/index.ts';
 import { variants } from '../support/long.ts';
-import { addressOf, importLabImage, remove, start } from './containers.ts';
+import { addressOf, remove, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
-import { LabHost } from './host.ts';
-import { lab } from './lab-test.ts';
+import type { LabHost } from './host.ts';
 import { sleep, until } from './run.ts';
+import { scene } from './scene.ts';
 
 const NETWORK = 'quay';
 const SLEEP = ['sh', '-c', 'trap exit TERM; while :; do sleep 0.1; done'];
@@ -20,14 +20,9 @@ const SLEEP = ['sh', '-c', 'trap exit TERM; while :; do sleep 0.1; done'];
 const MAX_SWAPPED = 0.4;
 const ROUNDS = 3;
 
-const addresses = lab(
-  () => LabHost.start({ name: 'addresses' }),
-  async (host) => {
-    await importLabImage(host);
-    await host.agent();
-    await host.docker('network', 'create', ...DRIVERS, NETWORK);
-  },
-);
+const addresses = scene('restarts', async (host) => {
+  await host.docker('network', 'create', ...DRIVERS, NETWORK);
+});
 
 function run(host: LabHost, name: string, ...flags: string[]): Promise<string> {
   return start(host, name, { network: NETWORK, command: SLEEP, flags });
@@ -106,7 +101,7 @@ async function restartDuring(host: LabHost, command: string, mebibytes: number):
 }
 
 for (const { what, command, mebibytes } of variants(READS)) {
-  addresses.test(
+  addresses.test.long(
     `a container keeps its address if it restarts during a ${what} of a stopped one`,
     async (host) => {
       for (let size = mebibytes; !(await restartDuring(host, command, size)); size *= 2)

@@ -8,11 +8,15 @@ interface AgentHost {
   machine: LabNamespace;
 }
 
+export function agentSocketOf(host: AgentHost): string {
+  return `/proc/${host.machine.pid}/root/run/weir/weir.sock`;
+}
+
 /**
  * Sends a request to the agent's API. The caller defines the type of the response. Rejects on any status except 200.
  */
 export function callApi<T>(host: AgentHost, path: string, body?: unknown, method?: string): Promise<T> {
-  const socketPath = `/proc/${host.machine.pid}/root/run/weir/weir.sock`;
+  const socketPath = agentSocketOf(host);
   const headers = { 'content-type': 'application/json' };
   return new Promise((resolve, reject) => {
     const outgoing = request(

@@ -4,11 +4,13 @@ import type { api } from '../../base/index.ts';
 import { eventually } from '../../base/wait.test-support.ts';
 import { callApi, identified, setPolicy } from './api.ts';
 import { addressOf, reaches, start } from './containers.ts';
+import { isDenied } from './denials.ts';
 import { DRIVERS } from './driver.ts';
 import type { LabHost } from './host.ts';
-import { networkTests } from './network-tests.ts';
+import { withNetworks } from './network-tests.ts';
+import { scene } from './scene.ts';
 
-const test = networkTests('options');
+const test = withNetworks(scene('one host'));
 const BRIDGE = 'com.docker.network.bridge';
 
 /** Creates the networks `on-bridge` and `on-weir` with the same options. */
@@ -29,7 +31,7 @@ async function answering(host: LabHost, port: number, addresses: string[]): Prom
   return (await Promise.all(tried)).flat();
 }
 
-test('host_binding_ipv4 is the default address of published ports', [...NETWORKS], async (host) => {
+test.long('host_binding_ipv4 is the default address of published ports', [...NETWORKS], async (host) => {
   await host.run(['ip', 'addr', 'add', '192.0.2.10/32', 'dev', 'lo']);
   await createBoth(host, `${BRIDGE}.host_binding_ipv4=127.0.0.1`);
   for (const [at, network] of NETWORKS.entries()) {
@@ -53,7 +55,7 @@ test(
       const server = await start(host, `server-${network}`, { network, flags: ['-p', `${port}:80`] });
       const client = `client-${network}`;
       await start(host, client, { network });
-      assert.equal(await reaches(host, client, server), false, `${network}: container of the same network`);
+      assert.ok(await isDenied(host, client, server), `${network}: container of the same network`);
       assert.equal(await reaches(host, client, '192.0.2.10', port), true, `${network}: published port`);
       assert.deepEqual(await answering(host, 80, [server]), [server], `${network}: from the host`);
     }
@@ -84,11 +86,11 @@ test.long(
       [true, false],
     );
     await setPolicy(host, []);
-    assert.equal(await reaches(host, 'client', server), false);
+    assert.ok(await isDenied(host, 'client', server));
     for (const name of ['server', 'client']) await host.docker('network', 'connect', 'open', name);
     await identified(host);
     assert.equal(await reaches(host, 'client', await addressOf(host, 'server', 'open')), true);
-    assert.equal(await reaches(host, 'other', server), false);
+    assert.ok(await isDenied(host, 'other', server));
   },
 );
 

@@ -1,7 +1,7 @@
 /** Runs `weir ui` for an agent's socket, and shows its page in Debian's Chromium. */
 import { once } from 'node:events';
 import type { Page } from 'playwright-core';
-import { type LabHost, WEIR } from './host.ts';
+import { WEIR } from './host.ts';
 import { background, exitCode } from './run.ts';
 
 export interface Visit extends AsyncDisposable {
@@ -11,8 +11,6 @@ export interface Visit extends AsyncDisposable {
   /** Exceptions of the page and violations of its Content-Security-Policy. */
   errors: string[];
 }
-
-export const agentSocketOf = (host: LabHost): string => `/proc/${host.machine.pid}/root/run/weir/weir.sock`;
 
 export async function visit(socket: string, viewport = { width: 1440, height: 800 }): Promise<Visit> {
   const { chromium } = await import('playwright-core');

@@ -1,36 +1,28 @@
 /** Holds `weir policy trace` against real packets between two hosts, and tests the lists of a cluster. */
 import assert from 'node:assert/strict';
-import { after } from 'node:test';
 import type { api } from '../../base/index.ts';
-import { ClusterLab } from './cluster-lab.ts';
+import type { ClusterLab } from './cluster-lab.ts';
 import { reachable, reaches, start } from './containers.ts';
 import type { LabHost } from './host.ts';
-import { lab } from './lab-test.ts';
 import { createOnAll } from './network-tests.ts';
 import { until } from './run.ts';
+import { scene, sharedCluster } from './scene.ts';
 
 let cluster: ClusterLab;
 let other: LabHost;
 /** Address of the container `db` on the other host. */
 let db: string;
 
-const traces = lab(
-  async () => {
-    cluster = await ClusterLab.start('trace1', 'trace2');
-    return cluster.hosts[0]!;
-  },
-  async (host) => {
-    other = cluster.hosts[1]!;
-    await cluster.prepare();
-    await createOnAll(cluster.hosts, 'shop');
-    await start(host, 'tool', { network: 'shop', labels: ['role=tool'] });
-    await start(host, 'api', { network: 'shop', labels: ['role=api', 'weir.egress=role=db:80'] });
-    const rules = 'weir.ingress=role=api:80, role=api:81, role=tool:81 GET /index.html';
-    db = await start(other, 'db', { network: 'shop', labels: ['role=db', rules, 'weir.service=data:80'] });
-    await until('api reaches db', () => reaches(host, 'api', db));
-  },
-);
-after(() => cluster[Symbol.asyncDispose]());
+const traces = scene('cluster', async (host) => {
+  cluster = sharedCluster();
+  other = cluster.hosts[1]!;
+  await createOnAll(cluster.hosts, 'shop');
+  await start(host, 'tool', { network: 'shop', labels: ['role=tool'] });
+  await start(host, 'api', { network: 'shop', labels: ['role=api', 'weir.egress=role=db:80'] });
+  const rules = 'weir.ingress=role=api:80, role=api:81, role=tool:81 GET /index.html';
+  db = await start(other, 'db', { network: 'shop', labels: ['role=db', rules, 'weir.service=data:80'] });
+  await until('api reaches db', () => reaches(host, 'api', db));
+});
 
 function trace(host: LabHost, source: string, destination: string, ...flags: string[]) {
   return host.weirJson<api.TraceResult>('policy', 'trace', '-s', source, '-d', destination, ...flags);
@@ -86,24 +78,27 @@ traces.test('lists name the host of each container', async (host) => {
     assert.match(await host.weir(list, 'list'), / HOST\n[^]* node2$/m, list);
 });
 
-traces.test('without the agent of the other host, there is no verdict on its containers', async (host) => {
-  await other.killAgent();
-  for (const destination of ['role=db', 'container-name:db', db, 'service:data']) {
-    const { code, stdout, stderr } = await host.attemptWeir(
-      'policy',
-      'trace',
-      '-s',
-      'role=api',
-      '-d',
-      destination,
-    );
-    assert.deepEqual([code, stdout], [1, ''], destination);
-    assert.match(stderr, /no verdict, cannot ask host node2: /);
-  }
-  assert.equal((await trace(host, 'role=tool', 'role=api', '--dport', '80/tcp')).verdict, 'allowed');
-  const list = await host.attemptWeir('endpoint', 'list', '--all-hosts');
-  assert.equal(list.code, 1);
-  assert.match(list.stdout, /tool +node1/);
-  assert.match(list.stderr, /incomplete: cannot ask host node2/);
-  await cluster.startAgent(1);
-});
+traces.test.long(
+  'without the agent of the other host, there is no verdict on its containers',
+  async (host) => {
+    await other.killAgent();
+    for (const destination of ['role=db', 'container-name:db', db, 'service:data']) {
+      const { code, stdout, stderr } = await host.attemptWeir(
+        'policy',
+        'trace',
+        '-s',
+        'role=api',
+        '-d',
+        destination,
+      );
+      assert.deepEqual([code, stdout], [1, ''], destination);
+      assert.match(stderr, /no verdict, cannot ask host node2: /);
+    }
+    assert.equal((await trace(host, 'role=tool', 'role=api', '--dport', '80/tcp')).verdict, 'allowed');
+    const list = await host.attemptWeir('endpoint', 'list', '--all-hosts');
+    assert.equal(list.code, 1);
+    assert.match(list.stdout, /tool +node1/);
+    assert.match(list.stderr, /incomplete: cannot ask host node2/);
+    await cluster.startAgent(1);
+  },
+);

@@ -1,15 +1,14 @@
 /** Two hosts with one policy in etcd. */
 import assert from 'node:assert/strict';
-import { after } from 'node:test';
 import type { api } from '../../base/index.ts';
 import { eventually } from '../../base/wait.test-support.ts';
 import { setPolicy } from './api.ts';
-import { ClusterLab } from './cluster-lab.ts';
+import type { ClusterLab } from './cluster-lab.ts';
 import { reaches, start } from './containers.ts';
 import { create } from './network-tests.ts';
 import type { LabHost } from './host.ts';
-import { lab } from './lab-test.ts';
 import { until } from './run.ts';
+import { scene, sharedCluster } from './scene.ts';
 
 const ONLY_FRIENDS = [
   {
@@ -21,22 +20,15 @@ const ONLY_FRIENDS = [
 let cluster: ClusterLab;
 let second: LabHost;
 
-const policy = lab(
-  async () => {
-    cluster = await ClusterLab.start('first', 'second');
-    return cluster.hosts[0]!;
-  },
-  async () => {
-    second = cluster.hosts[1]!;
-    await cluster.prepare();
-    for (const host of cluster.hosts) {
-      await create(host, 'app');
-      for (const role of ['server', 'friend', 'stranger'])
-        await start(host, role, { network: 'app', labels: [`role=${role}`] });
-    }
-  },
-);
-after(() => cluster[Symbol.asyncDispose]());
+const policy = scene('cluster', async () => {
+  cluster = sharedCluster();
+  second = cluster.hosts[1]!;
+  for (const host of cluster.hosts) {
+    await create(host, 'app');
+    for (const role of ['server', 'friend', 'stranger'])
+      await start(host, role, { network: 'app', labels: [`role=${role}`] });
+  }
+});
 
 async function verdicts(host: LabHost): Promise<boolean[]> {
   const inspected = await host.docker(
@@ -67,7 +59,7 @@ policy.test('a policy that one host imports is enforced on both', async (host) =
   for (const each of [host, second]) assert.deepEqual(await verdicts(each), [true, false]);
 });
 
-policy.test(
+policy.test.long(
   'without etcd the policy stays in force, also after a restart, but cannot be changed',
   async (host) => {
     cluster.killEtcd();

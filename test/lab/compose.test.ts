@@ -4,22 +4,16 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { api } from '../../base/index.ts';
 import { callApi, identified } from './api.ts';
-import { importLabImage } from './containers.ts';
 import { DRIVER } from './driver.ts';
 import { CHECKOUT, LabHost } from './host.ts';
-import { lab } from './lab-test.ts';
+import { scene } from './scene.ts';
 
 const SHOP = join(CHECKOUT, 'examples/compose/compose.yaml');
 const TWO_NETWORKS = join(CHECKOUT, 'test/lab/frontend-backend.yaml');
 
-const compose = lab(
-  () => LabHost.start({ name: 'compose' }),
-  async (host) => {
-    await importLabImage(host);
-    await host.run([join(CHECKOUT, 'scripts/demo-image')]);
-    await host.agent();
-  },
-);
+const compose = scene('one host', async (host) => {
+  await host.run([join(CHECKOUT, 'scripts/demo-image')]);
+});
 
 /** Runs a Compose command on a project. Replaces the network driver in the file by the name of the running driver. */
 async function project(host: LabHost, name: string, file: string, ...command: string[]): Promise<void> {

@@ -42,7 +42,7 @@ function runArguments(name: string, options: ContainerOptions): string[] {
 }
 
 /** Whether the default server of a container listens, or has ended. */
-function hasStarted(pid: string): boolean {
+function hasStarted(pid: number): boolean {
   const listens = (table: string): boolean =>
     / \w+:0050 \w+:0000 0A /.test(readFileSync(`/proc/${pid}/net/${table}`, 'utf8'));
   try {
@@ -56,19 +56,20 @@ function hasStarted(pid: string): boolean {
 export async function start(host: LabHost, name: string, options: ContainerOptions): Promise<string> {
   await host.docker('run', '-d', '--stop-timeout', '1', ...runArguments(name, options));
   await identified(host);
-  const format = `{{.State.Pid}} ${addressFormat(options.network, 4)}`;
-  const [pid = '', address = ''] = (await host.docker('inspect', '-f', format, name)).split(' ');
+  const { Pid } = (await host.inspect(name)).State;
   if (options.command === undefined)
-    await until(`the server of ${name} listens`, async () => hasStarted(pid));
-  return address;
+    await until(`the server of ${name} listens`, async () => hasStarted(Pid));
+  return addressOf(host, name, options.network);
 }
 
-function addressFormat(network: string, family: 4 | 6): string {
-  return `{{(index .NetworkSettings.Networks "${network}").${family === 4 ? 'IPAddress' : 'GlobalIPv6Address'}}}`;
-}
-
-export function addressOf(host: LabHost, name: string, network: string, family: 4 | 6 = 4): Promise<string> {
-  return host.docker('inspect', '-f', addressFormat(network, family), name);
+export async function addressOf(
+  host: LabHost,
+  name: string,
+  network: string,
+  family: 4 | 6 = 4,
+): Promise<string> {
+  const found = (await host.inspect(name)).NetworkSettings.Networks[network];
+  return (family === 4 ? found?.IPAddress : found?.GlobalIPv6Address) ?? '';
 }
 
 export interface Dual {
@@ -86,8 +87,7 @@ export async function startDual(host: LabHost, name: string, options: ContainerO
 export async function reachable(host: LabHost, from: string, urls: string[]): Promise<Set<string>> {
   const targets = urls.flatMap((url) => ['-o', '/dev/null', url]);
   const flags = ['-Z', '--parallel-immediate', '-s', '--connect-timeout', '1.5', '-m', '4'];
-  const result = await host.attemptDocker(
-    'exec',
+  const result = await host.attemptIn(
     from,
     'curl',
     ...flags,

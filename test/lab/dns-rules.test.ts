@@ -7,13 +7,14 @@ import { after } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import type { api } from '../../base/index.ts';
 import { setPolicy } from './api.ts';
-import { importLabImage, start } from './containers.ts';
+import { start } from './containers.ts';
+import { isDropped } from './denials.ts';
 import { DRIVERS, PLUGIN_FOLDER } from './driver.ts';
-import { LabHost } from './host.ts';
+import type { LabHost } from './host.ts';
 import { Lan } from './lan.ts';
-import { lab } from './lab-test.ts';
 import type { LabNamespace } from './namespace.ts';
 import { exitCode, until } from './run.ts';
+import { plugIn, scene } from './scene.ts';
 
 const DNS_SERVER = fileURLToPath(new URL('./dns-server.js', import.meta.url));
 const HOST = '192.168.84.1';
@@ -43,23 +44,17 @@ async function serveNames(addresses: Record<string, string>): Promise<void> {
   await once(server.stdout!, 'data');
 }
 
-const names = lab(
-  async () => {
-    segment = await Lan.start('dns-lan');
-    outside = await segment.neighbour('outside', `${SERVER}/24`);
-    for (const address of [OTHER, NEXT])
-      await outside.run(['ip', 'address', 'add', `${address}/24`, 'dev', 'eth0']);
-    await serveNames(NAMES);
-    for (const port of ['80', '8080'])
-      outside.background(['busybox', 'httpd', '-f', '-p', port, '-h', '/usr/share']);
-    return LabHost.start({ name: 'dns-rules', lan: { segment, address: `${HOST}/24`, gateway: SERVER } });
-  },
-  async (host) => {
-    await importLabImage(host);
-    await host.agent();
-    await host.docker('network', 'create', ...DRIVERS, 'shop');
-  },
-);
+const names = scene('l7', async (host) => {
+  segment = await Lan.start('dns-lan');
+  outside = await segment.neighbour('outside', `${SERVER}/24`);
+  for (const address of [OTHER, NEXT])
+    await outside.run(['ip', 'address', 'add', `${address}/24`, 'dev', 'eth0']);
+  await serveNames(NAMES);
+  for (const port of ['80', '8080'])
+    outside.background(['busybox', 'httpd', '-f', '-p', port, '-h', '/usr/share']);
+  await plugIn(host, { segment, address: `${HOST}/24`, gateway: SERVER });
+  await host.docker('network', 'create', ...DRIVERS, 'shop');
+});
 after(async () => {
   await segment?.[Symbol.asyncDispose]();
 });
@@ -70,7 +65,7 @@ const BRIEF = ['-m', '3'];
 /** Returns the HTTP status for a URL, or curl's exit code: 6 = name not resolved, 28 = timeout. */
 async function get(host: LabHost, from: string, url: string, ...flags: string[]): Promise<string> {
   const command = ['curl', '-s', '-o', '/dev/null', '-m', '30', '-w', '%{http_code}', ...flags, url];
-  const { code, stdout } = await host.attemptDocker('exec', from, ...command);
+  const { code, stdout } = await host.attemptIn(from, ...command);
   return code === 0 ? stdout : `exit ${code}`;
 }
 
@@ -79,17 +74,17 @@ names.test('a container reaches the names in its label and nothing else', async 
   await start(host, 'bot', { network: 'shop', labels, flags: ['--dns', SERVER] });
   await start(host, 'free', { network: 'shop', flags: ['--dns', SERVER] });
   assert.equal(await get(host, 'free', 'http://other.example'), '404');
-  assert.equal(await get(host, 'bot', `http://${SERVER}`, ...BRIEF), 'exit 28', 'no name has resolved to it');
+  assert.ok(await isDropped(host, 'bot', SERVER), 'no name has resolved to it');
   assert.equal(await get(host, 'bot', 'http://api.example'), '404');
-  assert.equal(await get(host, 'bot', `http://${SERVER}:81`, ...BRIEF), 'exit 28', 'another port');
+  assert.ok(await isDropped(host, 'bot', SERVER, 81), 'another port');
   assert.equal(await get(host, 'bot', 'http://other.example'), 'exit 6');
-  assert.equal(await get(host, 'bot', `http://${OTHER}`, ...BRIEF), 'exit 28');
+  assert.ok(await isDropped(host, 'bot', OTHER));
   assert.equal(await get(host, 'bot', 'http://rebound.example', ...BRIEF), 'exit 28', 'the host');
   const list = await host.weir('fqdn', 'cache', 'list');
   assert.deepEqual(list.match(/\S+ \(ignored/g), [`${HOST} (ignored`]);
 });
 
-names.test(
+names.test.long(
   'names that were resolved stay reachable without the agent and after its restart',
   async (host) => {
     await host.killAgent();
@@ -146,7 +141,7 @@ names.test.long(
       'the address of the removed container is forgotten',
       async () => !(await learned()).includes(IDLE),
     );
-    assert.equal(await get(host, 'client', `http://${IDLE}`, ...BRIEF), 'exit 28');
+    assert.ok(await isDropped(host, 'client', IDLE));
     assert.equal(
       await get(host, 'client', `http://${OTHER}`, '-H', 'Host: other.example'),
       '404',
@@ -167,7 +162,7 @@ names.test('refuses queries to a DNS server for which the container is not confi
   const lookup = ['nslookup', 'new.example', SERVER];
   const { stdout } = await host.attemptDocker('exec', 'other-server', ...lookup);
   assert.match(stdout, /NXDOMAIN/);
-  assert.equal(await get(host, 'other-server', `http://${SERVER}`, ...BRIEF), 'exit 28');
+  assert.ok(await isDropped(host, 'other-server', SERVER));
 });
 
 names.test(

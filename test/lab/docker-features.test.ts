@@ -3,20 +3,22 @@ import assert from 'node:assert/strict';
 import type { api } from '../../base/index.ts';
 import { callApi } from './api.ts';
 import { addressOf, IMAGE, CURL_RETRY, reaches, remove, start } from './containers.ts';
+import { isDenied } from './denials.ts';
 import { DRIVER, DRIVERS } from './driver.ts';
 import { WEIR } from './host.ts';
 import type { LabHost } from './host.ts';
 import { until } from './run.ts';
-import { create, refused, networkTests } from './network-tests.ts';
+import { create, refused, withNetworks } from './network-tests.ts';
+import { scene } from './scene.ts';
 
-const test = networkTests('features');
+const test = withNetworks(scene('one host'));
 
 function exec(host: LabHost, name: string, ...command: string[]): Promise<string> {
   return host.docker('exec', name, ...command);
 }
 
 async function fetches(host: LabHost, from: string, url: string): Promise<string> {
-  return (await host.attemptDocker('exec', from, 'curl', '-s', ...CURL_RETRY, url)).stdout.trim();
+  return (await host.attemptIn(from, 'curl', '-s', ...CURL_RETRY, url)).stdout.trim();
 }
 
 async function networkNames(host: LabHost): Promise<string[]> {
@@ -31,7 +33,7 @@ test(
     await host.docker('network', 'create', '--driver', 'bridge', 'foreign');
     const address = await start(host, 'server', { network: 'plain' });
     await start(host, 'outsider', { network: 'foreign' });
-    assert.equal(await reaches(host, 'outsider', address), false);
+    assert.ok(await isDenied(host, 'outsider', address));
     assert.equal(await host.run(['curl', '-s', '-m', '3', `http://${address}`]), 'server');
     const metrics = await callApi<api.BpfMetric[]>(host, '/v1/bpf/metrics');
     assert.ok(metrics.some(({ reason }) => reason === 'Masqueraded as the host'));
@@ -54,7 +56,7 @@ test('names and aliases are resolved only on the container’s own networks', ['
   assert.equal(await reaches(host, 'stranger', 'www'), false);
   assert.match(await exec(host, 'client', 'cat', '/etc/hosts'), /^192\.0\.2\.7\s+extra$/m);
   assert.match(await exec(host, 'client', 'cat', '/etc/resolv.conf'), /^search example\.org$/m);
-  await host.attemptDocker('exec', 'client', 'curl', '-s', '-m', '1', 'http://elsewhere');
+  await host.attemptIn('client', 'curl', '-s', '-m', '1', 'http://elsewhere');
   const dnsQueries = (await callApi<api.BpfConnection[]>(host, '/v1/bpf/ct')).filter(
     ({ destination, destinationPort }) => destination === server && destinationPort === 53,
   );
@@ -62,10 +64,10 @@ test('names and aliases are resolved only on the container’s own networks', ['
   await host.docker('network', 'connect', '--alias', 'late', 'far', 'server');
   assert.equal(await fetches(host, 'stranger', 'http://late'), 'server');
   await host.docker('network', 'disconnect', 'far', 'server');
-  assert.equal(await reaches(host, 'stranger', await addressOf(host, 'server', 'near')), false);
+  assert.ok(await isDenied(host, 'stranger', await addressOf(host, 'server', 'near')));
 });
 
-test('--network container:x shares the endpoint, labels and policy of x', ['plain'], async (host) => {
+test.long('--network container:x shares the endpoint, labels and policy of x', ['plain'], async (host) => {
   await create(host, 'plain');
   const db = await start(host, 'db', { network: 'plain' });
   await start(host, 'guarded', { network: 'plain', labels: ['role=guarded'] });
@@ -101,7 +103,7 @@ test.long('a --link-local-ip works only inside the container', ['plain'], async 
   assert.match(await exec(host, 'server', 'ip', '-4', 'addr'), /inet 169\.254\.33\.44\/16/);
   assert.equal(await fetches(host, 'server', 'http://169.254.33.44'), 'server');
   assert.ok(await reaches(host, 'client', server));
-  assert.equal(await reaches(host, 'client', '169.254.33.44'), false);
+  assert.ok(await isDenied(host, 'client', '169.254.33.44'));
 });
 
 test.long('docker rename takes effect at once in lists and events', ['plain'], async (host) => {
@@ -190,7 +192,7 @@ test.long(
   },
 );
 
-test(
+test.long(
   'weir networks work with Docker’s own IPAM, but not with the null IPAM',
   ['own', 'other'],
   async (host) => {
@@ -201,7 +203,7 @@ test(
     const far = await start(host, 'far', { network: 'other', flags: ['--ip', '10.92.0.9'] });
     assert.ok(await reaches(host, 'client', server));
     assert.equal(await host.run(['curl', '-s', '-m', '3', `http://${server}`]), 'server');
-    assert.equal(await reaches(host, 'client', far), false);
+    assert.ok(await isDenied(host, 'client', far));
     await host.docker('network', 'connect', 'other', 'client');
     assert.ok(await reaches(host, 'client', far));
     const none = ['network', 'create', '--driver', DRIVER, '--ipam-driver', 'null', 'none-at-all'];

@@ -7,10 +7,10 @@ import { isLong } from '../support/long.ts';
 import { IMAGE, start } from './containers.ts';
 import { DRIVER, DRIVERS, PLUGIN_FOLDER } from './driver.ts';
 import { CHECKOUT, LabHost } from './host.ts';
-import { lab } from './lab-test.ts';
 import { DOCKERD } from './namespace.ts';
 import { until } from './run.ts';
 import type { RunOptions } from './run.ts';
+import { scene } from './scene.ts';
 
 const SOCKET = '/run/weir/docker.sock';
 const env = { DOCKER_HOST: `unix://${SOCKET}` };
@@ -29,16 +29,11 @@ function portFlags(prefix: number): string[] {
   ];
 }
 
-const socket = lab(
-  () => LabHost.start({ name: 'docker-socket' }),
-  async (host) => {
-    await host.image(IMAGE);
-    await host.agent();
-    await host.docker('network', 'create', ...DRIVERS, 'shop');
-    await start(host, 'plain', { network: 'bridge', flags: portFlags(700) });
-    await start(host, 'web', { network: 'shop', flags: portFlags(800) });
-  },
-);
+const socket = scene('one host', async (host) => {
+  await host.docker('network', 'create', ...DRIVERS, 'shop');
+  await start(host, 'plain', { network: 'bridge', flags: portFlags(700) });
+  await start(host, 'web', { network: 'shop', flags: portFlags(800) });
+});
 
 function docker(host: LabHost, command: string[], options: RunOptions = {}): Promise<string> {
   return host.run([CLIENT, ...command], { ...options, env: { ...env, ...options.env } });
@@ -89,7 +84,7 @@ socket.test('docker run -i and exec -i get output after their input has ended', 
   await assert.rejects(docker(host, ['exec', 'web', 'sh', '-c', 'exit 7']), /exit code 7/);
 });
 
-socket.test('compose port prints a random port that leads to the container', async (host) => {
+socket.test.long('compose port prints a random port that leads to the container', async (host) => {
   const file = join(host.machine.folder, 'compose.yaml');
   const command = ['sh', '-c', 'echo site >/www/index.html; exec httpd -f -p 80 -h /www'];
   const services = { site: { image: IMAGE, command, ports: ['80'] } };
@@ -105,7 +100,7 @@ socket.test('compose port prints a random port that leads to the container', asy
   await compose('down', '-t', '0');
 });
 
-socket.test('Testcontainers finds a random and a fixed port', async (host) => {
+socket.test.long('Testcontainers finds a random and a fixed port', async (host) => {
   const program = join(CHECKOUT, 'test/lab/testcontainers.js');
   const settings = { ...env, HOME: host.machine.folder, TESTCONTAINERS_RYUK_DISABLED: 'true' };
   const result = await host.run([process.execPath, program, IMAGE, 'shop'], { env: settings });
@@ -149,8 +144,7 @@ if (isLong) {
     await start(host, 'proxy', { network: 'shop', flags: ['-v', '/run/weir:/run/weir:ro'] });
     await host.killAgent();
     await host.agent();
-    const list = await host.docker(
-      'exec',
+    const list = await host.runIn(
       'proxy',
       'curl',
       '-s',

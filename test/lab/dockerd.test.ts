@@ -4,15 +4,16 @@ import { after } from 'node:test';
 import type { api } from '../../base/index.ts';
 import { variants } from '../support/long.ts';
 import { callApi, setPolicy } from './api.ts';
-import { addressOf, importLabImage, reaches, remove, start } from './containers.ts';
+import { addressOf, reaches, remove, start } from './containers.ts';
+import { isDenied } from './denials.ts';
 import { DRIVERS, PLUGIN_FOLDER } from './driver.ts';
-import { LabHost } from './host.ts';
+import type { LabHost } from './host.ts';
 import { Lan } from './lan.ts';
-import { lab } from './lab-test.ts';
 import type { LabNamespace } from './namespace.ts';
 import { finish, sendCommand, startReceiver } from './probe.ts';
 import type { Tally } from './probe.ts';
 import { until } from './run.ts';
+import { plugIn, scene } from './scene.ts';
 
 const NETWORK = 'harbour';
 const HOST = '192.168.79.1';
@@ -22,28 +23,22 @@ const WEB = [{ ports: [{ port: '80', protocol: 'TCP' }] }];
 
 let segment: Lan | undefined;
 let outside: LabNamespace;
-const dockerd = lab(
-  async () => {
-    segment = await Lan.start('quay');
-    outside = await segment.neighbour('ship', `${OUTSIDE}/24`);
-    const lan = { segment, address: `${HOST}/24`, gateway: OUTSIDE };
-    return LabHost.start({ name: 'dockerd', lan });
-  },
-  async (host) => {
-    await importLabImage(host);
-    await host.agent();
-    await host.docker('network', 'create', ...DRIVERS, NETWORK);
-    await setPolicy(host, [
-      {
-        endpointSelector: { matchLabels: { role: 'server' } },
-        ingress: [
-          { fromEndpoints: [{ matchLabels: { role: 'client' } }], toPorts: WEB },
-          { fromEntities: ['world'], toPorts: WEB },
-        ],
-      },
-    ]);
-  },
-);
+const dockerd = scene('restarts', async (host) => {
+  segment = await Lan.start('quay');
+  outside = await segment.neighbour('ship', `${OUTSIDE}/24`);
+  const lan = { segment, address: `${HOST}/24`, gateway: OUTSIDE };
+  await plugIn(host, lan);
+  await host.docker('network', 'create', ...DRIVERS, NETWORK);
+  await setPolicy(host, [
+    {
+      endpointSelector: { matchLabels: { role: 'server' } },
+      ingress: [
+        { fromEndpoints: [{ matchLabels: { role: 'client' } }], toPorts: WEB },
+        { fromEntities: ['world'], toPorts: WEB },
+      ],
+    },
+  ]);
+});
 after(async () => {
   await segment?.[Symbol.asyncDispose]();
 });
@@ -73,7 +68,7 @@ async function expectPolicy(host: LabHost): Promise<void> {
     [await reaches(host, 'client', address), await reaches(host, 'stranger', address)],
     [true, false],
   );
-  assert.equal(await reaches(host, 'client', address, 81), false);
+  assert.ok(await isDenied(host, 'client', address, 81));
 }
 
 /**
@@ -169,7 +164,7 @@ dockerd.test('live-restore: running containers lose no packet while dockerd rest
   await host.stopDockerd();
   await host.startDockerd(['--live-restore']);
   await start(host, 'late', { network: NETWORK });
-  assert.equal(await reaches(host, 'late', to), false); // sink has no web server, so the connection is reset
+  assert.ok(await isDenied(host, 'late', to)); // sink has no web server, so the connection is reset
   await remove(host, 'late');
   assert.deepEqual(await callApi<api.Endpoint[]>(host, '/v1/endpoints'), before);
   const { sent } = await finish<{ sent: number }>(host, 'source');

@@ -2,36 +2,31 @@
 import assert from 'node:assert/strict';
 import { isLong } from '../support/long.ts';
 import { setPolicy } from './api.ts';
-import { addressOf, importLabImage } from './containers.ts';
+import { addressOf } from './containers.ts';
 import { DRIVERS } from './driver.ts';
-import { LabHost } from './host.ts';
-import { lab } from './lab-test.ts';
+import type { LabHost } from './host.ts';
 import { finish, send, startReceiver } from './probe.ts';
 import type { Tally } from './probe.ts';
+import { scene } from './scene.ts';
 
 const DENIED_RUNS = Number(process.env['WEIR_RUNS'] ?? (isLong ? 20 : 4));
 const ALLOWED_RUNS = isLong ? 10 : 4;
 const DATAGRAMS = 10;
 const AT_ONCE = 3;
 
-const firstPacket = lab(
-  () => LabHost.start({ name: 'first' }),
-  async (host) => {
-    await importLabImage(host);
-    await host.agent();
-    await host.docker('network', 'create', ...DRIVERS, '--ipv6', 'lane');
-    await setPolicy(host, [
-      {
-        endpointSelector: { matchLabels: { role: 'target' } },
-        ingress: [{ fromEndpoints: [{ matchLabels: { role: 'friend' } }] }],
-      },
-      {
-        endpointSelector: { matchLabels: { role: 'silenced' } },
-        egress: [{ toEndpoints: [{ matchLabels: { role: 'nobody' } }] }],
-      },
-    ]);
-  },
-);
+const firstPacket = scene('restarts', async (host) => {
+  await host.docker('network', 'create', ...DRIVERS, '--ipv6', 'lane');
+  await setPolicy(host, [
+    {
+      endpointSelector: { matchLabels: { role: 'target' } },
+      ingress: [{ fromEndpoints: [{ matchLabels: { role: 'friend' } }] }],
+    },
+    {
+      endpointSelector: { matchLabels: { role: 'silenced' } },
+      egress: [{ toEndpoints: [{ matchLabels: { role: 'nobody' } }] }],
+    },
+  ]);
+});
 
 /**
  * Runs `count` short-lived senders, a few at a time, alternating between IPv4 and IPv6. Returns the number of datagrams

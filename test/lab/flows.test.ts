@@ -5,12 +5,12 @@ import { after } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import type { api } from '../../base/index.ts';
 import { callApi, setPolicy } from './api.ts';
-import { IMAGE, importLabImage, start } from './containers.ts';
+import { IMAGE, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
-import { LabHost } from './host.ts';
+import type { LabHost } from './host.ts';
 import { Lan } from './lan.ts';
-import { lab } from './lab-test.ts';
 import { sleep, until } from './run.ts';
+import { plugIn, scene } from './scene.ts';
 
 const DNS_SERVER = fileURLToPath(new URL('./dns-server.js', import.meta.url));
 const OUTSIDE = '192.168.86.2';
@@ -19,24 +19,18 @@ const COMPOSE = ['com.docker.compose.project=shop', 'com.docker.compose.service=
 let segment: Lan | undefined;
 let web = '';
 
-const { test } = lab(
-  async () => {
-    segment = await Lan.start('flows-lan');
-    const outside = await segment.neighbour('flows-out', `${OUTSIDE}/24`);
-    outside.background(['busybox', 'httpd', '-f', '-p', '80', '-h', '/usr/share']);
-    await once(outside.background([process.execPath, DNS_SERVER, `api.test=${OUTSIDE}`]).stdout!, 'data');
-    return LabHost.start({ name: 'flows', lan: { segment, address: '192.168.86.1/24', gateway: OUTSIDE } });
-  },
-  async (host) => {
-    await importLabImage(host);
-    await host.agent();
-    await host.docker('network', 'create', ...DRIVERS, 'shop');
-    web = await start(host, 'shop-web-1', {
-      network: 'shop',
-      labels: [...COMPOSE, 'weir.ingress=client:80'],
-    });
-  },
-);
+const { test } = scene('dual stack', async (host) => {
+  segment = await Lan.start('flows-lan');
+  const outside = await segment.neighbour('flows-out', `${OUTSIDE}/24`);
+  outside.background(['busybox', 'httpd', '-f', '-p', '80', '-h', '/usr/share']);
+  await once(outside.background([process.execPath, DNS_SERVER, `api.test=${OUTSIDE}`]).stdout!, 'data');
+  await plugIn(host, { segment, address: '192.168.86.1/24', gateway: OUTSIDE });
+  await host.docker('network', 'create', ...DRIVERS, 'shop');
+  web = await start(host, 'shop-web-1', {
+    network: 'shop',
+    labels: [...COMPOSE, 'weir.ingress=client:80'],
+  });
+});
 after(async () => {
   await segment?.[Symbol.asyncDispose]();
 });

@@ -6,12 +6,12 @@ import { after } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import type { api } from '../../base/index.ts';
 import { callApi, edgesOf } from './api.ts';
-import { IMAGE, importLabImage, start } from './containers.ts';
+import { IMAGE, start } from './containers.ts';
 import { DRIVERS, PLUGIN_FOLDER } from './driver.ts';
-import { LabHost } from './host.ts';
+import type { LabHost } from './host.ts';
 import { Lan } from './lan.ts';
-import { lab } from './lab-test.ts';
 import { until } from './run.ts';
+import { plugIn, scene } from './scene.ts';
 
 const DNS_SERVER = fileURLToPath(new URL('./dns-server.js', import.meta.url));
 const OUTSIDE = '192.168.87.2';
@@ -29,22 +29,16 @@ async function restart(host: LabHost, between = 'true'): Promise<void> {
   await host.agent();
 }
 
-const { test } = lab(
-  async () => {
-    segment = await Lan.start('history-lan');
-    const outside = await segment.neighbour('history-out', `${OUTSIDE}/24`);
-    outside.background(['busybox', 'httpd', '-f', '-p', '80', '-h', '/usr/share']);
-    await once(outside.background([process.execPath, DNS_SERVER, `store.test=${OUTSIDE}`]).stdout!, 'data');
-    return LabHost.start({ name: 'history', lan: { segment, address: '192.168.87.1/24', gateway: OUTSIDE } });
-  },
-  async (host) => {
-    await importLabImage(host);
-    await host.agent();
-    await host.docker('network', 'create', ...DRIVERS, 'shop');
-    await start(host, 'db', { network: 'shop', labels: ['weir.ingress=backup:80, backup:82, busy:80'] });
-    await host.docker('exec', 'db', 'sh', '-c', `head -c ${BYTES} /dev/zero >/www/dump`);
-  },
-);
+const { test } = scene('restarts', async (host) => {
+  segment = await Lan.start('history-lan');
+  const outside = await segment.neighbour('history-out', `${OUTSIDE}/24`);
+  outside.background(['busybox', 'httpd', '-f', '-p', '80', '-h', '/usr/share']);
+  await once(outside.background([process.execPath, DNS_SERVER, `store.test=${OUTSIDE}`]).stdout!, 'data');
+  await plugIn(host, { segment, address: '192.168.87.1/24', gateway: OUTSIDE });
+  await host.docker('network', 'create', ...DRIVERS, 'shop');
+  await start(host, 'db', { network: 'shop', labels: ['weir.ingress=backup:80, backup:82, busy:80'] });
+  await host.docker('exec', 'db', 'sh', '-c', `head -c ${BYTES} /dev/zero >/www/dump`);
+});
 after(() => segment?.[Symbol.asyncDispose]());
 
 function runOnce(host: LabHost, name: string, script: string): Promise<string> {

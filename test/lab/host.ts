@@ -3,15 +3,19 @@
  */
 import { createWriteStream, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import type { ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import { get, type IncomingMessage } from 'node:http';
 import { join } from 'node:path';
+import { text as readText } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
+import { countStart } from '../support/starts.ts';
 import { AgentPlugin } from './agent-plugin.ts';
 import { AgentProcess } from './agent-process.ts';
 import { PLUGIN_FOLDER } from './driver.ts';
 import { importImage } from './image.ts';
 import type { Lan } from './lan.ts';
 import { DOCKERD, LabNamespace } from './namespace.ts';
-import { exitCode, until } from './run.ts';
+import { attempt, exitCode, outputOf, until } from './run.ts';
 import type { Result, RunOptions } from './run.ts';
 
 export interface HostOptions {
@@ -45,17 +49,25 @@ const CONTAINERD_STORE = process.env['WEIR_TEST_CONTAINERD'] !== undefined;
 /** Unpacked by scripts/setup if this machine's dockerd is older. */
 const DOCKERD_28 = '/var/cache/weir/dockerd-28';
 
+/** What tests read of `docker inspect`. */
+interface Inspected {
+  State: { Pid: number };
+  NetworkSettings: { Networks: Record<string, { IPAddress: string; GlobalIPv6Address: string }> };
+}
+
 export class LabHost implements AsyncDisposable {
+  /** The hosts of this process. */
+  static readonly running = new Set<LabHost>();
   readonly machine: LabNamespace;
   #dockerd: ChildProcess | undefined;
   readonly #plugin = new AgentPlugin(this);
   #agent: LabAgent | undefined;
 
   readonly #hasContainerdStore: boolean;
-  readonly #lan: HostOptions['lan'];
+  #lan: HostOptions['lan'];
 
-  private constructor(machine: LabNamespace, hasContainerdStore: boolean, lan: HostOptions['lan']) {
-    this.#lan = lan;
+  private constructor(machine: LabNamespace, hasContainerdStore: boolean) {
+    LabHost.running.add(this);
     this.machine = machine;
     this.#hasContainerdStore = hasContainerdStore;
   }
@@ -64,9 +76,9 @@ export class LabHost implements AsyncDisposable {
   static async start(options: HostOptions): Promise<LabHost> {
     const { name, hasContainerdStore = CONTAINERD_STORE } = options;
     const dockerd = DOCKERD === '' && hasContainerdStore && existsSync(DOCKERD_28) ? DOCKERD_28 : DOCKERD;
-    const host = new LabHost(await LabNamespace.start(name, dockerd), hasContainerdStore, options.lan);
+    const host = new LabHost(await LabNamespace.start(name, dockerd), hasContainerdStore);
     try {
-      if (options.lan !== undefined) await host.#join(options.lan);
+      if (options.lan !== undefined) await host.join(options.lan);
       if (options.resolvConf !== undefined) await host.setResolvConf(options.resolvConf);
       if (options.isWithoutDocker !== true) await host.startDockerd(options.dockerdFlags);
     } catch (error) {
@@ -81,7 +93,9 @@ export class LabHost implements AsyncDisposable {
     return join(this.machine.folder, 'docker.sock');
   }
 
-  async #join(lan: NonNullable<HostOptions['lan']>, mac?: string): Promise<void> {
+  /** Connects eth0 to a LAN. */
+  async join(lan: NonNullable<HostOptions['lan']>, mac?: string): Promise<void> {
+    this.#lan = lan;
     const { segment, address, address6, gateway, gateway6 } = lan;
     await segment.attach(this.machine, 'eth0', address, ...(address6 === undefined ? [] : [address6]));
     if (mac !== undefined) await this.run(['ip', 'link', 'set', 'eth0', 'address', mac]);
@@ -99,7 +113,7 @@ export class LabHost implements AsyncDisposable {
     await machine.reboot();
     // a real host has them in /run
     for (const name of ['docker.pid', 'docker.sock']) rmSync(join(machine.folder, name), { force: true });
-    if (this.#lan !== undefined) await this.#join(this.#lan, card?.split(/\s+/)[2]);
+    if (this.#lan !== undefined) await this.join(this.#lan, card?.split(/\s+/)[2]);
     const resolvConf = join(machine.folder, 'resolv.conf');
     if (existsSync(resolvConf)) await this.run(['mount', '--bind', resolvConf, '/etc/resolv.conf']);
   }
@@ -127,6 +141,45 @@ export class LabHost implements AsyncDisposable {
 
   attemptDocker(...command: string[]): Promise<Result> {
     return this.attempt([...this.#client(), ...command]);
+  }
+
+  /** Asks Docker's API, which costs a fraction of a `docker` process. Rejects if there is no such container. */
+  async inspect(container: string): Promise<Inspected> {
+    const asked = get({ socketPath: this.dockerSocket, path: `/containers/${container}/json`, agent: false });
+    const [answer] = (await once(asked, 'response')) as [IncomingMessage];
+    const body = await readText(answer);
+    if (answer.statusCode !== 200) throw new Error(`inspect ${container}: ${body}`);
+    return JSON.parse(body) as Inspected;
+  }
+
+  /**
+   * Runs a program in the namespaces of a container, with its variables. Unlike the much slower `docker exec`, it has all
+   * capabilities and stays in this cgroup.
+   */
+  async attemptIn(container: string, ...command: string[]): Promise<Result> {
+    const { Pid } = (await this.inspect(container)).State;
+    if (Pid === 0) return { code: 1, stdout: '', stderr: `container ${container} is not running` };
+    const variables = readFileSync(`/proc/${Pid}/environ`, 'utf8').split('\0');
+    const enter = ['/usr/bin/nsenter', '-t', `${Pid}`, '--mount', '--net', '--pid', '--uts', '--'];
+    return attempt([
+      'env',
+      '-i',
+      'PATH=/bin',
+      ...variables.filter((each) => /^\w+=/.test(each)),
+      ...enter,
+      ...command,
+    ]);
+  }
+
+  /** The same. Returns the trimmed output, and rejects if the exit code is not 0. */
+  async runIn(container: string, ...command: string[]): Promise<string> {
+    return outputOf([container, ...command], await this.attemptIn(container, ...command));
+  }
+
+  /** Kills what tests have started in the background, but neither dockerd nor the agent. */
+  endHelpers(): void {
+    for (const child of this.machine.children)
+      if (child !== this.#dockerd && child.pid !== this.agentPid) child.kill('SIGKILL');
   }
 
   /**
@@ -181,6 +234,7 @@ export class LabHost implements AsyncDisposable {
    * another version.
    */
   spawnAgent(flags: string[] = [], program = WEIR): AgentProcess {
+    countStart('agent');
     const agent = new AgentProcess(this.machine.background([program, 'agent', ...flags]));
     this.#agent = agent;
     return agent;
@@ -219,6 +273,7 @@ export class LabHost implements AsyncDisposable {
     ];
     const sockets = ['-H', `unix://${this.dockerSocket}`, '-H', 'unix:///run/docker.sock'];
     const store = this.#hasContainerdStore ? ['--feature', 'containerd-snapshotter=true'] : [];
+    countStart('dockerd');
     const child = this.machine.background(['dockerd', ...files, ...groups, ...sockets, ...store, ...flags]);
     const log = createWriteStream(join(folder, 'dockerd.log'), { flags: 'a' });
     child.stderr?.pipe(log);
@@ -272,6 +327,7 @@ export class LabHost implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    LabHost.running.delete(this);
     await this.machine[Symbol.asyncDispose]();
   }
 }

@@ -1,16 +1,14 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { test } from 'node:test';
 import { status } from '@grpc/grpc-js';
 import { connect } from '../../observe/hubble.test-support.ts';
-import { importLabImage, start } from './containers.ts';
-import { LabHost } from './host.ts';
+import { start } from './containers.ts';
 import { create } from './network-tests.ts';
+import { scene } from './scene.ts';
 
-test("Hubble's API shows a denial as it happens, and afterwards", { timeout: 120_000 }, async (t) => {
-  await using host = await LabHost.start({ name: 'hubble' });
-  await importLabImage(host);
-  await host.agent();
+const { test } = scene('l7');
+
+test("Hubble's API shows a denial as it happens, and afterwards", async (host, t) => {
   await create(host, 'app');
   const db = await start(host, 'db', { network: 'app', labels: ['weir.ingress=web:80'] });
   await start(host, 'web', { network: 'app' });

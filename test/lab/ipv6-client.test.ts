@@ -3,13 +3,13 @@ import assert from 'node:assert/strict';
 import { after } from 'node:test';
 import type { api } from '../../base/index.ts';
 import { callApi, setPolicy } from './api.ts';
-import { importLabImage, remove, start } from './containers.ts';
+import { remove, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
 import { LabHost, WEIR } from './host.ts';
 import { Lan } from './lan.ts';
-import { lab } from './lab-test.ts';
 import type { LabNamespace } from './namespace.ts';
 import { until } from './run.ts';
+import { plugIn, scene } from './scene.ts';
 
 const HOST = '192.168.77.1';
 const HOST6 = '2001:db8:77::1';
@@ -28,34 +28,24 @@ type Server = (typeof SERVERS)[number];
 
 let segment: Lan | undefined;
 let outside: LabNamespace;
-const clients = lab(
-  async () => {
-    segment = await Lan.start('segment6');
-    outside = await segment.neighbour('outside6', '192.168.77.2/24', `${OUTSIDE6}/64`);
-    return LabHost.start({
-      name: 'client6',
-      lan: {
-        segment,
-        address: `${HOST}/24`,
-        gateway: '192.168.77.2',
-        address6: `${HOST6}/64`,
-        gateway6: OUTSIDE6,
-      },
-      dockerdFlags: ['--live-restore'],
-    });
-  },
-  async (host) => {
-    await importLabImage(host);
-    await host.agent();
-    await host.docker('network', 'create', ...DRIVERS, 'weir');
-    await host.docker('network', 'create', 'plain');
-    await host.run(['ip', 'address', 'add', `${LINK4}/16`, 'dev', 'eth0']);
-    await outside.run(['ip', 'address', 'add', '169.254.77.2/16', 'dev', 'eth0']);
-    await host.docker('network', 'create', ...DRIVERS, '--ipv6', 'dual');
-    for (const server of SERVERS) await serve(host, server);
-    await start(host, 'near', { network: 'dual', command: ['cat'], flags: ['-i'] });
-  },
-);
+const clients = scene('dual stack', async (host) => {
+  segment = await Lan.start('segment6');
+  outside = await segment.neighbour('outside6', '192.168.77.2/24', `${OUTSIDE6}/64`);
+  await plugIn(host, {
+    segment,
+    address: `${HOST}/24`,
+    gateway: '192.168.77.2',
+    address6: `${HOST6}/64`,
+    gateway6: OUTSIDE6,
+  });
+  await host.docker('network', 'create', ...DRIVERS, 'weir');
+  await host.docker('network', 'create', 'plain');
+  await host.run(['ip', 'address', 'add', `${LINK4}/16`, 'dev', 'eth0']);
+  await outside.run(['ip', 'address', 'add', '169.254.77.2/16', 'dev', 'eth0']);
+  await host.docker('network', 'create', ...DRIVERS, '--ipv6', 'dual');
+  for (const server of SERVERS) await serve(host, server);
+  await start(host, 'near', { network: 'dual', command: ['cat'], flags: ['-i'] });
+});
 after(() => segment?.[Symbol.asyncDispose]());
 
 /** Starts a server. Port 7 returns the client's address; port 80 serves a large file and counts uploaded bytes. */
@@ -209,7 +199,7 @@ clients.test('policy and monitor use the client’s IPv6 address', async (host) 
   await setPolicy(host, []);
 });
 
-clients.test('the port stays open without the agent, and closes with the container', async (host) => {
+clients.test.long('the port stays open without the agent, and closes with the container', async (host) => {
   const question = { address: HOST6, port: 8007 };
   await host.killAgent();
   for (const from of ['host', 'outside', 'container'] as const)

@@ -6,16 +6,17 @@ import type { api } from '../../base/index.ts';
 import { eventually } from '../../base/wait.test-support.ts';
 import { Packet } from '../support/packet.ts';
 import { callApi, setPolicy } from './api.ts';
-import { addressOf, importLabImage, reaches, remove, start, startDual } from './containers.ts';
+import { addressOf, reaches, remove, start, startDual } from './containers.ts';
 import type { Dual } from './containers.ts';
+import { isDenied } from './denials.ts';
 import { DRIVERS } from './driver.ts';
-import { LabHost } from './host.ts';
+import type { LabHost } from './host.ts';
 import { Lan } from './lan.ts';
-import { lab } from './lab-test.ts';
 import type { LabNamespace } from './namespace.ts';
 import { send, startReceiver, finish } from './probe.ts';
 import type { Tally } from './probe.ts';
 import { until } from './run.ts';
+import { plugIn, scene } from './scene.ts';
 
 const HOST6 = '2001:db8:77::1';
 const WORLD6 = '2001:db8:77::2';
@@ -29,22 +30,16 @@ async function create(host: LabHost, name: string, ...flags: string[]): Promise<
   await host.docker('network', 'create', ...DRIVERS, '--ipv6', ...flags, name);
 }
 
-const six = lab(
-  async () => {
-    segment = await Lan.start('segment6');
-    neighbour = await segment.neighbour('neighbour6', '192.168.78.2/24', `${WORLD6}/64`);
-    neighbour.background(['busybox', 'nc', '-ll', '-p', '80', '-e', 'printf', 'HTTP/1.0 200 OK\r\n\r\n']);
-    const lan = { segment, address: '192.168.78.1/24', address6: `${HOST6}/64`, gateway6: WORLD6 };
-    return await LabHost.start({ name: 'six', lan });
-  },
-  async (host) => {
-    await importLabImage(host);
-    await host.agent();
-    await create(host, 'both');
-    web = await startDual(host, 'web', { network: 'both', labels: ['role=web'] });
-    box = await startDual(host, 'box', { network: 'both', labels: ['role=box'] });
-  },
-);
+const six = scene('dual stack', async (host) => {
+  segment = await Lan.start('segment6');
+  neighbour = await segment.neighbour('neighbour6', '192.168.78.2/24', `${WORLD6}/64`);
+  neighbour.background(['busybox', 'nc', '-ll', '-p', '80', '-e', 'printf', 'HTTP/1.0 200 OK\r\n\r\n']);
+  const lan = { segment, address: '192.168.78.1/24', address6: `${HOST6}/64`, gateway6: WORLD6 };
+  await plugIn(host, lan);
+  await create(host, 'both');
+  web = await startDual(host, 'web', { network: 'both', labels: ['role=web'] });
+  box = await startDual(host, 'box', { network: 'both', labels: ['role=box'] });
+});
 after(async () => {
   await segment?.[Symbol.asyncDispose]();
 });
@@ -71,7 +66,7 @@ six.test('containers reach each other by IPv4 and IPv6', async (host) => {
   assert.equal(found.containerName, 'web');
 });
 
-six.test('all datagrams arrive, including the first', async (host) => {
+six.test.long('all datagrams arrive, including the first', async (host) => {
   const options = { network: 'both', labels: ['role=target'] };
   await startReceiver(host, 'target', { ...options, port: 9000 });
   const to = await addressOf(host, 'target', 'both', 6);
@@ -145,7 +140,7 @@ six.test('traffic to the world is masqueraded, and the host does not become a ro
   assert.ok(await pings(host, 'box', WORLD6));
   await heard;
   assert.match(seen, new RegExp(`IP6 ${HOST6}\\.\\d+ > `));
-  const refused = await host.attemptDocker('exec', 'box', 'curl', '-s', '-m', '3', `http://[${WORLD6}]:9`);
+  const refused = await host.attemptIn('box', 'curl', '-s', '-m', '3', `http://[${WORLD6}]:9`);
   assert.equal(refused.code, 7, 'connection refused immediately');
   assert.equal(await host.run(['cat', '/proc/sys/net/ipv6/conf/all/forwarding']), '2', 'only for weir');
   await neighbour.run(['ip', 'route', 'replace', `${box.ipv6}/128`, 'via', HOST6]);
@@ -184,7 +179,7 @@ six.test.long('IPv6 subnets, --ip6 and --gateway, also on two networks', async (
     'true',
   );
   assert.match(taken.stderr, /fd00:79::9 is in use/);
-  assert.equal(await reaches(host, 'fixed', web.ipv6), false, 'networks are isolated');
+  assert.ok(await isDenied(host, 'fixed', web.ipv6), 'networks are isolated');
   await host.docker('network', 'connect', 'both', 'fixed');
   assert.deepEqual(
     [await reaches(host, 'fixed', web.ipv6), await reaches(host, 'fixed', fixed.ipv6)],
@@ -206,13 +201,13 @@ six.test.long('an IPv6-only network works if Docker supports it', async (host) =
   if (isAlone) assert.equal(await host.docker('exec', 'other', 'ip', '-4', 'route'), '');
   assert.ok(await reaches(host, 'other', sole.ipv6));
   assert.ok(await reaches(host, 'other', WORLD6));
-  assert.equal(await reaches(host, 'other', web.ipv6), false);
+  assert.ok(await isDenied(host, 'other', web.ipv6));
   assert.equal(await host.run(['curl', '-s', '-m', '3', `http://[${sole.ipv6}]`]), 'sole');
   await remove(host, 'sole', 'other');
   await host.docker('network', 'rm', 'sole');
 });
 
-six.test('an internal network has no access to other networks, by IPv4 or IPv6', async (host) => {
+six.test.long('an internal network has no access to other networks, by IPv4 or IPv6', async (host) => {
   await create(host, 'cellar', '--internal');
   const first = await startDual(host, 'hermit', { network: 'cellar' });
   await start(host, 'sibling', { network: 'cellar' });

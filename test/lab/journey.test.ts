@@ -6,22 +6,16 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { api } from '../../base/index.ts';
 import { eventually } from '../../base/wait.test-support.ts';
-import { IMAGE, importLabImage } from './containers.ts';
+import { IMAGE } from './containers.ts';
 import { DRIVERS } from './driver.ts';
 import { CHECKOUT, LabHost, WEIR } from './host.ts';
-import { lab } from './lab-test.ts';
 import { until } from './run.ts';
 import type { Result } from './run.ts';
+import { scene } from './scene.ts';
 
 const POLICY = join(CHECKOUT, 'examples/l3_l4_policy.json');
 
-const journey = lab(
-  () => LabHost.start({ name: 'journey' }),
-  async (host) => {
-    await importLabImage(host);
-    await host.agent();
-  },
-);
+const journey = scene('one host');
 
 function client(host: LabHost, label: string): Promise<Result> {
   const curl = ['curl', '-s', '-m', '3', 'http://app1']; // Debian's static busybox crashes on wget -T

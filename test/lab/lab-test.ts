@@ -31,7 +31,13 @@ export function lab(start: () => Promise<LabHost>, prepare: (host: LabHost) => P
   after(async () => {
     await host?.[Symbol.asyncDispose]();
   });
+  return testsOn(() => host);
+}
+
+/** `find` returns the host once it runs. */
+export function testsOn(find: () => LabHost | undefined, onFailure?: () => void): Lab {
   const current = (): LabHost => {
+    const host = find();
     if (host === undefined) throw new Error('the lab host is not running');
     return host;
   };
@@ -44,7 +50,8 @@ export function lab(start: () => Promise<LabHost>, prepare: (host: LabHost) => P
         try {
           await body(current(), context);
         } catch (error) {
-          console.error(`--- agent\n${host?.agentLog()}\n--- dockerd\n${host?.dockerdLog()}\n---`);
+          onFailure?.();
+          console.error(`--- agent\n${find()?.agentLog()}\n--- dockerd\n${find()?.dockerdLog()}\n---`);
           throw error;
         }
       });

@@ -3,9 +3,10 @@ import assert from 'node:assert/strict';
 import { start } from './containers.ts';
 import type { LabHost } from './host.ts';
 import { until } from './run.ts';
-import { create, networkTests } from './network-tests.ts';
+import { create, withNetworks } from './network-tests.ts';
+import { scene } from './scene.ts';
 
-const test = networkTests('segments');
+const test = withNetworks(scene('one host'));
 
 async function routesOf(host: LabHost, container: string): Promise<string> {
   const pid = await host.docker('inspect', '-f', '{{.State.Pid}}', container);
@@ -21,7 +22,7 @@ test('the route to other containers has a larger MTU than the default route', ['
   assert.match(await routesOf(host, 'client'), /^default via \S+ dev eth0 *$/m);
 });
 
-test('packets of every size arrive between containers and host', ['app'], async (host) => {
+test.long('packets of every size arrive between containers and host', ['app'], async (host) => {
   await create(host, 'app');
   const server = await start(host, 'server', { network: 'app' });
   await start(host, 'client', { network: 'app' });

@@ -4,14 +4,15 @@ import { once } from 'node:events';
 import { after } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { setPolicy } from './api.ts';
-import { addressOf, IMAGE, importLabImage, remove, start } from './containers.ts';
+import { addressOf, IMAGE, remove, start } from './containers.ts';
 import { debianProgram, MOUNT } from './debian-program.ts';
+import { isDropped } from './denials.ts';
 import { DRIVERS } from './driver.ts';
 import { LabHost, WEIR } from './host.ts';
 import { Lan } from './lan.ts';
-import { lab } from './lab-test.ts';
 import type { LabNamespace } from './namespace.ts';
 import { until } from './run.ts';
+import { plugIn, scene } from './scene.ts';
 
 const DNS_SERVER = fileURLToPath(new URL('./dns-server.js', import.meta.url));
 const HOST = '192.168.85.1';
@@ -22,30 +23,25 @@ let segment: Lan | undefined;
 let outside: LabNamespace;
 /** The log of the host's DNS server. */
 let queries = '';
-const names = lab(
-  async () => {
-    segment = await Lan.start('loopback-lan');
-    outside = await segment.neighbour('outside', `${SERVER}/24`);
-    outside.background(['busybox', 'httpd', '-f', '-p', '80', '-h', '/usr/share']);
-    const lan = { segment, address: `${HOST}/24`, gateway: SERVER };
-    return LabHost.start({ name: 'loopback-dns', lan, resolvConf: `nameserver ${LOCAL}\n` });
-  },
-  async (host) => {
-    const flags = ['--no-resolv', '--no-hosts', '--bind-interfaces', `--listen-address=${LOCAL}`];
-    const names = ['api', 'other', 'first', 'kept'].map((name) => `--address=/${name}.example/${SERVER}`);
-    const user = ['--user=root', '--conf-file=/dev/null'];
-    const log = ['--log-queries', '--log-facility=-'];
-    const dnsmasq = host.machine.background(
-      debianProgram('dnsmasq', '-k', ...user, ...flags, ...names, ...log),
-    );
-    dnsmasq.stderr?.on('data', (text: Buffer) => (queries += text.toString()));
-    const query = debianProgram('dig', `@${LOCAL}`, '+tries=1', '+time=1', 'api.example');
-    await until('dnsmasq answers', async () => (await host.attempt(query)).code === 0);
-    await importLabImage(host);
-    await host.agent();
-    await host.docker('network', 'create', ...DRIVERS, 'shop');
-  },
-);
+const names = scene('l7', async (host) => {
+  segment = await Lan.start('loopback-lan');
+  outside = await segment.neighbour('outside', `${SERVER}/24`);
+  outside.background(['busybox', 'httpd', '-f', '-p', '80', '-h', '/usr/share']);
+  const lan = { segment, address: `${HOST}/24`, gateway: SERVER };
+  await plugIn(host, lan);
+  await host.setResolvConf(`nameserver ${LOCAL}\n`);
+  const flags = ['--no-resolv', '--no-hosts', '--bind-interfaces', `--listen-address=${LOCAL}`];
+  const names = ['api', 'other', 'first', 'kept'].map((name) => `--address=/${name}.example/${SERVER}`);
+  const user = ['--user=root', '--conf-file=/dev/null'];
+  const log = ['--log-queries', '--log-facility=-'];
+  const dnsmasq = host.machine.background(
+    debianProgram('dnsmasq', '-k', ...user, ...flags, ...names, ...log),
+  );
+  dnsmasq.stderr?.on('data', (text: Buffer) => (queries += text.toString()));
+  const query = debianProgram('dig', `@${LOCAL}`, '+tries=1', '+time=1', 'api.example');
+  await until('dnsmasq answers', async () => (await host.attempt(query)).code === 0);
+  await host.docker('network', 'create', ...DRIVERS, 'shop');
+});
 after(async () => {
   await segment?.[Symbol.asyncDispose]();
 });
@@ -53,14 +49,14 @@ after(async () => {
 /** Returns the HTTP status for a URL, or curl's exit code: 6 = name not resolved, 28 = timeout. */
 async function get(host: LabHost, from: string, url: string, seconds = 30): Promise<string> {
   const command = ['curl', '-s', '-o', '/dev/null', '-m', String(seconds), '-w', '%{http_code}', url];
-  const { code, stdout } = await host.attemptDocker('exec', from, ...command);
+  const { code, stdout } = await host.attemptIn(from, ...command);
   return code === 0 ? stdout : `exit ${code}`;
 }
 
 names.test('a container reaches the names in its label and nothing else', async (host) => {
   await start(host, 'db', { network: 'shop', flags: ['--network-alias', 'mock.example'] });
   await start(host, 'bot', { network: 'shop', labels: ['weir.egress=api.example:80, db:80'] });
-  assert.equal(await get(host, 'bot', `http://${SERVER}`, 3), 'exit 28', 'no name has resolved to it');
+  assert.ok(await isDropped(host, 'bot', SERVER), 'no name has resolved to it');
   assert.equal(await get(host, 'bot', 'http://other.example'), 'exit 6');
   assert.equal(await get(host, 'bot', 'http://api.example'), '404');
   for (const name of ['db', 'mock.example', 'db.shop', 'DB'])
@@ -140,7 +136,7 @@ names.test.long(
   },
 );
 
-names.test(
+names.test.long(
   'in audit mode, containers resolve all names, and the monitor shows which are denied',
   async (host) => {
     const monitor = host.machine.background([WEIR, 'monitor', '--type', 'policy-verdict']);

@@ -5,10 +5,11 @@ import { fileURLToPath } from 'node:url';
 import { encodeNameEntry, encodeNameKey } from '../../bpf/index.ts';
 import { start } from './containers.ts';
 import type { LabHost } from './host.ts';
-import { create, networkTests } from './network-tests.ts';
+import { create, withNetworks } from './network-tests.ts';
 import { until } from './run.ts';
+import { scene } from './scene.ts';
 
-const test = networkTests('names');
+const test = withNetworks(scene('one host'));
 const MAP = '/sys/fs/bpf/weir/maps/weir_name';
 /** Network groups are numbered from 1; the test has fewer networks. */
 const GROUPS = 8;
@@ -75,11 +76,11 @@ test.long(
     await start(host, 'with-dns', { network: 'inner', flags: ['--dns', '10.88.0.1'] });
     for (const client of ['client', 'with-dns'])
       for (const url of ['http://web.weir', 'http://web', 'http://backend'])
-        assert.equal(await host.docker('exec', client, 'curl', '-s', '-m', '5', url), 'backend', url);
+        assert.equal(await host.runIn(client, 'curl', '-s', '-m', '5', url), 'backend', url);
   },
 );
 
-test(
+test.long(
   'over TCP, containers resolve names of services, and all others while the agent is down too',
   ['shop'],
   async (host) => {
@@ -92,7 +93,7 @@ test(
     await start(host, 'client', { network: 'shop', flags });
     await start(host, 'by-tcp', { network: 'shop', flags: [...flags, '--dns-opt', 'use-vc'] });
     const get = async (container: string, url: string): Promise<string> =>
-      (await host.attemptDocker('exec', container, 'curl', '-s', '-m', '5', url)).stdout.trim();
+      (await host.attemptIn(container, 'curl', '-s', '-m', '5', url)).stdout.trim();
     assert.equal(await get('by-tcp', 'http://web.weir'), 'backend');
     // the first answer is truncated, so the client repeats the query over TCP
     for (const container of ['client', 'by-tcp'])

@@ -69,6 +69,8 @@ export class LabNamespace implements AsyncDisposable {
   readonly folder: string;
   /** See `DOCKERD`. */
   readonly dockerd: string;
+  /** The commands of `background` that still run. */
+  readonly children = new Set<ChildProcess>();
   #holder: ChildProcess;
 
   private constructor(name: string, folder: string, holder: ChildProcess, dockerd: string) {
@@ -118,7 +120,9 @@ export class LabNamespace implements AsyncDisposable {
 
   /** Starts a command inside that runs until it is stopped or the machine is disposed. */
   background(command: string[]): ChildProcess {
-    return background(this.enter(command));
+    const child = background(this.enter(command));
+    this.children.add(child.once('exit', () => this.children.delete(child)));
+    return child;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

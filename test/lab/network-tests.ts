@@ -8,7 +8,7 @@ import { callApi } from './api.ts';
 import { importLabImage, remove } from './containers.ts';
 import { DRIVERS } from './driver.ts';
 import { LabHost } from './host.ts';
-import { lab } from './lab-test.ts';
+import { type Lab, lab } from './lab-test.ts';
 import { type Result, until } from './run.ts';
 
 type NetworkTest = (
@@ -48,18 +48,17 @@ async function removeNetworks(host: LabHost, names: readonly string[]): Promise<
   }
 }
 
-/**
- * Starts a host with an agent. Each test declares the networks that it creates. Nothing of a test may be left, even if
- * it failed.
- */
+/** Starts a host with an agent for `withNetworks`. */
 export function networkTests(name: string, agentFlags: string[] = []): WithLong<NetworkTest> {
-  const host = lab(
-    () => LabHost.start({ name }),
-    async (started) => {
-      await importLabImage(started);
-      await started.agent(agentFlags);
-    },
-  );
+  const prepare = async (host: LabHost): Promise<void> => {
+    await importLabImage(host);
+    await host.agent(agentFlags);
+  };
+  return withNetworks(lab(() => LabHost.start({ name }), prepare));
+}
+
+/** Each test declares the networks that it creates. Nothing of a test may be left, even if it failed. */
+export function withNetworks(host: Lab): WithLong<NetworkTest> {
   return withLong<NetworkTest>((title, names, body) =>
     host.test(title, async (running, context) => {
       let refusal: string;

@@ -4,12 +4,14 @@ import type { api } from '../../base/index.ts';
 import { eventually } from '../../base/wait.test-support.ts';
 import { callApi, identified, setPolicy } from './api.ts';
 import { IMAGE, CURL_RETRY, addressOf, reaches, remove, start } from './containers.ts';
+import { isDenied } from './denials.ts';
 import { DRIVERS } from './driver.ts';
 import { type LabHost, WEIR } from './host.ts';
 import { until } from './run.ts';
-import { create, refused, networkTests } from './network-tests.ts';
+import { create, refused, withNetworks } from './network-tests.ts';
+import { scene } from './scene.ts';
 
-const test = networkTests('networks');
+const test = withNetworks(scene('one host'));
 
 test(
   '--ip is applied or rejected, and the address is free after the container was removed',
@@ -55,7 +57,7 @@ test(
   },
 );
 
-test('--subnet, --gateway, --ip-range and --aux-address are applied', ['shaped'], async (host) => {
+test.long('--subnet, --gateway, --ip-range and --aux-address are applied', ['shaped'], async (host) => {
   const range = ['--ip-range', '10.77.0.64/30', '--aux-address', 'printer=10.77.0.65'];
   await create(host, 'shaped', '--subnet', '10.77.0.0/24', '--gateway', '10.77.0.254', ...range);
   const addresses = [];
@@ -226,7 +228,7 @@ test.long(
   },
 );
 
-test(
+test.long(
   'networks with isolation=none share a network group, which is isolated from other networks',
   ['open1', 'open2', 'closed'],
   async (host) => {
@@ -237,7 +239,7 @@ test(
     const two = await start(host, 'two', { network: 'open2' });
     const three = await start(host, 'three', { network: 'closed' });
     assert.deepEqual([await reaches(host, 'one', two), await reaches(host, 'one', three)], [true, false]);
-    assert.equal(await reaches(host, 'three', two), false);
+    assert.ok(await isDenied(host, 'three', two));
   },
 );
 
@@ -295,7 +297,7 @@ test.long('a container can join at most eight networks', NINE, async (host) => {
   assert.ok(await reaches(host, 'client', 'server'));
 });
 
-test(
+test.long(
   'driver options of an endpoint: unknown weir options are refused, others accepted',
   ['plain', 'second'],
   async (host) => {
@@ -325,7 +327,7 @@ async function startWithMac(host: LabHost, name: string, network: string, mac: s
   await host.docker('start', name);
 }
 
-test('-o weir.mtu and --mac-address are applied', ['small', 'medium'], async (host) => {
+test.long('-o weir.mtu and --mac-address are applied', ['small', 'medium'], async (host) => {
   await create(host, 'small', '-o', 'weir.mtu=1300');
   await startWithMac(host, 'server', 'small', '02:00:00:00:be:ef');
   assert.match(
@@ -346,7 +348,7 @@ test.long('a container resolves its own names from /etc/hosts', ['plain'], async
   const address = await start(host, 'server', { network: 'plain', flags: ['--hostname', 'counter'] });
   const form = (await host.dockerdMajor()) >= 28 ? `::ffff:${address}` : address;
   assert.ok((await host.docker('exec', 'server', 'cat', '/etc/hosts')).includes(`\n${form}\tcounter`));
-  assert.equal(await host.docker('exec', 'server', 'curl', '-s', ...CURL_RETRY, 'http://counter'), 'server');
+  assert.equal(await host.runIn('server', 'curl', '-s', ...CURL_RETRY, 'http://counter'), 'server');
 });
 
 test.long(

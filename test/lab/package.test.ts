@@ -20,6 +20,8 @@ const INSTALL = ['apt-get', 'install', '-y', '--reinstall', '--no-install-recomm
 const TEST_CODE =
   /\/dist\/(test|bench)\/|test-support|\.test\.|fakes?\b|sample|golden|schema-check|assert-empty/;
 
+const LONG = isLong ? NEEDS_SYSTEMD : { skip: 'runs with --long' };
+
 let machine: BootedMachine;
 
 before(
@@ -106,7 +108,7 @@ test(
   },
 );
 
-test('an upgrade restarts the agent, renews the CNI plugin and loses no packet', NEEDS_SYSTEMD, async () => {
+test('an upgrade restarts the agent, renews the CNI plugin and loses no packet', LONG, async () => {
   await startContainers();
   const label = 'weir.ingress=server:80 GET /public/.*';
   await docker('run', '-d', '--restart', 'always', '-l', label, '--network', NETWORK, 'lab', 'sleep', '3600');
@@ -127,7 +129,7 @@ test('an upgrade restarts the agent, renews the CNI plugin and loses no packet',
 
 test(
   'after a reboot the agent is ready before dockerd starts, and containers have network access',
-  NEEDS_SYSTEMD,
+  LONG,
   async () => {
     const mount = ['-v', '/run/weir/ca/bundle.crt:/bundle:ro', '--network', 'none'];
     const reader = ['lab', 'sh', '-c', 'trap exit TERM; cp /bundle /read; sleep 3600 & wait'];
@@ -146,48 +148,44 @@ test(
   },
 );
 
-test(
-  'the host firewall is loaded before the network, also if the agent cannot start',
-  isLong ? NEEDS_SYSTEMD : { skip: 'runs with --long' },
-  async () => {
-    const sh = (script: string): Promise<string> => machine.run(['sh', '-ec', script]);
-    await sh(
-      `echo '{nodeSelector: {}, ingress: [{fromEntities: [cluster]}]}' >/host.yaml; weir policy import /host.yaml`,
-    );
-    await sh('cp /etc/weir/weir.yaml /weir.kept; echo "no-such-setting: 1" >>/etc/weir/weir.yaml');
-    await sh('systemctl enable nftables; systemctl mask weir.socket weir docker.socket docker');
-    await machine.powerOff();
-    await machine.boot();
-    assert.ok((await startOf('nftables')) <= (await startOf('weir-firewall')));
-    assert.ok((await startOf('weir-firewall')) <= (await startOf('network-pre.target')));
-    for (const step of [
-      'true',
-      'systemctl reload nftables',
-      'systemctl restart nftables',
-      'systemctl stop nftables; systemctl start nftables',
-    ]) {
-      await sh(step);
-      await eventually(async () => assert.match(await sh('nft list tables'), /inet weir-firewall$/m, step));
-    }
-    assert.match(await sh('systemctl stop nftables; nft list tables'), /inet weir-firewall-\d+/);
-    await sh('mv /weir.kept /etc/weir/weir.yaml; systemctl unmask weir.socket weir docker.socket docker');
-    await sh('systemctl start weir docker');
-  },
-);
+test('the host firewall is loaded before the network, also if the agent cannot start', LONG, async () => {
+  const sh = (script: string): Promise<string> => machine.run(['sh', '-ec', script]);
+  await sh(
+    `echo '{nodeSelector: {}, ingress: [{fromEntities: [cluster]}]}' >/host.yaml; weir policy import /host.yaml`,
+  );
+  await sh('cp /etc/weir/weir.yaml /weir.kept; echo "no-such-setting: 1" >>/etc/weir/weir.yaml');
+  await sh('systemctl enable nftables; systemctl mask weir.socket weir docker.socket docker');
+  await machine.powerOff();
+  await machine.boot();
+  assert.ok((await startOf('nftables')) <= (await startOf('weir-firewall')));
+  assert.ok((await startOf('weir-firewall')) <= (await startOf('network-pre.target')));
+  for (const step of [
+    'true',
+    'systemctl reload nftables',
+    'systemctl restart nftables',
+    'systemctl stop nftables; systemctl start nftables',
+  ]) {
+    await sh(step);
+    await eventually(async () => assert.match(await sh('nft list tables'), /inet weir-firewall$/m, step));
+  }
+  assert.match(await sh('systemctl stop nftables; nft list tables'), /inet weir-firewall-\d+/);
+  await sh('mv /weir.kept /etc/weir/weir.yaml; systemctl unmask weir.socket weir docker.socket docker');
+  await sh('systemctl start weir docker');
+});
 
 test(
   'apt remove stops the agent, lists the networks that need it, and does not interrupt traffic',
-  NEEDS_SYSTEMD,
+  LONG,
   async () => {
     const output = await machine.run(['apt-get', 'remove', '-y', 'weir']);
     assert.match(output, new RegExp(`Docker networks: ${NETWORK}`));
     assert.notEqual((await machine.attempt(['systemctl', 'is-active', 'weir'])).code, 0);
-    if (isLong) assert.doesNotMatch(await machine.run(['nft', 'list', 'tables']), /weir-firewall/);
+    assert.doesNotMatch(await machine.run(['nft', 'list', 'tables']), /weir-firewall/);
     await ping('-c', '1', '-w', '10');
   },
 );
 
-test('apt purge removes everything', NEEDS_SYSTEMD, async () => {
+test('apt purge removes everything', LONG, async () => {
   const proxy = await proxyPid();
   await machine.run(['apt-get', 'purge', '-y', 'weir']);
   await until(

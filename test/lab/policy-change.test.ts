@@ -3,25 +3,20 @@ import assert from 'node:assert/strict';
 import type { api } from '../../base/index.ts';
 import { isLong } from '../support/long.ts';
 import { callApi, setPolicy } from './api.ts';
-import { importLabImage, reaches, remove, start } from './containers.ts';
+import { reaches, remove, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
 import { LabHost, WEIR } from './host.ts';
-import { lab } from './lab-test.ts';
 import { finish, sendCommand, startReceiver } from './probe.ts';
 import type { Tally } from './probe.ts';
 import { sleep, until } from './run.ts';
+import { scene } from './scene.ts';
 
 const CHANGES = isLong ? 200 : 50;
 const NETWORK = 'net';
 
-const change = lab(
-  () => LabHost.start({ name: 'change' }),
-  async (host) => {
-    await importLabImage(host);
-    await host.agent();
-    await host.docker('network', 'create', ...DRIVERS, NETWORK);
-  },
-);
+const change = scene('restarts', async (host) => {
+  await host.docker('network', 'create', ...DRIVERS, NETWORK);
+});
 
 /** Returns the preview of a policy for the two containers as text. */
 async function previewOf(host: LabHost, rules: unknown[]): Promise<object> {
@@ -118,7 +113,7 @@ change.test(
   },
 );
 
-change.test(
+change.test.long(
   'audit mode of one endpoint or all allows and reports denied traffic until it is disabled',
   async (host) => {
     await setPolicy(host, [{ endpointSelector: target, ingress: [{ fromEndpoints: [friend] }] }]);

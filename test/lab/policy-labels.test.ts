@@ -2,22 +2,18 @@
 import assert from 'node:assert/strict';
 import type { api } from '../../base/index.ts';
 import { setPolicy } from './api.ts';
-import { importLabImage, reaches, remove, start } from './containers.ts';
+import { reaches, remove, start } from './containers.ts';
+import { isDenied } from './denials.ts';
 import { DRIVERS } from './driver.ts';
-import { LabHost } from './host.ts';
-import { lab } from './lab-test.ts';
+import type { LabHost } from './host.ts';
 import { until } from './run.ts';
+import { scene } from './scene.ts';
 
 const NETWORK = 'shop';
 
-const labels = lab(
-  () => LabHost.start({ name: 'labels' }),
-  async (host) => {
-    await importLabImage(host);
-    await host.agent();
-    await host.docker('network', 'create', ...DRIVERS, NETWORK);
-  },
-);
+const labels = scene('one host', async (host) => {
+  await host.docker('network', 'create', ...DRIVERS, NETWORK);
+});
 
 function run(host: LabHost, name: string, ...own: string[]): Promise<string> {
   return start(host, name, { network: NETWORK, labels: own });
@@ -37,7 +33,7 @@ labels.test('only the named containers reach a container with weir.ingress', asy
   };
   for (const [from, expected] of Object.entries(allowed)) {
     const [name = '', port] = from.split(' ');
-    assert.equal(await reaches(host, name, db, Number(port)), expected, from);
+    assert.ok(await (expected ? reaches : isDenied)(host, name, db, Number(port)), from);
   }
   assert.equal(await reaches(host, 'db', api), true, 'weir.ingress does not restrict egress');
   const { rules } = await host.weirJson<api.Policy>('policy', 'get');
@@ -58,7 +54,7 @@ labels.test('only the named containers reach a container with weir.ingress', asy
   assert.deepEqual((await host.weirJson<api.Policy>('policy', 'get')).rules, []);
 });
 
-labels.test(
+labels.test.long(
   'weir.egress applies to the first packet, and deny rules of the policy take precedence',
   async (host) => {
     const api = await run(host, 'target');
@@ -88,9 +84,9 @@ labels.test.long(
     await start(host, 'guest', { ...on, labels: ['weir.egress=all'] });
     await start(host, 'shy', { ...on, labels: ['weir.egress=secret'] });
     assert.equal(await reaches(host, 'guest', tool), true);
-    assert.equal(await reaches(host, 'guest', tool, 81), false);
-    assert.equal(await reaches(host, 'guest', secret), false);
-    assert.equal(await reaches(host, 'shy', tool), false);
+    assert.ok(await isDenied(host, 'guest', tool, 81));
+    assert.ok(await isDenied(host, 'guest', secret));
+    assert.ok(await isDenied(host, 'shy', tool));
   },
 );
 
@@ -126,6 +122,6 @@ labels.test('suggested rules allow the observed connections, and no others', asy
   assert.deepEqual([other?.ingress, other?.egress], [['seen-client:80'], []]);
   await setPolicy(host, [client!.rule, other!.rule]);
   assert.equal(await reaches(host, 'seen-client', server, 80), true);
-  assert.equal(await reaches(host, 'seen-client', server, 81), false);
+  assert.ok(await isDenied(host, 'seen-client', server, 81));
   await setPolicy(host, []);
 });

@@ -4,13 +4,13 @@ import { after } from 'node:test';
 import type { api } from '../../base/index.ts';
 import { variants } from '../support/long.ts';
 import { callApi, setPolicy } from './api.ts';
-import { IMAGE, importLabImage, remove, start } from './containers.ts';
+import { IMAGE, remove, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
-import { LabHost } from './host.ts';
+import type { LabHost } from './host.ts';
 import { Lan } from './lan.ts';
-import { lab } from './lab-test.ts';
 import type { LabNamespace } from './namespace.ts';
 import { until } from './run.ts';
+import { plugIn, scene } from './scene.ts';
 
 const HOST = '192.168.77.1';
 const OUTSIDE = '192.168.77.2';
@@ -34,31 +34,27 @@ let segment: Lan | undefined;
 let side: Lan | undefined;
 let outside: LabNamespace;
 let beside: LabNamespace;
-const published = lab(
-  async () => {
-    segment = await Lan.start('segment');
-    outside = await segment.neighbour('outside', `${OUTSIDE}/24`, `${OUTSIDE6}/64`);
-    side = await Lan.start('side');
-    beside = await side.neighbour('beside', `${BESIDE}/24`);
-    await beside.run(['ip', 'route', 'add', `${HOST}/32`, 'via', ASIDE]);
-    return LabHost.start({
-      name: 'port',
-      lan: { segment, address: `${HOST}/24`, gateway: OUTSIDE, address6: `${HOST6}/64`, gateway6: OUTSIDE6 },
-      dockerdFlags: ['--live-restore'],
-    });
-  },
-  async (host) => {
-    await importLabImage(host);
-    await side?.attach(host.machine, 'eth1', `${ASIDE}/24`);
-    await host.run(['iptables', '-P', 'FORWARD', 'DROP']);
-    await host.agent();
-    for (const name of ['front', 'back']) await host.docker('network', 'create', ...DRIVERS, '--ipv6', name);
-    await host.docker('network', 'create', '--ipv6', '--subnet', '172.30.0.0/24', '--subnet', YARD6, 'yard');
-    await mirror(host, 'web', ['-p', `${PORT}:7`, '-p', '5353:7/udp']);
-    await start(host, 'near', { network: 'front', command: ['cat'], flags: ['-i'] });
-    await start(host, 'far', { network: 'back', command: ['cat'], flags: ['-i'] });
-  },
-);
+const published = scene('dual stack', async (host) => {
+  segment = await Lan.start('segment');
+  outside = await segment.neighbour('outside', `${OUTSIDE}/24`, `${OUTSIDE6}/64`);
+  side = await Lan.start('side');
+  beside = await side.neighbour('beside', `${BESIDE}/24`);
+  await beside.run(['ip', 'route', 'add', `${HOST}/32`, 'via', ASIDE]);
+  await plugIn(host, {
+    segment,
+    address: `${HOST}/24`,
+    gateway: OUTSIDE,
+    address6: `${HOST6}/64`,
+    gateway6: OUTSIDE6,
+  });
+  await side?.attach(host.machine, 'eth1', `${ASIDE}/24`);
+  await host.run(['iptables', '-P', 'FORWARD', 'DROP']);
+  for (const name of ['front', 'back']) await host.docker('network', 'create', ...DRIVERS, '--ipv6', name);
+  await host.docker('network', 'create', '--ipv6', '--subnet', '172.30.0.0/24', '--subnet', YARD6, 'yard');
+  await mirror(host, 'web', ['-p', `${PORT}:7`, '-p', '5353:7/udp']);
+  await start(host, 'near', { network: 'front', command: ['cat'], flags: ['-i'] });
+  await start(host, 'far', { network: 'back', command: ['cat'], flags: ['-i'] });
+});
 after(async () => {
   await segment?.[Symbol.asyncDispose]();
   await side?.[Symbol.asyncDispose]();
@@ -375,7 +371,7 @@ published.test(
   },
 );
 
-published.test(
+published.test.long(
   'the port works without the agent, and after a restart of dockerd or the container',
   async (host) => {
     await host.killAgent();

@@ -11,12 +11,12 @@ import { createServer } from 'node:net';
 import type { api } from '../../base/index.ts';
 import { openServer } from '../../kernel/index.ts';
 import { callApi, setPolicy } from './api.ts';
-import { IMAGE, importLabImage, remove, start } from './containers.ts';
+import { IMAGE, remove, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
 import { LabHost, WEIR } from './host.ts';
 import { Lan } from './lan.ts';
-import { lab } from './lab-test.ts';
 import { run, until } from './run.ts';
+import { plugIn, scene } from './scene.ts';
 import { dial, inside, type Place, placeOf } from './sockets.ts';
 
 /** All names have this address. */
@@ -76,22 +76,13 @@ async function serveSite(place: Place, folder: string): Promise<void> {
   servers.push(names!, quic!, front.listen({ fd: inside(place, () => openServer(SITE, 443, 'TCP')) }));
 }
 
-const labels = lab(
-  async () => {
-    segment = await Lan.start('request-labels-lan');
-    const outside = await segment.neighbour('request-labels-out', `${SITE}/24`);
-    await serveSite(outside, outside.folder);
-    return LabHost.start({
-      name: 'request-labels',
-      lan: { segment, address: '192.168.78.1/24', gateway: SITE },
-    });
-  },
-  async (host) => {
-    await importLabImage(host);
-    await host.agent();
-    await host.docker('network', 'create', ...DRIVERS, 'shop');
-  },
-);
+const labels = scene('l7', async (host) => {
+  segment = await Lan.start('request-labels-lan');
+  const outside = await segment.neighbour('request-labels-out', `${SITE}/24`);
+  await serveSite(outside, outside.folder);
+  await plugIn(host, { segment, address: '192.168.78.1/24', gateway: SITE });
+  await host.docker('network', 'create', ...DRIVERS, 'shop');
+});
 after(async () => {
   for (const server of servers) server.close();
   await segment[Symbol.asyncDispose]();
@@ -113,10 +104,7 @@ async function handshake(place: Place, servername: string): Promise<string> {
 
 labels.test('a name in weir.egress allows only that server name on port 443, and no QUIC', async (host) => {
   const sandbox = await startSandbox(host);
-  assert.equal(
-    await host.docker('exec', 'sandbox', 'curl', '-sk', '-4', '--http0.9', 'https://api.example'),
-    'tls',
-  );
+  assert.equal(await host.runIn('sandbox', 'curl', '-sk', '-4', '--http0.9', 'https://api.example'), 'tls');
   const drops = await callApi<api.BpfMetric[]>(host, '/v1/bpf/metrics');
   assert.ok(!drops.some(({ reason }) => reason.includes('proxy')), 'the answer has waited for the proxy');
   const monitor = host.machine.background([WEIR, 'monitor']);
@@ -143,8 +131,7 @@ labels.test('a name in weir.egress allows only that server name on port 443, and
 labels.test('a name in weir.egress allows only that host on port 80', async (host) => {
   const rules = ['weir.egress=deb.example:80, api.example:80 POST /v1/messages'];
   await start(host, 'sandbox', { network: 'shop', labels: rules, flags: ['--dns', SITE] });
-  const curl = (...flags: string[]) =>
-    host.docker('exec', 'sandbox', 'curl', '-s4', '--path-as-is', ...flags);
+  const curl = (...flags: string[]) => host.runIn('sandbox', 'curl', '-s4', '--path-as-is', ...flags);
   assert.equal(await curl('http://deb.example/./Packages'), 'deb.example');
   assert.equal(await curl('-dx', 'http://api.example/v1/messages?beta=true'), 'api.example');
   for (const name of ['other.example', 'api.example'])
@@ -209,29 +196,32 @@ labels.test(
   },
 );
 
-labels.test('without HAProxy, rules on HTTP are refused, and names work with a warning', async (host) => {
-  await host.killAgent();
-  await host.run(['sh', '-c', 'mount --bind /dev/null "$(realpath "$(command -v haproxy)")"']);
-  await host.agent();
-  const toPorts = [{ ports: [{ port: '80' }], rules: { http: [{}] } }];
-  await assert.rejects(
-    setPolicy(host, [{ endpointSelector: {}, ingress: [{ toPorts }] }]),
-    /apt-get install haproxy/,
-  );
-  const refused = await host.attemptDocker(
-    'run',
-    '--rm',
-    '--network',
-    'shop',
-    '-l',
-    'weir.ingress=web:80 GET /',
-    IMAGE,
-    'true',
-  );
-  assert.match(refused.stderr, /apt-get install haproxy/);
-  const sandbox = await startSandbox(host);
-  await host.docker('exec', 'sandbox', 'nslookup', '-type=A', 'api.example');
-  assert.equal(await handshake(sandbox, 'other.example'), 'tls');
-  const { components } = await callApi<api.Status>(host, '/v1/status');
-  assert.match(components['requests']!.message, /also allows other sites.*apt-get install haproxy/);
-});
+labels.test.long(
+  'without HAProxy, rules on HTTP are refused, and names work with a warning',
+  async (host) => {
+    await host.killAgent();
+    await host.run(['sh', '-c', 'mount --bind /dev/null "$(realpath "$(command -v haproxy)")"']);
+    await host.agent();
+    const toPorts = [{ ports: [{ port: '80' }], rules: { http: [{}] } }];
+    await assert.rejects(
+      setPolicy(host, [{ endpointSelector: {}, ingress: [{ toPorts }] }]),
+      /apt-get install haproxy/,
+    );
+    const refused = await host.attemptDocker(
+      'run',
+      '--rm',
+      '--network',
+      'shop',
+      '-l',
+      'weir.ingress=web:80 GET /',
+      IMAGE,
+      'true',
+    );
+    assert.match(refused.stderr, /apt-get install haproxy/);
+    const sandbox = await startSandbox(host);
+    await host.docker('exec', 'sandbox', 'nslookup', '-type=A', 'api.example');
+    assert.equal(await handshake(sandbox, 'other.example'), 'tls');
+    const { components } = await callApi<api.Status>(host, '/v1/status');
+    assert.match(components['requests']!.message, /also allows other sites.*apt-get install haproxy/);
+  },
+);

@@ -6,13 +6,13 @@ import { after } from 'node:test';
 import type { api } from '../../base/index.ts';
 import { eventually } from '../../base/wait.test-support.ts';
 import { callApi, setPolicy } from './api.ts';
-import { ClusterLab } from './cluster-lab.ts';
+import type { ClusterLab } from './cluster-lab.ts';
 import { type Dual, reaches, remove, startDual } from './containers.ts';
 import { DRIVERS } from './driver.ts';
 import type { LabHost } from './host.ts';
-import { lab } from './lab-test.ts';
 import { createOnAll } from './network-tests.ts';
 import { until } from './run.ts';
+import { scene, sharedCluster } from './scene.ts';
 import { Client, Mirror, type Place, placeOf } from './sockets.ts';
 
 const HOST = { ipv4: '192.168.80.1', ipv6: '2001:db8:80::1' };
@@ -43,27 +43,23 @@ async function container(
   return party(await placeOf(host, name), addresses);
 }
 
-const requests = lab(
-  async () => (cluster = await ClusterLab.start('requests1', 'requests2')).hosts[0]!,
-  async (host) => {
-    const outside = await cluster.segment.neighbour('requests-out', `${WORLD.ipv4}/24`, `${WORLD.ipv6}/64`);
-    await host.run(['ip', 'address', 'add', `${HOST.ipv6}/64`, 'dev', 'eth0', 'nodad']);
-    await host.run(['sysctl', '-w', 'net.ipv4.conf.all.rp_filter=1']);
-    await cluster.prepare();
-    await createOnAll(cluster.hosts, 'shop', '--ipv6');
-    await host.docker('network', 'create', ...DRIVERS, 'four');
-    web = await container(host, 'web', ['-p', `8080:${PORT}`, '-l', `weir.service=site:80:${PORT}`]);
-    app = await container(host, 'app');
-    old = await container(host, 'old', ['-p', `8081:${PORT}`], 'four');
-    far = await container(cluster.hosts[1]!, 'far');
-    world = party(outside, WORLD);
-    own = party(host.machine, HOST);
-    await until('the hosts are connected', () => reaches(host, 'app', far.ipv4));
-  },
-);
+const requests = scene('cluster', async (host) => {
+  cluster = sharedCluster();
+  const outside = await cluster.segment.neighbour('requests-out', `${WORLD.ipv4}/24`, `${WORLD.ipv6}/64`);
+  await host.run(['ip', 'address', 'add', `${HOST.ipv6}/64`, 'dev', 'eth0', 'nodad']);
+  await host.run(['sysctl', '-w', 'net.ipv4.conf.all.rp_filter=1']);
+  await createOnAll(cluster.hosts, 'shop', '--ipv6');
+  await host.docker('network', 'create', ...DRIVERS, 'four');
+  web = await container(host, 'web', ['-p', `8080:${PORT}`, '-l', `weir.service=site:80:${PORT}`]);
+  app = await container(host, 'app');
+  old = await container(host, 'old', ['-p', `8081:${PORT}`], 'four');
+  far = await container(cluster.hosts[1]!, 'far');
+  world = party(outside, WORLD);
+  own = party(host.machine, HOST);
+  await until('the hosts are connected', () => reaches(host, 'app', far.ipv4));
+});
 after(async () => {
   for (const mirror of mirrors) mirror[Symbol.dispose]();
-  await cluster[Symbol.asyncDispose]();
 });
 
 /** Returns a rule for all peers of a container. Without paths, it has no rules on requests. */
@@ -143,8 +139,7 @@ requests.test(
     const [withoutRoute, silent] = ['[2001:db8:99::1]', '192.168.80.99'];
     const curl = async (seconds: string, addresses: string[]): Promise<string[]> => {
       const flags = ['-sm', seconds, '-w', '%{num_connects} %{exitcode}\n'];
-      const { stdout } = await host.attemptDocker(
-        'exec',
+      const { stdout } = await host.attemptIn(
         'app',
         'curl',
         ...flags,
@@ -213,7 +208,7 @@ requests.test(
   },
 );
 
-requests.test(
+requests.test.long(
   'the proxy outlives the agent; without it nothing passes, and it is restarted',
   async (host) => {
     await setPolicy(host, [rule('web', 'ingress', '/public/.*')]);
@@ -228,7 +223,7 @@ requests.test(
     process.kill(host.agentPid, 'SIGSTOP');
     process.kill(pids[0]!, 'SIGKILL');
     await once(client.socket, 'close');
-    const curl = await host.attemptDocker('exec', 'app', 'curl', '-sm1', `${web.ipv4}:${PORT}/public/a`);
+    const curl = await host.attemptIn('app', 'curl', '-sm1', `${web.ipv4}:${PORT}/public/a`);
     process.kill(host.agentPid, 'SIGCONT');
     assert.equal(curl.code, 28);
     await check(app, web.ipv4, PORT, web);

@@ -39,7 +39,11 @@ export async function attempt(command: string[], options: RunOptions = {}): Prom
 
 /** Runs a command and returns its trimmed standard output. Rejects if the exit code is not 0. */
 export async function run(command: string[], options: RunOptions = {}): Promise<string> {
-  const result = await attempt(command, options);
+  return outputOf(command, await attempt(command, options));
+}
+
+/** Returns the trimmed standard output. Throws if the exit code is not 0. */
+export function outputOf(command: string[], result: Result): string {
   if (result.code === 0) return result.stdout.trim();
   const said = `${result.stdout}${result.stderr}`.trim();
   throw new Error(

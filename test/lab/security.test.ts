@@ -6,15 +6,15 @@ import { after } from 'node:test';
 import type { api } from '../../base/index.ts';
 import { ipBytes, macBytes, Packet } from '../support/packet.ts';
 import { callApi, identified, setPolicy } from './api.ts';
-import { IMAGE, addressOf, importLabImage, reaches, remove, start } from './containers.ts';
+import { IMAGE, addressOf, reaches, remove, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
 import { CHECKOUT, LabHost } from './host.ts';
 import { Lan } from './lan.ts';
-import { lab } from './lab-test.ts';
 import type { LabNamespace } from './namespace.ts';
 import { finish, sendCommand, startReceiver } from './probe.ts';
 import type { Tally } from './probe.ts';
 import { until } from './run.ts';
+import { plugIn, scene } from './scene.ts';
 
 const NETWORK = 'net';
 const HOST = '192.168.79.1';
@@ -27,21 +27,15 @@ const SOURCE_ROUTE = Buffer.from([131, 7, 4, 192, 168, 79, 1, 1]);
 
 let segment: Lan | undefined;
 let cloud: LabNamespace;
-const security = lab(
-  async () => {
-    segment = await Lan.start('cloud-lan');
-    cloud = await segment.neighbour('cloud', `${CLOUD}/24`);
-    await cloud.run(['ip', 'addr', 'add', `${METADATA}/32`, 'dev', 'eth0']);
-    const serve = 'mkdir -p www && echo secret >www/index.html && exec busybox httpd -f -p 80 -h www';
-    cloud.background(['sh', '-c', `cd ${cloud.folder} && ${serve}`]);
-    return await LabHost.start({ name: 'security', lan: { segment, address: `${HOST}/24`, gateway: CLOUD } });
-  },
-  async (host) => {
-    await importLabImage(host);
-    await host.agent();
-    await host.docker('network', 'create', ...DRIVERS, '--ipv6', NETWORK);
-  },
-);
+const security = scene('dual stack', async (host) => {
+  segment = await Lan.start('cloud-lan');
+  cloud = await segment.neighbour('cloud', `${CLOUD}/24`);
+  await cloud.run(['ip', 'addr', 'add', `${METADATA}/32`, 'dev', 'eth0']);
+  const serve = 'mkdir -p www && echo secret >www/index.html && exec busybox httpd -f -p 80 -h www';
+  cloud.background(['sh', '-c', `cd ${cloud.folder} && ${serve}`]);
+  await plugIn(host, { segment, address: `${HOST}/24`, gateway: CLOUD });
+  await host.docker('network', 'create', ...DRIVERS, '--ipv6', NETWORK);
+});
 after(async () => {
   await segment?.[Symbol.asyncDispose]();
 });
@@ -194,7 +188,7 @@ function ndMessage(type: number, from: Place, about: string): Packet {
     .payload(Buffer.concat([ipBytes(about), option]));
 }
 
-security.test(
+security.test.long(
   'raw IPv6 frames: spoofed neighbour and router messages and routing headers are dropped',
   async (host) => {
     const { hostile, friend, victim } = await cast(host);
@@ -280,7 +274,7 @@ security.test(
     await start(host, 'app', { network: NETWORK });
     await start(host, 'admin', { network: NETWORK, labels: [`weir.egress=${METADATA}:80`] });
     const fetch = async (from: string, address: string): Promise<string> =>
-      (await host.attemptDocker('exec', from, 'curl', '-s', '-m', '2', `http://${address}`)).stdout.trim();
+      (await host.attemptIn(from, 'curl', '-s', '-m', '2', `http://${address}`)).stdout.trim();
     assert.deepEqual([await fetch('app', METADATA), await fetch('app', CLOUD)], ['', 'secret']);
     assert.equal(await fetch('admin', METADATA), 'secret');
     const file = join(CHECKOUT, 'examples/policies/block-metadata.yaml');
@@ -296,7 +290,7 @@ async function misleadingImage(host: LabHost): Promise<void> {
   await host.docker('rm', 'mould');
 }
 
-security.test(
+security.test.long(
   'container labels override image labels, and --image-labels ignore excludes image labels',
   async (host) => {
     await remove(host);

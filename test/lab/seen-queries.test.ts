@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
 import type { api } from '../../base/index.ts';
-import { importLabImage, start } from './containers.ts';
+import { start } from './containers.ts';
 import { debianProgram } from './debian-program.ts';
 import { DRIVERS } from './driver.ts';
-import { LabHost } from './host.ts';
+import type { LabHost } from './host.ts';
 import { Lan } from './lan.ts';
-import { lab } from './lab-test.ts';
 import { until } from './run.ts';
+import { plugIn, scene } from './scene.ts';
 
 const HOST = '192.168.85.1';
 const SERVER = '192.168.85.2';
@@ -28,37 +28,33 @@ function dnsmasq(address: string): string[] {
 }
 
 let segment: Lan | undefined;
-const shared = lab(
-  async () => {
-    segment = await Lan.start('seen-lan');
-    const outside = await segment.neighbour('seen-out', `${SERVER}/24`);
-    outside.background(['busybox', 'httpd', '-f', '-p', '80', '-h', '/usr/share']);
-    outside.background(dnsmasq(SERVER));
-    const lan = { segment, address: `${HOST}/24`, gateway: SERVER };
-    return LabHost.start({ name: 'seen', lan, resolvConf: `nameserver ${LOCAL}\n` });
-  },
-  async (host) => {
-    host.machine.background(dnsmasq(LOCAL));
-    for (const server of [LOCAL, SERVER]) {
-      const query = debianProgram('dig', `@${server}`, '+tries=1', '+time=1', 'api.example');
-      await until('dnsmasq answers', async () => (await host.attempt(query)).code === 0);
-    }
-    await importLabImage(host);
-    await host.agent();
-    await host.docker('network', 'create', ...DRIVERS, 'shop');
-  },
-);
+const shared = scene('l7', async (host) => {
+  segment = await Lan.start('seen-lan');
+  const outside = await segment.neighbour('seen-out', `${SERVER}/24`);
+  outside.background(['busybox', 'httpd', '-f', '-p', '80', '-h', '/usr/share']);
+  outside.background(dnsmasq(SERVER));
+  const lan = { segment, address: `${HOST}/24`, gateway: SERVER };
+  await plugIn(host, lan);
+  await host.setResolvConf(`nameserver ${LOCAL}\n`);
+  host.machine.background(dnsmasq(LOCAL));
+  for (const server of [LOCAL, SERVER]) {
+    const query = debianProgram('dig', `@${server}`, '+tries=1', '+time=1', 'api.example');
+    await until('dnsmasq answers', async () => (await host.attempt(query)).code === 0);
+  }
+  await host.docker('network', 'create', ...DRIVERS, 'shop');
+});
 after(async () => {
   await segment?.[Symbol.asyncDispose]();
 });
 
-async function flowsOf(host: LabHost): Promise<api.Flow[]> {
-  const socket = ['--unix-socket', '/run/weir/weir.sock', '--json', '{"last":1000}'];
+async function flowsOf(host: LabHost, since: Date): Promise<api.Flow[]> {
+  const socket = ['--unix-socket', '/run/weir/weir.sock', '--json', JSON.stringify({ last: 1000, since })];
   const lines = await host.run(['curl', '-sS', ...socket, 'http://weir/v1/flows']);
   return lines.split('\n').flatMap((line) => (line === '' ? [] : (JSON.parse(line) as api.Flow)));
 }
 
 shared.test('each query is recorded once, and connections have its name and their process', async (host) => {
+  const since = new Date();
   const labels = ['weir.egress=*.example:80'];
   const outside = ['--dns', SERVER];
   const clients = {
@@ -69,13 +65,13 @@ shared.test('each query is recorded once, and connections have its name and thei
   };
   for (const [name, options] of Object.entries(clients)) {
     await start(host, name, { network: 'shop', ...options });
-    await host.docker('exec', name, 'curl', '-4s', '-o', '/dev/null', `http://${name}.example`);
+    await host.runIn(name, 'curl', '-4s', '-o', '/dev/null', `http://${name}.example`);
   }
   let flows: api.Flow[] = [];
   const connections = (): api.Flow[] =>
     flows.filter(({ destination, request }) => destination.port === 80 && request === undefined);
   await until('all connections are recorded', async () => {
-    flows = await flowsOf(host);
+    flows = await flowsOf(host, since);
     return connections().length === 4;
   });
   assert.deepEqual(connections()[0]?.destination.dnsNames, ['free.example']);

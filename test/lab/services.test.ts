@@ -3,20 +3,15 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import type { api } from '../../base/index.ts';
 import { callApi } from './api.ts';
-import { IMAGE, importLabImage, remove, start } from './containers.ts';
+import { IMAGE, remove, start } from './containers.ts';
 import { CHECKOUT, LabHost } from './host.ts';
-import { lab } from './lab-test.ts';
 import { create } from './network-tests.ts';
 import { until } from './run.ts';
+import { scene } from './scene.ts';
 
-const services = lab(
-  () => LabHost.start({ name: 'services' }),
-  async (host) => {
-    await importLabImage(host);
-    await host.agent();
-    await create(host, 'app');
-  },
-);
+const services = scene('one host', async (host) => {
+  await create(host, 'app');
+});
 
 const WEB = ['weir.service=web:80', 'weir.publish=8080:80'];
 
@@ -54,32 +49,35 @@ services.test('follows containers that start, pause, become unhealthy and stop',
   assert.deepEqual((await webOn(host, 'app'))?.addresses, before?.addresses);
 });
 
-services.test('with affinity, all clients on the host stay with a backend until it stops', async (host) => {
-  const names = ['web1', 'web2', 'web3'];
-  for (const name of names) await start(host, name, { network: 'app', labels: WEB });
-  await expectBackends(
-    host,
-    'app',
-    names.map((name) => `${name} healthy`),
-  );
-  await host.weir('service', 'update', 'web', '--affinity', '10m');
-  const answers = async (): Promise<string[]> => {
-    const urls = Array.from({ length: 20 }, () => 'http://127.0.0.1:8080');
-    return [...new Set((await host.run(['curl', '-s', ...urls])).split('\n'))];
-  };
-  const [first = '', ...others] = await answers();
-  assert.deepEqual(others, []);
-  const unused = names.find((name) => name !== first)!;
-  await remove(host, unused);
-  assert.deepEqual(await answers(), [first], `${unused} was removed`);
-  await remove(host, first);
-  assert.deepEqual(
-    await answers(),
-    names.filter((name) => name !== first && name !== unused),
-  );
-  await remove(host);
-  await host.weir('service', 'delete', 'web');
-});
+services.test.long(
+  'with affinity, all clients on the host stay with a backend until it stops',
+  async (host) => {
+    const names = ['web1', 'web2', 'web3'];
+    for (const name of names) await start(host, name, { network: 'app', labels: WEB });
+    await expectBackends(
+      host,
+      'app',
+      names.map((name) => `${name} healthy`),
+    );
+    await host.weir('service', 'update', 'web', '--affinity', '10m');
+    const answers = async (): Promise<string[]> => {
+      const urls = Array.from({ length: 20 }, () => 'http://127.0.0.1:8080');
+      return [...new Set((await host.run(['curl', '-s', ...urls])).split('\n'))];
+    };
+    const [first = '', ...others] = await answers();
+    assert.deepEqual(others, []);
+    const unused = names.find((name) => name !== first)!;
+    await remove(host, unused);
+    assert.deepEqual(await answers(), [first], `${unused} was removed`);
+    await remove(host, first);
+    assert.deepEqual(
+      await answers(),
+      names.filter((name) => name !== first && name !== unused),
+    );
+    await remove(host);
+    await host.weir('service', 'delete', 'web');
+  },
+);
 
 services.test('a mistake in a label or a taken host port fails docker run with one line', async (host) => {
   const attempt = async (...labels: string[]): Promise<string> => {

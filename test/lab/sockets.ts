@@ -11,7 +11,7 @@ export interface Place {
 }
 
 export async function placeOf(host: LabHost, container: string): Promise<Place> {
-  return { pid: Number(await host.docker('inspect', '-f', '{{.State.Pid}}', container)) };
+  return { pid: (await host.inspect(container)).State.Pid };
 }
 
 export function inside<T>({ pid }: Place, work: () => T): T {

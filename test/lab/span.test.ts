@@ -1,17 +1,17 @@
 /** Tests a network that spans two hosts: traffic, names, policy, restarts, and forged packets. */
 import assert from 'node:assert/strict';
-import { after } from 'node:test';
 import type { api } from '../../base/index.ts';
 import { eventually } from '../../base/wait.test-support.ts';
 import { setPolicy } from './api.ts';
-import { ClusterLab, expectForgedPingsDropped } from './cluster-lab.ts';
+import { type ClusterLab, expectForgedPingsDropped } from './cluster-lab.ts';
 import { compile } from './compile.ts';
 import { addressOf, IMAGE, reaches, start } from './containers.ts';
+import { isDenied } from './denials.ts';
 import { stateOfBackend } from './health-lab.ts';
 import type { LabHost } from './host.ts';
-import { lab } from './lab-test.ts';
 import { create, createOnAll, hasNetwork } from './network-tests.ts';
 import { sleep, until } from './run.ts';
+import { scene, sharedCluster } from './scene.ts';
 
 let cluster: ClusterLab;
 let other: LabHost;
@@ -19,34 +19,27 @@ let other: LabHost;
 let db: string;
 let db6: string;
 
-const span = lab(
-  async () => {
-    cluster = await ClusterLab.start('span1', 'span2');
-    return cluster.hosts[0]!;
-  },
-  async (host) => {
-    other = cluster.hosts[1]!;
-    await cluster.prepare();
-    await createOnAll(cluster.hosts, 'shop', '--ipv6');
-    await createOnAll(cluster.hosts, 'unused');
-    await start(host, 'web', { network: 'shop', labels: ['app=web'] });
-    await start(host, 'stranger', {
-      network: 'shop',
-      labels: ['app=stranger'],
-      flags: ['--network-alias', 'pair'],
-    });
-    db = await start(other, 'db', {
-      network: 'shop',
-      labels: ['app=db'],
-      flags: ['--network-alias', 'data.shop', '--network-alias', 'pair'],
-    });
-    db6 = await addressOf(other, 'db', 'shop', 6);
-  },
-);
-after(() => cluster[Symbol.asyncDispose]());
+const span = scene('cluster', async (host) => {
+  cluster = sharedCluster();
+  other = cluster.hosts[1]!;
+  await createOnAll(cluster.hosts, 'shop', '--ipv6');
+  await createOnAll(cluster.hosts, 'unused');
+  await start(host, 'web', { network: 'shop', labels: ['app=web'] });
+  await start(host, 'stranger', {
+    network: 'shop',
+    labels: ['app=stranger'],
+    flags: ['--network-alias', 'pair'],
+  });
+  db = await start(other, 'db', {
+    network: 'shop',
+    labels: ['app=db'],
+    flags: ['--network-alias', 'data.shop', '--network-alias', 'pair'],
+  });
+  db6 = await addressOf(other, 'db', 'shop', 6);
+});
 
 function fetched(host: LabHost, from: string, url: string): Promise<string> {
-  return host.docker('exec', from, 'curl', '-s', '-m', '5', url);
+  return host.runIn(from, 'curl', '-s', '-m', '5', url);
 }
 
 async function expectPolicy(host: LabHost, when: string): Promise<void> {
@@ -82,7 +75,7 @@ span.test.long('a rule in a label selects a container of another host by its nam
   await start(host, 'caller', { network: 'shop', labels: ['weir.egress=cache:80'] });
   const cache = await addressOf(other, 'cache', 'shop');
   await until('the container is reachable', () => reaches(host, 'caller', cache));
-  assert.equal(await reaches(host, 'caller', db), false);
+  assert.ok(await isDenied(host, 'caller', db));
   await other.docker('rm', '-f', 'cache');
   await host.docker('rm', '-f', 'caller');
 });
@@ -176,7 +169,7 @@ span.test.long(
   },
 );
 
-span.test('policy by labels applies across hosts, also without agents and etcd', async (host) => {
+span.test.long('policy by labels applies across hosts, also without agents and etcd', async (host) => {
   await setPolicy(host, [
     {
       endpointSelector: { matchLabels: { app: 'db' } },
@@ -196,7 +189,7 @@ span.test('policy by labels applies across hosts, also without agents and etcd',
   );
   await start(host, 'passing', { network: 'shop', labels: ['app=passing'] });
   assert.equal(await fetched(other, 'db', 'http://passing/'), 'passing');
-  assert.equal(await reaches(host, 'passing', db), false);
+  assert.ok(await isDenied(host, 'passing', db));
   await other.docker('restart', '-t', '0', 'db');
   assert.equal(await addressOf(other, 'db', 'shop'), db);
   cluster.startEtcd();

@@ -2,29 +2,25 @@
 import assert from 'node:assert/strict';
 import { variants } from '../support/long.ts';
 import { callApi, statusOf } from './api.ts';
-import { IMAGE, start } from './containers.ts';
+import { start } from './containers.ts';
 import { PLUGIN_FOLDER } from './driver.ts';
-import { LabHost } from './host.ts';
-import { lab } from './lab-test.ts';
+import type { LabHost } from './host.ts';
 import { create } from './network-tests.ts';
 import { pidsOfProxy } from './proxies.ts';
 import { until } from './run.ts';
+import { scene } from './scene.ts';
 import { Client, type Place, placeOf } from './sockets.ts';
 
 let app: Place;
 let web: string;
 
-const status = lab(
-  () => LabHost.start({ name: 'status' }),
-  async (host) => {
-    await Promise.all([host.image(IMAGE), host.agent()]);
-    await create(host, 'shop');
-    await start(host, 'app', { network: 'shop', command: ['sleep', '1d'] });
-    web = await start(host, 'web', { network: 'shop', labels: ['weir.ingress=app:80 GET /'] });
-    app = await placeOf(host, 'app');
-    await expectRecovery(host);
-  },
-);
+const status = scene('restarts', async (host) => {
+  await create(host, 'shop');
+  await start(host, 'app', { network: 'shop', command: ['sleep', '1d'] });
+  web = await start(host, 'web', { network: 'shop', labels: ['weir.ingress=app:80 GET /'] });
+  app = await placeOf(host, 'app');
+  await expectRecovery(host);
+});
 
 /** Returns the lines of the status that are failures. */
 async function failuresOf(host: LabHost): Promise<string> {
@@ -125,7 +121,7 @@ status.test('the device of the DNS proxy is created again after its deletion', a
   await expectRecovery(host);
 });
 
-status.test(
+status.test.long(
   'of two commands that create a cluster at the same time, the second is refused',
   async (host, context) => {
     if (PLUGIN_FOLDER !== '') return context.skip('the plugin has no etcd');

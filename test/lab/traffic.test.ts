@@ -4,10 +4,10 @@ import { once } from 'node:events';
 import type { api } from '../../base/index.ts';
 import { eventually } from '../../base/wait.test-support.ts';
 import { callApi } from './api.ts';
-import { importLabImage, start } from './containers.ts';
+import { start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
-import { LabHost } from './host.ts';
-import { lab } from './lab-test.ts';
+import type { LabHost } from './host.ts';
+import { scene } from './scene.ts';
 import { Client, dial, Mirror, placeOf } from './sockets.ts';
 
 const SIZE = 1_000_000;
@@ -17,15 +17,11 @@ const IDLE = { network: 'shop', command: ['sleep', '1d'] };
 const SERVERS = ['open', 'closed', 'silent'] as const;
 const addresses = { open: '', closed: '', silent: '' };
 
-const traffic = lab(
-  () => LabHost.start({ name: 'traffic' }),
-  async (host) => {
-    await Promise.all([importLabImage(host), host.agent()]);
-    await host.docker('network', 'create', ...DRIVERS, 'shop');
-    const run = (name: string): Promise<string> => start(host, name, IDLE);
-    await Promise.all([run('client'), ...SERVERS.map(async (name) => (addresses[name] = await run(name)))]);
-  },
-);
+const traffic = scene('one host', async (host) => {
+  await host.docker('network', 'create', ...DRIVERS, 'shop');
+  const run = (name: string): Promise<string> => start(host, name, IDLE);
+  await Promise.all([run('client'), ...SERVERS.map(async (name) => (addresses[name] = await run(name)))]);
+});
 
 /** Returns the counts from the client to a server. */
 async function countsOf(host: LabHost, server: string) {

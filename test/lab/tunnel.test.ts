@@ -5,12 +5,12 @@ import { join } from 'node:path';
 import { after } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { setPolicy } from './api.ts';
-import { importLabImage, start } from './containers.ts';
+import { start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
-import { LabHost } from './host.ts';
-import { lab } from './lab-test.ts';
+import type { LabHost } from './host.ts';
 import { LabNamespace } from './namespace.ts';
 import { run, until } from './run.ts';
+import { scene } from './scene.ts';
 
 const HOST = '10.99.0.1';
 const FAR = '10.99.0.2';
@@ -19,21 +19,14 @@ const FAR6 = '2001:db8:99::2';
 const DEVICE = 'vpn0';
 
 let far: LabNamespace | undefined;
-const tunnel = lab(
-  async () => {
-    far = await LabNamespace.start('far');
-    return LabHost.start({ name: 'vpn' });
-  },
-  async (host) => {
-    await importLabImage(host);
-    await connect(host, far!);
-    await host.run(['iptables', '-P', 'FORWARD', 'DROP']);
-    await host.agent();
-    await host.docker('network', 'create', ...DRIVERS, '--ipv6', 'inland');
-    const flags = ['-p', '8080:7', '-p', '5353:7/udp', '--label', 'id=web'];
-    await start(host, 'web', { network: 'inland', flags, command: ['probe', 'mirror', '7'] });
-  },
-);
+const tunnel = scene('dual stack', async (host) => {
+  far = await LabNamespace.start('far');
+  await connect(host, far!);
+  await host.run(['iptables', '-P', 'FORWARD', 'DROP']);
+  await host.docker('network', 'create', ...DRIVERS, '--ipv6', 'inland');
+  const flags = ['-p', '8080:7', '-p', '5353:7/udp', '--label', 'id=web'];
+  await start(host, 'web', { network: 'inland', flags, command: ['probe', 'mirror', '7'] });
+});
 after(async () => {
   await far?.[Symbol.asyncDispose]();
 });
@@ -105,7 +98,7 @@ for (const [name, host4or6, other] of [
   });
 }
 
-tunnel.test('transfers a large file in both directions with the tunnel’s segment size', async (host) => {
+tunnel.test.long('transfers a large file in both directions with the tunnel’s segment size', async (host) => {
   const folder = join(far!.folder, 'www');
   await far!.run(['mkdir', '-p', folder]);
   const size = 4 << 20;

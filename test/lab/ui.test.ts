@@ -4,7 +4,8 @@ import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { after } from 'node:test';
 import { AgentProcess } from './agent-process.ts';
-import { agentSocketOf, visit, type Visit } from './browser.ts';
+import { agentSocketOf } from './api.ts';
+import { visit, type Visit } from './browser.ts';
 import { addressOf, IMAGE, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
 import { LabHost, WEIR } from './host.ts';
@@ -152,7 +153,7 @@ ui.test('weir top has the same edges, and says which time it covers', async (hos
   assert.match(stderr, /cover only the last .* of 7d/);
 });
 
-ui.test('the page says when the agent is gone, and continues when it is back', async (host) => {
+ui.test.long('the page says when the agent is gone, and continues when it is back', async (host) => {
   const { page, errors } = browser;
   const tool = await addressOf(host, 'tool', 'shop');
   await host.docker('exec', '-d', 'web', 'sh', '-c', `sleep 600 | curl -s telnet://${tool}:81`);
@@ -166,18 +167,21 @@ ui.test('the page says when the agent is gone, and continues when it is back', a
   assert.deepEqual(errors, []);
 });
 
-ui.test('a new page has the denials and open connections from before the start of the agent', async () => {
-  const { page, errors } = browser;
-  await page.getByLabel('Last').selectOption('30 days');
-  await page.reload();
-  await page.getByText(/cover only the last .* of 30d/).waitFor();
-  await edge('web to tool, port 81, allowed').press('Enter');
-  await page.getByText('Open connections to port 81').waitFor();
-  // a plugin was killed, which costs the newest history
-  if (agent instanceof AgentProcess) {
-    await edge('api to web, port 80, allowed').waitFor();
-    await edge('tool to web, port 80, denied').press('Enter');
-    await page.getByText(`-l weir.ingress='api:80 GET /, tool:80'`).waitFor();
-  }
-  assert.deepEqual(errors, []);
-});
+ui.test.long(
+  'a new page has the denials and open connections from before the start of the agent',
+  async () => {
+    const { page, errors } = browser;
+    await page.getByLabel('Last').selectOption('30 days');
+    await page.reload();
+    await page.getByText(/cover only the last .* of 30d/).waitFor();
+    await edge('web to tool, port 81, allowed').press('Enter');
+    await page.getByText('Open connections to port 81').waitFor();
+    // a plugin was killed, which costs the newest history
+    if (agent instanceof AgentProcess) {
+      await edge('api to web, port 80, allowed').waitFor();
+      await edge('tool to web, port 80, denied').press('Enter');
+      await page.getByText(`-l weir.ingress='api:80 GET /, tool:80'`).waitFor();
+    }
+    assert.deepEqual(errors, []);
+  },
+);

@@ -3,14 +3,13 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setPolicy } from './api.ts';
-import { addressOf, CURL_RETRY, importLabImage, reaches, remove, start } from './containers.ts';
+import { addressOf, CURL_RETRY, reaches, remove, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
-import { LabHost } from './host.ts';
 import { Lan } from './lan.ts';
 import { after } from 'node:test';
-import { lab } from './lab-test.ts';
 import type { LabNamespace } from './namespace.ts';
 import { exitCode } from './run.ts';
+import { plugIn, scene } from './scene.ts';
 
 const HOST = '192.168.77.1';
 const WORLD = '192.168.77.2';
@@ -18,24 +17,18 @@ const PAGE = 'the world';
 
 let segment: Lan | undefined;
 let neighbour: LabNamespace;
-const world = lab(
-  async () => {
-    segment = await Lan.start('segment');
-    neighbour = await segment.neighbour('neighbour', `${WORLD}/24`);
-    const page = join(neighbour.folder, 'www');
-    await neighbour.run(['mkdir', '-p', page]);
-    writeFileSync(join(page, 'index.html'), PAGE);
-    neighbour.background(['busybox', 'httpd', '-f', '-p', '80', '-h', page]);
-    return await LabHost.start({ name: 'inside', lan: { segment, address: `${HOST}/24`, gateway: WORLD } });
-  },
-  async (host) => {
-    await importLabImage(host);
-    await host.run(['iptables', '-P', 'FORWARD', 'DROP']); // dockerd does the same if it enables forwarding itself
-    await host.agent();
-    await host.docker('network', 'create', ...DRIVERS, 'inland');
-    await start(host, 'box', { network: 'inland' });
-  },
-);
+const world = scene('dual stack', async (host) => {
+  segment = await Lan.start('segment');
+  neighbour = await segment.neighbour('neighbour', `${WORLD}/24`);
+  const page = join(neighbour.folder, 'www');
+  await neighbour.run(['mkdir', '-p', page]);
+  writeFileSync(join(page, 'index.html'), PAGE);
+  neighbour.background(['busybox', 'httpd', '-f', '-p', '80', '-h', page]);
+  await plugIn(host, { segment, address: `${HOST}/24`, gateway: WORLD });
+  await host.run(['iptables', '-P', 'FORWARD', 'DROP']); // dockerd does the same if it enables forwarding itself
+  await host.docker('network', 'create', ...DRIVERS, 'inland');
+  await start(host, 'box', { network: 'inland' });
+});
 after(async () => {
   await segment?.[Symbol.asyncDispose]();
 });
@@ -49,7 +42,7 @@ world.test(
     await new Promise((resolve) => {
       sniffer.stderr?.once('data', resolve);
     });
-    assert.equal(await host.docker('exec', 'box', 'curl', '-s', '-m', '3', `http://${WORLD}`), PAGE);
+    assert.equal(await host.runIn('box', 'curl', '-s', '-m', '3', `http://${WORLD}`), PAGE);
     await exitCode(sniffer);
     const port = Number(seen.split(`IP ${HOST}.`)[1]?.split(' ')[0]);
     assert.ok(port >= 1024 && port <= 32_767, seen);
@@ -58,26 +51,29 @@ world.test(
 
 world.test('a container gets echo replies and “port unreachable” errors', async (host) => {
   await host.docker('exec', 'box', 'ping', '-c', '2', '-W', '2', WORLD);
-  const refused = await host.attemptDocker('exec', 'box', 'curl', '-s', '-m', '3', `http://${WORLD}:9`);
+  const refused = await host.attemptIn('box', 'curl', '-s', '-m', '3', `http://${WORLD}:9`);
   assert.equal(refused.code, 7, 'connection refused immediately');
 });
 
-world.test('reaches a service whose container has its default route on a bridge network', async (host) => {
-  await host.docker('network', 'create', 'a-bridge');
-  const labels = ['--label', 'weir.service=web:80', '--label', 'weir.publish=8080:80'];
-  const serve = ['lab', 'httpd', '-f', '-p', '80', '-h', '/www'];
-  await host.docker('create', '--name', 'both', '--network', 'inland', ...labels, ...serve);
-  await host.docker('network', 'connect', 'a-bridge', 'both');
-  await host.docker('start', 'both');
-  assert.match(await host.docker('exec', 'both', 'ip', 'route'), /default via 172\./);
-  const request = ['curl', '-s', '-o', '/dev/null', ...CURL_RETRY, '-m', '5', `http://${HOST}:8080`];
-  await neighbour.run(request);
-  await host.docker('network', 'disconnect', 'inland', 'both');
-  await host.docker('network', 'connect', 'inland', 'both');
-  await neighbour.run(request);
-  await remove(host, 'both');
-  await host.docker('network', 'rm', 'a-bridge');
-});
+world.test.long(
+  'reaches a service whose container has its default route on a bridge network',
+  async (host) => {
+    await host.docker('network', 'create', 'a-bridge');
+    const labels = ['--label', 'weir.service=web:80', '--label', 'weir.publish=8080:80'];
+    const serve = ['lab', 'httpd', '-f', '-p', '80', '-h', '/www'];
+    await host.docker('create', '--name', 'both', '--network', 'inland', ...labels, ...serve);
+    await host.docker('network', 'connect', 'a-bridge', 'both');
+    await host.docker('start', 'both');
+    assert.match(await host.docker('exec', 'both', 'ip', 'route'), /default via 172\./);
+    const request = ['curl', '-s', '-o', '/dev/null', ...CURL_RETRY, '-m', '5', `http://${HOST}:8080`];
+    await neighbour.run(request);
+    await host.docker('network', 'disconnect', 'inland', 'both');
+    await host.docker('network', 'connect', 'inland', 'both');
+    await neighbour.run(request);
+    await remove(host, 'both');
+    await host.docker('network', 'rm', 'a-bridge');
+  },
+);
 
 world.test('transfers a megabyte in both directions', async (host) => {
   const page = join(neighbour.folder, 'www', 'big');
@@ -118,7 +114,7 @@ world.test('toCIDRSet with except, toEntities world, and an internal network', a
   await remove(host, 'guarded', 'hermit', 'sibling');
 });
 
-world.test(
+world.test.long(
   'without masquerading the world sees the container’s address but cannot connect to it',
   async (host) => {
     const option = ['-o', 'com.docker.network.bridge.enable_ip_masquerade=false'];
