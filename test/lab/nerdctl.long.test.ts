@@ -1,4 +1,4 @@
-/** nerdctl and cnitool, if they are on the PATH, beside Docker and with weir's other features. */
+/** nerdctl and cnitool, from the PATH or from scripts/fetch-clients, beside Docker and with weir's other features. */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -14,6 +14,7 @@ const SOCKET = '/run/own-containerd.sock';
 const IMAGE = 'localhost/lab:1';
 const SERVER = ['sh', '-c', 'echo web >/www/index.html; exec httpd -f -p 80 -h /www'];
 const CURL = ['curl', '-4sS', '--noproxy', '*', '-m', '5', '--retry', '3', '--retry-connrefused'];
+process.env['PATH'] += ':/var/cache/weir/clients/bin';
 const shared = httpsLab('nerdctl');
 let containerd: LabContainerd | undefined;
 

@@ -24,7 +24,11 @@ export type Pages = Record<string, Reply | ((request: IncomingMessage, body: Buf
 
 const ROOTS = '/etc/ssl/certs/ca-certificates.crt';
 const TRUST = ['NODE_EXTRA_CA_CERTS', 'REQUESTS_CA_BUNDLE', 'SSL_CERT_FILE', 'PIP_CERT', 'CARGO_HTTP_CAINFO'];
-const PATH = process.env['PATH'] ?? '';
+/** With the clients of scripts/fetch-clients, if it has run. */
+const PATH = [
+  ...['/var/cache/weir/clients/bin'].filter((each) => existsSync(each)),
+  process.env['PATH'],
+].join(':');
 
 export function json(value: unknown): Reply {
   return { headers: { 'content-type': 'application/json' }, body: JSON.stringify(value) };
@@ -122,7 +126,7 @@ export class StandIns {
 
 /** Returns a reason to skip a test, if this command fails on this machine. */
 export async function lacks(command: string): Promise<string | undefined> {
-  const { code } = await attempt(['sh', '-c', command], { timeoutMs: 120_000 });
+  const { code } = await attempt(['sh', '-c', command], { timeoutMs: 120_000, env: { PATH } });
   return code === 0 ? undefined : `needs a client in PATH: "${command}" fails`;
 }
 
