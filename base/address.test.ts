@@ -1,6 +1,6 @@
 import { test } from 'node:test';
 import assert from 'node:assert/strict';
-import * as fc from 'fast-check';
+import * as fc from './random.test-support.ts';
 import {
   addressBits,
   addressBytes,

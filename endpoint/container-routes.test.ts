@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { addressNumber, cidrSize, parseCidr } from '../base/index.ts';
+import * as fc from '../base/random.test-support.ts';
 import { cutOut } from './container-routes.ts';
 
 test('splits a prefix to exclude addresses', () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import * as fc from 'fast-check';
 import { HostError } from '../base/index.ts';
+import * as fc from '../base/random.test-support.ts';
 import { IdentityAllocator, type IdentityRecords } from './identity-allocator.ts';
 
 const HOUR = 3_600_000;

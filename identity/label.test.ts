@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import * as fc from 'fast-check';
 import { UserError } from '../base/index.ts';
+import * as fc from '../base/random.test-support.ts';
 import { canonicalLabels, formatLabel, networkLabel, parseLabel } from './label.ts';
 
 const READINGS: [text: string, source: string, key: string, value: string][] = [

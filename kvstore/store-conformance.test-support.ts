@@ -1,8 +1,8 @@
 /** Tests of the `Store` contract, for every implementation. */
 import { test } from 'node:test';
 import assert from 'node:assert/strict';
+import * as fc from '../base/random.test-support.ts';
 import { eventually } from '../base/wait.test-support.ts';
-import * as fc from 'fast-check';
 import type { Store, WatchEvent } from './store.ts';
 
 /** A store of the implementation under test. It starts empty. */

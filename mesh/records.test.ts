@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import * as fc from 'fast-check';
 import { Listeners, parseCidr } from '../base/index.ts';
+import * as fc from '../base/random.test-support.ts';
 import type { SharedContainer } from '../span/index.ts';
 import { Catalog, type CatalogOptions } from './catalog.ts';
 import { readDeclaration } from './declaration.ts';

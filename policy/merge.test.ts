@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import * as fc from 'fast-check';
 import { UserError } from '../base/index.ts';
+import * as fc from '../base/random.test-support.ts';
 import { deleteRules, mergeRules, selectRules } from './merge.ts';
 import { parsePolicy } from './parse/parse.ts';
 import * as random from './resolve/random-policy.test-support.ts';

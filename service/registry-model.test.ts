@@ -1,7 +1,7 @@
 /** Compares the registry with a simple model during random starts, stops, changes of health, and restarts of the agent. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from '../base/random.test-support.ts';
 import type { BackendState } from './backend-states.ts';
 import type { Member } from './contract.ts';
 import { parseLabels } from './sources/labels.ts';

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import * as fc from 'fast-check';
 import { createServer, request as send } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { silentLog } from '../../base/index.ts';
+import * as fc from '../../base/random.test-support.ts';
 import { createApi } from './api.ts';
 import { sampleState } from './sample.test-support.ts';
 

@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import * as fc from 'fast-check';
 import { silentLog } from '../../base/index.ts';
+import * as fc from '../../base/random.test-support.ts';
 import { Claims, evict, IdentityBlocks, isEvicted, readmit, Slices } from '../../cluster/index.ts';
 import { type Identity, IdentityAllocator } from '../../identity/index.ts';
 import type { Entry } from '../../kvstore/index.ts';

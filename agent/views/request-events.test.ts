@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import * as fc from 'fast-check';
 import type { api } from '../../base/index.ts';
+import * as fc from '../../base/random.test-support.ts';
 import type { Endpoint } from '../../datapath/index.ts';
 import type { RequestRecord } from '../../l7/index.ts';
 import { ConnectionLog, type RequestEvent } from '../../observe/index.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import * as fc from 'fast-check';
+import * as fc from '../../base/random.test-support.ts';
 import { decodeEvent, eventOffset, eventSize } from '../layout.gen.ts';
 import { eventDecoder } from './event-decoder.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import * as fc from 'fast-check';
+import * as fc from '../../base/random.test-support.ts';
 import { ContainerNumbers } from './container-numbers.ts';
 
 test('endpoints of one container share a number, and each container has its own', () => {

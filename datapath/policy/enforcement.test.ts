@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import * as fc from 'fast-check';
 import { addressBytes, silentLog, Supervisor } from '../../base/index.ts';
+import * as fc from '../../base/random.test-support.ts';
 import { EMPTY_CONFIG } from '../../bpf/index.ts';
 import type { PolicyKey } from '../../bpf/index.ts';
 import { CidrIdentities } from '../../identity/index.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import * as fc from 'fast-check';
 import { silentLog, Supervisor } from '../../base/index.ts';
+import * as fc from '../../base/random.test-support.ts';
 import { EMPTY_CONFIG } from '../../bpf/index.ts';
 import { CidrIdentities, isMeshIdentity, meshIdentity } from '../../identity/index.ts';
 import { parsePolicy, type PolicyContext, type Rule } from '../../policy/index.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import * as fc from 'fast-check';
 import { addressBytes } from '../../base/index.ts';
+import * as fc from '../../base/random.test-support.ts';
 import { eventOf } from './logged-event.ts';
 
 const names = { partyAt: () => ({ endpoint: 0, identity: 2 }) };

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import * as fc from 'fast-check';
 import { parseCidr } from '../../base/index.ts';
+import * as fc from '../../base/random.test-support.ts';
 import { decodeAddress, encodeAddress, SCOPE, splitPrefix } from './interface-address.ts';
 import type { Scope } from './interface-address.ts';
 import { decodeLink, encodeLink } from './link.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { BlockList, isIPv6 } from 'node:net';
 import test from 'node:test';
-import * as fc from 'fast-check';
+import * as fc from '../../base/random.test-support.ts';
 import type { Direction } from '../../policy/index.ts';
 import { HOST, OTHER_HOST, type Pod, TestNode } from './node.test-support.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from '../../base/random.test-support.ts';
 import { requestFrame, responseTo, slotOf } from '../kafka.test-support.ts';
 import { Malformed } from './decode.ts';
 import type { Structure } from './decode.ts';

@@ -1,8 +1,8 @@
 /** Malformed messages cause no exceptions, and only addresses that they contain are learned. */
 import assert from 'node:assert/strict';
-import { randomBytes } from 'node:crypto';
 import test from 'node:test';
 import { addressBytes } from '../../base/index.ts';
+import { SEED } from '../../base/random.test-support.ts';
 import { HEADER, truncate } from './message.ts';
 import { refuse, report } from './name-rules.ts';
 import type { NameRules } from './name-rules.ts';
@@ -19,7 +19,10 @@ const RESPONSE = Buffer.from(
   'hex',
 );
 
-const below = (limit: number): number => Math.floor(Math.random() * limit);
+let state = SEED + 1;
+/** Returns a random number below `limit`, from Lehmer's generator. */
+const below = (limit: number): number => (state = (state * 48_271) % 0x7fff_ffff) % limit;
+const randomBytes = (length: number): Buffer => Buffer.from(Array.from({ length }, () => below(256)));
 
 /** Returns a message with some wrong bytes, or cut off, or with other bytes at its end. */
 function damaged(message: Buffer): Buffer {

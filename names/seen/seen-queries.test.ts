@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from '../../base/random.test-support.ts';
 import { encodeAnswer } from '../../bpf/index.ts';
 import { describeResponse } from './query.ts';
 import { SeenQueries, type SeenQuery } from './seen-queries.ts';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import * as fc from 'fast-check';
 import type { api } from '../../base/index.ts';
+import * as fc from '../../base/random.test-support.ts';
 import { CtState, DropReason, EventType, PolicyDirection } from '../../bpf/index.ts';
 import type { DnsEvent, FlowEvent, RequestEvent } from '../event.ts';
 import { enrich } from '../flow.ts';

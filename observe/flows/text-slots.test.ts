@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import * as fc from 'fast-check';
+import * as fc from '../../base/random.test-support.ts';
 import { TextSlots } from './text-slots.ts';
 
 test('each slot returns its last text, of any length and with any characters', () => {
   const text = fc.oneof(
     fc.constant(undefined),
-    fc.string({ unit: 'binary' }),
+    fc.string({ unit: fc.anyCharacter }),
     fc.integer({ min: 126, max: 130 }).map((length) => 'é'.repeat(length)),
     fc.string({ maxLength: 300, size: 'max' }),
   );

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import * as fc from 'fast-check';
 import { Lexer } from 'yaml';
+import * as fc from '../../base/random.test-support.ts';
 import { parsePolicy } from './parse.ts';
 import * as random from '../resolve/random-policy.test-support.ts';
 import { rejects, rule, mutate, parsesOrRejects } from './invalid-policy.test-support.ts';
@@ -190,7 +190,7 @@ test('random texts give rules or a one-line error', () => {
     fc.property(fc.array(pieces, { maxLength: 40 }), (parts) => parsesOrRejects(parts.join(''))),
     { numRuns: 125 * REPEAT },
   );
-  fc.assert(fc.property(fc.string({ unit: 'binary' }), parsesOrRejects), { numRuns: 100 * REPEAT });
+  fc.assert(fc.property(fc.string({ unit: fc.anyCharacter }), parsesOrRejects), { numRuns: 100 * REPEAT });
 });
 
 test('random changes in a policy give rules or a one-line error', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import fc from 'fast-check';
+import * as fc from '../../base/random.test-support.ts';
 import { complementToRe2 } from './complement.ts';
 import { patternToRe2 } from './re2.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import * as fc from 'fast-check';
+import * as fc from '../../base/random.test-support.ts';
 import { parsePolicy } from '../parse/parse.ts';
 import type { RequestFilter, TlsFilter } from '../requests/filter.ts';
 import { filterContent } from '../requests/filter-text.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import * as fc from 'fast-check';
 import type { api } from '../../base/index.ts';
+import * as fc from '../../base/random.test-support.ts';
 import { compile, hostPolicyOf, parsePolicy } from '../../policy/index.ts';
 import { type FirewallState, traceFirewall } from './firewall-trace.ts';
 import {

@@ -1,6 +1,6 @@
 /** Random rules for a host, and what the manual says about them. It uses nothing of policy/. */
 import { BlockList, isIPv6 } from 'node:net';
-import * as fc from 'fast-check';
+import * as fc from '../../base/random.test-support.ts';
 
 type Labels = Record<string, string>;
 

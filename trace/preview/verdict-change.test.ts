@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import * as fc from 'fast-check';
+import * as fc from '../../base/random.test-support.ts';
 import { RESERVED } from '../../identity/index.ts';
 import { compile, parsePolicy, type Peer, type Rule } from '../../policy/index.ts';
 import { contextOf, Identities } from '../../policy/resolve/identities.test-support.ts';
@@ -80,7 +80,7 @@ test('reports exactly the changes of the reference model for random policies', (
           }
         },
       ),
-      { numRuns: 80 },
+      { numRuns: 80, seed: fc.SEED + round },
     );
   assert.ok(isVaried(), `one-sided test: ${JSON.stringify(seen)}`);
 });

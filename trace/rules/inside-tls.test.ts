@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import * as fc from 'fast-check';
+import * as fc from '../../base/random.test-support.ts';
 import { compile } from '../../policy/index.ts';
 import { allow, declare, get, list, NAMES } from '../../policy/resolve/egress-lists.test-support.ts';
 import { contextOf } from '../../policy/resolve/identities.test-support.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import * as fc from 'fast-check';
+import * as fc from '../../base/random.test-support.ts';
 import { compile, parsePolicy, type PolicyContext } from '../../policy/index.ts';
 import * as kubernetes from '../../policy/parse/network-policy-model.test-support.ts';
 import type { TraceQuery } from '../verdict/query.ts';
