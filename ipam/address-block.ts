@@ -148,9 +148,10 @@ export class AddressBlock {
     let sameName: bigint | undefined;
     let sameId: bigint | undefined;
     for (const [number, { owner }] of this.#free(ranges)) {
-      if (owner === undefined || configured.has(addressOf(number))) continue;
+      if (owner === undefined || (owner.id !== claimant.id && owner.name !== claimant.name)) continue;
+      if (configured.has(addressOf(number))) continue;
       if (owner.id === claimant.id) sameId = number;
-      else if (owner.name === claimant.name && !existing.has(owner.id)) sameName = number;
+      else if (!existing.has(owner.id)) sameName = number;
     }
     return sameId ?? sameName;
   }
