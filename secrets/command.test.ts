@@ -9,8 +9,9 @@ import { runCommand } from './command.ts';
 
 const { signal } = new AbortController();
 
-test("a command gives its output without the line end, and has no input and none of the agent's variables", async () => {
+test("a command gives its output without the line end, and has no input and none of the agent's variables", async (context) => {
   process.env['WEIR_JOIN'] = 'PLANTED';
+  context.after(() => delete process.env['WEIR_JOIN']);
   assert.equal(await runCommand('cat; echo "a${WEIR_JOIN}$PWD"; echo b >&2', signal), 'a/');
 });
 

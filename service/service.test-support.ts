@@ -142,6 +142,7 @@ export async function serviceHost(floating = NO_RANGES, written?: Names): Promis
   return host;
 }
 
+/** Addresses repeat, so that they stay in the subnet and below those of services after any number of tests. */
 let lastAddress = 1;
 
 /** Returns a container on a network. */
@@ -153,7 +154,7 @@ export function container(
   const networkId = change.networkId ?? 'app';
   return {
     ...{ key: `${name}-${networkId}`, networkId, containerId: name, containerName: name, labels },
-    addresses: [`10.${networkId === 'app' ? 1 : 2}.${lastAddress >> 7}.${(lastAddress++ % 128) + 2}`],
+    addresses: [`10.${networkId === 'app' ? 1 : 2}.0.${(lastAddress++ % 190) + 2}`],
     ...change,
   };
 }

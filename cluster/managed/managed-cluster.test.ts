@@ -3,7 +3,7 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, mock, test } from 'node:test';
+import { after, test } from 'node:test';
 import { silentLog } from '../../base/index.ts';
 import { openEmbeddedStore } from '../../kvstore/index.ts';
 import { createAuthority, createHostPair, createRequest } from '../certificates/authority.ts';
@@ -22,7 +22,7 @@ const authority = await createAuthority('shop');
 await keepAuthority(store, authority);
 const membership = { cluster: 'shop', node: 'host1', address: '192.0.2.1', urls: ['https://192.0.2.1:2479'] };
 
-test('a token admits a host for a day, unless its name is taken', async () => {
+test('a token admits a host for a day, unless its name is taken', async ({ mock }) => {
   const { secret, hosts, cluster } = decodeToken(
     await createToken(store, membership, ['192.0.2.1', '2001:db8::1']),
   );
@@ -56,7 +56,7 @@ test('the name of a host that is switched off is taken until it is evicted', asy
   await admit(store, wanted, present);
 });
 
-test('a host renews its certificate before it expires', async () => {
+test('a host renews its certificate before it expires', async ({ mock }) => {
   const managed = new ManagedCluster({ stateDir: join(folder, 'host1'), node: 'host1', log: silentLog });
   const pair = await createHostPair(authority, { name: 'host1', addresses: ['192.0.2.1'] });
   await managed.folder.write(membership, { authority: authority.certificate, ...pair });

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mock, test } from 'node:test';
+import { test } from 'node:test';
 import { monotonicClock, silentLog } from '../../base/index.ts';
 import type { Membership } from './membership.ts';
 import type { EtcdMember } from '../../kvstore/index.ts';
@@ -14,7 +14,7 @@ function memberAt(name: string, address: string): EtcdMember {
   return { id: name, name, peerUrl, clientUrl, isLearner: false };
 }
 
-test('a member of etcd whose host has lost its address leaves etcd after 30 seconds', async () => {
+test('a member of etcd whose host has lost its address leaves etcd after 30 seconds', async ({ mock }) => {
   const etcd = { peers: '', state: 'new' } as const;
   const membership: Membership = { cluster: 'shop', node: 'b', address: '198.51.100.2', urls: [], etcd };
   const calls: string[] = [];

@@ -7,12 +7,16 @@ import { keyOf } from './keys.ts';
 import { setKey } from './wireguard.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'weir-wg-'));
-after(() => rmSync(folder, { recursive: true }));
+const path = process.env['PATH'];
+after(() => {
+  process.env['PATH'] = path;
+  rmSync(folder, { recursive: true });
+});
 
 test('wg reads the key from a pipe, because AppArmor may allow it no file', async () => {
   const script = `#!/bin/sh\n[ -p "$4" ] || { echo 'fopen: Permission denied' >&2; exit 1; }\ncat "$4" >${folder}/read`;
   writeFileSync(join(folder, 'wg'), script, { mode: 0o755 });
-  process.env['PATH'] = `${folder}:${process.env['PATH']}`;
+  process.env['PATH'] = `${folder}:${path}`;
   const { file } = await keyOf(folder, 1);
   await setKey('weir-wg1', { file, port: 8474 });
   assert.equal(readFileSync(join(folder, 'read'), 'utf8'), readFileSync(file, 'utf8'));
