@@ -3,6 +3,7 @@ import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { get } from 'node:http';
 import { connect, createServer } from 'node:net';
 import type { AddressInfo, Server, Socket } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -28,15 +29,16 @@ async function freePort(): Promise<number> {
   return port;
 }
 
-async function accepts(port: number): Promise<boolean> {
-  const socket = connect(port, HOST);
+/** etcd accepts connections at once, but answers only after its election. */
+async function answers(port: number): Promise<boolean> {
+  const request = get({ host: HOST, port, path: '/version', agent: false });
   try {
-    await once(socket, 'connect');
+    await once(request, 'response', { signal: AbortSignal.timeout(START_MS) });
     return true;
   } catch {
     return false;
   } finally {
-    socket.destroy();
+    request.on('error', () => {}).destroy();
   }
 }
 
@@ -87,7 +89,7 @@ export class EtcdServer implements AsyncDisposable {
     };
     const options = Object.entries(flags).flatMap(([name, value]) => [`--${name}`, value]);
     this.#process = spawn('etcd', options, { stdio: 'ignore' });
-    for (const end = Date.now() + START_MS; !(await accepts(client)); await sleep(20))
+    for (const end = Date.now() + START_MS; !(await answers(client)); await sleep(20))
       if (Date.now() > end) throw new Error('etcd does not start');
   }
 

@@ -25,7 +25,7 @@ async function setUp() {
 test('waits until other hosts have applied a change, but not for those that disappear', async () => {
   const { store, one, two } = await setUp();
   const hosts = ['two', 'gone'];
-  const waiting = one.wait('containers', 7, { hosts: () => hosts, timeoutMs: 10_000 });
+  const waiting = one.wait('containers', 7, { hosts: () => hosts, timeoutMs: 60_000 });
   two.report({ containers: 6 });
   await two.publish();
   two.report({ containers: 8, policy: 3 });

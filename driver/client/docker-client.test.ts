@@ -124,12 +124,12 @@ test('returns undefined for an unknown network, endpoint or container', async ()
 
 test('aborts the request and rejects when the signal aborts', async () => {
   let closed: Promise<unknown> | undefined;
+  const limit = new AbortController();
   await using api = await fakeApi((request) => {
     closed = new Promise((resolve) => request.socket.once('close', resolve));
+    limit.abort(new Error('no answer within 20 ms'));
   });
-  const limit = new AbortController();
   const request = api.client.identify('n', 'e2', limit.signal);
-  setTimeout(() => limit.abort(new Error('no answer within 20 ms')), 20);
   await assert.rejects(request, {
     code: 'DOCKER_UNREACHABLE',
     retryable: true,

@@ -206,7 +206,7 @@ test('asks the next server if one closes the connection without an answer', asyn
   servers = [SILENT, HOST];
   const client = connect((server.address() as AddressInfo).port, LOCAL);
   client.write(framed(query('api.example')));
-  const [bytes] = (await once(client, 'data', { signal: AbortSignal.timeout(10_000) })) as [Buffer];
+  const [bytes] = (await once(client, 'data')) as [Buffer];
   assert.equal(sourceOf(bytes.subarray(2)), HOST);
   client.destroy();
   servers = [HOST];

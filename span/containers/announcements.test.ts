@@ -1,18 +1,23 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { monotonicClock, silentLog } from '../../base/index.ts';
+import { setImmediate } from 'node:timers/promises';
+import { silentLog } from '../../base/index.ts';
 import { Announcements } from './announcements.ts';
 
-/** Hosts `one` and `two`, of which `answering` confirm containers; the store answers unless `isDown`. */
+/** Hosts `one` and `two`, of which `answering` confirm containers; the store answers unless `isDown` or `hangs`. */
 function setUp() {
   const state = {
     present: ['one', 'two'],
     answering: ['one', 'two'],
     isDown: false,
+    hangs: false,
     awaited: [] as string[][],
   };
   const announcements = new Announcements({
-    publish: () => (state.isDown ? Promise.reject(new Error('down')) : Promise.resolve(5)),
+    publish: () => {
+      if (state.hangs) return new Promise(() => {});
+      return state.isDown ? Promise.reject(new Error('down')) : Promise.resolve(5);
+    },
     followed: async () => {},
     confirmations: {
       wait: async (_what, _revision, { hosts }) => {
@@ -60,9 +65,9 @@ test('a store that does not answer delays only the first start', async () => {
   const { announcements, state } = setUp();
   state.isDown = true;
   await announcements.announce();
-  const before = monotonicClock.now();
-  await announcements.announce();
-  assert.ok(monotonicClock.now() - before < 100);
+  state.hangs = true;
+  assert.equal(await Promise.race([announcements.announce(), setImmediate('waits')]), undefined);
+  state.hangs = false;
   assert.equal(announcements.unconfirmed, 2);
   await assert.rejects(announcements.review(), /down/);
   state.isDown = false;
