@@ -1,6 +1,7 @@
 import { test } from 'node:test';
 import assert from 'node:assert/strict';
 import { parseCidr } from '../base/index.ts';
+import { sized } from '../base/long.test-support.ts';
 import { setUp, exact, gateway, next, pool, refused, take } from './ipam.test-support.ts';
 import type { TestIpam } from './ipam.test-support.ts';
 
@@ -97,19 +98,24 @@ test('a subnet that cannot be stored changes nothing', async () => {
   assert.equal(await next(at.ipam, id), '10.210.0.17/29');
 });
 
-test('700 networks fit into a /16: /24 subnets, then /27 subnets when three quarters are used', async () => {
-  await using at = await setUp();
+const [CLUSTER, USUAL, SMALLER] = sized<[string, number, number]>(
+  ['10.210.0.0/19', 23, 71],
+  ['10.210.0.0/16', 191, 519],
+);
+
+test(`${USUAL + SMALLER} networks fit into ${CLUSTER}: /24 subnets, then /27 subnets when three quarters are used`, async () => {
+  await using at = await setUp({ clusters: [{ cidr: CLUSTER, subnetLength: 24 }] });
   const lengths: Record<string, number> = {};
-  for (let n = 0; n < 191 + 519; n++) {
+  for (let n = 0; n < USUAL + SMALLER; n++) {
     const length = (await pool(at.ipam)).cidr.split('/')[1]!;
     lengths[length] = (lengths[length] ?? 0) + 1;
   }
-  assert.deepEqual(lengths, { 24: 191, 27: 519 });
+  assert.deepEqual(lengths, { 24: USUAL, 27: SMALLER });
   const all = at.ipam.list().map(({ cidr }) => parseCidr(cidr));
-  assert.equal(new Set(all.map(({ text }) => text)).size, 710);
+  assert.equal(new Set(all.map(({ text }) => text)).size, USUAL + SMALLER);
   await assert.rejects(
     pool(at.ipam),
-    refused('POOLS_EXHAUSTED', /^cluster CIDR 10\.210\.0\.0\/16 has no free/),
+    refused('POOLS_EXHAUSTED', new RegExp(`^cluster CIDR ${CLUSTER} has no free`)),
   );
   await at.ipam.releasePool(at.ipam.list().find(({ cidr }) => cidr === '10.210.7.0/24')!.id);
   assert.equal((await pool(at.ipam)).cidr, '10.210.7.0/24');
@@ -125,10 +131,12 @@ test('skips subnets that the host routes or another network uses', async () => {
   );
 });
 
-test('a network grows to 3,000 containers', async () => {
+const CONTAINERS = sized(800, 3_000);
+
+test(`a network grows to ${CONTAINERS} containers`, async () => {
   await using at = await setUp();
   const { id } = await pool(at.ipam);
-  await take(at.ipam, id, 3000);
-  assert.equal(new Set(at.ipam.addresses().map(({ address }) => address)).size, 3000);
-  assert.equal(at.ipam.list().length, Math.ceil(3000 / 254));
+  await take(at.ipam, id, CONTAINERS);
+  assert.equal(new Set(at.ipam.addresses().map(({ address }) => address)).size, CONTAINERS);
+  assert.equal(at.ipam.list().length, Math.ceil(CONTAINERS / 254));
 });

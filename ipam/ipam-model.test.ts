@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import { UserError, cidrContains, cidrsOverlap, parseCidr, silentLog } from '../base/index.ts';
+import { sized } from '../base/long.test-support.ts';
 import * as fc from '../base/random.test-support.ts';
 import { openEmbeddedStore } from '../kvstore/index.ts';
 import type { Store } from '../kvstore/index.ts';
@@ -341,7 +342,7 @@ for (const cluster of CLUSTERS) {
           await scene.close();
         }
       }),
-      { numRuns: Number(process.env['WEIR_ROUNDS'] ?? 15) },
+      { numRuns: Number(process.env['WEIR_ROUNDS'] ?? sized(5, 15)) },
     );
   });
 

@@ -1,8 +1,9 @@
 /** Tests that containers keep their addresses. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { sized } from '../base/long.test-support.ts';
 import type { AddressClaims, AddressOwner } from './address-claims.ts';
-import { setUp, DUAL, gateway, next, pool, pool6 } from './ipam.test-support.ts';
+import { setUp, DUAL, gateway, next, pool, pool6, take } from './ipam.test-support.ts';
 import type { TestIpam } from './ipam.test-support.ts';
 
 const owner = (id: string, name = id): AddressOwner => ({ id, name });
@@ -171,7 +172,11 @@ test('an IPv6 subnet reuses addresses, so that the number of quarantined ones is
   await using at = await setUp({ ...DUAL, claims: docker.claims });
   docker.at = at;
   docker.poolId = (await pool6(at.ipam)).id;
-  for (let n = 0; n < 1100; n++) {
+  // Addresses without an owner fill the quarantine faster.
+  const unowned = sized(1000, 0);
+  await take(at.ipam, docker.poolId, unowned);
+  await docker.stop(...at.ipam.addresses().map(({ address }) => address));
+  for (let n = unowned; n < 1100; n++) {
     const [address] = await docker.run(`c${n}`);
     await docker.stop(address!);
     docker.existing.delete(`c${n}`);

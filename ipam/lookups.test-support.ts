@@ -33,15 +33,15 @@ export async function countLookups(work: () => Promise<void> | void): Promise<nu
 }
 
 /**
- * Allocates all 16,382 addresses of the pool. Fails if the last quarter needs more than 1.5 times the lookups of the
+ * Allocates all `size` addresses of the pool. Fails if the last quarter needs more than 1.5 times the lookups of the
  * first.
  */
-export async function allocateAll({ ipam }: Pick<TestIpam, 'ipam'>, id: string): Promise<void> {
-  const quarter = 4096;
+export async function allocateAll({ ipam }: Pick<TestIpam, 'ipam'>, id: string, size: number): Promise<void> {
+  const quarter = Math.ceil(size / 4);
   const early = await countLookups(() => take(ipam, id, quarter));
-  await take(ipam, id, 16_382 - 2 * quarter);
+  await take(ipam, id, size - 2 * quarter);
   const late = await countLookups(() => take(ipam, id, quarter));
-  assert.equal(new Set(ipam.addresses().map(({ address }) => address)).size, 16_382);
+  assert.equal(new Set(ipam.addresses().map(({ address }) => address)).size, size);
   assert.ok(early > quarter, 'every address is looked up');
   assert.ok(late < 1.5 * early, `the first quarter needed ${early} lookups, the last one ${late}`);
 }

@@ -1,6 +1,7 @@
 /** Tests of the `Store` contract, for every implementation. */
 import { test } from 'node:test';
 import assert from 'node:assert/strict';
+import { sized } from '../base/long.test-support.ts';
 import * as fc from '../base/random.test-support.ts';
 import { eventually } from '../base/wait.test-support.ts';
 import type { Store, WatchEvent } from './store.ts';
@@ -125,8 +126,9 @@ const conditions: Record<string, Case> = {
         if (await store.compareAndSwap('n', Number(value) + 1, revision)) return;
       }
     };
-    await Promise.all(Array.from({ length: 25 }, add));
-    assert.equal((await store.get('n'))?.value, 25);
+    const length = sized(8, 25);
+    await Promise.all(Array.from({ length }, add));
+    assert.equal((await store.get('n'))?.value, length);
   },
 };
 
@@ -317,7 +319,7 @@ const random: Record<string, Case> = {
           [...model].toSorted(([a], [b]) => (a < b ? -1 : 1)),
         );
       }),
-      { numRuns: process.env['WEIR_LONG'] === undefined ? 10 : 40 },
+      { numRuns: sized(4, 40) },
     );
   },
 };

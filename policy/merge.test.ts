@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { UserError } from '../base/index.ts';
+import { sized } from '../base/long.test-support.ts';
 import * as fc from '../base/random.test-support.ts';
 import { deleteRules, mergeRules, selectRules } from './merge.ts';
 import { parsePolicy } from './parse/parse.ts';
@@ -78,7 +79,7 @@ test('importing a file twice gives the same rules as importing it once', () => {
       const texts = new Set(once.map((each) => JSON.stringify(each)));
       for (const each of second) assert.ok(texts.has(JSON.stringify(each)));
     }),
-    { numRuns: 200 },
+    { numRuns: sized(30, 200) },
   );
 });
 

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { createServer, request as send } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { silentLog } from '../../base/index.ts';
+import { sized } from '../../base/long.test-support.ts';
 import * as fc from '../../base/random.test-support.ts';
 import { createApi } from './api.ts';
 import { sampleState } from './sample.test-support.ts';
@@ -56,36 +57,32 @@ function exchange(
   });
 }
 
-test(
-  'mutated bodies get a valid response, and rejected ones do not reach the agent',
-  { timeout: 60_000 },
-  async () => {
-    const state = sampleState();
-    const server = createServer(createApi(state, { log: silentLog })).listen(0, '127.0.0.1');
-    await new Promise((resolve) => server.on('listening', resolve));
-    const { port } = server.address() as AddressInfo;
-    let refused = 0;
-    try {
-      await fc.assert(
-        fc.asyncProperty(mutated, async ({ method, path, bytes }) => {
-          const before = state.calls.length;
-          const { status, text } = await exchange(port, method, path, bytes);
-          const answer = JSON.parse(text) as { code?: string; message?: string };
-          assert.ok(status === 200 || (status >= 400 && status < 500), `${status} ${text}`);
-          if (status === 200) return;
-          refused += 1;
-          assert.match(String(answer.code), /^[A-Z_]+$/);
-          assert.match(String(answer.message), /^.+$/);
-          const passed = state.calls.length - before;
-          // a text with YAML anchors is parsed, and refused, before the agent gets it
-          assert.ok(passed <= (answer.code === 'POLICY_INVALID' ? 1 : 0), `${passed} calls for ${text}`);
-        }),
-        { numRuns: 500 },
-      );
-      assert.ok(refused > 250, `${refused} were refused`);
-    } finally {
-      server.closeAllConnections();
-      server.close();
-    }
-  },
-);
+test('mutated bodies get a valid response, and rejected ones do not reach the agent', async () => {
+  const state = sampleState();
+  const server = createServer(createApi(state, { log: silentLog })).listen(0, '127.0.0.1');
+  await new Promise((resolve) => server.on('listening', resolve));
+  const { port } = server.address() as AddressInfo;
+  let refused = 0;
+  try {
+    await fc.assert(
+      fc.asyncProperty(mutated, async ({ method, path, bytes }) => {
+        const before = state.calls.length;
+        const { status, text } = await exchange(port, method, path, bytes);
+        const answer = JSON.parse(text) as { code?: string; message?: string };
+        assert.ok(status === 200 || (status >= 400 && status < 500), `${status} ${text}`);
+        if (status === 200) return;
+        refused += 1;
+        assert.match(String(answer.code), /^[A-Z_]+$/);
+        assert.match(String(answer.message), /^.+$/);
+        const passed = state.calls.length - before;
+        // a text with YAML anchors is parsed, and refused, before the agent gets it
+        assert.ok(passed <= (answer.code === 'POLICY_INVALID' ? 1 : 0), `${passed} calls for ${text}`);
+      }),
+      { numRuns: sized(100, 500) },
+    );
+    assert.ok(refused > sized(50, 250), `${refused} were refused`);
+  } finally {
+    server.closeAllConnections();
+    server.close();
+  }
+});

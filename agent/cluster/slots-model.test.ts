@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLog } from '../../base/index.ts';
+import { sized } from '../../base/long.test-support.ts';
 import * as fc from '../../base/random.test-support.ts';
 import { Claims, evict, IdentityBlocks, isEvicted, readmit, Slices } from '../../cluster/index.ts';
 import { type Identity, IdentityAllocator } from '../../identity/index.ts';
@@ -43,7 +44,7 @@ const LABEL_SETS = 5;
 /** This host has a version without common numbers. */
 const FORMER = 'c';
 const SUBNET = '10.210.1.0/25';
-const RUNS = process.env['WEIR_LONG'] === undefined ? 200 : 10_000;
+const RUNS = sized(40, 10_000);
 const DAY_MS = 86_400_000;
 
 class Host {

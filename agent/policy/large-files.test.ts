@@ -1,12 +1,16 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { UserError } from '../../base/index.ts';
+import { sized } from '../../base/long.test-support.ts';
 import { parsePolicy } from '../../policy/index.ts';
 import { parseIfLarge } from './large-files.ts';
 
+const COUNT = sized(100, 1_500);
+/** The comment makes the file large, whatever the number of rules. */
 const RULES = Array.from(
-  { length: 1500 },
-  (_, at) => `- {endpointSelector: {matchLabels: {id: a${at}}}, ingress: [{}]}\n`,
+  { length: COUNT },
+  (_, at) =>
+    `- {endpointSelector: {matchLabels: {id: a${at}}}, ingress: [{}]} # ${'x'.repeat(sized(700, 0))}\n`,
 ).join('');
 
 test('a thread parses large files to the same rules', async () => {
@@ -21,6 +25,8 @@ test('an error in a large file has its code and position', async () => {
   await assert.rejects(
     parseIfLarge([{ name: 'f', text: `${RULES}- ingres: []` }]),
     (error) =>
-      error instanceof UserError && error.code === 'POLICY_INVALID' && error.message.startsWith('f:1501:'),
+      error instanceof UserError &&
+      error.code === 'POLICY_INVALID' &&
+      error.message.startsWith(`f:${COUNT + 1}:`),
   );
 });

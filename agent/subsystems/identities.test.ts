@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLog } from '../../base/index.ts';
+import { sized } from '../../base/long.test-support.ts';
 import { Claims, IdentityBlocks } from '../../cluster/index.ts';
 import { IdentityAllocator } from '../../identity/index.ts';
 import type { Store } from '../../kvstore/index.ts';
@@ -22,16 +23,18 @@ async function start(name: string, shared: Store, local = memoryStore()) {
   return { identities, common: blocks.common, clock, numberOf, listed };
 }
 
-test('200 hosts that start the same 50 services at the same time have 50 identities', async () => {
+const [HOSTS, SERVICES] = sized([20, 10], [200, 50]);
+
+test(`${HOSTS} hosts that start the same ${SERVICES} services at the same time have one identity for each`, async () => {
   const shared = memoryStore();
   const hosts = [];
-  for (let host = 0; host < 200; host++) hosts.push(await start(`host${host}`, shared));
+  for (let host = 0; host < HOSTS; host++) hosts.push(await start(`host${host}`, shared));
   const numbers = new Set<number>();
-  for (let service = 0; service < 50; service++) {
+  for (let service = 0; service < SERVICES; service++) {
     const started = hosts.map(({ numberOf }) => numberOf(`c${service}`, [`container:service=${service}`]));
     for (const id of await Promise.all(started)) numbers.add(id);
   }
-  assert.equal(numbers.size, 50);
+  assert.equal(numbers.size, SERVICES);
 });
 
 test('a container keeps its number of an outage through restarts, and later ones get the common number', async () => {

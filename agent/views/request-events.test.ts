@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { api } from '../../base/index.ts';
+import { sized } from '../../base/long.test-support.ts';
 import * as fc from '../../base/random.test-support.ts';
 import type { Endpoint } from '../../datapath/index.ts';
 import type { RequestRecord } from '../../l7/index.ts';
@@ -220,7 +221,7 @@ test('suggested rules can be imported and allow every request that was seen, wha
     .filter((text) => pathProblem(text) === undefined && !/[/\\;]\.([/\\;?]|$)/.test(text));
   const check = (lines: string[]): void => expectExact(suggestedFor(lines.map(http)), lines.map(http), []);
   fc.assert(fc.property(fc.array(line, { minLength: 1, maxLength: 30, size: 'max' }), check), {
-    numRuns: 20,
+    numRuns: sized(4, 20),
   });
 });
 

@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type TestContext } from 'node:test';
 import { silentLog } from '../../base/index.ts';
+import { sized } from '../../base/long.test-support.ts';
 import { Entries } from '../entries.ts';
 import { Bouncer } from './bouncer.ts';
 
@@ -102,7 +103,7 @@ test('reads no ban again and again, and those of CrowdSec 1.4 the less often the
   assert.equal(crowdsec.listed, 16_000);
 });
 
-for (const hasList of [true, false])
+for (const hasList of sized([true], [true, false]))
   test(`keeps the bans and warns while the database fails, ${hasList ? 'with' : 'without'} a list beside the stream`, async (context) => {
     const { crowdsec, pollFor } = await start(context);
     crowdsec.hasList = hasList;

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import { sized } from '../../base/long.test-support.ts';
 import * as fc from '../../base/random.test-support.ts';
 import { decodeEvent, eventOffset, eventSize } from '../layout.gen.ts';
 import { eventDecoder } from './event-decoder.ts';
@@ -12,5 +13,5 @@ test('gives the same event as the generated decoder, also for texts that it has 
     bytes.fill(0, eventOffset.command, eventOffset.command + 16).write(command, eventOffset.command);
     assert.deepEqual([decode(bytes), decode(bytes)], [decodeEvent(bytes), decodeEvent(bytes)]);
   };
-  fc.assert(fc.property(content, fc.string({ maxLength: 15 }), check), { numRuns: 1000 });
+  fc.assert(fc.property(content, fc.string({ maxLength: 15 }), check), { numRuns: sized(200, 1000) });
 });

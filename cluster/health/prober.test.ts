@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { sized } from '../../base/long.test-support.ts';
 import type { ProbeReply } from './probed-host.ts';
 import { Prober, type ProbeTransport } from './prober.ts';
 
@@ -88,8 +89,8 @@ class Network {
 for (const [count, lost] of [
   [2, 1],
   [3, 1],
-  [200, 1],
-  [200, 60],
+  [sized(80, 200), 1],
+  [sized(80, 200), sized(24, 60)],
 ] as const)
   test(`all of ${count} hosts notice within 3 s that ${lost} of them fail, and that they return`, () => {
     const network = new Network(count);
@@ -105,8 +106,10 @@ for (const [count, lost] of [
     }
   });
 
-test('a host sends as many probes in a cluster of 300 hosts as in one of 100', () => {
-  const [small = 0, large = 0] = [100, 300].map((count) => {
+const LARGE = sized(140, 300);
+
+test(`a host sends as many probes in a cluster of ${LARGE} hosts as in one of 100`, () => {
+  const [small = 0, large = 0] = [100, LARGE].map((count) => {
     const network = new Network(count);
     const before = network.hosts[0]!.sent;
     network.run(10_000);

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { addressBytes, silentLog, Supervisor } from '../../base/index.ts';
+import { sized } from '../../base/long.test-support.ts';
 import * as fc from '../../base/random.test-support.ts';
 import { EMPTY_CONFIG } from '../../bpf/index.ts';
 import type { PolicyKey } from '../../bpf/index.ts';
@@ -198,7 +199,7 @@ test('adding and removing identities gives the same entries as a new start', () 
         fresh.close();
       },
     ),
-    { numRuns: 100 },
+    { numRuns: sized(15, 100) },
   );
 });
 
@@ -225,7 +226,7 @@ test('during an import, packets to and from ranges always get the complete old o
       assert.ok(seen.length <= 2, 'no other policy in between');
       close();
     }),
-    { numRuns: 50 },
+    { numRuns: sized(6, 50) },
   );
 });
 

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { silentLog, Supervisor } from '../../base/index.ts';
+import { sized } from '../../base/long.test-support.ts';
 import * as fc from '../../base/random.test-support.ts';
 import { EMPTY_CONFIG } from '../../bpf/index.ts';
 import { CidrIdentities, isMeshIdentity, meshIdentity } from '../../identity/index.ts';
@@ -160,7 +161,7 @@ test('after any changes, exactly the connected identities have entries, and own 
         assert.ok([...connected].every((peer) => host.map.hasPeer(id, peer)));
     }
   };
-  fc.assert(fc.property(steps, run), { numRuns: 40 });
+  fc.assert(fc.property(steps, run), { numRuns: sized(10, 40) });
 });
 
 function attempt(add: () => void): void {

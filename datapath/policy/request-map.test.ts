@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import test, { type TestContext } from 'node:test';
 import { silentLog, Supervisor } from '../../base/index.ts';
+import { sized } from '../../base/long.test-support.ts';
 import * as fc from '../../base/random.test-support.ts';
 import { EMPTY_CONFIG } from '../../bpf/index.ts';
 import { CidrIdentities } from '../../identity/index.ts';
@@ -238,6 +239,6 @@ test('after any series of policies, each peer has the rules of a fresh start, an
         assert.ok(generations.size <= 2);
       }
     }),
-    { numRuns: 60 },
+    { numRuns: sized(20, 60) },
   );
 });

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLog } from '../../base/index.ts';
+import { sized } from '../../base/long.test-support.ts';
 import { KernelError } from '../../kernel/index.ts';
 import type { HostPort } from '../../kernel/index.ts';
 import { fakeMaps } from '../fake-maps.test-support.ts';
@@ -244,9 +245,9 @@ test('a sweep deletes leaked entries', () => {
   assert.deepEqual(frontends(maps), ['0.0.0.0:8080/6 10.210.0.2:80', ':::8080/6 10.210.0.2:80']);
 });
 
-test('publishes, restores and sweeps 16,384 ports without a linear search for each', () => {
+test('publishes, restores and sweeps thousands of ports without a linear search for each', () => {
   const { services, maps, held, again } = host();
-  const requests = Array.from({ length: 16_384 }, (_, index) => {
+  const requests = Array.from({ length: sized(2_048, 16_384) }, (_, index) => {
     const port = 10_000 + index;
     return request({ port, hostPort: port, hostPortEnd: port });
   });
@@ -255,7 +256,7 @@ test('publishes, restores and sweeps 16,384 ports without a linear search for ea
   const later = again();
   later.restore('web', ports);
   later.sweep();
-  assert.equal(frontends(maps).length, 32_768);
+  assert.equal(frontends(maps).length, 2 * requests.length);
   later.unpublish('web');
   assert.deepEqual([frontends(maps), held.size, later.count], [[], 0, 0]);
 });

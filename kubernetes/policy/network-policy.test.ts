@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { BlockList, isIPv6 } from 'node:net';
 import test from 'node:test';
+import { sized } from '../../base/long.test-support.ts';
 import * as fc from '../../base/random.test-support.ts';
 import type { Direction } from '../../policy/index.ts';
 import { HOST, OTHER_HOST, type Pod, TestNode } from './node.test-support.ts';
@@ -208,6 +209,6 @@ async function compare(policies: Policy[], early: number): Promise<void> {
 test('random NetworkPolicies have the verdicts of the model, for pods that start before and after them', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(policy, { minLength: 1, maxLength: 3 }), fc.nat(PODS.length), compare),
-    { numRuns: 150 },
+    { numRuns: sized(15, 150) },
   );
 });

@@ -5,6 +5,7 @@ import type { AddressInfo, Socket } from 'node:net';
 import { after, test } from 'node:test';
 import { Etcd3 } from 'etcd3';
 import { silentLog } from '../../base/index.ts';
+import { longTest, sized } from '../../base/long.test-support.ts';
 import { until } from '../../base/wait.test-support.ts';
 import { storeConformance } from '../store-conformance.test-support.ts';
 import type { Store, WatchEvent } from '../store.ts';
@@ -14,8 +15,7 @@ import { EtcdStore } from './etcd-store.ts';
 const server = await EtcdServer.start();
 after(() => server[Symbol.asyncDispose]());
 let count = 0;
-const isLong = process.env['WEIR_LONG'] !== undefined;
-const BREAKS = isLong ? 6 : 2;
+const BREAKS = sized(2, 6);
 
 function open(prefix = `/test${++count}/`): Store {
   return new EtcdStore({ urls: [server.url], prefix, log: silentLog });
@@ -172,7 +172,7 @@ test('the renewal of a lease undoes no later write', async () => {
   assert.equal(seen.keys().match(/=2/g)?.length, keys.length + 1);
 });
 
-test('keys under a lease that etcd has ended are written again', async () => {
+longTest('keys under a lease that etcd has ended are written again', async () => {
   const [holder, other] = [open('/leased/'), open('/leased/')];
   const lease = await holder.lease(2);
   await holder.put('here', 1, { lease });
@@ -201,28 +201,27 @@ test('a call over a connection without response fails with one line, and later c
 });
 
 // waits for several timeouts of the client
-if (isLong)
-  test('a connection that hangs while it opens is replaced', async (context) => {
-    server.cut();
-    await new Promise((resolve) => setTimeout(resolve, 100));
-    server.stall();
-    const store = open();
-    context.after(() => {
-      server.resume();
-      return store.close();
-    });
-    await assert.rejects(store.get('key'));
-    server.resumeNew();
-    for (
-      let tries = 0;
-      await store.probe().then(
-        () => false,
-        () => true,
-      );
-      tries++
-    )
-      assert.ok(tries < 10);
+longTest('a connection that hangs while it opens is replaced', async (context) => {
+  server.cut();
+  await new Promise((resolve) => setTimeout(resolve, 100));
+  server.stall();
+  const store = open();
+  context.after(() => {
+    server.resume();
+    return store.close();
   });
+  await assert.rejects(store.get('key'));
+  server.resumeNew();
+  for (
+    let tries = 0;
+    await store.probe().then(
+      () => false,
+      () => true,
+    );
+    tries++
+  )
+    assert.ok(tries < 10);
+});
 
 test('entries that are no JSON have no value, and do not interrupt a watch', async () => {
   const store = open('/damaged/');
@@ -239,7 +238,7 @@ test('entries that are no JSON have no value, and do not interrupt a watch', asy
   await store.close();
 });
 
-test('a member that does not answer delays only the first request', async () => {
+longTest('a member that does not answer delays only the first request', async () => {
   const sockets: Socket[] = [];
   const hole = createServer((socket) => sockets.push(socket)).listen(0, '127.0.0.1');
   await once(hole, 'listening');
@@ -253,7 +252,7 @@ test('a member that does not answer delays only the first request', async () => 
   for (const socket of sockets) socket.destroy();
 });
 
-test('a lease that cannot start leaves nothing behind', async () => {
+longTest('a lease that cannot start leaves nothing behind', async () => {
   const store = open('/leases/');
   const direct = new Etcd3({ hosts: server.directUrl });
   const leases = async (): Promise<string[]> =>

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { sized } from '../../base/long.test-support.ts';
 import * as fc from '../../base/random.test-support.ts';
 import { requestFrame, responseTo, slotOf } from '../kafka.test-support.ts';
 import { Malformed } from './decode.ts';
@@ -10,7 +11,7 @@ import { planRequest } from './plan.ts';
 import { inspect } from './request.ts';
 import { encodeResponse } from './response.ts';
 
-const numRuns = process.env['WEIR_LONG'] === undefined ? 2000 : 500_000;
+const numRuns = sized(500, 500_000);
 const SLOT = slotOf([{ role: 'produce', topic: 'a' }, { role: 'consume', topic: 'a' }, { topic: 'a' }]);
 
 function structures(fields: Field[]): fc.Arbitrary<Structure> {

@@ -2,12 +2,13 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { addressBytes } from '../../base/index.ts';
+import { sized } from '../../base/long.test-support.ts';
 import { SEED } from '../../base/random.test-support.ts';
 import { HEADER, truncate } from './message.ts';
 import { refuse, report } from './name-rules.ts';
 import type { NameRules } from './name-rules.ts';
 
-const COUNT = process.env['WEIR_LONG'] === undefined ? 50_000 : 1_000_000;
+const COUNT = sized(5_000, 1_000_000);
 const NAME = '03617069076578616d706c6500'; // api.example
 const QUERY = Buffer.from(`123401000001000000000000${NAME}00010001`, 'hex');
 /** A CNAME record, an IPv4 address and an IPv6 address. */

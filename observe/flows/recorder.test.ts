@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import type { api } from '../../base/index.ts';
+import { sized } from '../../base/long.test-support.ts';
 import * as fc from '../../base/random.test-support.ts';
 import { CtState, DropReason, EventType, PolicyDirection } from '../../bpf/index.ts';
 import type { DnsEvent, FlowEvent, RequestEvent } from '../event.ts';
@@ -147,7 +148,7 @@ function expectOwnFlows<E extends FlowEvent | RequestEvent>(
       batch.map((event) => ({ ...flowOf(event), node: 'one' })),
     );
   });
-  fc.assert(property, { numRuns: 300 });
+  fc.assert(property, { numRuns: sized(60, 300) });
 }
 
 const OTHER_ENDS = {

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import { sized } from '../../base/long.test-support.ts';
 import * as fc from '../../base/random.test-support.ts';
 import { mergeRules } from '../merge.ts';
 import * as kubernetes from './network-policy-model.test-support.ts';
@@ -8,7 +9,6 @@ import { rejects, mutate, parsesOrRejects } from './invalid-policy.test-support.
 import type { Rule } from '../rule.ts';
 
 /** Factor for the number of random cases. */
-const REPEAT = process.env['WEIR_LONG'] === undefined ? 1 : 10;
 
 const POLICY = 'k8s:io.cilium.k8s.policy';
 const ITEM = { ingress: [{}] };
@@ -299,7 +299,7 @@ test('parsing the result again changes nothing', () => {
       const once = mergeRules([], rules, { replaceAll: false });
       assert.deepEqual(mergeRules(once, rules, { replaceAll: false }), once);
     }),
-    { numRuns: 50 * REPEAT },
+    { numRuns: sized(20, 500) },
   );
 });
 
@@ -308,6 +308,6 @@ test('random changes in a policy object give rules or a one-line error', () => {
     fc.property(kubernetes.networkPolicies, fc.anything(), fc.nat(), (policies, junk, at) => {
       for (const text of mutate(JSON.stringify(policies), junk, at)) parsesOrRejects(text);
     }),
-    { numRuns: 75 * REPEAT },
+    { numRuns: sized(15, 750) },
   );
 });

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { Lexer } from 'yaml';
+import { sized } from '../../base/long.test-support.ts';
 import * as fc from '../../base/random.test-support.ts';
 import { parsePolicy } from './parse.ts';
 import * as random from '../resolve/random-policy.test-support.ts';
 import { rejects, rule, mutate, parsesOrRejects } from './invalid-policy.test-support.ts';
 
 /** Factor for the number of random cases. */
-const REPEAT = process.env['WEIR_LONG'] === undefined ? 1 : 10;
 
 rejects([
   { name: 'empty text', text: '', says: 'f:1:1: $: is empty; write [] for no rules' },
@@ -166,7 +166,7 @@ test('parsing the result again changes nothing', () => {
       const rules = parsePolicy(JSON.stringify(texts), 'f');
       assert.deepEqual(parsePolicy(JSON.stringify(rules), 'f'), rules);
     }),
-    { numRuns: 50 * REPEAT },
+    { numRuns: sized(15, 500) },
   );
 });
 
@@ -177,7 +177,7 @@ test('JSON gives the same rules as YAML', () => {
       // With a comment the text is not JSON and goes through the YAML parser.
       assert.deepEqual(parsePolicy(`${text} # x`, 'f'), parsePolicy(text, 'f'));
     }),
-    { numRuns: 50 * REPEAT },
+    { numRuns: sized(15, 500) },
   );
 });
 
@@ -188,9 +188,11 @@ test('random texts give rules or a one-line error', () => {
   const pieces = fc.constantFrom(...marks, ...yaml, ...words, '\u0000', '\u2028', '😀');
   fc.assert(
     fc.property(fc.array(pieces, { maxLength: 40 }), (parts) => parsesOrRejects(parts.join(''))),
-    { numRuns: 125 * REPEAT },
+    { numRuns: sized(125, 1250) },
   );
-  fc.assert(fc.property(fc.string({ unit: fc.anyCharacter }), parsesOrRejects), { numRuns: 100 * REPEAT });
+  fc.assert(fc.property(fc.string({ unit: fc.anyCharacter }), parsesOrRejects), {
+    numRuns: sized(100, 1000),
+  });
 });
 
 test('random changes in a policy give rules or a one-line error', () => {
@@ -198,18 +200,19 @@ test('random changes in a policy give rules or a one-line error', () => {
     fc.property(random.rules, fc.anything(), fc.nat(), (rules, junk, at) => {
       for (const text of mutate(JSON.stringify(rules), junk, at)) parsesOrRejects(text);
     }),
-    { numRuns: 75 * REPEAT },
+    { numRuns: sized(15, 750) },
   );
 });
 
-test('10,000 rules in JSON do not go through the YAML parser, which is much slower', (t) => {
+test('many rules in JSON do not go through the YAML parser, which is much slower', (t) => {
   const one = {
     endpointSelector: { matchLabels: { id: 'a' } },
     ingress: [{ toPorts: [{ ports: [{ port: '80' }] }] }],
   };
-  const text = JSON.stringify(Array.from({ length: 10_000 }, () => one));
+  const length = sized(1_000, 10_000);
+  const text = JSON.stringify(Array.from({ length }, () => one));
   const { mock: lexed } = t.mock.method(Lexer.prototype, 'lex');
-  assert.equal(parsePolicy(text, 'f').length, 10_000);
+  assert.equal(parsePolicy(text, 'f').length, length);
   assert.equal(lexed.callCount(), 0);
   parsePolicy(`${JSON.stringify(one)} # read as YAML`, 'f');
   assert.equal(lexed.callCount(), 1, 'the YAML parser uses the lexer');

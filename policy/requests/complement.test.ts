@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import { sized } from '../../base/long.test-support.ts';
 import * as fc from '../../base/random.test-support.ts';
 import { complementToRe2 } from './complement.ts';
 import { patternToRe2 } from './re2.ts';
@@ -32,7 +33,7 @@ test('a value matches either a random pattern or its complement', () => {
       assert.deepEqual([matches(patternToRe2(regex), text), matches(others, text)], [expected, !expected]);
     }
   });
-  fc.assert(property, { numRuns: 300 });
+  fc.assert(property, { numRuns: sized(100, 300) });
 });
 
 test('the complement of a literal value has all other values', () => {

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { sized } from '../../base/long.test-support.ts';
 import { automatonOf } from './automaton.ts';
 import { parsePattern } from './pattern.ts';
 import { lineToPcre } from './pcre.ts';
@@ -115,9 +116,10 @@ test('the segment .. is refused also if it is encoded twice', () => {
   check([['/public/.*', '/public/a%252Fb /public/%252ea', '/public/%252e%252E/a /public/..%252fa']]);
 });
 
+const LENGTHS = sized([1, 2, 3], [1, 2, 3, 4]);
 const PIECES =
   String.raw`a / . .* .+ [^/]* (/[^/]+)* (a|\?)? \? (a/?){1,2} [^a]{1,2} (.|aa)+ (.*a)? (.+a)?`.split(' ');
-const TARGETS = [1, 2, 3, 4].reduce(
+const TARGETS = LENGTHS.reduce(
   (all) => [...new Set([...all, ...all.flatMap((text) => ['a', '/', '?'].map((sign) => text + sign))])],
   [''],
 );
@@ -137,7 +139,7 @@ test('a target passes only if the pattern matches it, and without \\? also its p
 
 test('a path that passes still matches after a server has removed its parameters and empty segments', () => {
   const pieces = String.raw`a / .* .+ [^/]* [^/]+ (/[^/]+)* [^a]{1,2} (.*a)?`.split(' ');
-  const paths = [1, 2, 3, 4].reduce(
+  const paths = LENGTHS.reduce(
     (all) => [...new Set([...all, ...all.flatMap((text) => ['a', '/', ';'].map((sign) => text + sign))])],
     ['/'],
   );

@@ -1,6 +1,7 @@
 /** The number of comparisons between selectors and labels, which decides how large a cluster can be. */
 import assert from 'node:assert/strict';
 import { mock, test } from 'node:test';
+import { sized } from '../../base/long.test-support.ts';
 import { parsePolicy } from '../parse/parse.ts';
 import { compile } from './compile.ts';
 import { EndpointIndex } from './endpoint-index.ts';
@@ -30,8 +31,8 @@ function comparisons(run: () => void): number {
   return matches.mock.callCount();
 }
 
-test('a policy entry needs as many comparisons with ten rules and identities as with thousands', () => {
-  const counts = [10, 3_000].map((count) => {
+test('a policy entry needs as many comparisons with ten rules and identities as with many', () => {
+  const counts = [10, sized(300, 3_000)].map((count) => {
     const policy = rulesOf(count);
     const endpoints = new EndpointIndex(Array.from({ length: count }, (_, number) => peerOf(number)));
     let peers: (number | string)[] = [];

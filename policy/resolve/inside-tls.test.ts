@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import { sized } from '../../base/long.test-support.ts';
 import * as fc from '../../base/random.test-support.ts';
 import { parsePolicy } from '../parse/parse.ts';
 import type { RequestFilter, TlsFilter } from '../requests/filter.ts';
@@ -47,7 +48,7 @@ test('a request needs an item for its own name in each list, whichever names sha
       seen.add(`${name} ${action}`);
     }
   });
-  fc.assert(property, { numRuns: 300 });
+  fc.assert(property, { numRuns: sized(60, 300) });
   assert.equal(seen.size, 5, 'one-sided test');
 });
 
@@ -73,7 +74,7 @@ test('a shared filter treats the names of an address alike, and lets no other na
       if (names.includes(name) || after !== 'refuse') assert.equal(after, before, name);
     }
   });
-  fc.assert(property, { numRuns: 500 });
+  fc.assert(property, { numRuns: sized(80, 500) });
 });
 
 test('the addresses of all names of a label have one filter', () => {
@@ -88,7 +89,7 @@ test('the addresses of all names of a label have one filter', () => {
     );
     assert.equal(new Set(all.flatMap((each) => (each.isAllowed ? JSON.stringify(each.filter) : []))).size, 1);
   });
-  fc.assert(property, { numRuns: 200 });
+  fc.assert(property, { numRuns: sized(40, 200) });
 });
 
 function egress(...items: object[]): Rule[] {

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import { sized } from '../../base/long.test-support.ts';
 import * as fc from '../../base/random.test-support.ts';
 import { RESERVED } from '../../identity/index.ts';
 import { parsePolicy } from '../parse/parse.ts';
@@ -74,9 +75,9 @@ test('a connection needs the other rules and each restricting source that turns 
         }
       }
     }),
-    { numRuns: 200 },
+    { numRuns: sized(40, 200) },
   );
-  assert.ok(seen.allowed > 100 && seen.restricted > 100, JSON.stringify(seen));
+  assert.ok(Math.min(seen.allowed, seen.restricted) > sized(20, 100), JSON.stringify(seen));
 });
 
 const RANGE = '10.0.0.0/8';

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import { sized } from '../../base/long.test-support.ts';
 import * as fc from '../../base/random.test-support.ts';
 import { RESERVED } from '../../identity/index.ts';
 import { parsePolicy } from '../parse/parse.ts';
@@ -132,9 +133,9 @@ test('lookups give the same filters as the model, whether peers are resolved tog
         }
       },
     ),
-    { numRuns: 200 },
+    { numRuns: sized(25, 200) },
   );
-  assert.ok(filtered > 50, `one-sided test: ${filtered} connections with a filter`);
+  assert.ok(filtered > sized(6, 50), `one-sided test: ${filtered} connections with a filter`);
 });
 
 const WEB: Peer = { id: 300, labels: ['container:id=web', 'weir:network=front'] };

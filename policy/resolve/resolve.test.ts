@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import { sized } from '../../base/long.test-support.ts';
 import * as fc from '../../base/random.test-support.ts';
 import { RESERVED } from '../../identity/index.ts';
 import { type CompiledPolicy, compile } from './compile.ts';
@@ -65,9 +66,12 @@ test('entries give the same verdicts as the model for random rules, peers and po
         }
       },
     ),
-    { numRuns: 300 },
+    { numRuns: sized(75, 300) },
   );
-  assert.ok(allowed > 100 && denied > 100, `one-sided test: ${allowed} allowed, ${denied} denied`);
+  assert.ok(
+    Math.min(allowed, denied) > sized(25, 100),
+    `one-sided test: ${allowed} allowed, ${denied} denied`,
+  );
 });
 
 test('resolving peers one by one gives the same entries as resolving them together', () => {
@@ -88,7 +92,7 @@ test('resolving peers one by one gives the same entries as resolving them togeth
         assert.deepEqual(apart, together);
       },
     ),
-    { numRuns: 150 },
+    { numRuns: sized(25, 150) },
   );
 });
 
@@ -109,7 +113,7 @@ test('endpoints resolved one after the other have the same entries as each one a
           assert.deepEqual(resolveOne(endpoint), resolve(policy, endpoint, peers, world));
       },
     ),
-    { numRuns: 150 },
+    { numRuns: sized(25, 150) },
   );
 });
 
@@ -152,7 +156,7 @@ test('keys of entries are unique and canonical', () => {
         assert.equal(entry.port & (0xffff >> entry.portBits), 0, 'bits after the prefix are not zero');
       }
     }),
-    { numRuns: 150 },
+    { numRuns: sized(25, 150) },
   );
 });
 
@@ -363,9 +367,12 @@ for (const { name, rules, entries } of REQUIRED) {
   });
 }
 
-test('10,000 ports give 10,000 entries, and a deny for all of them gives one', () => {
-  const ports = Array.from({ length: 10_000 }, (_, at) => ({ port: at * 2 + 1, protocol: 'TCP' }));
-  assert.equal(entriesOf({ ingress: [{ toPorts: [{ ports }] }] }).length, 10_000);
+test('thousands of ports give an entry each, and a deny for all of them gives one', () => {
+  const ports = Array.from({ length: sized(2_000, 10_000) }, (_, at) => ({
+    port: at * 2 + 1,
+    protocol: 'TCP',
+  }));
+  assert.equal(entriesOf({ ingress: [{ toPorts: [{ ports }] }] }).length, ports.length);
   const denied = entriesOf({
     ingress: [{ toPorts: [{ ports }] }],
     ingressDeny: [{ fromEntities: ['all'] }],

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import { sized } from '../../base/long.test-support.ts';
 import * as fc from '../../base/random.test-support.ts';
 import { RESERVED } from '../../identity/index.ts';
 import { DeclaredRules } from '../declared/declared-rules.ts';
@@ -60,7 +61,7 @@ test('a secret changes the verdict of no connection and no DNS query', () => {
       seen.add(verdict);
     }
   });
-  fc.assert(property, { numRuns: 200 });
+  fc.assert(property, { numRuns: sized(30, 200) });
   assert.equal(seen.size, 2, 'one-sided test');
 });
 

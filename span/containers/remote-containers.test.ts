@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLog } from '../../base/index.ts';
+import { sized } from '../../base/long.test-support.ts';
 import { sketchOf } from '../../base/sketch.test-support.ts';
 import type { SpanOptions } from '../options.ts';
 import type { ClusterBackends } from './backends.ts';
@@ -60,10 +61,11 @@ function open() {
 
 test('a change of one container processes no other container', async () => {
   const { all, remote, calls, change } = open();
-  for (let number = 0; number < 5_000; number++) all.set(`host${number}/10.0.0.1${number}`, container('web'));
+  const count = sized(200, 5_000);
+  for (let number = 0; number < count; number++) all.set(`host${number}/10.0.0.1${number}`, container('web'));
   remote.update(all);
   await remote.settle();
-  assert.equal(calls.splice(0).length, 5_001);
+  assert.equal(calls.splice(0).length, count + 1);
   assert.deepEqual(await change('host1/10.0.9.9', container('new')), ['add new 10.0.9.9 7 7', 'backends ']);
   assert.deepEqual(await change('host1/10.0.9.9', undefined), ['backends ', 'remove 10.0.9.9']);
 });

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { api } from '../../base/index.ts';
+import { sized } from '../../base/long.test-support.ts';
 import * as fc from '../../base/random.test-support.ts';
 import { compile, hostPolicyOf, parsePolicy } from '../../policy/index.ts';
 import { type FirewallState, traceFirewall } from './firewall-trace.ts';
@@ -54,7 +55,7 @@ test('a trace to the host has the verdict of the model, for random rules and eve
           );
         }
     }),
-    { numRuns: 50 },
+    { numRuns: sized(6, 50) },
   );
 });
 

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import { sized } from '../../base/long.test-support.ts';
 import * as fc from '../../base/random.test-support.ts';
 import { RESERVED } from '../../identity/index.ts';
 import { compile, parsePolicy, type Peer, type Rule } from '../../policy/index.ts';
@@ -32,7 +33,7 @@ function modelAllows(
 
 test('reports exactly the changes of the reference model for random policies', () => {
   const seen = { same: 0, allowed: 0, denied: 0 };
-  const isVaried = (): boolean => Math.min(...Object.values(seen)) > 30;
+  const isVaried = (): boolean => Math.min(...Object.values(seen)) > sized(7, 30);
   for (let round = 0; round < 5 && !isVaried(); round++)
     fc.assert(
       fc.property(
@@ -80,7 +81,7 @@ test('reports exactly the changes of the reference model for random policies', (
           }
         },
       ),
-      { numRuns: 80, seed: fc.SEED + round },
+      { numRuns: sized(20, 80), seed: fc.SEED + round },
     );
   assert.ok(isVaried(), `one-sided test: ${JSON.stringify(seen)}`);
 });

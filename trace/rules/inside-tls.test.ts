@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import { sized } from '../../base/long.test-support.ts';
 import * as fc from '../../base/random.test-support.ts';
 import { compile } from '../../policy/index.ts';
 import { allow, declare, get, list, NAMES } from '../../policy/resolve/egress-lists.test-support.ts';
@@ -20,5 +21,5 @@ test('a traced request needs an item for its name in each list', () => {
       );
     }
   });
-  fc.assert(property, { numRuns: 300 });
+  fc.assert(property, { numRuns: sized(25, 300) });
 });

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import { sized } from '../../base/long.test-support.ts';
 import * as fc from '../../base/random.test-support.ts';
 import { compile, parsePolicy, type PolicyContext } from '../../policy/index.ts';
 import * as kubernetes from '../../policy/parse/network-policy-model.test-support.ts';
@@ -50,7 +51,7 @@ test('gives the same verdicts as the Kubernetes model for random policies, pods 
         }
       },
     ),
-    { numRuns: 600 },
+    { numRuns: sized(90, 600) },
   );
-  assert.ok(Math.min(...Object.values(seen)) > 100, `one-sided test: ${JSON.stringify(seen)}`);
+  assert.ok(Math.min(...Object.values(seen)) > sized(15, 100), `one-sided test: ${JSON.stringify(seen)}`);
 });
