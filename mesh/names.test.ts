@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { longTest } from '../base/long.test-support.ts';
 import { container, run } from '../service/service.test-support.ts';
 import type { SharedContainer } from '../span/index.ts';
 import { APP, DB, Site } from './services.test-support.ts';
@@ -114,7 +115,7 @@ test('names of a peer make room for those of this cluster, and return when there
   assert.deepEqual(site.resolve('api.us.weir'), ['10.222.0.2']);
 });
 
-test('a peer with too many names leaves the share of another one', async () => {
+longTest('a peer with too many names leaves the share of another one', async () => {
   const site = await Site.start();
   for (let at = 0; at < 130; at++)
     await site.add(`10.222.0.${at}`, `c${at}`, {

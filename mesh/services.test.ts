@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { longTest } from '../base/long.test-support.ts';
 import { ServiceCommands, servicesStatus } from '../service/index.ts';
 import { container, run } from '../service/service.test-support.ts';
 import { APP, DB, Site } from './services.test-support.ts';
@@ -114,7 +115,7 @@ test('a service of only a peer has an address on hosts that use its network, unt
   assert.deepEqual([site.resolve('web.weir'), site.host.reserved.size], [null, 0]);
 });
 
-test('a peer gets at most 64 addresses, also if it changes the names of its services', async () => {
+longTest('a peer gets at most 64 addresses, also if it changes the names of its services', async () => {
   const site = await usedSite();
   for (let at = 0; at < 70; at++) await site.serve('10.222.0.1', `renamed${at}:80`);
   assert.deepEqual([site.host.reserved.size, site.problems()], [64, '']);

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLog } from '../../base/index.ts';
-import { sized } from '../../base/long.test-support.ts';
+import { longTest, sized } from '../../base/long.test-support.ts';
 import * as fc from '../../base/random.test-support.ts';
 import { Claims, evict, IdentityBlocks, isEvicted, readmit, Slices } from '../../cluster/index.ts';
 import { type Identity, IdentityAllocator } from '../../identity/index.ts';
@@ -219,7 +219,7 @@ test('hosts that are cut off or have restarted without the store have no number 
   fc.assert(uniqueness(undefined, ['stop', 'crash', 'partition', 'jump', 'leave']), { numRuns: RUNS }));
 
 for (const guard of GUARDS)
-  test(`the model finds a duplicate without the ${guard}`, async () => {
+  longTest(`the model finds a duplicate without the ${guard}`, async () => {
     const run = fc.assert(uniqueness(guard), {
       numRuns: 10_000,
       endOnFailure: true,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { api } from '../../base/index.ts';
-import { sized } from '../../base/long.test-support.ts';
+import { longTest, sized } from '../../base/long.test-support.ts';
 import * as fc from '../../base/random.test-support.ts';
 import type { Endpoint } from '../../datapath/index.ts';
 import type { RequestRecord } from '../../l7/index.ts';
@@ -182,7 +182,7 @@ test('many names in one folder become a pattern for this folder and method only'
   ]);
 });
 
-test('a large tree of paths gets a limited number of rules, and does not widen other folders', () => {
+longTest('a large tree of paths gets a limited number of rules, and does not widen other folders', () => {
   const tree = Array.from({ length: 600 }, (_, at) => `GET /tree/${at.toString(4).replace(/\B/g, 'x/')}x`);
   const seen = ['GET /api/me', ...tree].map(http);
   const suggestion = suggestedFor(seen);
@@ -276,7 +276,7 @@ test('a Kafka request outside the roles gets its own rule in the policy file, an
   });
 });
 
-test('forgets the requests to the ports that have been silent the longest when the log is full', () => {
+longTest('forgets the requests to the ports that have been silent the longest when the log is full', () => {
   const { send, web } = open();
   const topics = Array.from({ length: 400 }, (_, at) => `t${at}`);
   for (let port = 1; port <= 26; port++) send(kafka(0, ...topics), { server: { address: WEB, port } });

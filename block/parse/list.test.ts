@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { gzipSync } from 'node:zlib';
 import { describeError } from '../../base/index.ts';
+import { longTest } from '../../base/long.test-support.ts';
 import { FOREVER } from '../entries.ts';
 import { prefixText } from '../prefix.ts';
 import { parseList } from './list.ts';
@@ -82,7 +83,7 @@ for (const [file, reason] of WRONG)
       assert.match(await entriesOf(file, chunkSize).then(String, describeError), reason);
   });
 
-test('stops reading a list that is far beyond the limit', async () => {
+longTest('stops reading a list that is far beyond the limit', async () => {
   const chunk = Buffer.from('192.0.2.7\n'.repeat(10_000));
   function* endless(): Generator<Buffer> {
     for (;;) yield chunk;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { sized } from '../../base/long.test-support.ts';
+import { longTest, sized } from '../../base/long.test-support.ts';
 import type { ProbeReply } from './probed-host.ts';
 import { Prober, type ProbeTransport } from './prober.ts';
 
@@ -106,10 +106,8 @@ for (const [count, lost] of [
     }
   });
 
-const LARGE = sized(140, 300);
-
-test(`a host sends as many probes in a cluster of ${LARGE} hosts as in one of 100`, () => {
-  const [small = 0, large = 0] = [100, LARGE].map((count) => {
+longTest('a host sends as many probes in a cluster of 300 hosts as in one of 100', () => {
+  const [small = 0, large = 0] = [100, 300].map((count) => {
     const network = new Network(count);
     const before = network.hosts[0]!.sent;
     network.run(10_000);

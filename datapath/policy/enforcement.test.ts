@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { addressBytes, silentLog, Supervisor } from '../../base/index.ts';
-import { sized } from '../../base/long.test-support.ts';
+import { longTest, sized } from '../../base/long.test-support.ts';
 import * as fc from '../../base/random.test-support.ts';
 import { EMPTY_CONFIG } from '../../bpf/index.ts';
 import type { PolicyKey } from '../../bpf/index.ts';
@@ -291,7 +291,7 @@ test('the old policy and its ranges stay in force if a new one is rejected', () 
   fresh.close();
 });
 
-test('the rules of hundreds of ended containers leave few address ranges and policy entries', () => {
+longTest('the rules of hundreds of ended containers leave few address ranges and policy entries', () => {
   const declared = new Map<string, Rule[]>();
   const { fake, enforcement, policyMap, close } = rig(fakeMaps(), (labels) =>
     labels.flatMap((label) => declared.get(label) ?? []),
