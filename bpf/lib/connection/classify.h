@@ -58,6 +58,17 @@ static __always_inline enum flow_kind syn_classify(const struct ct_entry *entry,
 	return FLOW_KNOWN;
 }
 
+/*
+ * Whether netfilter has led the packet to a published port whose server has made the entry in mid-stream. That happens
+ * if the connection has lost its entry and the server sends first. Only netfilter knows who the client is.
+ */
+static __always_inline bool ct_is_mistaken(const struct ct_entry *entry, const struct context *context)
+{
+	return (entry->path & CT_MIDSTREAM) && !entry->answered && !(entry->flags & CT_SERVICE) &&
+	       context->service.translated && !context->service.frontend_port && !context->service.is_relayed &&
+	       ct_is_resumed(&context->packet);
+}
+
 static __always_inline enum flow_kind flow_classify(const struct ct_entry *entry, const struct context *context,
 						    bool from_responder)
 {
@@ -70,6 +81,8 @@ static __always_inline enum flow_kind flow_classify(const struct ct_entry *entry
 		return FLOW_REVERSED;
 	if ((from_responder && !context->service.translated) || ct_frontend_matches(entry, context))
 		return FLOW_KNOWN;
+	if (from_responder && ct_is_mistaken(entry, context))
+		return FLOW_NEW;
 	/* the responder sends to a published port of the initiator */
 	return from_responder && packet->tuple.protocol != IPPROTO_TCP ? FLOW_NEW : FLOW_CLASH;
 }
