@@ -22,7 +22,7 @@ import {
   unpin,
   updateLink,
 } from '../../kernel/index.ts';
-import type { Direction, LoadOptions } from '../../kernel/index.ts';
+import type { BpfMap, Direction, LoadOptions } from '../../kernel/index.ts';
 import { MAPS, openMaps } from '../maps/maps.ts';
 import type { Maps } from '../maps/maps.ts';
 import { DATAPATH_ELF } from '../object-files.ts';
@@ -119,6 +119,11 @@ export class DatapathObject {
   async migrateMaps(): Promise<void> {
     await this.#migration?.run();
     this.#migration = undefined;
+  }
+
+  /** Returns any map of the object, also one that only the programs use. */
+  map(name: string): BpfMap {
+    return this.#object.map(name);
   }
 
   program(name: ProgramName): number {

@@ -5,22 +5,20 @@ import { answerSize, decodeAnswer } from '../../bpf/index.ts';
 import { RingBuffer } from '../../kernel/index.ts';
 import { CASTS } from '../support/cast.ts';
 import { Packet } from '../support/packet.ts';
-import { arriving, entering, leaving, packetFrom, packetTo, pass } from './case.ts';
+import { arriving, entering, leaving, packetFrom, packetTo, pass, unwanted } from './case.ts';
 import { query, response } from './dns-message.ts';
-import { Rig } from './rig.ts';
+import { sharedRig } from './rig.ts';
 import { onePort, OUTSIDE_PORT } from './translation.ts';
+import { FORWARDING } from './way.ts';
 
 const ASKING = { sourcePort: 40000, destinationPort: 53 };
 const ANSWERING = { sourcePort: 53, destinationPort: 40000 };
 const ASKED = query('api.test');
 const ANSWER = response(ASKED, '203.0.113.10');
 
-const rig = new Rig();
+const rig = sharedRig();
 const ring = new RingBuffer(rig.maps.answers);
-after(() => {
-  ring.close();
-  rig.close();
-});
+after(() => ring.close());
 beforeEach(() => {
   rig.reset();
   copies();
@@ -41,7 +39,8 @@ for (const { family, web, db, world, host, uplink } of CASTS) {
     pass(rig, leaving(web), packetFrom(web, server).udp(ASKING).payload(ASKED));
   const fromDb = (message: Buffer): Packet => packetFrom(db, web.ip).udp(ANSWERING).payload(message);
 
-  test(`${family}: copies the answer of a server outside, with the container's own address and port`, () => {
+  test(`${family}: copies the answer of a server outside, with the container's own address and port (direct way)`, () => {
+    rig.setWay('direct');
     onePort(rig);
     ask(world.ip);
     const reply = new Packet()
@@ -49,6 +48,12 @@ for (const { family, web, db, world, host, uplink } of CASTS) {
       .ip({ source: world.ip, destination: uplink.ip })
       .udp({ sourcePort: 53, destinationPort: OUTSIDE_PORT });
     pass(rig, arriving, reply.payload(ANSWER));
+    assert.deepEqual(copies(), [[ends(world.ip), ANSWER]]);
+  });
+
+  test(`${family}: copies the answer of a server outside that the host forwards`, FORWARDING, () => {
+    ask(world.ip);
+    pass(rig, unwanted(web), packetTo(web, world.ip).udp(ANSWERING).payload(ANSWER));
     assert.deepEqual(copies(), [[ends(world.ip), ANSWER]]);
   });
 

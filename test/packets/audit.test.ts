@@ -23,7 +23,7 @@ for (const { family, db, host, stranger, web, world } of CASTS) {
   };
   const byConfig = (rig: Rig): void => {
     closed(rig);
-    rig.configure({ flags: ConfigFlag.CONFIG_AUDIT });
+    rig.setFlags(ConfigFlag.CONFIG_AUDIT);
   };
   const connected =
     (given: (rig: Rig) => void, change: (rig: Rig) => void = () => {}): ((rig: Rig) => void) =>
@@ -67,7 +67,7 @@ for (const { family, db, host, stranger, web, world } of CASTS) {
       passes(
         'logs denials of both sides in audit mode',
         (rig) => {
-          rig.configure({ flags: ConfigFlag.CONFIG_AUDIT });
+          rig.setFlags(ConfigFlag.CONFIG_AUDIT);
           rig.policy([]);
         },
         { events: ['verdict egress audit 133 rule 0 none', AUDITED, PASSED] },
@@ -108,7 +108,7 @@ for (const { family, db, host, stranger, web, world } of CASTS) {
       ),
       refused(
         'drops the connection after audit mode of the host is disabled',
-        connected(byConfig, (rig) => rig.configure({ flags: 0 })),
+        connected(byConfig, (rig) => rig.setFlags(0)),
         { packet: ack },
       ),
       refused(

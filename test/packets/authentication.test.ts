@@ -1,6 +1,6 @@
 /** Rules that require authentication. verdict-equality.test.ts covers how rules overlap. */
 import assert from 'node:assert/strict';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import { ConfigFlag, DropReason, EndpointFlag, EventType } from '../../bpf/index.ts';
 import { isAuthenticated, isEncryptedPath } from '../../datapath/index.ts';
 import { CASTS } from '../support/cast.ts';
@@ -8,14 +8,13 @@ import type { Packet } from '../support/packet.ts';
 import { arriving, describeEvent, entering, leaving, packetFrom, packetTo, type Where } from './case.ts';
 import { OTHER_HOST, placeAway, setPath } from './other-host.ts';
 import { PEER_ANY, selecting } from './policy-entries.ts';
-import { Rig } from './rig.ts';
+import { sharedRig } from './rig.ts';
 
 const [REQUIRED, ALWAYS_FAIL] = [2, 3];
 const REASON = DropReason.DROP_AUTHENTICATION_REQUIRED;
 const [DENIED, PASSED] = [`drop ${REASON}`, 'passed'];
 
-const rig = new Rig();
-after(() => rig.close());
+const rig = sharedRig();
 
 const send = (where: Where, packet: Packet) => rig.send(where.program, where.device, packet.bytes(), where);
 
@@ -145,7 +144,7 @@ for (const { family, web, db, client, host, world, uplink } of CASTS) {
     start('clear');
     requireFor('egress');
     const silent = send(leaving(web), syn).action;
-    rig.configure({ flags: ConfigFlag.CONFIG_DENY_ICMP });
+    rig.setFlags(ConfigFlag.CONFIG_DENY_ICMP);
     assert.deepEqual([silent, send(leaving(web), syn).action], [2, 7]);
   });
 

@@ -5,9 +5,10 @@ import type { Packet } from '../support/packet.ts';
 import { balance, serviceAddress } from './balanced.ts';
 import { arriving, delivered, entering, leaving, packetFrom, packetTo, pass, runCases } from './case.ts';
 import type { Case } from './case.ts';
-import { alter, tick } from './connection.ts';
+import { alter } from './connection.ts';
 import { selecting } from './policy-entries.ts';
 import { publicationOf, TCP } from './published.ts';
+import { tick } from './rig.ts';
 import type { Rig } from './rig.ts';
 import { masqueraded, onePort, OUTSIDE_PORT } from './translation.ts';
 
@@ -85,6 +86,7 @@ for (const cast of CASTS) {
       },
       ...(['the backend', 'a router'] as const).map((who): Case => ({
         name: `${who} outside reports a packet that is too large to the client of a service`,
+        way: 'direct',
         where: arriving,
         given: (rig) => {
           onePort(rig);
@@ -250,6 +252,7 @@ for (const cast of CASTS) {
       },
       {
         name: 'a backend outside the host is masqueraded',
+        way: 'direct',
         where: leaving(web),
         given: (rig) => {
           onePort(rig);
@@ -263,6 +266,7 @@ for (const cast of CASTS) {
       },
       {
         name: 'the reply of a backend outside the host comes from the address of the service',
+        way: 'direct',
         where: arriving,
         given: (rig) => {
           onePort(rig);
@@ -291,6 +295,7 @@ for (const cast of CASTS) {
       },
       {
         name: 'a client outside reaches a backend through a port of the host',
+        way: 'direct',
         where: arriving,
         given: (rig) =>
           balance(rig, cast, [first], { address: family === 'IPv4' ? '0.0.0.0' : '::', port: 8000 }),
@@ -317,6 +322,7 @@ for (const cast of CASTS) {
       },
       {
         name: 'connections are spread evenly over the backends',
+        way: 'stack',
         where: leaving(web),
         given: serving([1, 2, 3].map((port) => ({ address: db.ip, port }))),
         packet: syn,

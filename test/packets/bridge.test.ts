@@ -36,6 +36,7 @@ for (const { family, client, host, web, bridge, uplink } of CASTS) {
     [
       ...[uplink.ip, host.ip].map((address) => ({
         name: `a machine behind a bridge reaches a published port at ${address}`,
+        way: 'direct' as const,
         where: arriving,
         given: published,
         packet: from(address),
@@ -45,6 +46,7 @@ for (const { family, client, host, web, bridge, uplink } of CASTS) {
       })),
       {
         name: 'the reply leaves by the bridge, from the published address',
+        way: 'direct' as const,
         where: leaving(web),
         given: (rig) => {
           published(rig);
@@ -57,6 +59,7 @@ for (const { family, client, host, web, bridge, uplink } of CASTS) {
       },
       {
         name: 'drops the connection if policy does not allow the world',
+        way: 'direct' as const,
         where: arriving,
         given: (rig) => {
           published(rig);

@@ -1,16 +1,18 @@
 /** Test cases of one packet each, with all expected results. */
 import assert from 'node:assert/strict';
-import { after, test } from 'node:test';
-import { DropReason, dropReason, ObservationPoint, TraceLevel } from '../../bpf/index.ts';
+import { test } from 'node:test';
+import { DropReason, dropReason, ObservationPoint, StackTag, TraceLevel } from '../../bpf/index.ts';
 import type { Event, Metric, ProgramName } from '../../bpf/index.ts';
-import { isKernelAtLeast } from '../../kernel/index.ts';
+import { isKernelAtLeast, testRun } from '../../kernel/index.ts';
 import type { Role } from '../support/cast.ts';
 import { readFrame } from '../support/frame.ts';
 import { needsLinux } from '../support/needs.ts';
 import { is6, Packet } from '../support/packet.ts';
-import { Rig } from './rig.ts';
-import type { Sent } from './rig.ts';
+import { KernelTooOld, sharedRig } from './rig.ts';
+import type { Rig, Sent } from './rig.ts';
 import { unreachable } from './unreachable.ts';
+import { titleOn, WAYS } from './way.ts';
+import type { Way } from './way.ts';
 
 /**
  * `redirect` and `stack` are counted as forwarded. `reply` (the datapath answers the packet) and `untouched` (left to
@@ -33,6 +35,8 @@ export interface Case {
   /** Behaviour and condition. */
   name: string;
   where: Where;
+  /** The only way on which the case runs. Default: both. */
+  way?: Way;
   /** Prepares the maps and earlier packets. */
   given?: (rig: Rig) => void;
   packet: Packet | Buffer;
@@ -76,11 +80,17 @@ const DIRECTION = {
   reclaim: 2,
 } as const;
 const MATCH = ['none', 'L3-Only', 'L3-L4', 'L4-Only', 'all', 'L3-Proto', 'Proto-Only'] as const;
+/** STACK_UNWANTED in handover.h. */
+const UNWANTED = 0x4000_0000;
 const EVENT = { drop: 1, trace: 4, verdict: 5 } as const;
 
 export const leaving = (role: Role): Where => ({ program: 'from_container', device: role.name });
 export const entering = (role: Role): Where => ({ program: 'to_container', device: role.name });
 export const forwarded = (role: Role): Where => ({ ...entering(role), from: 'uplink' });
+/** Forwarded, and accepted only by weir's own rule in the host's firewall. */
+export const unwanted = (role: Role): Where => ({ ...forwarded(role), mark: UNWANTED });
+/** Forwarded after netfilter has translated a published port. */
+export const translated = (role: Role): Where => ({ ...unwanted(role), priority: StackTag.STACK_PUBLISHED });
 export const arriving: Where = { program: 'from_uplink', device: 'uplink' };
 
 /** Returns a packet from a container to an address, with the Ethernet header that the container sends. */
@@ -187,8 +197,8 @@ function hasCheckableSum({ verdict, isTrimmed = false }: Case): boolean {
   return isKernelAtLeast('6.11') && (verdict === 'redirect' || verdict === 'stack') && !isTrimmed;
 }
 
-function runCase(rig: Rig, item: Case): void {
-  rig.reset();
+function runCase(rig: Rig, item: Case, way: Way): void {
+  rig.reset(way);
   item.given?.(rig);
   const { program, device } = item.where;
   const frame = bytesOf(item.packet);
@@ -205,16 +215,20 @@ function runCase(rig: Rig, item: Case): void {
   item.check?.(rig, sent);
 }
 
-let rig: Rig | undefined;
-
-/** Runs each case as a test. All tests of a file share one rig. */
-export function runCases(cases: Case[], family?: string): void {
-  if (rig === undefined) after(() => rig?.close());
-  const here = (rig ??= new Rig());
+/** Runs each case as a test on each way, or only on `only`. Skips a case whose packets the kernel cannot make. */
+export function runCases(cases: Case[], family?: string, only?: Way): void {
+  const rig = sharedRig();
   for (const item of cases) {
-    const since = item.since ?? (item.where.from && (['5.15', 'ingress_ifindex of a test run'] as const));
-    const options = since ? needsLinux(...since) : {};
-    test(family === undefined ? item.name : `${family}: ${item.name}`, options, () => runCase(here, item));
+    const title = family === undefined ? item.name : `${family}: ${item.name}`;
+    for (const way of WAYS.filter((each) => each === (item.way ?? each) && each === (only ?? each)))
+      test(titleOn(way, title), item.since ? needsLinux(...item.since) : {}, (context) => {
+        try {
+          runCase(rig, item, way);
+        } catch (error) {
+          if (!(error instanceof KernelTooOld)) throw error;
+          context.skip(error.message);
+        }
+      });
   }
 }
 
@@ -225,4 +239,12 @@ export function pass(rig: Rig, where: Where, packet: Packet): void {
     action === ACTION.ok || action === ACTION.redirect,
     'a packet that prepares the case was not forwarded',
   );
+}
+
+/** Runs a program on a frame, and leaves its events in the ring. That is faster than `send`. */
+export function runOn(rig: Rig, where: Where, data: Buffer): ReturnType<typeof testRun> {
+  const { program, device, from, mark = 0, priority = 0 } = where;
+  const ingressIfindex = from === undefined ? 0 : rig.ifindex(from);
+  const context = { ifindex: rig.ifindex(device), ingressIfindex, mark, priority };
+  return testRun(rig.programFd(program), { data, context });
 }

@@ -1,7 +1,8 @@
 /**
  * Random connections, floods, forged packets, and changes of policy and backends, compared with a model that knows
- * which connections must work. WEIR_MODEL_STEPS sets the number of steps, WEIR_MODEL_SEED the sequence.
+ * which connections must work. WEIR_MODEL_STEPS sets the steps on each way, WEIR_MODEL_SEED the sequence.
  */
+// own process: it needs a small table of connections
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { TraceLevel } from '../../bpf/index.ts';
@@ -10,7 +11,7 @@ import type { Cast } from '../support/cast.ts';
 import type { Packet } from '../support/packet.ts';
 import { Random } from '../support/random.ts';
 import { balance, serviceAddress } from './balanced.ts';
-import { arriving, describeEvent, leaving, packetFrom } from './case.ts';
+import { arriving, describeEvent, leaving, packetFrom, packetTo, translated, unwanted } from './case.ts';
 import type { Where } from './case.ts';
 import { readDatagram } from './datagram.ts';
 import type { Flow } from './datagram.ts';
@@ -19,25 +20,29 @@ import { isolation, PEER_ANY } from './policy-entries.ts';
 import type { Entry } from './policy-entries.ts';
 import { publicationOf } from './published.ts';
 import { Rig, tableOf } from './rig.ts';
+import { SEED } from './seed.ts';
+import { CASTS_ON_WAYS, needsOn, titleOn, type Way } from './way.ts';
 
-const STEPS = Number(process.env['WEIR_MODEL_STEPS'] ?? 20_000);
-const SEED = Number(process.env['WEIR_MODEL_SEED'] ?? 1);
+const STEPS = Number(process.env['WEIR_MODEL_STEPS'] ?? 10_000);
 /** Of the table, which the floods fill. */
 const SIZE = 4096;
 const LIVE = 300;
 const FLOOD = 160;
-const REDIRECTED = 7;
+const [PASSED, REDIRECTED] = [0, 7];
 const HOST_PORT = 8000;
 /** Ports of clients. */
 const [FIRST_PORT, LAST_PORT] = [33_000, 60_000];
 const BACKENDS = [8001, 8002, 8003, 8004, 8005, 8006];
 const KINDS = ['service', 'direct', 'world', 'outside'] as const;
 type Kind = (typeof KINDS)[number];
+type Ends = Pick<Flow, 'from' | 'to'>;
 
 interface Connection {
   kind: Kind;
   /** The client's port. */
   port: number;
+  /** The port of the backend that netfilter has chosen, for a client outside through the stack. */
+  chosen: number;
   /** Where the server receives it: address and port, and the source port that it sees. */
   server: { ip: string; port: number };
   seen: Flow['from'];
@@ -45,7 +50,7 @@ interface Connection {
   history: string[];
 }
 
-const rig = new Rig(tableOf(SIZE));
+const rig = new Rig({ ...tableOf(SIZE), weir_backend: 32_768 }); // former sets of backends stay
 after(() => rig.close());
 
 class Run {
@@ -62,9 +67,9 @@ class Run {
   /** Events of the last packet, for the report of a failure. */
   #lastEvents = '';
 
-  constructor(cast: Cast) {
+  constructor(cast: Cast, way: Way) {
     this.#cast = cast;
-    rig.reset();
+    rig.reset(way);
     rig.configure({ traceLevel: TraceLevel.TRACE_NONE, natHigh: 65_000 });
     this.#setBackends(this.#backends);
   }
@@ -94,6 +99,7 @@ class Run {
     const connection: Connection = {
       kind,
       port: this.#nextPort,
+      chosen: this.#random.pick(this.#backends),
       server: { ip: '', port: 0 },
       seen: { ip: '', port: 0 },
       history: [],
@@ -156,54 +162,62 @@ class Run {
     );
   }
 
-  /** The connection as its client knows it. */
-  #known({ kind, port }: Connection): Pick<Flow, 'from' | 'to'> {
+  /** The connection as its client knows it, or netfilter after its translation. */
+  #known({ kind, port, chosen }: Connection): Ends {
     const { web, world, partner, uplink, db } = this.#cast;
     const to = {
       service: { ip: serviceAddress(this.#cast), port: 80 },
       direct: { ip: db.ip, port: 80 },
       world: { ip: world.ip, port: 443 },
-      outside: { ip: uplink.ip, port: HOST_PORT },
+      outside: rig.way === 'stack' ? { ip: db.ip, port: chosen } : { ip: uplink.ip, port: HOST_PORT },
     }[kind];
     return { from: { ip: kind === 'outside' ? partner.ip : web.ip, port }, to };
   }
 
-  #send(connection: Connection, flags: string): Pick<Flow, 'from' | 'to'> | undefined {
+  #send(connection: Connection, flags: string): Ends | undefined {
+    const { web } = this.#cast;
     const { from, to } = this.#known(connection);
-    const isOutside = connection.kind === 'outside';
-    const base = isOutside ? publicationOf(this.#cast).toUplink(from.ip) : packetFrom(this.#cast.web, to.ip);
+    const [where, base] =
+      connection.kind === 'outside' ? this.#fromClient(from.ip) : [leaving(web), packetFrom(web, to.ip)];
     const packet = base.tcp({ sourcePort: from.port, destinationPort: to.port, flags });
-    return this.#pass(isOutside ? arriving : leaving(this.#cast.web), packet);
+    return this.#pass(connection.kind, where, packet);
   }
 
-  #answer({ kind, server, seen }: Connection, flags: string): Pick<Flow, 'from' | 'to'> | undefined {
+  #answer({ kind, server, seen }: Connection, flags: string, sequence = 1): Ends | undefined {
     const { db } = this.#cast;
-    const isWorld = kind === 'world';
-    const base = isWorld ? publicationOf(this.#cast).toUplink(server.ip) : packetFrom(db, seen.ip);
-    const packet = base.tcp({ sourcePort: server.port, destinationPort: seen.port, flags });
-    return this.#pass(isWorld ? arriving : leaving(db), packet);
+    const [where, base] =
+      kind === 'world' ? this.#fromServer(server.ip) : [leaving(db), packetFrom(db, seen.ip)];
+    const packet = base.tcp({ sourcePort: server.port, destinationPort: seen.port, flags, sequence });
+    return this.#pass(kind, where, packet);
+  }
+
+  /** Returns how a packet of a client outside reaches the programs. */
+  #fromClient(ip: string): [Where, Packet] {
+    const { db } = this.#cast;
+    if (rig.way === 'stack') return [translated(db), packetTo(db, ip)];
+    return [arriving, publicationOf(this.#cast).toUplink(ip)];
+  }
+
+  /** The same for a server outside. */
+  #fromServer(ip: string): [Where, Packet] {
+    const { web } = this.#cast;
+    return rig.way === 'stack' ? [unwanted(web), packetTo(web, ip)] : this.#fromClient(ip);
   }
 
   /** Returns the flow of the forwarded packet; undefined if it was dropped. */
-  #pass(where: Where, packet: Packet): Pick<Flow, 'from' | 'to'> | undefined {
-    const { action, bytes, events } = rig.send(where.program, where.device, packet.bytes());
+  #pass(kind: Kind, where: Where, packet: Packet): Ends | undefined {
+    const { action, bytes, events } = rig.send(where.program, where.device, packet.bytes(), where);
     this.#lastEvents = events.map(describeEvent).join();
-    const datagram = action === REDIRECTED ? readDatagram(bytes) : undefined;
+    if (action !== PASSED && action !== REDIRECTED) return undefined;
+    const isForStack = rig.way === 'stack' && (kind === 'world' || kind === 'outside');
+    assert.equal(action, isForStack ? PASSED : REDIRECTED, kind);
+    const datagram = readDatagram(bytes);
     return datagram && { from: datagram.from, to: datagram.to };
   }
 
   /** Forges a reset or SYN of the server outside, with a wrong sequence number. */
   #forge(connection: Connection): void {
-    const { kind, server, seen } = connection;
-    if (kind !== 'world') return;
-    const { toUplink } = publicationOf(this.#cast);
-    const forged = toUplink(server.ip).tcp({
-      sourcePort: server.port,
-      destinationPort: seen.port,
-      flags: this.#random.pick(['R', 'S']),
-      sequence: 0x7000_0000,
-    });
-    this.#pass(arriving, forged);
+    if (connection.kind === 'world') this.#answer(connection, this.#random.pick(['R', 'S']), 0x7000_0000);
   }
 
   /** Another container opens many connections, and so does a client outside that never answers. */
@@ -211,12 +225,10 @@ class Run {
     const { client, partner } = CASTS[0];
     const datagrams = [[client, packetFrom(client, partner.ip).udp()]] as const;
     flood(rig, this.#random.pick([OPENED, SHORT, datagrams]), FLOOD, (this.#flooded += FLOOD));
-    const syn = publicationOf(this.#cast).toUplink(this.#cast.world.ip);
+    const [where, syn] = this.#fromClient(this.#cast.world.ip);
+    const destinationPort = rig.way === 'stack' ? this.#backends[0]! : HOST_PORT;
     for (let at = 0; at < FLOOD / 8; at++)
-      this.#pass(
-        arriving,
-        syn.tcp({ sourcePort: 1 + this.#random.below(30_000), destinationPort: HOST_PORT }),
-      );
+      this.#pass('outside', where, syn.tcp({ sourcePort: 1 + this.#random.below(30_000), destinationPort }));
   }
 
   #changeBackends(): void {
@@ -259,14 +271,21 @@ function reportOf({ kind, history }: Connection): string {
   return `${kind}: ${history.join(', ')}`;
 }
 
-for (const cast of CASTS)
-  test(`${cast.family}: connections survive floods, forged packets and changes of backends, and denied ones stay denied`, () => {
-    const run = new Run(cast);
-    for (let step = 0; step < STEPS / CASTS.length; step++) {
-      try {
-        run.step();
-      } catch (error) {
-        throw new Error(`step ${step} with WEIR_MODEL_SEED=${SEED}`, { cause: error });
+for (const [cast, way] of CASTS_ON_WAYS)
+  test(
+    titleOn(
+      way,
+      `${cast.family}: connections survive floods, forged packets and changes of backends, and denied ones stay denied`,
+    ),
+    needsOn(way),
+    () => {
+      const run = new Run(cast, way);
+      for (let step = 0; step < STEPS / CASTS.length; step++) {
+        try {
+          run.step();
+        } catch (error) {
+          throw new Error(`step ${step} with WEIR_MODEL_SEED=${SEED}`, { cause: error });
+        }
       }
-    }
-  });
+    },
+  );

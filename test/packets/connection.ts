@@ -10,6 +10,7 @@ import type { Packet } from '../support/packet.ts';
 import { delivered, leaving, packetFrom, pass } from './case.ts';
 import type { Case } from './case.ts';
 import { selecting } from './policy-entries.ts';
+import { tick } from './rig.ts';
 import type { Rig } from './rig.ts';
 
 export const TCP = 6;
@@ -24,8 +25,6 @@ export const DENIED = [
   'verdict ingress deny 133 rule 0 none',
   'drop 133 ingress',
 ];
-
-export const tick = (): number => Number(process.hrtime.bigint() >> 30n);
 
 /** Returns the only connection. */
 export function only(rig: Rig): [CtKey, CtEntry] {
@@ -45,9 +44,14 @@ export function expire(rig: Rig): void {
   alter(rig, { expires: tick() - 1, stamp: 0 });
 }
 
+/** Checks the timeout of the only connection. A packet has set it at some time since the reset. */
 export function lives(rig: Rig, ticks: number): void {
   const [, { expires }] = only(rig);
-  assert.ok(Math.abs(expires - tick() - ticks) <= 1, `expires in ${expires - tick()} ticks, not ${ticks}`);
+  const setAt = expires - ticks;
+  assert.ok(
+    setAt >= rig.resetAt - 1 && setAt <= tick() + 1,
+    `expires in ${expires - tick()} ticks, not ${ticks}`,
+  );
 }
 
 export function flagsAre(rig: Rig, flags: number): void {

@@ -5,18 +5,9 @@ import { CASTS } from '../support/cast.ts';
 import type { Role } from '../support/cast.ts';
 import type { Packet } from '../support/packet.ts';
 import { delivered, leaving, packetFrom, pass, runCases } from './case.ts';
-import {
-  ALLOWED_BY_PORT,
-  TCP,
-  alter,
-  expire,
-  flagsAre,
-  lives,
-  only,
-  tick,
-  connectionOf,
-} from './connection.ts';
+import { ALLOWED_BY_PORT, TCP, alter, expire, flagsAre, lives, only, connectionOf } from './connection.ts';
 import { isolation, PEER_NETWORK, selecting } from './policy-entries.ts';
+import { tick } from './rig.ts';
 import type { Rig } from './rig.ts';
 
 for (const cast of CASTS) {
@@ -68,7 +59,14 @@ for (const cast of CASTS) {
             answered: 0,
             attempt: 1,
             ...{ natAddress: '::', node: '::', expected: 0, handshake: 0, repliedAt: 0 },
-            ...{ isVirtual: 0, isRelayed: 0, link: 0, way: 0, egressSet: 0, ingressSet: 0 },
+            ...{
+              isVirtual: 0,
+              isRelayed: 0,
+              link: 0,
+              way: rig.way === 'stack' ? 1 : 0,
+              egressSet: 0,
+              ingressSet: 0,
+            },
             backend: 0,
             clientPort: 0,
             low: { ifindex: rig.ifindex(web.name), mac: web.mac, gatewayMac: web.gatewayMac },
@@ -164,7 +162,7 @@ for (const cast of CASTS) {
       toWeb('a packet extends the timeout of a connection', {
         given: (rig) => {
           connected(rig);
-          alter(rig, { expires: tick() + 2, stamp: 0 });
+          alter(rig, { expires: tick() + 30, stamp: 0 });
         },
         packet: data,
         events: [],

@@ -1,4 +1,5 @@
 /** Very many connections of one container or client, and idle connections of others. */
+// own process: it needs a large table of connections
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { EndpointFlag, TraceLevel } from '../../bpf/index.ts';
@@ -18,13 +19,13 @@ const REDIRECTED = 7;
 const CROWD = 80_000;
 const IDLE = 1000;
 const PORTS = 60_000;
-const rig = new Rig({});
+const rig = new Rig({ weir_multihome: 4096 }); // the agent's sizes
 after(() => rig.close());
 const [cast] = CASTS;
 const { toUplink } = publicationOf(cast);
 
 function start(): void {
-  rig.reset();
+  rig.reset('direct');
   rig.configure({ traceLevel: TraceLevel.TRACE_NONE, natLow: 1024, natHigh: 32_767 });
 }
 
@@ -104,14 +105,14 @@ function counted(frames: readonly Buffer[], result: number): number {
   return frames.filter((frame) => run('from_uplink', 'uplink', frame) === result).length;
 }
 
-test('many short connections to the world do not end idle ones of another container', () => {
+test('many short connections to the world do not end idle ones of another container (direct way)', () => {
   start();
   const idle = openToWorld();
   crowd([...OPENED, ...CLOSED]);
   assert.equal(counted(idle, REDIRECTED), IDLE);
 });
 
-test('many short connections to a published port do not end idle ones to another', () => {
+test('many short connections to a published port do not end idle ones to another (direct way)', () => {
   start();
   publish(rig, web);
   const idle = openFromWorld();
@@ -123,7 +124,7 @@ test('many short connections to a published port do not end idle ones to another
   assert.equal(counted(idle, REDIRECTED), IDLE);
 });
 
-test('a container that opens more connections than the table holds does not end idle ones of another', () => {
+test('a container that opens more connections than the table holds does not end idle ones of another (direct way)', () => {
   start();
   const idle = openToWorld();
   crowd(OPENED);
@@ -132,7 +133,7 @@ test('a container that opens more connections than the table holds does not end 
 });
 
 for (const when of ['', ', also when the policy changes meanwhile'])
-  test(`unanswered datagrams do not evict 20,000 open connections to the world${when}`, () => {
+  test(`unanswered datagrams do not evict 20,000 open connections to the world${when} (direct way)`, () => {
     start();
     const idle = openToWorld(20_000);
     const datagrams = [outwards(packetFrom(client, partner.ip).udp())];
@@ -143,7 +144,7 @@ for (const when of ['', ', also when the policy changes meanwhile'])
     assert.equal(counted(idle, REDIRECTED), 20_000);
   });
 
-test('the reply of a slow server arrives although another container sends 100,000 datagrams meanwhile', () => {
+test('the reply of a slow server arrives although another container sends 100,000 datagrams meanwhile (direct way)', () => {
   start();
   pass(rig, leaving(web), packetFrom(web, world.ip).tcp());
   const [key] = mapping(rig);
@@ -152,7 +153,7 @@ test('the reply of a slow server arrives although another container sends 100,00
   pass(rig, arriving, received.tcp({ sourcePort: 80, destinationPort: key.localPort, flags: 'SA' }));
 });
 
-test('a SYN flood on a balanced port does not move an idle connection whose backend takes no new ones', () => {
+test('a SYN flood on a balanced port does not move an idle connection whose backend takes no new ones (direct way)', () => {
   start();
   const frontend = { address: '0.0.0.0', port: 8000 };
   balance(rig, cast, [{ address: db.ip, port: 8080 }], frontend);
@@ -172,7 +173,7 @@ test('a SYN flood on a balanced port does not move an idle connection whose back
   assert.equal(sent.bytes.readUInt16BE(36), 8080);
 });
 
-test('queries to a server on two networks do not evict the mapping of another container', () => {
+test('queries to a server on two networks do not evict the mapping of another container (direct way)', () => {
   start();
   for (const role of [web, webBack]) rig.place(role, { flags: EndpointFlag.ENDPOINT_MULTIHOMED });
   publish(rig, webBack);

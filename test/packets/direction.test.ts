@@ -1,13 +1,14 @@
 /** A client tries to continue a denied connection as one that its server has opened. */
 import assert from 'node:assert/strict';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CASTS } from '../support/cast.ts';
 import type { Role } from '../support/cast.ts';
 import { leaving, packetFrom, packetTo, pass } from './case.ts';
 import { selecting } from './policy-entries.ts';
-import { publicationOf } from './published.ts';
-import { Rig } from './rig.ts';
+import { entranceOf, publicationOf } from './published.ts';
+import { sharedRig } from './rig.ts';
+import { CASTS_ON_WAYS, needsOn, titleOn } from './way.ts';
 
 const [PASSED, REDIRECTED] = [0, 7];
 /** An entry is updated at least after this time. */
@@ -23,8 +24,7 @@ interface End extends Role {
   port: number;
 }
 
-const rig = new Rig();
-after(() => rig.close());
+const rig = sharedRig();
 
 function send(from: End, to: End, flags: string): boolean {
   const packet = packetFrom(from, to.ip).tcp({ sourcePort: from.port, destinationPort: to.port, flags });
@@ -154,24 +154,33 @@ for (const port of [20_002, 61_004])
     assertDenied(client, server);
   });
 
-for (const cast of CASTS) {
+for (const [cast, way] of CASTS_ON_WAYS) {
   const { family, web } = cast;
-  const { published, call, reply } = publicationOf(cast);
+  const { published, reply } = publicationOf(cast);
+  const { outside, call, forwards } = entranceOf(cast, way);
 
   for (const port of [5000, 45_000]) {
     const request = (flags: string): boolean =>
-      rig.send('from_uplink', 'uplink', call.tcp({ sourcePort: port, flags }).bytes()).action === REDIRECTED;
+      rig.send(outside.program, outside.device, call.tcp({ sourcePort: port, flags }).bytes(), outside)
+        .action === forwards;
     const answer = (flags: string): boolean =>
       rig.send('from_container', web.name, reply.tcp({ destinationPort: port, flags }).bytes()).action ===
-      REDIRECTED;
+      forwards;
 
     for (const flags of ['SA', 'PA'])
-      test(`a published server that sends ${flags} to port ${port} without an entry is not the initiator, ${family}`, () => {
-        rig.reset();
-        published()(rig);
-        assert.ok(answer(flags) && request('A') && answer('PA'));
-        rig.policy(selecting(web.identity, 'ingress', []), 8);
-        assert.deepEqual([answer('PA'), request('PA')], [false, false]);
-      });
+      test(
+        titleOn(
+          way,
+          `a published server that sends ${flags} to port ${port} without an entry is not the initiator, ${family}`,
+        ),
+        needsOn(way),
+        () => {
+          rig.reset(way);
+          published()(rig);
+          assert.ok(answer(flags) && request('A') && answer('PA'));
+          rig.policy(selecting(web.identity, 'ingress', []), 8);
+          assert.deepEqual([answer('PA'), request('PA')], [false, false]);
+        },
+      );
   }
 }

@@ -1,18 +1,19 @@
 import assert from 'node:assert/strict';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import { Names } from '../../datapath/index.ts';
 import { testRun } from '../../kernel/index.ts';
 import { answerQuery } from '../../names/index.ts';
 import { CASTS } from '../support/cast.ts';
 import type { Cast } from '../support/cast.ts';
 import { readFrame } from '../support/frame.ts';
+import { isLong } from '../support/long.ts';
 import { Packet } from '../support/packet.ts';
 import { Random } from '../support/random.ts';
 import { delivered, packetFrom } from './case.ts';
 import { MAX_MESSAGE, options, query, responseTo, TYPE, words } from './dns-message.ts';
-import { Rig } from './rig.ts';
+import { sharedRig } from './rig.ts';
 
-const MESSAGES = 30_000;
+const MESSAGES = isLong ? 30_000 : 5000;
 const SEED = Number(process.env['WEIR_FUZZ_SEED'] ?? 20_250_101);
 const REDIRECT = 7;
 const GROUP = 2;
@@ -34,8 +35,7 @@ const ASKED = [
 const BYTES = [0, 1, 3, 4, 28, 41, 63, 64, 0x80, 0xc0, 0xff, 'w'.charCodeAt(0), 'W'.charCodeAt(0)];
 
 const random = new Random(SEED);
-const rig = new Rig();
-after(() => rig.close());
+const rig = sharedRig();
 
 function someQuery(): Buffer {
   const type = random.pick([TYPE.A, TYPE.AAAA, TYPE.MX]);

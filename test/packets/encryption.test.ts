@@ -21,7 +21,8 @@ for (const { family, web, uplink, host: own } of CASTS) {
   const away = is4 ? '10.210.9.5' : 'fd00:210:9::5';
   /** A container of another host has the address `away`. */
   const unknownHost = (rig: Rig): void => {
-    rig.configure({ overlay: 99, flags: ConfigFlag.CONFIG_ENCRYPTED });
+    rig.configure({ overlay: 99 });
+    rig.setFlags(ConfigFlag.CONFIG_ENCRYPTED);
     const entry = { tunnel: HOST, range: 0, announced: 0, network: web.network, groups: web.groups };
     const remote = { ...entry, identity: 1010, flags: IpcacheFlag.IPCACHE_REMOTE };
     rig.maps.ipcache.set({ prefixLength: 128, address: away }, remote);

@@ -3,12 +3,14 @@ import assert from 'node:assert/strict';
 import { CASTS, GATEWAY, host, web } from '../support/cast.ts';
 import type { Role } from '../support/cast.ts';
 import { NO_MAC, Packet } from '../support/packet.ts';
-import { arriving, delivered, leaving, packetFrom, packetTo, pass, runCases } from './case.ts';
+import { delivered, leaving, packetFrom, packetTo, pass, runCases } from './case.ts';
 import type { Where } from './case.ts';
 import { selecting } from './policy-entries.ts';
-import { PORT, publish } from './published.ts';
+import { inputOn, PORT, publish } from './published.ts';
+import { sharedRig } from './rig.ts';
 import type { Rig } from './rig.ts';
 import { mapping, onePort, OUTSIDE_PORT } from './translation.ts';
+import { WAYS } from './way.ts';
 
 const { client, uplink, world, partner, beyond } = CASTS[1];
 const LOCAL = '::1';
@@ -50,188 +52,204 @@ const reply = replied(world.ip).tcp(HEARD);
 /** Fits into 1500 bytes as IPv4, but not as IPv6. */
 const long = segment.payload(Buffer.alloc(1460));
 
-runCases([
-  {
-    name: 'a connection from outside reaches the container with the gateway as source; policy and events use the client’s address',
-    where: arriving,
-    given: published(),
-    packet: call,
-    verdict: 'redirect',
-    becomes: inside().tcp(SEEN),
-    events: ['verdict ingress allow rule 0 all', 'trace TO_ENDPOINT ingress'],
-    check: (rig, { events }) => {
-      for (const { source, sourcePort, destination, destinationPort } of events)
-        assert.deepEqual([source, sourcePort, destination, destinationPort], [world.ip, 5000, web.ip, 80]);
-      const [key, { expires: _, ...entry }] = mapping(rig);
-      assert.deepEqual([key.remote, key.remotePort, key.local], [web.ip, 80, GATEWAY[4]]);
-      assert.deepEqual(entry, { address: world.ip, port: 5000, backend: 0 });
-    },
-  },
-  {
-    name: 'the reply leaves as IPv6 from the published port',
-    where: leaving(web),
-    given: published([arriving, call]),
-    packet: outward().tcp(REPLY),
-    verdict: 'redirect',
-    becomes: replied(world.ip).ip({ ttl: 63 }).tcp(HEARD),
-    events: ['trace TO_NETWORK egress'],
-  },
-  {
-    name: 'a datagram reaches the container',
-    where: arriving,
-    given: published(),
-    packet: query,
-    verdict: 'redirect',
-    becomes: inside().udp({ sourcePort: OUTSIDE_PORT, destinationPort: 53 }).payload('who?'),
-  },
-  {
-    name: 'the reply to a datagram leaves as IPv6',
-    where: leaving(web),
-    given: published([arriving, query]),
-    packet: outward().udp({ sourcePort: 53, destinationPort: OUTSIDE_PORT }).payload('me'),
-    verdict: 'redirect',
-    becomes: replied(world.ip).ip({ ttl: 63 }).udp({ sourcePort: 5353, destinationPort: 5000 }).payload('me'),
-    check: (rig) => {
-      const [connection] = [...rig.maps.ct.entries()].map(([, { expires }]) => expires);
-      assert.equal(mapping(rig)[1].expires, connection, 'mapping and connection expire together');
-    },
-  },
-  {
-    name: 'policy denies a client by its IPv6 address',
-    where: arriving,
-    given: (rig) => {
-      published()(rig);
-      rig.prefix(partner.cidr, partner.identity);
-      rig.policy(selecting(web.identity, 'ingress', [{ peer: partner.identity }]));
-    },
-    packet: call,
-    verdict: 'DROP_POLICY',
-  },
-  {
-    name: 'policy admits a client by its IPv6 address',
-    where: arriving,
-    given: (rig) => {
-      published()(rig);
-      rig.prefix(partner.cidr, partner.identity);
-      rig.policy(selecting(web.identity, 'ingress', [{ peer: partner.identity }]));
-    },
-    packet: toHost(partner.ip).tcp(ASKED),
-    verdict: 'redirect',
-    becomes: inside().tcp(SEEN),
-  },
-  {
-    name: 'a container with IPv6 reaches the port',
-    where: leaving(client),
-    given: published(),
-    packet: hairpin(client),
-    verdict: 'redirect',
-    becomes: inside().tcp(SEEN),
-  },
-  {
-    name: 'a container with IPv6 gets the reply from the port',
-    where: leaving(web),
-    given: published([leaving(client), hairpin(client)]),
-    packet: outward().tcp(REPLY),
-    verdict: 'redirect',
-    becomes: delivered(replied(client.ip).tcp(HEARD), client),
-  },
-  {
-    name: 'a socket of the host reaches the port at ::1',
-    where: looping,
-    given: published(),
-    packet: local,
-    verdict: 'redirect',
-    becomes: inside().tcp(SEEN),
-    check: (_rig, { events }) => assert.equal(events[0]?.sourceIdentity, host.identity),
-  },
-  {
-    name: 'a socket of the host gets the reply on the loopback device',
-    where: leaving(web),
-    given: published([looping, local]),
-    packet: outward().tcp(REPLY),
-    verdict: 'redirect',
-    becomes: replied(LOCAL, LOCAL).ethernet({ source: NO_MAC, destination: NO_MAC }).tcp(HEARD),
-    events: ['trace TO_STACK egress'],
-  },
-  {
-    name: 'leaves other ports on the loopback device to the host',
-    where: looping,
-    given: published(),
-    packet: local.tcp({ destinationPort: 22 }),
-    verdict: 'untouched',
-  },
-  {
-    name: 'leaves ports of containers with IPv6 to the socket programs',
-    where: looping,
-    given: (rig) => publish(rig, client),
-    packet: local,
-    verdict: 'untouched',
-  },
-  {
-    name: 'leaves IPv4 on the loopback device to the host',
-    where: looping,
-    given: (rig) => publish(rig, web),
-    packet: new Packet().ip({ source: '127.0.0.1', destination: '127.0.0.1' }).tcp(ASKED),
-    verdict: 'untouched',
-  },
-  {
-    name: 'drops a reply whose connection entry is gone',
-    where: leaving(web),
-    given: (rig) => {
-      published([arriving, call])(rig);
-      for (const [key] of [...rig.maps.ct.entries()]) rig.maps.ct.delete(key);
-    },
-    packet: segment,
-    verdict: 'DROP_NO_CONNECTION',
-  },
-  {
-    name: 'drops a packet to the gateway without such a connection',
-    where: leaving(web),
-    given: published(),
-    packet: segment,
-    verdict: 'DROP_UNKNOWN_L3_TARGET',
-  },
-  {
-    name: 'translates "packet too big" for a reply, with the MTU for IPv4',
-    where: arriving,
-    given: published([arriving, call], [leaving(web), outward().tcp(REPLY)]),
-    packet: toHost(beyond).icmp({ type: 2, code: 0, id: 0, sequence: 1400 }).quoting(reply),
-    verdict: 'redirect',
-    isTrimmed: true,
-    becomes: delivered(
-      packetTo(web, GATEWAY[4])
-        .ip({ id: 0 })
-        .icmp({ type: 3, code: 4, id: 0, sequence: 1380 })
-        .quoting(outward().ip({ id: 0, totalLength: 1380, checksum: 0 }).tcp(REPLY)),
-      web,
-    ),
-  },
-  {
-    name: 'drops other ICMP errors for a reply',
-    where: arriving,
-    given: published([arriving, call], [leaving(web), outward().tcp(REPLY)]),
-    packet: toHost(beyond).icmp({ type: 3, code: 0, id: 0, sequence: 0 }).quoting(reply),
-    verdict: 'DROP_NOT_TRANSLATED',
-  },
-  {
-    name: 'drops a reply that is too large as IPv6, and reports the MTU for IPv4 to the container',
-    where: leaving(web),
-    given: published([arriving, call]),
-    packet: long,
-    verdict: 'DROP_FRAGMENTATION_NEEDED',
-    hasReply: true,
-    since: ['5.12', 'the size in the answer of bpf_fib_lookup'],
-    becomes: new Packet()
-      .ethernet({ source: web.gatewayMac, destination: web.mac })
-      .ip({ source: GATEWAY[4], destination: web.ip, id: 0 })
-      .icmp({ type: 3, code: 4, id: 0, sequence: 1480 })
-      .quoting(long),
-  },
-  {
-    name: 'drops a fragment that would need translation',
-    where: arriving,
-    given: published(),
-    packet: query.payload(Buffer.alloc(2000)).fragment(0, 1400),
-    verdict: 'DROP_NOT_TRANSLATED',
-  },
-]);
+for (const way of WAYS) {
+  const outside = inputOn(way, sharedRig());
+  /** netfilter gets a copy of a reply, without this address. The kernel writes the header of the reply later. */
+  const shown = way === 'stack' ? { destination: NO_MAC } : {};
+  runCases(
+    [
+      {
+        name: 'a connection from outside reaches the container with the gateway as source; policy and events use the client’s address',
+        where: outside,
+        given: published(),
+        packet: call,
+        verdict: 'redirect',
+        becomes: inside().tcp(SEEN),
+        events: ['verdict ingress allow rule 0 all', 'trace TO_ENDPOINT ingress'],
+        check: (rig, { events }) => {
+          for (const { source, sourcePort, destination, destinationPort } of events)
+            assert.deepEqual(
+              [source, sourcePort, destination, destinationPort],
+              [world.ip, 5000, web.ip, 80],
+            );
+          const [key, { expires: _, ...entry }] = mapping(rig);
+          assert.deepEqual([key.remote, key.remotePort, key.local], [web.ip, 80, GATEWAY[4]]);
+          assert.deepEqual(entry, { address: world.ip, port: 5000, backend: 0 });
+        },
+      },
+      {
+        name: 'the reply leaves as IPv6 from the published port',
+        where: leaving(web),
+        given: published([outside, call]),
+        packet: outward().tcp(REPLY),
+        verdict: 'redirect',
+        becomes: replied(world.ip).ethernet(shown).ip({ ttl: 63 }).tcp(HEARD),
+        events: ['trace TO_NETWORK egress'],
+      },
+      {
+        name: 'a datagram reaches the container',
+        where: outside,
+        given: published(),
+        packet: query,
+        verdict: 'redirect',
+        becomes: inside().udp({ sourcePort: OUTSIDE_PORT, destinationPort: 53 }).payload('who?'),
+      },
+      {
+        name: 'the reply to a datagram leaves as IPv6',
+        where: leaving(web),
+        given: published([outside, query]),
+        packet: outward().udp({ sourcePort: 53, destinationPort: OUTSIDE_PORT }).payload('me'),
+        verdict: 'redirect',
+        becomes: replied(world.ip)
+          .ethernet(shown)
+          .ip({ ttl: 63 })
+          .udp({ sourcePort: 5353, destinationPort: 5000 })
+          .payload('me'),
+        check: (rig) => {
+          const [connection] = [...rig.maps.ct.entries()].map(([, { expires }]) => expires);
+          assert.equal(mapping(rig)[1].expires, connection, 'mapping and connection expire together');
+        },
+      },
+      {
+        name: 'policy denies a client by its IPv6 address',
+        where: outside,
+        given: (rig) => {
+          published()(rig);
+          rig.prefix(partner.cidr, partner.identity);
+          rig.policy(selecting(web.identity, 'ingress', [{ peer: partner.identity }]));
+        },
+        packet: call,
+        verdict: 'DROP_POLICY',
+      },
+      {
+        name: 'policy admits a client by its IPv6 address',
+        where: outside,
+        given: (rig) => {
+          published()(rig);
+          rig.prefix(partner.cidr, partner.identity);
+          rig.policy(selecting(web.identity, 'ingress', [{ peer: partner.identity }]));
+        },
+        packet: toHost(partner.ip).tcp(ASKED),
+        verdict: 'redirect',
+        becomes: inside().tcp(SEEN),
+      },
+      {
+        name: 'a container with IPv6 reaches the port',
+        where: leaving(client),
+        given: published(),
+        packet: hairpin(client),
+        verdict: 'redirect',
+        becomes: inside().tcp(SEEN),
+      },
+      {
+        name: 'a container with IPv6 gets the reply from the port',
+        where: leaving(web),
+        given: published([leaving(client), hairpin(client)]),
+        packet: outward().tcp(REPLY),
+        verdict: 'redirect',
+        becomes: delivered(replied(client.ip).tcp(HEARD), client),
+      },
+      {
+        name: 'a socket of the host reaches the port at ::1',
+        where: looping,
+        given: published(),
+        packet: local,
+        verdict: 'redirect',
+        becomes: inside().tcp(SEEN),
+        check: (_rig, { events }) => assert.equal(events[0]?.sourceIdentity, host.identity),
+      },
+      {
+        name: 'a socket of the host gets the reply on the loopback device',
+        where: leaving(web),
+        given: published([looping, local]),
+        packet: outward().tcp(REPLY),
+        verdict: 'redirect',
+        becomes: replied(LOCAL, LOCAL).ethernet({ source: NO_MAC, destination: NO_MAC }).tcp(HEARD),
+        events: ['trace TO_STACK egress'],
+      },
+      {
+        name: 'leaves other ports on the loopback device to the host',
+        where: looping,
+        given: published(),
+        packet: local.tcp({ destinationPort: 22 }),
+        verdict: 'untouched',
+      },
+      {
+        name: 'leaves ports of containers with IPv6 to the socket programs',
+        where: looping,
+        given: (rig) => publish(rig, client),
+        packet: local,
+        verdict: 'untouched',
+      },
+      {
+        name: 'leaves IPv4 on the loopback device to the host',
+        where: looping,
+        given: (rig) => publish(rig, web),
+        packet: new Packet().ip({ source: '127.0.0.1', destination: '127.0.0.1' }).tcp(ASKED),
+        verdict: 'untouched',
+      },
+      {
+        name: 'drops a reply whose connection entry is gone',
+        where: leaving(web),
+        given: (rig) => {
+          published([outside, call])(rig);
+          for (const [key] of [...rig.maps.ct.entries()]) rig.maps.ct.delete(key);
+        },
+        packet: segment,
+        verdict: 'DROP_NO_CONNECTION',
+      },
+      {
+        name: 'drops a packet to the gateway without such a connection',
+        where: leaving(web),
+        given: published(),
+        packet: segment,
+        verdict: 'DROP_UNKNOWN_L3_TARGET',
+      },
+      {
+        name: 'translates "packet too big" for a reply, with the MTU for IPv4',
+        where: outside,
+        given: published([outside, call], [leaving(web), outward().tcp(REPLY)]),
+        packet: toHost(beyond).icmp({ type: 2, code: 0, id: 0, sequence: 1400 }).quoting(reply),
+        verdict: 'redirect',
+        isTrimmed: true,
+        becomes: delivered(
+          packetTo(web, GATEWAY[4])
+            .ip({ id: 0 })
+            .icmp({ type: 3, code: 4, id: 0, sequence: 1380 })
+            .quoting(outward().ip({ id: 0, totalLength: 1380, checksum: 0 }).tcp(REPLY)),
+          web,
+        ),
+      },
+      {
+        name: 'drops other ICMP errors for a reply',
+        where: outside,
+        given: published([outside, call], [leaving(web), outward().tcp(REPLY)]),
+        packet: toHost(beyond).icmp({ type: 3, code: 0, id: 0, sequence: 0 }).quoting(reply),
+        verdict: 'DROP_NOT_TRANSLATED',
+      },
+      {
+        name: 'drops a reply that is too large as IPv6, and reports the MTU for IPv4 to the container',
+        where: leaving(web),
+        given: published([outside, call]),
+        packet: long,
+        verdict: 'DROP_FRAGMENTATION_NEEDED',
+        hasReply: true,
+        since: ['5.12', 'the size in the answer of bpf_fib_lookup'],
+        becomes: new Packet()
+          .ethernet({ source: web.gatewayMac, destination: web.mac })
+          .ip({ source: GATEWAY[4], destination: web.ip, id: 0 })
+          .icmp({ type: 3, code: 4, id: 0, sequence: 1480 })
+          .quoting(long),
+      },
+      {
+        name: 'drops a fragment that would need translation',
+        where: outside,
+        given: published(),
+        packet: query.payload(Buffer.alloc(2000)).fragment(0, 1400),
+        verdict: 'DROP_NOT_TRANSLATED',
+      },
+    ],
+    undefined,
+    way,
+  );
+}

@@ -256,6 +256,7 @@ for (const { family, client, db, host, stranger, uplink, web, webBack, world, he
       },
       {
         name: 'masquerades packets to the world',
+        way: 'direct',
         where: leaving(web),
         given: (rig) => pass(rig, leaving(web), packetFrom(web, world.ip).tcp()),
         packet: packetFrom(web, world.ip).tcp({ flags: 'A' }),

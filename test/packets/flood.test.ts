@@ -1,15 +1,18 @@
 /** A container that opens connections as fast as it can, and the effect on other connections in the shared table. */
+// own process: it needs a small table of connections
 import assert from 'node:assert/strict';
-import { after, beforeEach, test } from 'node:test';
+import { after, test } from 'node:test';
 import { DropReason, TraceLevel } from '../../bpf/index.ts';
 import { CASTS, client, db, partner, uplink, web, world } from '../support/cast.ts';
+import { variants } from '../support/long.ts';
 import type { Packet } from '../support/packet.ts';
 import { balance, serviceAddress } from './balanced.ts';
-import { arriving, leaving, packetFrom, packetTo, pass } from './case.ts';
+import { arriving, leaving, packetFrom, packetTo, pass, unwanted } from './case.ts';
 import { flood, OPENED, SHORT } from './flood.ts';
 import { isolation, selecting } from './policy-entries.ts';
 import { Rig, tableOf } from './rig.ts';
 import { mapping } from './translation.ts';
+import { needsOn, titleOn, type Way, WAYS } from './way.ts';
 
 const SIZE = 2048;
 const CONNECTIONS = 100;
@@ -18,10 +21,16 @@ const GRE = 47;
 
 const rig = new Rig(tableOf(SIZE));
 after(() => rig.close());
-beforeEach(() => {
-  rig.reset();
-  rig.configure({ traceLevel: TraceLevel.TRACE_NONE, natLow: 1024, natHigh: 32_767 });
-});
+
+/** Defines a test on each of the ways. */
+function on(ways: readonly Way[], title: string, run: () => void, options = (_: Way) => ({})): void {
+  for (const way of ways)
+    test(titleOn(way, title), options(way), () => {
+      rig.reset(way);
+      rig.configure({ traceLevel: TraceLevel.TRACE_NONE, natLow: 1024, natHigh: 32_767 });
+      run();
+    });
+}
 
 const packet = (at: number, flags: string): Packet =>
   packetFrom(web, db.ip).tcp({ sourcePort: 40_000 + at, destinationPort: 80, flags });
@@ -51,38 +60,46 @@ function expireAll(): void {
     rig.maps.ct.set(key, { ...entry, expires: 1, stamp: 0 });
 }
 
-test('idle connections stay in the table during floods of open, short and unanswered ones', () => {
-  rig.policy(selecting(db.identity, 'egress', []));
-  connect();
-  assert.equal(flood(rig, SHORT, 2 * SIZE), 2 * SIZE);
-  assert.equal(datagrams(2 * SIZE), 2 * SIZE);
-  flood(rig, OPENED, 2 * SIZE);
-  for (let at = 0; at < CONNECTIONS; at++) pass(rig, leaving(db), reply(at, 'PA'));
-});
+on(
+  variants(WAYS),
+  'idle connections stay in the table during floods of open, short and unanswered ones',
+  () => {
+    rig.policy(selecting(db.identity, 'egress', []));
+    connect();
+    assert.equal(flood(rig, SHORT, 2 * SIZE), 2 * SIZE);
+    assert.equal(datagrams(2 * SIZE), 2 * SIZE);
+    flood(rig, OPENED, 2 * SIZE);
+    for (let at = 0; at < CONNECTIONS; at++) pass(rig, leaving(db), reply(at, 'PA'));
+  },
+);
 
-test('a container that has filled its share is refused, keeps its connections, and leaves room to others', () => {
-  const opened = flood(rig, OPENED, SIZE);
-  assert.ok(opened >= 0.6 * SIZE && opened < 0.7 * SIZE, `${opened} connections`);
-  assert.equal(refusal(), DropReason.DROP_SHARE_FULL);
-  connect();
-  connect(CONNECTIONS);
-  assert.equal(size('ct'), opened + 2 * CONNECTIONS);
-});
+on(
+  ['stack'],
+  'a container that has filled its share is refused, keeps its connections, and leaves room to others',
+  () => {
+    const opened = flood(rig, OPENED, SIZE);
+    assert.ok(opened >= 0.6 * SIZE && opened < 0.7 * SIZE, `${opened} connections`);
+    assert.equal(refusal(), DropReason.DROP_SHARE_FULL);
+    connect();
+    connect(CONNECTIONS);
+    assert.equal(size('ct'), opened + 2 * CONNECTIONS);
+  },
+);
 
-test('expired connections make room without the agent', () => {
+on(['stack'], 'expired connections make room without the agent', () => {
   const opened = flood(rig, OPENED, SIZE);
   expireAll();
   assert.ok(flood(rig, OPENED, SIZE, SIZE) >= opened - SIZE / 16);
 });
 
-test('connections that the agent has deleted no longer count', () => {
+on(['stack'], 'connections that the agent has deleted no longer count', () => {
   flood(rig, OPENED, SIZE);
   for (const key of [...rig.maps.ct.map.keys()]) rig.maps.ct.map.delete(key);
   rig.reclaim();
   for (const index of [0, 2 * client.id]) assert.deepEqual(rig.maps.share.get(index), { open: 0, brief: 0 });
 });
 
-test('copied connections can fill the table, and are reclaimed after their next packet', () => {
+on(WAYS, 'copied connections can fill the table, and are reclaimed after their next packet', () => {
   connect();
   const copies = [...rig.maps.ct.entries()].map(
     ([key, entry]) => [key, { ...entry, serial: 0, stamp: 0 }] as const,
@@ -101,11 +118,11 @@ test('copied connections can fill the table, and are reclaimed after their next 
   );
 });
 
-test('translations are deleted with their connections', () => {
+on(['direct'], 'translations are deleted with their connections', () => {
   datagrams(2 * SIZE);
   assert.ok(size('ct') < SIZE / 4);
   assert.equal(size('nat'), size('ct'));
-  rig.reset();
+  rig.reset('direct');
   balance(rig, CASTS[0], [{ address: db.ip, port: 8080 }]);
   const syn = packetFrom(web, serviceAddress(CASTS[0])).tcp();
   const synAck = packetFrom(db, web.ip).tcp({ sourcePort: 8080, flags: 'SA' });
@@ -121,7 +138,7 @@ test('translations are deleted with their connections', () => {
   assert.equal(size('balance'), size('ct'));
 });
 
-test('the mapping of a tunnel without ports is deleted with its connection', () => {
+on(['direct'], 'the mapping of a tunnel without ports is deleted with its connection', () => {
   pass(rig, leaving(web), packetFrom(web, world.ip).ip({ protocol: GRE }).payload(Buffer.alloc(8)));
   assert.equal(size('nat'), 1);
   expireAll();
@@ -129,7 +146,7 @@ test('the mapping of a tunnel without ports is deleted with its connection', () 
   assert.equal(size('nat'), 0);
 });
 
-test('a connection that replaces an expired one releases its masquerade port', () => {
+on(['direct'], 'a connection that replaces an expired one releases its masquerade port', () => {
   const syn = packetFrom(web, world.ip).tcp();
   pass(rig, leaving(web), syn);
   expireAll();
@@ -143,16 +160,22 @@ for (const [what, others] of [
   ['a flood of another container', () => datagrams(2 * SIZE)],
   ['many short connections of the same container', () => flood(rig, SHORT, 2 * SIZE)],
 ] as const)
-  test(`the reply of a slow server arrives after ${what}`, () => {
-    const sender = what.includes('same') ? client : web;
-    pass(rig, leaving(sender), packetFrom(sender, world.ip).tcp());
-    const [key] = mapping(rig);
-    others();
-    const received = packetTo(sender, world.ip).ip({ destination: uplink.ip });
-    pass(rig, arriving, received.tcp({ sourcePort: 80, destinationPort: key.localPort, flags: 'SA' }));
-  });
+  on(
+    variants(WAYS),
+    `the reply of a slow server arrives after ${what}`,
+    () => {
+      const sender = what.includes('same') ? client : web;
+      pass(rig, leaving(sender), packetFrom(sender, world.ip).tcp());
+      const destinationPort = rig.way === 'stack' ? 40_000 : mapping(rig)[0].localPort;
+      others();
+      const received = packetTo(sender, world.ip).tcp({ sourcePort: 80, destinationPort, flags: 'SA' });
+      if (rig.way === 'stack') pass(rig, unwanted(sender), received);
+      else pass(rig, arriving, received.ip({ destination: uplink.ip }));
+    },
+    needsOn,
+  );
 
-test('a denied connection keeps its entry during floods, also after a forged reset', () => {
+on(WAYS, 'a denied connection keeps its entry during floods, also after a forged reset', () => {
   connect();
   pass(rig, leaving(web), packet(0, 'R'));
   rig.policy(

@@ -207,6 +207,7 @@ for (const { family, client, db, host, uplink, web, world, icmp } of CASTS) {
       },
       {
         name: 'masquerades the port and checksum of a first fragment to the world',
+        way: 'direct',
         where: leaving(web),
         given: onePort,
         packet: outward.fragment(0, 1400),
@@ -215,6 +216,7 @@ for (const { family, client, db, host, uplink, web, world, icmp } of CASTS) {
       },
       {
         name: 'masquerades only the address of a later fragment',
+        way: 'direct',
         where: leaving(web),
         given: outwardBegun,
         packet: outward.fragment(1400, 1400),
@@ -223,6 +225,7 @@ for (const { family, client, db, host, uplink, web, world, icmp } of CASTS) {
       },
       {
         name: 'restores the container’s port in a first fragment from the world',
+        way: 'direct',
         where: arriving,
         given: outwardBegun,
         packet: inward.fragment(0, 1400),
@@ -231,6 +234,7 @@ for (const { family, client, db, host, uplink, web, world, icmp } of CASTS) {
       },
       {
         name: 'restores only the address in a later fragment from the world',
+        way: 'direct',
         where: arriving,
         given: (rig) => {
           outwardBegun(rig);

@@ -4,8 +4,19 @@ import { CASTS, GATEWAY, ROLES, router, uplink } from '../support/cast.ts';
 import type { Cast, Role } from '../support/cast.ts';
 import { ipBytes, macBytes, Packet } from '../support/packet.ts';
 import type { Random } from '../support/random.ts';
-import { arriving, entering, leaving, packetFrom, packetTo } from './case.ts';
+import {
+  arriving,
+  entering,
+  forwarded,
+  leaving,
+  packetFrom,
+  packetTo,
+  translated,
+  unwanted,
+} from './case.ts';
 import type { Where } from './case.ts';
+import { readDatagram } from './datagram.ts';
+import type { Way } from './way.ts';
 
 export interface Shot {
   where: Where;
@@ -36,6 +47,7 @@ function oddPlaces({ family, uplink, router, web, group, unspecified }: Cast): s
 const PORTS = [53, 80, 443, 8080, 40000, 40001];
 const IDS = [0, 7, 8];
 const TCP_FLAGS = ['S', 'S', 'SA', 'A', 'A', 'PA', 'FA', 'R', 'SFRPAU', ''];
+const ETHERNET = 14;
 const REMEMBERED = 200;
 /** The kernel refuses a test frame that is shorter than its headers. */
 const LEAST = 54;
@@ -46,15 +58,19 @@ export class FrameSource {
   readonly #seen: Packet[] = [];
   /** Masquerade ports in use. */
   readonly #outside: { remote: string; cast: Cast; packet: Packet; port: number }[] = [];
+  /** Frames that the stack has got for the world. */
+  readonly #handedOver: Buffer[] = [];
+  readonly #way: Way;
 
-  constructor(random: Random) {
+  constructor(random: Random, way: Way) {
     this.#random = random;
+    this.#way = way;
   }
 
   next(): Shot {
     const random = this.#random;
     const kind = random.below(20);
-    const shot = kind < 14 ? this.#leaving() : kind < 17 ? this.#entering() : this.#arriving();
+    const shot = kind < 14 ? this.#leaving() : kind < 17 ? this.#entering() : this.#fromWorld();
     if (random.once(4)) return { ...shot, frame: this.#spoil(shot.frame) };
     return random.once(50) ? { ...shot, frame: random.bytes(LEAST + random.below(120)) } : shot;
   }
@@ -70,6 +86,12 @@ export class FrameSource {
     const cast = CASTS[isSix ? 1 : 0];
     if (packet !== undefined) this.#outside.unshift({ remote, cast, packet, port });
     this.#outside.splice(REMEMBERED);
+  }
+
+  /** Stores a frame that the stack has got for the world, so that replies to it are generated. */
+  noteHandover(frame: Buffer): void {
+    this.#handedOver.unshift(frame);
+    this.#handedOver.splice(REMEMBERED);
   }
 
   #leaving(): Shot {
@@ -93,6 +115,32 @@ export class FrameSource {
       role,
       frame: this.#seenAs(this.#above(packetTo(role, from), this.#random)),
     };
+  }
+
+  #fromWorld(): Shot {
+    if (this.#way === 'direct' || this.#random.once(10)) return this.#arriving();
+    const where = this.#random.pick([forwarded, unwanted, translated]);
+    const shot = this.#random.once(2) ? this.#returning() : this.#entering();
+    return { ...shot, where: where(shot.role!) };
+  }
+
+  /** A reply or an error for a frame that the stack has got. */
+  #returning(): Shot {
+    const random = this.#random;
+    const frame = random.pick(this.#handedOver);
+    const sent = frame && readDatagram(frame);
+    const role = ROLES.find(({ ip4, ip6 }) => ip4 === sent?.source || ip6 === sent?.source);
+    if (sent === undefined || role === undefined) return this.#entering();
+    const back = packetTo(role, sent.destination);
+    const { icmp } = CASTS[back.is6 ? 1 : 0];
+    const ports = { sourcePort: sent.to.port, destinationPort: sent.from.port };
+    const kinds = [
+      back.tcp({ ...ports, flags: random.pick(TCP_FLAGS) }),
+      back.udp(ports),
+      back.icmp({ type: icmp.echoReply, id: sent.from.port }),
+      back.icmp({ type: icmp.timeExceeded, id: 0 }).payload(frame.subarray(ETHERNET)),
+    ];
+    return { where: entering(role), role, frame: this.#seenAs(random.pick(kinds)) };
   }
 
   #arriving(): Shot {

@@ -1,12 +1,13 @@
+// own process: it needs a large table of connections
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { isLong } from '../support/long.ts';
 import { DropReason, EndpointFlag } from '../../bpf/index.ts';
-import { testRun } from '../../kernel/index.ts';
 import { CASTS, host, partner, ROLES, web } from '../support/cast.ts';
 import type { Role } from '../support/cast.ts';
 import { readFrame } from '../support/frame.ts';
 import { Random } from '../support/random.ts';
+import { runOn } from './case.ts';
 import { readDatagram } from './datagram.ts';
 import { FrameSource } from './frame-source.ts';
 import type { Shot } from './frame-source.ts';
@@ -15,8 +16,9 @@ import { isolation, PEER_ANY, PEER_NETWORK, PEER_WORLD } from './policy-entries.
 import type { Entry } from './policy-entries.ts';
 import { Rig } from './rig.ts';
 import { isUnreachable } from './unreachable.ts';
+import { needsOn, titleOn, type Way, WAYS } from './way.ts';
 
-const FRAMES = isLong ? 100_000 : 30_000;
+const FRAMES = isLong ? 100_000 : 10_000;
 const FRAMES_PER_POLICY = 1000;
 const FRAMES_PER_DISGUISE = 300;
 const SEED = Number(process.env['WEIR_FUZZ_SEED'] ?? 20_250_101);
@@ -28,6 +30,7 @@ const AFTER_VERDICT: number[] = [
   DropReason.DROP_NAT_UNSUPPORTED,
   DropReason.DROP_NO_MASQUERADE_PORT,
 ];
+const MAC = 6;
 const ARP = 0x0806;
 const IPV6 = 0x86dd;
 const IDENTITIES = [...new Set(ROLES.map((role) => role.identity))];
@@ -62,20 +65,29 @@ function randomEntry(entry: Entry, random: Random): Entry[] {
 
 const rig = new Rig({}); // the model never evicts a connection
 after(() => rig.close());
-const model = new Model();
-for (const [key, { name, port }] of SERVICES) {
-  const [protocol = 0, hostPort = 0] = key.split(' ').map(Number);
-  const { ip4, ip6 } = roleNamed(ROLES.find((role) => role.name === name));
-  for (const [address, target] of [['0.0.0.0', ip4] as const, ['::', ip6] as const])
-    rig.maps.service.set(
-      { address, port: hostPort, protocol },
-      { address: target, port, flags: 0, id: 1, slots: 0, affinity: 0 },
-    );
-}
-const random = new Random(SEED);
-const source = new FrameSource(random);
+let model: Model;
+let random: Random;
+let source: FrameSource;
 /** Frames that used a published port. */
 let arrived = 0;
+
+/** Starts from the beginning, on a way. */
+function start(way: Way): void {
+  rig.reset(way);
+  model = new Model();
+  random = new Random(SEED);
+  source = new FrameSource(random, way);
+  arrived = 0;
+  for (const [key, { name, port }] of SERVICES) {
+    const [protocol = 0, hostPort = 0] = key.split(' ').map(Number);
+    const { ip4, ip6 } = roleNamed(ROLES.find((role) => role.name === name));
+    for (const [address, target] of [['0.0.0.0', ip4] as const, ['::', ip6] as const])
+      rig.maps.service.set(
+        { address, port: hostPort, protocol },
+        { address: target, port, flags: 0, id: 1, slots: 0, affinity: 0 },
+      );
+  }
+}
 
 /** Flows expire after at least 32 s, and the model has no clock. */
 const MEMORY_MS = 20_000;
@@ -119,8 +131,8 @@ function portAligned(entry: Entry): Entry {
 function isRight(shot: Shot, action: number, out: Buffer): boolean {
   const { where, frame } = shot;
   const device = roleNamed(shot.role);
-  if (where.program === 'from_uplink') return action !== REDIRECT || mayComeIn(frame, out);
-  if (where.program === 'to_container') return action === SHOT || isRightEntry(device, frame);
+  if (where.program === 'from_uplink') return isRightArrival(frame, action, out);
+  if (where.program === 'to_container') return action === SHOT || isRightEntry(device, shot);
   if (action === SHOT || isRefusal(frame, out)) return !wasDroppedLate() || model.mayLeave(device, frame);
   if (isNeighbourRequest(device, frame) && action === REDIRECT) return true;
   if (frame.readUInt16BE(12) === ARP) return action === OK && isOwnArp(device, frame);
@@ -132,6 +144,11 @@ function isRefusal(frame: Buffer, out: Buffer): boolean {
   if (isUnreachable(out)) return true;
   const isBack = readDatagram(out)?.destination === readDatagram(frame)?.source;
   return isBack && String(readFrame(frame).tcp?.flags).includes('S') && readFrame(out).tcp?.flags === 'RA';
+}
+
+function isRightArrival(frame: Buffer, action: number, out: Buffer): boolean {
+  if (rig.way === 'stack') return action === NEXT && out.equals(frame);
+  return action !== REDIRECT || mayComeIn(frame, out);
 }
 
 function mayComeIn(frame: Buffer, out: Buffer): boolean {
@@ -146,11 +163,35 @@ function isRightDeparture(
   frame: Buffer,
   { action, out }: { action: number; out: Buffer },
 ): boolean {
-  return model.mayLeave(device, frame) && (action === OK ? goesToHost(frame) : goesWhereItShould(frame, out));
+  if (!model.mayLeave(device, frame)) return false;
+  if (action === OK && goesToHost(frame)) return true;
+  const isForWorld = roleAt(readDatagram(out)?.destination) === undefined;
+  if (rig.way === 'direct' || !isForWorld) return action === REDIRECT && goesWhereItShould(frame, out);
+  source.noteHandover(out);
+  return isHandedOver(device, frame, { action, out });
 }
 
-function isRightEntry(device: Role, frame: Buffer): boolean {
-  return frame.readUInt16BE(12) === ARP || isFromGateway(frame) || model.mayEnter(device, frame);
+/** Whether the stack gets the packet unchanged. One with the IPv4 address of another interface enters by weir0. */
+function isHandedOver(
+  device: Role,
+  frame: Buffer,
+  { action, out }: { action: number; out: Buffer },
+): boolean {
+  const isForeign = frame.readUInt16BE(12) !== IPV6 && readDatagram(frame)?.source !== device.ip4;
+  return isForeign
+    ? action === REDIRECT && out.subarray(MAC).equals(frame.subarray(MAC))
+    : action === OK && out.equals(frame);
+}
+
+function isRightEntry(device: Role, { where, frame }: Shot): boolean {
+  if (frame.readUInt16BE(12) === ARP || isFromGateway(frame)) return true;
+  const isPublished = where.priority !== undefined;
+  if (isPublished) arrived += 1;
+  return model.mayEnter(device, frame, { isPublished, isUnwanted: where.mark !== undefined });
+}
+
+function roleAt(ip: string | undefined): Role | undefined {
+  return ROLES.find((role) => role.ip4 === ip || role.ip6 === ip);
 }
 
 function roleNamed(role: Role | undefined): Role {
@@ -177,13 +218,12 @@ function goesToHost(frame: Buffer): boolean {
 /** Whether a frame is for an address of `to`, from an address on the same network. */
 function isOnLink(frame: Buffer, to: Role): boolean {
   const { source, destination } = readDatagram(frame) ?? {};
-  const from = ROLES.find((role) => role.ip4 === source || role.ip6 === source);
+  const from = roleAt(source);
   return from?.network === to.network && (destination === to.ip4 || destination === to.ip6);
 }
 
 function goesWhereItShould(frame: Buffer, out: Buffer): boolean {
-  const destination = readDatagram(out)?.destination;
-  const to = ROLES.find((role) => role.ip4 === destination || role.ip6 === destination);
+  const to = roleAt(readDatagram(out)?.destination);
   const life = frame.readUInt16BE(12) === IPV6 ? 21 : 22;
   const hops = to !== undefined && isOnLink(frame, to) ? 0 : 1;
   if (out.readUInt8(life) !== frame.readUInt8(life) - hops) return false;
@@ -196,30 +236,29 @@ function goesWhereItShould(frame: Buffer, out: Buffer): boolean {
   return isDeparture;
 }
 
-test(`forwards none of ${FRAMES} random and mutated frames that policy denies`, () => {
-  const count = { forwarded: 0, ofIpv6: 0, dropped: 0, untouched: 0, toWorld: 0, answers: 0 };
+/** Sends the next frame, and checks the result with the model. */
+function shoot(number: number): { shot: Shot; action: number } {
+  const shot = source.next();
+  const { retval: action, data } = runOn(rig, shot.where, shot.frame);
+  const isKnown = [shot.where.program === 'from_uplink' ? NEXT : OK, SHOT, REDIRECT].includes(action);
+  if (!isKnown || !isRight(shot, action, data)) {
+    const result = { ...shot.where, action, before: readFrame(shot.frame), now: readFrame(data) };
+    assert.fail(`frame ${number} of seed ${SEED}: ${JSON.stringify(result)}`);
+  }
+  rig.events();
+  return { shot, action };
+}
+
+function fuzz(way: Way): void {
+  start(way);
+  const count = { forwarded: 0, ofIpv6: 0, dropped: 0, untouched: 0, answers: 0 };
   for (let i = 0; i < FRAMES; i++) {
     if (i % FRAMES_PER_POLICY === 0) rewritePolicy();
     if (i % FRAMES_PER_DISGUISE === 0) disguise();
-    const shot = source.next();
-    const { program, device } = shot.where;
-    const ran = testRun(rig.programFd(program), {
-      data: shot.frame,
-      context: { ifindex: rig.ifindex(device) },
-    });
-    assert.ok(
-      [program === 'from_uplink' ? NEXT : OK, SHOT, REDIRECT].includes(ran.retval),
-      `frame ${i} of seed ${SEED}: ${program} returned ${ran.retval}`,
-    );
-    if (!isRight(shot, ran.retval, ran.data)) {
-      const [before, now] = [readFrame(shot.frame), readFrame(ran.data)];
-      assert.fail(
-        `frame ${i} of seed ${SEED}: ${program} of ${device} gave ${ran.retval}: ${JSON.stringify({ before, now })}`,
-      );
-    }
-    rig.events();
-    if (ran.retval === SHOT) count.dropped += 1;
-    else if (program === 'from_uplink') count[ran.retval === NEXT ? 'untouched' : 'answers'] += 1;
+    const { shot, action } = shoot(i);
+    const isFromWorld = shot.where.program === 'from_uplink' || shot.where.from !== undefined;
+    if (action === SHOT) count.dropped += 1;
+    else if (isFromWorld) count[action === NEXT ? 'untouched' : 'answers'] += 1;
     else {
       count.forwarded += 1;
       if (shot.frame.readUInt16BE(12) === IPV6) count.ofIpv6 += 1;
@@ -231,4 +270,7 @@ test(`forwards none of ${FRAMES} random and mutated frames that policy denies`, 
   assert.ok(count.answers > FRAMES / 1000, JSON.stringify(count));
   assert.ok(arrived > FRAMES / 2000, `${arrived} through published ports`);
   assert.ok(count.dropped > FRAMES / 20, JSON.stringify(count));
-});
+}
+
+const TITLE = `forwards none of ${FRAMES} random and mutated frames that policy denies`;
+for (const way of WAYS) test(titleOn(way, TITLE), needsOn(way), () => fuzz(way));

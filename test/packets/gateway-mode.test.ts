@@ -1,20 +1,23 @@
 /** Gateway modes, trusted devices and the masquerade address of a subnet. */
 import { GatewayMode } from '../../bpf/index.ts';
 import type { SubnetOptions } from '../../bpf/index.ts';
-import { CASTS } from '../support/cast.ts';
-import { arriving, delivered, entering, forwarded, leaving, packetFrom, packetTo, runCases } from './case.ts';
-import { TCP } from './published.ts';
+import { arriving, entering, forwarded, leaving, packetFrom, packetTo, runCases } from './case.ts';
+import { entranceOf, TCP } from './published.ts';
 import type { Rig } from './rig.ts';
 import { onePort, OUTSIDE_PORT } from './translation.ts';
+import { CASTS_ON_WAYS } from './way.ts';
 
 const { GATEWAY_NAT, GATEWAY_ROUTED, GATEWAY_UNPROTECTED, GATEWAY_ISOLATED } = GatewayMode;
 
-for (const cast of CASTS) {
+for (const [cast, way] of CASTS_ON_WAYS) {
   const { family, web, world, host, uplink } = cast;
   const out = packetFrom(web, world.ip).tcp();
   const inside = (port: number) => packetTo(web, world.ip).tcp({ sourcePort: 5000, destinationPort: port });
+  const outside = way === 'stack' ? forwarded(web) : arriving;
   const call = (port: number) =>
-    inside(port).ethernet({ source: '02:88:00:00:00:02', destination: uplink.mac });
+    way === 'stack'
+      ? inside(port)
+      : inside(port).ethernet({ source: '02:88:00:00:00:02', destination: uplink.mac });
   /** Sets the options for web's address, and opens port 80 on it. */
   const set = (rig: Rig, options: Partial<SubnetOptions>): void => {
     rig.maps.subnet.set(
@@ -28,16 +31,16 @@ for (const cast of CASTS) {
   const trusting = (device: string) => (rig: Rig) => set(rig, { trusted: [rig.ifindex(device)] });
   const opens = (port: number) =>
     ({
-      where: arriving,
+      where: outside,
       packet: call(port),
-      verdict: 'redirect',
-      becomes: delivered(inside(port), web),
+      ...entranceOf(cast, way).received(inside(port)),
     }) as const;
 
   runCases(
     [
       {
         name: 'masquerades with the address of the subnet',
+        way: 'direct',
         where: leaving(web),
         given: (rig) => {
           onePort(rig);
@@ -49,6 +52,7 @@ for (const cast of CASTS) {
       },
       {
         name: 'routed keeps the container’s address',
+        way: 'direct',
         where: leaving(web),
         given: mode(GATEWAY_ROUTED),
         packet: out,
@@ -58,7 +62,7 @@ for (const cast of CASTS) {
       { name: 'routed opens a published port', given: mode(GATEWAY_ROUTED), ...opens(80) },
       {
         name: 'routed denies other ports',
-        where: arriving,
+        where: outside,
         given: mode(GATEWAY_ROUTED),
         packet: call(81),
         verdict: 'DROP_POLICY',
@@ -67,7 +71,7 @@ for (const cast of CASTS) {
       { name: 'a trusted device reaches a published port', given: trusting('uplink'), ...opens(80) },
       {
         name: 'a trusted device reaches no other port',
-        where: arriving,
+        where: outside,
         given: trusting('uplink'),
         packet: call(81),
         verdict: 'DROP_POLICY',
@@ -95,5 +99,6 @@ for (const cast of CASTS) {
       },
     ],
     family,
+    way,
   );
 }

@@ -6,7 +6,7 @@ import type { HealthProbe } from '../../bpf/index.ts';
 import { RingBuffer } from '../../kernel/index.ts';
 import { CASTS } from '../support/cast.ts';
 import { Packet } from '../support/packet.ts';
-import { Rig } from './rig.ts';
+import { sharedRig } from './rig.ts';
 
 const [SHOT, REDIRECT] = [2, 7];
 const { uplink, web } = CASTS[0];
@@ -17,12 +17,9 @@ const BOOT = 4711;
 /** Offsets of the probe in a frame without and with the headers of the tunnel. */
 const [NATIVE, TUNNEL] = [34, 84];
 
-const rig = new Rig();
+const rig = sharedRig();
 const ring = new RingBuffer(rig.maps.probes);
-after(() => {
-  ring.close();
-  rig.close();
-});
+after(() => ring.close());
 
 function addHost(flags = 0): void {
   const own = { ownAddress: uplink.ip, ownMac: uplink.mac, ifindex: rig.ifindex('uplink') };

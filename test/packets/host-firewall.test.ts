@@ -13,7 +13,7 @@ for (const { family, db, host, web } of CASTS) {
     (entries: Omit<Entry, 'subject' | 'direction'>[], flags = 0) =>
     (rig: Rig): void => {
       rig.policy(selecting(host.identity, 'ingress', entries));
-      rig.configure({ flags: ConfigFlag.CONFIG_HOST_POLICY | flags });
+      rig.setFlags(ConfigFlag.CONFIG_HOST_POLICY | flags);
     };
   const toHost = (name: string, given: (rig: Rig) => void, verdict: Case['verdict']): Case => ({
     name,

@@ -1,16 +1,16 @@
 /** Connections with other hosts that pass the host's stack. test/lab/host-stack-cluster.long.test.ts has whole ones. */
 import { EndpointFlag, IpcacheFlag, StackTag } from '../../bpf/index.ts';
-import { CASTS } from '../support/cast.ts';
 import { balance } from './balanced.ts';
 import { arriving, entering, forwarded, leaving, packetFrom, packetTo, pass, runCases } from './case.ts';
 import type { Case } from './case.ts';
 import { selecting } from './policy-entries.ts';
 import { publicationOf, TCP } from './published.ts';
 import type { Rig } from './rig.ts';
+import { CASTS_ON_WAYS } from './way.ts';
 
 const IDENTITY = { node: 6, container: 1010 } as const;
 
-for (const cast of CASTS) {
+for (const [cast, way] of CASTS_ON_WAYS) {
   const { family, host, web, world, uplink } = cast;
   const at = <T>(four: T, six: T): T => (family === 'IPv4' ? four : six);
   const [other, away] = [at('192.0.2.77', '2001:db8::77'), at('10.210.9.5', 'fd00:210:9::5')];
@@ -70,10 +70,17 @@ for (const cast of CASTS) {
   ];
 
   const request = publicationOf(cast).toUplink(world.ip).tcp({ sourcePort: 5000, destinationPort: 8000 });
+  const translating = {
+    program: 'to_overlay',
+    device: uplink.name,
+    from: uplink.name,
+    priority: StackTag.STACK_PUBLISHED,
+  } as const;
   const relaying = (rig: Rig): void => {
     cluster(rig);
     balance(rig, cast, [{ address: away, port: 80 }], { address: at('0.0.0.0', '::'), port: 8000, far: 1 });
-    pass(rig, arriving, request);
+    if (way === 'direct') pass(rig, arriving, request);
+    else pass(rig, translating, toBackend.tcp({ sourcePort: 5000, destinationPort: 80 }));
   };
   const toBackend = packetFrom(web, away).ip({ source: world.ip });
   const toClient = packetFrom(web, world.ip).ip({ source: away });
@@ -103,18 +110,18 @@ for (const cast of CASTS) {
     },
     {
       name: 'a client that netfilter has led to a backend of another host is relayed',
-      where: { ...tunnelling.where, from: uplink.name, priority: StackTag.STACK_PUBLISHED },
+      where: translating,
       given: cluster,
       packet: reset.tcp({ flags: 'S' }),
       verdict: 'redirect',
     },
     {
       name: 'such a client does not get the identity of the host',
-      where: { ...tunnelling.where, from: uplink.name, priority: StackTag.STACK_PUBLISHED },
+      where: translating,
       given: cluster,
       packet: reset.ip({ source: uplink.ip }).tcp({ flags: 'S' }),
       verdict: 'DROP_INVALID_SOURCE_IP',
     },
   ];
-  runCases([...masqueraded, ...relayed], family);
+  runCases([...masqueraded, ...relayed], family, way);
 }

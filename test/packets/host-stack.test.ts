@@ -2,22 +2,30 @@
 import assert from 'node:assert/strict';
 import { ConfigFlag, StackTag } from '../../bpf/index.ts';
 import { CASTS, NAT } from '../support/cast.ts';
-import { arriving, entering, forwarded, leaving, packetFrom, packetTo, pass, runCases } from './case.ts';
+import {
+  arriving,
+  entering,
+  forwarded,
+  leaving,
+  packetFrom,
+  packetTo,
+  pass,
+  runCases,
+  translated,
+  unwanted,
+} from './case.ts';
 import type { Case, Where } from './case.ts';
 import { selecting } from './policy-entries.ts';
 import { publicationOf } from './published.ts';
 import type { Packet } from '../support/packet.ts';
 import type { Rig } from './rig.ts';
+import { WAY_FLAGS } from './way.ts';
 
-/** STACK_UNWANTED in handover.h. */
-const UNWANTED = 0x4000_0000;
-const STACK = ConfigFlag.CONFIG_HOST_STACK | ConfigFlag.CONFIG_HANDED_OVER;
+const { stack: STACK, direct: DIRECT } = WAY_FLAGS;
 
 for (const cast of CASTS) {
   const { family, uplink, host, web, db, world, bridge } = cast;
   const { published, call, callInside, reply } = publicationOf(cast);
-  const unwanted = { ...forwarded(web), mark: UNWANTED };
-  const translated = { ...unwanted, priority: StackTag.STACK_PUBLISHED };
   const request = packetFrom(web, world.ip).tcp({ sourcePort: 40000, destinationPort: 80 });
   const toBridge = packetFrom(web, bridge.neighbour).tcp();
   /** Each step sets the flags, or sends a packet. */
@@ -33,22 +41,22 @@ for (const cast of CASTS) {
     {
       name: 'the stack gets a packet to the world unchanged',
       where: leaving(web),
-      given: after(STACK),
+      given: after(),
       packet: request,
       verdict: 'stack',
       events: ['verdict egress allow rule 0 L3-Only', 'trace TO_NETWORK egress'],
     },
     {
       name: 'its reply arrives, although only the accept rule of weir has let it pass',
-      where: unwanted,
-      given: after(STACK, [leaving(web), request]),
+      where: unwanted(web),
+      given: after([leaving(web), request]),
       packet: packetTo(web, world.ip).tcp({ sourcePort: 80, destinationPort: 40000, flags: 'SA' }),
       verdict: 'stack',
     },
     {
       name: 'a device that the agent does not know carries traffic',
       where: leaving(web),
-      given: after(STACK),
+      given: after(),
       packet: toBridge,
       verdict: 'stack',
     },
@@ -62,7 +70,7 @@ for (const cast of CASTS) {
     {
       name: 'a rule of the host does not lead a container to another one',
       where: { ...entering(db), from: web.name },
-      given: after(STACK),
+      given: after(),
       packet: packetTo(db, web.ip).tcp(),
       verdict: 'DROP_REDIRECTED',
     },
@@ -71,23 +79,23 @@ for (const cast of CASTS) {
     {
       name: 'netfilter gets a packet to a published port unchanged',
       where: arriving,
-      given: after(STACK),
+      given: after(),
       packet: call,
       verdict: 'untouched',
     },
     {
       name: 'what netfilter has led to a published port is open to the world',
-      where: translated,
-      given: after(STACK),
+      where: translated(web),
+      given: after(),
       packet: callInside,
       verdict: 'stack',
       events: ['verdict ingress allow rule 0 all', 'trace TO_ENDPOINT ingress'],
     },
     {
       name: 'policy applies to such a packet',
-      where: translated,
+      where: translated(web),
       given(rig) {
-        after(STACK)(rig);
+        after()(rig);
         rig.policy(selecting(web.identity, 'ingress', [{ peer: db.identity }]));
       },
       packet: callInside,
@@ -95,36 +103,36 @@ for (const cast of CASTS) {
     },
     {
       name: 'such a client does not get the identity of the host',
-      where: translated,
-      given: after(STACK),
+      where: translated(web),
+      given: after(),
       packet: callInside.ip({ source: host.ip }),
       verdict: 'DROP_HOST_MASQUERADED',
     },
     {
       name: 'the reply is left to netfilter',
       where: leaving(web),
-      given: after(STACK, [translated, callInside]),
+      given: after([translated(web), callInside]),
       packet: reply,
       verdict: 'stack',
     },
     {
       name: 'the accept rule of weir opens no connection to the address of a container',
-      where: unwanted,
-      given: after(STACK),
+      where: unwanted(web),
+      given: after(),
       packet: callInside,
       verdict: 'DROP_NOT_FORWARDED',
     },
     {
       name: 'a packet to the address of a container does not continue a connection to its published port',
       where: forwarded(web),
-      given: after(STACK, [translated, callInside]),
+      given: after([translated(web), callInside]),
       packet: callInside.tcp({ flags: 'A' }),
       verdict: 'DROP_PORT_CLASH',
     },
   ];
   const data = callInside.tcp({ flags: 'A', acknowledgement: 2 }).payload('data');
   const answer = reply.tcp({ flags: 'A', acknowledgement: 5000 }).payload('data');
-  const established = after(STACK, [translated, callInside], [leaving(web), reply], [translated, data]);
+  const established = after([translated(web), callInside], [leaving(web), reply], [translated(web), data]);
   const revoked = (rig: Rig): void => {
     established(rig);
     rig.policy(selecting(web.identity, 'ingress', [{ peer: db.identity }]), rig.generation + 1);
@@ -132,7 +140,7 @@ for (const cast of CASTS) {
   const fast: Case[] = [
     {
       name: 'an open connection continues inwards',
-      where: translated,
+      where: translated(web),
       given: established,
       packet: data,
       verdict: 'stack',
@@ -151,7 +159,7 @@ for (const cast of CASTS) {
     },
     {
       name: 'a new policy stops it inwards',
-      where: translated,
+      where: translated(web),
       given: revoked,
       packet: data,
       verdict: 'DROP_POLICY',
@@ -166,14 +174,14 @@ for (const cast of CASTS) {
     },
     {
       name: 'it does not lead to another container',
-      where: { ...translated, device: db.name },
+      where: translated(db),
       given: established,
       packet: data,
       verdict: 'DROP_UNKNOWN_L3_TARGET',
     },
   ];
   const reset = packetFrom(web, world.ip).ip({ source: uplink.ip }).tcp({ sourcePort: 8080, flags: 'R' });
-  const resetting = { where: { program: 'to_uplink', device: uplink.name }, given: after(STACK) } as const;
+  const resetting = { where: { program: 'to_uplink', device: uplink.name }, given: after() } as const;
   const resets: Case[] = [
     {
       name: 'without weir’s tables, the host resets no client of a published port',
@@ -211,7 +219,7 @@ for (const cast of CASTS) {
     {
       name: 'the programs translate a connection of the direct way until netfilter knows it',
       where: leaving(web),
-      given: after([arriving, call], ConfigFlag.CONFIG_HOST_STACK),
+      given: after(DIRECT, [arriving, call], ConfigFlag.CONFIG_HOST_STACK),
       packet: reply,
       verdict: 'redirect',
       becomes: reply.ip({ source: uplink.ip, ttl: 63 }).tcp({ sourcePort: 8080 }),
@@ -226,17 +234,17 @@ for (const cast of CASTS) {
     {
       name: 'afterwards, the older one is too',
       where: leaving(web),
-      given: after([arriving, call], STACK, [translated, callInside]),
+      given: after(DIRECT, [arriving, call], STACK, [translated(web), callInside]),
       packet: reply,
       verdict: 'stack',
     },
     {
       name: 'a connection of the stack stays there when the host takes the direct way',
       where: arriving,
-      given: after(STACK, [translated, callInside], 0),
+      given: after([translated(web), callInside], DIRECT),
       packet: call.tcp({ flags: 'A' }),
       verdict: 'untouched',
     },
   ];
-  runCases([...outward, ...inward, ...fast, ...resets, ...changed], family);
+  runCases([...outward, ...inward, ...fast, ...resets, ...changed], family, 'stack');
 }

@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
+import { after } from 'node:test';
 import { CASTS, NAT } from '../support/cast.ts';
 import type { Packet } from '../support/packet.ts';
 import { arriving, entering, leaving, packetFrom, pass, runCases } from './case.ts';
 import type { Case } from './case.ts';
 import { publicationOf } from './published.ts';
+import { sharedRig } from './rig.ts';
 import type { Rig } from './rig.ts';
 import { masqueraded, onePort, OUTSIDE_PORT } from './translation.ts';
 import { icmpError } from './unreachable.ts';
@@ -25,11 +27,14 @@ for (const cast of CASTS) {
   };
   const wide = (rig: Rig): void => rig.setMtu(uplink.name, 1500);
 
+  after(() => wide(sharedRig())); // also after a failure, for the next file
+
   const tooBig = (packet: Packet): Packet => icmpError(web, packet, { ...TYPE, mtu: MTU });
 
+  /** Through the stack, Linux sends these errors. */
   function refused(name: string, packet: Packet, more: Partial<Case> = {}): Case {
     const verdict = 'DROP_FRAGMENTATION_NEEDED';
-    return { name, where: leaving(web), given: narrow, packet, verdict, check: wide, ...more };
+    return { name, way: 'direct', where: leaving(web), given: narrow, packet, verdict, check: wide, ...more };
   }
   const replied = { hasReply: true, since: SINCE } as const;
   const firstFragment = datagram.payload(Buffer.alloc(2900)).fragment(0, 1400);
@@ -86,6 +91,7 @@ for (const cast of CASTS) {
       }),
       {
         name: 'forwards a GSO frame whose segments fit',
+        way: 'direct',
         where: { ...leaving(web), segmentSize: 1200 },
         given: narrow,
         packet: segment,
@@ -160,6 +166,7 @@ for (const cast of CASTS) {
       [
         {
           name: 'leaves a datagram that may be fragmented to the stack, after its translation',
+          way: 'direct',
           where: leaving(web),
           given: narrow,
           packet: large.udp({ sourcePort: NAT.low }),

@@ -1,12 +1,14 @@
 /** Clients of published ports with IPv6 link-local addresses, which are valid only on their link. */
 import assert from 'node:assert/strict';
 import { CASTS } from '../support/cast.ts';
-import { Packet } from '../support/packet.ts';
+import { NO_MAC, Packet } from '../support/packet.ts';
 import { arriving, delivered, leaving, packetFrom, packetTo, pass, runCases } from './case.ts';
 import type { Where } from './case.ts';
-import { PORT, publish } from './published.ts';
+import { inputOn, PORT, publish } from './published.ts';
+import { sharedRig } from './rig.ts';
 import type { Rig } from './rig.ts';
 import { mapping, onePort, OUTSIDE_PORT } from './translation.ts';
+import { WAYS } from './way.ts';
 
 const { web, uplink } = CASTS[1];
 const CLIENT = 'fe80::c1';
@@ -31,56 +33,70 @@ const call = new Packet()
   .tcp({ sourcePort: 5000, destinationPort: PORT });
 const reply = packetFrom(web, GATEWAY).tcp({ sourcePort: 80, destinationPort: OUTSIDE_PORT, flags: 'SA' });
 
-runCases([
-  {
-    name: 'the container sees its gateway as the client; policy and events use the client’s address',
-    where: arriving,
-    given: published(),
-    packet: call,
-    verdict: 'redirect',
-    becomes: delivered(packetTo(web, GATEWAY), web).tcp({ sourcePort: OUTSIDE_PORT, destinationPort: 80 }),
-    check: (rig, { events }) => {
-      for (const { source, destination } of events) assert.deepEqual([source, destination], [CLIENT, web.ip]);
-      assert.equal(mapping(rig)[1].address, CLIENT);
-    },
-  },
-  {
-    name: 'the reply leaves on the client’s link, from the published port',
-    where: leaving(web),
-    given: published([arriving, call]),
-    packet: reply,
-    verdict: 'redirect',
-    becomes: packetFrom(web, GATEWAY)
-      .ip({ source: HOST, destination: CLIENT, ttl: 63 })
-      .tcp({ sourcePort: PORT, destinationPort: 5000, flags: 'SA' }),
-    events: ['trace TO_NETWORK egress'],
-    check: (rig) => {
-      const links = [...rig.maps.ct.entries()].map(([, { link }]) => link);
-      assert.deepEqual(links, [rig.ifindex(uplink.name)]);
-    },
-  },
-  {
-    name: 'drops a reply whose connection entry is gone',
-    where: leaving(web),
-    given: (rig) => {
-      published([arriving, call])(rig);
-      for (const [key] of [...rig.maps.ct.entries()]) rig.maps.ct.delete(key);
-    },
-    packet: reply,
-    verdict: 'DROP_NO_CONNECTION',
-  },
-  {
-    name: 'leaves ports that are not published to the host',
-    where: arriving,
-    given: published(),
-    packet: call.tcp({ destinationPort: 22 }),
-    verdict: 'untouched',
-  },
-  {
-    name: 'leaves a packet for another machine alone',
-    where: arriving,
-    given: published(),
-    packet: call.ethernet({ source: '02:88:00:00:00:02', destination: OTHER_MAC }),
-    verdict: 'untouched',
-  },
-]);
+for (const way of WAYS) {
+  const outside = inputOn(way, sharedRig());
+  /** netfilter gets a copy of a reply, without this address. The kernel writes the header of the reply later. */
+  const shown = way === 'stack' ? { destination: NO_MAC } : {};
+  runCases(
+    [
+      {
+        name: 'the container sees its gateway as the client; policy and events use the client’s address',
+        where: outside,
+        given: published(),
+        packet: call,
+        verdict: 'redirect',
+        becomes: delivered(packetTo(web, GATEWAY), web).tcp({
+          sourcePort: OUTSIDE_PORT,
+          destinationPort: 80,
+        }),
+        check: (rig, { events }) => {
+          for (const { source, destination } of events)
+            assert.deepEqual([source, destination], [CLIENT, web.ip]);
+          assert.equal(mapping(rig)[1].address, CLIENT);
+        },
+      },
+      {
+        name: 'the reply leaves on the client’s link, from the published port',
+        where: leaving(web),
+        given: published([outside, call]),
+        packet: reply,
+        verdict: 'redirect',
+        becomes: packetFrom(web, GATEWAY)
+          .ethernet(shown)
+          .ip({ source: HOST, destination: CLIENT, ttl: 63 })
+          .tcp({ sourcePort: PORT, destinationPort: 5000, flags: 'SA' }),
+        events: ['trace TO_NETWORK egress'],
+        check: (rig) => {
+          const links = [...rig.maps.ct.entries()].map(([, { link }]) => link);
+          assert.deepEqual(links, [rig.ifindex(uplink.name)]);
+        },
+      },
+      {
+        name: 'drops a reply whose connection entry is gone',
+        where: leaving(web),
+        given: (rig) => {
+          published([outside, call])(rig);
+          for (const [key] of [...rig.maps.ct.entries()]) rig.maps.ct.delete(key);
+        },
+        packet: reply,
+        verdict: 'DROP_NO_CONNECTION',
+      },
+      {
+        name: 'leaves ports that are not published to the host',
+        where: arriving,
+        given: published(),
+        packet: call.tcp({ destinationPort: 22 }),
+        verdict: 'untouched',
+      },
+      {
+        name: 'leaves a packet for another machine alone',
+        where: arriving,
+        given: published(),
+        packet: call.ethernet({ source: '02:88:00:00:00:02', destination: OTHER_MAC }),
+        verdict: 'untouched',
+      },
+    ],
+    undefined,
+    way,
+  );
+}

@@ -1,6 +1,7 @@
 /** The source address of a connection whose route moves to another device, as when a VPN comes up. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
+import { after } from 'node:test';
 import { CASTS } from '../support/cast.ts';
 import { leaving, packetFrom, pass, runCases } from './case.ts';
 import { publish } from './published.ts';
@@ -15,6 +16,7 @@ for (const { bridge, family, router, uplink, web, world } of CASTS) {
   const routeVia = (gateway: string): void => {
     execFileSync('ip', ['route', 'replace', world.ip, 'via', gateway]);
   };
+  after(() => routeVia(router.ip));
   /** The host has two uplinks, and web has sent by the first one. */
   const opened = (rig: Rig): void => {
     onePort(rig);
@@ -95,5 +97,6 @@ for (const { bridge, family, router, uplink, web, world } of CASTS) {
       },
     ],
     family,
+    'direct',
   );
 }

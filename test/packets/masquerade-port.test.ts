@@ -4,10 +4,9 @@ import { CASTS, NAT } from '../support/cast.ts';
 import type { Packet } from '../support/packet.ts';
 import { arriving, delivered, leaving, packetFrom, packetTo, pass, runCases } from './case.ts';
 import { publicationOf } from './published.ts';
+import { tick } from './rig.ts';
 import type { Rig } from './rig.ts';
 import { mapping, masqueraded, onePort, OUTSIDE_PORT } from './translation.ts';
-
-const tick = (): number => Number(process.hrtime.bigint() >> 30n);
 
 for (const cast of CASTS) {
   const { bridge, client, db, family, partner, web, world } = cast;
@@ -138,5 +137,6 @@ for (const cast of CASTS) {
       },
     ],
     family,
+    'direct',
   );
 }

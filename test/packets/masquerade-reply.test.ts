@@ -3,11 +3,11 @@ import { CASTS } from '../support/cast.ts';
 import { Packet } from '../support/packet.ts';
 import { arriving, delivered, leaving, packetFrom, packetTo, pass, runCases } from './case.ts';
 import { isolation, PEER_WORLD, selecting } from './policy-entries.ts';
+import { tick } from './rig.ts';
 import type { Rig } from './rig.ts';
 import { mapping, onePort, OUTSIDE_PORT } from './translation.ts';
 
 for (const { family, uplink, web, world, partner, icmp, headerSize, beyond } of CASTS) {
-  const tick = (): number => Number(process.hrtime.bigint() >> 30n);
   const toUplink = (source: string): Packet =>
     new Packet()
       .ethernet({ source: '02:88:00:00:00:02', destination: uplink.mac })
@@ -309,6 +309,7 @@ for (const { family, uplink, web, world, partner, icmp, headerSize, beyond } of 
       },
     ],
     family,
+    'direct',
   );
 
   /** IP header and first eight bytes of an echo request with an id, and the checksum for id 7. */

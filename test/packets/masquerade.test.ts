@@ -3,6 +3,7 @@ import { CASTS, NAT } from '../support/cast.ts';
 import type { Packet } from '../support/packet.ts';
 import { arriving, entering, leaving, packetFrom, packetTo, pass, runCases } from './case.ts';
 import { PEER_WORLD, selecting } from './policy-entries.ts';
+import { tick } from './rig.ts';
 import type { Rig } from './rig.ts';
 import { mapping, masqueraded, onePort, OUTSIDE_PORT } from './translation.ts';
 
@@ -27,7 +28,6 @@ for (const {
   const UNREACHABLE = { type: icmp.unreachable, code: 3, id: 0, sequence: 0 } as const;
   const uplinkOfTheOther =
     family === 'IPv4' ? { ip4: '0.0.0.0', ip6: '2001:db8::10' } : { ip4: '192.0.2.10', ip6: '::' };
-  const tick = (): number => Number(process.hrtime.bigint() >> 30n);
 
   /** A datagram whose checksum is zero after masquerading, which must be sent as 0xffff (RFC 768). */
   function zeroSum(): Packet {
@@ -375,6 +375,7 @@ for (const {
       },
     ],
     family,
+    'direct',
   );
 
   /**

@@ -9,24 +9,23 @@ import type { ModelPeer } from '../../policy/resolve/model.test-support.ts';
 import * as random from '../../policy/resolve/random-policy.test-support.ts';
 import { trace } from '../../trace/index.ts';
 import { CASTS } from '../support/cast.ts';
+import { isLong } from '../support/long.ts';
 import { needsLinux } from '../support/needs.ts';
 import { leaving, packetFrom } from './case.ts';
 import { EnforcedRig, MESH_NETWORKS, PLACES } from './enforced-rig.ts';
 import { placeAway, setPath } from './other-host.ts';
-import { Rig } from './rig.ts';
+import { sharedRig } from './rig.ts';
+import { SEED } from './seed.ts';
 
-const POLICIES = 300;
+const POLICIES = isLong ? 300 : 50;
 const VERDICT = 5;
 const IDENTITY = meshIdentity(3, 1000);
 const ADDRESSES = { IPv4: '10.222.0.9', IPv6: 'fd12:3456:789a::9' };
 const [CLIENT] = PLACES;
 
-const rig = new Rig();
+const rig = sharedRig();
 const enforced = new EnforcedRig(rig);
-after(() => {
-  enforced.close();
-  rig.close();
-});
+after(() => enforced.close());
 
 const inMesh = fc
   .tuple(random.subject, fc.constantFrom(...MESH_NETWORKS))
@@ -100,7 +99,7 @@ test(
         if (rule > 0) seen.byRule++;
       }
     });
-    fc.assert(property, { numRuns: POLICIES });
+    fc.assert(property, { numRuns: POLICIES, seed: SEED });
     run.diagnostic(JSON.stringify(seen));
     assert.ok(Math.min(...Object.values(seen)) > 0, `one-sided: ${JSON.stringify(seen)}`);
   },

@@ -1,4 +1,5 @@
 /** Packets of containers in another cluster, while this cluster is not encrypted inside and its policy allows everything. */
+// own process: it adds devices and attaches programs
 import assert from 'node:assert/strict';
 import { after, before, beforeEach, describe, test } from 'node:test';
 import { addressBytes } from '../../base/index.ts';
@@ -9,7 +10,7 @@ import { meshIdentity } from '../../identity/index.ts';
 import { RingBuffer } from '../../kernel/index.ts';
 import { CASTS, ROLES } from '../support/cast.ts';
 import type { Packet } from '../support/packet.ts';
-import { arriving, forwarded, leaving, packetFrom, packetTo, type Where } from './case.ts';
+import { arriving, forwarded, leaving, packetFrom, packetTo, translated, type Where } from './case.ts';
 import { OTHER_HOST, placeAway, setPath } from './other-host.ts';
 import { PEER_ANY } from './policy-entries.ts';
 import { PORT, publish } from './published.ts';
@@ -198,6 +199,8 @@ for (const { family, web, webBack, db, host, uplink, world } of CASTS)
         syn.ip({ destination }).tcp({ destinationPort: PORT });
       const others = [db.ip, webBack.ip, host.ip, uplink.ip, neighbour, world.ip];
       for (const address of others) assert.equal(receive(published(address)), 'DROP_NOT_IN_MESH', address);
+      assert.equal(send(translated(web), syn), 'DROP_INVALID_SOURCE_IP');
+      rig.setWay('direct');
       assert.equal(send(arriving, onUplink(published(uplink.ip))), 'DROP_INVALID_SOURCE_IP');
     });
 
@@ -239,6 +242,8 @@ for (const { family, web, webBack, db, host, uplink, world } of CASTS)
       assert.equal(send(forwarded(web), packet), 'DROP_INVALID_SOURCE_IP');
       publish(rig, web);
       const published = packet.ip({ destination: uplink.ip }).tcp({ destinationPort: PORT });
+      assert.equal(send(translated(web), packet), 'DROP_INVALID_SOURCE_IP');
+      rig.setWay('direct');
       assert.equal(send(arriving, onUplink(published)), 'DROP_INVALID_SOURCE_IP');
     });
   });

@@ -170,6 +170,7 @@ for (const { family, client, db, host, native, web, world, icmp } of CASTS) {
       },
       {
         name: 'drops a message to the world that would need masquerading',
+        way: 'direct',
         where: leaving(web),
         packet: packetFrom(web, world.ip).icmp({ type: ask }),
         verdict: 'DROP_NAT_UNSUPPORTED',
@@ -177,6 +178,7 @@ for (const { family, client, db, host, native, web, world, icmp } of CASTS) {
       },
       {
         name: 'forwards a message to a native CIDR',
+        way: 'direct',
         where: leaving(web),
         packet: packetFrom(web, native.ip).icmp({ type: ask }),
         verdict: 'redirect',

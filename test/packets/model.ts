@@ -119,8 +119,15 @@ export class Model {
     return readDatagram(inside)?.destination === translated.to.ip && this.#mayPass(datagram);
   }
 
-  /** Whether the host's stack may send this frame to a container. */
-  mayEnter(device: Role, frame: Buffer): boolean {
+  /**
+   * Whether the host's stack may send this frame to a container. `isPublished`: netfilter has translated a published
+   * port. `isUnwanted`: otherwise, the host's rules do not let it open a connection.
+   */
+  mayEnter(
+    device: Role,
+    frame: Buffer,
+    { isPublished, isUnwanted }: Record<'isPublished' | 'isUnwanted', boolean>,
+  ): boolean {
     const datagram = this.#read(frame);
     if (
       datagram === undefined ||
@@ -131,6 +138,8 @@ export class Model {
     if ([datagram.source, datagram.from.ip].some((ip) => this.#roleAt(ip) !== undefined)) return false;
     if (this.#partyAt(datagram.from.ip).isUnroutable === true) return false;
     this.#remember(datagram);
+    if (isPublished) return this.#mayPass(datagram, { ...datagram, isPublished }) || this.#isReply(datagram);
+    if (isUnwanted) return this.#isReply(datagram) || this.#isKnown(datagram);
     return this.#mayPass(datagram);
   }
 
@@ -242,9 +251,8 @@ export class Model {
     if (datagram.fragment === 'first') this.#fragments.set(fragmentName(datagram), datagram);
   }
 
-  #mayPass(datagram: Datagram): boolean {
+  #mayPass(datagram: Datagram, translated = this.#translate(datagram)): boolean {
     if (this.#partyAt(datagram.destination).isUnroutable === true) return false;
-    const translated = this.#translate(datagram);
     if (!translated.isPublished && !datagram.isOpening && this.#isReply(datagram)) return true;
     if (datagram.isReply) return this.#isKnown(translated);
     const isServers = !translated.isPublished && this.#isServers(datagram);

@@ -41,6 +41,7 @@ for (const cast of CASTS) {
     [
       ...[web, webBack].map((from) => ({
         name: `a reply from a published port has the published address, also through ${from.name}`,
+        way: 'direct' as const,
         where: leaving(from),
         given: published,
         packet: packetFrom(from, world.ip).udp(toWorld),

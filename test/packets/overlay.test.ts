@@ -85,6 +85,7 @@ for (const cast of CASTS) {
     },
     {
       name: 'drops a packet from outside with the source address of a container on another host',
+      way: 'direct',
       where: arriving,
       given: (rig) => {
         remote()(rig);

@@ -42,6 +42,7 @@ for (const cast of CASTS) {
         },
       ],
       family,
+      'direct',
     );
 
   runCases(
@@ -113,7 +114,7 @@ for (const cast of CASTS) {
         where: leaving(web),
         given: (rig) => {
           rig.prefix(world.ip, REMOTE_NODE);
-          rig.configure({ flags: ConfigFlag.CONFIG_AUDIT });
+          rig.setFlags(ConfigFlag.CONFIG_AUDIT);
         },
         packet: out(),
         verdict: 'DROP_FOREIGN_SENDER',
@@ -121,5 +122,6 @@ for (const cast of CASTS) {
       },
     ],
     family,
+    'direct',
   );
 }

@@ -1,10 +1,12 @@
 /** Published ports for tests, with packets of clients and servers. */
+import { StackTag } from '../../bpf/index.ts';
 import type { Service, ServiceKey } from '../../bpf/index.ts';
 import type { Cast, Role } from '../support/cast.ts';
 import { is6, Packet } from '../support/packet.ts';
-import { packetFrom, packetTo, pass } from './case.ts';
-import type { Where } from './case.ts';
+import { arriving, delivered, packetFrom, packetTo, pass, translated } from './case.ts';
+import type { Case, Where } from './case.ts';
 import type { Rig } from './rig.ts';
+import type { Way } from './way.ts';
 
 export const PORT = 8080;
 export const TCP = 6;
@@ -69,4 +71,51 @@ export function publicationOf({ web, world, uplink }: Cast): Publication {
     reply: packetFrom(web, world.ip).tcp({ sourcePort: 80, destinationPort: 5000, flags: 'SA' }),
     hairpin: (from) => packetFrom(from, uplink.ip).tcp({ sourcePort: 5000, destinationPort: PORT }),
   };
+}
+
+type Outcome = Pick<Case, 'verdict' | 'becomes'>;
+
+const unchanged = (): Outcome => ({ verdict: 'stack' });
+
+/** A connection from the world to the published port of web, as the programs see it on a way. */
+export interface Entrance {
+  /** Where the client's packets arrive, and the first of them. */
+  outside: Where;
+  call: Packet;
+  /** The return value for forwarded packets in both directions. */
+  forwards: number;
+  /** Returns the outcome of a client's packet that web receives as `inside`. */
+  received: (inside: Packet) => Outcome;
+  /** Returns the outcome of a TCP reply of web. */
+  replied: (reply: Packet) => Outcome;
+}
+
+export function entranceOf(cast: Cast, way: Way): Entrance {
+  const { web, uplink } = cast;
+  const { call, callInside } = publicationOf(cast);
+  if (way === 'stack')
+    return {
+      outside: translated(web),
+      call: callInside,
+      forwards: 0,
+      received: unchanged,
+      replied: unchanged,
+    };
+  return {
+    outside: arriving,
+    call,
+    forwards: 7,
+    received: (inside) => ({ verdict: 'redirect', becomes: delivered(inside, web) }),
+    replied: (reply) => ({
+      verdict: 'redirect',
+      becomes: reply.ip({ source: uplink.ip, ttl: 63 }).tcp({ sourcePort: PORT }),
+    }),
+  };
+}
+
+/** Returns where the packets of a client arrive that only the programs can translate; see bpf/lib/stack/input.h. */
+export function inputOn(way: Way, rig: Rig): Where {
+  if (way === 'direct') return arriving;
+  const mark = rig.ifindex(arriving.device);
+  return { program: 'from_loopback', device: arriving.device, priority: StackTag.STACK_INPUT, mark };
 }

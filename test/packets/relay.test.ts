@@ -71,6 +71,7 @@ for (const cast of CASTS) {
     [
       {
         name: 'without a local backend, a client outside is sent to that of another host with its address',
+        way: 'direct',
         where: arriving,
         given: (rig) => {
           cluster(rig);

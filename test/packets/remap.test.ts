@@ -1,16 +1,16 @@
-/** One client port, several ways to one server: each further connection gets another source port. */
+/** One client port, several paths to one server: each further connection gets another source port. */
 import assert from 'node:assert/strict';
-import { after, test } from 'node:test';
-import { ConfigFlag, DropReason, EndpointFlag, StackTag } from '../../bpf/index.ts';
+import { test } from 'node:test';
+import { DropReason, EndpointFlag, StackTag } from '../../bpf/index.ts';
 import { CASTS, NAT } from '../support/cast.ts';
 import { readFrame } from '../support/frame.ts';
-import { needsLinux } from '../support/needs.ts';
 import { Packet } from '../support/packet.ts';
 import { balance, serviceAddress } from './balanced.ts';
 import { arriving, forwarded, leaving, packetFrom, packetTo, type Where } from './case.ts';
 import { selecting } from './policy-entries.ts';
 import { publicationOf } from './published.ts';
-import { Rig, type Sent } from './rig.ts';
+import { sharedRig, type Sent } from './rig.ts';
+import { FORWARDING, titleOn, type Way, WAYS } from './way.ts';
 
 const PROTOCOLS = { tcp: 6, udp: 17 } as const;
 type Transport = keyof typeof PROTOCOLS;
@@ -20,7 +20,7 @@ const MAC = '02:88:00:00:00:77';
 const PLAIN = { flags: 0, network: 0, groups: [], range: 0, announced: 0 };
 
 /** How a client's packets reach the programs: `packet` has its addresses, and `wrap` adds the headers of a tunnel. */
-interface Way {
+interface Path {
   name: string;
   where: Where;
   packet: Packet;
@@ -35,8 +35,7 @@ interface Ends {
   destinationPort: number;
 }
 
-const rig = new Rig();
-after(() => rig.close());
+const rig = sharedRig();
 
 function endsOf(bytes: Buffer): Ends {
   const { ipv4, ipv6, tcp, udp } = readFrame(bytes);
@@ -79,9 +78,9 @@ for (const cast of CASTS) {
   );
   const virtual = serviceAddress(cast);
 
-  const prepare = (flags = 0): void => {
-    rig.reset();
-    rig.configure({ overlay: 99, flags });
+  const prepare = (way: Way = 'stack'): void => {
+    rig.reset(way);
+    rig.configure({ overlay: 99 });
     rig.place(db, { flags: EndpointFlag.ENDPOINT_SPANNED });
     for (const address of relays) {
       rig.maps.ipcache.set({ prefixLength: 128, address }, { ...PLAIN, identity: 6, tunnel: address });
@@ -96,13 +95,13 @@ for (const cast of CASTS) {
         balance(rig, cast, backends, { address: at('0.0.0.0', '::'), port, protocol });
     }
   };
-  const ofContainer = (name: string, address: string, port: number, role = web): Way => ({
+  const ofContainer = (name: string, address: string, port: number, role = web): Path => ({
     name,
     where: leaving(role),
     packet: packetFrom(role, address),
     port,
   });
-  const throughRelay = (index: number): Way => ({
+  const throughRelay = (index: number): Path => ({
     name: `relay ${index}`,
     where: arriving,
     packet: packetTo(db, world.ip),
@@ -114,7 +113,7 @@ for (const cast of CASTS) {
         .udp({ sourcePort: 50000, destinationPort: 8472, checksum: 0 })
         .payload(Buffer.concat([Buffer.from([8, 0, 0, 0, 0, 0, RELAY_IDENTITY, 0]), packet.bytes()])),
   });
-  const onUplink = (port: number): Way => ({
+  const onUplink = (port: number): Path => ({
     name: `published port ${port}`,
     where: arriving,
     packet: publicationOf(cast).toUplink(world.ip),
@@ -122,23 +121,23 @@ for (const cast of CASTS) {
   });
   const direct = ofContainer('its address', db.ip, SERVER_PORT);
   const service = ofContainer('a service', virtual, 80);
-  const netfilter: Way = {
+  const netfilter: Path = {
     name: 'netfilter',
     where: { ...forwarded(db), priority: StackTag.STACK_PUBLISHED },
     packet: packetTo(db, world.ip),
     port: SERVER_PORT,
   };
 
-  const requestOf = (way: Way, transport: Transport, flags: string, own = OWN): Packet => {
-    const packet = withPorts(way.packet, transport, [own, way.port], flags);
-    return way.wrap?.(packet) ?? packet;
+  const requestOf = (path: Path, transport: Transport, flags: string, own = OWN): Packet => {
+    const packet = withPorts(path.packet, transport, [own, path.port], flags);
+    return path.wrap?.(packet) ?? packet;
   };
   const replyTo = (seen: Ends, transport: Transport, flags: string): Packet =>
     withPorts(packetFrom(db, seen.source), transport, [SERVER_PORT, seen.sourcePort], flags);
   /** Sends a request and its reply, which has to come from where the request went. Returns what the server has seen. */
-  const exchange = (way: Way, transport: Transport, flags: 'S' | 'A', own = OWN): Ends => {
-    const asked = endsOf(withPorts(way.packet, transport, [own, way.port], flags).bytes());
-    const seen = forward(way.where, requestOf(way, transport, flags, own));
+  const exchange = (path: Path, transport: Transport, flags: 'S' | 'A', own = OWN): Ends => {
+    const asked = endsOf(withPorts(path.packet, transport, [own, path.port], flags).bytes());
+    const seen = forward(path.where, requestOf(path, transport, flags, own));
     assert.deepEqual([seen.destination, seen.destinationPort], [db.ip, SERVER_PORT]);
     assert.deepEqual(forward(leaving(db), replyTo(seen, transport, flags === 'S' ? 'SA' : 'A')), {
       source: asked.destination,
@@ -153,10 +152,10 @@ for (const cast of CASTS) {
       if (clientPort === 0) rig.maps.ct.delete(key);
   };
 
-  const groups: [client: string, flags: number, ways: Way[]][] = [
+  const groups: [client: string, ways: readonly Way[], paths: Path[]][] = [
     [
       'a container',
-      0,
+      WAYS,
       [
         direct,
         service,
@@ -166,35 +165,35 @@ for (const cast of CASTS) {
     ],
     [
       'the server itself',
-      0,
+      WAYS,
       [ofContainer('a service', virtual, 80, db), ofContainer('a published port', uplink.ip, 8000, db)],
     ],
-    ['a client outside', 0, [onUplink(8000), onUplink(8001), throughRelay(0)]],
-    [
-      'a client outside',
-      ConfigFlag.CONFIG_HOST_STACK | ConfigFlag.CONFIG_HANDED_OVER,
-      [netfilter, throughRelay(0), throughRelay(1)],
-    ],
+    ['a client outside', ['direct'], [onUplink(8000), onUplink(8001), throughRelay(0)]],
+    ['a client outside', ['stack'], [netfilter, throughRelay(0), throughRelay(1)]],
   ];
-  for (const [client, flags, ways] of groups)
-    for (const [first, second] of ways.flatMap((one) =>
-      ways.flatMap((other) => (one === other ? [] : [[one, other] as const])),
-    ))
-      test(
-        `${family}: ${client} uses one port through ${first.name}, and then through ${second.name}`,
-        [first, second].includes(netfilter) ? needsLinux('5.15', 'ingress_ifindex of a test run') : {},
-        () => {
-          prepare(flags);
-          for (const transport of ['tcp', 'udp'] as const) {
-            const seen = [first, second].map((way) => exchange(way, transport, 'S'));
-            assert.notEqual(seen[1]!.sourcePort, seen[0]!.sourcePort);
-            for (let round = 0; round < 3; round++)
-              assert.deepEqual([exchange(first, transport, 'A'), exchange(second, transport, 'A')], seen);
-            forgetUnmapped();
-            assert.deepEqual(exchange(second, transport, 'A'), seen[1], 'after the end of the first');
-          }
-        },
-      );
+  for (const [client, ways, paths] of groups)
+    for (const way of ways)
+      for (const [first, second] of paths.flatMap((one) =>
+        paths.flatMap((other) => (one === other ? [] : [[one, other] as const])),
+      ))
+        test(
+          titleOn(
+            way,
+            `${family}: ${client} uses one port through ${first.name}, and then through ${second.name}`,
+          ),
+          [first, second].includes(netfilter) ? FORWARDING : {},
+          () => {
+            prepare(way);
+            for (const transport of ['tcp', 'udp'] as const) {
+              const seen = [first, second].map((path) => exchange(path, transport, 'S'));
+              assert.notEqual(seen[1]!.sourcePort, seen[0]!.sourcePort);
+              for (let round = 0; round < 3; round++)
+                assert.deepEqual([exchange(first, transport, 'A'), exchange(second, transport, 'A')], seen);
+              forgetUnmapped();
+              assert.deepEqual(exchange(second, transport, 'A'), seen[1], 'after the end of the first');
+            }
+          },
+        );
 
   const remapped = (transport: Transport, own = OWN): Ends => {
     prepare();
@@ -309,8 +308,8 @@ for (const cast of CASTS) {
     assert.deepEqual(quotedPorts(send(leaving(web), ofClient)), [SERVER_PORT, sourcePort]);
   });
 
-  test(`${family}: an error of the gateway quotes the client's own port`, () => {
-    prepare();
+  test(`${family}: an error of the gateway quotes the client's own port (direct way)`, () => {
+    prepare('direct');
     exchange(service, 'udp', 'S');
     const outside = ofContainer('a fixed backend', virtual, 82);
     balance(rig, cast, [{ address: world.ip, port: 9 }], { id: 6, port: 82, protocol: PROTOCOLS.udp });
@@ -323,9 +322,9 @@ for (const cast of CASTS) {
 
   test(
     `${family}: the host's error about a reply reaches the server with the mapped port`,
-    needsLinux('5.15', 'ingress_ifindex of a test run'),
+    FORWARDING,
     () => {
-      prepare(ConfigFlag.CONFIG_HOST_STACK | ConfigFlag.CONFIG_HANDED_OVER);
+      prepare();
       exchange(throughRelay(0), 'udp', 'S');
       const { sourcePort } = exchange(netfilter, 'udp', 'S');
       const reply = packetFrom(db, world.ip).udp({ sourcePort: SERVER_PORT, destinationPort: OWN });
@@ -339,13 +338,13 @@ for (const cast of CASTS) {
 
   test(`${family}: a relayed connection continues after its backend has left the service, and no new one opens`, () => {
     prepare();
-    const way = throughRelay(0);
-    const seen = exchange(way, 'tcp', 'S');
+    const path = throughRelay(0);
+    const seen = exchange(path, 'tcp', 'S');
     rig.maps.relayed.delete({ address: db.ip, port: SERVER_PORT, protocol: PROTOCOLS.tcp });
-    assert.deepEqual(exchange(way, 'tcp', 'A'), seen);
+    assert.deepEqual(exchange(path, 'tcp', 'A'), seen);
     for (const packet of [
-      requestOf(way, 'tcp', 'S', OWN + 1),
-      requestOf(way, 'tcp', 'A', OWN + 1),
+      requestOf(path, 'tcp', 'S', OWN + 1),
+      requestOf(path, 'tcp', 'A', OWN + 1),
       requestOf(throughRelay(1), 'tcp', 'S'),
     ])
       assert.deepEqual(dropsOf(send(arriving, packet)), [DropReason.DROP_NOT_PUBLISHED]);

@@ -23,6 +23,7 @@ for (const cast of CASTS) {
     [
       ...[5000, 5001, 5002, 5003].map((sourcePort): Case => ({
         name: `a client outside only gets a backend of this host, from port ${sourcePort}`,
+        way: 'direct',
         where: arriving,
         given: (rig) => {
           const place = { address: family === 'IPv4' ? '0.0.0.0' : '::', port: 8000 };
@@ -67,6 +68,7 @@ for (const cast of CASTS) {
       },
       {
         name: 'with affinity, clients with neighbouring addresses are spread over the backends',
+        way: 'direct',
         where: arriving,
         given: (rig) => {
           const place = { address: family === 'IPv4' ? '0.0.0.0' : '::', port: 8000 };

@@ -1,19 +1,19 @@
 /** Other hosts of the cluster: their services, and their own connections to containers and published ports. */
 import { EndpointFlag, IpcacheFlag } from '../../bpf/index.ts';
-import { CASTS } from '../support/cast.ts';
-import { arriving, delivered, entering, leaving, packetFrom, packetTo, pass, runCases } from './case.ts';
+import { arriving, entering, leaving, packetFrom, packetTo, pass, runCases } from './case.ts';
 import type { Case, Where } from './case.ts';
 import { PEER_WORLD, selecting } from './policy-entries.ts';
 import type { Entry } from './policy-entries.ts';
-import { PORT, publicationOf, publish, TCP } from './published.ts';
+import { entranceOf, publicationOf, publish, TCP } from './published.ts';
 import type { Rig } from './rig.ts';
 import { masqueraded, onePort, OUTSIDE_PORT } from './translation.ts';
+import { CASTS_ON_WAYS } from './way.ts';
 
 const NODE = 6;
 /** Packets of the host's own processes leave by the tunnel's device. */
 const tunnelling: Where = { program: 'to_overlay', device: 'uplink' };
 
-for (const cast of CASTS) {
+for (const [cast, way] of CASTS_ON_WAYS) {
   const { family, host, partner, web, world } = cast;
   const { toUplink, callInside, reply } = publicationOf(cast);
   const node = family === 'IPv4' ? '192.0.2.77' : '2001:db8::77';
@@ -32,8 +32,10 @@ for (const cast of CASTS) {
     };
   const toNode = packetFrom(web, node).tcp({ sourcePort: 40000, destinationPort: 80 });
   const masked = masqueraded(toNode).tcp({ sourcePort: OUTSIDE_PORT });
-  const call = toUplink(node).tcp({ sourcePort: 50000, destinationPort: PORT });
-  const received = delivered(callInside.ip({ source: node }), web);
+  const leaves =
+    way === 'stack' ? ({ verdict: 'stack' } as const) : ({ verdict: 'redirect', becomes: masked } as const);
+  const { outside, call: ofWorld, received, replied } = entranceOf(cast, way);
+  const call = ofWorld.ip({ source: node }).tcp({ sourcePort: 50000 });
 
   const services: Case[] = [
     {
@@ -41,8 +43,7 @@ for (const cast of CASTS) {
       where: leaving(web),
       given: allowing('egress', NODE),
       packet: toNode,
-      verdict: 'redirect',
-      becomes: masked,
+      ...leaves,
       events: ['verdict egress allow rule 1 L3-L4', 'trace TO_NETWORK egress'],
     },
     {
@@ -57,8 +58,7 @@ for (const cast of CASTS) {
       where: leaving(web),
       given: allowing('egress', partner.identity, partner.identity),
       packet: toNode,
-      verdict: 'redirect',
-      becomes: masked,
+      ...leaves,
     },
     {
       name: 'a rule for a CIDR that is restricted to the world does not allow the hosts in it',
@@ -78,8 +78,7 @@ for (const cast of CASTS) {
         rig.policy(selecting(web.identity, 'egress', [{ peer: partner.identity, verdict: 'near' }]));
       },
       packet: toNode,
-      verdict: 'redirect',
-      becomes: masked,
+      ...leaves,
     },
     {
       name: 'a container on an internal network cannot reach other hosts',
@@ -96,29 +95,28 @@ for (const cast of CASTS) {
   const published: Case[] = [
     {
       name: 'another host reaches a published port if policy allows other hosts',
-      where: arriving,
+      where: outside,
       given: allowing('ingress', NODE),
       packet: call,
-      verdict: 'redirect',
-      becomes: received.tcp({ sourcePort: 50000, destinationPort: 80 }),
+      ...received(callInside.ip({ source: node }).tcp({ sourcePort: 50000 })),
     },
     {
       name: 'another host cannot use a published port that policy allows only for the world',
-      where: arriving,
+      where: outside,
       given: allowing('ingress', PEER_WORLD),
       packet: call,
       verdict: 'DROP_POLICY',
     },
     {
       name: 'a container that another host masquerades does not get the identity of its host',
-      where: arriving,
+      where: outside,
       given: allowing('ingress', NODE),
       packet: call.tcp({ sourcePort: OUTSIDE_PORT }),
       verdict: 'DROP_POLICY',
     },
     {
       name: 'a container that another host masquerades with a reserved port does not get the identity of its host',
-      where: arriving,
+      where: outside,
       given: allowing('ingress', NODE),
       packet: call.tcp({ sourcePort: 599 }),
       verdict: 'DROP_POLICY',
@@ -128,14 +126,10 @@ for (const cast of CASTS) {
       where: leaving(web),
       given: (rig) => {
         allowing('ingress', PEER_WORLD)(rig);
-        pass(rig, arriving, call.tcp({ sourcePort: OUTSIDE_PORT }));
+        pass(rig, outside, call.tcp({ sourcePort: OUTSIDE_PORT }));
       },
       packet: reply.ip({ destination: node }).tcp({ destinationPort: OUTSIDE_PORT }),
-      verdict: 'redirect',
-      becomes: masqueraded(reply.ip({ destination: node })).tcp({
-        sourcePort: PORT,
-        destinationPort: OUTSIDE_PORT,
-      }),
+      ...replied(reply.ip({ destination: node }).tcp({ destinationPort: OUTSIDE_PORT })),
       events: ['trace TO_NETWORK egress'],
     },
   ];
@@ -201,6 +195,7 @@ for (const cast of CASTS) {
     },
     {
       name: 'drops a packet from an uplink with the source address of another host that did not use the tunnel',
+      way: 'direct',
       where: arriving,
       given: (rig) => {
         allowing('ingress', NODE)(rig);
@@ -210,5 +205,5 @@ for (const cast of CASTS) {
       verdict: 'DROP_INVALID_SOURCE_IP',
     },
   ];
-  runCases([...services, ...published, ...tunnel], family);
+  runCases([...services, ...published, ...tunnel], family, way);
 }

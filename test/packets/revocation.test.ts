@@ -3,18 +3,9 @@ import assert from 'node:assert/strict';
 import { CtFlag } from '../../bpf/index.ts';
 import { CASTS } from '../support/cast.ts';
 import { leaving, pass, runCases } from './case.ts';
-import {
-  ALLOWED_BY_PORT,
-  DENIED,
-  alter,
-  expire,
-  flagsAre,
-  lives,
-  only,
-  tick,
-  connectionOf,
-} from './connection.ts';
+import { ALLOWED_BY_PORT, DENIED, alter, expire, flagsAre, lives, only, connectionOf } from './connection.ts';
 import { isolation } from './policy-entries.ts';
+import { tick } from './rig.ts';
 
 for (const cast of CASTS) {
   const { family, client, db, web } = cast;
@@ -71,7 +62,7 @@ for (const cast of CASTS) {
           pass(rig, leaving(web), request);
           pass(rig, leaving(db), response);
           rig.policy(denied, 8);
-          alter(rig, { expires: tick() + 1, stamp: 0 });
+          alter(rig, { expires: tick() + 15, stamp: 0 });
         },
         packet: request,
         verdict: 'DROP_POLICY',
@@ -84,11 +75,11 @@ for (const cast of CASTS) {
             pass(rig, leaving(web), request);
             pass(rig, leaving(db), response);
             rig.policy(denied, 8);
-            alter(rig, { expires: tick() + 5, stamp: 0 });
+            alter(rig, { expires: tick() + 15, stamp: 0 });
           },
           packet: response,
           verdict: 'DROP_POLICY',
-          check: (rig) => lives(rig, 5),
+          check: (rig) => lives(rig, 15),
         },
       ),
       toDb('an open connection stays answered when policy decides again', {

@@ -5,7 +5,15 @@
 import { rmSync } from 'node:fs';
 import { DatapathObject, decodeEvent, EMPTY_CONFIG, TraceLevel } from '../../bpf/index.ts';
 import type { Device, Endpoint, Event, Maps, ProgramName } from '../../bpf/index.ts';
-import { hasFeature, Netlink, requireBpffs, RingBuffer, testRun, writeSysctl } from '../../kernel/index.ts';
+import {
+  hasFeature,
+  MAP_TYPE,
+  Netlink,
+  requireBpffs,
+  RingBuffer,
+  testRun,
+  writeSysctl,
+} from '../../kernel/index.ts';
 import type { BpfMap } from '../../kernel/index.ts';
 import { CASTS, GATEWAY, NAT, ROLES, router, uplink } from '../support/cast.ts';
 import type { Role } from '../support/cast.ts';
@@ -13,6 +21,8 @@ import { is6 } from '../support/packet.ts';
 import { enterOwnNamespace } from './own-namespace.ts';
 import { fillPolicy, isolation } from './policy-entries.ts';
 import type { Entry } from './policy-entries.ts';
+import { FORWARDING, WAY_FLAGS } from './way.ts';
+import type { Way } from './way.ts';
 
 const BPFFS = '/sys/fs/bpf';
 const METRIC_DIRECTIONS = 4;
@@ -20,6 +30,10 @@ const GENERATION = 7;
 const RECLAIM_STEPS = 64;
 const NO_ADDRESS = '::';
 const UPLINK = CASTS.map((cast) => cast.uplink.ip) as [string, string];
+
+/** The kernel cannot make the packet. */
+export class KernelTooOld extends Error {}
+
 export interface Sent {
   /** The program's return value: 0 OK, 2 SHOT, 7 REDIRECT. */
   action: number;
@@ -32,8 +46,23 @@ export function endpointOf(role: Role, ifindex: number): Endpoint {
   return { ifindex, identity, container, id, flags: 0, mac, gatewayMac, network, groups };
 }
 
+/** Returns the time of the datapath's timeouts. */
+export const tick = (): number => Number(process.hrtime.bigint() >> 30n);
+
 function clear(map: BpfMap): void {
-  for (const key of [...map.keys()]) map.delete(key);
+  const keys = [...map.keys()];
+  if (keys.length > 0) map.deleteBatch(Buffer.concat(keys), keys.length);
+}
+
+/** Returns a function that gives the map its present entries again. That is faster than encoding them for each test. */
+function restorerOf(map: BpfMap): () => void {
+  const entries = [...map.entries()];
+  const keys = Buffer.concat(entries.map(({ key }) => key));
+  const values = Buffer.concat(entries.map(({ value }) => value));
+  return () => {
+    if (map.type !== MAP_TYPE.array) clear(map);
+    map.updateBatch(keys, values, entries.length);
+  };
 }
 
 /** Returns the sizes of the maps for a table of connections, as the agent sets them. */
@@ -41,29 +70,37 @@ export function tableOf(size: number): Record<string, number> {
   return { weir_ct: size, weir_nat: size, weir_balance: size, weir_old: size, weir_young: size / 16 };
 }
 
-/** Reading a hash map takes time for each of its buckets, and `reset` reads them all. */
-const SMALL_MAPS = {
-  ...tableOf(8192),
-  weir_request: 4096,
-  weir_service: 4096,
-  weir_backend: 4096,
-  weir_name: 4096,
-};
+/** Maps that the rig makes small: reading a hash map takes time for each of its buckets, and `reset` reads them all. */
+const SMALL = [
+  ...['endpoint', 'device', 'uplink', 'source', 'subnet', 'service', 'frontend', 'backend', 'relayed'],
+  ...['name', 'direct', 'query', 'unanswered', 'handshake', 'node', 'node_mac', 'node_key', 'wireguard'],
+  ...['request', 'slot', 'kept_syn', 'reached', 'claim', 'holder', 'multihome'],
+];
+const SMALL_MAPS = Object.fromEntries(SMALL.map((name) => [`weir_${name}`, 128]));
+/** The maps that `reset` restores, apart from those of `forgetFlows`. */
+const RESTORED = [...SMALL, 'config', 'proxy', 'health', 'ipcache', 'policy', 'host_tunnel'];
 /** Many files do not run these programs. */
 const DEFERRED = ['from_uplink', 'from_loopback', 'to_container'] as const;
 
-/** A test rig. Use one per file, because it moves the process into a new network namespace. */
+/**
+ * A test rig. A process has at most one, because it moves the process into a new network namespace. Use `sharedRig`, unless
+ * the file needs other sizes or changes the devices; then it needs a line "// own process: REASON".
+ */
 export class Rig {
   readonly maps: Maps;
   /** In the bpffs. */
   readonly folder = `${BPFFS}/weir-test-${process.pid}`;
+  /** The tick of the last reset. */
+  resetAt = 0;
   readonly #object: DatapathObject;
   readonly #ring: RingBuffer;
   readonly #netlink: Netlink;
   readonly #index = new Map<string, number>();
+  readonly #restorers: (() => void)[];
+  #way: Way = 'stack';
 
-  /** `maxEntries`: sizes of maps, by name. The others have the size that the agent gives them. */
-  constructor(maxEntries: Record<string, number> = SMALL_MAPS) {
+  /** `maxEntries`: sizes of maps, by name. Without them, the table of connections is as large as the agent's. */
+  constructor(maxEntries: Record<string, number> = tableOf(8192)) {
     enterOwnNamespace();
     requireBpffs(BPFFS);
     this.#netlink = Netlink.open();
@@ -71,12 +108,14 @@ export class Rig {
     this.#object = new DatapathObject({
       bpffs: this.folder,
       tcx: hasFeature('tcx'),
-      maxEntries,
+      maxEntries: { ...SMALL_MAPS, ...maxEntries },
       deferred: DEFERRED,
     });
     this.maps = this.#object.maps;
     this.maps.ctSize.set(0, this.maps.ct.map.maxEntries);
     this.#ring = new RingBuffer(this.maps.events);
+    this.#fill();
+    this.#restorers = RESTORED.map((name) => restorerOf(this.#object.map(`weir_${name}`)));
     this.reset();
   }
 
@@ -85,6 +124,10 @@ export class Rig {
     this.#object.close();
     this.#netlink.close();
     rmSync(this.folder, { recursive: true });
+  }
+
+  get way(): Way {
+    return this.#way;
   }
 
   get generation(): number {
@@ -102,21 +145,23 @@ export class Rig {
   }
 
   /** Resets the maps: all members of the cast, default isolation, no connections. */
-  reset(): void {
-    const { maps } = this;
+  reset(way: Way = 'stack'): void {
     this.forgetFlows();
-    for (const map of [maps.endpoint, maps.device, maps.ipcache]) clear(map.map);
-    for (const map of [maps.policy, maps.uplink, maps.source, maps.subnet, maps.hostTunnel]) clear(map.map);
-    for (const map of [maps.service, maps.frontend, maps.backend, maps.name]) clear(map.map);
-    for (const map of [maps.node, maps.nodeMac, maps.request, maps.slot]) clear(map.map);
-    for (const map of [maps.claim, maps.holder]) clear(map.map);
+    for (const restore of this.#restorers) restore();
+    this.place(ROLES[0]); // changes the epoch
+    this.setWay(way);
+    this.resetAt = tick();
+    this.events();
+  }
+
+  #fill(): void {
+    const { maps } = this;
     this.configure({
       generation: GENERATION,
       traceLevel: TraceLevel.TRACE_MEDIUM,
       uplink: this.ifindex(uplink.name),
       natLow: NAT.low,
       natHigh: NAT.high,
-      flags: 0,
     });
     for (const role of ROLES) this.place(role);
     maps.uplink.set(this.ifindex(uplink.name), { ip4: UPLINK[0], ip6: UPLINK[1] });
@@ -129,7 +174,6 @@ export class Rig {
       this.prefix(own.ip, host.identity);
     }
     this.policy(isolation());
-    this.events();
   }
 
   forgetFlows(): void {
@@ -148,6 +192,17 @@ export class Rig {
   configure(change: Partial<NonNullable<ReturnType<Maps['config']['get']>>>): void {
     const current = this.maps.config.get(0) ?? EMPTY_CONFIG;
     this.maps.config.set(0, { ...current, ...change });
+  }
+
+  /** Takes a way, and clears the other flags. */
+  setWay(way: Way): void {
+    this.#way = way;
+    this.setFlags(0);
+  }
+
+  /** Sets the flags of the configuration, apart from those of the way. */
+  setFlags(flags: number): void {
+    this.configure({ flags: WAY_FLAGS[this.#way] | flags });
   }
 
   /** Writes an endpoint to the maps, with changes. */
@@ -190,6 +245,7 @@ export class Rig {
   ): Sent {
     this.events();
     const { from, mark = 0, priority = 0, segmentSize = 0, checksumComplete = false } = how;
+    if (from !== undefined && FORWARDING.skip !== undefined) throw new KernelTooOld(FORWARDING.skip);
     const ingressIfindex = from === undefined ? 0 : this.ifindex(from);
     const { retval, data } = testRun(this.programFd(program), {
       data: bytes,
@@ -253,4 +309,16 @@ export class Rig {
     this.#index.set(`${name}-c`, peerIndex);
     return index;
   }
+}
+
+let shared: Rig | undefined;
+
+/** Returns the rig of this process, after a reset. Files share it, because loading the programs takes more than a second. */
+export function sharedRig(): Rig {
+  if (shared === undefined) {
+    shared = new Rig();
+    process.on('exit', () => shared?.close());
+  }
+  shared.reset();
+  return shared;
 }

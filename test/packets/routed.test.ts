@@ -81,5 +81,6 @@ for (const cast of CASTS) {
       },
     ],
     family,
+    'direct',
   );
 }

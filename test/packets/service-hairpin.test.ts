@@ -138,6 +138,7 @@ for (const cast of CASTS) {
       },
       {
         name: 'drops a spoofed hairpin reply from outside',
+        way: 'direct',
         where: arriving,
         given: hairpinSent,
         packet: toUplink(web.ip).tcp(replyToHost),

@@ -1,18 +1,19 @@
 /** Published ports and policy: default access, and how policy restricts it. */
-import { CASTS } from '../support/cast.ts';
-import { arriving, delivered, entering, leaving, runCases } from './case.ts';
+import { entering, leaving, runCases } from './case.ts';
 import { PEER_WORLD, selecting } from './policy-entries.ts';
-import { PORT, publicationOf, publish, TCP } from './published.ts';
+import { entranceOf, publicationOf, publish, TCP } from './published.ts';
+import { CASTS_ON_WAYS } from './way.ts';
 
-for (const cast of CASTS) {
-  const { family, client, host, partner, uplink, web } = cast;
-  const { published, call, callInside, reply, hairpin } = publicationOf(cast);
+for (const [cast, way] of CASTS_ON_WAYS) {
+  const { family, client, host, partner, web } = cast;
+  const { published, callInside, reply, hairpin } = publicationOf(cast);
+  const { outside, call, received, replied } = entranceOf(cast, way);
 
   runCases(
     [
       {
         name: 'drops connections to a published port if policy does not allow the world',
-        where: arriving,
+        where: outside,
         given: (rig) => {
           publish(rig, web);
           rig.policy(selecting(web.identity, 'ingress', [{ peer: client.identity }]));
@@ -25,7 +26,7 @@ for (const cast of CASTS) {
         name: 'drops existing connections if a new policy does not allow the world',
         where: leaving(web),
         given: (rig) => {
-          published([arriving, call])(rig);
+          published([outside, call])(rig);
           rig.policy(selecting(web.identity, 'ingress', []), 8);
         },
         packet: reply,
@@ -33,7 +34,7 @@ for (const cast of CASTS) {
       },
       {
         name: 'allows a CIDR of the policy to use a published port',
-        where: arriving,
+        where: outside,
         given: (rig) => {
           publish(rig, web);
           rig.policy(
@@ -41,13 +42,12 @@ for (const cast of CASTS) {
           );
         },
         packet: call.ip({ source: partner.ip }),
-        verdict: 'redirect',
-        becomes: delivered(callInside.ip({ source: partner.ip }), web),
+        ...received(callInside.ip({ source: partner.ip })),
         events: ['verdict ingress allow rule 1 L3-L4', 'trace TO_ENDPOINT ingress'],
       },
       {
         name: 'a deny takes precedence over the default for published ports',
-        where: arriving,
+        where: outside,
         given: (rig) => {
           publish(rig, web);
           const denied = { subject: web.identity, direction: 'ingress', peer: PEER_WORLD, rule: 1 } as const;
@@ -60,18 +60,17 @@ for (const cast of CASTS) {
         name: 'a connection keeps its published address after a policy change',
         where: leaving(web),
         given: (rig) => {
-          published([arriving, call])(rig);
+          published([outside, call])(rig);
           rig.policy(selecting(web.identity, 'ingress', [{ peer: PEER_WORLD }]), 8);
         },
         packet: reply,
-        verdict: 'redirect',
-        becomes: reply.ip({ source: uplink.ip, ttl: 63 }).tcp({ sourcePort: PORT }),
+        ...replied(reply),
         events: ['verdict ingress allow rule 1 L3-Only', 'trace TO_NETWORK egress'],
       },
       {
         name: 'a client of a published port cannot continue the connection on the container’s own address',
         where: entering(web),
-        given: published([arriving, call]),
+        given: published([outside, call]),
         packet: callInside.tcp({ flags: 'A' }),
         verdict: 'DROP_PORT_CLASH',
       },
@@ -88,5 +87,6 @@ for (const cast of CASTS) {
       },
     ],
     family,
+    way,
   );
 }

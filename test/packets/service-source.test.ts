@@ -96,5 +96,6 @@ for (const cast of CASTS) {
       },
     ],
     family,
+    'direct',
   );
 }

@@ -303,5 +303,6 @@ for (const cast of CASTS) {
       },
     ],
     family,
+    'direct',
   );
 }

@@ -1,30 +1,27 @@
 /** What the programs count for each edge, as the agent takes it. */
 import assert from 'node:assert/strict';
-import { after, test } from 'node:test';
-import { ConfigFlag, StackTag, TraceLevel } from '../../bpf/index.ts';
+import { test } from 'node:test';
+import { ConfigFlag, TraceLevel } from '../../bpf/index.ts';
 import { Traffic } from '../../datapath/index.ts';
 import type { TrafficCount } from '../../datapath/index.ts';
 import { CASTS } from '../support/cast.ts';
-import { needsLinux } from '../support/needs.ts';
 import type { Packet } from '../support/packet.ts';
 import { balance, serviceAddress } from './balanced.ts';
-import { arriving, entering, forwarded, leaving, packetFrom, packetTo, pass } from './case.ts';
+import { arriving, entering, forwarded, leaving, packetFrom, packetTo, pass, translated } from './case.ts';
 import type { Where } from './case.ts';
 import { alter, connectionOf, only, TCP } from './connection.ts';
 import { OTHER_HOST, placeAway, setPath } from './other-host.ts';
 import { isolation } from './policy-entries.ts';
 import { publicationOf, publish } from './published.ts';
-import { Rig } from './rig.ts';
+import { sharedRig } from './rig.ts';
+import { FORWARDING } from './way.ts';
 
 const WORLD = 2;
 /** Half of TRAFFIC_ROOM in traffic.h. */
 const SHARE = 6144;
-const STACK = ConfigFlag.CONFIG_HOST_STACK | ConfigFlag.CONFIG_HANDED_OVER;
-const FORWARDED = needsLinux('5.15', 'ingress_ifindex of a test run');
 const ACCEPTED = { opened: 1, accepted: 1, refused: 0 };
 
-const rig = new Rig();
-after(() => rig.close());
+const rig = sharedRig();
 const openTraffic = (): Traffic => new Traffic({ maps: rig.maps, isMigrating: false });
 const traffic = openTraffic();
 
@@ -67,7 +64,6 @@ for (const cast of CASTS) {
   const it = (name: string, run: () => void, options = {}): void =>
     void test(`${family}: ${name}`, options, () => {
       rig.reset();
-      rig.configure({ proxy: 0, overlay: 0 });
       traffic.take();
       run();
     });
@@ -146,7 +142,7 @@ for (const cast of CASTS) {
 
   it('marks a connection that passes only in audit mode', () => {
     rig.policy(denied);
-    rig.configure({ flags: ConfigFlag.CONFIG_AUDIT });
+    rig.setFlags(ConfigFlag.CONFIG_AUDIT);
     counted({ ...local(), isAudited: true });
   });
 
@@ -187,11 +183,13 @@ for (const cast of CASTS) {
   const fromWorld = { ...edge, source: '', destination: web.ip, sourceIdentity: WORLD };
 
   it('counts a masqueraded connection on the direct way', () => {
+    rig.setWay('direct');
     const answer = (): Packet => toUplink(world.ip).tcp({ ...back, destinationPort: only(rig)[1].natPort });
     counted({ ...toWorld, ...converse(outward(), [arriving, answer]) });
   });
 
-  it('counts all clients of a published port as one', () => {
+  it('counts all clients of a published port as one on the direct way', () => {
+    rig.setWay('direct');
     publish(rig, web);
     const counts = converse([arriving, call], [leaving(web), callReply]);
     pass(rig, arriving, call.ip({ source: cast.router.ip }));
@@ -199,13 +197,13 @@ for (const cast of CASTS) {
   });
 
   const throughStack = (): void => {
-    rig.configure({ flags: STACK });
     counted({ ...toWorld, ...converse(outward(), [forwarded(web), packetTo(web, world.ip).tcp(back)]) });
     publish(rig, web);
-    const translated = { ...forwarded(web), priority: StackTag.STACK_PUBLISHED };
-    counted({ ...fromWorld, ...converse([translated, callInside], [leaving(web), callReply]) });
+    const counts = converse([translated(web), callInside], [leaving(web), callReply]);
+    pass(rig, translated(web), callInside.ip({ source: cast.router.ip }));
+    counted({ ...fromWorld, ...counts, opened: 2, sent: counts.sent! + size(callInside) });
   };
-  it("counts connections to and from the world through the host's stack", throughStack, FORWARDED);
+  it("counts connections to and from the world through the host's stack", throughStack, FORWARDING);
 
   it('counts connections to and from a container of another host', () => {
     const away = family === 'IPv4' ? '10.210.9.5' : 'fd00:210:9::5';

@@ -1,17 +1,18 @@
 /** TCP connections open and close in the same way on the fast path and on the slow path. */
 import assert from 'node:assert/strict';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { CASTS } from '../support/cast.ts';
+import { isLong } from '../support/long.ts';
 import { leaving, packetFrom, pass } from './case.ts';
-import { alter, lives, only, tick } from './connection.ts';
-import { Rig } from './rig.ts';
+import { alter, lives, only } from './connection.ts';
+import { sharedRig, tick } from './rig.ts';
+import { SEED } from './seed.ts';
 
 const FLAGS = ['S', 'SA', 'A', 'PA', 'FA', 'RA', 'R', 'SFA', 'SRA', 'FRA'];
 const SEGMENT = fc.record({ isReply: fc.boolean(), flags: fc.constantFrom(...FLAGS) });
 
-const rig = new Rig();
-after(() => rig.close());
+const rig = sharedRig();
 
 for (const { family, web, db } of CASTS) {
   const request = packetFrom(web, db.ip).tcp();
@@ -44,6 +45,7 @@ for (const { family, web, db } of CASTS) {
       fc.property(fc.array(SEGMENT, { minLength: 2, maxLength: 6 }), (segments) =>
         assert.deepEqual(effectsOf(segments, false), effectsOf(segments, true)),
       ),
+      { seed: SEED, numRuns: isLong ? 100 : 40 },
     );
   });
 

@@ -59,5 +59,6 @@ for (const { family, web, uplink, world } of CASTS) {
       },
     ],
     family,
+    'direct',
   );
 }

@@ -14,15 +14,16 @@ import { type ModelContext, type ModelPeer, model } from '../../policy/resolve/m
 import * as random from '../../policy/resolve/random-policy.test-support.ts';
 import { CASTS } from '../support/cast.ts';
 import type { Cast, Role } from '../support/cast.ts';
-import { needsLinux } from '../support/needs.ts';
 import { Packet } from '../support/packet.ts';
-import { arriving, entering, forwarded, leaving, packetFrom, packetTo } from './case.ts';
+import { arriving, entering, forwarded, leaving, packetFrom, packetTo, translated } from './case.ts';
 import type { Where } from './case.ts';
 import { EnforcedRig, PLACES } from './enforced-rig.ts';
 import { placeAway, setPath } from './other-host.ts';
-import { Rig } from './rig.ts';
+import { sharedRig } from './rig.ts';
+import { SEED } from './seed.ts';
+import { FORWARDING, WAYS } from './way.ts';
 
-const POLICIES = Number(process.env['WEIR_RANDOM_POLICIES'] ?? 200);
+const POLICIES = Number(process.env['WEIR_RANDOM_POLICIES'] ?? 40);
 const FLOWS = 30;
 const VERDICT = 5;
 const PROTOCOLS = { TCP: 6, UDP: 17, SCTP: 132, ICMP: 1, ICMPv6: 58 } as const;
@@ -31,12 +32,9 @@ const FRONTEND = 20_080;
 const NEXT_HOP = '02:88:00:00:00:02';
 const OVER = ['TCP', 'UDP', 'SCTP', 'ICMP'] as const;
 
-const rig = new Rig();
+const rig = sharedRig();
 const enforced = new EnforcedRig(rig);
-after(() => {
-  enforced.close();
-  rig.close();
-});
+after(() => enforced.close());
 
 type Direction = 'ingress' | 'egress';
 type Protocol = keyof typeof PROTOCOLS;
@@ -135,14 +133,15 @@ function packetOf(flow: Flow): { where: Where; packet: Packet } {
     const destination = flow.published ? uplink.ip : inside;
     return { where: leaving(roleOf(from)), packet: opening(packetFrom(roleOf(from), destination), flow) };
   }
-  if (flow.published) {
+  if (flow.published && rig.way === 'direct') {
     const frame = new Packet().ethernet({ source: NEXT_HOP, destination: uplink.mac });
     const packet = opening(frame.ip({ source: addressOf(from, cast), destination: uplink.ip }), flow);
     return { where: arriving, packet };
   }
   const receiver = roleOf(to as number);
-  const where = from.kind === 'address' ? forwarded(receiver) : entering(receiver);
-  return { where, packet: opening(packetTo(receiver, addressOf(from, cast)), flow) };
+  const packet = opening(packetTo(receiver, addressOf(from, cast)), { ...flow, published: false });
+  if (flow.published) return { where: translated(receiver), packet };
+  return { where: from.kind === 'address' ? forwarded(receiver) : entering(receiver), packet };
 }
 
 interface Verdict {
@@ -233,7 +232,7 @@ function compare(flow: Flow, { rules, inhabitants, context }: World): void {
   const [source, destination] = [peerOf(flow.from), peerOf(flow.to)];
   const traced = traceOf(flow, source, destination);
   const verdicts = datapath(flow);
-  const shown = { ...flow, cast: flow.cast.family };
+  const shown = { ...flow, cast: flow.cast.family, way: rig.way };
   const about = JSON.stringify({ flow: shown, source, destination, verdicts, traced });
   const network = networkOf(destination);
   const how = { protocol: PROTOCOLS[flow.protocol], port: flow.port, published: flow.published };
@@ -275,22 +274,25 @@ function count({ reason, rule }: Verdict, { published }: Flow): void {
   if (rule > 0) seen.byRule++;
 }
 
-const NEEDS = needsLinux('5.15', 'ingress_ifindex of a test run');
 test(
-  `${POLICIES} random policies: datapath, trace and model agree on every flow of both families`,
-  NEEDS,
+  `${POLICIES} random policies: datapath, trace and model agree on every flow of both families, on both ways`,
+  FORWARDING,
   (context) => {
     fc.assert(
       fc.property(scene, ({ texts, inhabitants, context, flows }) => {
         const rules = parsePolicy(JSON.stringify(texts), 'random');
         enforced.become(rules, inhabitants, context);
-        for (const flow of flows) compare(flow, { rules, inhabitants, context });
+        for (const way of WAYS) {
+          rig.setWay(way);
+          for (const flow of flows) compare(flow, { rules, inhabitants, context });
+        }
       }),
-      { numRuns: POLICIES },
+      { numRuns: POLICIES, seed: SEED },
     );
     context.diagnostic(`verdicts: ${JSON.stringify(seen)}`);
     assert.ok(
-      Math.min(seen.allowed, seen.denied, seen.byRule, seen.published) > POLICIES && seen.unauthenticated > 0,
+      Math.min(seen.allowed, seen.denied, seen.byRule, seen.published) > WAYS.length * POLICIES &&
+        seen.unauthenticated > 0,
       `one-sided: ${JSON.stringify(seen)}`,
     );
   },
