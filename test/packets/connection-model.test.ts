@@ -27,6 +27,8 @@ const STEPS = Number(process.env['WEIR_MODEL_STEPS'] ?? 10_000);
 /** Of the table, which the floods fill. */
 const SIZE = 4096;
 const LIVE = 300;
+/** Some connections end without closing their entries. This many expire at once, or they would fill a share. */
+const ABANDONED = 32;
 const FLOOD = 160;
 const [PASSED, REDIRECTED] = [0, 7];
 const HOST_PORT = 8000;
@@ -53,11 +55,21 @@ interface Connection {
 const rig = new Rig({ ...tableOf(SIZE), weir_backend: 32_768 }); // former sets of backends stay
 after(() => rig.close());
 
+/** Deletes the entries whose ports are chosen, as the agent does after their timeout. */
+function expire(isChosen: (ports: number[]) => boolean): void {
+  const { ct, nat, balance: chosen } = rig.maps;
+  for (const [key] of [...ct.entries()]) if (isChosen([key.lowPort, key.highPort])) ct.delete(key);
+  for (const [key, { port }] of [...nat.entries()]) if (isChosen([port])) nat.delete(key);
+  for (const [key] of [...chosen.entries()]) if (isChosen([key.remotePort])) chosen.delete(key);
+  rig.reclaim();
+}
+
 class Run {
   readonly #random = new Random(SEED);
   readonly #cast: Cast;
   readonly #connections: Connection[] = [];
   readonly #denied = new Set<Kind>();
+  readonly #abandoned = new Set<number>();
   #backends = [8001, 8002, 8003];
   #set = 10;
   #flooded = 0;
@@ -122,17 +134,18 @@ class Run {
     this.#nextPort = FIRST_PORT;
     const live = new Set(this.#connections.map(({ port }) => port));
     this.#inUse = live;
-    const { ct, nat, balance: chosen } = rig.maps;
-    for (const [key] of [...ct.entries()])
-      if (!live.has(key.lowPort) && !live.has(key.highPort)) ct.delete(key);
-    for (const [key, { port }] of [...nat.entries()])
-      if (!live.has(port) && !live.has(key.localPort)) nat.delete(key);
-    for (const [key] of [...chosen.entries()]) if (!live.has(key.remotePort)) chosen.delete(key);
+    expire((ports) => !ports.some((port) => live.has(port)));
   }
 
   #close(connection: Connection): void {
-    if (!this.#denied.has(connection.kind)) this.#request(connection, 'R');
+    const isDenied = this.#denied.has(connection.kind);
+    if (!isDenied) this.#request(connection, 'R');
+    // a reset from outside needs the right sequence number, which the model does not track
+    if (isDenied || connection.kind === 'outside') this.#abandoned.add(connection.port);
     this.#forget(connection);
+    if (this.#abandoned.size < ABANDONED) return;
+    expire((ports) => ports.some((port) => this.#abandoned.has(port)));
+    this.#abandoned.clear();
   }
 
   #forget(connection: Connection): void {
