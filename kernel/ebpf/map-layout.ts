@@ -15,6 +15,18 @@ export interface MapLayout {
 const MAP_INFO = { size: 80, btf: 64, key: 68, value: 72 } as const;
 const BTF_INFO = { size: 32, length: 8 } as const;
 
+/** The last BTF of each origin. A load asks for the same one for each of its maps, and parsing it is slow. */
+const parsed = new Map<string, WeakRef<{ bytes: Buffer; btf: Btf }>>();
+
+function parse(origin: 'kernel' | 'object', bytes: Buffer): Btf {
+  const last = parsed.get(origin)?.deref();
+  if (last?.bytes.equals(bytes) === true) return last.btf;
+  const btf = new Btf(bytes);
+  // a copy, because libbpf frees the bytes of an object
+  parsed.set(origin, new WeakRef({ bytes: Buffer.from(bytes), btf }));
+  return btf;
+}
+
 function readInfo(fd: number, info: Buffer, what: string): void {
   const size = Buffer.alloc(4);
   size.writeUInt32LE(info.length);
@@ -29,7 +41,7 @@ function readBtf(id: number): Btf {
     const bytes = Buffer.alloc(info.readUInt32LE(BTF_INFO.length));
     writePointer(info, bytes, 0);
     readInfo(fd, info, `BTF ${id}`);
-    return new Btf(bytes);
+    return parse('kernel', bytes);
   } finally {
     closeFd(fd);
   }
@@ -55,7 +67,7 @@ export function objectLayout(object: Pointer, map: Pointer): MapLayout | undefin
   const length = Buffer.alloc(4);
   const bytes = lib.btf__raw_data(objectBtf, length);
   if (!bytes) return undefined;
-  const btf = new Btf(Buffer.from(viewMemory(bytes, length.readUInt32LE())));
+  const btf = parse('object', Buffer.from(viewMemory(bytes, length.readUInt32LE())));
   return { key: btf.fields(key), value: btf.fields(value) };
 }
 
