@@ -17,3 +17,8 @@ export function needs(name: FeatureName): Skip {
 export function needsLinux(since: string, what: string): Skip {
   return isKernelAtLeast(since) ? {} : { skip: `${what}, in Linux since ${since}` };
 }
+
+/** Returns the options of a test that needs nf_tables or iptables. Debian builds user-mode Linux without both. */
+export function needsNetfilter(): Skip {
+  return process.env['WEIR_TEST_KERNEL'] === undefined ? {} : { skip: 'user-mode Linux has no nf_tables' };
+}

@@ -34,3 +34,6 @@ export class Random {
     return Buffer.from(Array.from({ length }, () => this.below(256)));
   }
 }
+
+/** The seed of random tests. `scripts/test --long` chooses another one for each run. */
+export const SEED = Number(process.env['WEIR_MODEL_SEED'] ?? 1);
