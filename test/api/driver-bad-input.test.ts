@@ -2,10 +2,12 @@
  * Sends invalid requests to the plugin socket. Each one must get a one-line error and change nothing, and the next
  * valid call must work.
  */
+// shared process: driver
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import request from 'supertest';
+import { runs } from '../support/runs.ts';
 import { type DriverRig, driverRig, stateOf } from './driver-rig.ts';
 
 const METHODS = ['CreateNetwork', 'DeleteNetwork', 'CreateEndpoint', 'DeleteEndpoint', 'Join', 'Leave'];
@@ -85,7 +87,7 @@ test('rejects bodies that are not JSON objects', async () => {
   const calls = fc.tuple(fc.constantFrom(...METHODS, ...MORE), notJson);
   await fc.assert(
     fc.asyncProperty(calls, ([method, body]) => assertRefused(rig, method, body)),
-    { numRuns: 500 },
+    runs(500),
   );
 });
 
@@ -116,7 +118,7 @@ test('rejects fields of the wrong type', async () => {
   const property = fc.asyncProperty(calls, ([[method, body, field], value]) =>
     assertRefused(rig, method, JSON.stringify({ ...body, [field]: value })),
   );
-  await fc.assert(property, { numRuns: 400 });
+  await fc.assert(property, runs(400));
 });
 
 const badOption = fc
@@ -148,7 +150,7 @@ test('rejects unknown options and invalid option values', async () => {
       }),
     ),
   );
-  await fc.assert(property, { numRuns: 400 });
+  await fc.assert(property, runs(400));
 });
 
 const address = fc.oneof(
@@ -180,7 +182,7 @@ test('rejects invalid interfaces', async () => {
       JSON.stringify({ ...ENDPOINT, EndpointID: 'd'.repeat(64), Interface }),
     ),
   );
-  await fc.assert(property, { numRuns: 300 });
+  await fc.assert(property, runs(300));
 });
 
 test('the driver still works after all invalid requests', async () => {

@@ -1,4 +1,5 @@
 /** Tests the responses of the plugin socket. */
+// shared process: driver
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import request from 'supertest';

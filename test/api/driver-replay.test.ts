@@ -2,9 +2,11 @@
  * Replays all NetworkDriver calls that two versions of dockerd made. The responses must have the right format, and the
  * state must match a model.
  */
+// shared process: driver
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import request from 'supertest';
+import { variants } from '../support/long.ts';
 import { type DriverRig, driverRig } from './driver-rig.ts';
 import { DOCKER_VERSIONS, loadScenarios, type RecordedRequest, type Scenario } from './traces.ts';
 
@@ -175,7 +177,7 @@ async function replay(scenario: Scenario, change: (line: RecordedRequest) => Rec
   return { model, refused, calls };
 }
 
-for (const version of DOCKER_VERSIONS) {
+for (const version of variants(DOCKER_VERSIONS)) {
   const scenarios = loadScenarios(version);
 
   test(`dockerd ${version}: every recorded call gets a valid response`, async () => {

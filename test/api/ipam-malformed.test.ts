@@ -1,4 +1,5 @@
 /** Sends invalid and mutated calls to the IPAM driver. Each one must get a one-line error and change nothing. */
+// shared process: driver
 import { test } from 'node:test';
 import assert from 'node:assert/strict';
 import { Agent, createServer, request } from 'node:http';
@@ -15,6 +16,7 @@ import { silentLog } from '../../base/index.ts';
 import { Ipam, createIpamDriver } from '../../ipam/index.ts';
 import { openEmbeddedStore } from '../../kvstore/index.ts';
 import type { Entry } from '../../kvstore/index.ts';
+import { runs } from '../support/runs.ts';
 
 const root = mkdtempSync(path.join(tmpdir(), 'weir-malformed-'));
 process.on('exit', () => rmSync(root, { recursive: true }));
@@ -217,7 +219,7 @@ test('rejects bodies with invalid values without changing anything', async () =>
     fc.asyncProperty(wrongBodies(at), async ([method, body]) =>
       assertRefused(await at.post(method, body), `${method} ${body}`),
     ),
-    { numRuns: 750 },
+    runs(750),
   );
   assert.deepEqual(await at.state(), before);
   assert.deepEqual(at.ipam.addresses(), held);
@@ -254,7 +256,7 @@ test('rejects bodies that are not JSON objects with status 400 without changing 
       assertRefused(answer, `${method} ${bytes.toString('latin1').slice(0, 200)}`);
       assert.equal(answer.status, 400);
     }),
-    { numRuns: 750 },
+    runs(750),
   );
   assert.deepEqual(await at.state(), before);
 });
@@ -293,7 +295,7 @@ test('any mutation of a call gets a valid response and releases no address of ot
         for (const { address, poolId } of given) await at.ipam.releaseAddress(poolId, address);
       },
     ),
-    { numRuns: 500 },
+    runs(500),
   );
   assert.deepEqual(at.ipam.addresses(), held);
 });

@@ -1,4 +1,5 @@
 /** Replays the IPAM requests that two versions of dockerd sent. */
+// shared process: driver
 import { test } from 'node:test';
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -10,6 +11,7 @@ import { PLUGIN_CONTENT_TYPE, silentLog } from '../../base/index.ts';
 import { Ipam, createIpamDriver } from '../../ipam/index.ts';
 import { openEmbeddedStore } from '../../kvstore/index.ts';
 import type { Store } from '../../kvstore/index.ts';
+import { variants } from '../support/long.ts';
 import { DOCKER_VERSIONS, loadScenarios } from './traces.ts';
 import type { RecordedAnswer, RecordedRequest, Scenario } from './traces.ts';
 
@@ -173,7 +175,7 @@ async function replay(
   return { replays: [...replays.values()], requests };
 }
 
-for (const version of DOCKER_VERSIONS) {
+for (const version of variants(DOCKER_VERSIONS)) {
   test(`dockerd ${version}: every recorded IPAM request gets a valid response, and nothing is leaked`, async (t) => {
     let sent = 0;
     for (const [index, scenario] of loadScenarios(version).entries()) {

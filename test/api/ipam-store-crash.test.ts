@@ -1,6 +1,7 @@
 /**
  * Tests the store with kill -9 and a full disk. Acknowledged writes must survive; rejected writes must not be visible.
  */
+// shared process: driver
 import { test } from 'node:test';
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
@@ -11,6 +12,7 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { silentLog } from '../../base/index.ts';
 import { openEmbeddedStore } from '../../kvstore/index.ts';
+import { Random, SEED } from '../support/random.ts';
 
 const ROUNDS = Number(process.env['WEIR_ROUNDS'] ?? 3);
 
@@ -71,33 +73,30 @@ function assertKept(found: Contents, expected: Contents, underWay: Write[], salt
   }
 }
 
-test(
-  `loses no acknowledged write when the process is killed at least ${ROUNDS} times`,
-  { timeout: 120_000 },
-  async () => {
-    const file = path.join(root, 'killed', 'store.json');
-    let contents: Contents = new Map();
-    let writes = 0;
-    // a slow machine needs more rounds for the same number of writes
-    for (let round = 0; round < ROUNDS || writes <= 300; round++) {
-      const salt = `round${round}`;
-      const acknowledged = await writeAndKill(file, salt, 5 + Math.random() * 250);
-      writes += acknowledged.length;
-      for (const write of acknowledged) contents.set(keyOf(write), effectOf(write, salt));
-      const underWay = [0, 1, 2, 3].map((lane) => ({
-        lane,
-        n: acknowledged.filter((write) => write.lane === lane).length,
-      }));
-      const found = await read(file);
-      assertKept(found, contents, underWay, salt);
-      for (const key of found.keys())
-        if (!key.endsWith('/twin'))
-          assert.equal(found.get(`${key}/twin`), found.get(key), `${key} was written only partly`);
-      contents = new Map([...found].filter(([key]) => !key.endsWith('/twin')));
-    }
-    assert.deepEqual(readdirSync(path.dirname(file)).toSorted(), ['store.json', 'store.json.journal']);
-  },
-);
+test(`loses no acknowledged write when the process is killed at least ${ROUNDS} times`, async () => {
+  const file = path.join(root, 'killed', 'store.json');
+  let contents: Contents = new Map();
+  const random = new Random(SEED);
+  let writes = 0;
+  // a slow machine needs more rounds for the same number of writes
+  for (let round = 0; round < ROUNDS || writes <= 300; round++) {
+    const salt = `round${round}`;
+    const acknowledged = await writeAndKill(file, salt, 5 + random.below(250));
+    writes += acknowledged.length;
+    for (const write of acknowledged) contents.set(keyOf(write), effectOf(write, salt));
+    const underWay = [0, 1, 2, 3].map((lane) => ({
+      lane,
+      n: acknowledged.filter((write) => write.lane === lane).length,
+    }));
+    const found = await read(file);
+    assertKept(found, contents, underWay, salt);
+    for (const key of found.keys())
+      if (!key.endsWith('/twin'))
+        assert.equal(found.get(`${key}/twin`), found.get(key), `${key} was written only partly`);
+    contents = new Map([...found].filter(([key]) => !key.endsWith('/twin')));
+  }
+  assert.deepEqual(readdirSync(path.dirname(file)).toSorted(), ['store.json', 'store.json.journal']);
+});
 
 test('a write that fails on a full disk is not visible, and writing works again after space was freed', () => {
   const folder = path.join(root, 'full');

@@ -16,6 +16,7 @@ import { silentLog } from '../../base/index.ts';
 import { openEmbeddedStore } from '../../kvstore/index.ts';
 import type { Store } from '../../kvstore/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
+import { Random, SEED } from '../support/random.ts';
 
 // The mount must not be copied to other namespaces, because unmounting would then not remove it.
 enterOwnNamespace('--mount');
@@ -132,6 +133,7 @@ test(`loses no acknowledged write in at least ${ROUNDS} power failures`, async (
   using disk = new Disk();
   const file = path.join(disk.mountPoint, 'state', 'store.json');
   const written: Written = new Map();
+  const random = new Random(SEED);
   let writes = 0;
   // a slow machine needs more rounds for the same number of writes
   for (let round = 0; round < ROUNDS || writes <= ROUNDS; round++) {
@@ -140,7 +142,7 @@ test(`loses no acknowledged write in at least ${ROUNDS} power failures`, async (
     const first = (round + 1) * A_ROUND;
     const lanes = Array.from({ length: LANES }, (_, lane) => write(disk, store, written, first + lane));
     // Sometimes during the first write.
-    await sleep(Math.random() * (round % 3 === 0 ? 3 : 120));
+    await sleep(random.below(round % 3 === 0 ? 3 : 120));
     disk.cut();
     await Promise.all(lanes);
     await store.close().catch(() => {});

@@ -1,4 +1,5 @@
 /** Servers that do not answer, stop in an answer, or answer before the end of a request. */
+// shared process: requests
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
@@ -10,6 +11,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { after, beforeEach, test } from 'node:test';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
+import { isLong } from '../support/long.ts';
 import { CLIENT, haproxyVersion, httpSide, httpSlot, OTHER_CLIENT, pathOf } from './requests-rig.ts';
 import { portOf, ProxyRig, SERVER, until } from './requests-rig.ts';
 import { Clients, resolved, siteSlot, statusOf, weir, world } from './requests-sites-rig.ts';
@@ -144,13 +146,14 @@ test('no parallel POST fails when the server ends each connection after a few re
     request.resume().on('end', () => response.end());
   });
   await rig.serve(ENDING, server);
+  const total = isLong ? 200 : 60;
   const origin = `${NAME}:${portOf(ENDING)}`;
   const statuses = await run(
     'curl',
     ...['-sZ', '--parallel-max', '20', '--cacert', ROOT, '--resolve', `${origin}:${SERVER}`, '-dx'],
-    ...['-w', String.raw`%{http_code}\n`, `https://${origin}/ok?[1-200]`],
+    ...['-w', String.raw`%{http_code}\n`, `https://${origin}/ok?[1-${total}]`],
   );
-  assert.deepEqual(statuses.split('\n'), Array(200).fill('200'));
+  assert.deepEqual(statuses.split('\n'), Array(total).fill('200'));
 });
 
 test('a POST with HTTP/2 to a server that is not trusted has the reason in its record', async () => {

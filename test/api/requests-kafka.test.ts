@@ -1,3 +1,4 @@
+// shared process: driver
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
@@ -11,6 +12,7 @@ import {
 } from '../../l7/kafka.test-support.ts';
 import { until } from '../lab/run.ts';
 import type { Result } from '../lab/run.ts';
+import { longTest } from '../support/long.ts';
 import { BROKER, CLIENT6, CLIENTS, KafkaRig, PORT } from './kafka-rig.ts';
 
 const PRODUCER = slotOf([{ role: 'produce', topic: 'topic1' }], 0);
@@ -124,7 +126,7 @@ test('the Kafka proxy applies new rules to open connections, outlives its engine
   assert.match(rig.engine.problem ?? '', /restarted/);
 });
 
-test('a Kafka proxy that is stopped relays the response to a request in progress', async () => {
+longTest('a Kafka proxy that is stopped relays the response to a request in progress', async () => {
   await using rig = await KafkaRig.start();
   let release = (): void => undefined;
   const seen = await startBroker(rig, { ready: new Promise((resolve) => (release = resolve)) });

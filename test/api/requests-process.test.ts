@@ -1,4 +1,5 @@
 /** What only HAProxy has: its process and its limits. test/conformance has the tests for every engine. */
+// shared process: requests
 import assert from 'node:assert/strict';
 import { spawn, spawnSync } from 'node:child_process';
 import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -8,6 +9,7 @@ import { dirname, join } from 'node:path';
 import { after, test } from 'node:test';
 import { findHaproxy, stopProxyProcess } from '../../l7/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
+import { longTest } from '../support/long.ts';
 import {
   CLIENT,
   httpSide,
@@ -117,7 +119,7 @@ test('replaces a process with another configuration, which finishes its requests
   await until('the end of the old process', () => !rig.pids.includes(old!));
 });
 
-test('replaces a process whose control socket was deleted', async () => {
+longTest('replaces a process whose control socket was deleted', async () => {
   await allow('/a');
   const before = rig.pids;
   rmSync(join(rig.folder, 'work', 'control.sock'));

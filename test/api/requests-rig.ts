@@ -187,10 +187,10 @@ export class Talk {
   }
 
   /** Returns the text up to the end of the first match, or all text if the connection ends before. */
-  async read(end = /(?!)/): Promise<string> {
-    while (!end.test(this.text) && !this.socket.closed)
+  async read(end?: RegExp): Promise<string> {
+    while (end?.test(this.text) !== true && !this.socket.closed)
       await new Promise<void>((resolve) => (this.#wake = resolve));
-    const found = end.exec(this.text);
+    const found = end?.exec(this.text) ?? null;
     const text = this.text.slice(0, found === null ? undefined : found.index + found[0].length);
     this.text = this.text.slice(text.length);
     return text;

@@ -1,3 +1,4 @@
+// shared process: requests
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -12,6 +13,7 @@ import { after, beforeEach, test } from 'node:test';
 import * as grpc from '@grpc/grpc-js';
 import { UNTRUSTED } from '../../l7/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
+import { longTest } from '../support/long.ts';
 import { httpSide, pathOf, portOf, ProxyRig, requestText, SERVER, Talk } from './requests-rig.ts';
 import { Clients, resolved, serveTls, siteSlot, statusOf, weir, world } from './requests-sites-rig.ts';
 
@@ -104,7 +106,7 @@ test('passes a large body in both directions, and all of it before the connectio
   }
 });
 
-test('passes megabytes in both directions at once for the https client of Node.js', async () => {
+longTest('passes megabytes in both directions at once for the https client of Node.js', async () => {
   const socket = await clients.socket(BOTH, NAME, { ALPNProtocols: ['h2', 'http/1.1'] });
   const request = httpRequest({
     method: 'POST',

@@ -1,3 +1,4 @@
+// shared process: requests
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -7,6 +8,7 @@ import { after, beforeEach, test } from 'node:test';
 import { type Log, monotonicClock } from '../../base/index.ts';
 import { FIRST_PORT, type Slot } from '../../l7/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
+import { isLong, longTest } from '../support/long.ts';
 import {
   CLIENT,
   httpSide,
@@ -96,7 +98,7 @@ test('refuses no request and never mixes secrets while sites change', async () =
   const requests = (async () => {
     while (!state.isDone) statuses.add(await talk.status('GET /', HOST));
   })();
-  for (let round = 1; round <= 20; round++) await change(round);
+  for (let round = 1; round <= (isLong ? 20 : 4); round++) await change(round);
   state.isDone = true;
   await requests;
   assert.deepEqual([...statuses], [200]);
@@ -121,30 +123,33 @@ test('refuses only the names whose certificate or origin is unusable, and report
   await assert.rejects(status(a));
 });
 
-test('replaces its process softly for new roots, but not when an origin or a certificate of a pattern goes', async () => {
-  const own = await createAuthority('own');
-  const pattern = {
-    names: [{ name: '*.own', certificate: await weir.sign('*.own') }],
-    origin: { authority: own.root },
-  };
-  await open(a);
-  const talk = await clients.talk(SLOT, a.name);
-  await talk.send(requestText('POST /stream', HOST, 'Content-Length: 4')).read(/first/);
-  roots = own.root;
-  await open(a);
-  assert.match(await talk.send('last').read(/last/), /last/);
-  talk.socket.destroy();
-  assert.equal(await status(a), 503);
-  roots = `${own.root}\n# comment\n\n${world.root}`;
-  await apply(siteSlot(SLOT, { names: [a] }, pattern));
-  assert.equal(await status(a), 200);
-  await until('one process', () => rig.pids.length === 1);
-  const { pids } = rig;
-  await open(a);
-  assert.deepEqual([await status(a), rig.pids], [200, pids]);
-});
+longTest(
+  'replaces its process softly for new roots, but not when an origin or a certificate of a pattern goes',
+  async () => {
+    const own = await createAuthority('own');
+    const pattern = {
+      names: [{ name: '*.own', certificate: await weir.sign('*.own') }],
+      origin: { authority: own.root },
+    };
+    await open(a);
+    const talk = await clients.talk(SLOT, a.name);
+    await talk.send(requestText('POST /stream', HOST, 'Content-Length: 4')).read(/first/);
+    roots = own.root;
+    await open(a);
+    assert.match(await talk.send('last').read(/last/), /last/);
+    talk.socket.destroy();
+    assert.equal(await status(a), 503);
+    roots = `${own.root}\n# comment\n\n${world.root}`;
+    await apply(siteSlot(SLOT, { names: [a] }, pattern));
+    assert.equal(await status(a), 200);
+    await until('one process', () => rig.pids.length === 1);
+    const { pids } = rig;
+    await open(a);
+    assert.deepEqual([await status(a), rig.pids], [200, pids]);
+  },
+);
 
-test('a replacement of the process fails no new connection', async () => {
+longTest('a replacement of the process fails no new connection', async () => {
   await open(a);
   const outcomes = new Set<unknown>();
   const replaced = new AbortController();
@@ -208,7 +213,7 @@ test('keeps opened connections without an engine, and a new engine takes them ov
   await assert.rejects(status(b));
 });
 
-test('is restarted with its sites when it dies', async () => {
+longTest('is restarted with its sites when it dies', async () => {
   await open(a);
   const [old] = rig.pids;
   process.kill(old!, 'SIGKILL');

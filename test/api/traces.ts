@@ -6,7 +6,7 @@
 import { readFileSync, readdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 
-export const DOCKER_VERSIONS = ['20.10.24', '28.5.2'] as const;
+export const DOCKER_VERSIONS = ['28.5.2', '20.10.24'] as const;
 export type DockerVersion = (typeof DOCKER_VERSIONS)[number];
 
 /** A call from dockerd. `raw` is the original body, "" if it was empty. `n` identifies the matching response. */

@@ -1,4 +1,5 @@
 /** Header matches with `secret` and `mismatch`. */
+// shared process: conformance
 import assert from 'node:assert/strict';
 import { createServer } from 'node:http';
 import { connect, createServer as createHttp2Server } from 'node:http2';
@@ -8,8 +9,8 @@ import type { RequestRecord, Slot } from '../../l7/index.ts';
 import { changesOf, decideRequest } from '../../policy/index.ts';
 import type { HeaderMatch, HttpRequest, HttpRule } from '../../policy/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
-import { isLong } from '../support/long.ts';
-import { Random } from '../support/random.ts';
+import { isLong, longTest } from '../support/long.ts';
+import { Random, SEED } from '../support/random.ts';
 import { httpSide, httpSlot, pathOf, portOf, ProxyRig, requestText, SERVER } from '../api/requests-rig.ts';
 import { Clients, resolved, serveTls, siteSlot, world } from '../api/requests-sites-rig.ts';
 
@@ -206,7 +207,7 @@ test('refuses a request on which the pattern of a change needs too much stack or
   assert.ok([403, 'x-tenant: ours'].includes(await tenantsOf(`/${'a'.repeat(5_000)}b`)));
 });
 
-test('gives each of 1,000 paths its own value, and changes a second header', async () => {
+longTest('gives each of 1,000 paths its own value, and changes a second header', async () => {
   const rules = Array.from({ length: 1000 }, (_, at): HttpRule => {
     return { path: `/${at}`, headerMatches: [{ ...TENANT, value: `t${at}` }] };
   });
@@ -240,7 +241,7 @@ test('replaces the process for an unusual header, but not for its removal or by 
   assert.deepEqual([await arrived('GET /'), talk === before], [[`${name}: a`], true]);
 });
 
-test('keeps the process when the unusual header of a known secret comes into use', async () => {
+longTest('keeps the process when the unusual header of a known secret comes into use', async () => {
   await rig.reopen({ ...OPTIONS, secretHeaders: () => ['X-Known'] });
   await allow({});
   const before = rig.pids;
@@ -249,7 +250,7 @@ test('keeps the process when the unusual header of a known secret comes into use
   assert.ok(rig.pids.every((pid) => before.includes(pid)));
 });
 
-const random = new Random(Number(process.env['WEIR_MODEL_SEED'] ?? 1));
+const random = new Random(SEED);
 const some = <T>(most: number, make: () => T): T[] => Array.from({ length: random.below(most + 1) }, make);
 const NAMES = ['x-api-key', 'api-key'];
 
@@ -290,7 +291,7 @@ function expectedOf({ egress, ingress }: Slot, request: HttpRequest): unknown {
 
 test('changes random requests as changesOf says', async () => {
   const side = () => ({ ...httpSide(...some(2, () => some(6, randomRule))), isAudited: random.once(2) });
-  for (let round = 0; round < (isLong ? 500 : 10); round++) {
+  for (let round = 0; round < (isLong ? 500 : 5); round++) {
     const slot: Slot = {
       number: WEB,
       kind: 'http',

@@ -1,3 +1,4 @@
+// shared process: conformance
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
@@ -163,7 +164,7 @@ test('decides on random server names as decideRequest does', async () => {
   const some = <T>(most: number, make: () => T): T[] => Array.from({ length: 1 + random.below(most) }, make);
   const name = (labels: string[]): string => some(3, () => random.pick(labels)).join('.');
   const selector = (): string => (random.once(5) ? '**.' : '') + name(['a', 'ab', '*', 'a*', '*b', 'b']);
-  for (let round = 0; round < (isLong ? 200 : 8); round++) {
+  for (let round = 0; round < (isLong ? 200 : 3); round++) {
     const egress = side(...some(2, () => some(8, selector)));
     await allow(egress);
     const checks = Array.from({ length: 12 }, async () => {

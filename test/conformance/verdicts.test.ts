@@ -1,4 +1,5 @@
 /** An engine must decide as `decideRequest` does, which `weir policy trace` calls. */
+// shared process: conformance
 import assert from 'node:assert/strict';
 import { createServer } from 'node:http';
 import { after, test } from 'node:test';
@@ -6,8 +7,8 @@ import type { RequestRecord, Slot, SlotSide } from '../../l7/index.ts';
 import { decideRequest } from '../../policy/index.ts';
 import type { HttpRequest, HttpRule } from '../../policy/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
-import { isLong } from '../support/long.ts';
-import { Random } from '../support/random.ts';
+import { isLong, longTest } from '../support/long.ts';
+import { Random, SEED } from '../support/random.ts';
 import { ENGINE, httpSide, httpSlot, pathOf, ProxyRig, requestText, until } from '../api/requests-rig.ts';
 
 enterOwnNamespace();
@@ -21,7 +22,7 @@ for (const slot of [SLOT, NEIGHBOUR])
     createServer((_, response) => response.end()),
   );
 
-const random = new Random(Number(process.env['WEIR_MODEL_SEED'] ?? 1));
+const random = new Random(SEED);
 const some = <T>(most: number, make: () => T): T[] => Array.from({ length: random.below(most + 1) }, make);
 const PIECES = [
   'a',
@@ -122,7 +123,7 @@ function get(path: string): HttpRequest {
 }
 
 test('gives random requests the verdict, side and rule of decideRequest', async () => {
-  for (let round = 0; round < (isLong ? 1000 : 8); round++) {
+  for (let round = 0; round < (isLong ? 1000 : 4); round++) {
     const slots = [SLOT, NEIGHBOUR].map((number): Slot => ({
       ...{ number, kind: 'http' },
       ...random.pick([
@@ -136,7 +137,7 @@ test('gives random requests the verdict, side and rule of decideRequest', async 
   }
 });
 
-test('finds the first of 1,000 rules that allows a request', async () => {
+longTest('finds the first of 1,000 rules that allows a request', async () => {
   const rules = Array.from({ length: 1000 }, (_, at) => ({ method: 'GET', path: `/api/${999 - at}(/.*|0)` }));
   const slot = httpSlot(SLOT, ...rules);
   await rig.engine.apply([slot]);
