@@ -2,26 +2,33 @@
  * Today's agent opens the files that a5d2c4af has written beside its store: two secrets, an authority, the audit log and a
  * flow file. Their keys were made for this sample, and protect nothing. Never edit them.
  */
+// shared process: formats
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { cpSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
 import type { api } from '../../base/index.ts';
+import { enterEmptyNamespace } from '../kernel/empty-namespace.ts';
 import { call, Place } from '../kernel/place.ts';
 import { CHECKOUT, WEIR } from '../lab/host.ts';
 import { until } from '../lab/run.ts';
-import { enterOwnNamespace } from '../packets/own-namespace.ts';
 
-enterOwnNamespace();
+await enterEmptyNamespace();
 const SAMPLE = join(CHECKOUT, 'test/formats/a5d2c4af');
 const sample = (name: string): string => readFileSync(join(SAMPLE, name), 'utf8');
 
-test('the agent keeps the secrets, the authority and the audit log of a5d2c4af', async () => {
+test('the agent keeps the secrets, the authority and the audit log of a5d2c4af, and a block list of format 1', async () => {
   await using place = new Place();
   const state = join(place.folder, 'state');
   cpSync(SAMPLE, state, { recursive: true });
+  cpSync(join(CHECKOUT, 'test/formats/block-1'), join(state, 'block'), { recursive: true });
   assert.equal((await place.start()).isReady, true);
+  // the sample has one more entry, which has expired since
+  assert.deepEqual(await call<api.BlockEntry[]>(place.api, '/v1/block/lists/manual'), [
+    { list: 'manual', entry: '192.0.2.7' },
+    { list: 'manual', entry: '2001:db8::/32' },
+  ]);
   const secrets = await call<api.Secret[]>(place.api, '/v1/secrets');
   assert.deepEqual(
     secrets.map(({ name, kind }) => `${name} ${kind}`),
@@ -48,16 +55,6 @@ test('weir observe reads the flow file of a5d2c4af', () => {
   assert.equal(lines.trimEnd().split('\n').length, 9);
   assert.match(lines, /client:\d+ .* web:80 .* DROPPED \(HTTP\/1.1 403 0ms \(GET http:\/\/web\/secret\)/);
   assert.match(lines, /client:\d+ .* web:81 .* Policy denied DROPPED/);
-});
-
-test('the agent reads a block list of format 1, without the entry that has expired since', async () => {
-  await using place = new Place();
-  cpSync(join(CHECKOUT, 'test/formats/block-1'), join(place.folder, 'state/block'), { recursive: true });
-  assert.equal((await place.start()).isReady, true);
-  assert.deepEqual(await call<api.BlockEntry[]>(place.api, '/v1/block/lists/manual'), [
-    { list: 'manual', entry: '192.0.2.7' },
-    { list: 'manual', entry: '2001:db8::/32' },
-  ]);
 });
 
 /** The store has the network shop of `weir network create`, with the container web of a CNI call. */

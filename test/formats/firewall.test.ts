@@ -1,13 +1,14 @@
 /** A boot after an upgrade loads the file of the host firewall that the former version has saved. Never edit the sample. */
+// shared process: formats
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import test from 'node:test';
 import { readChains } from '../../kernel/index.ts';
+import { enterEmptyNamespace } from '../kernel/empty-namespace.ts';
 import { CHECKOUT, WEIR } from '../lab/host.ts';
-import { enterOwnNamespace } from '../packets/own-namespace.ts';
 
-enterOwnNamespace();
+await enterEmptyNamespace();
 const SAMPLE = join(CHECKOUT, 'test/formats/firewall-1');
 
 function chainsAfter(action: string): string[] {

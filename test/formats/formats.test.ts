@@ -6,6 +6,7 @@
  * etcd.json, backup: host "one" after `weir cluster init`, with network wide, container db and service data. The
  * secret keys under trust/ are left out.
  */
+// shared process: formats
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { copyFileSync, mkdirSync, readFileSync } from 'node:fs';
@@ -15,11 +16,11 @@ import { type api, silentLog } from '../../base/index.ts';
 // oxlint-disable-next-line no-restricted-imports -- index.ts exports no test support
 import { EtcdServer } from '../../kvstore/etcd-server.test-support.ts';
 import { openEtcdStore } from '../../kvstore/index.ts';
+import { enterEmptyNamespace } from '../kernel/empty-namespace.ts';
 import { call, Place } from '../kernel/place.ts';
 import { until } from '../lab/run.ts';
-import { enterOwnNamespace } from '../packets/own-namespace.ts';
 
-enterOwnNamespace();
+await enterEmptyNamespace();
 execFileSync('ip', ['link', 'set', 'lo', 'up']);
 execFileSync('ip', ['address', 'add', '192.168.77.2/32', 'dev', 'lo']);
 

@@ -2,6 +2,7 @@
  * Today's agent opens what a host of cluster eu has stored for its mesh with us, which has the container api. etcd.json has
  * the shared keys, local.json the host's copies. The secret was made for this sample, and protects nothing. Never edit them.
  */
+// shared process: formats
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync } from 'node:fs';
@@ -11,12 +12,12 @@ import { type api, silentLog } from '../../base/index.ts';
 // oxlint-disable-next-line no-restricted-imports -- index.ts exports no test support
 import { EtcdServer } from '../../kvstore/etcd-server.test-support.ts';
 import { openEmbeddedStore, openEtcdStore, type Store } from '../../kvstore/index.ts';
+import { enterEmptyNamespace } from '../kernel/empty-namespace.ts';
 import { call, Place } from '../kernel/place.ts';
 import { CHECKOUT } from '../lab/host.ts';
 import { until } from '../lab/run.ts';
-import { enterOwnNamespace } from '../packets/own-namespace.ts';
 
-enterOwnNamespace();
+await enterEmptyNamespace();
 execFileSync('ip', ['link', 'set', 'lo', 'up']);
 execFileSync('ip', ['address', 'add', '192.168.81.1/32', 'dev', 'lo']);
 

@@ -1,4 +1,5 @@
 /** Runs the agent as a process in its own network namespace: start, refused start and exit. */
+// shared process: agent
 import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -6,12 +7,12 @@ import test from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { api } from '../../base/index.ts';
 import { Netlink } from '../../kernel/index.ts';
-import { enterOwnNamespace } from '../packets/own-namespace.ts';
-import { variants } from '../support/long.ts';
+import { longTest, variants } from '../support/long.ts';
+import { enterEmptyNamespace } from './empty-namespace.ts';
 import { getFrom, call, Place } from './place.ts';
 import { scratchBpffs } from './scratch.ts';
 
-enterOwnNamespace();
+await enterEmptyNamespace();
 
 const netlink = Netlink.open();
 netlink.setLinkUp(1); // the loopback device, as on any host
@@ -46,9 +47,7 @@ for (const signal of variants(['SIGTERM', 'SIGKILL'] as const)) {
   });
 }
 
-test('status works while Docker hangs, and reports it', async () => {
-  await using place = new Place();
-  await place.start();
+async function assertReportsDocker(place: Place): Promise<void> {
   const response = await getFrom(place.api, '/v1/status');
   let text = '';
   for await (const part of response) text += String(part);
@@ -58,30 +57,28 @@ test('status works while Docker hangs, and reports it', async () => {
   assert.equal(components['docker']?.state, 'warning');
   assert.match(components['docker']?.message ?? '', /cannot connect/);
   assert.equal(components['datapath']?.state, 'ok');
-});
+}
 
-test('refuses to start if another agent uses the same socket, store or datapath', async () => {
+test('an agent reports that Docker hangs, and another one with its socket, store or datapath refuses to start', async () => {
   await using place = new Place();
   await place.start();
+  await assertReportsDocker(place);
+  using other = scratchBpffs();
   const elsewhere = (name: string): Record<string, string> => ({
+    bpffs: other.path,
     'run-dir': join(place.folder, `${name}-run`),
     'plugin-socket': join(place.folder, `${name}.sock`),
     'state-dir': join(place.folder, `${name}-state`),
   });
-  using other = scratchBpffs();
-  const { 'state-dir': _, ...shared } = elsewhere('a');
-  assert.match(await place.refusal({ ...shared, bpffs: other.path }), /state/);
-  assert.match(await place.refusal(elsewhere('b')), /another weir agent uses the datapath/);
-  const { 'run-dir': _run, ...sameApi } = elsewhere('c');
-  assert.match(
-    await place.refusal({ ...sameApi, bpffs: other.path }),
-    /socket .*weir\.sock is already in use/,
-  );
-  const { 'plugin-socket': _plugin, ...samePlugin } = elsewhere('d');
-  assert.match(
-    await place.refusal({ ...samePlugin, bpffs: other.path }),
-    /socket .*plugin\.sock is already in use/,
-  );
+  for (const [shared, message] of variants([
+    ['bpffs', /another weir agent uses the datapath/],
+    ['state-dir', /state/],
+    ['run-dir', /socket .*weir\.sock is already in use/],
+    ['plugin-socket', /socket .*plugin\.sock is already in use/],
+  ] as const)) {
+    const { [shared]: _, ...own } = elsewhere(shared);
+    assert.match(await place.refusal(own), message);
+  }
   assert.ok(!existsSync(join(other.path, 'weir')), 'nothing was changed');
   assert.equal((await getFrom(place.api, '/v1/version')).statusCode, 200);
 });
@@ -92,18 +89,21 @@ test('a failed start prints one line and leaves nothing behind', async () => {
   if (weir0 !== undefined) await netlink.deleteLink(weir0.index);
   const file = join(place.folder, 'file');
   writeFileSync(file, '');
-  assert.match(await place.refusal({ 'state-dir': join(file, 'state') }), /file/);
-  assert.match(await place.refusal({ bpffs: '/proc/nowhere/at/all' }), /bpffs/);
   const corrupt = join(place.folder, 'corrupt');
   mkdirSync(corrupt);
   writeFileSync(join(corrupt, 'store.json'), 'no JSON');
-  assert.match(await place.refusal({ 'state-dir': corrupt }), /store\.json/);
-  assert.match(await place.refusal({ 'run-dir': join(file, 'run') }), /file/);
+  for (const [option, value, message] of variants([
+    ['state-dir', corrupt, /store\.json/],
+    ['state-dir', join(file, 'state'), /file/],
+    ['bpffs', '/proc/nowhere/at/all', /bpffs/],
+    ['run-dir', join(file, 'run'), /file/],
+  ] as const))
+    assert.match(await place.refusal({ [option]: value }), message);
   const { isReady } = await place.start();
   assert.ok(isReady, 'it starts after the problem is fixed');
 });
 
-test('warns about a route that overlaps the cluster CIDR, and refuses only new networks', async () => {
+longTest('warns about a route that overlaps the cluster CIDR, and refuses only new networks', async () => {
   await using place = new Place();
   const { agent, ended } = await place.start();
   const pool = { AddressSpace: 'local', Pool: '', V6: false };

@@ -1,3 +1,4 @@
+// shared process: kernel interfaces
 import assert from 'node:assert/strict';
 import { closeSync } from 'node:fs';
 import { test } from 'node:test';
@@ -11,6 +12,7 @@ import {
   possibleCpus,
   unpin,
 } from '../../kernel/index.ts';
+import { SEED } from '../support/random.ts';
 import { scratchBpffs, uniqueName } from './scratch.ts';
 
 /** A map type without batch support on any kernel, for testing single calls. */
@@ -92,7 +94,7 @@ for (const { name, type, flags } of KINDS) {
       for (const key of removed) model.delete(key);
       assert.deepEqual(contents(map), model);
     });
-    fc.assert(property, { numRuns: 15 });
+    fc.assert(property, { numRuns: 15, seed: SEED });
   });
 }
 

@@ -1,13 +1,14 @@
 /** The agent starts after changes of the host, serves existing endpoints and warns. */
+// shared process: agent
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import test from 'node:test';
 import type { api } from '../../base/index.ts';
-import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import { variants } from '../support/long.ts';
+import { enterEmptyNamespace } from './empty-namespace.ts';
 import { call, Place } from './place.ts';
 
-enterOwnNamespace();
+await enterEmptyNamespace();
 
 const NETWORK = {
   NetworkID: '5'.repeat(64),

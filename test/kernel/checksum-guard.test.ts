@@ -1,4 +1,5 @@
 /** Sends datagrams whose checksum is written over their port, with real devices. */
+// shared process: datapath
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -11,12 +12,12 @@ import { DropReason } from '../../bpf/index.ts';
 import type { Datapath, Endpoint } from '../../datapath/index.ts';
 import { Netlink, setChecksumOffload } from '../../kernel/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
-import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import * as rig from './datapath-rig.ts';
+import { enterEmptyNamespace } from './empty-namespace.ts';
+import { loadedBpffs } from './loaded-bpffs.ts';
 import { Sandbox } from './sandbox.ts';
-import { scratchBpffs } from './scratch.ts';
 
-enterOwnNamespace();
+await enterEmptyNamespace();
 
 const SOURCE = fileURLToPath(new URL('../../../test/lab/late-checksum.c', import.meta.url));
 const [BOX, SERVER] = [1, 2];
@@ -34,7 +35,7 @@ const DETOURS = `grep weirsum: /proc/${process.pid}/net/dev`;
 const addressOf = (index: number): string => rig.specOf(index).ipv4 ?? '';
 const folder = mkdtempSync(join(tmpdir(), 'weir-checksum-'));
 const program = join(folder, 'late-checksum');
-const bpffs = scratchBpffs();
+const bpffs = loadedBpffs();
 const netlink = Netlink.open();
 const arrived: string[] = [];
 let datapath: Datapath, box: Sandbox, server: Sandbox, endpoint: Endpoint;

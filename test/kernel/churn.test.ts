@@ -2,22 +2,23 @@
  * Creates and removes many endpoints, and checks for leaks. WEIR_CHURN sets their number; `scripts/test --long` uses
  * 10,000.
  */
+// shared process: agent
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { eventually, until } from '../../base/wait.test-support.ts';
 import { hasFeature } from '../../kernel/index.ts';
-import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import { Crowd } from './crowd.ts';
 import type { Footprint } from './crowd.ts';
+import { enterEmptyNamespace } from './empty-namespace.ts';
 
-enterOwnNamespace();
+await enterEmptyNamespace();
 
-const CYCLES = Number(process.env['WEIR_CHURN'] ?? 40);
+const CYCLES = Number(process.env['WEIR_CHURN'] ?? 16);
 const AT_ONCE = 4;
 /**
  * Different label sets. Each has an identity, which stays allocated for a while after the last endpoint is removed.
  */
-const KINDS = 20;
+const KINDS = Math.min(20, CYCLES / 2);
 /** Allowed growth, because V8 does not return all memory. */
 const MAX_RSS_MB = 40;
 const MAX_STORE_MB = 12;

@@ -1,16 +1,17 @@
 /** A change of the system clock does not affect delays in the agent. */
+// shared process: agent
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import test from 'node:test';
-import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import { until } from '../lab/run.ts';
 import { variants } from '../support/long.ts';
+import { enterEmptyNamespace } from './empty-namespace.ts';
 import { call, Place } from './place.ts';
 
-enterOwnNamespace();
+await enterEmptyNamespace();
 
 const DAY_MS = 86_400_000;
 /** Shifts the clock of the agent by the number in the file `clock`. */

@@ -12,7 +12,7 @@ import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import type { api } from '../../base/index.ts';
 import { Netlink } from '../../kernel/index.ts';
-import { scratchBpffs } from './scratch.ts';
+import { loadedBpffs } from './loaded-bpffs.ts';
 
 const MAIN = fileURLToPath(new URL('../../bundle/agent.js', import.meta.url));
 const NAME = 'crowd';
@@ -47,7 +47,7 @@ export interface Footprint {
 
 export class Crowd implements AsyncDisposable {
   readonly networkId = idOf(NAME);
-  readonly #bpffs = scratchBpffs();
+  readonly #bpffs = loadedBpffs();
   readonly #folder = mkdtempSync(join(tmpdir(), 'weir-crowd-'));
   readonly #members = new Map<string, Member>();
   readonly #docker: Server;

@@ -1,4 +1,5 @@
 /** The datapath and changes of the host: uplinks, other programs, deleted routes, memory usage and cleanup. */
+// shared process: datapath
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
@@ -25,12 +26,14 @@ import {
   writeSysctl,
 } from '../../kernel/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
-import { enterOwnNamespace } from '../packets/own-namespace.ts';
-import { needs } from '../support/needs.ts';
+import { longTest, variants } from '../support/long.ts';
+import { needs, needsNetfilter } from '../support/needs.ts';
 import * as rig from './datapath-rig.ts';
+import { enterEmptyNamespace } from './empty-namespace.ts';
+import { loadedBpffs } from './loaded-bpffs.ts';
 import { compile, scratchBpffs } from './scratch.ts';
 
-enterOwnNamespace();
+await enterEmptyNamespace();
 
 const netlink = Netlink.open();
 const RESERVED_PORTS = 'net.ipv4.ip_local_reserved_ports';
@@ -53,7 +56,7 @@ function uplinkOf({ object }: Datapath): unknown {
 }
 
 test('detects a new uplink, a changed address, and an uplink that was created again', async () => {
-  using bpffs = scratchBpffs();
+  using bpffs = loadedBpffs();
   const datapath = await rig.startDatapath(bpffs.path);
   assert.equal(uplinkOf(datapath), undefined);
   const made = await datapath.createEndpoint(rig.specOf(1));
@@ -87,7 +90,7 @@ test('detects a new uplink, a changed address, and an uplink that was created ag
 });
 
 test('the host has the gateway address of each network until the network is removed', async () => {
-  using bpffs = scratchBpffs();
+  using bpffs = loadedBpffs();
   const subnets = [
     { cidr: '10.210.1.0/24', gateway: '10.210.1.1' },
     { cidr: 'fd00:210:0:1::/64', gateway: 'fd00:210:0:1::1' },
@@ -144,7 +147,7 @@ SEC("tc") int later(struct __sk_buff *skb) { return count(1); }
 SEC("tc") int filter(struct __sk_buff *skb) { return count(2); }`;
 
 test('other programs on the uplink still run, whether attached earlier or later', needs('tcx'), async () => {
-  using bpffs = scratchBpffs();
+  using bpffs = loadedBpffs();
   const index = plugIn();
   const foreign = BpfObject.load(compile(FOREIGN), { name: 'foreign' });
   const former = attachTcx(foreign.program('former'), index, 'ingress');
@@ -172,8 +175,8 @@ test('other programs on the uplink still run, whether attached earlier or later'
   await netlink.deleteLink(index);
 });
 
-test('an uplink with a dot in its name keeps its program when it is renamed', async () => {
-  using bpffs = scratchBpffs();
+longTest('an uplink with a dot in its name keeps its program when it is renamed', async () => {
+  using bpffs = loadedBpffs();
   const index = plugIn();
   netlink.setLinkDown(index);
   netlink.rename(index, 'nic0.100');
@@ -196,7 +199,7 @@ test('an uplink with a dot in its name keeps its program when it is renamed', as
 });
 
 test('releases the old masquerade ports if they have changed after a restart', async () => {
-  using bpffs = scratchBpffs();
+  using bpffs = loadedBpffs();
   writeSysctl(RESERVED_PORTS, '22');
   await (await rig.startDatapath(bpffs.path, { masqueradePorts: { first: 50000, last: 50999 } })).close();
   assert.equal(readSysctl(RESERVED_PORTS), '22,50000-50999');
@@ -206,7 +209,7 @@ test('releases the old masquerade ports if they have changed after a restart', a
 });
 
 test('without tcx, programs stay filters and are replaced and removed like links', async () => {
-  using bpffs = scratchBpffs();
+  using bpffs = loadedBpffs();
   const index = plugIn();
   const open = (): Promise<Datapath> => rig.startDatapath(bpffs.path, { tcx: false });
   const first = await open();
@@ -242,7 +245,7 @@ test('without tcx, programs stay filters and are replaced and removed like links
 });
 
 test('restores devices, routes and addresses that were removed', async () => {
-  using bpffs = scratchBpffs();
+  using bpffs = loadedBpffs();
   const datapath = await rig.startDatapath(bpffs.path);
   await rig.populate(datapath, 2);
   await sleep(300); // the datapath's own changes are reported, too
@@ -269,23 +272,28 @@ test('restores devices, routes and addresses that were removed', async () => {
   await datapath.close();
 });
 
-test('removes the routing table and the rules of a released version, and detects a host that it left open', async () => {
-  using bpffs = scratchBpffs();
-  const before = [netlink.rules(4), netlink.rules(6)];
-  for (const family of [4, 6] as const) netlink.addRule({ family, priority: 32_000, table: 210 });
-  netlink.addRoute({ destination: '10.210.0.0/24', type: 'unreachable', table: 210 });
-  const datapath = await rig.startDatapath(bpffs.path);
-  writeSysctl('net.ipv4.ip_forward', '1');
-  assert.ok(datapath.isLeftOpen());
-  spawnSync('iptables', ['-P', 'FORWARD', 'DROP']);
-  assert.ok(!datapath.isLeftOpen());
-  await datapath.close();
-  assert.deepEqual([netlink.rules(4), netlink.rules(6)], before);
-  assert.deepEqual(netlink.routes(210), []);
-});
+test(
+  'removes the routing table and the rules of a released version, and detects a host that it left open',
+  needsNetfilter(),
+  async () => {
+    using bpffs = loadedBpffs();
+    const before = [netlink.rules(4), netlink.rules(6)];
+    for (const family of [4, 6] as const) netlink.addRule({ family, priority: 32_000, table: 210 });
+    netlink.addRoute({ destination: '10.210.0.0/24', type: 'unreachable', table: 210 });
+    const datapath = await rig.startDatapath(bpffs.path);
+    writeSysctl('net.ipv4.ip_forward', '1');
+    assert.ok(datapath.isLeftOpen());
+    spawnSync('iptables', ['-P', 'FORWARD', 'DROP']);
+    assert.ok(!datapath.isLeftOpen());
+    spawnSync('iptables', ['-P', 'FORWARD', 'ACCEPT']);
+    await datapath.close();
+    assert.deepEqual([netlink.rules(4), netlink.rules(6)], before);
+    assert.deepEqual(netlink.routes(210), []);
+  },
+);
 
 test('refuses a second agent before changing anything', async () => {
-  using bpffs = scratchBpffs();
+  using bpffs = loadedBpffs();
   const datapath = await rig.startDatapath(bpffs.path);
   await rig.populate(datapath, 1);
   const before = { network: rig.network(netlink), config: datapath.object.maps.config.get(0) };
@@ -326,7 +334,7 @@ async function mapBytes(memory: number): Promise<{ name: string; size: number }[
 }
 
 // the large table needs more than 1 % between 4 and 5 GB (docs/reference/scale.md)
-for (const gigabytes of [1, 5.5])
+for (const gigabytes of variants([1, 5.5]))
   test(
     `maps without connections use at most 32 MB or 1 % of the memory on a host with ${gigabytes} GB`,
     { skip: !isKernelAtLeast('6.4') && 'the kernel reports the size of full maps' },
@@ -342,7 +350,7 @@ for (const gigabytes of [1, 5.5])
 
 /** Runs `weir cleanup` with other folders. */
 function cleanUp(bpffs: string, folder: string): { status: number | null; stderr: string } {
-  const main = fileURLToPath(new URL('../../agent/cleanup-main.js', import.meta.url));
+  const main = fileURLToPath(new URL('../../bundle/cleanup.js', import.meta.url));
   const places = ['--state-dir', join(folder, 'state'), '--run-dir', join(folder, 'run')];
   const socket = ['--plugin-socket', join(folder, 'plugin.sock')];
   const command = [main, 'cleanup', '--bpffs', bpffs, ...places, ...socket];

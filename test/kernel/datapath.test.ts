@@ -1,4 +1,5 @@
 /** Endpoints on the real kernel: created, restored after a crash, and removed without leaks. */
+// shared process: datapath
 import assert from 'node:assert/strict';
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -10,12 +11,13 @@ import { ctEntrySize, decodeCtEntry } from '../../bpf/index.ts';
 import { containerRoutes, tearDownHost } from '../../datapath/index.ts';
 import type { Datapath } from '../../datapath/index.ts';
 import { Netlink, programId, readSysctl } from '../../kernel/index.ts';
-import { enterOwnNamespace } from '../packets/own-namespace.ts';
+import { variants } from '../support/long.ts';
 import { needs } from '../support/needs.ts';
 import * as rig from './datapath-rig.ts';
-import { scratchBpffs } from './scratch.ts';
+import { enterEmptyNamespace } from './empty-namespace.ts';
+import { loadedBpffs } from './loaded-bpffs.ts';
 
-enterOwnNamespace();
+await enterEmptyNamespace();
 
 const netlink = Netlink.open();
 
@@ -58,7 +60,7 @@ function connect({ object }: Datapath, address: string): void {
 }
 
 test('an endpoint is down until it is activated, and leaves nothing behind when removed', async () => {
-  using bpffs = scratchBpffs();
+  using bpffs = loadedBpffs();
   const datapath = await rig.startDatapath(bpffs.path);
   const before = { network: rig.network(netlink), kernel: inKernel(datapath, bpffs.path) };
   const made = await datapath.createEndpoint(rig.specOf(1));
@@ -101,7 +103,7 @@ test('an endpoint is down until it is activated, and leaves nothing behind when 
 });
 
 test('a removal in progress is completed when the agent stops', async () => {
-  using bpffs = scratchBpffs();
+  using bpffs = loadedBpffs();
   const datapath = await rig.startDatapath(bpffs.path);
   const before = rig.network(netlink);
   await rig.populate(datapath, 3);
@@ -113,7 +115,7 @@ test('a removal in progress is completed when the agent stops', async () => {
 });
 
 test('programs are filters at first and are replaced by links later', needs('tcx'), async () => {
-  using bpffs = scratchBpffs();
+  using bpffs = loadedBpffs();
   const datapath = await rig.startDatapath(bpffs.path);
   await rig.populate(datapath, 2);
   assert.deepEqual(datapath.object.attached(), []);
@@ -149,15 +151,15 @@ async function runAndKill(bpffs: string, count: number, areLinks: boolean): Prom
   await ended;
 }
 
-for (const [when, areLinks, options] of [
+for (const [when, areLinks, options] of variants([
   ['at once', false, {}],
   ['when its programs are links', true, needs('tcx')],
-] as const) {
+] as const)) {
   test(
     `after an agent was killed ${when}, the next one restores its endpoints and deletes leaked ones`,
     options,
     async () => {
-      using bpffs = scratchBpffs();
+      using bpffs = loadedBpffs();
       await tearDownHost(netlink);
       const before = rig.network(netlink);
       await runAndKill(bpffs.path, 3, areLinks);

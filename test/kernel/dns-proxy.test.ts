@@ -1,4 +1,5 @@
 /** DNS over TCP of containers: the agent answers names of services, and their DNS servers all others. */
+// shared process: datapath
 import assert from 'node:assert/strict';
 import { text } from 'node:stream/consumers';
 import test from 'node:test';
@@ -8,13 +9,14 @@ import { Netlink } from '../../kernel/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
 import { DnsProxy } from '../../names/index.ts';
 import { query, response, words } from '../packets/dns-message.ts';
-import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import * as rig from './datapath-rig.ts';
+import { drops } from './drops.ts';
+import { enterEmptyNamespace } from './empty-namespace.ts';
+import { loadedBpffs } from './loaded-bpffs.ts';
 import { Sandbox } from './sandbox.ts';
-import { scratchBpffs } from './scratch.ts';
 import { openWorld, WORLD, WORLD6 } from './world.ts';
 
-enterOwnNamespace();
+await enterEmptyNamespace();
 
 const netlink = Netlink.open();
 const WEB = '10.210.0.99';
@@ -32,17 +34,14 @@ const DENY_DNS = parsePolicy(
  * Sends a query from a container to a server. Returns "echo" if the server outside has answered, which returns each query
  * as it is, "web" for the address of the service, and else the response.
  */
-async function ask(from: Sandbox, server: string, name: string, seconds = 60): Promise<string> {
+async function ask(from: Sandbox, server: string, name: string): Promise<string> {
   const message = query(name);
   const bytes = [...words(message.length), ...message].map(
     (byte) => `\\x${byte.toString(16).padStart(2, '0')}`,
   );
   const script = `exec 3<>/dev/tcp/${server}/53 && printf '${bytes.join('')}' >&3
     length=$(head -c 2 <&3 | od -An -tx1 | tr -d ' ') && head -c $((16#$length)) <&3 | od -An -v -tx1`;
-  const process = from.start(
-    ['timeout', String(seconds), 'bash', '-c', script],
-    ['ignore', 'pipe', 'ignore'],
-  );
+  const process = from.start(['timeout', '60', 'bash', '-c', script], ['ignore', 'pipe', 'ignore']);
   const received = Buffer.from((await text(process.stdout!)).replaceAll(/\s/g, ''), 'hex');
   if (received.equals(message)) return 'echo';
   return received.equals(response(message, WEB)) ? 'web' : received.toString('hex');
@@ -65,7 +64,7 @@ async function withProxy(datapath: Datapath, sandbox: string, work: () => Promis
 }
 
 test('the agent answers names of services over TCP while it runs, and policy applies to the server', async () => {
-  using bpffs = scratchBpffs();
+  using bpffs = loadedBpffs();
   await using world = await openWorld(netlink);
   world.serve(53);
   const datapath = await rig.startDatapath(bpffs.path);
@@ -84,8 +83,11 @@ test('the agent answers names of services over TCP while it runs, and policy app
         assert.equal(await ask(client, server, 'example.org'), 'echo', server);
       }
       datapath.enforcement.apply(DENY_DNS);
-      assert.equal(await ask(client, WORLD, 'example.org', 2), '', 'policy denies the server');
+      const before = drops(datapath, 'DROP_POLICY_DENY');
+      const denied = ask(client, WORLD, 'example.org');
+      await rig.until('policy denies the server', () => drops(datapath, 'DROP_POLICY_DENY') > before);
       assert.equal(await ask(client, WORLD, 'web.weir'), 'web');
+      assert.equal(await Promise.race([denied, Promise.resolve('')]), '', 'no answer of the server');
       datapath.enforcement.apply([]);
     });
   }

@@ -1,11 +1,12 @@
+// shared process: datapath
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { loadEarly } from '../../bpf/index.ts';
 import { scratchBpffs } from './scratch.ts';
-import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import * as rig from './datapath-rig.ts';
+import { enterEmptyNamespace } from './empty-namespace.ts';
 
-enterOwnNamespace();
+await enterEmptyNamespace();
 const bpffs = scratchBpffs();
 after(() => bpffs[Symbol.dispose]());
 

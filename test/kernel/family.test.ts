@@ -1,15 +1,16 @@
 /** IPv6 clients of a container without IPv6, with real devices: sockets of the host and a machine outside. */
+// shared process: datapath
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { test } from 'node:test';
 import type { EndpointSpec } from '../../datapath/index.ts';
 import { Netlink } from '../../kernel/index.ts';
-import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import * as rig from './datapath-rig.ts';
+import { enterEmptyNamespace } from './empty-namespace.ts';
+import { loadedBpffs } from './loaded-bpffs.ts';
 import { Sandbox } from './sandbox.ts';
-import { scratchBpffs } from './scratch.ts';
 
-enterOwnNamespace();
+await enterEmptyNamespace();
 
 const UPLINK = '2001:db8::7';
 const WORLD = '2001:db8::1';
@@ -36,14 +37,14 @@ async function openWorld(): Promise<Sandbox> {
 /** Returns the response that a socket of the host receives. */
 function askHere(address: string): string {
   const script = 'exec 3<>"/dev/tcp/$0/$1" && echo hello >&3 && read -r line <&3 && echo "$line"';
-  return spawnSync('timeout', ['2', 'bash', '-c', script, address, String(PORT)], {
+  return spawnSync('timeout', ['30', 'bash', '-c', script, address, String(PORT)], {
     encoding: 'utf8',
   }).stdout.trim();
 }
 
 test('host and world reach a published port over IPv6', async () => {
   ip('link', 'set', 'lo', 'up');
-  using bpffs = scratchBpffs();
+  using bpffs = loadedBpffs();
   await using world = await openWorld();
   const datapath = await rig.startDatapath(bpffs.path);
   const { ipv6: _, ...spec }: EndpointSpec = rig.specOf(1);

@@ -1,7 +1,7 @@
 /** weir's tables and its accept rule, while other programs change the firewall. */
 import assert from 'node:assert/strict';
 import { execSync } from 'node:child_process';
-import { after, before, test } from 'node:test';
+import { after, before, test as nodeTest } from 'node:test';
 import { ConfigFlag } from '../../bpf/index.ts';
 import {
   bridgeRules,
@@ -13,12 +13,16 @@ import {
 import type { Datapath } from '../../datapath/index.ts';
 import { lockFolder, Netlink, readChains } from '../../kernel/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
+import { variants } from '../support/long.ts';
+import { needsNetfilter } from '../support/needs.ts';
 import * as rig from './datapath-rig.ts';
 import { scratchBpffs } from './scratch.ts';
 
 enterOwnNamespace();
 
-const COMMANDS = ['iptables-nft', 'ip6tables-nft', 'iptables-legacy', 'ip6tables-legacy'];
+const test = (name: string, run: () => void | Promise<void>): void =>
+  void nodeTest(name, needsNetfilter(), run);
+const COMMANDS = ['nft', 'legacy'].flatMap((kind) => variants([`iptables-${kind}`, `ip6tables-${kind}`]));
 const bpffs = scratchBpffs();
 let datapath: Datapath;
 const sh = (command: string) => execSync(command, { stdio: 'pipe', encoding: 'utf8' });
@@ -119,14 +123,14 @@ test('repairs tables that were flushed, changed, or replaced by an older copy', 
   datapath.balancer.remove('web');
   const lines = () => listed('ruleset').split('\n').toSorted().join('\n');
   const expected = lines();
-  for (const input of [
+  for (const input of variants([
     'flush ruleset',
     `flush ruleset\n${older}`,
     'flush map ip weir ports',
     'flush chain ip6 weir leaving',
     'insert rule ip weir forward drop',
     'delete table ip weir; table ip weir { set ports { type mark; }; }',
-  ]) {
+  ])) {
     execSync('nft -f -', { input: `${input}\n` });
     await rig.until(`repaired after ${input.slice(0, 40)}`, () => lines() === expected);
   }

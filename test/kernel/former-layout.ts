@@ -57,6 +57,9 @@ export function formerObject(): Buffer {
   }
 }
 
+/** What makes the maps of a former version differ: its object, or its sizes. */
+export type Former = { elf: Buffer } | { maxEntries: Record<string, number> };
+
 export interface Hooks {
   tcx: boolean;
   /** Devices of endpoints and of the uplink. */
@@ -65,8 +68,12 @@ export interface Hooks {
 }
 
 /** Puts the programs and maps of the former version into force, with all entries of the current maps. */
-export async function goBack(bpffs: string, elf: Buffer, { tcx, endpoints, uplink }: Hooks): Promise<void> {
-  const object = new DatapathObject({ bpffs, tcx, elf });
+export async function goBack(
+  bpffs: string,
+  former: Former,
+  { tcx, endpoints, uplink }: Hooks,
+): Promise<void> {
+  const object = new DatapathObject({ bpffs, tcx, ...former });
   const folder = join(bpffs, 'weir', 'maps');
   for (const name of readdirSync(folder).filter((name) => !NOT_COPIED.includes(name))) {
     const from = BpfMap.openPinned(join(folder, name));

@@ -2,16 +2,17 @@
  * With a full disk the agent starts, serves existing endpoints and refuses changes that it cannot store, with one
  * line.
  */
+// shared process: agent
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { appendFileSync, mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
 import type { api } from '../../base/index.ts';
-import { enterOwnNamespace } from '../packets/own-namespace.ts';
+import { enterEmptyNamespace } from './empty-namespace.ts';
 import { call, Place } from './place.ts';
 
-enterOwnNamespace();
+await enterEmptyNamespace();
 
 const NETWORK = {
   NetworkID: '5'.repeat(64),

@@ -1,4 +1,5 @@
 /** Full BPF maps: changes are refused with one line and without side effects, and everything else continues. */
+// shared process: datapath
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { describeError } from '../../base/index.ts';
@@ -6,11 +7,12 @@ import { ctEntrySize, decodeCtEntry } from '../../bpf/index.ts';
 import { Netlink } from '../../kernel/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
 import type { Datapath } from '../../datapath/index.ts';
-import { enterOwnNamespace } from '../packets/own-namespace.ts';
+import { longTest, variants } from '../support/long.ts';
 import * as rig from './datapath-rig.ts';
+import { enterEmptyNamespace } from './empty-namespace.ts';
 import { scratchBpffs } from './scratch.ts';
 
-enterOwnNamespace();
+await enterEmptyNamespace();
 
 const SMALL = 256;
 
@@ -37,10 +39,10 @@ function inForce({ object: { maps } }: Datapath): object {
   };
 }
 
-for (const [map, name] of [
+for (const [map, name] of variants([
   ['weir_ipcache', 'addresses'],
   ['weir_policy', 'policy'],
-] as const)
+] as const))
   test(`refuses a policy if the map of ${name} has no space, and keeps the current one`, async () => {
     using bpffs = scratchBpffs();
     const datapath = await rig.startDatapath(bpffs.path, { mapSizes: { [map]: SMALL } });
@@ -81,7 +83,7 @@ test('refuses an endpoint if a map is full, and keeps the existing ones', async 
   await datapath.close();
 });
 
-test('a larger map size takes effect at the next start and keeps all entries', async () => {
+longTest('a larger map size takes effect at the next start and keeps all entries', async () => {
   using bpffs = scratchBpffs();
   const first = await rig.startDatapath(bpffs.path, { mapSizes: { weir_ct: 512 } });
   await rig.populate(first, 1);
@@ -105,32 +107,35 @@ test('a larger map size takes effect at the next start and keeps all entries', a
   await second.close();
 });
 
-test('16,384 ports can be published, also after an upgrade from a version with a smaller map', async () => {
-  using bpffs = scratchBpffs();
-  const former = await rig.startDatapath(bpffs.path, { mapSizes: { weir_service: 8192 } });
-  await rig.populate(former, 1);
-  const [first] = await former.publishPorts('endpoint-1', [
-    { protocol: 'tcp', port: 80, hostAddress: '', hostPort: 8080, hostPortEnd: 8080 },
-  ]);
-  await former.close();
-  const datapath = rig.openDatapath(bpffs.path);
-  await datapath.restorePorts('endpoint-1', [first!]);
-  await rig.adopt(datapath, [1], []);
-  const { service } = datapath.object.maps;
-  assert.equal(service.get({ address: '0.0.0.0', port: 8080, protocol: 6 })?.port, 80);
-  const others = Array.from({ length: 2 * 16_384 - 1 }, (_, index) => index + 10_000);
-  service.setAll(
-    others.map((port) => [
-      { address: '0.0.0.0', port, protocol: 17 },
-      { address: '10.210.0.10', port, flags: 0, id: port, slots: 0, affinity: 0 },
-    ]),
-  );
-  assert.equal([...service.entries()].length, 2 * 16_384);
-  await datapath.removeEndpoint('endpoint-1');
-  await datapath.close();
-});
+longTest(
+  '16,384 ports can be published, also after an upgrade from a version with a smaller map',
+  async () => {
+    using bpffs = scratchBpffs();
+    const former = await rig.startDatapath(bpffs.path, { mapSizes: { weir_service: 8192 } });
+    await rig.populate(former, 1);
+    const [first] = await former.publishPorts('endpoint-1', [
+      { protocol: 'tcp', port: 80, hostAddress: '', hostPort: 8080, hostPortEnd: 8080 },
+    ]);
+    await former.close();
+    const datapath = rig.openDatapath(bpffs.path);
+    await datapath.restorePorts('endpoint-1', [first!]);
+    await rig.adopt(datapath, [1], []);
+    const { service } = datapath.object.maps;
+    assert.equal(service.get({ address: '0.0.0.0', port: 8080, protocol: 6 })?.port, 80);
+    const others = Array.from({ length: 2 * 16_384 - 1 }, (_, index) => index + 10_000);
+    service.setAll(
+      others.map((port) => [
+        { address: '0.0.0.0', port, protocol: 17 },
+        { address: '10.210.0.10', port, flags: 0, id: port, slots: 0, affinity: 0 },
+      ]),
+    );
+    assert.equal([...service.entries()].length, 2 * 16_384);
+    await datapath.removeEndpoint('endpoint-1');
+    await datapath.close();
+  },
+);
 
-test('the host reaches published ports also with maps of another size', async () => {
+longTest('the host reaches published ports also with maps of another size', async () => {
   using bpffs = scratchBpffs();
   const netlink = Netlink.open();
   netlink.setLinkUp(netlink.link('lo')!.index);

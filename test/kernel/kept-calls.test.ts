@@ -11,6 +11,7 @@ import { fileURLToPath } from 'node:url';
 import { Netlink } from '../../kernel/index.ts';
 import { run, until } from '../lab/run.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
+import { variants } from '../support/long.ts';
 import { call, Place } from './place.ts';
 
 enterOwnNamespace();
@@ -50,7 +51,7 @@ test('calls that one agent has accepted are answered by the next one', async () 
   );
   // This request is larger than the socket's buffer. When it is answered, the agent has accepted the others.
   const answer = await call<object>(place.plugin, METHOD, { Other: 'x'.repeat(400_000) });
-  for (const signal of ['SIGKILL', 'SIGTERM', 'SIGKILL'] as const) await restart(signal);
+  for (const signal of variants(['SIGKILL', 'SIGTERM', 'SIGKILL'] as const)) await restart(signal);
   for (const socket of calls) {
     socket.write('}');
     assert.ok((await text(socket)).includes(JSON.stringify(answer)));

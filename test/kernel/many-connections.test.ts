@@ -1,4 +1,5 @@
 /** Real connections up to the limits of the connection table. */
+// shared process: datapath
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { silentLog } from '../../base/index.ts';
@@ -7,17 +8,16 @@ import { datapathChecks, tearDownHost } from '../../datapath/index.ts';
 import type { Datapath, DatapathOptions } from '../../datapath/index.ts';
 import { Netlink } from '../../kernel/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
-import { enterOwnNamespace } from '../packets/own-namespace.ts';
-import { withLong } from '../support/long.ts';
+import { longTest } from '../support/long.ts';
 import * as rig from './datapath-rig.ts';
+import { enterEmptyNamespace } from './empty-namespace.ts';
 import { IdleConnections } from './idle-connections.ts';
 import { Sandbox } from './sandbox.ts';
 import { scratchBpffs } from './scratch.ts';
 import { openWorld, WORLD } from './world.ts';
 
-enterOwnNamespace();
+await enterEmptyNamespace();
 
-const { long } = withLong((name: string, run: () => Promise<void>) => void test(name, run));
 const netlink = Netlink.open();
 const [WEB, DB] = [1, 2];
 const DB_ADDRESS = rig.specOf(DB).ipv4!;
@@ -82,7 +82,7 @@ test('status and log name a container whose share is nearly full, until its conn
   assert.equal((await status())?.state, 'ok');
 });
 
-long(
+longTest(
   '200,000 idle connections of one container all continue, also after a sweep and a migration',
   async () => {
     await using host = await openHost({ mapSizes: mapSizesFor({}, { memory: 2 ** 33, conntrackMax: 0 }) });

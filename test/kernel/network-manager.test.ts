@@ -1,4 +1,5 @@
 /** The datapath on hosts whose network other software manages. */
+// shared process: datapath
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -6,11 +7,11 @@ import test from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { containerRoutes } from '../../datapath/index.ts';
 import { Netlink } from '../../kernel/index.ts';
-import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import * as rig from './datapath-rig.ts';
-import { scratchBpffs } from './scratch.ts';
+import { enterEmptyNamespace } from './empty-namespace.ts';
+import { loadedBpffs } from './loaded-bpffs.ts';
 
-enterOwnNamespace();
+await enterEmptyNamespace();
 
 const NETWORKD = '/lib/systemd/systemd-networkd';
 /**
@@ -22,7 +23,7 @@ const RUN_NETWORKD = `
   mount -t tmpfs tmpfs /run
   mkdir -p /run/systemd/network /run/udev/data
   touch /run/udev/control
-  for index in $(seq 50); do echo I:1 >/run/udev/data/n$index; done
+  for index in $(cat /sys/class/net/*/ifindex); do echo I:1 >/run/udev/data/n$index; done
   printf '[Match]\\nType=ether\\n' >/run/systemd/network/all.network
   chown -R systemd-network /run/systemd
   exec ${NETWORKD}`;
@@ -31,7 +32,7 @@ test(
   'systemd-networkd keeps the routes to containers when it starts while the agent is stopped',
   existsSync(NETWORKD) ? {} : { skip: 'systemd-networkd is not installed' },
   async () => {
-    using bpffs = scratchBpffs();
+    using bpffs = loadedBpffs();
     const netlink = Netlink.open();
     const datapath = await rig.startDatapath(bpffs.path, { subnets: () => [{ cidr: '10.210.0.0/24' }] });
     await rig.populate(datapath, 2);

@@ -12,7 +12,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
-import { scratchBpffs } from './scratch.ts';
+import { loadedBpffs } from './loaded-bpffs.ts';
 
 const MAIN = fileURLToPath(new URL('../../bundle/agent.js', import.meta.url));
 
@@ -31,7 +31,7 @@ interface Ended {
 
 /** Folders, a bpffs and a fake Docker API for an agent. By default the API accepts requests and never responds. */
 export class Place implements AsyncDisposable {
-  readonly bpffs = scratchBpffs();
+  readonly bpffs = loadedBpffs();
   readonly folder = mkdtempSync(join(tmpdir(), 'weir-agent-'));
   readonly #docker: Server;
   readonly #agents: ChildProcess[] = [];

@@ -1,16 +1,17 @@
 /** Tests uplinks that were renamed while no agent ran. */
+// shared process: datapath
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DatapathObject } from '../../bpf/index.ts';
 import { Netlink } from '../../kernel/index.ts';
-import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import { needs } from '../support/needs.ts';
-import { scratchBpffs } from './scratch.ts';
+import { enterEmptyNamespace } from './empty-namespace.ts';
+import { loadedBpffs } from './loaded-bpffs.ts';
 
-enterOwnNamespace();
+await enterEmptyNamespace();
 
 test('uplinks that have swapped their names get their programs', needs('tcx'), async () => {
-  using bpffs = scratchBpffs();
+  using bpffs = loadedBpffs();
   const netlink = Netlink.open();
   const macs = { mac: '02:77:00:00:00:01', peerMac: '02:77:00:00:00:02' };
   const [one, two] = ['nic0', 'nic1'].map((name) => {

@@ -1,13 +1,14 @@
 /** The namespace of the proxies for requests, and the device that leads there. */
+// shared process: datapath
 import assert from 'node:assert/strict';
 import { statSync } from 'node:fs';
 import test from 'node:test';
 import { Netlink } from '../../kernel/index.ts';
-import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import { startDatapath } from './datapath-rig.ts';
-import { scratchBpffs } from './scratch.ts';
+import { enterEmptyNamespace } from './empty-namespace.ts';
+import { loadedBpffs } from './loaded-bpffs.ts';
 
-enterOwnNamespace();
+await enterEmptyNamespace();
 
 function linksIn(path: string): string[] {
   const netlink = Netlink.openIn(path);
@@ -19,7 +20,7 @@ function linksIn(path: string): string[] {
 }
 
 test('proxies that start at the same time get one namespace, to which the device leads', async () => {
-  using bpffs = scratchBpffs();
+  using bpffs = loadedBpffs();
   const datapath = await startDatapath(bpffs.path);
   await using _ = { [Symbol.asyncDispose]: () => datapath.close() };
   const paths = await Promise.all([datapath.redirect.open(), datapath.redirect.open()]);

@@ -2,29 +2,29 @@
  * A connection that policy has revoked stays revoked, whatever its client sends. Uses real sockets and a spoofed
  * reset.
  */
+// shared process: datapath
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import type { Datapath } from '../../datapath/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
-import { enterOwnNamespace } from '../packets/own-namespace.ts';
+import { isLong } from '../support/long.ts';
 import { Packet } from '../support/packet.ts';
 import * as rig from './datapath-rig.ts';
+import { enterEmptyNamespace } from './empty-namespace.ts';
+import { loadedBpffs } from './loaded-bpffs.ts';
 import { Sandbox } from './sandbox.ts';
-import { scratchBpffs } from './scratch.ts';
 
-enterOwnNamespace();
+await enterEmptyNamespace();
 
 const [CLIENT, SERVER] = [1, 2];
 const PORTS = { sourcePort: 40000, destinationPort: 80 };
-/** The server retransmits after 0.2, 0.4, 0.8 and 1.6 s. */
-const RETRANSMISSIONS_MS = 4_000;
+const RETRANSMISSIONS = isLong ? 4 : 2;
 const SERVER_ACCEPTS_NOBODY = parsePolicy(
   JSON.stringify([{ endpointSelector: { matchLabels: { id: String(255 + SERVER) } }, ingress: [{}] }]),
   'policy.json',
@@ -45,6 +45,12 @@ function listen({ stdout }: ChildProcess): () => string {
   return () => heard;
 }
 
+/** Returns RetransSegs, the twelfth number of TCP's statistics. */
+function retransmissions({ namespace }: Sandbox): number {
+  const statistics = readFileSync(join(namespace, '../../net/snmp'), 'utf8');
+  return Number(/^Tcp:(?: -?\d+){11} (\d+)/m.exec(statistics)?.[1]);
+}
+
 /** Makes all connections expire. */
 function expireAll({ object }: Datapath): void {
   const { ct } = object.maps;
@@ -52,7 +58,7 @@ function expireAll({ object }: Datapath): void {
 }
 
 test('the server cannot reopen a revoked connection after its client has spoofed a reset', async (t) => {
-  using bpffs = scratchBpffs();
+  using bpffs = loadedBpffs();
   const folder = mkdtempSync(join(tmpdir(), 'weir-probe-'));
   t.after(() => rmSync(folder, { recursive: true }));
   const probe = compileProbe(folder);
@@ -94,9 +100,13 @@ async function revoke(datapath: Datapath, probe: string): Promise<void> {
   datapath.enforcement.apply(SERVER_ACCEPTS_NOBODY);
   expireAll(datapath);
 
+  const before = [client, server].map(retransmissions);
   serving.stdin?.write('from the server\n');
   asking.stdin?.write('after\n');
-  for (const end = Date.now() + RETRANSMISSIONS_MS; Date.now() < end; await sleep(300)) expireAll(datapath);
+  await rig.until('both ends have retransmitted', () => {
+    expireAll(datapath);
+    return [client, server].every((end, at) => retransmissions(end) >= before[at]! + RETRANSMISSIONS);
+  });
   assert.deepEqual([atServer(), atClient()], ['before\n', 'hello\n']);
 
   datapath.enforcement.apply(parsePolicy('[]', 'policy.json'));

@@ -1,9 +1,11 @@
+// shared process: kernel interfaces
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
 import * as fc from 'fast-check';
 import { BpfMap, BpfObject, MAP_TYPE, RingBuffer, testRun } from '../../kernel/index.ts';
+import { SEED } from '../support/random.ts';
 import { compile } from './scratch.ts';
 import type { Work } from './ring-writer.ts';
 
@@ -152,7 +154,7 @@ test('reads records of any length correctly when the ring wraps around', () => {
     read.push(...at.read());
     assert.deepEqual(read, expected);
   });
-  fc.assert(property, { numRuns: 20 });
+  fc.assert(property, { numRuns: 20, seed: SEED });
 });
 
 test('a later reader gets the unread records, and a record whose callback throws counts as read', () => {

@@ -4,7 +4,8 @@ import type { ChildProcess, StdioOptions } from 'node:child_process';
 import { once } from 'node:events';
 import type { Attachment, EndpointSpec } from '../../datapath/index.ts';
 
-const TIMEOUT_S = 2;
+/** Only a test that fails waits this long. `assertDropped` proves a denial. */
+const TIMEOUT_S = 30;
 
 export class Sandbox implements AsyncDisposable {
   readonly #holder: ChildProcess;

@@ -1,12 +1,13 @@
 /** The agent starts with maps that are smaller than the state they must hold, and keeps that state in force. */
+// shared process: agent
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { api } from '../../base/index.ts';
-import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import { variants } from '../support/long.ts';
+import { enterEmptyNamespace } from './empty-namespace.ts';
 import { call, Place } from './place.ts';
 
-enterOwnNamespace();
+await enterEmptyNamespace();
 
 const NETWORK = {
   NetworkID: '5'.repeat(64),

@@ -1,19 +1,23 @@
 /** Policy and address translation with real devices, and with the kind of attachment that the kernel supports. */
+// shared process: datapath
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { Netlink } from '../../kernel/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
-import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import * as rig from './datapath-rig.ts';
+import { assertDropped } from './drops.ts';
+import { enterEmptyNamespace } from './empty-namespace.ts';
+import { loadedBpffs } from './loaded-bpffs.ts';
 import { Sandbox } from './sandbox.ts';
-import { scratchBpffs } from './scratch.ts';
 import { openWorld, UPLINK, WORLD } from './world.ts';
 
-enterOwnNamespace();
+await enterEmptyNamespace();
 
 const netlink = Netlink.open();
 const [WEB, DB, OTHER] = [1, 2, 3];
 const addressOf = (index: number): string => rig.specOf(index).ipv4 ?? '';
+const CONNECT_TO_DB = `3<>/dev/tcp/${addressOf(DB)}/80`;
+const ping = (address: string): string => `busybox ping -c 1 -W 60 ${address}`;
 
 /** A policy that allows only one peer to connect to db, which is not on its network. */
 const ONLY_OTHER = parsePolicy(
@@ -32,13 +36,13 @@ async function answers(from: Sandbox, address: string): Promise<void> {
   assert.equal(response, 'hello');
 }
 
-/** Returns the error of a connection, or an empty string after ten seconds without a response. */
+/** Returns the error of a connection, or an empty string after a minute without a response. */
 function refusalOf(from: Sandbox, address: string): string {
-  return from.run(['timeout', '10', 'bash', '-c', `exec 3<>/dev/tcp/${address}/80`]).stderr;
+  return from.run(['timeout', '60', 'bash', '-c', `exec 3<>/dev/tcp/${address}/80`]).stderr;
 }
 
 test('policy applies between containers, host and world', async () => {
-  using bpffs = scratchBpffs();
+  using bpffs = loadedBpffs();
   await using world = await openWorld(netlink);
   const datapath = await rig.startDatapath(bpffs.path);
   const open = async (index: number, groups: number[]): Promise<Sandbox> => {
@@ -57,8 +61,8 @@ test('policy applies between containers, host and world', async () => {
 
   await answers(web, addressOf(DB));
   assert.ok(web.pings(addressOf(DB)));
-  assert.equal(other.send(addressOf(DB), 80), undefined, 'not from another network');
-  assert.ok(!other.pings(addressOf(DB)));
+  for (const command of [CONNECT_TO_DB, ping(addressOf(DB))])
+    await assertDropped(datapath, 'DROP_POLICY', other, command);
   await answers(web, WORLD);
   assert.ok(web.pings(WORLD), 'masqueraded, with replies');
   assert.ok(web.pings(rig.NODE), 'the host');
@@ -68,20 +72,20 @@ test('policy applies between containers, host and world', async () => {
   assert.match(refusalOf(other, WORLD), /Network is unreachable/, 'fails at once on an internal network');
 
   datapath.enforcement.apply(ONLY_OTHER);
-  assert.equal(web.send(addressOf(DB), 80), undefined, 'denied by the rule');
+  await assertDropped(datapath, 'DROP_POLICY', web, CONNECT_TO_DB);
   datapath.enforcement.apply(parsePolicy('[]', 'policy.json'));
   await answers(web, addressOf(DB));
 
   web.ip('address', 'add', '10.210.0.99/32', 'dev', 'eth0');
   web.ip('route', 'change', 'default', 'via', '169.254.1.1', 'src', '10.210.0.99');
-  assert.ok(!web.pings(WORLD), 'not with a spoofed address');
+  await assertDropped(datapath, 'DROP_SOURCE_NOT_NAMED', web, ping(WORLD));
   for (const index of [WEB, DB, OTHER]) await datapath.removeEndpoint(`endpoint-${index}`);
   await datapath.close();
   await netlink.deleteLink(netlink.link('nic0')!.index);
 });
 
 test('connections to the second subnet of an uplink have the address on that subnet as source', async () => {
-  using bpffs = scratchBpffs();
+  using bpffs = loadedBpffs();
   await using world = await openWorld(netlink);
   const { index } = netlink.link('nic0')!;
   netlink.addAddress(index, '198.51.100.7/24');
@@ -94,7 +98,9 @@ test('connections to the second subnet of an uplink have the address on that sub
   await datapath.activateEndpoint(`endpoint-${WEB}`, { ...rig.ownerOf(WEB), network: 2, groups: [2] });
   await using web = await Sandbox.of(made, rig.specOf(WEB));
   await answers(web, '198.51.100.1');
-  assert.ok(!web.pings(WORLD), 'the first subnet still has the first address');
+  world.ip('route', 'delete', 'blackhole', `${UPLINK}/32`);
+  world.ip('route', 'add', 'blackhole', '198.51.100.7/32');
+  assert.ok(web.pings(WORLD), 'the first subnet still has the first address');
   await datapath.removeEndpoint(`endpoint-${WEB}`);
   await datapath.close();
   await netlink.deleteLink(index);

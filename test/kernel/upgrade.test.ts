@@ -1,4 +1,5 @@
 /** Migrates maps of another layout under traffic, also if the agent is killed meanwhile. */
+// shared process: datapath
 import assert from 'node:assert/strict';
 import { fork } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
@@ -14,28 +15,30 @@ import { tearDownHost } from '../../datapath/index.ts';
 import type { Datapath } from '../../datapath/index.ts';
 import { BpfMap, hasFeature, Netlink } from '../../kernel/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
-import { enterOwnNamespace } from '../packets/own-namespace.ts';
-import { needs } from '../support/needs.ts';
-import { isLong, variants } from '../support/long.ts';
+import { needs, needsNetfilter } from '../support/needs.ts';
+import { isLong, longTest, variants } from '../support/long.ts';
 import * as rig from './datapath-rig.ts';
-import { formerObject, goBack } from './former-layout.ts';
+import { enterEmptyNamespace } from './empty-namespace.ts';
+import { type Former, formerObject, goBack } from './former-layout.ts';
 import { Sandbox } from './sandbox.ts';
 import { scratchBpffs } from './scratch.ts';
 import type { Result } from './talker.ts';
 import { openWorld, WORLD } from './world.ts';
 
-enterOwnNamespace();
+await enterEmptyNamespace();
 
 const netlink = Netlink.open();
 const [WEB, DB] = [1, 2];
 const PORT = 7000;
+const FORMER_CONNECTIONS = 4096;
 const TALKER = fileURLToPath(new URL('./talker.js', import.meta.url));
 const ADOPTER = fileURLToPath(new URL('./adopting-process.js', import.meta.url));
 /** Times at which the agent is killed, in milliseconds after the start of the commit, which takes about 10 to 30. */
-const ALL_KILLS = [0, 2, 4, 6, 8, 10, 13, 16, 20, 25, 30, 35];
-const FIRST_KILL = Date.now() % 6;
-/** Every sixth of them, other ones in each run, or all. */
-const KILLS = isLong ? ALL_KILLS : ALL_KILLS.filter((_, at) => at % 6 === FIRST_KILL);
+const KILLS = [0, 2, 4, 6, 8, 10, 13, 16, 20, 25, 30, 35];
+/** The default run migrates from maps of other sizes, because compiling another layout takes longer than the test. */
+const FORMER: Former = isLong
+  ? { elf: formerObject() }
+  : { maxEntries: { weir_ct: FORMER_CONNECTIONS, weir_device: 64 } };
 
 /** db's policy denies all egress, so its packets are only forwarded as replies on known connections. */
 const RULES = parsePolicy(
@@ -99,14 +102,14 @@ class Stage implements AsyncDisposable {
   }
 
   /** Replaces the datapath by one of another version. */
-  async goBack(elf: Buffer): Promise<void> {
+  async goBack(): Promise<void> {
     await this.#datapath.close();
     const device = (name: string): { name: string; ifindex: number } => ({
       name,
       ifindex: netlink.link(name)!.index,
     });
     const endpoints = [WEB, DB].map((index) => device(`weir${index}`));
-    await goBack(this.bpffs.path, elf, { tcx: this.tcx, endpoints, uplink: device('nic0') });
+    await goBack(this.bpffs.path, FORMER, { tcx: this.tcx, endpoints, uplink: device('nic0') });
   }
 
   /** Upgrades to this version, which moves the connections with the world from the direct way to the host's stack. */
@@ -169,30 +172,32 @@ const hasTcx = hasFeature('tcx');
 for (const tcx of variants([hasTcx, !hasTcx])) {
   const how = tcx ? 'links' : 'filters';
   const options = tcx ? needs('tcx') : {};
-  const former = formerObject();
 
-  test(`migrates to another layout and back without packet loss, with ${how}`, options, async () => {
+  test(`migrates to other maps and back without packet loss, with ${how}`, options, async () => {
     await using stage = await Stage.open(tcx);
     const size = stage.valueSize('weir_ct');
     await sleep(300);
-    await stage.goBack(former);
-    assert.equal(stage.valueSize('weir_ct'), size + 8);
+    await stage.goBack();
+    assert.equal(stage.valueSize('weir_ct'), isLong ? size + 8 : size);
     await sleep(300);
     const datapath = await stage.upgrade();
     assert.equal(stage.valueSize('weir_ct'), size);
+    assert.ok(datapath.object.maps.ct.map.maxEntries > FORMER_CONNECTIONS);
     assert.deepEqual(stage.folders(), ['links', 'maps', 'programs', 'sockets']);
     const translated = [...datapath.object.maps.ct.entries()].filter(([, { natPort }]) => natPort !== 0);
     assert.ok(translated.length >= 2, 'translated connections are kept');
-    assert.ok(datapath.object.maps.config.get(0)!.flags & ConfigFlag.CONFIG_HANDED_OVER);
+    // without netfilter, the host stays on the direct way
+    const isHandedOver = (datapath.object.maps.config.get(0)!.flags & ConfigFlag.CONFIG_HANDED_OVER) !== 0;
+    assert.equal(isHandedOver, needsNetfilter().skip === undefined);
     await sleep(300);
     for (const talk of stage.talks) await talk.isWhole();
   });
 
-  test(`continues an interrupted migration without packet loss, with ${how}`, options, async () => {
+  longTest(`continues an interrupted migration without packet loss, with ${how}`, options, async () => {
     await using stage = await Stage.open(tcx);
     const size = stage.valueSize('weir_ct');
     for (const afterMs of KILLS) {
-      if (stage.valueSize('weir_ct') === size) await stage.goBack(former);
+      if (stage.valueSize('weir_ct') === size) await stage.goBack();
       await stage.upgradeAndKill(afterMs);
     }
     await stage.upgrade();
@@ -200,28 +205,32 @@ for (const tcx of variants([hasTcx, !hasTcx])) {
     for (const talk of stage.talks) await talk.isWhole();
   });
 
-  test(`completes a migration if an uplink is removed or created again, with ${how}`, options, async () => {
-    using bpffs = scratchBpffs();
-    const macs = { mac: '02:77:00:00:00:01', peerMac: '02:77:00:00:00:02' };
-    const devices = ['nic0', 'nic1', 'nic2'].map((name) => {
-      const { index } = netlink.createVeth({ name, peer: `${name}-far`, mtu: 1500, ...macs });
-      return { name, ifindex: index };
-    });
-    const attachAll = async (object: DatapathObject): Promise<void> => {
-      for (const device of devices) await object.attach('from_uplink', device, 'ingress');
-    };
-    const before = new DatapathObject({ bpffs: bpffs.path, tcx, elf: former });
-    await attachAll(before);
-    before.close();
-    const after = new DatapathObject({ bpffs: bpffs.path, tcx });
-    await attachAll(after);
-    const [gone, back] = [devices[0]!, devices[1]!];
-    await netlink.deleteLink(gone.ifindex);
-    await after.detach(back.name);
-    await after.attach('from_uplink', back, 'ingress');
-    await after.migrateMaps();
-    assert.deepEqual(readdirSync(join(bpffs.path, 'weir')).sort(), ['links', 'maps', 'programs']);
-    after.close();
-    for (const { ifindex } of devices) await netlink.deleteLink(ifindex);
-  });
+  longTest(
+    `completes a migration if an uplink is removed or created again, with ${how}`,
+    options,
+    async () => {
+      using bpffs = scratchBpffs();
+      const macs = { mac: '02:77:00:00:00:01', peerMac: '02:77:00:00:00:02' };
+      const devices = ['nic0', 'nic1', 'nic2'].map((name) => {
+        const { index } = netlink.createVeth({ name, peer: `${name}-far`, mtu: 1500, ...macs });
+        return { name, ifindex: index };
+      });
+      const attachAll = async (object: DatapathObject): Promise<void> => {
+        for (const device of devices) await object.attach('from_uplink', device, 'ingress');
+      };
+      const before = new DatapathObject({ bpffs: bpffs.path, tcx, ...FORMER });
+      await attachAll(before);
+      before.close();
+      const after = new DatapathObject({ bpffs: bpffs.path, tcx });
+      await attachAll(after);
+      const [gone, back] = [devices[0]!, devices[1]!];
+      await netlink.deleteLink(gone.ifindex);
+      await after.detach(back.name);
+      await after.attach('from_uplink', back, 'ingress');
+      await after.migrateMaps();
+      assert.deepEqual(readdirSync(join(bpffs.path, 'weir')).sort(), ['links', 'maps', 'programs']);
+      after.close();
+      for (const { ifindex } of devices) await netlink.deleteLink(ifindex);
+    },
+  );
 }
