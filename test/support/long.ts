@@ -1,8 +1,7 @@
 /** Keeps the default run short: it has one test of each feature, and `scripts/test --long` adds the others. */
-import { test, type TestContext, type TestOptions } from 'node:test';
+import { isLong } from '../../base/long.test-support.ts';
 
-/** Whether repetitions, variants and soak tests run, too. */
-export const isLong = process.env['WEIR_LONG'] !== undefined;
+export { isLong, longTest } from '../../base/long.test-support.ts';
 
 type Define = (...parameters: never[]) => unknown;
 
@@ -20,11 +19,3 @@ export function withLong<T extends Define>(define: T): WithLong<T> {
 export function variants<T>(all: readonly T[]): readonly T[] {
   return isLong ? all : all.slice(0, 1);
 }
-
-type Body = (context: TestContext) => void | Promise<void>;
-
-/** Like `test` of node:test, for a test that runs only with `--long`. */
-export const longTest = (isLong ? test : () => undefined) as (
-  name: string,
-  ...rest: [Body] | [TestOptions, Body]
-) => void;
