@@ -277,12 +277,12 @@ test('a disk that cannot be written is a failure, with a one-line reason and a h
   assert.deepEqual(components['kvstore'], { state: 'failure', message });
 });
 
-test('waits at most one second for Docker', async (context) => {
+test('waits at most four seconds for Docker', async (context) => {
   context.mock.timers.enable({ apis: ['setTimeout'] });
   const hang = (signal: AbortSignal): Promise<never> =>
     new Promise((_, reject) => signal.addEventListener('abort', () => reject(new Error('aborted'))));
   const status = statusOf(parts({ docker: hang }));
-  context.mock.timers.tick(1_000);
+  context.mock.timers.tick(4_000);
   assert.equal((await status).components['docker']?.state, 'warning');
 });
 

@@ -5,7 +5,8 @@ import { join } from 'node:path';
 import type { api } from '../../base/index.ts';
 import { callApi, identified } from './api.ts';
 import { DRIVER } from './driver.ts';
-import { CHECKOUT, LabHost } from './host.ts';
+import type { LabHost } from './host.ts';
+import { CHECKOUT } from './host.ts';
 import { scene } from './scene.ts';
 
 const SHOP = join(CHECKOUT, 'examples/compose/compose.yaml');

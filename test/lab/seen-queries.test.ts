@@ -10,8 +10,8 @@ import { Lan } from './lan.ts';
 import { until } from './run.ts';
 import { plugIn, scene } from './scene.ts';
 
-const HOST = '192.168.85.1';
-const SERVER = '192.168.85.2';
+const HOST = '192.168.89.1';
+const SERVER = '192.168.89.2';
 const LOCAL = '127.0.0.1';
 
 function dnsmasq(address: string): string[] {

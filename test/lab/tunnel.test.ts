@@ -21,7 +21,7 @@ const DEVICE = 'vpn0';
 let far: LabNamespace | undefined;
 const tunnel = scene('dual stack', async (host) => {
   far = await LabNamespace.start('far');
-  await connect(host, far!);
+  await connect(host, far);
   await host.run(['iptables', '-P', 'FORWARD', 'DROP']);
   await host.docker('network', 'create', ...DRIVERS, '--ipv6', 'inland');
   const flags = ['-p', '8080:7', '-p', '5353:7/udp', '--label', 'id=web'];
