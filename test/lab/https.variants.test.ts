@@ -43,7 +43,7 @@ https.test('a service uses an API key that it never holds, and only GET on anoth
 
   const flows = await until('the flows have the client without trust', async () => {
     const text = await host.weir('observe', '--type', 'l7', '--last', '50');
-    return /api\.github\.com.*mount \/run\/weir\/ca\/bundle\.crt/.test(text) && text;
+    return /api\.github\.com.*point the program to \/run\/weir\/ca\/bundle\.crt/.test(text) && text;
   });
   assert.match(flows, /FORWARDED.*GET https:\/\/api\.openai\.com\/v1\/\[secret\].*secret openai/);
   assert.match(flows, /DROPPED.*DELETE https:\/\/api\.github\.com\/repos\/acme\/a/);

@@ -40,7 +40,7 @@ test.long('the device of a container of an earlier version gets the present MTU'
   const address = await start(host, 'client', { network: 'app' });
   const [, device = ''] = /dev (\S+)/.exec(await host.run(['ip', 'route', 'get', address])) ?? [];
   await host.killAgent();
-  await host.run(['ip', 'link', 'set', device, 'mtu', '9000']);
+  await host.run(['ip', 'link', 'set', device, 'mtu', '9000', 'gso_max_segs', '44']);
   await host.agent();
   await until('the device has the MTU', async () =>
     (await host.run(['ip', 'link', 'show', device])).includes('mtu 16456'),

@@ -154,7 +154,11 @@ metrics.test('every query of the dashboard has data', async (host) => {
   let empty = dashboardQueries();
   assert.ok(empty.length > 20);
   await until('every query has data', async () => {
-    await Promise.all([host.docker('exec', 'client', 'sh', '-c', script), host.run(kcat, { input: 'a\n' })]);
+    // the broker may not listen yet
+    await Promise.all([
+      host.docker('exec', 'client', 'sh', '-c', script),
+      host.attempt(kcat, { input: 'a\n' }),
+    ]);
     const results = await Promise.all(empty.map((expression) => query(host, expression)));
     empty = empty.filter((_, i) => !results[i]!.some(({ value }) => value[1] !== 'NaN'));
     return empty.length === 0;
@@ -176,7 +180,8 @@ metrics.test('every series that an alert rule selects has a metric with these la
     await query(host, rule.query);
     const labels = Array.from(rule.query.matchAll(/(\w+)(?:=~?|!=)"/g), ([, label]) => label!);
     const names = rule.query.match(/\b(?:(?:weir|hubble)_\w+|up)\b/g) ?? assert.fail(rule.query);
-    for (const name of names) {
+    // only a mesh with a fault has this series: mesh/three-clusters.long.test.ts
+    for (const name of names.filter((each) => each !== 'weir_mesh_fault')) {
       const [{ metric } = assert.fail(`${name} does not exist`)] = await query(host, name);
       for (const label of labels) assert.ok(label in metric, `${name} has no label ${label}`);
     }
