@@ -109,5 +109,6 @@ example.test('suggested rules allow the allowed and audited requests, and deny o
   await host.weir('policy', 'delete', '--all');
   await host.weir('policy', 'import', file);
   assert.equal(await curl(host, 'api/private.txt?key=other'), 'for staff only');
-  assert.equal(await curl(host, 'api/public/other.txt'), DENIED);
+  // the client's own rules deny it, so advice follows
+  assert.equal((await curl(host, 'api/public/other.txt')).split('\r\n')[0], DENIED);
 });
