@@ -17,15 +17,24 @@ interface Case {
   output: RegExp;
   /** The only requests that may arrive besides GET and HEAD. */
   writes?: string[];
+  /** One more that only some versions of the client send. */
+  mayWrite?: string;
 }
 
-function check(preset: string, title: string, { needs, pages, script, output, writes = [] }: Case): void {
+function check(
+  preset: string,
+  title: string,
+  { needs, pages, script, output, writes = [], mayWrite }: Case,
+): void {
   lab.test(`${preset}: ${title}`, async (_host, context) => {
     const reason = await lacks(needs);
     if (reason !== undefined) return context.skip(reason);
     await sites.serve(pages());
     assert.match(await sites.run(preset, script), output);
-    assert.deepEqual(sites.writes, writes);
+    assert.deepEqual(
+      sites.writes.filter((each) => each !== mayWrite),
+      writes,
+    );
   });
 }
 
@@ -53,6 +62,7 @@ for (const [client, host] of [
       ${client} add @acme/hello; node -r @acme/hello -e ''; ${client} audit`,
     output: /^hello$.*vulnerabilities found/ms,
     writes: [`POST ${host}/${AUDIT}/audits`],
+    mayWrite: `POST ${host}/${AUDIT}/audits/quick`,
   });
 
 for (const client of ['python3 -m pip', 'uv pip'])
