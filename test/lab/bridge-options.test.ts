@@ -4,7 +4,7 @@ import type { api } from '../../base/index.ts';
 import { eventually } from '../../base/wait.test-support.ts';
 import { callApi, identified, setPolicy } from './api.ts';
 import { addressOf, reaches, start } from './containers.ts';
-import { isDenied } from './denials.ts';
+import { cannotConnect, isDenied } from './denials.ts';
 import { DRIVERS } from './driver.ts';
 import type { LabHost } from './host.ts';
 import { withNetworks } from './network-tests.ts';
@@ -55,7 +55,10 @@ test(
       const server = await start(host, `server-${network}`, { network, flags: ['-p', `${port}:80`] });
       const client = `client-${network}`;
       await start(host, client, { network });
-      assert.ok(await isDenied(host, client, server), `${network}: container of the same network`);
+      assert.ok(
+        await (network === 'on-weir' ? isDenied : cannotConnect)(host, client, server),
+        `${network}: container of the same network`,
+      );
       assert.equal(await reaches(host, client, '192.0.2.10', port), true, `${network}: published port`);
       assert.deepEqual(await answering(host, 80, [server]), [server], `${network}: from the host`);
     }

@@ -1,14 +1,16 @@
-/** Proves that a connection is denied by its drop event or its reset, so that a test need not wait for a timeout. */
+/** Proves that a connection is denied by its drop event, so that a test need not wait for a timeout. */
 import { EventEmitter, once } from 'node:events';
 import { type IncomingMessage, request } from 'node:http';
 import { createInterface } from 'node:readline';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { api } from '../../base/index.ts';
 import { agentSocketOf } from './api.ts';
 import { LabHost } from './host.ts';
 import { Client } from './sockets.ts';
 
-/** For what is dropped without an event: by netfilter, by a neighbour, or while the agent is stopped. */
 const SILENCE_MS = 1500;
+/** A reset or an ICMP error may come before the event. */
+const EVENT_MS = 10_000;
 
 /** Calls `onDrop` until the signal aborts. Resolves when the monitor runs, or the host has no agent. */
 async function watch(
@@ -45,21 +47,34 @@ async function tryPage(host: LabHost, from: string, address: string, port: numbe
   try {
     return await new Promise((resolve) => {
       dropped.once(`TCP ${socket.localPort}`, () => resolve('dropped'));
-      // only a connected socket has a peer
-      setTimeout(() => socket.remotePort ?? resolve('dropped'), SILENCE_MS).unref();
-      void client.get('/').then(resolve);
+      void client.get('/').then((result) => {
+        if (/^\d/.test(result)) resolve(result);
+        else setTimeout(resolve, EVENT_MS, result).unref();
+      });
     });
   } finally {
     done.abort();
   }
 }
 
-/** Returns whether a container's connection to this address and port gets no answer at all. */
+/** Returns whether weir drops a container's connection to this address and port. */
 export async function isDropped(host: LabHost, from: string, address: string, port = 80): Promise<boolean> {
   return (await tryPage(host, from, address, port)) === 'dropped';
 }
 
-/** The same, but an error or the status 403 counts too. */
+/** The same, but the status 403 counts too. */
 export async function isDenied(host: LabHost, from: string, address: string, port = 80): Promise<boolean> {
-  return !/^(?!403)\d/.test(await tryPage(host, from, address, port));
+  return /^(dropped|403)/.test(await tryPage(host, from, address, port));
+}
+
+/** Returns whether a handshake fails or gets no answer. For what has no event: netfilter's drops, or a closed port. */
+export async function cannotConnect(
+  host: LabHost,
+  from: string,
+  address: string,
+  port = 80,
+): Promise<boolean> {
+  using client = new Client({ pid: (await host.inspect(from)).State.Pid }, address, port);
+  await Promise.race([client.get('/'), sleep(SILENCE_MS)]);
+  return client.socket.bytesRead === 0 && client.socket.remotePort === undefined;
 }

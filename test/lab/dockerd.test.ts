@@ -5,7 +5,7 @@ import type { api } from '../../base/index.ts';
 import { variants } from '../support/long.ts';
 import { callApi, setPolicy } from './api.ts';
 import { addressOf, reaches, remove, start } from './containers.ts';
-import { isDenied } from './denials.ts';
+import { cannotConnect, isDenied } from './denials.ts';
 import { DRIVERS, PLUGIN_FOLDER } from './driver.ts';
 import type { LabHost } from './host.ts';
 import { Lan } from './lan.ts';
@@ -164,7 +164,7 @@ dockerd.test('live-restore: running containers lose no packet while dockerd rest
   await host.stopDockerd();
   await host.startDockerd(['--live-restore']);
   await start(host, 'late', { network: NETWORK });
-  assert.ok(await isDenied(host, 'late', to)); // sink has no web server, so the connection is reset
+  assert.ok(await cannotConnect(host, 'late', to)); // sink has no web server, so the connection is reset
   await remove(host, 'late');
   assert.deepEqual(await callApi<api.Endpoint[]>(host, '/v1/endpoints'), before);
   const { sent } = await finish<{ sent: number }>(host, 'source');
