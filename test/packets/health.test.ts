@@ -5,8 +5,10 @@ import { decodeHealthProbe, DropReason, encodeHealthProbe, HealthKind, NodeFlag 
 import type { HealthProbe } from '../../bpf/index.ts';
 import { RingBuffer } from '../../kernel/index.ts';
 import { CASTS } from '../support/cast.ts';
+import { needsLinux } from '../support/needs.ts';
 import { Packet } from '../support/packet.ts';
 import { sharedRig } from './rig.ts';
+import { FORWARDING } from './way.ts';
 
 const [SHOT, REDIRECT] = [2, 7];
 const { uplink, web } = CASTS[0];
@@ -16,6 +18,9 @@ const HEALTH_IDENTITY = 4;
 const BOOT = 4711;
 /** Offsets of the probe in a frame without and with the headers of the tunnel. */
 const [NATIVE, TUNNEL] = [34, 84];
+
+/** Before, the VXLAN device adds the headers. */
+const OWN_TUNNEL = needsLinux('5.14', 'adds headers with an Ethernet header');
 
 const rig = sharedRig();
 const ring = new RingBuffer(rig.maps.probes);
@@ -63,13 +68,13 @@ function inTunnel(
     .bytes();
 }
 
-test('a request of the agent leaves in the tunnel with the size that it names', () => {
+test('a request of the agent leaves in the tunnel with the size that it names', OWN_TUNNEL, () => {
   const { action, bytes } = rig.send('to_overlay', 'uplink', probe(HealthKind.HEALTH_REQUEST, { size: 400 }));
   assert.deepEqual([action, bytes.length, bytes.readUIntBE(46, 3)], [REDIRECT, 464, HEALTH_IDENTITY]);
   assert.notEqual(rig.maps.health.get(0)?.probed, 0n);
 });
 
-test('a request that the host only forwards to the VXLAN device is dropped', () => {
+test('a request that the host only forwards to the VXLAN device is dropped', FORWARDING, () => {
   const sent = rig.send('to_overlay', 'uplink', probe(HealthKind.HEALTH_REQUEST), { from: 'uplink' });
   assert.equal(sent.action, SHOT);
 });
@@ -78,15 +83,19 @@ for (const [way, flags, offset, wrap] of [
   ['in the tunnel', 0, TUNNEL, inTunnel],
   ['without a tunnel', NodeFlag.NODE_NATIVE, NATIVE, (frame: Buffer): Buffer => frame],
 ] as const)
-  test(`a request ${way} is answered on the same way, with the boot of this host and without an event`, () => {
-    addHost(flags);
-    const request = wrap(probe(HealthKind.HEALTH_REQUEST));
-    const { action, bytes, events } = rig.send('from_uplink', 'uplink', request);
-    const { kind, token, boot } = decodeHealthProbe(bytes, offset);
-    assert.deepEqual([action, bytes.length, events, read()], [REDIRECT, request.length, [], []]);
-    assert.deepEqual([kind, token, boot], [HealthKind.HEALTH_REPLY, 99n, BOOT]);
-    assert.equal(bytes.toString('hex', 0, 6), HOST.mac.replaceAll(':', ''));
-  });
+  test(
+    `a request ${way} is answered on the same way, with the boot of this host and without an event`,
+    offset === TUNNEL ? OWN_TUNNEL : {},
+    () => {
+      addHost(flags);
+      const request = wrap(probe(HealthKind.HEALTH_REQUEST));
+      const { action, bytes, events } = rig.send('from_uplink', 'uplink', request);
+      const { kind, token, boot } = decodeHealthProbe(bytes, offset);
+      assert.deepEqual([action, bytes.length, events, read()], [REDIRECT, request.length, [], []]);
+      assert.deepEqual([kind, token, boot], [HealthKind.HEALTH_REPLY, 99n, BOOT]);
+      assert.equal(bytes.toString('hex', 0, 6), HOST.mac.replaceAll(':', ''));
+    },
+  );
 
 test('the agent reads alerts and replies, and only alerts are answered', () => {
   const kinds = [HealthKind.HEALTH_ALERT, HealthKind.HEALTH_REPLY];
