@@ -2,10 +2,10 @@
  * Starts and stops the subsystems. The agent restores its state and enforces policy before dockerd can connect to the
  * plugin socket. It never waits for Docker.
  */
-import type { api } from '../base/index.ts';
+import type { api } from '../base/core/index.ts';
 import type { EarlyLoad } from '../bpf/index.ts';
 import { coverSlowStart } from '../driver/index.ts';
-import { isContained, requireHost } from '../kernel/index.ts';
+import { isContained, requireHost } from '../base/kernel/index.ts';
 import { withMembership } from './cluster/cluster.ts';
 import { Lifecycle } from './lifecycle.ts';
 import { enlargeMap } from './map-size.ts';

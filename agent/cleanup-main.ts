@@ -1,5 +1,5 @@
 /** Entry point of `weir cleanup`. It needs no running agent and therefore does not use the API. */
-import { describeError, UserError } from '../base/index.ts';
+import { describeError, UserError } from '../base/core/index.ts';
 import { cleanUp } from './cleanup.ts';
 import { loadConfig } from './config/config.ts';
 

@@ -1,17 +1,17 @@
 /** Removes weir from a host: devices, routes, rules, BPF pins, sysctls, sockets and state. Idempotent. */
 import { existsSync, readdirSync, rmdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { createLog, HostError, isListening } from '../base/index.ts';
-import { BLOCK_FOLDER } from '../block/index.ts';
+import { createLog, HostError, isListening } from '../base/core/index.ts';
+import { BLOCK_FOLDER } from '../features/block/index.ts';
 import { ManagedCluster } from '../cluster/index.ts';
-import { InstalledFiles, RELAY_FILES } from '../cni/index.ts';
-import { releasePorts, restoreTcpTracking, tearDownHost } from '../datapath/index.ts';
-import { FIREWALL_FILE, FirewallTable, removeClientTables } from '../firewall/index.ts';
-import { removeFloatingAddresses } from '../floating/index.ts';
-import { lockFolder, Netlink } from '../kernel/index.ts';
-import { removeConnector, stopProxies } from '../l7/index.ts';
+import { InstalledFiles, RELAY_FILES } from '../features/cni/index.ts';
+import { releasePorts, restoreTcpTracking, tearDownHost } from '../network/datapath/index.ts';
+import { FIREWALL_FILE, FirewallTable, removeClientTables } from '../features/firewall/index.ts';
+import { removeFloatingAddresses } from '../features/floating/index.ts';
+import { lockFolder, Netlink } from '../base/kernel/index.ts';
+import { removeConnector, stopProxies } from '../features/l7/index.ts';
 import { AUDIT_FILE, HISTORY_FOLDER } from '../observe/index.ts';
-import { AUTHORITY_FILE, BUNDLE_FOLDER } from '../secrets/index.ts';
+import { AUTHORITY_FILE, BUNDLE_FOLDER } from '../features/secrets/index.ts';
 import {
   CALLS_FOLDER,
   CONNECTOR_FOLDER,

@@ -1,8 +1,8 @@
 /** Entry point of `weir firewall-table`, which the boot and the package use. It needs neither the agent nor its store. */
 import { join } from 'node:path';
-import { describeError, isListening, UserError } from '../base/index.ts';
-import { loadAtBoot } from '../block/index.ts';
-import { contentOf, FirewallTable, readSaved, type SavedFirewall } from '../firewall/index.ts';
+import { describeError, isListening, UserError } from '../base/core/index.ts';
+import { loadAtBoot } from '../features/block/index.ts';
+import { contentOf, FirewallTable, readSaved, type SavedFirewall } from '../features/firewall/index.ts';
 import { type AgentConfig, loadConfig } from './config/config.ts';
 import { SETTINGS } from './config/settings.ts';
 

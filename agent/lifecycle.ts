@@ -1,5 +1,5 @@
 /** Opens subsystems after those that they need. Restores and serves them in that order, and closes them in reverse. */
-import { type Checks, Drift, type Log, type Subsystem } from '../base/index.ts';
+import { type Checks, Drift, type Log, type Subsystem } from '../base/core/index.ts';
 import { ShutdownHooks } from './shutdown-hooks.ts';
 import type { CommonInputs, SubsystemDefinition } from './subsystem.ts';
 

@@ -1,10 +1,10 @@
 /** Entry point of `weir agent`: runs the daemon in the foreground until SIGTERM or SIGINT. */
 import { setFlagsFromString } from 'node:v8';
-import { createLog, describeError, Supervisor, UserError } from '../base/index.ts';
-import type { Log } from '../base/index.ts';
+import { createLog, describeError, Supervisor, UserError } from '../base/core/index.ts';
+import type { Log } from '../base/core/index.ts';
 import { loadEarly } from '../bpf/index.ts';
 import type { EarlyLoad } from '../bpf/index.ts';
-import { requireHost } from '../kernel/index.ts';
+import { requireHost } from '../base/kernel/index.ts';
 import { loadConfig } from './config/config.ts';
 import type { AgentConfig } from './config/config.ts';
 import { mapSizesOf } from './config/map-sizes.ts';

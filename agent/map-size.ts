@@ -1,7 +1,7 @@
 /** Enlarges BPF maps that are too small for the stored state, so that a wrong size does not stop the agent. */
 import { SIZABLE } from '../bpf/index.ts';
-import { PolicyTooLargeError } from '../datapath/index.ts';
-import { MapFullError } from '../kernel/index.ts';
+import { PolicyTooLargeError } from '../network/datapath/index.ts';
+import { MapFullError } from '../base/kernel/index.ts';
 import type { Environment } from './subsystem.ts';
 
 /** Space for new entries, as a multiple of the required size. */

@@ -5,7 +5,7 @@ info:
   license: { name: Apache-2.0, identifier: Apache-2.0 }
   description: |
     HTTP and JSON on the unix socket /run/weir/weir.sock. Every response that is not 2xx contains an Error.
-    The components below are the source of base/api.gen.ts (scripts/generate-api); tests compare the
+    The components below are the source of base/core/api.gen.ts (scripts/generate-api); tests compare the
     paths with the routes of agent/api/api.ts, and responses with the schemas.
 servers:
   - url: http://localhost

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { silentLog } from '../base/index.ts';
-import type { Log } from '../base/index.ts';
+import { silentLog } from '../base/core/index.ts';
+import type { Log } from '../base/core/index.ts';
 import { ShutdownHooks } from './shutdown-hooks.ts';
 
 test('runs the hook that was added last first, one at a time', async () => {

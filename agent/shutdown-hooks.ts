@@ -2,8 +2,8 @@
  * Runs functions when the agent stops, in reverse order and with a time limit. A failing hook does not stop the others.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { describeError, monotonicClock } from '../base/index.ts';
-import type { Log } from '../base/index.ts';
+import { describeError, monotonicClock } from '../base/core/index.ts';
+import type { Log } from '../base/core/index.ts';
 
 interface Hook {
   what: string;

@@ -1,5 +1,5 @@
 /** Declares a subsystem of the agent: what it needs, and how it is opened. */
-import type { api, Checks, Drift, Log, Subsystem, Supervisor } from '../base/index.ts';
+import type { api, Checks, Drift, Log, Subsystem, Supervisor } from '../base/core/index.ts';
 import type { EarlyLoad, SizableMap } from '../bpf/index.ts';
 import type { AgentConfig } from './config/config.ts';
 

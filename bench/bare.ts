@@ -4,8 +4,8 @@
  * every packet with bpf_redirect_peer.
  */
 import { join } from 'node:path';
-import { LOCAL_GSO, LOCAL_MTU } from '../datapath/index.ts';
-import { Netlink } from '../kernel/index.ts';
+import { LOCAL_GSO, LOCAL_MTU } from '../network/datapath/index.ts';
+import { Netlink } from '../base/kernel/index.ts';
 import { CLANG, run } from '../test/index.ts';
 import { NETWORKS, source } from './testbed.ts';
 import type { Testbed } from './testbed.ts';

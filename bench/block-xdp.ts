@@ -3,7 +3,7 @@
  * gets frames as a network card does, in a thread whose CPU time is measured.
  */
 import { join } from 'node:path';
-import type { api } from '../base/index.ts';
+import type { api } from '../base/core/index.ts';
 import { DropReason } from '../bpf/index.ts';
 import { CLANG, run, until } from '../test/index.ts';
 import { LIST_SIZE, scattered, writeList } from './block-import.ts';

@@ -1,7 +1,7 @@
 /** Measures the time that /run/weir/docker.sock adds to a call of Docker's API. */
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
-import { http } from '../base/index.ts';
+import { http } from '../base/core/index.ts';
 import { compare, pairedClosely } from './paired.ts';
 import type { FigureRow, RatioRow, Report } from './report.ts';
 import { spread } from './spread.ts';

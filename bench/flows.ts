@@ -3,7 +3,7 @@
  * allowed but closed: with a server, one CPU would not reach the rate. The agent needs a CPU of its own.
  */
 import { readFileSync } from 'node:fs';
-import type { api } from '../base/index.ts';
+import type { api } from '../base/core/index.ts';
 import { callApi, sleep } from '../test/index.ts';
 import type { Bar, FigureRow, Report } from './report.ts';
 import { spread } from './spread.ts';

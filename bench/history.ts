@@ -4,7 +4,7 @@
  */
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { silentLog } from '../base/index.ts';
+import { silentLog } from '../base/core/index.ts';
 import { ConnectionLog, type FlowNames, History, type Named } from '../observe/index.ts';
 import type { FigureRow, Report } from './report.ts';
 import { spread } from './spread.ts';

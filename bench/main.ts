@@ -1,7 +1,7 @@
 /** Runs the benchmarks one after the other on one host and prints a table for each. */
 import { parseArgs } from 'node:util';
-import { describeError } from '../base/index.ts';
-import type { Family } from '../base/index.ts';
+import { describeError } from '../base/core/index.ts';
+import type { Family } from '../base/core/index.ts';
 import { NO_KUBERNETES } from '../test/index.ts';
 import type { Bench } from './bench.ts';
 import { betweenHosts } from './between-hosts.ts';

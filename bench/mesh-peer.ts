@@ -2,17 +2,17 @@
  * mesh-peer TOKEN CONTAINERS: a simulated cluster, which connects to a real host. Each of its hosts has a link, but answers no
  * probes. It prints a line after each step, and waits for a line of input: links, then records, then changes.
  */
-/* oxlint-disable no-restricted-imports -- only the agent's side of the protocol is in mesh/index.ts */
+// past the index: only the agent's side of the protocol is in features/mesh/index.ts
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { createInterface } from 'node:readline';
 import { MESH_PORTS } from '../cluster/index.ts';
-import { JOIN_MS, JOIN_VERSION } from '../mesh/joining.ts';
-import { type Caller, dial, Link } from '../mesh/link.ts';
-import { fieldsOf } from '../mesh/member.ts';
-import { type Change, CONTAINER, HOST } from '../mesh/records.ts';
-import { BEAT_MS, Session } from '../mesh/session.ts';
-import { decodeToken } from '../mesh/token.ts';
+import { JOIN_MS, JOIN_VERSION } from '../features/mesh/joining.ts';
+import { type Caller, dial, Link } from '../features/mesh/link.ts';
+import { fieldsOf } from '../features/mesh/member.ts';
+import { type Change, CONTAINER, HOST } from '../features/mesh/records.ts';
+import { BEAT_MS, Session } from '../features/mesh/session.ts';
+import { decodeToken } from '../features/mesh/token.ts';
 import { CHANGES_PER_SECOND, NETWORK, PER_HOST, PER_IDENTITY } from './mesh-scale.ts';
 
 const SELF = { name: 'us', cidr: '10.222.0.0/16' };

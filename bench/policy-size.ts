@@ -1,5 +1,5 @@
 /** Compares the packet cost with 10,000 policy entries for the server's identity and with 10. */
-import type { api, Family } from '../base/index.ts';
+import type { api, Family } from '../base/core/index.ts';
 import { callApi, setPolicy } from '../test/index.ts';
 import { compare, paired } from './paired.ts';
 import type { Report } from './report.ts';

@@ -1,8 +1,8 @@
 /** Writes services into the maps of a running agent with the agent's own code, but without containers. */
 import { join } from 'node:path';
 import { openMaps } from '../bpf/index.ts';
-import { Balancer, Ipcache } from '../datapath/index.ts';
-import { BpfMap } from '../kernel/index.ts';
+import { Balancer, Ipcache } from '../network/datapath/index.ts';
+import { BpfMap } from '../base/kernel/index.ts';
 import type { LabHost } from '../test/index.ts';
 
 const BACKENDS = [1, 2, 3];

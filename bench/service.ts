@@ -2,7 +2,7 @@
  * Measures connections from a container to a service with three backends, compared with a direct connection to a backend
  * and with a Swarm service on an overlay network. Client and servers share one CPU.
  */
-import type { api } from '../base/index.ts';
+import type { api } from '../base/core/index.ts';
 import { callApi } from '../test/index.ts';
 import { compare, paired } from './paired.ts';
 import type { Bar, RatioRow, Report } from './report.ts';

@@ -1,7 +1,7 @@
 /** The Docker host of all benchmarks, with two bridge networks, a weir network, an agent and an image. */
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { Family } from '../base/index.ts';
+import type { Family } from '../base/core/index.ts';
 import { LabHost, run, sleep } from '../test/index.ts';
 
 export const IMAGE = 'bench';

@@ -5,7 +5,7 @@
 import { once } from 'node:events';
 import { createServer, type ServerResponse } from 'node:http';
 import { join } from 'node:path';
-import type { api } from '../base/index.ts';
+import type { api } from '../base/core/index.ts';
 import { sleep, visit, type Visit } from '../test/index.ts';
 import type { Bench } from './bench.ts';
 import type { FigureRow, Report } from './report.ts';

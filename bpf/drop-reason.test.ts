@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { DROP_REASONS } from '../base/index.ts';
+import { DROP_REASONS } from '../base/core/index.ts';
 import { dropReason } from './drop-reason.ts';
 import { DropReason } from './layout.gen.ts';
 

@@ -1,5 +1,5 @@
 /** Texts of the drop reasons in lib/drop.h. */
-import { DROP_REASONS } from '../base/index.ts';
+import { DROP_REASONS } from '../base/core/index.ts';
 
 /** Returns the text of a drop reason as in Cilium's monitor, or "reason N" for an unknown number. */
 export function dropReason(code: number): string {

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import * as fc from '../base/random.test-support.ts';
+import * as fc from '../base/core/random.test-support.ts';
 import * as layout from './layout.gen.ts';
 
 interface Codec {

@@ -2,7 +2,7 @@
 import { accessSync, constants } from 'node:fs';
 import type { IncomingMessage, RequestOptions } from 'node:http';
 import { basename, dirname, join } from 'node:path';
-import type { api } from '../base/index.ts';
+import type { api } from '../base/core/index.ts';
 import { CommandError, usage } from './command-error.ts';
 import { printable } from './io.ts';
 
@@ -105,7 +105,7 @@ export class Client {
   }
 
   async #open(path: string, call: Call, signal?: AbortSignal): Promise<IncomingMessage> {
-    const { request } = process.getBuiltinModule('node:http'); // see base/http.ts
+    const { request } = process.getBuiltinModule('node:http'); // see base/core/http.ts
     const { method = 'GET', query, body, timeoutMs = RESPONSE_TIMEOUT_MS, outcomeHint: hint } = call;
     const options: RequestOptions = {
       socketPath: this.#socketPath,

@@ -1,4 +1,4 @@
-/** Errors of commands: a message for stderr and an exit code. They do not use the errors of base/, which load the log. */
+/** Errors of commands: a message for stderr and an exit code. They do not use the errors of base/core/, which load the log. */
 export const FAILED = 1;
 export const USAGE = 2;
 

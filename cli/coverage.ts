@@ -1,5 +1,5 @@
 /** Says which time the observations of the hosts cover. Hosts with the same cause share a line, so it stays brief. */
-import type { api } from '../base/index.ts';
+import type { api } from '../base/core/index.ts';
 import type { Client } from './client.ts';
 import { CommandError } from './command-error.ts';
 import { durationText } from './duration.ts';

@@ -1,5 +1,5 @@
 /** Reads the history of edges, for `weir top` and the page. */
-import type { api } from '../base/index.ts';
+import type { api } from '../base/core/index.ts';
 import type { Call, Client } from './client.ts';
 import { CommandError } from './command-error.ts';
 import { isEarlierRelease } from './coverage.ts';

@@ -1,5 +1,5 @@
 /** Parses the options of `weir config` and `weir endpoint config`: Name=value. */
-import type { api } from '../base/index.ts';
+import type { api } from '../base/core/index.ts';
 import { usage } from './command-error.ts';
 
 const AUDIT = /^PolicyAuditMode=(enable|disable)d?$/i;

@@ -9,7 +9,7 @@ import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import type { api } from '../base/index.ts';
+import type { api } from '../base/core/index.ts';
 import type { Client } from './client.ts';
 import { CommandError } from './command-error.ts';
 import { coverageLines, suggestionCoverage } from './coverage.ts';
@@ -135,7 +135,7 @@ function handle(client: Client, token: string, request: IncomingMessage, respons
 
 /** Port 0 is a free one. Throws CommandError if the port cannot be opened. */
 export async function servePage(client: Client, wanted: number): Promise<PageServer> {
-  const { createServer } = process.getBuiltinModule('node:http'); // see base/http.ts
+  const { createServer } = process.getBuiltinModule('node:http'); // see base/core/http.ts
   const token = randomBytes(16).toString('hex');
   const server = createServer((request, response) => handle(client, token, request, response));
   await once(server.listen(wanted, '127.0.0.1'), 'listening').catch(({ code }: NodeJS.ErrnoException) => {

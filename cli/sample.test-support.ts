@@ -1,5 +1,5 @@
 /** Sample responses of the API. */
-import type { api } from '../base/index.ts';
+import type { api } from '../base/core/index.ts';
 
 export const web: api.Endpoint = {
   id: 12,

@@ -13,7 +13,7 @@ test('commands load only types and drop reasons from base/, and load rarely used
     const text = readFileSync(new URL(name, here), 'utf8');
     assert.doesNotMatch(
       text,
-      /^import .* from '((\.\.\/)+base\/(?!drop-reasons\.)|node:http|jsonpath-plus)/m,
+      /^import .* from '((\.\.\/)+base\/(?!core\/drop-reasons\.)|node:http|jsonpath-plus)/m,
       name,
     );
   }

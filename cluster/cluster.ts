@@ -1,5 +1,5 @@
 /** The cluster as one of its hosts has it. */
-import type { EtcdOptions, Store } from '../kvstore/index.ts';
+import type { EtcdOptions, Store } from '../base/kvstore/index.ts';
 import type { Confirmations } from './nodes/confirmations.ts';
 import type { Nodes } from './nodes/nodes.ts';
 import type { Claims } from './slots/claims.ts';

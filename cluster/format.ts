@@ -1,6 +1,6 @@
 /** The format version of the keys in the shared store, and of backups, which contain some of them. */
-import { HostError } from '../base/index.ts';
-import type { Store, Watch } from '../kvstore/index.ts';
+import { HostError } from '../base/core/index.ts';
+import type { Store, Watch } from '../base/kvstore/index.ts';
 
 /** Increase it when hosts with the former one would misread the data. Data without a version has version 1. */
 export const FORMAT_VERSION = 1;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Listeners } from '../base/index.ts';
-import type { Store } from '../kvstore/index.ts';
+import { Listeners } from '../base/core/index.ts';
+import type { Store } from '../base/kvstore/index.ts';
 import { MeshPrefixes } from './mesh-prefixes.ts';
 import type { MeshPeer } from './mesh-settings.ts';
 

@@ -3,8 +3,8 @@
  * time, or packets of its former connections would leave by the default route, in the clear.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { type Clock, Listeners, systemClock } from '../base/index.ts';
-import type { Store } from '../kvstore/index.ts';
+import { type Clock, Listeners, systemClock } from '../base/core/index.ts';
+import type { Store } from '../base/kvstore/index.ts';
 import { meshRanges, type MeshSettings } from './mesh-settings.ts';
 
 const KEY = 'cluster/mesh/prefixes';

@@ -4,8 +4,8 @@
  */
 import { createHash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
-import { Listeners, parseCidr } from '../base/index.ts';
-import type { Store, Watch, WatchEvent } from '../kvstore/index.ts';
+import { Listeners, parseCidr } from '../base/core/index.ts';
+import type { Store, Watch, WatchEvent } from '../base/kvstore/index.ts';
 
 export const MESH_KEYS = { self: 'mesh/self', peers: 'mesh/peers/', tokens: 'mesh/tokens/' } as const;
 /** The TCP port on which agents exchange records, and the UDP port of WireGuard. */

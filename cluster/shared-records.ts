@@ -5,8 +5,8 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import { Changes, KeyedLock, monotonicClock } from '../base/index.ts';
-import type { Entry, Operation, Store, Watch, WatchEvent } from '../kvstore/index.ts';
+import { Changes, KeyedLock, monotonicClock } from '../base/core/index.ts';
+import type { Entry, Operation, Store, Watch, WatchEvent } from '../base/kvstore/index.ts';
 
 /** Largest number of operations in one transaction; etcd's default limit is 128. */
 const BATCH = 100;

@@ -1,7 +1,7 @@
 /** Compares Docker's running containers with the endpoints. It reads Docker's files, which costs far less than its API. */
-import type { Comparison } from '../base/index.ts';
-import { byContainer, missingPorts, unenforcedRules } from '../endpoint/index.ts';
-import type { Endpoints, EnforcementSources, Networks } from '../endpoint/index.ts';
+import type { Comparison } from '../base/core/index.ts';
+import { byContainer, missingPorts, unenforcedRules } from '../network/endpoint/index.ts';
+import type { Endpoints, EnforcementSources, Networks } from '../network/endpoint/index.ts';
 import type { DockerClient } from './client/docker-client.ts';
 import { withinMs } from './client/time-limit.ts';
 import type { ContainerFile } from './files/container-file.ts';

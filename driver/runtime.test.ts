@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { EndpointFacts } from '../endpoint/index.ts';
+import type { EndpointFacts } from '../network/endpoint/index.ts';
 import { DockerRuntime } from './runtime.ts';
 
 const FACTS = { networkName: 'shop', container: { id: 'c', name: 'web', labels: {}, networks: ['shop'] } };

@@ -1,8 +1,8 @@
 /** Docker as the container runtime of endpoints: its files, and its API with a time limit. */
 import { existsSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { UserError } from '../base/index.ts';
-import type { Container, EndpointFacts, Runtime } from '../endpoint/index.ts';
+import { UserError } from '../base/core/index.ts';
+import type { Container, EndpointFacts, Runtime } from '../network/endpoint/index.ts';
 import type { DockerClient } from './client/docker-client.ts';
 import { withinMs } from './client/time-limit.ts';
 import type { DockerFiles } from './files/index.ts';

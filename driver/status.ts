@@ -1,4 +1,4 @@
-import type { api } from '../base/index.ts';
+import type { api } from '../base/core/index.ts';
 import type { DockerClient } from './client/docker-client.ts';
 import { ignoredSwarmLabels } from './client/swarm-labels.ts';
 import { withinMs } from './client/time-limit.ts';

@@ -1,6 +1,6 @@
 import { test } from 'node:test';
 import assert from 'node:assert/strict';
-import { sized } from '../base/long.test-support.ts';
+import { sized } from '../base/core/long.test-support.ts';
 import { setUp, next, pool, refused } from './ipam.test-support.ts';
 import { allocateAll } from './lookups.test-support.ts';
 

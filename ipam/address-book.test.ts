@@ -1,6 +1,6 @@
 import { test } from 'node:test';
 import assert from 'node:assert/strict';
-import type { UserError } from '../base/index.ts';
+import type { UserError } from '../base/core/index.ts';
 import { setUp, exact, gateway, next, pool, refused } from './ipam.test-support.ts';
 
 const addresses: { name: string; address: string; code: string; message: RegExp }[] = [

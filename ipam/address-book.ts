@@ -1,7 +1,7 @@
 /** Stores the addresses of all pools. An address is allocated or free as soon as the store has written it. */
-import { BugError, UserError, tryAddress } from '../base/index.ts';
-import type { Cidr, Clock } from '../base/index.ts';
-import type { Operation, Store } from '../kvstore/index.ts';
+import { BugError, UserError, tryAddress } from '../base/core/index.ts';
+import type { Cidr, Clock } from '../base/core/index.ts';
+import type { Operation, Store } from '../base/kvstore/index.ts';
 import { AddressBlock } from './address-block.ts';
 import type { Claims, Holders, Release } from './address-block.ts';
 import type { AddressOwner } from './address-claims.ts';

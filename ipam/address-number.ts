@@ -1,6 +1,6 @@
 /** Converts addresses of both families to numbers, in order to iterate over a pool. */
-import { addressNumber, addressFromNumber, cidrSize } from '../base/index.ts';
-import type { Cidr } from '../base/index.ts';
+import { addressNumber, addressFromNumber, cidrSize } from '../base/core/index.ts';
+import type { Cidr } from '../base/core/index.ts';
 
 export interface NumberRange {
   first: bigint;

@@ -1,6 +1,6 @@
 /** Chooses the address of a gateway, a container or a service, and adds addresses to pools that are full. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { UserError, cidrContains, parseAddress } from '../base/index.ts';
+import { UserError, cidrContains, parseAddress } from '../base/core/index.ts';
 import { ANY, NONE, UNKNOWN } from './address-block.ts';
 import type { Claims } from './address-block.ts';
 import type { AddressBook } from './address-book.ts';

@@ -1,6 +1,6 @@
 /** Requests and responses of the IPAM, and what it needs from other parts of the agent. */
-import type { Cidr, Clock } from '../base/index.ts';
-import type { Store } from '../kvstore/index.ts';
+import type { Cidr, Clock } from '../base/core/index.ts';
+import type { Store } from '../base/kvstore/index.ts';
 import type { AddressOwner, ClaimsSource } from './address-claims.ts';
 import type { MeshRanges, PoolUse } from './mesh-subnet.ts';
 import type { ClusterRange, HostRoute, RouteConflict } from './pool-registry.ts';

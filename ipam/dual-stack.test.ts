@@ -1,6 +1,6 @@
 import { test } from 'node:test';
 import assert from 'node:assert/strict';
-import { HostError, parseCidr } from '../base/index.ts';
+import { HostError, parseCidr } from '../base/core/index.ts';
 import { setUp, DUAL, exact, gateway, next, pool, pool6, refused, take } from './ipam.test-support.ts';
 import type { PoolStatus } from './contract.ts';
 import { countLookups } from './lookups.test-support.ts';

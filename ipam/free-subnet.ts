@@ -1,6 +1,6 @@
 /** Finds a free subnet in the cluster CIDR. */
-import { addressBits, cidrSize, parseCidr } from '../base/index.ts';
-import type { Cidr } from '../base/index.ts';
+import { addressBits, cidrSize, parseCidr } from '../base/core/index.ts';
+import type { Cidr } from '../base/core/index.ts';
 import { addressOf, rangeOf } from './address-number.ts';
 import type { NumberRange } from './address-number.ts';
 

@@ -1,7 +1,7 @@
 import { test } from 'node:test';
 import assert from 'node:assert/strict';
-import { parseCidr } from '../base/index.ts';
-import { sized } from '../base/long.test-support.ts';
+import { parseCidr } from '../base/core/index.ts';
+import { sized } from '../base/core/long.test-support.ts';
 import { setUp, exact, gateway, next, pool, refused, take } from './ipam.test-support.ts';
 import type { TestIpam } from './ipam.test-support.ts';
 

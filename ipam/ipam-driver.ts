@@ -8,8 +8,8 @@ import {
   bodyString,
   pluginHandler,
   requiredString,
-} from '../base/index.ts';
-import type { PluginBody, PluginContext, PluginMethod } from '../base/index.ts';
+} from '../base/core/index.ts';
+import type { PluginBody, PluginContext, PluginMethod } from '../base/core/index.ts';
 import type { Ipam } from './ipam.ts';
 
 const GATEWAY = 'com.docker.network.gateway';

@@ -1,6 +1,6 @@
 import { test } from 'node:test';
 import assert from 'node:assert/strict';
-import { parseCidr, UserError } from '../base/index.ts';
+import { parseCidr, UserError } from '../base/core/index.ts';
 import { setUp, exact, gateway, next, pool } from './ipam.test-support.ts';
 
 test('restores everything after a restart', async () => {

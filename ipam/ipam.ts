@@ -1,6 +1,6 @@
 /** Implements the requests of container runtimes for pools and addresses. */
-import { addressBits, cidrContains, parseAddress, parseCidr, systemClock } from '../base/index.ts';
-import type { Cidr } from '../base/index.ts';
+import { addressBits, cidrContains, parseAddress, parseCidr, systemClock } from '../base/core/index.ts';
+import type { Cidr } from '../base/core/index.ts';
 import { AddressBook } from './address-book.ts';
 import type { AddressOwner, ClaimsSource } from './address-claims.ts';
 import { rangeOf } from './address-number.ts';

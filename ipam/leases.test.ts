@@ -1,7 +1,7 @@
 /** Tests that containers keep their addresses. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { sized } from '../base/long.test-support.ts';
+import { sized } from '../base/core/long.test-support.ts';
 import type { AddressClaims, AddressOwner } from './address-claims.ts';
 import { setUp, DUAL, gateway, next, pool, pool6, take } from './ipam.test-support.ts';
 import type { TestIpam } from './ipam.test-support.ts';

@@ -1,6 +1,6 @@
 /** Finds subnets in the ranges of a mesh. */
-import { cidrsOverlap, parseCidr, UserError } from '../base/index.ts';
-import type { Cidr, Family } from '../base/index.ts';
+import { cidrsOverlap, parseCidr, UserError } from '../base/core/index.ts';
+import type { Cidr, Family } from '../base/core/index.ts';
 import type { NumberRange } from './address-number.ts';
 import { freeSubnet, freeSubnetOfLength } from './free-subnet.ts';
 

@@ -1,5 +1,5 @@
 /** Errors of requests to a pool. */
-import { UserError } from '../base/index.ts';
+import { UserError } from '../base/core/index.ts';
 import type { AddressBlock } from './address-block.ts';
 import { rangeOf } from './address-number.ts';
 import type { SubnetSlices } from './contract.ts';

@@ -1,7 +1,7 @@
 /** Pool IDs contain all properties of a pool except its network: `local/10.77.0.0/16[/10.77.8.0/24]/<token>`. */
 import { randomBytes } from 'node:crypto';
-import { UserError, cidrContains, parseCidr } from '../base/index.ts';
-import type { Cidr } from '../base/index.ts';
+import { UserError, cidrContains, parseCidr } from '../base/core/index.ts';
+import type { Cidr } from '../base/core/index.ts';
 
 /**
  * Docker's address spaces. Swarm allocates an address first in the global one, then the same address in the local one.

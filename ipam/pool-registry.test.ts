@@ -1,6 +1,6 @@
 import { test } from 'node:test';
 import assert from 'node:assert/strict';
-import { parseCidr } from '../base/index.ts';
+import { parseCidr } from '../base/core/index.ts';
 import { setUp, exact, gateway, next, pool, refused } from './ipam.test-support.ts';
 
 test('a network without --subnet gets the lowest free subnet of the cluster CIDR', async () => {

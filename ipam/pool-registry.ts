@@ -1,7 +1,7 @@
 /** Manages the pools of a host, one for each network and address family, and finds free subnets. */
-import { BugError, HostError, UserError, cidrContains, cidrsOverlap, parseCidr } from '../base/index.ts';
-import type { Cidr, Family } from '../base/index.ts';
-import type { Store } from '../kvstore/index.ts';
+import { BugError, HostError, UserError, cidrContains, cidrsOverlap, parseCidr } from '../base/core/index.ts';
+import type { Cidr, Family } from '../base/core/index.ts';
+import type { Store } from '../base/kvstore/index.ts';
 import type { AddressBlock } from './address-block.ts';
 import type { AddressBook } from './address-book.ts';
 import { addressOf, numberOf, rangeOf } from './address-number.ts';

@@ -1,4 +1,4 @@
-import { familyOf, parseCidr, UserError } from '../base/index.ts';
+import { familyOf, parseCidr, UserError } from '../base/core/index.ts';
 import type { PoolRequest } from './contract.ts';
 import { parseAddressSpace } from './pool-id.ts';
 import type { Pool } from './pool-id.ts';

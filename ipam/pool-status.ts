@@ -1,5 +1,5 @@
 /** The rows of `weir ipam list`. */
-import type { Cidr } from '../base/index.ts';
+import type { Cidr } from '../base/core/index.ts';
 import { rangeOf } from './address-number.ts';
 import type { PoolStatus } from './contract.ts';
 import type { Pool } from './pool-id.ts';

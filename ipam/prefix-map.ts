@@ -2,8 +2,8 @@
  * Maps prefixes of both address families to values. Finds a value by prefix or by an address inside. Prefixes must not
  * overlap.
  */
-import { cidrSize } from '../base/index.ts';
-import type { Cidr } from '../base/index.ts';
+import { cidrSize } from '../base/core/index.ts';
+import type { Cidr } from '../base/core/index.ts';
 import { numberOf } from './address-number.ts';
 
 export class PrefixMap<T> {

@@ -1,5 +1,5 @@
 /** Addresses of services. They are allocated like those of containers, with an owner that marks them. */
-import { cidrContains, UserError } from '../base/index.ts';
+import { cidrContains, UserError } from '../base/core/index.ts';
 import type { AddressBook } from './address-book.ts';
 import type { Allocator } from './allocator.ts';
 import type { PoolRegistry } from './pool-registry.ts';

@@ -2,9 +2,9 @@
  * Supports networks of earlier versions, which share the first subnet of the cluster CIDR. Their pools have no records.
  * Instead, one record represents the subnet (`sharedId`) as long as Docker has such networks.
  */
-import { cidrContains, parseCidr, prefixAround } from '../base/index.ts';
-import type { Cidr } from '../base/index.ts';
-import type { Store } from '../kvstore/index.ts';
+import { cidrContains, parseCidr, prefixAround } from '../base/core/index.ts';
+import type { Cidr } from '../base/core/index.ts';
+import type { Store } from '../base/kvstore/index.ts';
 import { parsePoolId } from './pool-id.ts';
 import { ADDRESSES, POOLS } from './records.ts';
 

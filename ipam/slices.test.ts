@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseCidr } from '../base/index.ts';
+import { parseCidr } from '../base/core/index.ts';
 import { NO_SLICES } from './contract.ts';
 import { exact, next, pool, setUp } from './ipam.test-support.ts';
 

@@ -1,4 +1,4 @@
-import type { api } from '../base/index.ts';
+import type { api } from '../base/core/index.ts';
 import type { Ipam } from './ipam.ts';
 
 export function ipamStatus(ipam: Ipam): api.Component {

@@ -1,6 +1,6 @@
 /** Validates --subnet and --ip-range. */
-import { UserError, addressBits, cidrContains, cidrsOverlap, parseCidr } from '../base/index.ts';
-import type { Cidr } from '../base/index.ts';
+import { UserError, addressBits, cidrContains, cidrsOverlap, parseCidr } from '../base/core/index.ts';
+import type { Cidr } from '../base/core/index.ts';
 
 /** Prefixes that cannot be used for containers, with the reason. */
 const UNUSABLE: [Cidr, string][] = [

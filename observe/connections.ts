@@ -3,7 +3,7 @@
  * connections between the same ends, with the same protocol and port, are one entry. One that the server refuses or
  * never answers is not recorded. UDP needs no answer.
  */
-import { Listeners } from '../base/index.ts';
+import { Listeners } from '../base/core/index.ts';
 import { CtState, EventType, PolicyDirection } from '../bpf/index.ts';
 import { isOutside } from '../policy/index.ts';
 import { type Answer, AwaitedAnswers, type Sockets } from './answers.ts';

@@ -1,6 +1,6 @@
 /** Names of the numbers in a datapath event. */
 import { CtState, type Event, ObservationPoint, PolicyDirection, PolicyMatch } from '../bpf/index.ts';
-import type { api } from '../base/index.ts';
+import type { api } from '../base/core/index.ts';
 import type { Direction, Request } from '../policy/index.ts';
 
 /** A record of the event ring buffer; `time` is CLOCK_MONOTONIC in nanoseconds. */

@@ -1,6 +1,6 @@
 /** Explains a denial that the spelling of a label has probably caused, or that no label can change. */
-import { type api, DROP_HOST_POLICY_DENIED, HOST_DROP_REASONS } from '../base/index.ts';
-import { clusterOf } from '../identity/index.ts';
+import { type api, DROP_HOST_POLICY_DENIED, HOST_DROP_REASONS } from '../base/core/index.ts';
+import { clusterOf } from '../base/identity/index.ts';
 import { denialHint } from '../policy/index.ts';
 
 const HOST_HINT = '`weir firewall status` shows to whom the host firewall opens each port';

@@ -1,5 +1,5 @@
 /** Where the consumers of flows get them. */
-import type { api } from '../base/index.ts';
+import type { api } from '../base/core/index.ts';
 
 export interface FlowSource {
   /**

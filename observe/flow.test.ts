@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import * as fc from '../base/random.test-support.ts';
+import * as fc from '../base/core/random.test-support.ts';
 import { CtState, DropReason, PolicyDirection } from '../bpf/index.ts';
 import { enrich } from './flow.ts';
 import { sampleEvent, sampleNames } from './sample.test-support.ts';

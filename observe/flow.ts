@@ -1,7 +1,7 @@
 /** Turns a raw datapath event into a flow with names, labels, reason and rule. */
-import type { api } from '../base/index.ts';
+import type { api } from '../base/core/index.ts';
 import { CtState, DropReason, EventType } from '../bpf/index.ts';
-import { clusterOf, isMeshIdentity } from '../identity/index.ts';
+import { clusterOf, isMeshIdentity } from '../base/identity/index.ts';
 import { CT_STATES, DIRECTIONS, OBSERVATION_POINTS, POLICY_MATCHES } from './event.ts';
 import type { EventEnds, FlowEvent } from './event.ts';
 import { type FlowKind, flowOf, type Occurrence } from './occurrence.ts';

@@ -1,5 +1,5 @@
 /** Remembers the outside clients that a port of the host has answered, so that a rule can be suggested for it. */
-import { cidrContains, parseCidr } from '../base/index.ts';
+import { cidrContains, parseCidr } from '../base/core/index.ts';
 
 export interface HostClient {
   address: string;

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import type { TestContext } from 'node:test';
 import { Client, type ClientReadableStream, credentials } from '@grpc/grpc-js';
-import { type api, silentLog } from '../base/index.ts';
+import { type api, silentLog } from '../base/core/index.ts';
 import type { FlowSource } from './flow-source.ts';
 import type { Message } from './hubble/flow.ts';
 import { loadServices } from './hubble/protocol.ts';

@@ -1,5 +1,5 @@
 /** A flow has two parts: its kind, which has all names and is shared with similar flows, and the few values of its own. */
-import type { api } from '../base/index.ts';
+import type { api } from '../base/core/index.ts';
 import { hintOf } from './flow-hint.ts';
 import { summarize } from './summary.ts';
 import { timeText } from './wall-clock.ts';

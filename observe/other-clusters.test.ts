@@ -1,8 +1,8 @@
 /** Tests flows with containers of other clusters, from the event to filters, history, metrics and Hubble's API. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { api } from '../base/index.ts';
-import { LAST_MESH_INDEX, meshIdentity } from '../identity/index.ts';
+import type { api } from '../base/core/index.ts';
+import { LAST_MESH_INDEX, meshIdentity } from '../base/identity/index.ts';
 import { hintOf } from './flow-hint.ts';
 import { enrich, type FlowNames } from './flow.ts';
 import { edgeKey, endIn, endText, parseEnd } from './history/edge-key.ts';

@@ -1,5 +1,5 @@
 /** The names of a flow's end in Hubble's terms. The command line uses this file too, so it imports only types. */
-import type { api } from '../base/index.ts';
+import type { api } from '../base/core/index.ts';
 
 const WORKLOAD_KIND = 'k8s:weir.workload-kind=';
 

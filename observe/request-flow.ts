@@ -1,5 +1,5 @@
 /** Turns a request that a proxy has decided on into a flow with names, labels, reason and rule. */
-import type { api } from '../base/index.ts';
+import type { api } from '../base/core/index.ts';
 import { CtState, DropReason } from '../bpf/index.ts';
 import { type HttpRequest, kafkaApiName } from '../policy/index.ts';
 import type { RequestEvent } from './event.ts';

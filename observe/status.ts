@@ -1,4 +1,4 @@
-import type { api } from '../base/index.ts';
+import type { api } from '../base/core/index.ts';
 import type { Monitor } from './monitor/monitor.ts';
 
 /** `lost` is the number of events that did not fit into the ring buffer or the log of a proxy. */

@@ -1,5 +1,5 @@
 /** The line of text that describes a flow. */
-import type { api } from '../base/index.ts';
+import type { api } from '../base/core/index.ts';
 import { notesOn, urlOf } from './hubble/summary.ts';
 
 /** A summary lists at most this many topics and addresses. */

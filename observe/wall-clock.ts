@@ -1,5 +1,5 @@
 /** Converts the CLOCK_MONOTONIC time of events to UTC. */
-import type { Clock } from '../base/index.ts';
+import type { Clock } from '../base/core/index.ts';
 
 const SECOND_NS = 1_000_000_000n;
 const MEASURE_INTERVAL_NS = SECOND_NS;

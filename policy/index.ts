@@ -3,7 +3,7 @@
  * clock.
  *
  * `parsePolicy` accepts a file completely or rejects it with file, line, path and a hint. It never ignores a field.
- * `resolve` computes the map entries of an endpoint, `decide` looks them up as the datapath does, and trace/ uses
+ * `resolve` computes the map entries of an endpoint, `decide` looks them up as the datapath does, and features/trace/ uses
  * both, so a trace always agrees with the datapath.
  *
  * All allowed traffic has an entry, also what the default isolation allows. An endpoint without entries is denied
@@ -164,7 +164,7 @@ export type { HostClient, HostEntry, HostPolicy, HostVerdict } from './host/host
 export { type Host, isHostRule, type NumberedRule, selectsHost } from './host/host-rules.ts';
 export { coversPort, hasAllPorts, type HostPorts } from './host/open-ports.ts';
 
-// For trace/, which repeats the steps of a decision to explain them.
+// For features/trace/, which repeats the steps of a decision to explain them.
 export type { Denial } from './declared/denial-hint.ts';
 export { suggest } from './nearest-name.ts';
 export { canonicalName } from './parse/names.ts';

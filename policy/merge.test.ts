@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { UserError } from '../base/index.ts';
-import { sized } from '../base/long.test-support.ts';
-import * as fc from '../base/random.test-support.ts';
+import { UserError } from '../base/core/index.ts';
+import { sized } from '../base/core/long.test-support.ts';
+import * as fc from '../base/core/random.test-support.ts';
 import { deleteRules, mergeRules, selectRules } from './merge.ts';
 import { parsePolicy } from './parse/parse.ts';
 import * as random from './resolve/random-policy.test-support.ts';

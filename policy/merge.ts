@@ -1,4 +1,4 @@
-import { type Label, parseLabel } from '../identity/index.ts';
+import { type Label, parseLabel } from '../base/identity/index.ts';
 import { isFirewallRule } from './declared/firewall-rule.ts';
 import { originLabels } from './origin.ts';
 import type { Rule } from './rule.ts';

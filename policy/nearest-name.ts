@@ -1,4 +1,4 @@
-import { editDistance } from '../base/index.ts';
+import { editDistance } from '../base/core/index.ts';
 
 /** Returns the most similar name, ignoring case, or undefined if no name is similar to `text`. */
 export function nearestName(text: string, names: Iterable<string>): string | undefined {

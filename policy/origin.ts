@@ -1,4 +1,4 @@
-import { canonicalLabels, formatLabel, parseLabel } from '../identity/index.ts';
+import { canonicalLabels, formatLabel, parseLabel } from '../base/identity/index.ts';
 import type { Rule } from './rule.ts';
 
 /**

@@ -35,7 +35,7 @@ need_node() {
     fail "Node $(node --version) is too old" "install Node 20.17 or newer (https://nodejs.org or deb.nodesource.com)"
 }
 
-# has_static_libc: whether cni/relay.c can be linked. Debian has the library in a folder for the architecture.
+# has_static_libc: whether features/cni/relay.c can be linked. Debian has the library in a folder for the architecture.
 has_static_libc() { [[ -e /usr/lib/$(uname -m)-linux-gnu/libc.a || -e /usr/lib64/libc.a || -e /usr/lib/libc.a ]]; }
 
 # need_compiler: sets `clang`. Fails with one line that names all packages that are missing to compile the BPF programs.

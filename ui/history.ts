@@ -1,5 +1,5 @@
 /** Reads the history while a view needs it: the last minute often, and the chosen time the more rarely the longer it is. */
-import type { api } from '../base/index.ts';
+import type { api } from '../base/core/index.ts';
 import type { Traffic } from './model/traffic.ts';
 
 const RECENT_SECONDS = 60;

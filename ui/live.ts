@@ -1,5 +1,5 @@
 /** Keeps the page's copy of the agent's state current, and tells the page a few times a second that it has changed. */
-import type { api } from '../base/index.ts';
+import type { api } from '../base/core/index.ts';
 import { type Answer, HistoryReader } from './history.ts';
 import { openLinks } from './model/open-links.ts';
 import { Traffic } from './model/traffic.ts';

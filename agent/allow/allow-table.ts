@@ -1,5 +1,5 @@
 /** The allows of this host's running containers, in memory and in the store. */
-import type { Records } from '../../endpoint/index.ts';
+import type { Records } from '../../network/endpoint/index.ts';
 import { ALLOW_LABEL } from '../../policy/index.ts';
 
 const PREFIX = 'allows/';

@@ -5,17 +5,17 @@
  * identity of its own with the same rules and sets. Only then do its rules change, under which a set keeps its number.
  * A set that other containers have too cannot change: connections from before keep it by the former identity.
  */
-import { type api, describeError, KeyedLock, Listeners, UserError } from '../../base/index.ts';
-import type { Owner, Datapath } from '../../datapath/index.ts';
+import { type api, describeError, KeyedLock, Listeners, UserError } from '../../base/core/index.ts';
+import type { Owner, Datapath } from '../../network/datapath/index.ts';
 import type { AllowCalls } from '../api/allows.ts';
 import type { DockerFiles } from '../../driver/index.ts';
-import type { Endpoints, PolicyLabels, Runtime, Networks } from '../../endpoint/index.ts';
-import type { Requests } from '../../l7/index.ts';
-import type { LearnedNames } from '../../names/index.ts';
-import type { Secrets } from '../../secrets/index.ts';
-import type { ServiceRegistry } from '../../service/index.ts';
-import type { ClusterContainers, Questions } from '../../span/index.ts';
-import type { EdgeSources } from '../../trace/index.ts';
+import type { Endpoints, PolicyLabels, Runtime, Networks } from '../../network/endpoint/index.ts';
+import type { Requests } from '../../features/l7/index.ts';
+import type { LearnedNames } from '../../features/names/index.ts';
+import type { Secrets } from '../../features/secrets/index.ts';
+import type { ServiceRegistry } from '../../network/service/index.ts';
+import type { ClusterContainers, Questions } from '../../features/span/index.ts';
+import type { EdgeSources } from '../../features/trace/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import type { PolicyRepository } from '../policy/repository.ts';
 import type { HostPresets } from '../presets/host-presets.ts';

@@ -1,5 +1,5 @@
 /** Refuses an allow that is wrong, and warns about one that other rules cancel. */
-import { UserError } from '../../base/index.ts';
+import { UserError } from '../../base/core/index.ts';
 import {
   allowedProxyWarnings,
   checkPolicyTexts,
@@ -8,18 +8,18 @@ import {
   ruleMistake,
   splitItems,
 } from '../../policy/index.ts';
-import type { Datapath } from '../../datapath/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
 import type { DockerFiles } from '../../driver/index.ts';
-import type { Endpoints, PolicyLabels, Networks } from '../../endpoint/index.ts';
-import type { Requests } from '../../l7/index.ts';
-import type { LearnedNames } from '../../names/index.ts';
-import type { Secrets } from '../../secrets/index.ts';
-import type { ServiceRegistry } from '../../service/index.ts';
-import type { ClusterContainers, Questions } from '../../span/index.ts';
+import type { Endpoints, PolicyLabels, Networks } from '../../network/endpoint/index.ts';
+import type { Requests } from '../../features/l7/index.ts';
+import type { LearnedNames } from '../../features/names/index.ts';
+import type { Secrets } from '../../features/secrets/index.ts';
+import type { ServiceRegistry } from '../../network/service/index.ts';
+import type { ClusterContainers, Questions } from '../../features/span/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import type { PolicyRepository } from '../policy/repository.ts';
 import type { HostPresets } from '../presets/host-presets.ts';
-import { type EdgeSources, traceHere } from '../../trace/index.ts';
+import { type EdgeSources, traceHere } from '../../features/trace/index.ts';
 import type { RunningContainer } from './running-container.ts';
 
 interface Sources extends EdgeSources {

@@ -2,20 +2,20 @@
  * Ends connections through the proxy after a change of allows. The proxy checks only new handshakes and requests, and the
  * datapath only addresses, which sites share. So a stream of a removed allow would go on beside the allowed ones.
  */
-import { type api, UserError } from '../../base/index.ts';
-import { type ConnectionEnd as End, inNetworkNamespace, selectConnections } from '../../kernel/index.ts';
-import type { RequestRecord, Requests } from '../../l7/index.ts';
+import { type api, UserError } from '../../base/core/index.ts';
+import { type ConnectionEnd as End, inNetworkNamespace, selectConnections } from '../../base/kernel/index.ts';
+import type { RequestRecord, Requests } from '../../features/l7/index.ts';
 import { mayCover } from '../../policy/index.ts';
-import type { Datapath } from '../../datapath/index.ts';
-import type { Endpoints, Runtime, Networks } from '../../endpoint/index.ts';
-import type { LearnedNames } from '../../names/index.ts';
-import type { Secrets } from '../../secrets/index.ts';
-import type { ServiceRegistry } from '../../service/index.ts';
-import type { ClusterContainers, Questions } from '../../span/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import type { Endpoints, Runtime, Networks } from '../../network/endpoint/index.ts';
+import type { LearnedNames } from '../../features/names/index.ts';
+import type { Secrets } from '../../features/secrets/index.ts';
+import type { ServiceRegistry } from '../../network/service/index.ts';
+import type { ClusterContainers, Questions } from '../../features/span/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import type { PolicyRepository } from '../policy/repository.ts';
 import { cachedForBatch } from '../views/flow-names.ts';
-import { type EdgeSources, traceHere } from '../../trace/index.ts';
+import { type EdgeSources, traceHere } from '../../features/trace/index.ts';
 import type { AllowRecord } from './allow-table.ts';
 import { ownersIn } from './running-container.ts';
 

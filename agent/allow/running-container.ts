@@ -1,6 +1,6 @@
 /** Finds the running containers of this host. */
-import { UserError } from '../../base/index.ts';
-import type { EndpointView, Endpoints } from '../../endpoint/index.ts';
+import { UserError } from '../../base/core/index.ts';
+import type { EndpointView, Endpoints } from '../../network/endpoint/index.ts';
 
 export interface RunningContainer {
   containerId: string;

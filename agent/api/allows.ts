@@ -1,7 +1,7 @@
 /** /v1/allows. Only processes of the host may change them. */
 import type { Express, Request, RequestHandler } from 'express';
-import { type api, UserError } from '../../base/index.ts';
-import { isPeerInContainer } from '../../kernel/index.ts';
+import { type api, UserError } from '../../base/core/index.ts';
+import { isPeerInContainer } from '../../base/kernel/index.ts';
 import { badRequest } from './error.ts';
 import { arrayAt, jsonOf, objectAt, queryOf, smallBody, textAt } from './request.ts';
 import { plain, respond } from './respond.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import request from 'supertest';
-import { HostError, silentLog } from '../../base/index.ts';
+import { HostError, silentLog } from '../../base/core/index.ts';
 import { createApi } from './api.ts';
 import { FIREWALL_CASES } from './firewall.test-support.ts';
 import { FLOATING_CASES } from './floating.test-support.ts';

@@ -1,6 +1,6 @@
 /** The agent's REST API. A test checks that routes and responses match openapi.yaml. */
 import express, { type Express, type Request, type RequestHandler, type Response } from 'express';
-import { labelWithoutCredentials, UserError, type api, type Log } from '../../base/index.ts';
+import { labelWithoutCredentials, UserError, type api, type Log } from '../../base/core/index.ts';
 import { parseIfLarge } from '../policy/large-files.ts';
 import { allowRoutes } from './allows.ts';
 import { blockRoutes } from './block.ts';
@@ -34,7 +34,7 @@ import { type Handler, pathOf, plain, respond } from './respond.ts';
 import { CHANGE_PARAMETERS, changeOptionsOf, rollbackRoutes } from './rollback.ts';
 import { sandboxRoutes } from './sandbox.ts';
 import { secretRoutes } from './secrets.ts';
-import { selectEndpoint, selectEndpoints, selectIdentity } from '../../endpoint/index.ts';
+import { selectEndpoint, selectEndpoints, selectIdentity } from '../../network/endpoint/index.ts';
 import { withLabels } from './select.ts';
 import type { Awaitable } from './respond.ts';
 import type { AgentState } from './state.ts';

@@ -1,7 +1,7 @@
 /** /v1/block: the block lists of this host. */
 import type { Express, Request } from 'express';
-import type { api } from '../../base/index.ts';
-import type { BlockLists } from '../../block/index.ts';
+import type { api } from '../../base/core/index.ts';
+import type { BlockLists } from '../../features/block/index.ts';
 import { badRequest } from './error.ts';
 import { arrayAt, flag, integer, jsonOf, objectAt, policyBody, queryOf, single, textAt } from './request.ts';
 import { pathOf, plain, respond } from './respond.ts';

@@ -1,7 +1,7 @@
 /** /v1/ca: the certificate authority for rules inside TLS. */
 import { X509Certificate } from 'node:crypto';
 import type { Express } from 'express';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { plain } from './respond.ts';
 import type { AgentState } from './state.ts';
 

@@ -8,7 +8,7 @@ import {
   WeirError,
   type api,
   type Log,
-} from '../../base/index.ts';
+} from '../../base/core/index.ts';
 
 /** Returns an error about an invalid parameter or body. */
 export function badRequest(message: string, hint?: string): UserError {

@@ -1,5 +1,5 @@
 /** Sample responses of the host firewall and of rollbacks. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { AgentState } from './state.ts';
 
 const PORT: api.FirewallPort = {

@@ -1,7 +1,7 @@
 /** /v1/firewall: the ports of the host, the mode of its firewall, and the rule of `weir firewall set`. */
 import type { Express, Request } from 'express';
-import type { api } from '../../base/index.ts';
-import { FIREWALL_MODES } from '../../firewall/index.ts';
+import type { api } from '../../base/core/index.ts';
+import { FIREWALL_MODES } from '../../features/firewall/index.ts';
 import type { ChangeOptions } from '../policy/repository.ts';
 import { badRequest } from './error.ts';
 import { flag, jsonOf, objectAt, queryOf, smallBody } from './request.ts';

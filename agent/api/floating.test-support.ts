@@ -1,5 +1,5 @@
 /** Sample floating addresses, and one request for each response of their routes. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { FloatingCalls } from './floating.ts';
 
 const LAN: api.FloatingRange = {

@@ -1,6 +1,6 @@
 /** /v1/floating: ranges of floating addresses, and the addresses that services have. */
 import type { Express, Request } from 'express';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { arrayAt, jsonOf, objectAt, queryOf, smallBody, textAt } from './request.ts';
 import { type Awaitable, pathOf, plain, respond } from './respond.ts';
 

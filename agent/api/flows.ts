@@ -1,7 +1,7 @@
 /** Routes for recorded flows and open connections. */
 import { once } from 'node:events';
 import type { Express, Request, Response } from 'express';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { badRequest } from './error.ts';
 import { clip, queryOf, smallBody } from './request.ts';
 import { plain } from './respond.ts';

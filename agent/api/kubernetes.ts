@@ -1,6 +1,6 @@
 /** /v1/kubernetes: makes this host a part of Kubernetes. */
 import type { Express, Request } from 'express';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { folderAt } from './cni.ts';
 import { badRequest } from './error.ts';
 import { arrayAt, flag, jsonOf, objectAt, queryOf, smallBody, textAt } from './request.ts';

@@ -5,7 +5,7 @@ import type { IncomingMessage } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { listenOnSocket, silentLog } from '../../base/index.ts';
+import { listenOnSocket, silentLog } from '../../base/core/index.ts';
 import { createApi } from './api.ts';
 import { sampleState } from './sample.test-support.ts';
 

@@ -1,7 +1,7 @@
 /** GET /v1/kvstore: the entries of the store, and a stream of their changes. */
 import type { Express, Request, Response } from 'express';
-import type { api } from '../../base/index.ts';
-import type { Entry, Store, WatchEvent } from '../../kvstore/index.ts';
+import type { api } from '../../base/core/index.ts';
+import type { Entry, Store, WatchEvent } from '../../base/kvstore/index.ts';
 import { flag, queryOf, single } from './request.ts';
 import type { AgentState } from './state.ts';
 

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createServer, request as send } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { silentLog } from '../../base/index.ts';
-import { sized } from '../../base/long.test-support.ts';
-import * as fc from '../../base/random.test-support.ts';
+import { silentLog } from '../../base/core/index.ts';
+import { sized } from '../../base/core/long.test-support.ts';
+import * as fc from '../../base/core/random.test-support.ts';
 import { createApi } from './api.ts';
 import { sampleState } from './sample.test-support.ts';
 

@@ -1,5 +1,5 @@
 /** A sample mesh, and one request for each response of its routes. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { MeshCalls } from './mesh.ts';
 
 const EU = { name: 'eu', cidr: '10.221.0.0/16' };

@@ -1,6 +1,6 @@
 /** /v1/mesh: the connections with other clusters. */
 import type { Express, Request } from 'express';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { flag, jsonOf, objectAt, queryOf, smallBody, textAt } from './request.ts';
 import { type Awaitable, pathOf, plain, respond } from './respond.ts';
 

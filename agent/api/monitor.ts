@@ -1,6 +1,6 @@
 /** GET /v1/monitor: streams flow events as JSON lines until the client disconnects. */
 import type { Request, Response } from 'express';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { FlowFilter } from '../../observe/index.ts';
 import { badRequest } from './error.ts';
 import { clip, integer, queryOf } from './request.ts';

@@ -1,5 +1,5 @@
 /** A sample network, and one request for each response of the routes that change networks. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { AgentState } from './state.ts';
 
 const NETWORK: api.Network = {

@@ -1,6 +1,6 @@
 /** /v1/networks: creates and deletes networks. */
 import type { Express, Request } from 'express';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { badRequest } from './error.ts';
 import { arrayAt, jsonOf, objectAt, queryOf, smallBody, textAt } from './request.ts';
 import { type Awaitable, pathOf, respond } from './respond.ts';

@@ -1,6 +1,6 @@
 /** /v1/presets: the named lists of items for `weir.egress`. */
 import type { Express } from 'express';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { queryOf } from './request.ts';
 import { pathOf, plain, respond } from './respond.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { connection, preview, WEB_FOR_TWO } from '../../trace/preview.test-support.ts';
+import { connection, preview, WEB_FOR_TWO } from '../../features/trace/preview.test-support.ts';
 import { schemaErrors, schemaOf } from './schema.test-support.ts';
 
 test('a preview with entries in each list has the format of the API', async () => {

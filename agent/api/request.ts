@@ -1,9 +1,9 @@
 /** Parses query parameters and bodies. Each error is one line that names the parameter or field. */
 import express, { type Request, type RequestHandler } from 'express';
-import { type api, UserError } from '../../base/index.ts';
+import { type api, UserError } from '../../base/core/index.ts';
 import { BACKED_UP, formatProblem } from '../../cluster/index.ts';
 import { badRequest } from './error.ts';
-import type { ParsedTrace } from '../../trace/index.ts';
+import type { ParsedTrace } from '../../features/trace/index.ts';
 
 const SMALL_BODY = 64 * 1024;
 const POLICY_BODY = 16 * 1024 * 1024;

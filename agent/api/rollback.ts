@@ -1,6 +1,6 @@
 /** The parameters of each change of the policy, and the routes that end a pending one. */
 import type { Express } from 'express';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { ChangeOptions } from '../policy/repository.ts';
 import { flag, integer, single } from './request.ts';
 import { plain } from './respond.ts';

@@ -1,9 +1,9 @@
 /** An agent with constant data for tests of the API: three endpoints, two identities, one rule. */
 import { rootCertificates } from 'node:tls';
-import { UserError, type api } from '../../base/index.ts';
+import { UserError, type api } from '../../base/core/index.ts';
 import { ClusterFlows, FlowLog } from '../../observe/index.ts';
-import { Questions } from '../../span/index.ts';
-import type { Entry, Store } from '../../kvstore/index.ts';
+import { Questions } from '../../features/span/index.ts';
+import type { Entry, Store } from '../../base/kvstore/index.ts';
 import type { FlowSink } from '../../observe/index.ts';
 import { firewallSamples } from './firewall.test-support.ts';
 import { SAMPLE_FLOATING } from './floating.test-support.ts';

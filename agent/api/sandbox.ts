@@ -1,6 +1,6 @@
 /** /v1/sandbox: what `weir run` adds to a container. */
 import type { Express, Request } from 'express';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { badRequest } from './error.ts';
 import { arrayAt, jsonOf, objectAt, queryOf, smallBody, textAt } from './request.ts';
 import { respond } from './respond.ts';

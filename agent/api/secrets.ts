@@ -1,7 +1,7 @@
 /** /v1/secrets. A body contains a value or a key, so no error quotes any part of it. */
 import type { Express, Request } from 'express';
-import type { api } from '../../base/index.ts';
-import { peerCredentials } from '../../kernel/index.ts';
+import type { api } from '../../base/core/index.ts';
+import { peerCredentials } from '../../base/kernel/index.ts';
 import { badRequest } from './error.ts';
 import { policyBody } from './request.ts';
 

@@ -1,9 +1,9 @@
 /** The interface between the API and the agent. Return values have the format of openapi.yaml. */
-import type { api } from '../../base/index.ts';
-import type { Store } from '../../kvstore/index.ts';
+import type { api } from '../../base/core/index.ts';
+import type { Store } from '../../base/kvstore/index.ts';
 import type { FlowFilter, FlowSink, FlowSource, FlowSubscription } from '../../observe/index.ts';
-import type { Authority } from '../../secrets/index.ts';
-import type { ParsedTrace } from '../../trace/index.ts';
+import type { Authority } from '../../features/secrets/index.ts';
+import type { ParsedTrace } from '../../features/trace/index.ts';
 import type { PolicyFile } from '../policy/large-files.ts';
 import type { ChangeOptions } from '../policy/repository.ts';
 import type { AllowCalls } from './allows.ts';

@@ -1,5 +1,5 @@
 /** Writes the changes of `weir allow` to the audit log. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { AuditLog, AuditSource } from '../../observe/index.ts';
 import type { Allows } from '../allow/allows.ts';
 import type { Topic } from './topic.ts';

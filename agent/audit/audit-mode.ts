@@ -1,8 +1,8 @@
 /** Logs changes of audit mode, of the host and of containers. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { AuditLog } from '../../observe/index.ts';
-import type { Datapath } from '../../datapath/index.ts';
-import type { Endpoints } from '../../endpoint/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import type { Endpoints } from '../../network/endpoint/index.ts';
 import type { Finish, Topic } from './topic.ts';
 
 const EVENT = 'audit-mode.change';

@@ -1,5 +1,5 @@
 /** Writes the changes of `weir block` to the audit log. CrowdSec keeps its own record of decisions. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { AuditLog } from '../../observe/index.ts';
 import { jsonOf } from '../api/request.ts';
 import type { Topic } from './topic.ts';

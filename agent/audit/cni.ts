@@ -1,5 +1,5 @@
 /** Writes the files that `weir cni install` has changed to the audit log. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { AuditLog } from '../../observe/index.ts';
 import type { Finish, Topic } from './topic.ts';
 

@@ -1,5 +1,5 @@
 /** Logs changes of the mode of the host firewall. */
-import type { HostFirewall } from '../../firewall/index.ts';
+import type { HostFirewall } from '../../features/firewall/index.ts';
 import type { AuditLog } from '../../observe/index.ts';
 import type { Topic } from './topic.ts';
 

@@ -1,5 +1,5 @@
 /** Writes `weir kubernetes install` and `uninstall` to the audit log, without the credentials. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { AuditLog } from '../../observe/index.ts';
 import type { Finish, Topic } from './topic.ts';
 

@@ -1,8 +1,8 @@
 /** Logs which hosts join and leave the cluster, and the commands for that. Tokens and backups are never logged. */
 import type { Request } from 'express';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { watchEviction, watchHosts, type Cluster, type ManagedCluster } from '../../cluster/index.ts';
-import type { Watch } from '../../kvstore/index.ts';
+import type { Watch } from '../../base/kvstore/index.ts';
 import type { AuditChange, AuditLog } from '../../observe/index.ts';
 import type { Topic } from './topic.ts';
 

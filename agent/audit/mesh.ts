@@ -1,5 +1,5 @@
 /** Logs the commands of the mesh, and which clusters are connected. Tokens and secrets are never logged. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { MeshSettings } from '../../cluster/index.ts';
 import type { AuditLog } from '../../observe/index.ts';
 import type { Topic } from './topic.ts';

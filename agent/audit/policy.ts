@@ -1,5 +1,5 @@
 /** Logs each revision of the policy. The response to a request tells which revision is its own. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { type AuditLog, policyDifference } from '../../observe/index.ts';
 import type { Cluster } from '../../cluster/index.ts';
 import type { PolicyRepository } from '../policy/repository.ts';

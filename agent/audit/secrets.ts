@@ -1,7 +1,7 @@
 /** Writes changes of secrets, and their use by containers, to the audit log. */
-import { type api, backgroundTasks, type Supervisor } from '../../base/index.ts';
+import { type api, backgroundTasks, type Supervisor } from '../../base/core/index.ts';
 import type { AuditLog, Monitor } from '../../observe/index.ts';
-import type { Requests } from '../../l7/index.ts';
+import type { Requests } from '../../features/l7/index.ts';
 import { cachedForBatch } from '../views/flow-names.ts';
 import { type SecretUse, SecretUses } from './secret-uses.ts';
 import type { Topic } from './topic.ts';

@@ -1,10 +1,10 @@
 /** Logs changes of the services that commands define, on this host or on another one. */
 import { isDeepStrictEqual } from 'node:util';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { AuditLog, AuditSource } from '../../observe/index.ts';
-import type { Definition, ServiceRegistry } from '../../service/index.ts';
+import type { Definition, ServiceRegistry } from '../../network/service/index.ts';
 import type { Cluster } from '../../cluster/index.ts';
-import type { Networks } from '../../endpoint/index.ts';
+import type { Networks } from '../../network/endpoint/index.ts';
 import type { Topic } from './topic.ts';
 
 interface Sources {

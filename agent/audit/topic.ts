@@ -1,6 +1,6 @@
 /** One kind of change in the audit log, and the middleware that shows the API's requests to all kinds. */
 import type { Request, RequestHandler } from 'express';
-import { peerCredentials } from '../../kernel/index.ts';
+import { peerCredentials } from '../../base/kernel/index.ts';
 import { type AuditSource, callerOf } from '../../observe/index.ts';
 
 /** Called once, before the response is sent. `result` is its body; undefined if the request was refused. */

@@ -1,6 +1,6 @@
 /** Background tasks for the certificates of a cluster that weir manages itself. */
-import { backgroundTasks } from '../../base/index.ts';
-import type { Subsystem, Task } from '../../base/index.ts';
+import { backgroundTasks } from '../../base/core/index.ts';
+import type { Subsystem, Task } from '../../base/core/index.ts';
 import {
   keepAuthorityKey,
   recordCertificate,
@@ -8,7 +8,7 @@ import {
   watchRevoked,
   type ManagedCluster,
 } from '../../cluster/index.ts';
-import type { Store, Watch } from '../../kvstore/index.ts';
+import type { Store, Watch } from '../../base/kvstore/index.ts';
 import type { Environment } from '../subsystem.ts';
 
 const RENEW_MS = 3_600_000;

@@ -1,8 +1,8 @@
 /** The state of the cluster, for `weir cluster status`. */
-import { UserError } from '../../base/index.ts';
-import type { api } from '../../base/index.ts';
-import { openEtcdMembership } from '../../kvstore/index.ts';
-import type { EtcdMembership } from '../../kvstore/index.ts';
+import { UserError } from '../../base/core/index.ts';
+import type { api } from '../../base/core/index.ts';
+import { openEtcdMembership } from '../../base/kvstore/index.ts';
+import type { EtcdMembership } from '../../base/kvstore/index.ts';
 import { type Cluster, type ManagedCluster, validityProblem } from '../../cluster/index.ts';
 
 /** Minimum number of members with which a single one can fail. */

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog } from '../../base/index.ts';
-import type { Entry } from '../../kvstore/index.ts';
-import { sketchOf } from '../../base/sketch.test-support.ts';
+import { silentLog } from '../../base/core/index.ts';
+import type { Entry } from '../../base/kvstore/index.ts';
+import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import type { AgentConfig } from '../config/config.ts';
 import { openClaims } from './cluster.ts';
-import { memoryStore } from '../../kvstore/memory-store.test-support.ts';
+import { memoryStore } from '../../base/kvstore/memory-store.test-support.ts';
 
 function open(nodeName: string, disk: Map<string, Entry>): ReturnType<typeof openClaims> {
   const config = sketchOf<AgentConfig>({ nodeName });

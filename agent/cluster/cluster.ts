@@ -3,8 +3,8 @@ import { randomUUID } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { HostError, monotonicClock } from '../../base/index.ts';
-import type { Log, Subsystem } from '../../base/index.ts';
+import { HostError, monotonicClock } from '../../base/core/index.ts';
+import type { Log, Subsystem } from '../../base/core/index.ts';
 import {
   CERTIFICATE_FILES,
   checkFormat,
@@ -18,8 +18,8 @@ import {
   watchFormat,
 } from '../../cluster/index.ts';
 import type { Access, Certificates, Cluster } from '../../cluster/index.ts';
-import { openEtcdStore } from '../../kvstore/index.ts';
-import type { Store } from '../../kvstore/index.ts';
+import { openEtcdStore } from '../../base/kvstore/index.ts';
+import type { Store } from '../../base/kvstore/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import type { Environment } from '../subsystem.ts';
 import type { NodeConfig } from './node.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { KeyedLock, silentLog, UserError } from '../../base/index.ts';
-import { sketchOf } from '../../base/sketch.test-support.ts';
+import { KeyedLock, silentLog, UserError } from '../../base/core/index.ts';
+import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import { ClusterCommands } from './commands.ts';
 
 for (const force of [false, true])

@@ -8,7 +8,7 @@ import {
   parseCidr,
   UserError,
   type Log,
-} from '../../base/index.ts';
+} from '../../base/core/index.ts';
 import {
   BACKED_UP,
   checkPaths,
@@ -24,13 +24,13 @@ import {
   takeReserved,
 } from '../../cluster/index.ts';
 import type { Admitted, Membership, Place, Cluster, ManagedCluster } from '../../cluster/index.ts';
-import { requireJoinable, shareRanges } from '../../floating/index.ts';
-import { openEtcdMembership } from '../../kvstore/index.ts';
-import type { EtcdMember, EtcdMembership, Store } from '../../kvstore/index.ts';
+import { requireJoinable, shareRanges } from '../../features/floating/index.ts';
+import { openEtcdMembership } from '../../base/kvstore/index.ts';
+import type { EtcdMember, EtcdMembership, Store } from '../../base/kvstore/index.ts';
 import { hostAndPort } from '../config/value.ts';
-import type { Datapath } from '../../datapath/index.ts';
-import type { Networks, NetworkSpecs } from '../../endpoint/index.ts';
-import type { ServiceRegistry } from '../../service/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import type { Networks, NetworkSpecs } from '../../network/endpoint/index.ts';
+import type { ServiceRegistry } from '../../network/service/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import type { Lockout } from '../firewall/lockout.ts';
 import { PENDING_KEY } from '../policy/pending.ts';
@@ -43,7 +43,7 @@ import {
   type ClusterContainers,
   type ClusterHosts,
   type Encryption,
-} from '../../span/index.ts';
+} from '../../features/span/index.ts';
 import { mdnsAddresses } from './node.ts';
 import { choosePlace } from './place.ts';
 import { remainsOf, requireLost, withRecoveryHint } from './recovery.ts';

@@ -1,10 +1,10 @@
 /** The comparisons with a real etcd that has a small quota. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import { Drift, silentLog, type Comparison } from '../../base/index.ts';
-import { eventually, until } from '../../base/wait.test-support.ts';
-import { EtcdServer } from '../../kvstore/etcd-server.test-support.ts';
-import { openEtcdMembership, openEtcdStore } from '../../kvstore/index.ts';
+import { Drift, silentLog, type Comparison } from '../../base/core/index.ts';
+import { eventually, until } from '../../base/core/wait.test-support.ts';
+import { EtcdServer } from '../../base/kvstore/etcd-server.test-support.ts';
+import { openEtcdMembership, openEtcdStore } from '../../base/kvstore/index.ts';
 import { PolicyRepository } from '../policy/repository.ts';
 import { POLICY_KEY } from '../policy/state.ts';
 import { compareAlarms, comparePolicy } from './comparisons.ts';

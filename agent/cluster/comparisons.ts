@@ -1,7 +1,7 @@
 /** Compares this host with etcd: the revision of the policy, and the alarms of its members. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Comparison } from '../../base/index.ts';
-import type { EtcdMembership, Store } from '../../kvstore/index.ts';
+import type { Comparison } from '../../base/core/index.ts';
+import type { EtcdMembership, Store } from '../../base/kvstore/index.ts';
 import type { PolicyRepository } from '../policy/repository.ts';
 import { POLICY_KEY } from '../policy/state.ts';
 

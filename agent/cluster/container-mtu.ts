@@ -1,7 +1,7 @@
 /** Lowers the MTU of running containers on networks of the cluster when encryption needs more of each packet. */
-import type { TaskOptions } from '../../base/index.ts';
-import { SandboxRoutes, usableMtu, type Datapath } from '../../datapath/index.ts';
-import type { Endpoints, Networks, Runtime } from '../../endpoint/index.ts';
+import type { TaskOptions } from '../../base/core/index.ts';
+import { SandboxRoutes, usableMtu, type Datapath } from '../../network/datapath/index.ts';
+import type { Endpoints, Networks, Runtime } from '../../network/endpoint/index.ts';
 
 const CHECK_MS = 500;
 

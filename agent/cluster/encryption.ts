@@ -1,8 +1,8 @@
 /** The commands and the status of the encryption between hosts. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { backgroundTasks, describeError, HostError } from '../../base/index.ts';
-import type { api, Subsystem, Supervisor } from '../../base/index.ts';
-import type { HostEncryption, Datapath } from '../../datapath/index.ts';
+import { backgroundTasks, describeError, HostError } from '../../base/core/index.ts';
+import type { api, Subsystem, Supervisor } from '../../base/core/index.ts';
+import type { HostEncryption, Datapath } from '../../network/datapath/index.ts';
 import { rulesNeedingEncryption } from '../../policy/index.ts';
 import type {
   Encryption,
@@ -10,11 +10,11 @@ import type {
   EncryptionSetting,
   ClusterHosts,
   Questions,
-} from '../../span/index.ts';
+} from '../../features/span/index.ts';
 import type { AgentState } from '../api/state.ts';
 import { type AgentConfig } from '../config/config.ts';
 import type { Cluster } from '../../cluster/index.ts';
-import type { Endpoints, Networks, Runtime } from '../../endpoint/index.ts';
+import type { Endpoints, Networks, Runtime } from '../../network/endpoint/index.ts';
 import { requireCluster } from './cluster-view.ts';
 import { missingPlace } from './node.ts';
 import { containerMtuTask } from './container-mtu.ts';

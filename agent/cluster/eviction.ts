@@ -1,11 +1,11 @@
 /** Leaves the cluster, or claims its addresses again, after another host has evicted this one. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { api, Log } from '../../base/index.ts';
+import type { api, Log } from '../../base/core/index.ts';
 import { isEvicted, readmit, watchEviction } from '../../cluster/index.ts';
-import type { Store, Watch } from '../../kvstore/index.ts';
-import type { Datapath } from '../../datapath/index.ts';
-import type { Endpoints, Networks, NetworkSpecs } from '../../endpoint/index.ts';
-import type { ServiceRegistry } from '../../service/index.ts';
+import type { Store, Watch } from '../../base/kvstore/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import type { Endpoints, Networks, NetworkSpecs } from '../../network/endpoint/index.ts';
+import type { ServiceRegistry } from '../../network/service/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import type { PolicyRepository } from '../policy/repository.ts';
 import type { Environment } from '../subsystem.ts';
@@ -14,7 +14,7 @@ import {
   type ClusterContainers,
   type ClusterHosts,
   type Encryption,
-} from '../../span/index.ts';
+} from '../../features/span/index.ts';
 import { ClusterCommands } from './commands.ts';
 import type { Cluster, ManagedCluster } from '../../cluster/index.ts';
 

@@ -1,9 +1,9 @@
 /** Ends the connections with a cluster that was disconnected. */
 import { existsSync } from 'node:fs';
-import { cidrContains, parseAddress, parseCidr } from '../../base/index.ts';
-import type { Datapath } from '../../datapath/index.ts';
-import { type ConnectionEnd, establishedSockets, inNetworkNamespace } from '../../kernel/index.ts';
-import { KernelError, selectConnections } from '../../kernel/index.ts';
+import { cidrContains, parseAddress, parseCidr } from '../../base/core/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import { type ConnectionEnd, establishedSockets, inNetworkNamespace } from '../../base/kernel/index.ts';
+import { KernelError, selectConnections } from '../../base/kernel/index.ts';
 
 export interface FormerConnections {
   datapath: Pick<Datapath, 'conntrack' | 'ipcache'>;

@@ -1,5 +1,5 @@
 /** Probes of other hosts: their subsystem, the line of `weir status`, and the data of `weir health`. */
-import type { api, Subsystem, Log, Supervisor } from '../../base/index.ts';
+import type { api, Subsystem, Log, Supervisor } from '../../base/core/index.ts';
 import {
   addressIn,
   probePort,
@@ -9,11 +9,11 @@ import {
   PEER_PORT,
   type ManagedCluster,
 } from '../../cluster/index.ts';
-import { Probes, type Datapath } from '../../datapath/index.ts';
-import { diagnose, findingsOf, lacksMajority, Probing } from '../../span/index.ts';
-import type { Findings, Situation, ClusterHosts } from '../../span/index.ts';
-import type { Networks } from '../../endpoint/index.ts';
-import type { Store } from '../../kvstore/index.ts';
+import { Probes, type Datapath } from '../../network/datapath/index.ts';
+import { diagnose, findingsOf, lacksMajority, Probing } from '../../features/span/index.ts';
+import type { Findings, Situation, ClusterHosts } from '../../features/span/index.ts';
+import type { Networks } from '../../network/endpoint/index.ts';
+import type { Store } from '../../base/kvstore/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import { missingPlace } from './node.ts';
 

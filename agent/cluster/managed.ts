@@ -1,16 +1,16 @@
 /** Background tasks of a cluster that weir manages itself: admitting hosts, members of etcd, and certificates. */
 import type { Server } from 'node:https';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { backgroundTasks } from '../../base/index.ts';
-import type { Subsystem } from '../../base/index.ts';
+import { backgroundTasks } from '../../base/core/index.ts';
+import type { Subsystem } from '../../base/core/index.ts';
 import { admit, answerCheck, extend, isRevoked, serveJoins } from '../../cluster/index.ts';
-import { openEtcdMembership, type Store } from '../../kvstore/index.ts';
-import type { Datapath } from '../../datapath/index.ts';
-import type { Networks } from '../../endpoint/index.ts';
+import { openEtcdMembership, type Store } from '../../base/kvstore/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import type { Networks } from '../../network/endpoint/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import type { PolicyRepository } from '../policy/repository.ts';
 import type { Environment } from '../subsystem.ts';
-import { addressOfNode, type ClusterHosts, type Encryption } from '../../span/index.ts';
+import { addressOfNode, type ClusterHosts, type Encryption } from '../../features/span/index.ts';
 import { mdnsAddresses, missingPlace } from './node.ts';
 import { openCertificates } from './certificates.ts';
 import { requireCurrent } from './recovery.ts';

@@ -1,11 +1,22 @@
 /** Connects the commands of the mesh with the agent. Their code is loaded by the first one, or when the mesh starts. */
-import { cidrContains, describeError, parseCidr } from '../../base/index.ts';
-import type { api, Log } from '../../base/index.ts';
+import { cidrContains, describeError, parseCidr } from '../../base/core/index.ts';
+import type { api, Log } from '../../base/core/index.ts';
 import { type Cluster, MESH_PORTS, meshRanges, type MeshSettings } from '../../cluster/index.ts';
-import type { Datapath } from '../../datapath/index.ts';
-import type { DockerNetworkSpec, Networks, PolicyLabels } from '../../endpoint/index.ts';
-import type { CommandsOptions, HostAnswer, HostQuery, Mesh, MeshCommands } from '../../mesh/index.ts';
-import { addressOfNode, type AddressSources, type Encryption, type Questions } from '../../span/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import type { DockerNetworkSpec, Networks, PolicyLabels } from '../../network/endpoint/index.ts';
+import type {
+  CommandsOptions,
+  HostAnswer,
+  HostQuery,
+  Mesh,
+  MeshCommands,
+} from '../../features/mesh/index.ts';
+import {
+  addressOfNode,
+  type AddressSources,
+  type Encryption,
+  type Questions,
+} from '../../features/span/index.ts';
 import type { MeshCalls } from '../api/mesh.ts';
 import { projectClashOf } from '../policy/project-clashes.ts';
 import { requireCluster } from './cluster-view.ts';
@@ -66,7 +77,7 @@ export async function commandsOptions(sources: MeshSources): Promise<CommandsOpt
   const { mesh, questions, networks } = sources;
   const cluster = requireCluster(sources);
   const settings = sources.meshSettings!;
-  const { Registry } = await import('../../mesh/index.ts');
+  const { Registry } = await import('../../features/mesh/index.ts');
   return {
     settings,
     registry: new Registry(cluster.store, settings),
@@ -89,7 +100,7 @@ async function statusOf({ cluster, meshSettings, mesh, questions }: MeshSources)
   if (cluster === undefined || meshSettings?.self === undefined)
     return { healthy: true, clusters: [], unchecked: [] };
   const { name, cidr } = meshSettings.self;
-  const { reportOf } = await import('../../mesh/index.ts');
+  const { reportOf } = await import('../../features/mesh/index.ts');
   const report = await reportOf({
     node: cluster.node,
     peers: [...meshSettings.peers.values()],
@@ -103,7 +114,7 @@ async function statusOf({ cluster, meshSettings, mesh, questions }: MeshSources)
 export function meshCalls(sources: MeshSources): MeshCalls {
   const commands = async (): Promise<MeshCommands> => {
     const options = await commandsOptions(sources);
-    return new (await import('../../mesh/index.ts')).MeshCommands(options);
+    return new (await import('../../features/mesh/index.ts')).MeshCommands(options);
   };
   return {
     status: () => statusOf(sources),

@@ -1,8 +1,8 @@
 /** Finds what a range of a mesh overlaps on this host. */
-import { cidrsOverlap, parseCidr } from '../../base/index.ts';
-import type { Cidr } from '../../base/index.ts';
+import { cidrsOverlap, parseCidr } from '../../base/core/index.ts';
+import type { Cidr } from '../../base/core/index.ts';
 import type { MeshPrefixes } from '../../cluster/index.ts';
-import type { Network } from '../../endpoint/index.ts';
+import type { Network } from '../../network/endpoint/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 
 export interface OverlapSources {

@@ -1,13 +1,13 @@
 /** The data that this host publishes for others. */
 import { hasEtcd } from '../../cluster/index.ts';
 import type { Membership, NodeFacts } from '../../cluster/index.ts';
-import type { DatapathOptions, Datapath } from '../../datapath/index.ts';
-import { hasIpv6 } from '../../kernel/index.ts';
+import type { DatapathOptions, Datapath } from '../../network/datapath/index.ts';
+import { hasIpv6 } from '../../base/kernel/index.ts';
 import { uniqueLocalAddress } from '../config/unique-local.ts';
-import type { Networks } from '../../endpoint/index.ts';
+import type { Networks } from '../../network/endpoint/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import { VERSION } from '../version.ts';
-import { addressOfNode, hasAddress } from '../../span/index.ts';
+import { addressOfNode, hasAddress } from '../../features/span/index.ts';
 
 interface Sources {
   config: AgentConfig;

@@ -1,9 +1,9 @@
 /** Chooses the address with which this host creates or joins a cluster. */
-import { HostError, parseAddress, UserError } from '../../base/index.ts';
+import { HostError, parseAddress, UserError } from '../../base/core/index.ts';
 import type { Place } from '../../cluster/index.ts';
-import type { Datapath } from '../../datapath/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
 import type { AgentConfig } from '../config/config.ts';
-import { addressOfNode, hasAddress } from '../../span/index.ts';
+import { addressOfNode, hasAddress } from '../../features/span/index.ts';
 
 interface Sources {
   config: AgentConfig;

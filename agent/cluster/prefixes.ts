@@ -1,11 +1,11 @@
 /** Determines the address ranges for new networks and the prefixes that the host already routes. */
-import { cidrContains, parseCidr } from '../../base/index.ts';
-import type { Log } from '../../base/index.ts';
-import { HOST_DEVICE, isOwnRoute } from '../../datapath/index.ts';
+import { cidrContains, parseCidr } from '../../base/core/index.ts';
+import type { Log } from '../../base/core/index.ts';
+import { HOST_DEVICE, isOwnRoute } from '../../network/datapath/index.ts';
 import { Ipam } from '../../ipam/index.ts';
 import type { ClusterRange, HostRoute, IpamOptions, RouteConflict } from '../../ipam/index.ts';
-import { hasIpv6 } from '../../kernel/index.ts';
-import type { InterfaceAddress, Netlink, Route } from '../../kernel/index.ts';
+import { hasIpv6 } from '../../base/kernel/index.ts';
+import type { InterfaceAddress, Netlink, Route } from '../../base/kernel/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import { SUBNET_LENGTH6 } from '../config/value.ts';
 

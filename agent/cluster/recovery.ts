@@ -1,5 +1,5 @@
 /** Collects what remains of a cluster whose etcd is lost, for `weir cluster recover`. */
-import { type api, HostError, UserError } from '../../base/index.ts';
+import { type api, HostError, UserError } from '../../base/core/index.ts';
 import {
   copiedSelf,
   hostInOtherCluster,
@@ -8,9 +8,9 @@ import {
   type Cluster,
   type ManagedCluster,
 } from '../../cluster/index.ts';
-import { otherClusterAdvice, REJOIN, type ClusterHosts, type Encryption } from '../../span/index.ts';
-import type { Networks } from '../../endpoint/index.ts';
-import type { Store } from '../../kvstore/index.ts';
+import { otherClusterAdvice, REJOIN, type ClusterHosts, type Encryption } from '../../features/span/index.ts';
+import type { Networks } from '../../network/endpoint/index.ts';
+import type { Store } from '../../base/kvstore/index.ts';
 import type { PolicyRepository } from '../policy/repository.ts';
 import { repeated } from './cluster.ts';
 

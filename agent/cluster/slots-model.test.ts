@@ -4,16 +4,16 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog } from '../../base/index.ts';
-import { longTest, sized } from '../../base/long.test-support.ts';
-import * as fc from '../../base/random.test-support.ts';
+import { silentLog } from '../../base/core/index.ts';
+import { longTest, sized } from '../../base/core/long.test-support.ts';
+import * as fc from '../../base/core/random.test-support.ts';
 import { Claims, evict, IdentityBlocks, isEvicted, readmit, Slices } from '../../cluster/index.ts';
-import { type Identity, IdentityAllocator } from '../../identity/index.ts';
-import type { Entry } from '../../kvstore/index.ts';
+import { type Identity, IdentityAllocator } from '../../base/identity/index.ts';
+import type { Entry } from '../../base/kvstore/index.ts';
 import type { Environment } from '../subsystem.ts';
-import { confirmClaims } from '../../span/index.ts';
+import { confirmClaims } from '../../features/span/index.ts';
 import type { Cluster } from '../../cluster/index.ts';
-import { memoryStore } from '../../kvstore/memory-store.test-support.ts';
+import { memoryStore } from '../../base/kvstore/memory-store.test-support.ts';
 
 const GUARDS = [
   'compare-and-swap',

@@ -1,11 +1,11 @@
-/** Collects what span/ needs of the agent. */
+/** Collects what features/span/ needs of the agent. */
 import type { Cluster } from '../../cluster/index.ts';
-import { addressOfNode, type SpanOptions } from '../../span/index.ts';
-import type { Datapath } from '../../datapath/index.ts';
-import type { Networks } from '../../endpoint/index.ts';
+import { addressOfNode, type SpanOptions } from '../../features/span/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import type { Networks } from '../../network/endpoint/index.ts';
 import type { Ipam } from '../../ipam/index.ts';
-import type { Store } from '../../kvstore/index.ts';
-import type { ServiceRegistry } from '../../service/index.ts';
+import type { Store } from '../../base/kvstore/index.ts';
+import type { ServiceRegistry } from '../../network/service/index.ts';
 import type { Environment } from '../subsystem.ts';
 
 interface Sources {

@@ -1,12 +1,12 @@
 /** The lines of `weir status` about this host and its stores. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { describeError } from '../../base/index.ts';
-import type { api } from '../../base/index.ts';
+import { describeError } from '../../base/core/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { type Cluster, type ManagedCluster, validityProblem } from '../../cluster/index.ts';
-import type { Datapath } from '../../datapath/index.ts';
-import type { Store } from '../../kvstore/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import type { Store } from '../../base/kvstore/index.ts';
 import type { AgentConfig } from '../config/config.ts';
-import { addressOfNode, type ClusterContainers } from '../../span/index.ts';
+import { addressOfNode, type ClusterContainers } from '../../features/span/index.ts';
 import { missingPlace } from './node.ts';
 
 /** Timeout for etcd's answer. */

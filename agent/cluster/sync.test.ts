@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { silentLog } from '../../base/index.ts';
-import { sketchOf } from '../../base/sketch.test-support.ts';
+import { silentLog } from '../../base/core/index.ts';
+import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import type { Environment } from '../subsystem.ts';
 import { openClusterSync } from './sync.ts';
 

@@ -1,13 +1,13 @@
 /** Watches the other hosts of the cluster, and publishes this one: its addresses, containers and networks. */
-import { backgroundTasks } from '../../base/index.ts';
-import type { Subsystem, Task, TaskOptions, Log } from '../../base/index.ts';
-import { openEtcdMembership } from '../../kvstore/index.ts';
-import type { EtcdMembership, Watch, Store } from '../../kvstore/index.ts';
-import type { Datapath } from '../../datapath/index.ts';
-import type { Endpoints, Networks, NetworkSpecs } from '../../endpoint/index.ts';
-import type { IdentityAllocator } from '../../identity/index.ts';
+import { backgroundTasks } from '../../base/core/index.ts';
+import type { Subsystem, Task, TaskOptions, Log } from '../../base/core/index.ts';
+import { openEtcdMembership } from '../../base/kvstore/index.ts';
+import type { EtcdMembership, Watch, Store } from '../../base/kvstore/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import type { Endpoints, Networks, NetworkSpecs } from '../../network/endpoint/index.ts';
+import type { IdentityAllocator } from '../../base/identity/index.ts';
 import type { Ipam } from '../../ipam/index.ts';
-import type { ServiceCommands, ServiceRegistry } from '../../service/index.ts';
+import type { ServiceCommands, ServiceRegistry } from '../../network/service/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import type { PolicyRepository } from '../policy/repository.ts';
 import type { Environment } from '../subsystem.ts';
@@ -18,7 +18,7 @@ import {
   type ClusterHosts,
   type ConfiguredContainers,
   type Encryption,
-} from '../../span/index.ts';
+} from '../../features/span/index.ts';
 import { nodeFacts } from './node.ts';
 import type { Cluster, ManagedCluster } from '../../cluster/index.ts';
 import { compareAlarms, comparePolicy, type EtcdOperator } from './comparisons.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { describeError, WeirError } from '../../base/index.ts';
-import * as fc from '../../base/random.test-support.ts';
+import { describeError, WeirError } from '../../base/core/index.ts';
+import * as fc from '../../base/core/random.test-support.ts';
 import { UNSUPPORTED, SETTINGS, flagOf, type SettingName, TOPICS } from './settings.ts';
 import { loadConfig, type AgentConfig, type Loaded } from './config.ts';
 

@@ -4,8 +4,8 @@
  */
 import { readFileSync } from 'node:fs';
 import { Command, CommanderError, Option } from 'commander';
-import { cidrsOverlap, parseCidr, UserError, WeirError, type api } from '../../base/index.ts';
-import { LabelFilter } from '../../identity/index.ts';
+import { cidrsOverlap, parseCidr, UserError, WeirError, type api } from '../../base/core/index.ts';
+import { LabelFilter } from '../../base/identity/index.ts';
 import { parseConfigFile, type FileValue } from './file.ts';
 import { flagOf, UNSUPPORTED, SETTINGS, variableOf, type Setting, type SettingName } from './settings.ts';
 import { checkCrowdsec } from './block.ts';

@@ -1,5 +1,5 @@
 /** Parses /etc/weir/weir.yaml: one mapping whose keys are the flags without dashes. */
-import { UserError, yaml } from '../../base/index.ts';
+import { UserError, yaml } from '../../base/core/index.ts';
 
 export interface FileValue {
   text: string;

@@ -2,7 +2,7 @@
  * Parses a label filter file: {"version": 1, "valid-prefixes": [{"prefix": "team", "source": "container", "invert":
  * true}]}.
  */
-import { UserError } from '../../base/index.ts';
+import { UserError } from '../../base/core/index.ts';
 
 function invalidFile(file: string, what: string): UserError {
   return new UserError('CONFIG_INVALID', `${file}: ${what}`, {

@@ -3,7 +3,7 @@
  * docs/reference/settings.md come from these tables.
  */
 import { hostname } from 'node:os';
-import { LabelFilter } from '../../identity/index.ts';
+import { LabelFilter } from '../../base/identity/index.ts';
 import {
   address,
   cidr,

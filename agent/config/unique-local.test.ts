@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { cidrContains, parseCidr } from '../../base/index.ts';
-import * as fc from '../../base/random.test-support.ts';
+import { cidrContains, parseCidr } from '../../base/core/index.ts';
+import * as fc from '../../base/core/random.test-support.ts';
 import { uniqueLocalPrefix } from './unique-local.ts';
 
 test('returns a /48 of fd00::/8 for any name, always the same', () => {

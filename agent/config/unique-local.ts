@@ -1,6 +1,6 @@
 /** Derives the default IPv6 prefix of a cluster from its name, and an IPv6 address of a host from its id. */
 import { createHash } from 'node:crypto';
-import { addressFromBytes } from '../../base/index.ts';
+import { addressFromBytes } from '../../base/core/index.ts';
 
 const UNIQUE_LOCAL = 0xfd;
 const GLOBAL_ID_BYTES = 5;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { describeError } from '../../base/index.ts';
+import { describeError } from '../../base/core/index.ts';
 import { loadConfig, type Loaded } from './config.ts';
 import { parseCredentials, proxyExceptions, proxyUrl } from './upstream-proxy.ts';
 

@@ -1,7 +1,7 @@
 /** Parses the settings of an upstream proxy. No error quotes a text that may contain its credentials. */
-import { parseCidr, tryAddress } from '../../base/index.ts';
-import type { ProxyAccess } from '../../l7/index.ts';
-import type { ProxyExceptions } from '../../names/index.ts';
+import { parseCidr, tryAddress } from '../../base/core/index.ts';
+import type { ProxyAccess } from '../../features/l7/index.ts';
+import type { ProxyExceptions } from '../../features/names/index.ts';
 import { cidr4, invalid, type Reader } from './value.ts';
 
 const FORM = 'write http://HOST:PORT';

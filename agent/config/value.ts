@@ -1,6 +1,6 @@
 /** Parsers for single settings. Each returns the value or throws an error that says what is valid. */
 import { isIPv6 } from 'node:net';
-import { parseAddress, parseCidr, UserError } from '../../base/index.ts';
+import { parseAddress, parseCidr, UserError } from '../../base/core/index.ts';
 import { SIZABLE } from '../../bpf/index.ts';
 
 /** Length of the IPv6 subnet of a network. */

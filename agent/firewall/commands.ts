@@ -1,6 +1,6 @@
 /** Implements `weir firewall`. */
 import { isDeepStrictEqual } from 'node:util';
-import { type api, UserError } from '../../base/index.ts';
+import { type api, UserError } from '../../base/core/index.ts';
 import {
   exposureOf,
   type HostFirewall,
@@ -8,8 +8,8 @@ import {
   otherFirewalls,
   type UsedPort,
   usedPorts,
-} from '../../firewall/index.ts';
-import { readChains, SSH_PORT, SSH_SERVERS, sshConnections } from '../../kernel/index.ts';
+} from '../../features/firewall/index.ts';
+import { readChains, SSH_PORT, SSH_SERVERS, sshConnections } from '../../base/kernel/index.ts';
 import { firewallLabel, firewallRuleOf, type HostPolicy } from '../../policy/index.ts';
 import type { FirewallCalls, RuleOptions } from '../api/firewall.ts';
 import type { PolicyRepository } from '../policy/repository.ts';

@@ -1,13 +1,13 @@
 /** Refuses changes that would cut an open SSH connection. Each check throws UserError HOST_LOCKOUT. */
 import { isDeepStrictEqual } from 'node:util';
-import { type api, describeError, type Log, UserError } from '../../base/index.ts';
+import { type api, describeError, type Log, UserError } from '../../base/core/index.ts';
 import { HOSTS } from '../../cluster/index.ts';
-import { type Datapath, type HostFacts, masqueradeRanges } from '../../datapath/index.ts';
-import { cutConnections, type FirewallState, type HostFirewall } from '../../firewall/index.ts';
-import { lockoutError, type SshConnection, sshConnections } from '../../kernel/index.ts';
-import type { Store } from '../../kvstore/index.ts';
+import { type Datapath, type HostFacts, masqueradeRanges } from '../../network/datapath/index.ts';
+import { cutConnections, type FirewallState, type HostFirewall } from '../../features/firewall/index.ts';
+import { lockoutError, type SshConnection, sshConnections } from '../../base/kernel/index.ts';
+import type { Store } from '../../base/kvstore/index.ts';
 import { isHostRule, type Peer, type Rule } from '../../policy/index.ts';
-import type { Questions } from '../../span/index.ts';
+import type { Questions } from '../../features/span/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import { POLICY_KEY, readState } from '../policy/state.ts';
 

@@ -1,12 +1,12 @@
 /** Collects the ports that weir and Docker publish on this host. */
-import { describeError } from '../../base/index.ts';
-import type { Datapath } from '../../datapath/index.ts';
+import { describeError } from '../../base/core/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
 import type { DockerClient } from '../../driver/index.ts';
-import type { Endpoints } from '../../endpoint/index.ts';
-import type { PortSources, UsedPort } from '../../firewall/index.ts';
-import { hasIpv6 } from '../../kernel/index.ts';
-import type { Services } from '../../kubernetes/index.ts';
-import type { ServiceRegistry } from '../../service/index.ts';
+import type { Endpoints } from '../../network/endpoint/index.ts';
+import type { PortSources, UsedPort } from '../../features/firewall/index.ts';
+import { hasIpv6 } from '../../base/kernel/index.ts';
+import type { Services } from '../../features/kubernetes/index.ts';
+import type { ServiceRegistry } from '../../network/service/index.ts';
 
 export interface PublishedSources {
   datapath: Datapath;

@@ -1,9 +1,9 @@
 /** Warns about containers whose rules allow the proxy in their own variables. */
-import type { Owner, Datapath } from '../../datapath/index.ts';
-import { RESERVED } from '../../identity/index.ts';
+import type { Owner, Datapath } from '../../network/datapath/index.ts';
+import { RESERVED } from '../../base/identity/index.ts';
 import { allowedProxyWarning, type ProxyHost, RuleIndex, SERVICE_LABELS } from '../../policy/index.ts';
 import type { DockerFiles } from '../../driver/index.ts';
-import type { LearnedNames } from '../../names/index.ts';
+import type { LearnedNames } from '../../features/names/index.ts';
 
 interface Sources {
   datapath: Datapath;

@@ -1,6 +1,6 @@
 /** A point in time that can be stored, and that holds if the clock is set or the host reboots. */
 import { readFileSync } from 'node:fs';
-import { monotonicClock, systemClock } from '../../base/index.ts';
+import { monotonicClock, systemClock } from '../../base/core/index.ts';
 
 /** A reading of both clocks, in milliseconds. `sinceBoot` has a meaning only with the same `boot`. */
 export interface Moment {

@@ -1,5 +1,5 @@
 /** Rules can only select labels that are part of identities. */
-import { LabelFilter } from '../../identity/index.ts';
+import { LabelFilter } from '../../base/identity/index.ts';
 import { labelKeysOf } from '../../policy/index.ts';
 import type { Rule } from '../../policy/index.ts';
 

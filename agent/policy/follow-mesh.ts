@@ -1,8 +1,8 @@
 /** Rules depend on the name of this cluster, and the default isolation on which networks other clusters see. */
-import type { Supervisor } from '../../base/index.ts';
+import type { Supervisor } from '../../base/core/index.ts';
 import type { MeshSettings } from '../../cluster/index.ts';
-import type { Datapath } from '../../datapath/index.ts';
-import type { Networks } from '../../endpoint/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import type { Networks } from '../../network/endpoint/index.ts';
 
 interface Sources {
   supervisor: Supervisor;

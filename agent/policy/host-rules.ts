@@ -1,6 +1,6 @@
 /** What the policy has to do for the rules of the host firewall. */
-import { UserError } from '../../base/index.ts';
-import type { Log } from '../../base/index.ts';
+import { UserError } from '../../base/core/index.ts';
+import type { Log } from '../../base/core/index.ts';
 import type { Node } from '../../cluster/index.ts';
 import { isHostRule } from '../../policy/index.ts';
 import type { NumberedRule, Rule } from '../../policy/index.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { UserError } from '../../base/index.ts';
-import { sized } from '../../base/long.test-support.ts';
+import { UserError } from '../../base/core/index.ts';
+import { sized } from '../../base/core/long.test-support.ts';
 import { parsePolicy } from '../../policy/index.ts';
 import { parseIfLarge } from './large-files.ts';
 

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { setImmediate } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
-import { type api, KeyedLock, UserError } from '../../base/index.ts';
+import { type api, KeyedLock, UserError } from '../../base/core/index.ts';
 import { compile, type Rule } from '../../policy/index.ts';
 import type { ParseResult } from './parse-thread.ts';
 

@@ -1,6 +1,6 @@
 /** The thread that parses large policy files. It sends a ParseResult and ends. */
 import { parentPort, workerData } from 'node:worker_threads';
-import { type api, UserError } from '../../base/index.ts';
+import { type api, UserError } from '../../base/core/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
 
 /** For each file its rules, each as JSON so that the receiver can decode them in steps; or the first error. */

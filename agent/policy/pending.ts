@@ -2,8 +2,8 @@
  * The record of a change that is rolled back unless it is confirmed. Each host stores a copy, with the time when it got
  * the change, before it enforces the change. So it needs neither the importing host nor etcd to undo it.
  */
-import { Listeners, UserError } from '../../base/index.ts';
-import type { Store } from '../../kvstore/index.ts';
+import { Listeners, UserError } from '../../base/core/index.ts';
+import type { Store } from '../../base/kvstore/index.ts';
 import { currentMoment, elapsedMs, inThisBoot, type Moment } from './deadline.ts';
 import { POLICY_KEY, type PolicyState, readState } from './state.ts';
 

@@ -1,7 +1,7 @@
 /** Compares the names of clusters with the Compose projects on all hosts of this one. */
 import { clusterNames, type MeshSettings } from '../../cluster/index.ts';
-import type { Datapath } from '../../datapath/index.ts';
-import type { PolicyLabels } from '../../endpoint/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import type { PolicyLabels } from '../../network/endpoint/index.ts';
 import { type ProjectClash, projectClash } from '../../policy/index.ts';
 
 interface Sources {

@@ -4,9 +4,9 @@
  * own store has a copy for starts without it.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { Changes, describeError, HostError, Listeners, UserError } from '../../base/index.ts';
-import type { Log } from '../../base/index.ts';
-import type { Entry, Store, Watch, WatchEvent } from '../../kvstore/index.ts';
+import { Changes, describeError, HostError, Listeners, UserError } from '../../base/core/index.ts';
+import type { Log } from '../../base/core/index.ts';
+import type { Entry, Store, Watch, WatchEvent } from '../../base/kvstore/index.ts';
 import { deleteRules, isDeclared, mergeRules, parsePolicy, selectRules } from '../../policy/index.ts';
 import type { Rule } from '../../policy/index.ts';
 import { correctedRules, correctionWarning, MEANING } from './corrections.ts';

@@ -1,6 +1,6 @@
 /** Ends a pending change of the policy: confirms it, or restores the former rules. */
 import { isDeepStrictEqual } from 'node:util';
-import { type api, describeError, type Log, UserError } from '../../base/index.ts';
+import { type api, describeError, type Log, UserError } from '../../base/core/index.ts';
 import type { Kept, PendingChange } from './pending.ts';
 import type { PolicyRepository } from './repository.ts';
 import type { PolicyState } from './state.ts';

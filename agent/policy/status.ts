@@ -1,9 +1,9 @@
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { MeshSettings } from '../../cluster/index.ts';
-import type { Datapath } from '../../datapath/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
 import type { DockerFiles } from '../../driver/index.ts';
-import type { Endpoints, Networks, PolicyLabels } from '../../endpoint/index.ts';
-import type { LearnedNames } from '../../names/index.ts';
+import type { Endpoints, Networks, PolicyLabels } from '../../network/endpoint/index.ts';
+import type { LearnedNames } from '../../features/names/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import type { PolicyRepository } from './repository.ts';
 import type { Rollback } from './rollback.ts';

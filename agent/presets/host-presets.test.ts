@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { silentLog } from '../../base/index.ts';
+import { silentLog } from '../../base/core/index.ts';
 import { HostPresets } from './host-presets.ts';
 import { PresetUpgrades } from './upgrades.ts';
 

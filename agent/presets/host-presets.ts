@@ -2,8 +2,8 @@
 import { existsSync, lstatSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import { describeError, KeyedLock, Listeners, type Log } from '../../base/index.ts';
-import { isContained } from '../../kernel/index.ts';
+import { describeError, KeyedLock, Listeners, type Log } from '../../base/core/index.ts';
+import { isContained } from '../../base/kernel/index.ts';
 import { type PresetFile, Presets } from '../../policy/index.ts';
 import { EXTENSION, type Folder, readFolder } from './read-folder.ts';
 import type { PresetUpgrades } from './upgrades.ts';

@@ -1,7 +1,7 @@
 /** Reads the files `NAME.txt` of a folder of presets. */
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { describeError } from '../../base/index.ts';
+import { describeError } from '../../base/core/index.ts';
 import { PRESET_NAME, type PresetFile } from '../../policy/index.ts';
 
 export const EXTENSION = '.txt';

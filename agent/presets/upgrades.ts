@@ -1,7 +1,7 @@
 /** Finds the built-in presets that differ from those with which the agent last ran. */
 import { isDeepStrictEqual } from 'node:util';
-import type { api, Log } from '../../base/index.ts';
-import type { Store } from '../../kvstore/index.ts';
+import type { api, Log } from '../../base/core/index.ts';
+import type { Store } from '../../base/kvstore/index.ts';
 import type { Preset } from '../../policy/index.ts';
 
 const PREFIX = 'presets/';

@@ -1,5 +1,5 @@
 /** Keeps the labels and variables of an image from changing a sandbox. `docker commit` leaves those of the last one there. */
-import { type api, countsFromImage } from '../../base/index.ts';
+import { type api, countsFromImage } from '../../base/core/index.ts';
 import type { DockerImage } from '../../driver/index.ts';
 import { INSPECT_KEY } from '../../policy/index.ts';
 

@@ -1,6 +1,6 @@
 /** Many clients refuse to start without a key. They get one without worth, and the proxy replaces it. */
 import { secretNames, selectsName } from '../../policy/index.ts';
-import type { Secret } from '../../secrets/index.ts';
+import type { Secret } from '../../features/secrets/index.ts';
 
 const PLACEHOLDER = 'set-by-weir';
 /** The variables that the vendors' clients send to a site in a header. */

@@ -1,8 +1,8 @@
 /** Decides which labels, mounts and variables make a container a sandbox. It refuses what would not hold. */
-import { splitList, UserError } from '../../base/index.ts';
-import type { api } from '../../base/index.ts';
+import { splitList, UserError } from '../../base/core/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { DockerImage, DockerClient } from '../../driver/index.ts';
-import { isContained } from '../../kernel/index.ts';
+import { isContained } from '../../base/kernel/index.ts';
 import { POLICY_KEYS, sandboxLabels } from '../../policy/index.ts';
 import {
   SECRETS_KEY,
@@ -10,9 +10,9 @@ import {
   TRUST_VARIABLES,
   usableSecrets,
   type Secrets,
-} from '../../secrets/index.ts';
-import type { Datapath } from '../../datapath/index.ts';
-import type { Networks, PolicyLabels } from '../../endpoint/index.ts';
+} from '../../features/secrets/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import type { Networks, PolicyLabels } from '../../network/endpoint/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import type { HostPresets } from '../presets/host-presets.ts';
 import { trustFolderOf } from '../config/trust-folder.ts';

@@ -1,5 +1,5 @@
 /** A sandbox needs no proxy variables. With one, its programs either reach nothing, or every site. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { allowedProxyWarnings, proxyVariablesOf } from '../../policy/index.ts';
 
 interface ProxySources {

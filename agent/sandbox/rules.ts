@@ -1,5 +1,5 @@
 /** The rules of a sandbox, from the options of `weir run`. */
-import { UserError } from '../../base/index.ts';
+import { UserError } from '../../base/core/index.ts';
 import {
   checkPolicyTexts,
   type Direction,
@@ -14,8 +14,8 @@ import {
   sharesTcpPort,
   splitItems,
 } from '../../policy/index.ts';
-import type { Secret } from '../../secrets/index.ts';
-import type { PolicyLabels } from '../../endpoint/index.ts';
+import type { Secret } from '../../features/secrets/index.ts';
+import type { PolicyLabels } from '../../network/endpoint/index.ts';
 import type { HostPresets } from '../presets/host-presets.ts';
 
 interface Sources {

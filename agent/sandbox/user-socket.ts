@@ -2,8 +2,8 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
-import { http, listenOn } from '../../base/index.ts';
-import type { api, Subsystem } from '../../base/index.ts';
+import { http, listenOn } from '../../base/core/index.ts';
+import type { api, Subsystem } from '../../base/core/index.ts';
 import { SharedSocket } from '../../driver/index.ts';
 import type { Environment } from '../subsystem.ts';
 

@@ -1,5 +1,5 @@
 /** What `weir allow` has added to running containers. */
-import { backgroundTasks } from '../../base/index.ts';
+import { backgroundTasks } from '../../base/core/index.ts';
 import { Allows } from '../allow/allows.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { allowTableSubsystem } from './allow-table.ts';

@@ -1,5 +1,5 @@
 /** Answers the questions of other hosts about the endpoints and connections of this one, and about its verdicts. */
-import { ENDPOINTS_QUESTION, hostEndpoints } from '../../span/index.ts';
+import { ENDPOINTS_QUESTION, hostEndpoints } from '../../features/span/index.ts';
 import { hostConnections, OPEN_QUESTION } from '../views/open-connections.ts';
 import {
   answerOf,
@@ -8,7 +8,7 @@ import {
   TRACE_QUESTION,
   traceHere,
   traceToHost,
-} from '../../trace/index.ts';
+} from '../../features/trace/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { blockSubsystem } from './block.ts';
 import { datapathSubsystem } from './datapath.ts';

@@ -1,5 +1,5 @@
 /** Serves the API for `weir` and scripts, and a part of it for users of Docker. */
-import { listenOnSocket } from '../../base/index.ts';
+import { listenOnSocket } from '../../base/core/index.ts';
 import { createApi } from '../api/api.ts';
 import { openUserSocket } from '../sandbox/user-socket.ts';
 import { floatingCalls } from '../views/floating.ts';

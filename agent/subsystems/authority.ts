@@ -1,6 +1,6 @@
 /** The certificate authority for rules inside TLS. Its bundle exists before the agent answers Docker. */
-import { backgroundTasks } from '../../base/index.ts';
-import { Authority } from '../../secrets/index.ts';
+import { backgroundTasks } from '../../base/core/index.ts';
+import { Authority } from '../../features/secrets/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { storeSubsystem } from './store.ts';
 

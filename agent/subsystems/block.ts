@@ -1,8 +1,8 @@
 /** Block lists, and the bouncer that fills one of them from CrowdSec. */
 import { join } from 'node:path';
-import { backgroundTasks, type Subsystem } from '../../base/index.ts';
-import { BLOCK_FOLDER, BlockLists, Bouncer, Dropper } from '../../block/index.ts';
-import { hasFeature } from '../../kernel/index.ts';
+import { backgroundTasks, type Subsystem } from '../../base/core/index.ts';
+import { BLOCK_FOLDER, BlockLists, Bouncer, Dropper } from '../../features/block/index.ts';
+import { hasFeature } from '../../base/kernel/index.ts';
 import { defineSubsystem, type InputsOf } from '../subsystem.ts';
 import { VERSION } from '../version.ts';
 import { datapathSubsystem } from './datapath.ts';

@@ -1,7 +1,7 @@
 /** The files of `weir cni install`. The copies of the relay follow an upgrade when the agent starts. */
-import { backgroundTasks } from '../../base/index.ts';
-import { Installer, RELAY_PROGRAM } from '../../cni/index.ts';
-import { isContained } from '../../kernel/index.ts';
+import { backgroundTasks } from '../../base/core/index.ts';
+import { Installer, RELAY_PROGRAM } from '../../features/cni/index.ts';
+import { isContained } from '../../base/kernel/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { ownNetworksSubsystem } from './own-networks.ts';
 

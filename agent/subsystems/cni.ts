@@ -1,7 +1,13 @@
 /** Serves the plugin for CNI and netavark, and removes what their containers leave. */
-import type { Comparison, Log, Task } from '../../base/index.ts';
-import { Attachments, attachmentsStatus, CniCalls, findWorkload, RelaySocket } from '../../cni/index.ts';
-import { GuestSync, NetavarkCalls, Unreported, PodmanNetworks } from '../../cni/index.ts';
+import type { Comparison, Log, Task } from '../../base/core/index.ts';
+import {
+  Attachments,
+  attachmentsStatus,
+  CniCalls,
+  findWorkload,
+  RelaySocket,
+} from '../../features/cni/index.ts';
+import { GuestSync, NetavarkCalls, Unreported, PodmanNetworks } from '../../features/cni/index.ts';
 import {
   compareOtherPorts,
   compareOtherRules,
@@ -9,8 +15,8 @@ import {
   QuadletUnits,
   START_HOOK,
   StartHook,
-} from '../../cni/index.ts';
-import { Netlink } from '../../kernel/index.ts';
+} from '../../features/cni/index.ts';
+import { Netlink } from '../../base/kernel/index.ts';
 import { defineSubsystem, type InputsOf } from '../subsystem.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { endpointsSubsystem } from './endpoints.ts';

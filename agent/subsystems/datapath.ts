@@ -1,8 +1,13 @@
 /** The datapath in the kernel. It stays active after the agent has stopped. */
-import { Datapath, datapathChecks, hostRulesComparison, type NetworkOwners } from '../../datapath/index.ts';
-import { isOfDocker } from '../../endpoint/index.ts';
-import { describeService } from '../../service/index.ts';
-import { addressOfNode } from '../../span/index.ts';
+import {
+  Datapath,
+  datapathChecks,
+  hostRulesComparison,
+  type NetworkOwners,
+} from '../../network/datapath/index.ts';
+import { isOfDocker } from '../../network/endpoint/index.ts';
+import { describeService } from '../../network/service/index.ts';
+import { addressOfNode } from '../../features/span/index.ts';
 import { tunnelSources } from '../cluster/node.ts';
 import { clusterRanges } from '../cluster/prefixes.ts';
 import { followMesh } from '../policy/follow-mesh.ts';

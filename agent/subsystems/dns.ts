@@ -1,7 +1,7 @@
 /** Connects DNS for containers with the monitor and with suggestions for rules. */
-import { EarlierAnswers, HostForwarding, openDnsProxy, openSeenQueries } from '../../names/index.ts';
+import { EarlierAnswers, HostForwarding, openDnsProxy, openSeenQueries } from '../../features/names/index.ts';
 import { cachedForBatch } from '../views/flow-names.ts';
-import { endNamesOf, endsOfQuery } from '../../suggest/index.ts';
+import { endNamesOf, endsOfQuery } from '../../features/suggest/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { dockerSubsystem } from './docker.ts';

@@ -1,6 +1,6 @@
 /** Tells IPAM for which container Docker requests an address. */
 import { AddressClaimants, dockerFolder, withinMs } from '../../driver/index.ts';
-import { isOfDocker } from '../../endpoint/index.ts';
+import { isOfDocker } from '../../network/endpoint/index.ts';
 import type { AddressClaims } from '../../ipam/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { dockerSubsystem } from './docker.ts';

@@ -1,5 +1,5 @@
 /** Answers the DNS queries of containers in place of Docker's server. */
-import { openDockerDns } from '../../names/index.ts';
+import { openDockerDns } from '../../features/names/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { dnsSubsystem } from './dns.ts';

@@ -1,5 +1,5 @@
 /** Watches Docker for container names, missing labels, and endpoints that were removed without a call to the driver. */
-import { backgroundTasks } from '../../base/index.ts';
+import { backgroundTasks } from '../../base/core/index.ts';
 import {
   checkDockerFiles,
   compareDockerPorts,

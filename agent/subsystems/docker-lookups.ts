@@ -1,7 +1,13 @@
 /** Tells suggestions which containers need DNS, and which servers Docker queries for them from the host. */
-import { DOCKER_DNS } from '../../datapath/index.ts';
-import { isEndpointIdentity } from '../../identity/index.ts';
-import { answerEntry, endNamesOf, endsOfQuery, isOutsideAnswer, namedBy } from '../../suggest/index.ts';
+import { DOCKER_DNS } from '../../network/datapath/index.ts';
+import { isEndpointIdentity } from '../../base/identity/index.ts';
+import {
+  answerEntry,
+  endNamesOf,
+  endsOfQuery,
+  isOutsideAnswer,
+  namedBy,
+} from '../../features/suggest/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { dnsSubsystem } from './dns.ts';

@@ -1,6 +1,6 @@
 /** Serves the plugin socket for dockerd. */
 import { join } from 'node:path';
-import { UnfinishedCalls } from '../../base/index.ts';
+import { UnfinishedCalls } from '../../base/core/index.ts';
 import {
   createNetworkDriver,
   createPluginApp,

@@ -1,5 +1,5 @@
 /** Gives services what Docker knows: the states of their containers, and the virtual addresses of a swarm. */
-import { backgroundTasks } from '../../base/index.ts';
+import { backgroundTasks } from '../../base/core/index.ts';
 import { ContainerStates, readSwarmServices } from '../../driver/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { dockerPluginSubsystem } from './docker-plugin.ts';

@@ -1,8 +1,8 @@
 /** Serves Docker's API with the ports of weir networks, unless the configuration turns it off. */
 import { lstatSync, rmdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { isListening, listenOn } from '../../base/index.ts';
-import type { Subsystem } from '../../base/index.ts';
+import { isListening, listenOn } from '../../base/core/index.ts';
+import type { Subsystem } from '../../base/core/index.ts';
 import { DockerApiProxy, isSameSocket } from '../../driver/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import { defineSubsystem } from '../subsystem.ts';

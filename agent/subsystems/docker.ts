@@ -1,6 +1,6 @@
 /** Docker's API and Docker's files. */
 import { existsSync } from 'node:fs';
-import type { Checks } from '../../base/index.ts';
+import type { Checks } from '../../base/core/index.ts';
 import {
   containerdFolder,
   DockerClient,
@@ -10,7 +10,7 @@ import {
   dockerStatus,
   OwnLabels,
 } from '../../driver/index.ts';
-import { isOfDocker } from '../../endpoint/index.ts';
+import { isOfDocker } from '../../network/endpoint/index.ts';
 import { DOCKER_SOCKET } from '../config/settings.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { networksSubsystem } from './networks.ts';

@@ -1,5 +1,5 @@
 /** Runs the comparisons of all subsystems periodically. The API also runs them for each `weir status`. */
-import { backgroundTasks } from '../../base/index.ts';
+import { backgroundTasks } from '../../base/core/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { readySubsystem } from './ready.ts';
 

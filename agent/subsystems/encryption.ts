@@ -1,7 +1,7 @@
 /** The encryption between hosts. Without a cluster, removes the devices and keys of a former one. */
 import { join } from 'node:path';
-import type { Subsystem } from '../../base/index.ts';
-import { compareWireguardPrograms, Encryption, removeEncryption } from '../../span/index.ts';
+import type { Subsystem } from '../../base/core/index.ts';
+import { compareWireguardPrograms, Encryption, removeEncryption } from '../../features/span/index.ts';
 import { KEY_FOLDER } from '../config/config.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { clusterSubsystem } from './cluster.ts';

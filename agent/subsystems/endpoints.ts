@@ -1,6 +1,6 @@
 /** The endpoints of containers, of any runtime. */
-import { type Comparison, monotonicClock } from '../../base/index.ts';
-import { Claims, type Datapath, SandboxRoutes } from '../../datapath/index.ts';
+import { type Comparison, monotonicClock } from '../../base/core/index.ts';
+import { Claims, type Datapath, SandboxRoutes } from '../../network/datapath/index.ts';
 import {
   Endpoints,
   endpointsStatus,
@@ -8,8 +8,8 @@ import {
   withoutTasks,
   withSecretLabel,
   withSourceLabel,
-} from '../../endpoint/index.ts';
-import { LabelFilter } from '../../identity/index.ts';
+} from '../../network/endpoint/index.ts';
+import { LabelFilter } from '../../base/identity/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { allowTableSubsystem } from './allow-table.ts';
 import { datapathSubsystem } from './datapath.ts';

@@ -2,10 +2,10 @@
  * Puts the restored state into force. Any other entry in the datapath is leaked and is removed, so this subsystem needs
  * all that restore entries.
  */
-import { changeEach, ContainerInterfaces, protectEgressRules } from '../../datapath/index.ts';
-import type { Datapath } from '../../datapath/index.ts';
-import type { Endpoints } from '../../endpoint/index.ts';
-import { POD_NETWORK } from '../../identity/index.ts';
+import { changeEach, ContainerInterfaces, protectEgressRules } from '../../network/datapath/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import type { Endpoints } from '../../network/endpoint/index.ts';
+import { POD_NETWORK } from '../../base/identity/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { endpointsSubsystem } from './endpoints.ts';

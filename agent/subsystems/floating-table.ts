@@ -1,13 +1,13 @@
 /** The ranges of floating addresses, from which services get theirs. `floatingSubsystem` holds and announces them. */
-import { monotonicClock } from '../../base/index.ts';
+import { monotonicClock } from '../../base/core/index.ts';
 import {
   AddressView,
   FloatingTable,
   type OtherHosts,
   Reports,
   ServiceAddresses,
-} from '../../floating/index.ts';
-import { Netlink } from '../../kernel/index.ts';
+} from '../../features/floating/index.ts';
+import { Netlink } from '../../base/kernel/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { clusterSubsystem } from './cluster.ts';
 import { datapathSubsystem } from './datapath.ts';

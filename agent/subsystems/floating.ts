@@ -1,5 +1,5 @@
 /** Holds and announces floating addresses. They stay on their devices when the agent stops. */
-import { monotonicClock as clock } from '../../base/index.ts';
+import { monotonicClock as clock } from '../../base/core/index.ts';
 import {
   type Ask,
   Devices,
@@ -9,9 +9,9 @@ import {
   RANGE_QUESTION,
   RangeCheck,
   REPORT_QUESTION,
-} from '../../floating/index.ts';
-import { isContained } from '../../kernel/index.ts';
-import type { FloatingPorts } from '../../service/index.ts';
+} from '../../features/floating/index.ts';
+import { isContained } from '../../base/kernel/index.ts';
+import type { FloatingPorts } from '../../network/service/index.ts';
 import { clusterRanges } from '../cluster/prefixes.ts';
 import { defineSubsystem, type InputsOf } from '../subsystem.ts';
 import { clusterSubsystem } from './cluster.ts';

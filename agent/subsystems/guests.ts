@@ -1,5 +1,5 @@
 /** The stored rules of containers that use the network of another one. */
-import { guestLabels, Guests } from '../../endpoint/index.ts';
+import { guestLabels, Guests } from '../../network/endpoint/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { policyLabelsSubsystem } from './policy-labels.ts';
 import { storeSubsystem } from './store.ts';

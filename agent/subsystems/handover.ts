@@ -1,5 +1,5 @@
 /** Keeps connections to floating addresses open when they move between the hosts of a cluster. */
-import { Handover, restoreTcpTracking } from '../../datapath/index.ts';
+import { Handover, restoreTcpTracking } from '../../network/datapath/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { hostHealthSubsystem } from './host-health.ts';

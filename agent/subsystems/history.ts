@@ -1,10 +1,10 @@
 /** Keeps the history of this host, and answers the questions of other hosts about it. */
 import { join } from 'node:path';
-import { backgroundTasks } from '../../base/index.ts';
-import type { TrafficCount } from '../../datapath/index.ts';
+import { backgroundTasks } from '../../base/core/index.ts';
+import type { TrafficCount } from '../../network/datapath/index.ts';
 import { History, HISTORY_FOLDER } from '../../observe/index.ts';
 import { HISTORY_QUESTION } from '../views/history.ts';
-import { namesNow, openConnections } from '../../suggest/index.ts';
+import { namesNow, openConnections } from '../../features/suggest/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { clusterSubsystem } from './cluster.ts';
 import { datapathSubsystem } from './datapath.ts';

@@ -1,6 +1,6 @@
 /** The firewall of this host. `policy` gives it the rules, and `enforcement` ends its restoring. */
-import type { api } from '../../base/index.ts';
-import { HostFirewall, firewallStatus, guardComparison } from '../../firewall/index.ts';
+import type { api } from '../../base/core/index.ts';
+import { HostFirewall, firewallStatus, guardComparison } from '../../features/firewall/index.ts';
 import { hostOf } from '../config/node-labels.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { datapathSubsystem } from './datapath.ts';

@@ -1,7 +1,7 @@
 /** Makes flows of what the host firewall's table denies, and in audit mode records the host's clients. */
-import type { Task } from '../../base/index.ts';
-import { ClientRecorder, eventOf, NFLOG_GROUP } from '../../firewall/index.ts';
-import { type LoggedPacket, readPacketLog } from '../../kernel/index.ts';
+import type { Task } from '../../base/core/index.ts';
+import { ClientRecorder, eventOf, NFLOG_GROUP } from '../../features/firewall/index.ts';
+import { type LoggedPacket, readPacketLog } from '../../base/kernel/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { historySubsystem } from './history.ts';

@@ -1,5 +1,5 @@
 /** Which other hosts are reachable. `probesSubsystem` updates it. `health` is undefined on a single host. */
-import { HostHealth } from '../../span/index.ts';
+import { HostHealth } from '../../features/span/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { clusterSubsystem } from './cluster.ts';
 

@@ -1,6 +1,6 @@
 /** Hubble's API: always on hubble.sock, and on TCP with --hubble-listen. */
 import { join } from 'node:path';
-import { backgroundTasks } from '../../base/index.ts';
+import { backgroundTasks } from '../../base/core/index.ts';
 import { HubbleServer, tcpAccessOf } from '../../observe/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { flowQueriesSubsystem } from './flow-queries.ts';

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog } from '../../base/index.ts';
-import { sized } from '../../base/long.test-support.ts';
+import { silentLog } from '../../base/core/index.ts';
+import { sized } from '../../base/core/long.test-support.ts';
 import { Claims, IdentityBlocks } from '../../cluster/index.ts';
-import { IdentityAllocator } from '../../identity/index.ts';
-import type { Store } from '../../kvstore/index.ts';
-import { memoryStore } from '../../kvstore/memory-store.test-support.ts';
+import { IdentityAllocator } from '../../base/identity/index.ts';
+import type { Store } from '../../base/kvstore/index.ts';
+import { memoryStore } from '../../base/kvstore/memory-store.test-support.ts';
 
 const WEB = ['container:app=web'];
 

@@ -1,6 +1,6 @@
 /** Identities of label sets. Identities that no endpoint uses are released after some time. */
-import { backgroundTasks } from '../../base/index.ts';
-import { IdentityAllocator } from '../../identity/index.ts';
+import { backgroundTasks } from '../../base/core/index.ts';
+import { IdentityAllocator } from '../../base/identity/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { clusterSubsystem } from './cluster.ts';
 import { storeSubsystem } from './store.ts';

@@ -1,5 +1,5 @@
 /** Finds the labels of any identity: of this host, of another one, or of a CIDR. */
-import { isCidrIdentity } from '../../identity/index.ts';
+import { isCidrIdentity } from '../../base/identity/index.ts';
 import { defineSubsystem, type InputsOf } from '../subsystem.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { identitiesSubsystem } from './identities.ts';

@@ -1,7 +1,7 @@
 /** Checks that this host can work as a part of Kubernetes. */
-import type { Checks } from '../../base/index.ts';
-import { POD_NETWORK } from '../../identity/index.ts';
-import type { HostFacts } from '../../kubernetes/index.ts';
+import type { Checks } from '../../base/core/index.ts';
+import { POD_NETWORK } from '../../base/identity/index.ts';
+import type { HostFacts } from '../../features/kubernetes/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { clusterSubsystem } from './cluster.ts';
 import { cniFilesSubsystem } from './cni-files.ts';

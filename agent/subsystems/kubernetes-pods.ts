@@ -1,6 +1,6 @@
 /** The pods of a Kubernetes node: their labels for the CNI plugin, and later changes of them. */
-import type { Subsystem, Task } from '../../base/index.ts';
-import type { Pods } from '../../kubernetes/index.ts';
+import type { Subsystem, Task } from '../../base/core/index.ts';
+import type { Pods } from '../../features/kubernetes/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { endpointsSubsystem } from './endpoints.ts';

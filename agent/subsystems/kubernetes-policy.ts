@@ -1,7 +1,7 @@
 /** The policy objects of Kubernetes, on a host that is a node. */
-import type { Subsystem } from '../../base/index.ts';
-import { POD_NETWORK } from '../../identity/index.ts';
-import type { Policies } from '../../kubernetes/index.ts';
+import type { Subsystem } from '../../base/core/index.ts';
+import { POD_NETWORK } from '../../base/identity/index.ts';
+import type { Policies } from '../../features/kubernetes/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { kubernetesSubsystem } from './kubernetes.ts';

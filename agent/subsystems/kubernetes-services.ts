@@ -1,9 +1,9 @@
 /** Serves the Services of Kubernetes, in place of kube-proxy. They stay in force when the agent stops. */
-import { prefixAround, type Subsystem, type Task } from '../../base/index.ts';
+import { prefixAround, type Subsystem, type Task } from '../../base/core/index.ts';
 import { SIZABLE } from '../../bpf/index.ts';
-import { POD_NETWORK } from '../../identity/index.ts';
-import { holdPort, MapFullError } from '../../kernel/index.ts';
-import type { AddressFacts, Services } from '../../kubernetes/index.ts';
+import { POD_NETWORK } from '../../base/identity/index.ts';
+import { holdPort, MapFullError } from '../../base/kernel/index.ts';
+import type { AddressFacts, Services } from '../../features/kubernetes/index.ts';
 import { defineSubsystem, type InputsOf } from '../subsystem.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { endpointsSubsystem } from './endpoints.ts';

@@ -1,8 +1,8 @@
 /** The view of Kubernetes' API server, on a host that has the settings for it. Other hosts load none of its code. */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { HostError, type Subsystem } from '../../base/index.ts';
-import type * as Code from '../../kubernetes/index.ts';
+import { HostError, type Subsystem } from '../../base/core/index.ts';
+import type * as Code from '../../features/kubernetes/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { storeSubsystem } from './store.ts';
@@ -35,7 +35,7 @@ export const kubernetesSubsystem = defineSubsystem({
     const settings = readSettings(join(folder, 'settings.json'));
     if (settings === undefined) return { kubernetes: undefined };
     const { kubeconfig, nodeName, confDir } = settings;
-    const code = await import('../../kubernetes/index.ts');
+    const code = await import('../../features/kubernetes/index.ts');
     const view = new code.View({ folder, kubeconfig, nodeName, supervisor, log: log.child('kubernetes') });
     return {
       kubernetes: { view, code, nodeName, confDir },

@@ -1,6 +1,6 @@
 /** The addresses that allowed DNS names have resolved to. */
 import { join } from 'node:path';
-import { openLearnedNames } from '../../names/index.ts';
+import { openLearnedNames } from '../../features/names/index.ts';
 import { NAMES_FILE } from '../config/config.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { datapathSubsystem } from './datapath.ts';

@@ -1,5 +1,5 @@
 /** The names of this host's containers, on networks with containers of other runtimes than Docker. */
-import { openLocalNames } from '../../names/index.ts';
+import { openLocalNames } from '../../features/names/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { networksSubsystem } from './networks.ts';

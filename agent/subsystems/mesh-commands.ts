@@ -1,6 +1,6 @@
 /** The commands and the status of the mesh, and the reception of clusters that have a token. */
-import type { Task } from '../../base/index.ts';
-import type { HostQuery } from '../../mesh/index.ts';
+import type { Task } from '../../base/core/index.ts';
+import type { HostQuery } from '../../features/mesh/index.ts';
 import {
   CHECK_QUESTION,
   checkHost,
@@ -40,7 +40,7 @@ export const meshCommandsSubsystem = defineSubsystem({
     questions.handle(STATES_QUESTION, () => mesh.current?.states() ?? []);
     mesh.onStart.add(async (started) => {
       const options = await commandsOptions(inputs);
-      started.joining = new (await import('../../mesh/index.ts')).Joining(options);
+      started.joining = new (await import('../../features/mesh/index.ts')).Joining(options);
       expiry ??= supervisor.start({
         name: 'delete expired tokens of the mesh',
         afterMs: EXPIRE_MS,

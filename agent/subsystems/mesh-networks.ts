@@ -1,8 +1,8 @@
 /** Follows the ranges of other clusters: routes in containers, the end of former connections, and overlaps. */
-import type { api, Subsystem, Task, TaskOptions } from '../../base/index.ts';
+import type { api, Subsystem, Task, TaskOptions } from '../../base/core/index.ts';
 import type { MeshPrefixes } from '../../cluster/index.ts';
-import type { Datapath } from '../../datapath/index.ts';
-import type { Endpoints, Runtime } from '../../endpoint/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import type { Endpoints, Runtime } from '../../network/endpoint/index.ts';
 import { endFormerConnections, formerAddresses } from '../cluster/former-connections.ts';
 import { laterOverlaps } from '../cluster/mesh-overlap.ts';
 import { defineSubsystem } from '../subsystem.ts';

@@ -1,5 +1,5 @@
 /** Whether this cluster is in a mesh, and with which others. `meshSettings` is undefined on a single host. */
-import type { Subsystem, Task } from '../../base/index.ts';
+import type { Subsystem, Task } from '../../base/core/index.ts';
 import { MeshSettings } from '../../cluster/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { clusterSubsystem } from './cluster.ts';

@@ -1,11 +1,11 @@
 /** The connections with other clusters. Their code is loaded as soon as this cluster has a name in a mesh. */
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { KeyedLock, Listeners } from '../../base/index.ts';
-import type { Subsystem, Task } from '../../base/index.ts';
-import type { Mesh, MeshOptions } from '../../mesh/index.ts';
-import { removeMeshDevice } from '../../datapath/index.ts';
-import { addressOfNode } from '../../span/index.ts';
+import { KeyedLock, Listeners } from '../../base/core/index.ts';
+import type { Subsystem, Task } from '../../base/core/index.ts';
+import type { Mesh, MeshOptions } from '../../features/mesh/index.ts';
+import { removeMeshDevice } from '../../network/datapath/index.ts';
+import { addressOfNode } from '../../features/span/index.ts';
 import { MESH_FOLDER } from '../config/mesh.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { clusterSubsystem } from './cluster.ts';
@@ -76,7 +76,7 @@ function openMesh(options: MeshOptions): Subsystem & { mesh: MeshAccess } {
   let task: Task | undefined;
   const start = async (): Promise<Mesh | undefined> => {
     if (mesh.current !== undefined || settings.self === undefined || phase === 'closed') return mesh.current;
-    const opened = await (await import('../../mesh/index.ts')).Mesh.restore(options);
+    const opened = await (await import('../../features/mesh/index.ts')).Mesh.restore(options);
     await Promise.all(mesh.onStart.emit(opened));
     mesh.current = opened;
     if (phase === 'serving') opened.serve();

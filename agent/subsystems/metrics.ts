@@ -1,7 +1,7 @@
 /** Counts flows and requests, and serves all metrics to the API and, if it is configured, to Prometheus. */
-import { backgroundTasks, monotonicClock } from '../../base/index.ts';
-import type { api, Subsystem } from '../../base/index.ts';
-import { firewallMetrics } from '../../firewall/index.ts';
+import { backgroundTasks, monotonicClock } from '../../base/core/index.ts';
+import type { api, Subsystem } from '../../base/core/index.ts';
+import { firewallMetrics } from '../../features/firewall/index.ts';
 import { counter, FlowMetrics, gauge, MetricsServer, ProxyMetrics, samplesOf } from '../../observe/index.ts';
 import type { Metric } from '../../observe/index.ts';
 import { lostEvents } from '../views/bpf.ts';

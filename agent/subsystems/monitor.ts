@@ -1,11 +1,11 @@
 /** Reads the datapath's events: for the log of flows, for suggested rules, and for `weir monitor`. */
-import { backgroundTasks } from '../../base/index.ts';
-import type { Checks } from '../../base/index.ts';
+import { backgroundTasks } from '../../base/core/index.ts';
+import type { Checks } from '../../base/core/index.ts';
 import { EventStream, EventType } from '../../bpf/index.ts';
 import type { Event, RawEvent } from '../../bpf/index.ts';
-import { isEncryptedPath } from '../../datapath/index.ts';
-import { RESERVED } from '../../identity/index.ts';
-import { Netlink } from '../../kernel/index.ts';
+import { isEncryptedPath } from '../../network/datapath/index.ts';
+import { RESERVED } from '../../base/identity/index.ts';
+import { Netlink } from '../../base/kernel/index.ts';
 import {
   ConnectionLog,
   FlowLog,
@@ -20,7 +20,7 @@ import { defaultDenyOf } from '../../policy/index.ts';
 import { lostEvents } from '../views/bpf.ts';
 import { FlowContainers } from '../views/flow-containers.ts';
 import { cachedForBatch, flowNames } from '../views/flow-names.ts';
-import { endNamesOf, endsOf, endsOfRequest } from '../../suggest/index.ts';
+import { endNamesOf, endsOf, endsOfRequest } from '../../features/suggest/index.ts';
 import { defineSubsystem, type InputsOf } from '../subsystem.ts';
 import { clusterSubsystem } from './cluster.ts';
 import { datapathSubsystem } from './datapath.ts';

@@ -1,10 +1,10 @@
 /** The networks of weir, with their subnets and addresses. */
-import { Listeners, monotonicClock } from '../../base/index.ts';
+import { Listeners, monotonicClock } from '../../base/core/index.ts';
 import { poolUse } from '../../driver/index.ts';
-import { asksForMesh, ExpectedNetworks, Networks, requireMeshSubnets } from '../../endpoint/index.ts';
+import { asksForMesh, ExpectedNetworks, Networks, requireMeshSubnets } from '../../network/endpoint/index.ts';
 import type { ClaimsSource, Ipam, IpamOptions } from '../../ipam/index.ts';
 import { ipamStatus } from '../../ipam/index.ts';
-import { argumentsOfProgram, Netlink } from '../../kernel/index.ts';
+import { argumentsOfProgram, Netlink } from '../../base/kernel/index.ts';
 import { type Cluster, MeshPrefixes } from '../../cluster/index.ts';
 import { overlapOf, type OverlapSources } from '../cluster/mesh-overlap.ts';
 import { clusterRanges, hostRoutes, openIpam } from '../cluster/prefixes.ts';

@@ -1,7 +1,7 @@
 /** Networks without Docker, and what the cluster needs to know about the networks of all runtimes. */
-import { type Checks, describeError } from '../../base/index.ts';
-import { isOfDocker, OwnNetworks, RuntimeNetworks } from '../../endpoint/index.ts';
-import type { ConfiguredContainers } from '../../span/index.ts';
+import { type Checks, describeError } from '../../base/core/index.ts';
+import { isOfDocker, OwnNetworks, RuntimeNetworks } from '../../network/endpoint/index.ts';
+import type { ConfiguredContainers } from '../../features/span/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { clusterSubsystem } from './cluster.ts';
 import { dockerAddressesSubsystem } from './docker-addresses.ts';

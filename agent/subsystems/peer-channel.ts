@@ -1,7 +1,7 @@
 /** The channel between agents: it carries questions, and containers while etcd is not reachable. */
-import type { Subsystem } from '../../base/index.ts';
-import { openOutageExchange, type Question } from '../../span/index.ts';
-import { type ObservationQuery, observationsOf } from '../../suggest/index.ts';
+import type { Subsystem } from '../../base/core/index.ts';
+import { openOutageExchange, type Question } from '../../features/span/index.ts';
+import { type ObservationQuery, observationsOf } from '../../features/suggest/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { clusterSubsystem } from './cluster.ts';
 import { datapathSubsystem } from './datapath.ts';

@@ -1,6 +1,6 @@
 /** Rules in the labels of containers and in the options of networks. */
-import { PolicyLabels } from '../../endpoint/index.ts';
-import { ProxyCheck } from '../../l7/index.ts';
+import { PolicyLabels } from '../../network/endpoint/index.ts';
+import { ProxyCheck } from '../../features/l7/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { identitiesSubsystem } from './identities.ts';
 import { networksSubsystem } from './networks.ts';

@@ -1,6 +1,6 @@
 /** Waits for the previous agent, which may still be stopping when the next one starts. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { HostError, monotonicClock } from '../../base/index.ts';
+import { HostError, monotonicClock } from '../../base/core/index.ts';
 
 const TIMEOUT_MS = 3_000;
 const RETRY_MS = 50;

@@ -1,5 +1,5 @@
 /** The presets for `weir.egress`. */
-import { backgroundTasks } from '../../base/index.ts';
+import { backgroundTasks } from '../../base/core/index.ts';
 import { BUILT_IN_PRESETS } from '../built-in-presets.ts';
 import { HostPresets } from '../presets/host-presets.ts';
 import { readFolder } from '../presets/read-folder.ts';

@@ -1,6 +1,6 @@
 /** What the agent writes down for later: the audit log, and flows if --flow-file is set. */
-import { type api, UserError, WeirError } from '../../base/index.ts';
-import type { Watch } from '../../kvstore/index.ts';
+import { type api, UserError, WeirError } from '../../base/core/index.ts';
+import type { Watch } from '../../base/kvstore/index.ts';
 import { AuditLog, compileFlowFilters, FlowFile, flowOf, parseFilterFlags } from '../../observe/index.ts';
 import { auditAllows } from '../audit/allows.ts';
 import { auditAuditMode } from '../audit/audit-mode.ts';

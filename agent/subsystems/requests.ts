@@ -1,7 +1,7 @@
 /** Connects the proxies for requests with the monitor, and reports what does not work with this host's engine. */
 import { join } from 'node:path';
-import type { api } from '../../base/index.ts';
-import { Requests } from '../../l7/index.ts';
+import type { api } from '../../base/core/index.ts';
+import { Requests } from '../../features/l7/index.ts';
 import type { Rule } from '../../policy/index.ts';
 import { PROXY_FOLDER } from '../config/config.ts';
 import { requestPublisher } from '../views/request-events.ts';

@@ -1,5 +1,5 @@
 /** Rolls back changes of the policy that are not confirmed in time. */
-import type { Task } from '../../base/index.ts';
+import type { Task } from '../../base/core/index.ts';
 import { Rollback } from '../policy/rollback.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { policySubsystem } from './policy.ts';

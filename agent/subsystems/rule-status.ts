@@ -1,5 +1,5 @@
 /** The lines of `weir status` that compare secrets, presets and policy with the running containers. */
-import { guestsStatus } from '../../endpoint/index.ts';
+import { guestsStatus } from '../../network/endpoint/index.ts';
 import { policyStatus } from '../policy/status.ts';
 import { presetsStatus } from '../views/presets.ts';
 import { secretsStatus } from '../views/secret-status.ts';

@@ -1,6 +1,6 @@
 /** Knows the containers of all runtimes. Subsystems that need only this one work with any of them. */
 import { dirname, join } from 'node:path';
-import { AttachmentTable } from '../../cni/index.ts';
+import { AttachmentTable } from '../../features/cni/index.ts';
 import { DockerRuntime } from '../../driver/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { dockerSubsystem } from './docker.ts';

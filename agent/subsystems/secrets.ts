@@ -1,7 +1,13 @@
 /** The secrets of `weir secret`. */
 import { join } from 'node:path';
-import type { Task } from '../../base/index.ts';
-import { commandFailed, type CommandRunner, Renewals, runCommand, Secrets } from '../../secrets/index.ts';
+import type { Task } from '../../base/core/index.ts';
+import {
+  commandFailed,
+  type CommandRunner,
+  Renewals,
+  runCommand,
+  Secrets,
+} from '../../features/secrets/index.ts';
 import { SECRETS_FOLDER } from '../config/config.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { storeSubsystem } from './store.ts';

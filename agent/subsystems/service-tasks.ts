@@ -1,6 +1,6 @@
 /** Checks the backends of services, publishes their ports again, and removes unused services. */
-import { backgroundTasks } from '../../base/index.ts';
-import { checkBackends } from '../../service/index.ts';
+import { backgroundTasks } from '../../base/core/index.ts';
+import { checkBackends } from '../../network/service/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { enforcementSubsystem } from './enforcement.ts';
 import { servicesSubsystem } from './services.ts';

@@ -1,7 +1,7 @@
 /** The registry of services. `enforcementSubsystem` writes them to the datapath. */
-import type { Checks } from '../../base/index.ts';
-import { ServiceCommands, ServiceRegistry, servicesStatus } from '../../service/index.ts';
-import { hasSubnets } from '../../span/index.ts';
+import type { Checks } from '../../base/core/index.ts';
+import { ServiceCommands, ServiceRegistry, servicesStatus } from '../../network/service/index.ts';
+import { hasSubnets } from '../../features/span/index.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { clusterSubsystem } from './cluster.ts';
 import { datapathSubsystem } from './datapath.ts';

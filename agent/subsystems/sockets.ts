@@ -1,7 +1,7 @@
 /** The two sockets of the agent: the API for `weir` and scripts, and the plugin socket for dockerd. */
 import { join } from 'node:path';
-import { makeSocketFolder, requireUnusedSocket } from '../../base/index.ts';
-import type { Listener, Subsystem } from '../../base/index.ts';
+import { makeSocketFolder, requireUnusedSocket } from '../../base/core/index.ts';
+import type { Listener, Subsystem } from '../../base/core/index.ts';
 import { keptSocket } from '../../driver/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import { afterPredecessor } from './predecessor.ts';

@@ -1,7 +1,7 @@
 /** The other hosts and their containers. Without a cluster, removes leaked state of a former one. */
-import type { Subsystem } from '../../base/index.ts';
-import { disconnect, openTraffic, Questions } from '../../span/index.ts';
-import type { ClusterContainers, ClusterHosts } from '../../span/index.ts';
+import type { Subsystem } from '../../base/core/index.ts';
+import { disconnect, openTraffic, Questions } from '../../features/span/index.ts';
+import type { ClusterContainers, ClusterHosts } from '../../features/span/index.ts';
 import { spanOptions } from '../cluster/span-options.ts';
 import { defineSubsystem } from '../subsystem.ts';
 import { clusterSubsystem } from './cluster.ts';

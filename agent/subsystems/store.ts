@@ -1,9 +1,9 @@
 /** The store in the state folder. Only one agent at a time can use it. */
 import { chmodSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { HostError } from '../../base/index.ts';
-import { lockFolder } from '../../kernel/index.ts';
-import { openEmbeddedStore } from '../../kvstore/index.ts';
+import { HostError } from '../../base/core/index.ts';
+import { lockFolder } from '../../base/kernel/index.ts';
+import { openEmbeddedStore } from '../../base/kvstore/index.ts';
 import { STORE_FILE } from '../config/config.ts';
 import { afterPredecessor } from './predecessor.ts';
 import { defineSubsystem } from '../subsystem.ts';

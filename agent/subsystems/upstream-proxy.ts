@@ -1,9 +1,9 @@
 /** Leads the names that rules allow through the proxy of the setting `upstream-proxy`. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { cidrContains, parseCidr, type Subsystem, UserError } from '../../base/index.ts';
-import { type ProxyAccess, removeConnector, UpstreamProxy } from '../../l7/index.ts';
-import { ProxiedNames } from '../../names/index.ts';
+import { cidrContains, parseCidr, type Subsystem, UserError } from '../../base/core/index.ts';
+import { type ProxyAccess, removeConnector, UpstreamProxy } from '../../features/l7/index.ts';
+import { ProxiedNames } from '../../features/names/index.ts';
 import { CONNECTOR_FOLDER } from '../config/config.ts';
 import { parseCredentials } from '../config/upstream-proxy.ts';
 import { requestPublisher } from '../views/request-events.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import type { Datapath } from '../../datapath/index.ts';
-import { sketchOf } from '../../base/sketch.test-support.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import { bpfViews, lostEvents } from './bpf.ts';
 import { schemaErrors, schemaOf } from '../api/schema.test-support.ts';
 

@@ -1,11 +1,11 @@
 /** Reads the maps of the datapath for `weir bpf … list`. Shows what the kernel has, not what the agent expects. */
-import { labelWithoutCredentials } from '../../base/index.ts';
-import type { api } from '../../base/index.ts';
+import { labelWithoutCredentials } from '../../base/core/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { dropReason, EndpointFlag, PolicyDirection, PolicyVerdict } from '../../bpf/index.ts';
 import type { PolicyEntry, PolicyKey } from '../../bpf/index.ts';
-import type { Connection, Datapath } from '../../datapath/index.ts';
-import { clusterOf, isMeshIdentity } from '../../identity/index.ts';
-import { prefixText } from '../../datapath/index.ts';
+import type { Connection, Datapath } from '../../network/datapath/index.ts';
+import { clusterOf, isMeshIdentity } from '../../base/identity/index.ts';
+import { prefixText } from '../../network/datapath/index.ts';
 import { authenticationModeOf } from '../../policy/index.ts';
 
 const PROTOCOLS: Record<number, string> = {

@@ -1,7 +1,7 @@
 /** Adds the hosts of containers to the lists of a cluster. Asks no other host. */
-import type { api } from '../../base/index.ts';
-import type { Endpoints } from '../../endpoint/index.ts';
-import type { ClusterContainers } from '../../span/index.ts';
+import type { api } from '../../base/core/index.ts';
+import type { Endpoints } from '../../network/endpoint/index.ts';
+import type { ClusterContainers } from '../../features/span/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 
 interface Sources {

@@ -1,5 +1,5 @@
-import type { Datapath } from '../../datapath/index.ts';
-import { clusterOf } from '../../identity/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import { clusterOf } from '../../base/identity/index.ts';
 import { inCluster } from '../../observe/index.ts';
 
 interface Sources {

@@ -1,8 +1,8 @@
 /**
  * Reads and changes options of endpoints. A container has one endpoint per network; all of them are changed together.
  */
-import type { api } from '../../base/index.ts';
-import type { Endpoints } from '../../endpoint/index.ts';
+import type { api } from '../../base/core/index.ts';
+import type { Endpoints } from '../../network/endpoint/index.ts';
 
 type Audited = Pick<Endpoints, 'list' | 'setAudit'>;
 

@@ -1,8 +1,8 @@
 /** Floating addresses for the API and the metrics. */
-import { type api, UserError } from '../../base/index.ts';
-import type { Floating, FloatingCommands } from '../../floating/index.ts';
+import { type api, UserError } from '../../base/core/index.ts';
+import type { Floating, FloatingCommands } from '../../features/floating/index.ts';
 import { counter, gauge, type Metric } from '../../observe/index.ts';
-import type { ServiceCommands, ServiceRegistry } from '../../service/index.ts';
+import type { ServiceCommands, ServiceRegistry } from '../../network/service/index.ts';
 import type { AgentState } from '../api/state.ts';
 import type { AgentConfig } from '../config/config.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import type { Endpoint } from '../../datapath/index.ts';
+import type { Endpoint } from '../../network/datapath/index.ts';
 import { FlowContainers } from './flow-containers.ts';
 
 const LABELS = ['container:com.docker.compose.project=shop', 'container:com.docker.compose.service=web'];

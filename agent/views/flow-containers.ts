@@ -1,9 +1,9 @@
 /** Finds the containers of flows, on this host and on others. Events are read late, so it keeps those that have ended. */
-import { labelWithoutCredentials } from '../../base/index.ts';
-import type { Datapath, Endpoint } from '../../datapath/index.ts';
-import { clusterOf } from '../../identity/index.ts';
+import { labelWithoutCredentials } from '../../base/core/index.ts';
+import type { Datapath, Endpoint } from '../../network/datapath/index.ts';
+import { clusterOf } from '../../base/identity/index.ts';
 import type { FlowContainer } from '../../observe/index.ts';
-import { namedBy } from '../../suggest/index.ts';
+import { namedBy } from '../../features/suggest/index.ts';
 
 /** A container is forgotten after it has been missing in so many calls of `tick`. */
 const KEPT_TICKS = 5;

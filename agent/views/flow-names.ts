@@ -1,10 +1,10 @@
 /** Converts the numbers in flow events to names, according to the current state of this host. */
-import { labelWithoutCredentials, systemClock } from '../../base/index.ts';
+import { labelWithoutCredentials, systemClock } from '../../base/core/index.ts';
 import { dropReason } from '../../bpf/index.ts';
 import type { Ipam } from '../../ipam/index.ts';
 import { WallClock } from '../../observe/index.ts';
 import type { FlowNames, ResolvedNames } from '../../observe/index.ts';
-import type { ServiceRegistry } from '../../service/index.ts';
+import type { ServiceRegistry } from '../../network/service/index.ts';
 import type { PolicyRevisions } from '../policy/revisions.ts';
 import type { FlowContainers } from './flow-containers.ts';
 

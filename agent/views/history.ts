@@ -1,16 +1,16 @@
 /** Joins the histories of all hosts. */
-import { type api, describeError } from '../../base/index.ts';
+import { type api, describeError } from '../../base/core/index.ts';
 import { type HostHistory, mergeEdges, type ConnectionLog, type History } from '../../observe/index.ts';
 import type { AgentState } from '../api/state.ts';
 import type { Cluster } from '../../cluster/index.ts';
-import type { Datapath } from '../../datapath/index.ts';
-import type { Networks } from '../../endpoint/index.ts';
-import type { ClientRecorder, HostFirewall } from '../../firewall/index.ts';
-import type { LearnedNames } from '../../names/index.ts';
-import type { ClusterHosts, Questions } from '../../span/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import type { Networks } from '../../network/endpoint/index.ts';
+import type { ClientRecorder, HostFirewall } from '../../features/firewall/index.ts';
+import type { LearnedNames } from '../../features/names/index.ts';
+import type { ClusterHosts, Questions } from '../../features/span/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import { containerNames } from './container-names.ts';
-import { hostSuggestionOf, observedTimesOf, suggestionsOf } from '../../suggest/index.ts';
+import { hostSuggestionOf, observedTimesOf, suggestionsOf } from '../../features/suggest/index.ts';
 
 export const HISTORY_QUESTION = 'history';
 const ANSWER_MS = 10_000;

@@ -1,6 +1,6 @@
 /** Adds the Services of Kubernetes to the API. It lists them, and refuses to change them. */
-import { UserError } from '../../base/index.ts';
-import type { Services } from '../../kubernetes/index.ts';
+import { UserError } from '../../base/core/index.ts';
+import type { Services } from '../../features/kubernetes/index.ts';
 import type { AgentState } from '../api/state.ts';
 
 type ServiceCalls = Pick<AgentState, 'services' | 'createService' | 'updateService' | 'deleteService'>;

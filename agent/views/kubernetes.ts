@@ -1,12 +1,12 @@
 /** Installs and uninstalls Kubernetes. Its code is loaded by the first command that needs it. */
 import { rmSync } from 'node:fs';
-import { type api, KeyedLock, UserError } from '../../base/index.ts';
+import { type api, KeyedLock, UserError } from '../../base/core/index.ts';
 import type { Cluster } from '../../cluster/index.ts';
-import type { Installer } from '../../cni/index.ts';
-import { type Endpoints, isOfDocker, type OwnNetworks, requestedSpec } from '../../endpoint/index.ts';
-import { POD_NETWORK } from '../../identity/index.ts';
-import { isContained } from '../../kernel/index.ts';
-import type * as Code from '../../kubernetes/index.ts';
+import type { Installer } from '../../features/cni/index.ts';
+import { type Endpoints, isOfDocker, type OwnNetworks, requestedSpec } from '../../network/endpoint/index.ts';
+import { POD_NETWORK } from '../../base/identity/index.ts';
+import { isContained } from '../../base/kernel/index.ts';
+import type * as Code from '../../features/kubernetes/index.ts';
 import type { KubernetesCalls } from '../api/kubernetes.ts';
 import type { NetworkCalls } from '../api/networks.ts';
 import { RESTART_MS } from '../cluster/commands.ts';
@@ -61,7 +61,7 @@ function load(): Promise<typeof Code> {
     throw new UserError('CNI_NOT_INSTALLABLE', 'the managed plugin does not support Kubernetes', {
       hint: 'install the package of weir',
     });
-  return import('../../kubernetes/index.ts');
+  return import('../../features/kubernetes/index.ts');
 }
 
 async function install(

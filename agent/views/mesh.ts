@@ -1,7 +1,7 @@
 /** The line of `weir status` and the metrics of the connections with other clusters, as this host sees them. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { MeshMember } from '../../cluster/index.ts';
-import type { PeerState } from '../../mesh/index.ts';
+import type { PeerState } from '../../features/mesh/index.ts';
 import { gauge, type Metric } from '../../observe/index.ts';
 
 const MAX_FAULTS = 3;

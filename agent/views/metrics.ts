@@ -1,17 +1,17 @@
 /** Reads the metrics that describe the current state of the agent. Where Cilium has the same one, it has that name. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { api, Checks, Supervisor } from '../../base/index.ts';
+import type { api, Checks, Supervisor } from '../../base/core/index.ts';
 import { dropReason, DropReason } from '../../bpf/index.ts';
-import type { Store } from '../../kvstore/index.ts';
+import type { Store } from '../../base/kvstore/index.ts';
 import { counter, gauge, type Metric } from '../../observe/index.ts';
-import type { Findings, ClusterHosts } from '../../span/index.ts';
+import type { Findings, ClusterHosts } from '../../features/span/index.ts';
 import { hostFindings } from '../cluster/health.ts';
 import type { Cluster } from '../../cluster/index.ts';
-import type { Datapath } from '../../datapath/index.ts';
-import type { Endpoints } from '../../endpoint/index.ts';
-import type { IdentityAllocator } from '../../identity/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import type { Endpoints } from '../../network/endpoint/index.ts';
+import type { IdentityAllocator } from '../../base/identity/index.ts';
 import type { Ipam } from '../../ipam/index.ts';
-import type { LearnedNames } from '../../names/index.ts';
+import type { LearnedNames } from '../../features/names/index.ts';
 import type { PolicyRepository } from '../policy/repository.ts';
 import { BUILD } from '../version.ts';
 import { bpfViews } from './bpf.ts';

@@ -1,11 +1,30 @@
 /** Lists, creates and deletes the networks of all runtimes, and installs their CNI configurations. */
-import { type api, describeError, HostError, KeyedLock, UserError, WeirError } from '../../base/index.ts';
+import {
+  type api,
+  describeError,
+  HostError,
+  KeyedLock,
+  UserError,
+  WeirError,
+} from '../../base/core/index.ts';
 import type { Cluster } from '../../cluster/index.ts';
-import type { Installer } from '../../cni/index.ts';
-import { type Datapath, usableMtu } from '../../datapath/index.ts';
-import { asksForSpan, DOCKER_RUNTIME, isOfDocker, requestedSpec, spanOf } from '../../endpoint/index.ts';
-import type { Endpoints, Network, Networks, NetworkSpecs, OwnNetworks } from '../../endpoint/index.ts';
-import { type ClusterContainers, type ConfiguredContainers, hostsUsing } from '../../span/index.ts';
+import type { Installer } from '../../features/cni/index.ts';
+import { type Datapath, usableMtu } from '../../network/datapath/index.ts';
+import {
+  asksForSpan,
+  DOCKER_RUNTIME,
+  isOfDocker,
+  requestedSpec,
+  spanOf,
+} from '../../network/endpoint/index.ts';
+import type {
+  Endpoints,
+  Network,
+  Networks,
+  NetworkSpecs,
+  OwnNetworks,
+} from '../../network/endpoint/index.ts';
+import { type ClusterContainers, type ConfiguredContainers, hostsUsing } from '../../features/span/index.ts';
 import type { CniCalls } from '../api/cni.ts';
 import type { NetworkCalls } from '../api/networks.ts';
 import { driverName } from '../sandbox/plan.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { openConnections } from './open-connections.ts';
 
 test('open connections are reduced to client, server and port', () => {

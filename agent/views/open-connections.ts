@@ -1,8 +1,8 @@
 /** Reduces the connection tables of all hosts to what the map of `weir ui` draws. */
-import { type api, describeError, labelWithoutCredentials } from '../../base/index.ts';
-import type { Datapath } from '../../datapath/index.ts';
-import { clusterOf, isCidrIdentity } from '../../identity/index.ts';
-import type { Questions } from '../../span/index.ts';
+import { type api, describeError, labelWithoutCredentials } from '../../base/core/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import { clusterOf, isCidrIdentity } from '../../base/identity/index.ts';
+import type { Questions } from '../../features/span/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import { bpfViews } from './bpf.ts';
 
@@ -12,7 +12,7 @@ const ANSWER_MS = 5_000;
 const MAX_CONNECTIONS = 5_000;
 
 const WORLD = 'reserved:world';
-/** By identity; see identity/reserved.ts. */
+/** By identity; see base/identity/reserved.ts. */
 const ENTITIES = new Map([
   [1, 'reserved:host'],
   [2, WORLD],

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { sketchOf } from '../../base/sketch.test-support.ts';
+import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import { waitForPolicy } from './policy-wait.ts';
 
 test('waits for the policy on unreachable hosts too, and names them', async () => {

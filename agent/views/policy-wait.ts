@@ -2,10 +2,10 @@
  * Waits until a revision of the policy is enforced, in a cluster on all hosts. That includes unreachable ones, because
  * their containers may still run with an earlier policy.
  */
-import { monotonicClock } from '../../base/index.ts';
-import type { api } from '../../base/index.ts';
+import { monotonicClock } from '../../base/core/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { Cluster } from '../../cluster/index.ts';
-import type { ClusterHosts } from '../../span/index.ts';
+import type { ClusterHosts } from '../../features/span/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import type { PolicyRepository } from '../policy/repository.ts';
 

@@ -1,9 +1,9 @@
 /** The presets of this host, with the containers that use them. */
-import { type api, describeError, UserError } from '../../base/index.ts';
+import { type api, describeError, UserError } from '../../base/core/index.ts';
 import { type Preset, presetVersion } from '../../policy/index.ts';
 import type { PresetCalls } from '../api/presets.ts';
-import type { Datapath } from '../../datapath/index.ts';
-import type { PolicyLabels } from '../../endpoint/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import type { PolicyLabels } from '../../network/endpoint/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import type { HostPresets } from '../presets/host-presets.ts';
 

@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import type { api } from '../../base/index.ts';
-import { longTest, sized } from '../../base/long.test-support.ts';
-import * as fc from '../../base/random.test-support.ts';
-import type { Endpoint } from '../../datapath/index.ts';
-import type { RequestRecord } from '../../l7/index.ts';
+import type { api } from '../../base/core/index.ts';
+import { longTest, sized } from '../../base/core/long.test-support.ts';
+import * as fc from '../../base/core/random.test-support.ts';
+import type { Endpoint } from '../../network/datapath/index.ts';
+import type { RequestRecord } from '../../features/l7/index.ts';
 import { ConnectionLog, type RequestEvent } from '../../observe/index.ts';
 import { decideRequest, parsePolicy, pathProblem, ruleOfTexts } from '../../policy/index.ts';
 import type { Request, RequestFilter, Rule } from '../../policy/index.ts';
-import { sketchOf } from '../../base/sketch.test-support.ts';
+import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import { requestPublisher } from './request-events.ts';
-import { endsOfRequest, suggestionsFor, withAllNames } from '../../suggest/index.ts';
+import { endsOfRequest, suggestionsFor, withAllNames } from '../../features/suggest/index.ts';
 
 const [CLIENT, WEB, REMOTE, OUTSIDE] = ['10.0.0.1', '10.0.0.2', '10.0.1.1', '198.51.100.1'];
 

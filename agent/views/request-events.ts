@@ -1,6 +1,6 @@
 /** Publishes the requests that the proxies have decided on, and records them for suggestions. */
-import { pathWithoutTokens } from '../../base/index.ts';
-import type { RequestRecord } from '../../l7/index.ts';
+import { pathWithoutTokens } from '../../base/core/index.ts';
+import type { RequestRecord } from '../../features/l7/index.ts';
 import type { RequestEvent, ConnectionLog, Monitor } from '../../observe/index.ts';
 import type { PolicyRepository } from '../policy/repository.ts';
 

@@ -1,17 +1,17 @@
 /** What is wrong with secrets, and with the running containers that have them in their label. */
-import { type api, describeError } from '../../base/index.ts';
-import type { Owner, Endpoints, Networks, PolicyLabels } from '../../endpoint/index.ts';
+import { type api, describeError } from '../../base/core/index.ts';
+import type { Owner, Endpoints, Networks, PolicyLabels } from '../../network/endpoint/index.ts';
 import { exampleOf, SECRET_PORT, secretNames, type SecretTarget, secretTarget } from '../../policy/index.ts';
-import { trace } from '../../trace/index.ts';
+import { trace } from '../../features/trace/index.ts';
 import {
   expiryOf,
   labelledSecrets,
   matchesOtherOwners,
   SECRETS_KEY,
   usableSecrets,
-} from '../../secrets/index.ts';
-import type { Secret, Renewals, Secrets } from '../../secrets/index.ts';
-import type { Datapath } from '../../datapath/index.ts';
+} from '../../features/secrets/index.ts';
+import type { Secret, Renewals, Secrets } from '../../features/secrets/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
 import type { DockerFiles } from '../../driver/index.ts';
 
 interface Sources {

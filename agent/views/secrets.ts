@@ -1,13 +1,13 @@
 /** Secrets as the API shows them: what they are for and who uses them, without values and keys. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { Rule } from '../../policy/index.ts';
-import { doubtsAbout, expiryOf, labelledSecrets } from '../../secrets/index.ts';
-import type { Secret, SecretName, StoredSecret, Renewals, Secrets } from '../../secrets/index.ts';
+import { doubtsAbout, expiryOf, labelledSecrets } from '../../features/secrets/index.ts';
+import type { Secret, SecretName, StoredSecret, Renewals, Secrets } from '../../features/secrets/index.ts';
 import type { SecretCalls } from '../api/secrets.ts';
-import type { Datapath } from '../../datapath/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
 import type { DockerFiles } from '../../driver/index.ts';
-import type { Endpoints, Networks, PolicyLabels } from '../../endpoint/index.ts';
-import type { Requests } from '../../l7/index.ts';
+import type { Endpoints, Networks, PolicyLabels } from '../../network/endpoint/index.ts';
+import type { Requests } from '../../features/l7/index.ts';
 import type { PolicyRepository } from '../policy/repository.ts';
 import { expiryWarning, labelWarnings } from './secret-status.ts';
 

@@ -1,9 +1,9 @@
 /** Services and published ports in the format of the API. */
-import type { api } from '../../base/index.ts';
-import type { BackendView, ServiceView, ServiceRegistry } from '../../service/index.ts';
-import type { Datapath } from '../../datapath/index.ts';
-import type { Endpoints } from '../../endpoint/index.ts';
-import type { ClusterContainers } from '../../span/index.ts';
+import type { api } from '../../base/core/index.ts';
+import type { BackendView, ServiceView, ServiceRegistry } from '../../network/service/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import type { Endpoints } from '../../network/endpoint/index.ts';
+import type { ClusterContainers } from '../../features/span/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 
 const NO_OWNER = { network: '', containerId: '', containerName: '', project: '', service: '', endpointId: 0 };

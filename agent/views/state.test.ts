@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import type { api } from '../../base/index.ts';
-import type { EndpointView, Network } from '../../endpoint/index.ts';
+import type { api } from '../../base/core/index.ts';
+import type { EndpointView, Network } from '../../network/endpoint/index.ts';
 import { compile, parsePolicy } from '../../policy/index.ts';
-import type { ServiceView } from '../../service/index.ts';
-import { sketchOf } from '../../base/sketch.test-support.ts';
+import type { ServiceView } from '../../network/service/index.ts';
+import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import { labelsOfIdentity } from '../subsystems/identity-labels.ts';
 import { schemaErrors, schemaOf } from '../api/schema.test-support.ts';
 import { createState } from './state.ts';

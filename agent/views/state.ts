@@ -1,12 +1,12 @@
 /** Implements the state that the API serves, in the format of openapi.yaml. */
 import { release } from 'node:os';
-import { addressBits, familyOf } from '../../base/index.ts';
-import type { api, Checks, Log, Supervisor } from '../../base/index.ts';
-import type { Datapath } from '../../datapath/index.ts';
-import { clusterOf as otherClusterOf, type IdentityAllocator } from '../../identity/index.ts';
+import { addressBits, familyOf } from '../../base/core/index.ts';
+import type { api, Checks, Log, Supervisor } from '../../base/core/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import { clusterOf as otherClusterOf, type IdentityAllocator } from '../../base/identity/index.ts';
 import { compile, selectRules } from '../../policy/index.ts';
 import type { Rule } from '../../policy/index.ts';
-import type { ServiceView, ServiceCommands, ServiceRegistry } from '../../service/index.ts';
+import type { ServiceView, ServiceCommands, ServiceRegistry } from '../../network/service/index.ts';
 import type { AgentState } from '../api/state.ts';
 import { bpfViews } from './bpf.ts';
 import { healthOf } from '../cluster/health.ts';
@@ -19,26 +19,36 @@ import {
   type ClusterHosts,
   type Encryption,
   type Questions,
-} from '../../span/index.ts';
+} from '../../features/span/index.ts';
 import { clusterConnections } from './open-connections.ts';
 import { optionsOf, setAudit } from './endpoint-options.ts';
 import type { Cluster, ManagedCluster } from '../../cluster/index.ts';
 import type { DockerClient, DockerFiles } from '../../driver/index.ts';
-import type { Endpoints, Networks, NetworkSpecs, PolicyLabels, Runtime } from '../../endpoint/index.ts';
+import type {
+  Endpoints,
+  Networks,
+  NetworkSpecs,
+  PolicyLabels,
+  Runtime,
+} from '../../network/endpoint/index.ts';
 import type { Ipam } from '../../ipam/index.ts';
-import type { Store } from '../../kvstore/index.ts';
-import type { Requests } from '../../l7/index.ts';
-import type { BlockLists } from '../../block/index.ts';
-import { type ClientRecorder, type HostFirewall, openHostConnections } from '../../firewall/index.ts';
-import type { LearnedNames } from '../../names/index.ts';
+import type { Store } from '../../base/kvstore/index.ts';
+import type { Requests } from '../../features/l7/index.ts';
+import type { BlockLists } from '../../features/block/index.ts';
+import {
+  type ClientRecorder,
+  type HostFirewall,
+  openHostConnections,
+} from '../../features/firewall/index.ts';
+import type { LearnedNames } from '../../features/names/index.ts';
 import type { ConnectionLog, History, Monitor } from '../../observe/index.ts';
-import type { Authority, Renewals, Secrets } from '../../secrets/index.ts';
+import type { Authority, Renewals, Secrets } from '../../features/secrets/index.ts';
 import type { AgentConfig } from '../config/config.ts';
 import type { Lockout } from '../firewall/lockout.ts';
 import type { PolicyRepository } from '../policy/repository.ts';
 import type { HostPresets } from '../presets/host-presets.ts';
 import type { PolicyFile } from '../policy/large-files.ts';
-import { type MeshTraceSources, previewOf, reportInSteps, tracePolicy } from '../../trace/index.ts';
+import { type MeshTraceSources, previewOf, reportInSteps, tracePolicy } from '../../features/trace/index.ts';
 import { waitForPolicy } from './policy-wait.ts';
 import { secretCalls } from './secrets.ts';
 import { namedService, serviceViews } from './services.ts';

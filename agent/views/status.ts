@@ -1,6 +1,6 @@
 /** Collects the status that the subsystems report. */
-import { describeError } from '../../base/index.ts';
-import type { api, Checks, Supervisor } from '../../base/index.ts';
+import { describeError } from '../../base/core/index.ts';
+import type { api, Checks, Supervisor } from '../../base/core/index.ts';
 
 /** Order of the lines of `weir status`. Other components follow. */
 const ORDER = `

@@ -1,5 +1,5 @@
 /** Measures the memory of a node's agent. The objects are those of a real API server; each pod is a network namespace. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { CniContainer, LabHost, LabKubernetes, sleep, until } from '../../test/index.ts';
 import type { Bench } from '../bench.ts';
 import { memory, row } from '../footprint.ts';

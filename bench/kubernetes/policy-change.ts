@@ -1,6 +1,6 @@
 /** Measures the time until a changed NetworkPolicy is in force, with packets between two pods. */
 import { fileURLToPath } from 'node:url';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { LabHost, until } from '../../test/index.ts';
 import type { Bench } from '../bench.ts';
 import { spread } from '../spread.ts';

@@ -2,7 +2,7 @@
 /*
  * Drop reasons. Numbers up to 205 are from Cilium's monitor API, numbers from 210 on are weir's own. Numbers are
  * never reused. Functions return 0 or one of these; only entry programs turn them into events and counters. The texts
- * are in base/drop-reasons.ts; a test compares both lists.
+ * are in base/core/drop-reasons.ts; a test compares both lists.
  */
 #pragma once
 

@@ -1,8 +1,8 @@
 /** Loads the programs for block lists. Their maps are their own, so a migration of the datapath's maps does not affect them. */
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { HostError } from '../../base/index.ts';
-import { type BpfMap, BpfObject } from '../../kernel/index.ts';
+import { HostError } from '../../base/core/index.ts';
+import { type BpfMap, BpfObject } from '../../base/kernel/index.ts';
 import { BLOCK_ELF, BLOCK_XDP_ELF } from '../object-files.ts';
 
 export type BlockProgram = 'tc' | 'boot' | 'xdp';

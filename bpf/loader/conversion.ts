@@ -2,8 +2,8 @@
  * Copies entries between maps of different layouts. A field with the same name and type in both layouts is copied,
  * all others are zero. So a field whose meaning changes needs a new name in C.
  */
-import type { BpfMap, MapBatch, MapLayout } from '../../kernel/index.ts';
-import { KernelError, MAP_TYPE, MapFullError, mapLayout } from '../../kernel/index.ts';
+import type { BpfMap, MapBatch, MapLayout } from '../../base/kernel/index.ts';
+import { KernelError, MAP_TYPE, MapFullError, mapLayout } from '../../base/kernel/index.ts';
 import { SeenEntries } from './seen-entries.ts';
 
 type Fields = MapLayout['key'];

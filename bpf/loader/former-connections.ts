@@ -1,5 +1,5 @@
 /** What a migration changes in the entries of connections, beyond copying the fields of the same name. */
-import type { MapLayout } from '../../kernel/index.ts';
+import type { MapLayout } from '../../base/kernel/index.ts';
 import { CtFlag } from '../layout.gen.ts';
 import type { Amendment } from './conversion.ts';
 

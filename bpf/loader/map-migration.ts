@@ -10,7 +10,7 @@
  */
 import { existsSync, mkdirSync, readdirSync, renameSync, rmdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { BpfMap, KernelError } from '../../kernel/index.ts';
+import { BpfMap, KernelError } from '../../base/kernel/index.ts';
 import { Conversion } from './conversion.ts';
 import type { Amendment } from './conversion.ts';
 import { amendConnection, selectAffinity } from './former-connections.ts';

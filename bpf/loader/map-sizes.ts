@@ -1,7 +1,7 @@
 /** Chooses the sizes of the maps for connections from the host's memory, as Linux does for its own table. */
 import { totalmem } from 'node:os';
 import { join } from 'node:path';
-import { BpfMap, readSysctl } from '../../kernel/index.ts';
+import { BpfMap, readSysctl } from '../../base/kernel/index.ts';
 
 /** Number of entries by map name. */
 export type MapSizes = Record<string, number>;

@@ -4,7 +4,7 @@
  */
 import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
-import { BugError, HostError } from '../../base/index.ts';
+import { BugError, HostError } from '../../base/core/index.ts';
 import {
   attachClsact,
   attachTcxAsync,
@@ -21,8 +21,8 @@ import {
   pinObject,
   unpin,
   updateLink,
-} from '../../kernel/index.ts';
-import type { BpfMap, Direction, LoadOptions } from '../../kernel/index.ts';
+} from '../../base/kernel/index.ts';
+import type { BpfMap, Direction, LoadOptions } from '../../base/kernel/index.ts';
 import { MAPS, openMaps } from '../maps/maps.ts';
 import type { Maps } from '../maps/maps.ts';
 import { DATAPATH_ELF } from '../object-files.ts';

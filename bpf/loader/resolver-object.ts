@@ -1,6 +1,6 @@
 /** Loads the programs for the loopback devices of containers (bpf/resolver.bpf.c). */
 import { readFileSync } from 'node:fs';
-import { BpfObject } from '../../kernel/index.ts';
+import { BpfObject } from '../../base/kernel/index.ts';
 import type { Maps } from '../maps/maps.ts';
 import { RESOLVER_ELF } from '../object-files.ts';
 

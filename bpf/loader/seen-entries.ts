@@ -1,5 +1,5 @@
 /** Finds the entries of a map that have changed between two reads. It keeps a hash of each, and no copy. */
-import type { BpfMap, MapBatch } from '../../kernel/index.ts';
+import type { BpfMap, MapBatch } from '../../base/kernel/index.ts';
 
 export class SeenEntries {
   readonly #hashes = new Set<number>();

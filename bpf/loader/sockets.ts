@@ -3,7 +3,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { HostError } from '../../base/index.ts';
+import { HostError } from '../../base/core/index.ts';
 import {
   attachCgroup,
   BpfMap,
@@ -16,8 +16,8 @@ import {
   ProbeSocket,
   unpin,
   updateLink,
-} from '../../kernel/index.ts';
-import type { CgroupHook } from '../../kernel/index.ts';
+} from '../../base/kernel/index.ts';
+import type { CgroupHook } from '../../base/kernel/index.ts';
 import { decodeSocketProbe, decodeSocketRoute, encodeSocketProbe } from '../layout.gen.ts';
 import type { SocketRoute } from '../layout.gen.ts';
 import { SOCKET_ELF } from '../object-files.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { sized } from '../../base/long.test-support.ts';
-import * as fc from '../../base/random.test-support.ts';
+import { sized } from '../../base/core/long.test-support.ts';
+import * as fc from '../../base/core/random.test-support.ts';
 import { decodeEvent, eventOffset, eventSize } from '../layout.gen.ts';
 import { eventDecoder } from './event-decoder.ts';
 

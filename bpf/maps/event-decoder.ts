@@ -1,5 +1,5 @@
 /** Decodes events like `decodeEvent`, but converts a frequent address or command to text only once. */
-import { addressFromBytes } from '../../base/index.ts';
+import { addressFromBytes } from '../../base/core/index.ts';
 import { type Event, eventOffset as at } from '../layout.gen.ts';
 
 const SLOT_BITS = 12;

@@ -2,9 +2,9 @@
  * Reads the datapath's flow events by polling the ring buffer: often while events arrive, rarely while there are
  * none.
  */
-import type { Supervisor, Task } from '../../base/index.ts';
-import { RingBuffer } from '../../kernel/index.ts';
-import type { BpfMap } from '../../kernel/index.ts';
+import type { Supervisor, Task } from '../../base/core/index.ts';
+import { RingBuffer } from '../../base/kernel/index.ts';
+import type { BpfMap } from '../../base/kernel/index.ts';
 import { eventOffset } from '../layout.gen.ts';
 import type { Event } from '../layout.gen.ts';
 import { eventDecoder } from './event-decoder.ts';

@@ -2,9 +2,9 @@
  * All maps of the datapath with their codecs. Names follow one pattern: lib/policy/policy.h, weir_policy, `policy` here, and
  * its packet tests.
  */
-import { addressBytes, addressFromBytes } from '../../base/index.ts';
-import { possibleCpus } from '../../kernel/index.ts';
-import type { BpfObject } from '../../kernel/index.ts';
+import { addressBytes, addressFromBytes } from '../../base/core/index.ts';
+import { possibleCpus } from '../../base/kernel/index.ts';
+import type { BpfObject } from '../../base/kernel/index.ts';
 import { TypedMap } from './typed-map.ts';
 import type { Codec } from './typed-map.ts';
 import * as layout from '../layout.gen.ts';

@@ -1,5 +1,5 @@
 /** A BPF map with a codec, which converts keys and values between objects and the layouts in C. */
-import type { BpfMap } from '../../kernel/index.ts';
+import type { BpfMap } from '../../base/kernel/index.ts';
 
 export interface Codec<T> {
   size: number;

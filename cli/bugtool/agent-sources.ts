@@ -1,6 +1,6 @@
 /** What the agent knows. The store and the backup of the cluster are left out: they contain keys and whole rules. */
 import type { IncomingMessage } from 'node:http';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { MAX_BYTES, parseLines, type Source } from './source.ts';
 
 const PATHS = [
@@ -37,7 +37,7 @@ async function responseOf(
   signal: AbortSignal,
   body?: object,
 ): Promise<string> {
-  const { request } = process.getBuiltinModule('node:http'); // see base/http.ts
+  const { request } = process.getBuiltinModule('node:http'); // see base/core/http.ts
   const post = body && { method: 'POST', headers: { 'content-type': 'application/json' } };
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
     request({ socketPath, path: `/v1/${path}`, agent: false, signal, ...post }, resolve)

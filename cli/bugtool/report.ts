@@ -1,7 +1,7 @@
 /** Collects all sources, hides their secrets, and writes the archive. */
 import { type FileHandle, open, rm } from 'node:fs/promises';
 import { resolve } from 'node:path';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { clientCommit, clientVersion } from '../client-version.ts';
 import { CommandError } from '../command-error.ts';
 import { type Io, printable } from '../io.ts';

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import type { ServerResponse } from 'node:http';
 import { test } from 'node:test';
 import { PassThrough } from 'node:stream';
-import type { api } from '../../base/index.ts';
-import { eventually } from '../../base/wait.test-support.ts';
+import type { api } from '../../base/core/index.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { fakeAgent, runWeir } from '../fake-agent.test-support.ts';
 import { dropped, lookup, resolved } from '../sandbox/flows.test-support.ts';
 

@@ -1,7 +1,7 @@
 /** weir block: source addresses whose packets this host drops. */
 import { createReadStream } from 'node:fs';
 import type { Command } from 'commander';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { Call } from '../client.ts';
 import { CommandError, FAILED, usage } from '../command-error.ts';
 import type { Context } from '../context.ts';

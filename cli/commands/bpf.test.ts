@@ -1,4 +1,4 @@
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { Answers } from '../fake-agent.test-support.ts';
 import { prints, printsJson } from '../golden.test-support.ts';
 import { web } from '../sample.test-support.ts';

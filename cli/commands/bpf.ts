@@ -1,6 +1,6 @@
 /** weir bpf: the contents of the datapath's BPF maps. */
 import type { Command } from 'commander';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { Context } from '../context.ts';
 import { addListCommand } from './inventory.ts';
 import { show, withOutput, type OutputOptions } from '../output/output.ts';

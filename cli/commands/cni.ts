@@ -1,7 +1,7 @@
 /** weir cni: the plugin for containerd, nerdctl, Nomad and Podman. */
 import { resolve } from 'node:path';
 import { type Command, Option } from 'commander';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { usage } from '../command-error.ts';
 import type { Context } from '../context.ts';
 import { printable } from '../io.ts';

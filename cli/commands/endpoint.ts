@@ -1,6 +1,6 @@
 /** weir endpoint: the endpoints of containers on networks. */
 import type { Command } from 'commander';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { CommandError, usage } from '../command-error.ts';
 import { collect, type Context } from '../context.ts';
 import { printable } from '../io.ts';

@@ -1,5 +1,5 @@
 /** Formats the results of weir firewall. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { durationText } from '../duration.ts';
 import { printable } from '../io.ts';
 import { table } from '../output/table.ts';

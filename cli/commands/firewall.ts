@@ -1,6 +1,6 @@
 /** weir firewall: shows and restricts who reaches the ports of the host. */
 import { Argument, type Command } from 'commander';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { Call } from '../client.ts';
 import type { Context } from '../context.ts';
 import { printable } from '../io.ts';

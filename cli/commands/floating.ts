@@ -1,6 +1,6 @@
 /** weir floating: addresses that services have in the LAN, whichever host answers for them. */
 import type { Command } from 'commander';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { usage } from '../command-error.ts';
 import type { Context } from '../context.ts';
 import { show, withOutput, type OutputOptions } from '../output/output.ts';

@@ -1,6 +1,6 @@
 /** weir health: the paths from this host to the other hosts of the cluster. */
 import type { Command } from 'commander';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { FAILED } from '../command-error.ts';
 import type { Context } from '../context.ts';
 import { printable } from '../io.ts';

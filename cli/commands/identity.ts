@@ -1,6 +1,6 @@
 /** weir identity: the security identities, which are label sets with a number. */
 import type { Command } from 'commander';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { usage } from '../command-error.ts';
 import { collect, type Context } from '../context.ts';
 import { show, withOutput, type OutputOptions } from '../output/output.ts';

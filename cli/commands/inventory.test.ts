@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { type Answers, fakeAgent } from '../fake-agent.test-support.ts';
 import { prints, printsJson } from '../golden.test-support.ts';
 

@@ -1,6 +1,6 @@
 /** weir network, ipam, ip and config: lists of networks, address pools, addresses and settings. */
 import type { Command } from 'commander';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { Context } from '../context.ts';
 import { parseOptions } from '../options.ts';
 import { show, withOutput, type OutputOptions } from '../output/output.ts';

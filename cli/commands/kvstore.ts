@@ -1,6 +1,6 @@
 /** weir kvstore: the entries of the store that the hosts of a cluster share, or of this host. */
 import type { Command } from 'commander';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { CommandError } from '../command-error.ts';
 import type { Context } from '../context.ts';
 import { show, withOutput, type OutputOptions } from '../output/output.ts';

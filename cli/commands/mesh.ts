@@ -1,6 +1,6 @@
 /** weir mesh: connects this cluster with others. */
 import type { Command } from 'commander';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { FAILED, usage } from '../command-error.ts';
 import type { Context } from '../context.ts';
 import { type Io, printable } from '../io.ts';

@@ -1,6 +1,6 @@
 /** weir metrics: the values that Prometheus gets. */
 import type { Command } from 'commander';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { usage } from '../command-error.ts';
 import type { Context } from '../context.ts';
 import { printable } from '../io.ts';

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import { fileURLToPath } from 'node:url';
 import { test } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { runWeir, fakeAgent } from '../fake-agent.test-support.ts';
 import { monitorLine } from '../output/monitor-line.ts';
 import { drop, web } from '../sample.test-support.ts';

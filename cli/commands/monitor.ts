@@ -1,6 +1,6 @@
 /** weir monitor: prints events of packets and requests as they happen. */
 import { InvalidArgumentError, type Command } from 'commander';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { Client } from '../client.ts';
 import type { Context } from '../context.ts';
 import { monitorLine } from '../output/monitor-line.ts';

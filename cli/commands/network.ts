@@ -1,6 +1,6 @@
 /** weir network create and delete. */
 import { type Command, Option } from 'commander';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { usage } from '../command-error.ts';
 import { collect, type Context } from '../context.ts';
 import { type OutputOptions, show, withOutput } from '../output/output.ts';

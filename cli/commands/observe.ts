@@ -1,6 +1,6 @@
 /** weir observe: the options. The work is in cli/observe/, which is loaded only for this command. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
-// oxlint-disable-next-line no-restricted-imports -- the index would load the agent's modules for every command
+// past the index: the index would load the agent's modules for every command
 import { FILTER_FLAGS } from '../../observe/query/flag-table.ts';
 import type { Context } from '../context.ts';
 import type { GivenFlag, ObserveOptions } from '../observe/options.ts';

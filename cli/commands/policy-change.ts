@@ -1,6 +1,6 @@
 /** What the commands that change the policy share: --force, --rollback, and the commands that end a pending change. */
 import type { Command } from 'commander';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { Call } from '../client.ts';
 import { usage } from '../command-error.ts';
 import type { Context } from '../context.ts';

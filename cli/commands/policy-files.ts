@@ -1,7 +1,7 @@
 /** Reads the policy files of the command line: files, folders, or standard input. */
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { CommandError, usage } from '../command-error.ts';
 import type { Io } from '../io.ts';
 

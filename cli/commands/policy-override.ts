@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { existsSync, lstatSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { CommandError } from '../command-error.ts';
 import { type Io, printable } from '../io.ts';
 
@@ -56,7 +56,7 @@ export function serviceLines({ name, ingress, egress }: api.PolicySuggestion): s
 }
 
 async function readCompose(file: string): Promise<{ name?: unknown; version?: unknown; services: object }> {
-  const { yaml } = await import('../../base/index.ts');
+  const { yaml } = await import('../../base/core/index.ts');
   try {
     // every value stays the text that it is
     const options = { schema: 'failsafe', merge: true, logLevel: 'error' } as const;

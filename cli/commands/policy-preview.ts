@@ -1,5 +1,5 @@
 /** Formats the result of weir policy import --dry-run. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { inCluster } from '../output/in-cluster.ts';
 import { reportText } from './policy-report.ts';
 import { table } from '../output/table.ts';

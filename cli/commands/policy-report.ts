@@ -1,5 +1,5 @@
 /** Formats what the imported rules select now, with warnings about likely mistakes. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { table } from '../output/table.ts';
 
 /** Number of rules to print; -o json has all of them. */

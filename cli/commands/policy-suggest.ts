@@ -1,6 +1,6 @@
 /** weir policy suggest: writes rules for the observed connections. */
 import { Option, type Command } from 'commander';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { Client } from '../client.ts';
 import { usage } from '../command-error.ts';
 import type { Context } from '../context.ts';

@@ -1,6 +1,6 @@
 /** weir policy trace: shows the policy verdict for a connection without sending a packet. */
 import { InvalidArgumentError, type Command } from 'commander';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { usage } from '../command-error.ts';
 import { collect, type Context } from '../context.ts';
 import { printable } from '../io.ts';

@@ -1,6 +1,6 @@
 /** weir policy: shows and changes the policy. */
 import { InvalidArgumentError, type Command } from 'commander';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { FAILED, usage } from '../command-error.ts';
 import type { Context } from '../context.ts';
 import { show, withOutput, type OutputOptions } from '../output/output.ts';

@@ -1,6 +1,6 @@
 /** weir preset: the named lists of sites for weir.egress and weir run. */
 import type { Command } from 'commander';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { FAILED, usage } from '../command-error.ts';
 import type { Context } from '../context.ts';
 import { printable } from '../io.ts';

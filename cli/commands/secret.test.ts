@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { PassThrough, Readable } from 'node:stream';
 import { test } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { fakeAgent, type Ran, runWeir } from '../fake-agent.test-support.ts';
 
 const VALUE = 'sk-PLANTED';

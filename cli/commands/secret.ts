@@ -1,6 +1,6 @@
 /** weir secret: values that the proxy adds to requests, and certificates for rules on TLS. */
 import type { Command } from 'commander';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { usage } from '../command-error.ts';
 import { collect, type Context } from '../context.ts';
 import { durationText, parseDuration } from '../duration.ts';

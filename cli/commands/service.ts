@@ -1,6 +1,6 @@
 /** weir service: services, and published ports of containers. */
 import { InvalidArgumentError, type Command } from 'commander';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { CommandError } from '../command-error.ts';
 import { collect, type Context } from '../context.ts';
 import { show, withOutput, type OutputOptions } from '../output/output.ts';

@@ -1,6 +1,6 @@
 /** weir status: the health of the agent and its components. */
 import type { Command } from 'commander';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { FAILED } from '../command-error.ts';
 import type { Context } from '../context.ts';
 import { show, withOutput, type OutputOptions } from '../output/output.ts';

@@ -1,6 +1,6 @@
 /** weir version: the versions of this command and of the agent. */
 import type { Command } from 'commander';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { NotRunning } from '../client.ts';
 import type { Context } from '../context.ts';
 import { clientCommit, clientVersion } from '../client-version.ts';

@@ -1,5 +1,5 @@
 /** The output formats of `weir observe`, which follow those of `hubble observe`. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { inCluster } from '../output/in-cluster.ts';
 import { hostPort } from '../output/table.ts';
 import { summaryOf, toHubbleFlow } from './shared.ts';

@@ -1,7 +1,7 @@
 /** Answers a query from files of JSON lines, without an agent. */
 import { createReadStream, existsSync, statSync } from 'node:fs';
 import { addAbortSignal } from 'node:stream';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { CommandError, FAILED } from '../command-error.ts';
 import type { Context } from '../context.ts';
 import { visible } from './formats.ts';

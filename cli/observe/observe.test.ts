@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { fakeAgent, type Ran, runWeir } from '../fake-agent.test-support.ts';
 
 const denied: api.Flow = {

@@ -1,5 +1,5 @@
 /** weir observe: gets flows from the agent or a file, and prints them. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { Client } from '../client.ts';
 import type { Context } from '../context.ts';
 import type { Io } from '../io.ts';

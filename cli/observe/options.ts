@@ -1,5 +1,5 @@
 /** Turns the options of `weir observe` into a query. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { usage } from '../command-error.ts';
 import { parseDuration } from '../duration.ts';
 import { filtersOfFlags, flowTime, type GivenFlag } from './shared.ts';

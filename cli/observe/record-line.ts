@@ -1,5 +1,5 @@
 /** Parses one line of a flow file or of `-o json`. It checks the fields that filters and formats rely on. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { flowTime } from './shared.ts';
 
 /** The type of each field: `strings` is a list. A name that ends with ? is optional. */

@@ -1,5 +1,5 @@
 /** Formats a flow as one line, like Cilium's monitor. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { printable } from '../io.ts';
 import { inCluster } from './in-cluster.ts';
 import { isUnmatched } from './unmatched.ts';

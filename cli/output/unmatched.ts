@@ -1,4 +1,4 @@
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 
 /** Whether the rule of a denied request has no entry for it. Others matched, and were refused for their own reason. */
 export function isUnmatched({ type, rule, reason }: api.Flow): boolean {

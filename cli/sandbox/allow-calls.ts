@@ -1,5 +1,5 @@
 /** What `weir allow` and its `--ask` share. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { Client } from '../client.ts';
 import { usage } from '../command-error.ts';
 import { durationText } from '../duration.ts';

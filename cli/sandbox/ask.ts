@@ -1,7 +1,7 @@
 /** weir allow --ask: offers each new denial once. */
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { Client } from '../client.ts';
 import { CommandError } from '../command-error.ts';
 import type { Io } from '../io.ts';

@@ -1,5 +1,5 @@
 /** The container of a sandbox: the user's arguments, and what weir adds to them. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { DockerArguments } from './docker-arguments.ts';
 
 export interface SandboxContainer extends api.SandboxPlan {

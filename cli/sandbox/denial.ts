@@ -1,5 +1,5 @@
 /** Turns a denied flow into the narrowest item of `weir.egress` that allows it. A container chooses most of these texts. */
-// oxlint-disable-next-line no-restricted-imports -- loading the index would delay `weir run`
+// past the index: loading the index would delay `weir run`
 import {
   DROP_DNS_NAME,
   DROP_INTERNAL_NETWORK,
@@ -7,8 +7,8 @@ import {
   DROP_POLICY_DENIED,
   DROP_POLICY_DENY,
   POLICY_DROP_REASONS,
-} from '../../base/drop-reasons.ts';
-import type { api } from '../../base/index.ts';
+} from '../../base/core/drop-reasons.ts';
+import type { api } from '../../base/core/index.ts';
 import { inCluster } from '../output/in-cluster.ts';
 
 export interface Denial {

@@ -1,5 +1,5 @@
 /** Flows of the container `box`. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { drop } from '../sample.test-support.ts';
 
 let serial = 0;

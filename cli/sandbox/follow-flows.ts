@@ -1,6 +1,6 @@
 /** Follows the flows that containers of this host send, also across restarts of the agent. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { Client } from '../client.ts';
 
 const RETRY_MS = 500;

@@ -1,5 +1,5 @@
 /** Knows which names were looked up, and which queries a resolver has added to those of its program. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 
 const MAX_NAMES = 2_000;
 

@@ -1,5 +1,5 @@
 /** Finds the presets that would allow a denial. It reads only items with a DNS name and one port; others never match. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { Denial } from './denial.ts';
 
 const ITEM = /^(?<name>[-\w.*]+):(?<port>\d+)(?:\/tcp)?(?:\s+(?<methods>[A-Z|]+))?(?:\s+(?<path>\/\S*))?$/;

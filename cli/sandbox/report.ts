@@ -1,6 +1,6 @@
 /** What a sandbox has reached and what was denied, with the option that would allow each denial. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { Client } from '../client.ts';
 import { denialText, inert, shellWord, siteText } from './denial-text.ts';
 import { FlowFollower } from './follow-flows.ts';

@@ -1,5 +1,5 @@
 /** weir run: asks the agent what a sandbox needs, lets Docker run it, and reports on it. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { Client } from '../client.ts';
 import { CommandError, USAGE, usage } from '../command-error.ts';
 import { type Io, printable } from '../io.ts';

@@ -1,5 +1,5 @@
 /** Counts what the flows of one container have reached and what was denied, in bounded memory. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { type Denial, denialOf, nameOf, requestOf } from './denial.ts';
 import { Lookups } from './lookups.ts';
 

@@ -1,5 +1,5 @@
 /** The columns of `weir top`: their texts, and the order that each gives. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { durationText } from '../duration.ts';
 import { printable } from '../io.ts';
 import { inCluster } from '../output/in-cluster.ts';

@@ -1,5 +1,5 @@
 /** The table of `weir top`, if need be for a narrow window. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { type Column, COLUMNS, type View } from './columns.ts';
 
 const GAP = '  ';

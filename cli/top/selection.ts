@@ -1,5 +1,5 @@
 /** The options of `weir top` that choose edges and their order. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { usage } from '../command-error.ts';
 import { inCluster } from '../output/in-cluster.ts';
 import { type Column, COLUMNS, titleOf } from './columns.ts';

@@ -1,6 +1,6 @@
 /** weir top: prints the edges once, or keeps them current in a terminal. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { Client } from '../client.ts';
 import { CommandError } from '../command-error.ts';
 import { coverageLines } from '../coverage.ts';

@@ -3,7 +3,7 @@
  * store contains valid certificates as "trust/certificates/NODE/SERIAL" and revoked ones as "trust/revoked/SERIAL".
  */
 import { X509Certificate } from 'node:crypto';
-import type { Store, Watch } from '../../kvstore/index.ts';
+import type { Store, Watch } from '../../base/kvstore/index.ts';
 
 const VALID = 'trust/certificates/';
 const REVOKED = 'trust/revoked/';

@@ -5,8 +5,8 @@
 import type { EventEmitter } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Bonjour } from 'bonjour-service';
-import { describeError } from '../../base/index.ts';
-import type { Log } from '../../base/index.ts';
+import { describeError } from '../../base/core/index.ts';
+import type { Log } from '../../base/core/index.ts';
 
 const TYPE = 'weir';
 /** Limit for discovered hosts, because an attacker can announce any number. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { longTest, sized } from '../../base/long.test-support.ts';
+import { longTest, sized } from '../../base/core/long.test-support.ts';
 import type { ProbeReply } from './probed-host.ts';
 import { Prober, type ProbeTransport } from './prober.ts';
 

@@ -5,7 +5,7 @@
  * misses a neighbour, or sees a host return, alerts all hosts, and each of them probes all hosts once. So a host only
  * believes its own probes, and failures of many hosts are found as fast as that of one.
  */
-import { Listeners } from '../../base/index.ts';
+import { Listeners } from '../../base/core/index.ts';
 import { PathMtu } from './path-mtu.ts';
 import { ProbedHost, type ProbeReply } from './probed-host.ts';
 import { Rotation } from './rotation.ts';

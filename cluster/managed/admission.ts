@@ -1,7 +1,7 @@
 /** What the hosts of a cluster do for others: they create tokens, admit new hosts, and extend expired certificates. */
 import { randomBytes, X509Certificate } from 'node:crypto';
-import { UserError } from '../../base/index.ts';
-import type { Store } from '../../kvstore/index.ts';
+import { UserError } from '../../base/core/index.ts';
+import type { Store } from '../../base/kvstore/index.ts';
 import type { KeyPair } from '../certificates/authority.ts';
 import { loadSigning } from '../certificates/load.ts';
 import { isRecorded, recordCertificate } from '../certificates/revocations.ts';

@@ -3,8 +3,8 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, wr
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { silentLog } from '../../base/index.ts';
-import { eventually } from '../../base/wait.test-support.ts';
+import { silentLog } from '../../base/core/index.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { EtcdProcess } from './etcd-process.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'weir-etcd-'));

@@ -13,8 +13,8 @@ import {
   monotonicClock,
   replacedFilesOf,
   replacedFilesWarning,
-} from '../../base/index.ts';
-import type { Comparison, Log } from '../../base/index.ts';
+} from '../../base/core/index.ts';
+import type { Comparison, Log } from '../../base/core/index.ts';
 import { CERTIFICATE_FILES, REVOKED_FILE } from './membership.ts';
 import type { Membership } from './membership.ts';
 

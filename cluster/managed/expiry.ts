@@ -5,8 +5,8 @@
 import { X509Certificate } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describeError, HostError, writeDurably } from '../../base/index.ts';
-import type { Store } from '../../kvstore/index.ts';
+import { describeError, HostError, writeDurably } from '../../base/core/index.ts';
+import type { Store } from '../../base/kvstore/index.ts';
 import { loadSigning } from '../certificates/load.ts';
 import { hasExpired } from '../certificates/validity.ts';
 import { authorityIn } from './admission.ts';

@@ -1,6 +1,6 @@
 /** Finds a host that can admit this one. Addresses are only hints: the host has to prove that it belongs to the cluster. */
-import { HostError } from '../../base/index.ts';
-import type { Log } from '../../base/index.ts';
+import { HostError } from '../../base/core/index.ts';
+import type { Log } from '../../base/core/index.ts';
 import { fetchAuthority, JOIN_PORT, sourceTo } from './join-protocol.ts';
 import type { Token } from './token.ts';
 import { discover } from '../discovery/discovery.ts';

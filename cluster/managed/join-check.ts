@@ -5,8 +5,8 @@
 import { randomBytes } from 'node:crypto';
 import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
-import { HostError, UserError } from '../../base/index.ts';
-import type { Store } from '../../kvstore/index.ts';
+import { HostError, UserError } from '../../base/core/index.ts';
+import type { Store } from '../../base/kvstore/index.ts';
 import { PEER_CHANNEL_PORT } from '../nodes/peer-channel.ts';
 import { CLIENT_PORT, PEER_PORT } from './etcd-process.ts';
 import { endOf, hostOf, JOIN_PORT, requestCheck, sourceTo } from './join-protocol.ts';

@@ -6,7 +6,7 @@ import { connect } from 'node:net';
 import type { AddressInfo, Server } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { after, test } from 'node:test';
-import { createLog, silentLog, UserError } from '../../base/index.ts';
+import { createLog, silentLog, UserError } from '../../base/core/index.ts';
 import { createAuthority, createHostPair } from '../certificates/authority.ts';
 import { findHost } from './find-host.ts';
 import { fetchAuthority, requestAdmission, serveJoins } from './join-protocol.ts';

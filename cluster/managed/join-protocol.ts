@@ -10,8 +10,8 @@ import type { RequestOptions, Server } from 'node:https';
 import { connect } from 'node:net';
 import express from 'express';
 import type { Express, NextFunction, Request, Response } from 'express';
-import { describeError, HostError, monotonicClock, UserError } from '../../base/index.ts';
-import type { Log } from '../../base/index.ts';
+import { describeError, HostError, monotonicClock, UserError } from '../../base/core/index.ts';
+import type { Log } from '../../base/core/index.ts';
 import type { KeyPair } from '../certificates/authority.ts';
 import { fingerprintOf } from './token.ts';
 

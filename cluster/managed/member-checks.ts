@@ -1,7 +1,7 @@
 /** Checks whether this host reaches the members of etcd, and whether it can become one. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'node:tls';
-import type { EtcdMember, EtcdMembership } from '../../kvstore/index.ts';
+import type { EtcdMember, EtcdMembership } from '../../base/kvstore/index.ts';
 import type { KeyPair } from '../certificates/authority.ts';
 import { PEER_PORT } from './etcd-process.ts';
 import { installedVersion, versionProblem } from './etcd-version.ts';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { monotonicClock, silentLog } from '../../base/index.ts';
+import { monotonicClock, silentLog } from '../../base/core/index.ts';
 import type { Membership } from './membership.ts';
-import type { EtcdMember } from '../../kvstore/index.ts';
+import type { EtcdMember } from '../../base/kvstore/index.ts';
 import { ClusterMembers } from './members.ts';
 import type { ClusterMembersOptions } from './members.ts';
 

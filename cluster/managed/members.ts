@@ -4,9 +4,9 @@
  * host also replaces a member that is lost, or that has left because its data was damaged.
  */
 import { networkInterfaces } from 'node:os';
-import { describeError, monotonicClock } from '../../base/index.ts';
-import type { Log } from '../../base/index.ts';
-import type { EtcdMember, EtcdMembership } from '../../kvstore/index.ts';
+import { describeError, monotonicClock } from '../../base/core/index.ts';
+import type { Log } from '../../base/core/index.ts';
+import type { EtcdMember, EtcdMembership } from '../../base/kvstore/index.ts';
 import type { Nodes } from '../nodes/nodes.ts';
 import type { Peer } from '../nodes/peer-channel.ts';
 import { PEER_PORT } from './etcd-process.ts';

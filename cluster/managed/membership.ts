@@ -1,7 +1,7 @@
 /** Stores the membership of this host in a cluster, in files. */
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { writeDurably } from '../../base/index.ts';
+import { writeDurably } from '../../base/core/index.ts';
 
 export interface Membership {
   cluster: string;

@@ -4,8 +4,8 @@ import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import type { Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { familyOf, monotonicClock } from '../../base/index.ts';
-import { UdpTap } from '../../kernel/index.ts';
+import { familyOf, monotonicClock } from '../../base/core/index.ts';
+import { UdpTap } from '../../base/kernel/index.ts';
 
 /** UDP ports for packets of containers. */
 export const UDP_PORTS = { clear: [8472], encrypted: [8473, 8474] } as const;

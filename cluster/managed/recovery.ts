@@ -1,7 +1,7 @@
 /** What a host needs to continue a cluster whose etcd is lost, and what the other hosts need to return to it. */
 import { X509Certificate } from 'node:crypto';
-import { cidrContains, parseCidr } from '../../base/index.ts';
-import type { Store } from '../../kvstore/index.ts';
+import { cidrContains, parseCidr } from '../../base/core/index.ts';
+import type { Store } from '../../base/kvstore/index.ts';
 import { CONTAINERS } from '../nodes/eviction.ts';
 import type { Peer } from '../nodes/peer-channel.ts';
 import { type Claim, SHARED } from '../slots/claims.ts';

@@ -3,7 +3,7 @@
  * secret.
  */
 import { createHash } from 'node:crypto';
-import { UserError } from '../../base/index.ts';
+import { UserError } from '../../base/core/index.ts';
 
 export interface Token {
   /** Name of the cluster. */

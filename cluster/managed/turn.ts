@@ -1,5 +1,5 @@
 /** A lock in the shared store, so that members of etcd restart or move one after the other. */
-import type { Store } from '../../kvstore/index.ts';
+import type { Store } from '../../base/kvstore/index.ts';
 import type { Nodes } from '../nodes/nodes.ts';
 
 const KEY = 'etcd/turn';

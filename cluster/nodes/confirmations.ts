@@ -4,8 +4,8 @@
  * hosts.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Changes, Listeners, monotonicClock } from '../../base/index.ts';
-import type { Entry, Store, Watch, WatchEvent } from '../../kvstore/index.ts';
+import { Changes, Listeners, monotonicClock } from '../../base/core/index.ts';
+import type { Entry, Store, Watch, WatchEvent } from '../../base/kvstore/index.ts';
 
 /** What is in force on a host. */
 export interface Applied {

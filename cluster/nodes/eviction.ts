@@ -1,5 +1,5 @@
 /** Evicts a host that cannot leave the cluster itself. If the host starts again, it detects that it was evicted. */
-import type { Entry, Store, Watch } from '../../kvstore/index.ts';
+import type { Entry, Store, Watch } from '../../base/kvstore/index.ts';
 import { SHARED as CLAIMS } from '../slots/claims.ts';
 import type { Claim } from '../slots/claims.ts';
 import { PREFIX as NODES, runningHosts } from './nodes.ts';

@@ -3,9 +3,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { silentLog } from '../../base/index.ts';
-import { openEmbeddedStore } from '../../kvstore/index.ts';
-import type { Store } from '../../kvstore/index.ts';
+import { silentLog } from '../../base/core/index.ts';
+import { openEmbeddedStore } from '../../base/kvstore/index.ts';
+import type { Store } from '../../base/kvstore/index.ts';
 import { Nodes } from './nodes.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'weir-nodes-'));

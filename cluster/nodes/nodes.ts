@@ -1,7 +1,7 @@
 /** Publishes this host in the shared store, and watches the others. */
-import { describeError, Listeners, monotonicClock, UserError } from '../../base/index.ts';
-import type { Clock, Log } from '../../base/index.ts';
-import type { Entry, Lease, Store, Watch, WatchEvent } from '../../kvstore/index.ts';
+import { describeError, Listeners, monotonicClock, UserError } from '../../base/core/index.ts';
+import type { Clock, Log } from '../../base/core/index.ts';
+import type { Entry, Lease, Store, Watch, WatchEvent } from '../../base/kvstore/index.ts';
 
 /** What a host publishes about itself. */
 export interface NodeFacts {

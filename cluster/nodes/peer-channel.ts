@@ -15,7 +15,7 @@ import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import { connect, createServer } from 'node:tls';
 import type { Server, TLSSocket } from 'node:tls';
-import type { Store } from '../../kvstore/index.ts';
+import type { Store } from '../../base/kvstore/index.ts';
 
 export const PEER_CHANNEL_PORT = 2482;
 /** Key of the private key in the local store. It is deleted when the host leaves its cluster. */

@@ -2,9 +2,9 @@
  * Parts of a common range that this host has claimed, such as a block of identity numbers. A host claims a part once, and
  * then uses it without communication, also while the shared store is unreachable.
  */
-import { KeyedLock } from '../../base/index.ts';
-import type { Log } from '../../base/index.ts';
-import type { Store } from '../../kvstore/index.ts';
+import { KeyedLock } from '../../base/core/index.ts';
+import type { Log } from '../../base/core/index.ts';
+import type { Store } from '../../base/kvstore/index.ts';
 
 export interface ClaimsOptions {
   local: Store;

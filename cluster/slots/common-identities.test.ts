@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { silentLog } from '../../base/index.ts';
-import type { Entry, Store } from '../../kvstore/index.ts';
-import { memoryStore } from '../../kvstore/memory-store.test-support.ts';
+import { silentLog } from '../../base/core/index.ts';
+import type { Entry, Store } from '../../base/kvstore/index.ts';
+import { memoryStore } from '../../base/kvstore/memory-store.test-support.ts';
 import { evict } from '../nodes/eviction.ts';
 import { Claims } from './claims.ts';
 import { CommonIdentities } from './common-identities.ts';

@@ -5,7 +5,7 @@
  */
 import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { KeyedLock } from '../../base/index.ts';
+import { KeyedLock } from '../../base/core/index.ts';
 import type { Claims } from './claims.ts';
 
 /** The number follows. */

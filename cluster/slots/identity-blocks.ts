@@ -1,5 +1,5 @@
 /** Blocks of identity numbers. A host uses its own for label sets whose common number it cannot claim. */
-import type { Store } from '../../kvstore/index.ts';
+import type { Store } from '../../base/kvstore/index.ts';
 import { SHARED } from './claims.ts';
 import type { Claim, Claims } from './claims.ts';
 import { COMMON_NUMBERS, CommonIdentities } from './common-identities.ts';

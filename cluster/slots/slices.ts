@@ -1,8 +1,14 @@
 /** Divides subnets that several hosts use into slices. Containers of a host get addresses from its own slices. */
-import { addressBits, addressFromNumber, addressNumber, cidrContains, cidrSize } from '../../base/index.ts';
-import { parseCidr, prefixAround, UserError } from '../../base/index.ts';
-import type { Cidr } from '../../base/index.ts';
-import type { Store } from '../../kvstore/index.ts';
+import {
+  addressBits,
+  addressFromNumber,
+  addressNumber,
+  cidrContains,
+  cidrSize,
+} from '../../base/core/index.ts';
+import { parseCidr, prefixAround, UserError } from '../../base/core/index.ts';
+import type { Cidr } from '../../base/core/index.ts';
+import type { Store } from '../../base/kvstore/index.ts';
 import { type Claims, SHARED } from './claims.ts';
 
 /** Prefix length of a slice: 32 IPv4 addresses, or more IPv6 addresses than a host needs. */

@@ -1,5 +1,5 @@
 /** Watches which hosts belong to the cluster: those that have a block of identities. */
-import type { Entry, Store, Watch } from '../../kvstore/index.ts';
+import type { Entry, Store, Watch } from '../../base/kvstore/index.ts';
 import { type Claim, SHARED } from './claims.ts';
 
 /** Calls `onChange` for each host that joins or leaves after the first read. */

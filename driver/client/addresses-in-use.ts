@@ -1,5 +1,5 @@
 /** Collects the subnets and addresses that Docker uses, so that IPAM can find leaked ones. */
-import { parseCidr, tryAddress } from '../../base/index.ts';
+import { parseCidr, tryAddress } from '../../base/core/index.ts';
 
 /** The relevant fields of the responses to GET /networks and /networks/ID. */
 export interface NetworkAddresses {

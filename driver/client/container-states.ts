@@ -3,8 +3,8 @@
  * `kill` event, which comes before the signal that ends its process.
  */
 import { constants } from 'node:os';
-import type { TaskOptions } from '../../base/index.ts';
-import { type Clock, monotonicClock } from '../../base/index.ts';
+import type { TaskOptions } from '../../base/core/index.ts';
+import { type Clock, monotonicClock } from '../../base/core/index.ts';
 import type { ContainerDetails, DockerClient, DockerEvent } from './docker-client.ts';
 import { withinMs } from './time-limit.ts';
 

@@ -8,9 +8,9 @@
 import { existsSync } from 'node:fs';
 import { isIP } from 'node:net';
 import type { Readable } from 'node:stream';
-import { alignedDelay, describeError, HostError } from '../../base/index.ts';
+import { alignedDelay, describeError, HostError } from '../../base/core/index.ts';
 import { type AddressesInUse, addressesInUse, type NetworkAddresses } from './addresses-in-use.ts';
-import type { Container, EndpointFacts } from '../../endpoint/index.ts';
+import type { Container, EndpointFacts } from '../../network/endpoint/index.ts';
 import { type Docker, Dockerode } from './dockerode.ts';
 import { type DockerEvent, EVENT_FILTERS, eventsOf } from './events.ts';
 import type { LabelledContainer, OwnLabels } from '../labels/own-labels.ts';

@@ -1,6 +1,6 @@
 /** Follows Docker's containers with `--network container:NAME`, for which it does not call the driver. */
-import { KeyedLock, type Supervisor, type Task } from '../../base/index.ts';
-import type { Guests, ListedGuest } from '../../endpoint/index.ts';
+import { KeyedLock, type Supervisor, type Task } from '../../base/core/index.ts';
+import type { Guests, ListedGuest } from '../../network/endpoint/index.ts';
 import { isPolicyKey } from '../../policy/index.ts';
 import type { LabelledContainer } from '../labels/own-labels.ts';
 import type { DockerClient, DockerEvent } from './docker-client.ts';

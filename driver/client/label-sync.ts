@@ -2,7 +2,7 @@
  * Keeps a decision on own labels for every container of Docker. It is made when the container is created, because its image
  * may be gone when it starts or joins a weir network.
  */
-import { describeError, type Log, type Supervisor, type Task } from '../../base/index.ts';
+import { describeError, type Log, type Supervisor, type Task } from '../../base/core/index.ts';
 import type { DockerClient, DockerEvent } from './docker-client.ts';
 import { withinMs } from './time-limit.ts';
 import type { OwnLabels } from '../labels/own-labels.ts';

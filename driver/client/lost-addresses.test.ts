@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { silentLog, Supervisor } from '../../base/index.ts';
-import type { Task } from '../../base/index.ts';
+import { silentLog, Supervisor } from '../../base/core/index.ts';
+import type { Task } from '../../base/core/index.ts';
 import { releaseLostAddresses } from './lost-addresses.ts';
 
 const SNAPSHOT = { subnets: ['10.1.0.0/24'], addresses: ['10.210.0.5'] };

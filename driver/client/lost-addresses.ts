@@ -2,10 +2,10 @@
  * Releases leaked addresses and pools. They remain after a crash between two calls, or if a release failed because the
  * disk was full.
  */
-import type { Log, TaskOptions } from '../../base/index.ts';
+import type { Log, TaskOptions } from '../../base/core/index.ts';
 import { withinMs } from './time-limit.ts';
 import type { DockerClient } from './docker-client.ts';
-import type { Endpoints } from '../../endpoint/index.ts';
+import type { Endpoints } from '../../network/endpoint/index.ts';
 import type { Ipam } from '../../ipam/index.ts';
 
 /** Docker repeats a call that a restart interrupted for about 15 s. Until then the call's address looks unused. */

@@ -1,6 +1,6 @@
 /** Reads, creates and removes networks with Docker's API, to create a network of another host on this one. */
-import { cidrsOverlap, parseCidr } from '../../base/index.ts';
-import type { DockerNetworkSpec } from '../../endpoint/index.ts';
+import { cidrsOverlap, parseCidr } from '../../base/core/index.ts';
+import type { DockerNetworkSpec } from '../../network/endpoint/index.ts';
 import type { Docker } from './dockerode.ts';
 
 export class NetworkSpecs {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { test } from 'node:test';
-import { silentLog, Supervisor } from '../../base/index.ts';
-import { until } from '../../base/wait.test-support.ts';
-import type { EndpointFacts } from '../../endpoint/index.ts';
+import { silentLog, Supervisor } from '../../base/core/index.ts';
+import { until } from '../../base/core/wait.test-support.ts';
+import type { EndpointFacts } from '../../network/endpoint/index.ts';
 import type { DockerEvent, DockerNetwork, DockerEndpoint } from './docker-client.ts';
-import { type FakeHost, fakeHost } from '../../endpoint/host.test-support.ts';
+import { type FakeHost, fakeHost } from '../../network/endpoint/host.test-support.ts';
 import { Reconciler } from './reconciler.ts';
 
 /** Docker's view, which the test changes. Requests fail while `isAway`. */

@@ -2,10 +2,10 @@
  * Reconciles weir's networks and endpoints with Docker's: removes those that Docker no longer has and updates names and
  * missing labels. Runs after Docker events, and repeatedly while an endpoint is incomplete.
  */
-import { describeError, type Log, type Supervisor, type Task } from '../../base/index.ts';
+import { describeError, type Log, type Supervisor, type Task } from '../../base/core/index.ts';
 import type { DockerClient, DockerEvent, DockerNetwork, DockerEndpoint } from './docker-client.ts';
-import { isOfDocker } from '../../endpoint/index.ts';
-import type { EndpointView, Endpoints, Network, Networks } from '../../endpoint/index.ts';
+import { isOfDocker } from '../../network/endpoint/index.ts';
+import type { EndpointView, Endpoints, Network, Networks } from '../../network/endpoint/index.ts';
 import { isPolicyKey } from '../../policy/index.ts';
 import { deleteNetwork } from '../plugin/network-driver.ts';
 import { withinMs } from './time-limit.ts';

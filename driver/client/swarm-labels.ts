@@ -1,5 +1,5 @@
 /** Finds weir's labels on Swarm services. Docker does not pass the labels of a service to its containers. */
-import { CONTAINER_LABELS } from '../../base/index.ts';
+import { CONTAINER_LABELS } from '../../base/core/index.ts';
 
 /** The fields of Docker's ServiceSpec that have labels. */
 export interface SwarmSpec {

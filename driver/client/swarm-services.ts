@@ -1,5 +1,5 @@
 /** Reads the virtual addresses that Docker Swarm gives to services. */
-import type { TaskOptions } from '../../base/index.ts';
+import type { TaskOptions } from '../../base/core/index.ts';
 import type { DockerClient, SwarmService } from './docker-client.ts';
 import { withinMs } from './time-limit.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { fakeHost } from '../../endpoint/host.test-support.ts';
+import { fakeHost } from '../../network/endpoint/host.test-support.ts';
 import { AddressClaimants } from './address-claimants.ts';
 import { FakeDockerFolder, idOf } from './docker.test-support.ts';
 

@@ -2,9 +2,9 @@
  * Finds the container for which dockerd requests an address. Before Docker 29, the request does not contain its name.
  */
 import { readFileSync } from 'node:fs';
-import { familyOf, KeyedLock, Listeners, parseCidr } from '../../base/index.ts';
+import { familyOf, KeyedLock, Listeners, parseCidr } from '../../base/core/index.ts';
 import type { DockerClient, DockerEvent } from '../client/docker-client.ts';
-import type { EndpointView, Network } from '../../endpoint/index.ts';
+import type { EndpointView, Network } from '../../network/endpoint/index.ts';
 import type { ContainerFile } from './container-file.ts';
 import { ContainerList } from './container-list.ts';
 import type { DockerFolder, DockerFolderSource } from './docker-folder.ts';

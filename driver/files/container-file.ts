@@ -1,7 +1,7 @@
 /** Reads Docker's files about one container, `config.v2.json` and `hostconfig.json`. */
 import { existsSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import type { WantedPort } from '../../endpoint/index.ts';
+import type { WantedPort } from '../../network/endpoint/index.ts';
 import { type ProxyVariable, proxyVariablesOf } from '../../policy/index.ts';
 
 export interface ContainerFile {

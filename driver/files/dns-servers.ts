@@ -1,6 +1,6 @@
 /** Finds the DNS servers of containers. Docker stores them when a container starts, and the container keeps them. */
 import { basename, join } from 'node:path';
-import { isLoopbackServer, PUBLIC_SERVERS } from '../../base/index.ts';
+import { isLoopbackServer, PUBLIC_SERVERS } from '../../base/core/index.ts';
 import { readDnsServers } from './container-file.ts';
 import type { DockerFolderSource } from './docker-folder.ts';
 import { defaultDnsServers, hasNoServers, readSearchDomains } from './resolv-conf.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { HostError, type Log, silentLog, Supervisor } from '../../base/index.ts';
+import { HostError, type Log, silentLog, Supervisor } from '../../base/core/index.ts';
 import { checkDockerFiles } from './docker-files-check.ts';
 
 const FAILURE = new HostError('DOCKER_FILES_UNREADABLE', 'containers may get another address');

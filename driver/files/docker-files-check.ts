@@ -2,7 +2,7 @@
  * Reports when Docker's files cannot be read. Containers start nevertheless, but may get another address or the
  * identity `init`.
  */
-import type { TaskOptions } from '../../base/index.ts';
+import type { TaskOptions } from '../../base/core/index.ts';
 import type { DockerClient } from '../client/docker-client.ts';
 import type { DockerFiles } from './docker-files.ts';
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { appendFileSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { describeError, HostError } from '../../base/index.ts';
+import { describeError, HostError } from '../../base/core/index.ts';
 import { ownLabels } from '../labels/own-labels.test-support.ts';
 import { FakeDockerFolder, idOf } from './docker.test-support.ts';
 import { DockerFiles } from './docker-files.ts';

@@ -1,8 +1,8 @@
 /** Finds containers in Docker's data folder. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { HostError, monotonicClock } from '../../base/index.ts';
-import type { Container, WantedPort } from '../../endpoint/index.ts';
+import { HostError, monotonicClock } from '../../base/core/index.ts';
+import type { Container, WantedPort } from '../../network/endpoint/index.ts';
 import { isPolicyKey, type ProxyVariable } from '../../policy/index.ts';
 import { NO_NETWORKS } from '../client/docker-client.ts';
 import type { OwnLabels } from '../labels/own-labels.ts';

@@ -1,5 +1,5 @@
 /** DNS names that Docker itself resolves for a container: those of the containers on its networks. */
-import { addressBytes, familyOf } from '../../base/index.ts';
+import { addressBytes, familyOf } from '../../base/core/index.ts';
 import type { ContainerFile } from './container-file.ts';
 import { ContainerList } from './container-list.ts';
 

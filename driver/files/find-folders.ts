@@ -1,7 +1,7 @@
 /** Finds the data folders of dockerd and containerd without using their APIs. */
 import { existsSync } from 'node:fs';
 import type { DockerFolder } from './docker-folder.ts';
-import { processFolder } from '../../kernel/index.ts';
+import { processFolder } from '../../base/kernel/index.ts';
 
 /** Every version of dockerd keeps this file open while it runs. */
 const OPEN_FILE = '/volumes/metadata.db';

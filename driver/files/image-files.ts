@@ -1,7 +1,7 @@
 /** Reads the labels of images from Docker's own image store, or from containerd's. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Labels } from '../../endpoint/index.ts';
+import type { Labels } from '../../network/endpoint/index.ts';
 import type { ImageFiles } from '../labels/own-labels.ts';
 import { type ContainerFile, readContainerFile, readHostConfig } from './container-file.ts';
 import type { DockerFolderSource } from './docker-folder.ts';

@@ -6,7 +6,7 @@ import {
   readResolvConf,
   RESOLV_CONF,
   searchDomainsIn,
-} from '../../base/index.ts';
+} from '../../base/core/index.ts';
 
 const DOCKER_FILE = '/etc/docker/daemon.json';
 /** Docker's comment in the resolv.conf of a container. */

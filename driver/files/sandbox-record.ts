@@ -5,7 +5,7 @@
  */
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { isLoopbackServer } from '../../base/index.ts';
+import { isLoopbackServer } from '../../base/core/index.ts';
 
 const DATABASE = 'network/files/local-kv.db';
 const RECORD = /"ID":"([0-9a-f]{12})[0-9a-f]{52}","Cid":"([0-9a-f]{64})"/g;

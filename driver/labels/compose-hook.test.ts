@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test, { type TestContext } from 'node:test';
-import type { CountedLabels, Labels } from '../../endpoint/index.ts';
+import type { CountedLabels, Labels } from '../../network/endpoint/index.ts';
 import { FakeDockerFolder, idOf } from '../files/docker.test-support.ts';
 import { DockerImageFiles } from '../files/image-files.ts';
 import { ownLabels } from './own-labels.test-support.ts';

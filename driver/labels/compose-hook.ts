@@ -3,8 +3,8 @@
  * service, but not its labels. Compose creates the service's containers first, and gives the hook the volumes of one of
  * them. Only 5.5.1 and later marks a hook with a label.
  */
-import { type LabelKey, UserError } from '../../base/index.ts';
-import type { CountedLabels } from '../../endpoint/index.ts';
+import { type LabelKey, UserError } from '../../base/core/index.ts';
+import type { CountedLabels } from '../../network/endpoint/index.ts';
 import type { ImageFiles, LabelledContainer } from './own-labels.ts';
 
 const PROJECT = 'com.docker.compose.project';

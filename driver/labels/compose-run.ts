@@ -1,5 +1,5 @@
 /** The containers of `docker compose run`. They have all labels of their service, but often run another command. */
-import type { Labels } from '../../endpoint/index.ts';
+import type { Labels } from '../../network/endpoint/index.ts';
 import type { ImageFiles } from './own-labels.ts';
 
 const SERVICE = 'com.docker.compose.service';

@@ -1,5 +1,5 @@
-import { silentLog } from '../../base/index.ts';
-import { FakeRecords } from '../../endpoint/host.test-support.ts';
+import { silentLog } from '../../base/core/index.ts';
+import { FakeRecords } from '../../network/endpoint/host.test-support.ts';
 import { OwnLabels, type OwnLabelsOptions } from './own-labels.ts';
 
 /** By default, it has an empty store and no files. */

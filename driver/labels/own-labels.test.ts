@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { FakeRecords } from '../../endpoint/host.test-support.ts';
-import type { ImageLabelsMode, Labels } from '../../endpoint/index.ts';
+import { FakeRecords } from '../../network/endpoint/host.test-support.ts';
+import type { ImageLabelsMode, Labels } from '../../network/endpoint/index.ts';
 import { ownLabels } from './own-labels.test-support.ts';
 import type { ImageRequest, LabelledContainer } from './own-labels.ts';
 

@@ -3,7 +3,7 @@
  * decision needs the image, which can vanish before the container: containerd's image store deletes it when its tag moves
  * to a new build.
  */
-import { describeError, HostError, KeyedLock, type Log } from '../../base/index.ts';
+import { describeError, HostError, KeyedLock, type Log } from '../../base/core/index.ts';
 import {
   configuresWeir,
   confirmedKeys,
@@ -11,8 +11,14 @@ import {
   isOfManager,
   needsImage,
   ownKeys,
-} from '../../endpoint/index.ts';
-import type { Container, CountedLabels, ImageLabelsMode, Labels, Records } from '../../endpoint/index.ts';
+} from '../../network/endpoint/index.ts';
+import type {
+  Container,
+  CountedLabels,
+  ImageLabelsMode,
+  Labels,
+  Records,
+} from '../../network/endpoint/index.ts';
 import { isOneOff } from './compose-run.ts';
 import { hookLabels, serviceOfHook } from './compose-hook.ts';
 

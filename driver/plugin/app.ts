@@ -1,6 +1,6 @@
 /** The app on the plugin socket: activation, the network driver and the IPAM driver. */
 import express, { type Express, type Router } from 'express';
-import { type Log, PLUGIN_CONTENT_TYPE, pluginHandler } from '../../base/index.ts';
+import { type Log, PLUGIN_CONTENT_TYPE, pluginHandler } from '../../base/core/index.ts';
 
 export interface PluginAppOptions {
   networkDriver: Router;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { fakeHost, type FakeHost } from '../../endpoint/host.test-support.ts';
+import { fakeHost, type FakeHost } from '../../network/endpoint/host.test-support.ts';
 import { joinResponse } from './join-response.ts';
 
 /** Creates a host with a dual-stack network and three containers that Docker knows. */

@@ -2,9 +2,9 @@
  * Removes what unfinished calls of the previous dockerd have left. The next one does not continue them, and requests the
  * same `--ip` again for a container that it starts.
  */
-import { describeError } from '../../base/index.ts';
-import type { Log } from '../../base/index.ts';
-import { type Endpoints, isOfDocker } from '../../endpoint/index.ts';
+import { describeError } from '../../base/core/index.ts';
+import type { Log } from '../../base/core/index.ts';
+import { type Endpoints, isOfDocker } from '../../network/endpoint/index.ts';
 import type { Ipam } from '../../ipam/index.ts';
 
 export interface InterruptedCallsOptions {

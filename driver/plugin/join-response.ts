@@ -1,6 +1,6 @@
 /** Creates the response to a Join call. */
-import { addressBits, familyOf } from '../../base/index.ts';
-import type { FamilyRouting, Joined } from '../../endpoint/index.ts';
+import { addressBits, familyOf } from '../../base/core/index.ts';
+import type { FamilyRouting, Joined } from '../../network/endpoint/index.ts';
 
 /** A static route. RouteType 0 has a next hop, 1 is on-link. */
 interface StaticRoute {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { addressNumber, cidrSize, parseCidr } from '../../base/index.ts';
-import { type FakeHost, fakeHost } from '../../endpoint/host.test-support.ts';
+import { addressNumber, cidrSize, parseCidr } from '../../base/core/index.ts';
+import { type FakeHost, fakeHost } from '../../network/endpoint/host.test-support.ts';
 import { joinResponse } from './join-response.ts';
 
 const BOX = '/ns/box';

@@ -14,9 +14,9 @@ import {
   onReadable,
   PEEK_BYTES,
   peekSocket,
-} from '../../kernel/index.ts';
-import type { DescriptorStore, PassedDescriptor } from '../../kernel/index.ts';
-import type { Listener } from '../../base/index.ts';
+} from '../../base/kernel/index.ts';
+import type { DescriptorStore, PassedDescriptor } from '../../base/kernel/index.ts';
+import type { Listener } from '../../base/core/index.ts';
 
 /** Time for running calls to finish when the agent stops. */
 const ANSWER_MS = 3_000;

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import express from 'express';
 import request from 'supertest';
-import { Listeners, silentLog } from '../../base/index.ts';
-import type { Endpoints, Networks } from '../../endpoint/index.ts';
+import { Listeners, silentLog } from '../../base/core/index.ts';
+import type { Endpoints, Networks } from '../../network/endpoint/index.ts';
 import { createNetworkDriver } from './network-driver.ts';
 
 test('reports that a container starts before Docker gets the response and starts it', async () => {

@@ -6,8 +6,8 @@ import {
   type PluginContext,
   pluginHandler,
   UserError,
-} from '../../base/index.ts';
-import { asksForMesh, isOfDocker, requireConditions, spanOf } from '../../endpoint/index.ts';
+} from '../../base/core/index.ts';
+import { asksForMesh, isOfDocker, requireConditions, spanOf } from '../../network/endpoint/index.ts';
 import type {
   Endpoints,
   EndpointView,
@@ -15,7 +15,7 @@ import type {
   NetworkConditions,
   NetworkRequest,
   Networks,
-} from '../../endpoint/index.ts';
+} from '../../network/endpoint/index.ts';
 import { checkEndpointOptions } from './options.ts';
 import { joinResponse } from './join-response.ts';
 import { parsePortRequests } from './port-request.ts';

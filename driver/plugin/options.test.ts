@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseNetworkOptions } from '../../endpoint/index.ts';
+import { parseNetworkOptions } from '../../network/endpoint/index.ts';
 import { checkEndpointOptions } from './options.ts';
 
 const good: { name: string; given: Record<string, string>; expected: object }[] = [

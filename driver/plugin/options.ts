@@ -1,5 +1,5 @@
 /** The driver options of single endpoints. */
-import { isOwnOption, unknownOption } from '../../endpoint/index.ts';
+import { isOwnOption, unknownOption } from '../../network/endpoint/index.ts';
 
 /** Endpoint options that Docker passes to the driver but a remote driver cannot implement. */
 const IGNORED_OF_ENDPOINT = ['com.docker.network.endpoint.ifname'];

@@ -10,9 +10,9 @@ import type { RequestListener, Server } from 'node:http';
 import { rm } from 'node:fs/promises';
 import type { Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { http, listenOn, type UnfinishedCalls } from '../../base/index.ts';
-import { DescriptorStore, passedDescriptors, peekSocket } from '../../kernel/index.ts';
-import type { Listener } from '../../base/index.ts';
+import { http, listenOn, type UnfinishedCalls } from '../../base/core/index.ts';
+import { DescriptorStore, passedDescriptors, peekSocket } from '../../base/kernel/index.ts';
+import type { Listener } from '../../base/core/index.ts';
 import { serveKeptCalls } from './kept-calls.ts';
 
 /** Time for clients that have already looked up the socket's path to connect. */

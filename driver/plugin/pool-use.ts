@@ -2,7 +2,7 @@
  * Finds out for which kind of network Docker requests a pool. Since version 28 it announces the options before. With earlier
  * versions, they are only in the arguments of the client that waits for the network.
  */
-import type { ExpectedNetworks } from '../../endpoint/index.ts';
+import type { ExpectedNetworks } from '../../network/endpoint/index.ts';
 import type { PoolUse } from '../../ipam/index.ts';
 
 function useOf(args: readonly string[]): PoolUse[] {

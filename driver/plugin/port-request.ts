@@ -2,8 +2,8 @@
  * Parses the ports of `-p` and `-P`, which dockerd sends in the options of CreateEndpoint, Join and
  * ProgramExternalConnectivity.
  */
-import { bodyObject, type PluginBody, tryAddress, UserError } from '../../base/index.ts';
-import type { PortRequest } from '../../endpoint/index.ts';
+import { bodyObject, type PluginBody, tryAddress, UserError } from '../../base/core/index.ts';
+import type { PortRequest } from '../../network/endpoint/index.ts';
 
 const PORTMAP = 'com.docker.network.portmap';
 const PROTOCOLS: ReadonlyMap<unknown, 'tcp' | 'udp'> = new Map([

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseEndpointRequest } from './request.ts';
-import type { EndpointRequest } from '../../endpoint/index.ts';
+import type { EndpointRequest } from '../../network/endpoint/index.ts';
 
 const DISABLE = 'net.ipv6.conf.IFNAME.disable_ipv6';
 

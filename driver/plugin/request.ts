@@ -14,14 +14,14 @@ import {
   prefixAround,
   tryAddress,
   UserError,
-} from '../../base/index.ts';
-import { networkOptionsOf, parseMac } from '../../endpoint/index.ts';
+} from '../../base/core/index.ts';
+import { networkOptionsOf, parseMac } from '../../network/endpoint/index.ts';
 import type {
   EndpointAddresses,
   EndpointRequest,
   JoinRequest,
   NetworkRequest,
-} from '../../endpoint/index.ts';
+} from '../../network/endpoint/index.ts';
 import { parsePortRequests } from './port-request.ts';
 import { disablesIpv6 } from './options.ts';
 

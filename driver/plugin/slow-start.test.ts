@@ -5,7 +5,7 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { until } from '../../base/wait.test-support.ts';
+import { until } from '../../base/core/wait.test-support.ts';
 import { coverSlowStart } from './slow-start.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'weir-slow-'));

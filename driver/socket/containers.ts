@@ -1,7 +1,7 @@
 /** Answers the two calls that report ports: the list of containers, and the inspection of one. */
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
-import { http } from '../../base/index.ts';
+import { http } from '../../base/core/index.ts';
 import { withinMs } from '../client/time-limit.ts';
 import { type Answer, endToEnd, type RequestHead } from './head.ts';
 import { parseJson, printJson } from './json.ts';

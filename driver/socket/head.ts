@@ -1,6 +1,6 @@
 /** Reads and writes the heads of HTTP/1 messages. */
 import type { Socket } from 'node:net';
-import { http } from '../../base/index.ts';
+import { http } from '../../base/core/index.ts';
 
 /** dockerd refuses longer heads. */
 const MAX_HEAD_BYTES = 1 << 20;

@@ -6,7 +6,7 @@ import { connect, createServer, type Server, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { createLog, Supervisor } from '../../base/index.ts';
+import { createLog, Supervisor } from '../../base/core/index.ts';
 import { readHead } from './head.ts';
 import { DockerApiProxy } from './proxy.ts';
 

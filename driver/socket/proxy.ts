@@ -1,6 +1,6 @@
 /** Hands each connection of the socket to the code for its call. */
 import { createServer, type Server, type Socket } from 'node:net';
-import { describeError } from '../../base/index.ts';
+import { describeError } from '../../base/core/index.ts';
 import { Containers, type ContainersOptions } from './containers.ts';
 import { formatAnswer, parseRequest, readHead } from './head.ts';
 import { SharedSocket, type SharedSocketOptions } from './shared-socket.ts';

@@ -3,7 +3,7 @@ import { existsSync, type FSWatcher, lstatSync, readlinkSync, realpathSync, rmdi
 import { statSync, watch } from 'node:fs';
 import type { Server } from 'node:net';
 import { basename, dirname, join, resolve } from 'node:path';
-import { HostError, type Supervisor, type Task } from '../../base/index.ts';
+import { HostError, type Supervisor, type Task } from '../../base/core/index.ts';
 import { copyAccess } from './access.ts';
 
 /** Interval of the check of both sockets. Changes of Docker's socket are usually noticed at once. */

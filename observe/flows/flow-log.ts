@@ -1,5 +1,5 @@
 /** The newest flows of this host. */
-import { type api, HOST_DROP_REASONS, Listeners } from '../../base/index.ts';
+import { type api, HOST_DROP_REASONS, Listeners } from '../../base/core/index.ts';
 import type { FlowKind, Occurrence } from '../occurrence.ts';
 import { FlowRing } from './flow-ring.ts';
 

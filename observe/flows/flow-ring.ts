@@ -1,5 +1,5 @@
 /** A fixed number of flows, in which a new one overwrites the oldest. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { type FlowKind, flowOf, type Occurrence } from '../occurrence.ts';
 import { timeText } from '../wall-clock.ts';
 import { TextSlots } from './text-slots.ts';

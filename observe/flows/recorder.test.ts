@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import type { api } from '../../base/index.ts';
-import { sized } from '../../base/long.test-support.ts';
-import * as fc from '../../base/random.test-support.ts';
+import type { api } from '../../base/core/index.ts';
+import { sized } from '../../base/core/long.test-support.ts';
+import * as fc from '../../base/core/random.test-support.ts';
 import { CtState, DropReason, EventType, PolicyDirection } from '../../bpf/index.ts';
 import type { DnsEvent, FlowEvent, RequestEvent } from '../event.ts';
 import { enrich } from '../flow.ts';

@@ -1,5 +1,5 @@
 /** Limits the events that outside clients cause at the host firewall on the direct way, as its table does for the others. */
-import { HOST_DROP_REASONS } from '../../base/index.ts';
+import { HOST_DROP_REASONS } from '../../base/core/index.ts';
 import type { FlowEvent } from '../event.ts';
 
 const PER_SECOND = 200;

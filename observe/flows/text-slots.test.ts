@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import * as fc from '../../base/random.test-support.ts';
+import * as fc from '../../base/core/random.test-support.ts';
 import { TextSlots } from './text-slots.ts';
 
 test('each slot returns its last text, of any length and with any characters', () => {

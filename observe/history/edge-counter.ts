@@ -1,5 +1,5 @@
 /** Counts the datapath's connections and bytes, and the requests and denials among the flows, for their edges. */
-import { ABSENCE_DROP_REASONS, type api } from '../../base/index.ts';
+import { ABSENCE_DROP_REASONS, type api } from '../../base/core/index.ts';
 import { CtState } from '../../bpf/index.ts';
 import type { EventEnds } from '../event.ts';
 import { type FlowNames, peerOf } from '../flow.ts';

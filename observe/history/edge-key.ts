@@ -1,6 +1,6 @@
 /** Names the ends of an edge, and writes what tells edges apart as one text. Files and other hosts have it in this form. */
-import type { api } from '../../base/index.ts';
-import { NETWORK_LABEL, POD_NAMESPACE_LABEL, WORKLOAD_LABEL } from '../../identity/index.ts';
+import type { api } from '../../base/core/index.ts';
+import { NETWORK_LABEL, POD_NAMESPACE_LABEL, WORKLOAD_LABEL } from '../../base/identity/index.ts';
 import { PROJECT_LABEL, SERVICE_LABELS, STACK_LABEL } from '../../policy/index.ts';
 import type { Named } from '../seen-connection.ts';
 

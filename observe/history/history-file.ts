@@ -5,7 +5,7 @@
 import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { gunzip, gzip } from 'node:zlib';
-import { writeDurably } from '../../base/index.ts';
+import { writeDurably } from '../../base/core/index.ts';
 
 export const SUFFIX = '.gz';
 const VERSION = 1;

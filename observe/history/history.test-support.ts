@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { type api, silentLog } from '../../base/index.ts';
+import { type api, silentLog } from '../../base/core/index.ts';
 import { ConnectionLog } from '../connections.ts';
 import type { FlowEvent, RequestEvent } from '../event.ts';
 import { packetKind } from '../flow.ts';

@@ -13,7 +13,7 @@ import {
 import { join } from 'node:path';
 import test from 'node:test';
 import { gzipSync } from 'node:zlib';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { sampleRequest } from '../sample.test-support.ts';
 import { DAY, Host, HOUR, MINUTE, named } from './history.test-support.ts';
 

@@ -4,7 +4,7 @@
  */
 import { mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type api, describeError, KeyedLock, type Log } from '../../base/index.ts';
+import { type api, describeError, KeyedLock, type Log } from '../../base/core/index.ts';
 import type { ConnectionLog, SavedConnections } from '../connections.ts';
 import type { Coverage, WithNames } from '../seen-connection.ts';
 import { EdgeCounter, type EdgeCounterOptions, type Traffic } from './edge-counter.ts';

@@ -1,5 +1,5 @@
 /** Joins the totals of several hosts. Between two hosts, both may have counted a connection or a request. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { isGeneratedName } from '../generated-names.ts';
 import { inCluster } from '../peer-names.ts';
 import { type EdgeKey, endIn, endText, parseEnd, parseKey, TAB } from './edge-key.ts';

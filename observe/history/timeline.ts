@@ -1,5 +1,5 @@
 /** The time that a host's history covers: when it begins, and its gaps. Times are milliseconds since 1970. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { Coverage } from '../seen-connection.ts';
 import type { Span } from './period-files.ts';
 

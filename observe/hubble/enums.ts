@@ -1,5 +1,5 @@
 /** The names that Hubble has for weir's numbers. */
-import { DROP_REASONS, FIRST_OWN_DROP_REASON } from '../../base/index.ts';
+import { DROP_REASONS, FIRST_OWN_DROP_REASON } from '../../base/core/index.ts';
 
 /** Drop reasons. Those that only weir has are sent as numbers. */
 export const DROP_REASON_NAMES: Readonly<Record<number, string>> = Object.fromEntries(

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { toHubbleFlow } from './flow.ts';
 import { sampleFlow } from './sample.test-support.ts';
 

@@ -1,5 +1,5 @@
 /** Converts a flow to Hubble's JSON form. The command line uses this file too, so it imports neither gRPC nor the kernel. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { clusterNameOf, podNameOf, workloadKindOf } from '../peer-names.ts';
 import { DROP_REASON_NAMES, EVENT_TYPES, MATCH_TYPES, TRACE_POINTS } from './enums.ts';
 import { summaryOf, urlOf } from './summary.ts';

@@ -3,7 +3,7 @@ import { type EventEmitter, once } from 'node:events';
 import type { Duplex } from 'node:stream';
 import { type handleUnaryCall, Server, ServerCredentials, status } from '@grpc/grpc-js';
 import type { ServerWritableStream, ServiceDefinition } from '@grpc/grpc-js';
-import { describeError, UserError } from '../../base/index.ts';
+import { describeError, UserError } from '../../base/core/index.ts';
 import type { FlowSource } from '../flow-source.ts';
 import type { Message } from './flow.ts';
 import { loadServices } from './protocol.ts';

@@ -1,5 +1,5 @@
 /** Converts a request of GetFlows to a query. */
-import { type api, UserError } from '../../base/index.ts';
+import { type api, UserError } from '../../base/core/index.ts';
 import { EVENT_TYPES } from './enums.ts';
 
 export interface Timestamp {

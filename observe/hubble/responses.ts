@@ -1,5 +1,5 @@
 /** Builds the answers of Hubble's API, in the form that the encoder takes. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { FlowSource } from '../flow-source.ts';
 import { type Message, namespaceOf, toHubbleFlow } from './flow.ts';
 import type { Timestamp } from './request.ts';

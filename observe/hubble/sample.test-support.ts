@@ -1,4 +1,4 @@
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 
 /** Returns an allowed connection from the container client to the service web, with the fields of `change` replaced. */
 export function sampleFlow(change: Partial<api.Flow> = {}): api.Flow {

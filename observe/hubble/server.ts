@@ -1,7 +1,7 @@
 /** Accepts the clients of Hubble's API. gRPC is loaded when the first one has connected. */
 import { once } from 'node:events';
 import { createServer, type Server, type Socket } from 'node:net';
-import { describeError, listenOn, type Log } from '../../base/index.ts';
+import { describeError, listenOn, type Log } from '../../base/core/index.ts';
 import type { FlowSource } from '../flow-source.ts';
 import type { GrpcServer } from './grpc-server.ts';
 import type { TcpAccess } from './tcp-access.ts';

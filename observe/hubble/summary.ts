@@ -1,5 +1,5 @@
 /** The text that `hubble observe` prints in parentheses at the end of a line. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { DROP_REASON_NAMES } from './enums.ts';
 
 export function urlOf({ host, path, serverName }: api.FlowHttp): string {

@@ -1,7 +1,7 @@
 /** Checks the settings of Hubble's API on TCP: clients need a certificate, except on loopback. */
 import { readFileSync } from 'node:fs';
 import type { TlsOptions } from 'node:tls';
-import { UserError } from '../../base/index.ts';
+import { UserError } from '../../base/core/index.ts';
 
 export interface TcpSettings {
   /** Without a host: all addresses. */

@@ -1,5 +1,5 @@
 /** Counts flows by source and destination service, under the names of Hubble's metrics. */
-import { type api, HOST_DROP_REASONS, POLICY_DROP_REASONS } from '../../base/index.ts';
+import { type api, HOST_DROP_REASONS, POLICY_DROP_REASONS } from '../../base/core/index.ts';
 import type { FlowNames } from '../flow.ts';
 import type { FlowKind } from '../occurrence.ts';
 import * as label from './label-values.ts';

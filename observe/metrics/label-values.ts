@@ -1,5 +1,5 @@
 /** Turns the fields of a flow into Hubble's label values. What a container has sent passes only if it is a known value. */
-import { type api, DROP_REASONS } from '../../base/index.ts';
+import { type api, DROP_REASONS } from '../../base/core/index.ts';
 import type { FlowKind } from '../occurrence.ts';
 import { OTHER } from './series.ts';
 

@@ -1,7 +1,7 @@
 /** The values of a metric at one moment, and their formats. */
 import { setImmediate } from 'node:timers/promises';
 import type { Counter } from 'prom-client';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 
 /** After formatting a metric with more values, the agent reads its events before it goes on. */
 const MANY_VALUES = 200;

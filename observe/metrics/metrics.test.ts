@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { test } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { FlowMetrics } from './flow-metrics.ts';
 import { gauge, samplesOf } from './metric.ts';
 import { MAX_NAMES } from './peers.ts';

@@ -1,6 +1,6 @@
 /** The values of the labels `source` and `destination`, and how long they last. */
-import type { api } from '../../base/index.ts';
-import { isCidrIdentity, RESERVED } from '../../identity/index.ts';
+import type { api } from '../../base/core/index.ts';
+import { isCidrIdentity, RESERVED } from '../../base/identity/index.ts';
 import { inCluster } from '../peer-names.ts';
 import { OTHER } from './series.ts';
 

@@ -1,8 +1,8 @@
 /** Serves /metrics and /healthz over TCP. */
 import { once } from 'node:events';
 import type { IncomingMessage, Server } from 'node:http';
-import { describeError, http, monotonicClock } from '../../base/index.ts';
-import type { api } from '../../base/index.ts';
+import { describeError, http, monotonicClock } from '../../base/core/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { hostPort } from '../summary.ts';
 import { expositionOf, type Metric } from './metric.ts';
 

@@ -1,7 +1,7 @@
 /** Counts the bytes and connections of the datapath by source and destination service. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { CtState } from '../../bpf/index.ts';
-import { isMeshIdentity } from '../../identity/index.ts';
+import { isMeshIdentity } from '../../base/identity/index.ts';
 import type { EventEnds } from '../event.ts';
 import { type FlowNames, peerOf } from '../flow.ts';
 import { protocolName } from '../protocol.ts';

@@ -1,5 +1,5 @@
 /** Event filters. They run on the raw event, before any name is looked up. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { EventType } from '../../bpf/index.ts';
 import type { FlowEvent, RequestEvent } from '../event.ts';
 

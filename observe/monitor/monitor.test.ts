@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { api } from '../../base/index.ts';
-import * as fc from '../../base/random.test-support.ts';
+import type { api } from '../../base/core/index.ts';
+import * as fc from '../../base/core/random.test-support.ts';
 import { Monitor } from './monitor.ts';
 import { sampleEvent, sampleNames, sampleRequest } from '../sample.test-support.ts';
 

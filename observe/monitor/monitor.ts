@@ -1,5 +1,5 @@
 /** Delivers events from the ring buffer and the proxies to the recorder and to subscribers. */
-import { type api, Listeners, POLICY_DROP_REASONS } from '../../base/index.ts';
+import { type api, Listeners, POLICY_DROP_REASONS } from '../../base/core/index.ts';
 import { EventType } from '../../bpf/index.ts';
 import type { DnsEvent, FlowEvent, RequestEvent } from '../event.ts';
 import type { FlowRecorder } from '../flows/recorder.ts';

@@ -1,5 +1,5 @@
 /** A subscription to the event stream: a bounded queue in front of a writer that may be slow. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 
 export interface FlowSink {
   /** Writes one record. Returns false if the sink is full: call `resume` when it can take more. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { FlowLog } from '../flows/flow-log.ts';
 import { occurrenceAt } from '../occurrence.ts';
 import { sampleFlow } from '../hubble/sample.test-support.ts';

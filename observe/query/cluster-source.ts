@@ -1,6 +1,6 @@
 /** The flows of this host and, through questions to their agents, those of the others. */
 import { once } from 'node:events';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { FlowLog } from '../flows/flow-log.ts';
 import { type HostReader, reasonOf } from './cursor.ts';
 import { compileFlowQuery } from './filter.ts';

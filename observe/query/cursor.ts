@@ -1,5 +1,5 @@
 /** The place of one query in the flows of one host. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { flowTime } from './filter.ts';
 import type { Page, PageRequest, Position } from './pages.ts';
 

@@ -6,8 +6,8 @@ import {
   parseCidr,
   POLICY_DROP_REASONS,
   tryAddress,
-} from '../../base/index.ts';
-import { RESERVED } from '../../identity/index.ts';
+} from '../../base/core/index.ts';
+import { RESERVED } from '../../base/identity/index.ts';
 import { clusterNameOf, podNameOf, workloadKindOf } from '../peer-names.ts';
 import { selectorTest } from './label-selector.ts';
 import { globTest, invalidValue, patternTest } from './text-match.ts';

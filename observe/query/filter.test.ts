@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { sampleFlow } from '../hubble/sample.test-support.ts';
 import { compileFlowFilters, compileFlowQuery } from './filter.ts';
 import { parseFilterFlags } from './flags.ts';

@@ -1,5 +1,5 @@
 /** Turns filters and queries into tests of flows. They may come from outside, so their shape is checked too. */
-import { type api, UserError } from '../../base/index.ts';
+import { type api, UserError } from '../../base/core/index.ts';
 import { type FieldName, FIELDS, type FlowTest } from './fields.ts';
 import { invalidValue } from './text-match.ts';
 

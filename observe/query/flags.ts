@@ -1,5 +1,5 @@
 /** Turns filter flags into filters. Different flags must all match; a repeated flag matches with any of its values. */
-import { type api, UserError } from '../../base/index.ts';
+import { type api, UserError } from '../../base/core/index.ts';
 import { compileFlowFilters } from './filter.ts';
 import { FILTER_FLAGS, type FilterFlag } from './flag-table.ts';
 import { invalidValue } from './text-match.ts';

@@ -1,6 +1,6 @@
 /** Joins the flows of several hosts. It reads a host's next page only when the last one has been passed on. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { Cursor, type HostReader } from './cursor.ts';
 
 type Batches = AsyncGenerator<api.FlowRecord[]>;

@@ -1,7 +1,7 @@
 /** Reads the flows of this host in pages. A reader holds only its position, so a slow one costs no memory. */
 import { randomUUID } from 'node:crypto';
 import { setImmediate } from 'node:timers/promises';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { FlowLog } from '../flows/flow-log.ts';
 import type { FlowTest } from './fields.ts';
 import { flowTime } from './filter.ts';

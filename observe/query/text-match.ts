@@ -1,6 +1,6 @@
 /** Matches names and patterns of filters. Nothing here backtracks, so no pattern can hang the agent. */
-import { UserError } from '../../base/index.ts';
-// oxlint-disable no-restricted-imports -- `weir observe` loads this file, and needs only the patterns of policy/
+import { UserError } from '../../base/core/index.ts';
+// past the index: `weir observe` loads this file, and needs only the patterns of policy/
 import { automatonOf } from '../../policy/requests/automaton.ts';
 import { parsePattern, type Pattern } from '../../policy/requests/pattern.ts';
 

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { silentLog } from '../../base/index.ts';
+import { silentLog } from '../../base/core/index.ts';
 import { AuditLog } from './audit-log.ts';
 import { callerOf } from './caller.ts';
 

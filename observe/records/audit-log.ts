@@ -2,7 +2,7 @@
 import { closeSync, existsSync, fdatasyncSync, fstatSync, openSync, readSync } from 'node:fs';
 import { renameSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type api, describeError, type Log } from '../../base/index.ts';
+import { type api, describeError, type Log } from '../../base/core/index.ts';
 import type { Caller } from './caller.ts';
 import { APPEND, rotationOf } from './line-file.ts';
 

@@ -4,7 +4,7 @@ import { symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { type api, silentLog } from '../../base/index.ts';
+import { type api, silentLog } from '../../base/core/index.ts';
 import { toHubbleFlow } from '../hubble/flow.ts';
 import { FlowFile } from './flow-file.ts';
 

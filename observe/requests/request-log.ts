@@ -1,5 +1,5 @@
 /** Records the requests that have passed, by client and port, so that rules can be suggested for them. */
-import { isEndpointIdentity } from '../../identity/index.ts';
+import { isEndpointIdentity } from '../../base/identity/index.ts';
 import { isOutside, pathProblem } from '../../policy/index.ts';
 import type { Direction, HttpRequest, KafkaRequest } from '../../policy/index.ts';
 import type { ConnectionEnds, SeenConnection, WithNames } from '../seen-connection.ts';

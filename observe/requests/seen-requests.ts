@@ -1,5 +1,5 @@
 /** Bounded sets of the requests from one client to one port, and the rules that allow them. */
-import { pathWithoutTokens } from '../../base/index.ts';
+import { pathWithoutTokens } from '../../base/core/index.ts';
 import { decideKafka, KAFKA_API_KEYS, kafkaApiName } from '../../policy/index.ts';
 import type { HttpRequest, HttpRule, KafkaRequest, KafkaRule } from '../../policy/index.ts';
 import { type Entry, SeenPaths } from './seen-paths.ts';

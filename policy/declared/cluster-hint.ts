@@ -1,6 +1,6 @@
 /** The hints for items that were probably meant to allow a container of another cluster. */
-import { cidrContains, cidrsOverlap, parseCidr } from '../../base/index.ts';
-import { CLUSTER_LABEL, clusterOf, NETWORK_LABEL } from '../../identity/index.ts';
+import { cidrContains, cidrsOverlap, parseCidr } from '../../base/core/index.ts';
+import { CLUSTER_LABEL, clusterOf, NETWORK_LABEL } from '../../base/identity/index.ts';
 import { isNetworkName } from '../parse/selector.ts';
 import { LabelIndex } from '../resolve/label-index.ts';
 import { Selector } from '../resolve/selector.ts';

@@ -1,5 +1,5 @@
 /** The parts of items in labels that name a cluster. */
-import { CLUSTER_LABEL } from '../../identity/index.ts';
+import { CLUSTER_LABEL } from '../../base/identity/index.ts';
 import type { LabelSelector } from '../rule.ts';
 import { invalidItem } from './invalid-item.ts';
 

@@ -3,8 +3,8 @@
  * names. They are derived from the labels of identities, so they apply as soon as a container has one, and need no
  * storage. The label itself is part of the identity, and selects the containers of the rule.
  */
-import { describeError, UserError } from '../../base/index.ts';
-import { NAME_LABEL, NETWORK_LABEL, parseLabel } from '../../identity/index.ts';
+import { describeError, UserError } from '../../base/core/index.ts';
+import { NAME_LABEL, NETWORK_LABEL, parseLabel } from '../../base/identity/index.ts';
 import { RequestWarnings } from '../report/request-warnings.ts';
 import { compile } from '../resolve/compile.ts';
 import type { Direction } from '../resolve/entry.ts';

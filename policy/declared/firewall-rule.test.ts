@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { describeError } from '../../base/index.ts';
+import { describeError } from '../../base/core/index.ts';
 import { firewallRuleOf } from './firewall-rule.ts';
 
 test('a list becomes a rule for one host or for all, each with its own label', () => {

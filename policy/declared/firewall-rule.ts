@@ -1,5 +1,5 @@
 /** The rule of `weir firewall set`: a list in the syntax of `weir.ingress`, for the ports of hosts. */
-import { NAME_LABEL } from '../../identity/index.ts';
+import { NAME_LABEL } from '../../base/identity/index.ts';
 import type { Rule } from '../rule.ts';
 import { ingressOfText } from './declared-rules.ts';
 import { invalidItem } from './invalid-item.ts';

@@ -1,5 +1,5 @@
 /** Limits the rules of images. All containers share the policy map, and no image may fill it. */
-import { cidrContains, parseCidr } from '../../base/index.ts';
+import { cidrContains, parseCidr } from '../../base/core/index.ts';
 import { portSetsOf } from '../resolve/item-ports.ts';
 import type { EgressItem } from '../rule.ts';
 import type { PeerItem } from './peer-text.ts';

@@ -1,5 +1,5 @@
 /** Refuses misspelt keys of weir's labels: the container would run without the rules or restrictions that it asks for. */
-import { meantLabels, type WeirLabel } from '../../base/index.ts';
+import { meantLabels, type WeirLabel } from '../../base/core/index.ts';
 import { invalidItem } from './invalid-item.ts';
 import { parseItem } from './peer-text.ts';
 import { presetsIn } from './presets.ts';

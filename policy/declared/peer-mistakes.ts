@@ -1,5 +1,5 @@
 /** Recognizes common mistakes in the items of `weir.ingress` and `weir.egress`. */
-import type { UserError } from '../../base/index.ts';
+import type { UserError } from '../../base/core/index.ts';
 import { invalidItem } from './invalid-item.ts';
 import { ENTITIES } from './peer-text.ts';
 import { splitRequest } from './request-text.ts';

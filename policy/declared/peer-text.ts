@@ -1,6 +1,6 @@
 /** Parses one item of the labels `weir.ingress` and `weir.egress`: `PEER[:PORT[-PORT]][/PROTOCOL] [REQUEST]`. */
-import { parseCidr } from '../../base/index.ts';
-import { CLUSTER_LABEL, NAME_LABEL, NETWORK_LABEL, parseLabel } from '../../identity/index.ts';
+import { parseCidr } from '../../base/core/index.ts';
+import { CLUSTER_LABEL, NAME_LABEL, NETWORK_LABEL, parseLabel } from '../../base/identity/index.ts';
 import { canonicalName } from '../parse/names.ts';
 import { HTTPS, sharesTcpPort } from '../parse/ports.ts';
 import type { Entity, LabelSelector, NameSelector, PortRule, PortSpec, Protocol } from '../rule.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { describeError } from '../../base/index.ts';
+import { describeError } from '../../base/core/index.ts';
 import type { Rule } from '../rule.ts';
 import { checkPolicyLabels, DeclaredRules, imageRuleLabels } from './declared-rules.ts';
 import { type PresetFile, Presets } from './presets.ts';

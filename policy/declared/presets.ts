@@ -1,6 +1,6 @@
 /** Presets: named lists of items for `weir.egress`, such as `@npm`. Only `Presets.itemsOf` expands them. */
 import { createHash } from 'node:crypto';
-import { describeError, UserError } from '../../base/index.ts';
+import { describeError, UserError } from '../../base/core/index.ts';
 import { nearestName } from '../nearest-name.ts';
 import type { Direction } from '../resolve/entry.ts';
 import { invalidItem } from './invalid-item.ts';

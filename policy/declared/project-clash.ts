@@ -1,5 +1,5 @@
 /** `NAME@WORD` in a label stands for a Compose project and for a cluster. Finds the words that are both. */
-import { CLUSTER_LABEL, clusterOf } from '../../identity/index.ts';
+import { CLUSTER_LABEL, clusterOf } from '../../base/identity/index.ts';
 import { LabelIndex } from '../resolve/label-index.ts';
 import type { Rule } from '../rule.ts';
 import { PROJECT_LABEL } from './peer-text.ts';

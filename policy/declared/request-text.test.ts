@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { describeError } from '../../base/index.ts';
+import { describeError } from '../../base/core/index.ts';
 import { checkPolicyTexts, doubtsAbout, ruleOfTexts } from './declared-rules.ts';
 
 for (const [request, rules] of [

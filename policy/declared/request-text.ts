@@ -1,5 +1,5 @@
 /** Parses what follows the port in an item of a label: `[METHOD] [PATH]`, or `produce|consume [TOPIC]`. */
-import { splitList, UserError } from '../../base/index.ts';
+import { splitList, UserError } from '../../base/core/index.ts';
 import { quote } from '../parse/field.ts';
 import { isTooLarge } from '../parse/http-rule.ts';
 import { ROLES, TOPIC, TOPIC_HINT } from '../parse/kafka-rule.ts';

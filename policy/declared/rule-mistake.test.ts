@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { describeError } from '../../base/index.ts';
+import { describeError } from '../../base/core/index.ts';
 import { checkPolicyTexts, ruleMistake } from '../index.ts';
 
 const PATHS = {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { describeError } from '../../base/index.ts';
+import { describeError } from '../../base/core/index.ts';
 import { DeclaredRules } from './declared-rules.ts';
 import { checkExemptNames, checkSandboxLabels, inspectLabels } from './sandbox-labels.ts';
 

@@ -1,5 +1,5 @@
 /** The labels `weir.inspect`, `weir.no-inspect`, `weir.deny-response` and `weir.only-labels`. */
-import { type LabelKey, splitList } from '../../base/index.ts';
+import { type LabelKey, splitList } from '../../base/core/index.ts';
 import { canonicalName } from '../parse/names.ts';
 import { HTTPS, sharesTcpPort } from '../parse/ports.ts';
 import { isHttp } from '../requests/port-rule.ts';

@@ -1,4 +1,4 @@
-import { cidrContains, parseCidr } from '../../base/index.ts';
+import { cidrContains, parseCidr } from '../../base/core/index.ts';
 import type { CidrRange } from '../rule.ts';
 import type { HostClient, HostEntry, HostPolicy, HostVerdict } from './host-policy.ts';
 import { coversPort } from './open-ports.ts';

@@ -2,7 +2,7 @@
  * The entries of the policy map for the host. The programs decide by them on the host's containers, and on the clients of
  * published ports that bypass netfilter.
  */
-import { RESERVED } from '../../identity/index.ts';
+import { RESERVED } from '../../base/identity/index.ts';
 import type { CompiledPolicy, CompiledRule } from '../resolve/compile.ts';
 import {
   entryCovers,

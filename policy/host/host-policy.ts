@@ -1,5 +1,5 @@
 /** The firewall of a host for clients outside, as an ordered list. Containers of the host are in host-entries.ts. */
-import { RESERVED } from '../../identity/index.ts';
+import { RESERVED } from '../../base/identity/index.ts';
 import { type CompiledItem, compileRule, type PeerSpec } from '../resolve/compile.ts';
 import { PEER_ANY, PEER_WORLD, TCP } from '../resolve/entry.ts';
 import type { CidrRange } from '../rule.ts';

@@ -1,5 +1,5 @@
 /** Finds the rules that select a host. */
-import { NAME_LABEL } from '../../identity/index.ts';
+import { NAME_LABEL } from '../../base/identity/index.ts';
 import { Selector } from '../resolve/selector.ts';
 import type { Rule } from '../rule.ts';
 

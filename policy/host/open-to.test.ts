@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Family } from '../../base/index.ts';
+import type { Family } from '../../base/core/index.ts';
 import { firewallRuleOf } from '../declared/firewall-rule.ts';
 import { parsePolicy } from '../parse/parse.ts';
 import { hostPolicyOf } from './host-policy.ts';

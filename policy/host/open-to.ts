@@ -1,6 +1,6 @@
 /** Describes to whom a port of the host is open. */
-import { cidrContains, cidrsOverlap, type Family, parseCidr } from '../../base/index.ts';
-import { NAME_LABEL } from '../../identity/index.ts';
+import { cidrContains, cidrsOverlap, type Family, parseCidr } from '../../base/core/index.ts';
+import { NAME_LABEL } from '../../base/identity/index.ts';
 import { PROJECT_LABEL, SERVICE_LABELS } from '../declared/peer-text.ts';
 import { selectorText } from '../report/selector-text.ts';
 import { EVERY_PORT, portSetsOf } from '../resolve/item-ports.ts';

@@ -1,6 +1,6 @@
 /** Finds the values that the aliases of YAML documents refer to. */
 import type { Alias, Node } from 'yaml';
-import { yaml } from '../../base/index.ts';
+import { yaml } from '../../base/core/index.ts';
 
 /** Characters that the aliases of a file may stand for. Aliases of aliases grow exponentially. */
 export const MAX_EXPANSION = 16 * 1024 * 1024;

@@ -1,5 +1,5 @@
 /** Parses policy objects from the API server of Kubernetes, with the meaning that they have there. */
-import { UserError } from '../../base/index.ts';
+import { UserError } from '../../base/core/index.ts';
 import { withOrigin } from '../origin.ts';
 import type { Direction } from '../resolve/entry.ts';
 import type { EgressItem, IngressItem, LabelSelector, PortRule, Rule } from '../rule.ts';

@@ -8,7 +8,7 @@ import {
   parseLabel,
   POD_NAMESPACE_KEY,
   POD_SOURCE,
-} from '../../identity/index.ts';
+} from '../../base/identity/index.ts';
 import type { LabelSelector, ServiceSelector } from '../rule.ts';
 import { type Field, quote } from './field.ts';
 import { intersectSelectors } from './kubernetes-selector.ts';

@@ -1,5 +1,5 @@
 import type { CST, Document, YAMLError } from 'yaml';
-import { UserError, yaml } from '../../base/index.ts';
+import { UserError, yaml } from '../../base/core/index.ts';
 import { MAX_EXPANSION } from './aliases.ts';
 import { Field, MAX_DEPTH, Source } from './field.ts';
 import { VARIABLE, VARIABLE_HINT } from './mistakes.ts';

@@ -1,5 +1,5 @@
 import type { LineCounter } from 'yaml';
-import { isYamlNode, UserError, yaml } from '../../base/index.ts';
+import { isYamlNode, UserError, yaml } from '../../base/core/index.ts';
 import { Aliases } from './aliases.ts';
 import { hintFor, VARIABLE, VARIABLE_HINT } from './mistakes.ts';
 import { COMPOSE_TAGS, isMergeKey, offsetOf, type View, view } from './view.ts';

@@ -1,5 +1,5 @@
 /** What is special about a rule with a `nodeSelector`. */
-import { NAME_LABEL, parseLabel } from '../../identity/index.ts';
+import { NAME_LABEL, parseLabel } from '../../base/identity/index.ts';
 import { type Field, quote } from './field.ts';
 import { readSelector } from './selector.ts';
 import type { LabelSelector } from '../rule.ts';

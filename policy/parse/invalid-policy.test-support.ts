@@ -1,7 +1,7 @@
 /** Helpers to test error messages for invalid policies. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { UserError } from '../../base/index.ts';
+import { UserError } from '../../base/core/index.ts';
 import { parsePolicy } from './parse.ts';
 
 export interface InvalidPolicy {

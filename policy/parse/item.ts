@@ -1,4 +1,4 @@
-import { NETWORK_LABEL } from '../../identity/index.ts';
+import { NETWORK_LABEL } from '../../base/identity/index.ts';
 import { type Field, quote } from './field.ts';
 import { parseIcmpRule } from './icmps.ts';
 import { parseCidrRange, parseCidrText, parseEntity } from './peers.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { sized } from '../../base/long.test-support.ts';
-import * as fc from '../../base/random.test-support.ts';
+import { sized } from '../../base/core/long.test-support.ts';
+import * as fc from '../../base/core/random.test-support.ts';
 import { mergeRules } from '../merge.ts';
 import * as kubernetes from './network-policy-model.test-support.ts';
 import { parsePolicy } from './parse.ts';

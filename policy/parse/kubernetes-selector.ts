@@ -1,4 +1,4 @@
-import { NETWORK_LABEL } from '../../identity/index.ts';
+import { NETWORK_LABEL } from '../../base/identity/index.ts';
 import { type Field, quote } from './field.ts';
 import { readSelector } from './selector.ts';
 import { DNS_NAMESPACES } from '../resolve/cluster-dns.ts';

@@ -3,7 +3,7 @@
  * generates random policies and pods, with few labels so that policies often match.
  */
 import { BlockList, isIPv6 } from 'node:net';
-import * as fc from '../../base/random.test-support.ts';
+import * as fc from '../../base/core/random.test-support.ts';
 
 export interface Pod {
   namespace: string;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { UserError } from '../../base/index.ts';
+import { UserError } from '../../base/core/index.ts';
 import { parsePolicy } from './parse.ts';
 
 function policy(spec: object, metadata: object = { name: 'x', namespace: 'shop' }): string {

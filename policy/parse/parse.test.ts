@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { Lexer } from 'yaml';
-import { sized } from '../../base/long.test-support.ts';
-import * as fc from '../../base/random.test-support.ts';
+import { sized } from '../../base/core/long.test-support.ts';
+import * as fc from '../../base/core/random.test-support.ts';
 import { parsePolicy } from './parse.ts';
 import * as random from '../resolve/random-policy.test-support.ts';
 import { rejects, rule, mutate, parsesOrRejects } from './invalid-policy.test-support.ts';

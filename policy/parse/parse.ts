@@ -1,4 +1,4 @@
-import { UserError } from '../../base/index.ts';
+import { UserError } from '../../base/core/index.ts';
 import { isBackup, rulesOfBackup } from './backup.ts';
 import { readDocuments, readJson } from './document.ts';
 import type { Field } from './field.ts';

@@ -1,4 +1,4 @@
-import { UserError } from '../../base/index.ts';
+import { UserError } from '../../base/core/index.ts';
 import { parsePattern } from '../requests/pattern.ts';
 import { type Field, quote } from './field.ts';
 

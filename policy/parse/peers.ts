@@ -6,7 +6,7 @@ import {
   parseCidr,
   prefixAround,
   tryAddress,
-} from '../../base/index.ts';
+} from '../../base/core/index.ts';
 import { type Field, quote } from './field.ts';
 import { suggest } from '../nearest-name.ts';
 import type { CidrRange, Entity } from '../rule.ts';

@@ -1,5 +1,5 @@
-import { UserError } from '../../base/index.ts';
-import { canonicalLabels, formatLabel, isLabelSource } from '../../identity/index.ts';
+import { UserError } from '../../base/core/index.ts';
+import { canonicalLabels, formatLabel, isLabelSource } from '../../base/identity/index.ts';
 import { type Field, quote } from './field.ts';
 import { checkHostRule, parseNodeSelector } from './host-rule.ts';
 import { type ItemDialect, type SelectorParser, parseEgress, parseIngress } from './item.ts';

@@ -1,4 +1,10 @@
-import { CLUSTER_LABEL, type Label, NAME_LABEL, NETWORK_LABEL, parseLabel } from '../../identity/index.ts';
+import {
+  CLUSTER_LABEL,
+  type Label,
+  NAME_LABEL,
+  NETWORK_LABEL,
+  parseLabel,
+} from '../../base/identity/index.ts';
 import { type Field, quote } from './field.ts';
 import { nearestName, suggest } from '../nearest-name.ts';
 import type { LabelExpression, LabelSelector, Operator } from '../rule.ts';

@@ -1,6 +1,6 @@
 /** A uniform view of YAML nodes and of values from JSON.parse. */
 import type { Node } from 'yaml';
-import { isYamlNode, yaml } from '../../base/index.ts';
+import { isYamlNode, yaml } from '../../base/core/index.ts';
 
 export type View =
   | { kind: 'object'; entries: [key: unknown, value: unknown][] }

@@ -1,5 +1,5 @@
 /** Warns about items that require authentication of peers that cannot have it. */
-import { RESERVED } from '../../identity/index.ts';
+import { RESERVED } from '../../base/identity/index.ts';
 import type { CompiledPolicy, CompiledRule, PeerSpec } from '../resolve/compile.ts';
 import { PEER_ANY, PEER_WORLD } from '../resolve/entry.ts';
 import type { HostState, RuleWarning } from './rule-warning.ts';

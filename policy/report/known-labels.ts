@@ -1,4 +1,4 @@
-import { CLUSTER_LABEL, NETWORK_LABEL } from '../../identity/index.ts';
+import { CLUSTER_LABEL, NETWORK_LABEL } from '../../base/identity/index.ts';
 import { LabelIndex } from '../resolve/label-index.ts';
 import { nearestName } from '../nearest-name.ts';
 import type { HostState, RuleWarning } from './rule-warning.ts';

@@ -1,6 +1,6 @@
 /** Finds rules that allow what a container's own variables name as its proxy. Every site passes through that one. */
-import { cidrContains, parseCidr, tryAddress } from '../../base/index.ts';
-import { NAME_LABEL, RESERVED } from '../../identity/index.ts';
+import { cidrContains, parseCidr, tryAddress } from '../../base/core/index.ts';
+import { NAME_LABEL, RESERVED } from '../../base/identity/index.ts';
 import { ruleOfTexts } from '../declared/declared-rules.ts';
 import { SERVICE_LABELS } from '../declared/peer-text.ts';
 import { splitItems } from '../declared/request-text.ts';

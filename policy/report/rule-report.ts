@@ -1,6 +1,6 @@
 /** Reports how many endpoints each rule selects, and warns about likely mistakes. Warnings never change a verdict. */
-import { cidrContains, parseCidr } from '../../base/index.ts';
-import { isChangingPodKey, isMeshIdentity, POD_SOURCE, NAME_LABEL } from '../../identity/index.ts';
+import { cidrContains, parseCidr } from '../../base/core/index.ts';
+import { isChangingPodKey, isMeshIdentity, POD_SOURCE, NAME_LABEL } from '../../base/identity/index.ts';
 import { clusterDnsOf } from '../resolve/cluster-dns.ts';
 import type { CompiledPolicy, CompiledRule } from '../resolve/compile.ts';
 import { LabelIndex } from '../resolve/label-index.ts';

@@ -1,6 +1,6 @@
 /** Compares the peers of two items by their text, whichever endpoints exist. */
-import { cidrContains, parseCidr } from '../../base/index.ts';
-import { NETWORK_LABEL } from '../../identity/index.ts';
+import { cidrContains, parseCidr } from '../../base/core/index.ts';
+import { NETWORK_LABEL } from '../../base/identity/index.ts';
 import { exampleOf, selectorName, selectsName } from '../resolve/dns-name.ts';
 import { namesCluster, requirementsOf } from '../resolve/selector.ts';
 import type { CidrRange, EgressItem, Entity, IngressItem, LabelSelector } from '../rule.ts';

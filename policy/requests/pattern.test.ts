@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import test from 'node:test';
-import * as fc from '../../base/random.test-support.ts';
+import * as fc from '../../base/core/random.test-support.ts';
 import { automatonOf } from './automaton.ts';
 import { parsePattern } from './pattern.ts';
 import { literalToPcre, patternToPcre } from './pcre.ts';

@@ -2,7 +2,7 @@
  * Parses patterns in the syntax of RE2. A pattern describes a whole value as bytes of UTF-8, and nothing in it matches
  * the end of a line.
  */
-import { UserError } from '../../base/index.ts';
+import { UserError } from '../../base/core/index.ts';
 import { ALL_BYTES, byteRange, type ByteSet, namedClass, withBothCases } from './byte-set.ts';
 
 export type Pattern =

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { sized } from '../../base/long.test-support.ts';
+import { sized } from '../../base/core/long.test-support.ts';
 import { automatonOf } from './automaton.ts';
 import { parsePattern } from './pattern.ts';
 import { lineToPcre } from './pcre.ts';

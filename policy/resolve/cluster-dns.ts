@@ -2,7 +2,7 @@
  * Recognizes the DNS server of a Kubernetes cluster as a peer. Docker has no such container, so this peer also stands for
  * the DNS servers that Docker has configured for the selected container.
  */
-import { NETWORK_LABEL } from '../../identity/index.ts';
+import { NETWORK_LABEL } from '../../base/identity/index.ts';
 import type { EgressItem, LabelSelector } from '../rule.ts';
 import { DNS_PORT, DNS_PROTOCOLS, entryCovers, type PortSet } from './entry.ts';
 import { portSetsOf } from './item-ports.ts';

@@ -1,5 +1,5 @@
-import { parseCidr } from '../../base/index.ts';
-import { RESERVED } from '../../identity/index.ts';
+import { parseCidr } from '../../base/core/index.ts';
+import { RESERVED } from '../../base/identity/index.ts';
 import { clusterDnsOf, dnsPortsOf } from './cluster-dns.ts';
 import { type Direction, PEER_ANY, PEER_DNS, PEER_WORLD, type PortSet, type Verdict } from './entry.ts';
 import { EVERY_PORT, portSetsOf, portSetsOfRule } from './item-ports.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { RESERVED } from '../../identity/index.ts';
+import { RESERVED } from '../../base/identity/index.ts';
 import { parsePolicy } from '../parse/parse.ts';
 import type { Rule } from '../rule.ts';
 import { compile } from './compile.ts';

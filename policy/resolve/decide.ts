@@ -1,4 +1,4 @@
-import { RESERVED } from '../../identity/index.ts';
+import { RESERVED } from '../../base/identity/index.ts';
 import { highest, requirementOf, satisfies } from './authentication.ts';
 import {
   CONNECTIONS,

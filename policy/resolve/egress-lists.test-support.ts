@@ -1,5 +1,5 @@
 /** Random `weir.egress` lists of a container, its image and its network, and what they mean. */
-import * as fc from '../../base/random.test-support.ts';
+import * as fc from '../../base/core/random.test-support.ts';
 import { DeclaredRules, imageRuleLabels } from '../declared/declared-rules.ts';
 import { secretLabels } from '../declared/secret-label.ts';
 import type { HttpRequest } from '../requests/request.ts';

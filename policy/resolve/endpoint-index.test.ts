@@ -1,7 +1,7 @@
 /** The number of comparisons between selectors and labels, which decides how large a cluster can be. */
 import assert from 'node:assert/strict';
 import { mock, test } from 'node:test';
-import { sized } from '../../base/long.test-support.ts';
+import { sized } from '../../base/core/long.test-support.ts';
 import { parsePolicy } from '../parse/parse.ts';
 import { compile } from './compile.ts';
 import { EndpointIndex } from './endpoint-index.ts';

@@ -1,4 +1,4 @@
-import { RESERVED, isEndpointIdentity, isMeshIdentity } from '../../identity/index.ts';
+import { RESERVED, isEndpointIdentity, isMeshIdentity } from '../../base/identity/index.ts';
 import type { Peer } from './isolation.ts';
 import { LabelIndex } from './label-index.ts';
 import type { Selector } from './selector.ts';

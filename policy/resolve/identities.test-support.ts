@@ -1,6 +1,6 @@
 /** Translates peers of the model to peers of the code under test. */
-import { cidrContains, parseCidr } from '../../base/index.ts';
-import { CidrIdentities, RESERVED, canonicalLabels, networkLabel } from '../../identity/index.ts';
+import { cidrContains, parseCidr } from '../../base/core/index.ts';
+import { CidrIdentities, RESERVED, canonicalLabels, networkLabel } from '../../base/identity/index.ts';
 import type { Peer, PolicyContext } from './isolation.ts';
 import type { ModelContext, ModelPeer } from './model.test-support.ts';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { sized } from '../../base/long.test-support.ts';
-import * as fc from '../../base/random.test-support.ts';
+import { sized } from '../../base/core/long.test-support.ts';
+import * as fc from '../../base/core/random.test-support.ts';
 import { parsePolicy } from '../parse/parse.ts';
 import type { RequestFilter, TlsFilter } from '../requests/filter.ts';
 import { filterContent } from '../requests/filter-text.ts';

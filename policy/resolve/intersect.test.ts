@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { sized } from '../../base/long.test-support.ts';
-import * as fc from '../../base/random.test-support.ts';
-import { RESERVED } from '../../identity/index.ts';
+import { sized } from '../../base/core/long.test-support.ts';
+import * as fc from '../../base/core/random.test-support.ts';
+import { RESERVED } from '../../base/identity/index.ts';
 import { parsePolicy } from '../parse/parse.ts';
 import type { Rule } from '../rule.ts';
 import { compile } from './compile.ts';

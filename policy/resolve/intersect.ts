@@ -1,4 +1,4 @@
-import { isCidrIdentity, isMeshIdentity, RESERVED } from '../../identity/index.ts';
+import { isCidrIdentity, isMeshIdentity, RESERVED } from '../../base/identity/index.ts';
 import {
   byPeer,
   CONNECTIONS,

@@ -1,4 +1,4 @@
-import { RESERVED, isCidrIdentity, isEndpointIdentity, isMeshIdentity } from '../../identity/index.ts';
+import { RESERVED, isCidrIdentity, isEndpointIdentity, isMeshIdentity } from '../../base/identity/index.ts';
 import {
   CONNECTIONS,
   type Direction,

@@ -1,4 +1,4 @@
-import { NETWORK_LABEL, parseLabel } from '../../identity/index.ts';
+import { NETWORK_LABEL, parseLabel } from '../../base/identity/index.ts';
 
 const NONE: ReadonlySet<string> = new Set();
 

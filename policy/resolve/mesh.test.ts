@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { meshIdentity } from '../../identity/index.ts';
+import { meshIdentity } from '../../base/identity/index.ts';
 import { resolveHost } from '../host/host-entries.ts';
 import { parsePolicy } from '../parse/parse.ts';
 import type { IngressItem, LabelSelector, Rule } from '../rule.ts';

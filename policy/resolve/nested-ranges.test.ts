@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { cidrContains, parseCidr } from '../../base/index.ts';
-import * as fc from '../../base/random.test-support.ts';
+import { cidrContains, parseCidr } from '../../base/core/index.ts';
+import * as fc from '../../base/core/random.test-support.ts';
 import { nestedRanges } from './nested-ranges.ts';
 
 /** Uses few different bytes, so that many ranges contain each other. */

@@ -1,4 +1,4 @@
-import { type Cidr, addressBytes } from '../../base/index.ts';
+import { type Cidr, addressBytes } from '../../base/core/index.ts';
 
 interface Range {
   cidr: Cidr;

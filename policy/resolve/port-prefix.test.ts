@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import * as fc from '../../base/random.test-support.ts';
+import * as fc from '../../base/core/random.test-support.ts';
 import { portPrefixes, prefixCovers } from './port-prefix.ts';
 
 test('a single port is one prefix, and so are all ports', () => {

@@ -1,5 +1,5 @@
 /** Generates random rules, endpoints and packets. Uses few labels and addresses, so that rules often match. */
-import * as fc from '../../base/random.test-support.ts';
+import * as fc from '../../base/core/random.test-support.ts';
 import type { ModelPacket, ModelPeer } from './model.test-support.ts';
 
 const KEYS = ['id', 'any:id', 'container:id', 'k8s:id', 'role', 'network', 'weir:network', 'reserved:init'];

@@ -1,5 +1,5 @@
 /** Entries of the request map, and the datapath's lookups in it. */
-import { isMeshIdentity, RESERVED } from '../../identity/index.ts';
+import { isMeshIdentity, RESERVED } from '../../base/identity/index.ts';
 import type { RequestFilter } from '../requests/filter.ts';
 import type { Query } from './decide.ts';
 import { type Direction, PEER_ANY, PEER_NETWORK, PEER_WORLD, TCP } from './entry.ts';

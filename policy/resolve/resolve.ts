@@ -1,4 +1,4 @@
-import { isMeshIdentity, RESERVED } from '../../identity/index.ts';
+import { isMeshIdentity, RESERVED } from '../../base/identity/index.ts';
 import { withAuthentication } from './authentication.ts';
 import type { CompiledItem, CompiledPolicy, CompiledRule, PeerSpec } from './compile.ts';
 import {

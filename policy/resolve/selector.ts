@@ -6,7 +6,7 @@ import {
   isEndpointIdentity,
   isMeshIdentity,
   parseLabel,
-} from '../../identity/index.ts';
+} from '../../base/identity/index.ts';
 import type { Peer } from './isolation.ts';
 import { LabelIndex } from './label-index.ts';
 import type { LabelSelector, Operator, Rule } from '../rule.ts';

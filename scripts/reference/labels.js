@@ -1,6 +1,6 @@
-// docs/reference/labels.md, from the registry in base/weir-labels.ts.
+// docs/reference/labels.md, from the registry in base/core/weir-labels.ts.
 /* oxlint-disable no-restricted-imports -- reads the compiled files */
-import { CONTAINER_LABELS, NETWORK_OPTIONS } from '../../dist/base/index.js';
+import { CONTAINER_LABELS, NETWORK_OPTIONS } from '../../dist/base/core/index.js';
 import { table, targetOf } from './markdown.js';
 
 const OF_IMAGE = { counts: 'counts', restricts: 'only restricts' };

@@ -1,6 +1,6 @@
 /** A network driver with everything in memory, for use with supertest. Docker knows the container of every endpoint. */
 import { Router } from 'express';
-import { silentLog } from '../../base/index.ts';
+import { silentLog } from '../../base/core/index.ts';
 import { createNetworkDriver, createPluginApp } from '../../driver/index.ts';
 import {
   type Attachment,
@@ -12,8 +12,8 @@ import {
   type Owner,
   type PortRequest,
   type PublishedPort,
-} from '../../endpoint/index.ts';
-import { IdentityAllocator, LabelFilter } from '../../identity/index.ts';
+} from '../../network/endpoint/index.ts';
+import { IdentityAllocator, LabelFilter } from '../../base/identity/index.ts';
 
 export class MemoryRecords {
   readonly kept = new Map<string, unknown>();

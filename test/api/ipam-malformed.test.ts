@@ -12,10 +12,10 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import express from 'express';
 import * as fc from 'fast-check';
-import { silentLog } from '../../base/index.ts';
+import { silentLog } from '../../base/core/index.ts';
 import { Ipam, createIpamDriver } from '../../ipam/index.ts';
-import { openEmbeddedStore } from '../../kvstore/index.ts';
-import type { Entry } from '../../kvstore/index.ts';
+import { openEmbeddedStore } from '../../base/kvstore/index.ts';
+import type { Entry } from '../../base/kvstore/index.ts';
 import { runs } from '../support/runs.ts';
 
 const root = mkdtempSync(path.join(tmpdir(), 'weir-malformed-'));

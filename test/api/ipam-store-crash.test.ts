@@ -10,8 +10,8 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { silentLog } from '../../base/index.ts';
-import { openEmbeddedStore } from '../../kvstore/index.ts';
+import { silentLog } from '../../base/core/index.ts';
+import { openEmbeddedStore } from '../../base/kvstore/index.ts';
 import { Random, SEED } from '../support/random.ts';
 
 const ROUNDS = Number(process.env['WEIR_ROUNDS'] ?? 3);

@@ -2,8 +2,8 @@
  * Writes to a store until it is killed (`run`) or the disk is full (`fill`). Prints one line per acknowledged write.
  */
 import { rmSync, writeFileSync, writeSync } from 'node:fs';
-import { silentLog } from '../../base/index.ts';
-import { openEmbeddedStore } from '../../kvstore/index.ts';
+import { silentLog } from '../../base/core/index.ts';
+import { openEmbeddedStore } from '../../base/kvstore/index.ts';
 
 const [mode, file, salt] = process.argv.slice(2) as [string, string, string];
 const store = await openEmbeddedStore({ file, log: silentLog });

@@ -7,16 +7,16 @@ import type { Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { silentLog, Supervisor } from '../../base/index.ts';
+import { silentLog, Supervisor } from '../../base/core/index.ts';
 import {
   createNetworkNamespace,
   inNetworkNamespace,
   openServer,
   startConnecting,
-} from '../../kernel/index.ts';
-import type { RequestRecord } from '../../l7/index.ts';
-import { FIRST_PORT, openKafka, slotOf } from '../../l7/kafka.test-support.ts';
-import type { Engine } from '../../l7/kafka.test-support.ts';
+} from '../../base/kernel/index.ts';
+import type { RequestRecord } from '../../features/l7/index.ts';
+import { FIRST_PORT, openKafka, slotOf } from '../../features/l7/kafka.test-support.ts';
+import type { Engine } from '../../features/l7/kafka.test-support.ts';
 import { attempt, background, exitCode, run, until } from '../lab/run.ts';
 import type { Result, RunOptions } from '../lab/run.ts';
 

@@ -12,9 +12,9 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { silentLog } from '../../base/index.ts';
-import { openEmbeddedStore } from '../../kvstore/index.ts';
-import type { Store } from '../../kvstore/index.ts';
+import { silentLog } from '../../base/core/index.ts';
+import { openEmbeddedStore } from '../../base/kvstore/index.ts';
+import type { Store } from '../../base/kvstore/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import { Random, SEED } from '../support/random.ts';
 

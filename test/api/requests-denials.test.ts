@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { connect, type IncomingHttpHeaders } from 'node:http2';
 import { after, test } from 'node:test';
-import type { Slot } from '../../l7/index.ts';
+import type { Slot } from '../../features/l7/index.ts';
 import { ruleOfTexts } from '../../policy/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import { httpSide, portOf, ProxyRig, requestText, SERVER } from './requests-rig.ts';

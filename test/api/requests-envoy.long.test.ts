@@ -6,7 +6,7 @@ import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { connect } from 'node:tls';
-import type { Slot } from '../../l7/index.ts';
+import type { Slot } from '../../features/l7/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import { CLIENT, httpSlot, OTHER_CLIENT, pathOf, portOf, ProxyRig, SERVER, until } from './requests-rig.ts';
 

@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { planRequest, slotOf } from '../../l7/kafka.test-support.ts';
+import { planRequest, slotOf } from '../../features/l7/kafka.test-support.ts';
 import { run } from '../lab/run.ts';
 import { BROKER, KafkaRig, PORT } from './kafka-rig.ts';
 

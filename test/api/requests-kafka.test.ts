@@ -9,7 +9,7 @@ import {
   produceFrame,
   responseTo,
   slotOf,
-} from '../../l7/kafka.test-support.ts';
+} from '../../features/l7/kafka.test-support.ts';
 import { until } from '../lab/run.ts';
 import type { Result } from '../lab/run.ts';
 import { longTest } from '../support/long.ts';

@@ -7,7 +7,7 @@ import { createServer, type ServerResponse } from 'node:http';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after, test } from 'node:test';
-import { findHaproxy, stopProxyProcess } from '../../l7/index.ts';
+import { findHaproxy, stopProxyProcess } from '../../features/l7/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import { longTest } from '../support/long.ts';
 import {

@@ -9,11 +9,17 @@ import { connect, type Server, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Log, Supervisor } from '../../base/index.ts';
-import { FIRST_PORT, findHaproxy, openEnvoy, openHaproxy, stopProxyProcess } from '../../l7/index.ts';
-import type { Engine, RequestRecord, Slot, SlotSide } from '../../l7/index.ts';
+import { type Log, Supervisor } from '../../base/core/index.ts';
+import {
+  FIRST_PORT,
+  findHaproxy,
+  openEnvoy,
+  openHaproxy,
+  stopProxyProcess,
+} from '../../features/l7/index.ts';
+import type { Engine, RequestRecord, Slot, SlotSide } from '../../features/l7/index.ts';
 import type { HttpRule } from '../../policy/index.ts';
-import { inNetworkNamespace } from '../../kernel/index.ts';
+import { inNetworkNamespace } from '../../base/kernel/index.ts';
 import { Sandbox } from '../kernel/sandbox.ts';
 
 export const CLIENT = '10.1.0.2';

@@ -11,7 +11,7 @@ import type { Duplex } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { after, beforeEach, test } from 'node:test';
 import * as grpc from '@grpc/grpc-js';
-import { UNTRUSTED } from '../../l7/index.ts';
+import { UNTRUSTED } from '../../features/l7/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import { longTest } from '../support/long.ts';
 import { httpSide, pathOf, portOf, ProxyRig, requestText, SERVER, Talk } from './requests-rig.ts';

@@ -5,8 +5,8 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { after, beforeEach, test } from 'node:test';
-import { type Log, monotonicClock } from '../../base/index.ts';
-import { FIRST_PORT, type Slot } from '../../l7/index.ts';
+import { type Log, monotonicClock } from '../../base/core/index.ts';
+import { FIRST_PORT, type Slot } from '../../features/l7/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import { isLong, longTest } from '../support/long.ts';
 import {

@@ -4,7 +4,7 @@ import * as http2 from 'node:http2';
 import * as https from 'node:https';
 import { connect, type ConnectionOptions, type TLSSocket } from 'node:tls';
 import { loadServerIssuer } from '../../cluster/index.ts';
-import type { Slot } from '../../l7/index.ts';
+import type { Slot } from '../../features/l7/index.ts';
 import { CLIENT, CLIENT6, portOf, type ProxyRig, SERVER, SERVER6, Talk } from './requests-rig.ts';
 
 export type Site = NonNullable<Slot['sites']>[number];

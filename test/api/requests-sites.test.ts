@@ -7,7 +7,7 @@ import { createServer as createSecure } from 'node:https';
 import { join } from 'node:path';
 import { after, beforeEach, test } from 'node:test';
 import type { TLSSocket } from 'node:tls';
-import type { RequestRecord, Slot } from '../../l7/index.ts';
+import type { RequestRecord, Slot } from '../../features/l7/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import {
   CLIENT,

@@ -8,7 +8,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { findHaproxy } from '../../l7/index.ts';
+import { findHaproxy } from '../../features/l7/index.ts';
 import { CHECKOUT } from '../lab/host.ts';
 
 const TESTS = join(CHECKOUT, 'dist/test');

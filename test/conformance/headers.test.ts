@@ -5,7 +5,7 @@ import { createServer } from 'node:http';
 import { connect, createServer as createHttp2Server } from 'node:http2';
 import { text } from 'node:stream/consumers';
 import { after, beforeEach, test } from 'node:test';
-import type { RequestRecord, Slot } from '../../l7/index.ts';
+import type { RequestRecord, Slot } from '../../features/l7/index.ts';
 import { changesOf, decideRequest } from '../../policy/index.ts';
 import type { HeaderMatch, HttpRequest, HttpRule } from '../../policy/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';

@@ -6,7 +6,7 @@ import { Duplex } from 'node:stream';
 import { after, beforeEach, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'node:tls';
-import type { RequestRecord, SlotSide } from '../../l7/index.ts';
+import type { RequestRecord, SlotSide } from '../../features/l7/index.ts';
 import { decideRequest } from '../../policy/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import { isLong, withLong } from '../support/long.ts';

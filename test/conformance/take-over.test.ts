@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { createServer, type ServerResponse } from 'node:http';
 import { after, test } from 'node:test';
-import { Drift } from '../../base/index.ts';
-import { proxyComparisons } from '../../l7/index.ts';
+import { Drift } from '../../base/core/index.ts';
+import { proxyComparisons } from '../../features/l7/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import { isLong } from '../support/long.ts';
 import { httpSlot, pathOf, ProxyRig, requestText, SILENT, type Talk, until } from '../api/requests-rig.ts';

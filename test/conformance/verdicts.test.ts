@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { createServer } from 'node:http';
 import { after, test } from 'node:test';
-import type { RequestRecord, Slot, SlotSide } from '../../l7/index.ts';
+import type { RequestRecord, Slot, SlotSide } from '../../features/l7/index.ts';
 import { decideRequest } from '../../policy/index.ts';
 import type { HttpRequest, HttpRule } from '../../policy/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';

@@ -8,7 +8,7 @@ import { execFileSync } from 'node:child_process';
 import { cpSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { enterEmptyNamespace } from '../kernel/empty-namespace.ts';
 import { call, Place } from '../kernel/place.ts';
 import { CHECKOUT, WEIR } from '../lab/host.ts';

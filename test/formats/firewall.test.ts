@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import test from 'node:test';
-import { readChains } from '../../kernel/index.ts';
+import { readChains } from '../../base/kernel/index.ts';
 import { enterEmptyNamespace } from '../kernel/empty-namespace.ts';
 import { CHECKOUT, WEIR } from '../lab/host.ts';
 

@@ -12,10 +12,9 @@ import { execFileSync } from 'node:child_process';
 import { copyFileSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
-import { type api, silentLog } from '../../base/index.ts';
-// oxlint-disable-next-line no-restricted-imports -- index.ts exports no test support
-import { EtcdServer } from '../../kvstore/etcd-server.test-support.ts';
-import { openEtcdStore } from '../../kvstore/index.ts';
+import { type api, silentLog } from '../../base/core/index.ts';
+import { EtcdServer } from '../../base/kvstore/etcd-server.test-support.ts';
+import { openEtcdStore } from '../../base/kvstore/index.ts';
 import { enterEmptyNamespace } from '../kernel/empty-namespace.ts';
 import { call, Place } from '../kernel/place.ts';
 import { until } from '../lab/run.ts';

@@ -8,10 +8,9 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
-import { type api, silentLog } from '../../base/index.ts';
-// oxlint-disable-next-line no-restricted-imports -- index.ts exports no test support
-import { EtcdServer } from '../../kvstore/etcd-server.test-support.ts';
-import { openEmbeddedStore, openEtcdStore, type Store } from '../../kvstore/index.ts';
+import { type api, silentLog } from '../../base/core/index.ts';
+import { EtcdServer } from '../../base/kvstore/etcd-server.test-support.ts';
+import { openEmbeddedStore, openEtcdStore, type Store } from '../../base/kvstore/index.ts';
 import { enterEmptyNamespace } from '../kernel/empty-namespace.ts';
 import { call, Place } from '../kernel/place.ts';
 import { CHECKOUT } from '../lab/host.ts';

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { syncBuiltinESMExports } from 'node:module';
 import os from 'node:os';
 import type { Argument, Command, Option } from 'commander';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { Entry } from './snapshot.ts';
 import { importNamed } from './tree.ts';
 

@@ -1,6 +1,6 @@
 /** Collects all interfaces from the tree in the current folder. It must be compiled. */
 import { parse } from 'yaml';
-import type { WeirLabel } from '../../base/index.ts';
+import type { WeirLabel } from '../../base/core/index.ts';
 import { commands, settings } from './commands.ts';
 import { auditEvents, errors, metrics } from './emitted.ts';
 import { type OpenApi, openApi } from './openapi.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import { after, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { eventually } from '../../base/wait.test-support.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import {
   attachClsact,
   attachTcx,
@@ -18,7 +18,7 @@ import {
   programId,
   unpin,
   updateLink,
-} from '../../kernel/index.ts';
+} from '../../base/kernel/index.ts';
 import { needs } from '../support/needs.ts';
 import { compile, scratchBpffs, scratchVeth } from './scratch.ts';
 import type { Veth } from './scratch.ts';

@@ -11,7 +11,7 @@ import {
   openPinnedProgram,
   possibleCpus,
   unpin,
-} from '../../kernel/index.ts';
+} from '../../base/kernel/index.ts';
 import { SEED } from '../support/random.ts';
 import { scratchBpffs, uniqueName } from './scratch.ts';
 

@@ -10,7 +10,7 @@ import {
   testRun,
   unpin,
   VerifierError,
-} from '../../kernel/index.ts';
+} from '../../base/kernel/index.ts';
 import { needsLinux } from '../support/needs.ts';
 import { compile, scratchBpffs } from './scratch.ts';
 

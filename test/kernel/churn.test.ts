@@ -5,8 +5,8 @@
 // shared process: agent
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { eventually, until } from '../../base/wait.test-support.ts';
-import { hasFeature } from '../../kernel/index.ts';
+import { eventually, until } from '../../base/core/wait.test-support.ts';
+import { hasFeature } from '../../base/kernel/index.ts';
 import { Crowd } from './crowd.ts';
 import type { Footprint } from './crowd.ts';
 import { enterEmptyNamespace } from './empty-namespace.ts';

@@ -10,8 +10,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
-import type { api } from '../../base/index.ts';
-import { Netlink } from '../../kernel/index.ts';
+import type { api } from '../../base/core/index.ts';
+import { Netlink } from '../../base/kernel/index.ts';
 import { loadedBpffs } from './loaded-bpffs.ts';
 
 const MAIN = fileURLToPath(new URL('../../bundle/agent.js', import.meta.url));

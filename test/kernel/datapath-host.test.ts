@@ -8,10 +8,10 @@ import { join } from 'node:path';
 import test from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { eventually } from '../../base/wait.test-support.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { mapSizesFor } from '../../bpf/index.ts';
-import { containerRoutes, tearDownHost } from '../../datapath/index.ts';
-import type { Datapath } from '../../datapath/index.ts';
+import { containerRoutes, tearDownHost } from '../../network/datapath/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
 import {
   attachClsact,
   attachTcx,
@@ -24,7 +24,7 @@ import {
   programId,
   readSysctl,
   writeSysctl,
-} from '../../kernel/index.ts';
+} from '../../base/kernel/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
 import { longTest, variants } from '../support/long.ts';
 import { needs, needsNetfilter } from '../support/needs.ts';

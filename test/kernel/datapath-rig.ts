@@ -2,11 +2,11 @@
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { silentLog, Supervisor } from '../../base/index.ts';
-import { Datapath } from '../../datapath/index.ts';
-import type { DatapathOptions, EndpointSpec, Owner } from '../../datapath/index.ts';
-import { closeFd, hasFeature, linkTarget, Netlink, openPinnedLink } from '../../kernel/index.ts';
-import type { Direction, LinkTarget } from '../../kernel/index.ts';
+import { silentLog, Supervisor } from '../../base/core/index.ts';
+import { Datapath } from '../../network/datapath/index.ts';
+import type { DatapathOptions, EndpointSpec, Owner } from '../../network/datapath/index.ts';
+import { closeFd, hasFeature, linkTarget, Netlink, openPinnedLink } from '../../base/kernel/index.ts';
+import type { Direction, LinkTarget } from '../../base/kernel/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
 import type { Rule } from '../../policy/index.ts';
 

@@ -3,11 +3,11 @@
 import assert from 'node:assert/strict';
 import { text } from 'node:stream/consumers';
 import test from 'node:test';
-import { DnsRedirect } from '../../datapath/index.ts';
-import type { Datapath } from '../../datapath/index.ts';
-import { Netlink } from '../../kernel/index.ts';
+import { DnsRedirect } from '../../network/datapath/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import { Netlink } from '../../base/kernel/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
-import { DnsProxy } from '../../names/index.ts';
+import { DnsProxy } from '../../features/names/index.ts';
 import { query, response, words } from '../packets/dns-message.ts';
 import * as rig from './datapath-rig.ts';
 import { drops } from './drops.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { DropReason } from '../../bpf/index.ts';
-import type { Datapath } from '../../datapath/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
 import { until } from './datapath-rig.ts';
 import type { Sandbox } from './sandbox.ts';
 

@@ -1,5 +1,5 @@
-import { tearDownHost } from '../../datapath/index.ts';
-import { Netlink } from '../../kernel/index.ts';
+import { tearDownHost } from '../../network/datapath/index.ts';
+import { Netlink } from '../../base/kernel/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 
 /** Like `enterOwnNamespace`. Also removes the devices and weir's rules that earlier files of a shared process have left. */

@@ -4,11 +4,11 @@
  */
 import { once } from 'node:events';
 import { join } from 'node:path';
-import { silentLog as log, Supervisor } from '../../base/index.ts';
+import { silentLog as log, Supervisor } from '../../base/core/index.ts';
 import type { Cluster } from '../../cluster/index.ts';
-import type { HostFacts } from '../../datapath/index.ts';
-import { openEmbeddedStore } from '../../kvstore/index.ts';
-import { Encryption } from '../../span/index.ts';
+import type { HostFacts } from '../../network/datapath/index.ts';
+import { openEmbeddedStore } from '../../base/kvstore/index.ts';
+import { Encryption } from '../../features/span/index.ts';
 import { CLUSTER, CLUSTER6, ownerOf, specOf, startDatapath } from './datapath-rig.ts';
 import { Sandbox } from './sandbox.ts';
 

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { test } from 'node:test';
-import type { EndpointSpec } from '../../datapath/index.ts';
-import { Netlink } from '../../kernel/index.ts';
+import type { EndpointSpec } from '../../network/datapath/index.ts';
+import { Netlink } from '../../base/kernel/index.ts';
 import * as rig from './datapath-rig.ts';
 import { enterEmptyNamespace } from './empty-namespace.ts';
 import { loadedBpffs } from './loaded-bpffs.ts';

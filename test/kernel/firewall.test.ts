@@ -9,9 +9,9 @@ import {
   closedPorts,
   datapathChecks,
   tearDownHost,
-} from '../../datapath/index.ts';
-import type { Datapath } from '../../datapath/index.ts';
-import { lockFolder, Netlink, readChains } from '../../kernel/index.ts';
+} from '../../network/datapath/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import { lockFolder, Netlink, readChains } from '../../base/kernel/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import { variants } from '../support/long.ts';
 import { needsNetfilter } from '../support/needs.ts';

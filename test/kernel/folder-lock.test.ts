@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'node:test';
-import { lockFolder } from '../../kernel/index.ts';
+import { lockFolder } from '../../base/kernel/index.ts';
 import { scratchBpffs } from './scratch.ts';
 
 test('only one process can lock a folder, also in a bpffs', () => {
@@ -22,7 +22,7 @@ test('only one process can lock a folder, also in a bpffs', () => {
 
 test('the lock of a killed process is released', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'weir-lock-'));
-  const kernel = new URL('../../kernel/index.js', import.meta.url).href;
+  const kernel = new URL('../../base/kernel/index.js', import.meta.url).href;
   const code = `import { lockFolder } from '${kernel}'; console.log(lockFolder(process.argv[1]) !== undefined); setInterval(() => {}, 1000);`;
   const holder = spawn(process.execPath, ['--input-type=module', '-e', code, folder]);
   try {

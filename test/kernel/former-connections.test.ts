@@ -4,10 +4,10 @@ import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
-import { addressBytes } from '../../base/index.ts';
+import { addressBytes } from '../../base/core/index.ts';
 import { CtFlag, DatapathObject, encodeCtKey, encodeNatEntry, encodeNatKey } from '../../bpf/index.ts';
 import type { CtEntry, CtKey } from '../../bpf/index.ts';
-import { BpfObject, hasFeature } from '../../kernel/index.ts';
+import { BpfObject, hasFeature } from '../../base/kernel/index.ts';
 import { compile, scratchBpffs } from './scratch.ts';
 
 const [TCP, UDP] = [6, 17];

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Conversion, DatapathObject } from '../../bpf/index.ts';
-import { BpfMap } from '../../kernel/index.ts';
+import { BpfMap } from '../../base/kernel/index.ts';
 import { CLANG } from '../support/clang.ts';
 
 const SOURCE = fileURLToPath(new URL('../../../bpf', import.meta.url));

@@ -2,11 +2,11 @@
 // shared process: datapath
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { describeError } from '../../base/index.ts';
+import { describeError } from '../../base/core/index.ts';
 import { ctEntrySize, decodeCtEntry } from '../../bpf/index.ts';
-import { Netlink } from '../../kernel/index.ts';
+import { Netlink } from '../../base/kernel/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
-import type { Datapath } from '../../datapath/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
 import { longTest, variants } from '../support/long.ts';
 import * as rig from './datapath-rig.ts';
 import { enterEmptyNamespace } from './empty-namespace.ts';

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { connect, createServer, type Server } from 'node:net';
 import { test } from 'node:test';
-import { holdPort, portUser } from '../../kernel/index.ts';
-import type { HostPort } from '../../kernel/index.ts';
+import { holdPort, portUser } from '../../base/kernel/index.ts';
+import type { HostPort } from '../../base/kernel/index.ts';
 
 const any: HostPort = { address: '0.0.0.0', port: 0, protocol: 'tcp' };
 

@@ -9,7 +9,7 @@ import {
   probeHost,
   requireBpffs,
   requireHost,
-} from '../../kernel/index.ts';
+} from '../../base/kernel/index.ts';
 import { scratchBpffs } from './scratch.ts';
 
 test('detects all features that this kernel version has', () => {

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import test from 'node:test';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
-import { Netlink } from '../../kernel/index.ts';
+import { Netlink } from '../../base/kernel/index.ts';
 import { run, until } from '../lab/run.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import { variants } from '../support/long.ts';

@@ -1,7 +1,7 @@
 /** One bpffs for the tests of a process. It keeps the programs, because their verification is most of a start. */
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { BpfMap, MAP_TYPE } from '../../kernel/index.ts';
+import { BpfMap, MAP_TYPE } from '../../base/kernel/index.ts';
 import { type Folder, scratchBpffs } from './scratch.ts';
 
 const TABLES: number[] = [MAP_TYPE.hash, MAP_TYPE.lruHash, MAP_TYPE.lpmTrie];

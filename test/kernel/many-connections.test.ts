@@ -2,11 +2,11 @@
 // shared process: datapath
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { silentLog } from '../../base/index.ts';
+import { silentLog } from '../../base/core/index.ts';
 import { mapSizesFor } from '../../bpf/index.ts';
-import { datapathChecks, tearDownHost } from '../../datapath/index.ts';
-import type { Datapath, DatapathOptions } from '../../datapath/index.ts';
-import { Netlink } from '../../kernel/index.ts';
+import { datapathChecks, tearDownHost } from '../../network/datapath/index.ts';
+import type { Datapath, DatapathOptions } from '../../network/datapath/index.ts';
+import { Netlink } from '../../base/kernel/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
 import { longTest } from '../support/long.ts';
 import * as rig from './datapath-rig.ts';

@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import type { BalancedPort, Datapath } from '../../datapath/index.ts';
+import type { BalancedPort, Datapath } from '../../network/datapath/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import { needsNetfilter } from '../support/needs.ts';
 import { openDatapath, startDatapath } from './datapath-rig.ts';

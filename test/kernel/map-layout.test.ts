@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Conversion } from '../../bpf/index.ts';
-import { BpfObject, mapLayout, possibleCpus } from '../../kernel/index.ts';
+import { BpfObject, mapLayout, possibleCpus } from '../../base/kernel/index.ts';
 import { compile, scratchBpffs } from './scratch.ts';
 
 interface Version {

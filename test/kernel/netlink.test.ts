@@ -5,9 +5,9 @@ import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { eventually } from '../../base/wait.test-support.ts';
-import { Netlink, readSysctl, TABLE, writeSysctl } from '../../kernel/index.ts';
-import type { Change } from '../../kernel/index.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
+import { Netlink, readSysctl, TABLE, writeSysctl } from '../../base/kernel/index.ts';
+import type { Change } from '../../base/kernel/index.ts';
 import { scratchVeth, uniqueName } from './scratch.ts';
 
 const NEXT = { table: 20990 };

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { BpfObject } from '../../kernel/index.ts';
+import { BpfObject } from '../../base/kernel/index.ts';
 
 const ELF = new URL('../../bpf/datapath.bpf.o', import.meta.url);
 

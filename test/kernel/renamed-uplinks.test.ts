@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DatapathObject } from '../../bpf/index.ts';
-import { Netlink } from '../../kernel/index.ts';
+import { Netlink } from '../../base/kernel/index.ts';
 import { needs } from '../support/needs.ts';
 import { enterEmptyNamespace } from './empty-namespace.ts';
 import { loadedBpffs } from './loaded-bpffs.ts';

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { statSync } from 'node:fs';
 import test from 'node:test';
-import { Netlink } from '../../kernel/index.ts';
+import { Netlink } from '../../base/kernel/index.ts';
 import { startDatapath } from './datapath-rig.ts';
 import { enterEmptyNamespace } from './empty-namespace.ts';
 import { loadedBpffs } from './loaded-bpffs.ts';

@@ -11,7 +11,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'node:test';
 import { fileURLToPath } from 'node:url';
-import type { Datapath } from '../../datapath/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
 import { isLong } from '../support/long.ts';
 import { Packet } from '../support/packet.ts';

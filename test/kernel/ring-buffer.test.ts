@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
 import * as fc from 'fast-check';
-import { BpfMap, BpfObject, MAP_TYPE, RingBuffer, testRun } from '../../kernel/index.ts';
+import { BpfMap, BpfObject, MAP_TYPE, RingBuffer, testRun } from '../../base/kernel/index.ts';
 import { SEED } from '../support/random.ts';
 import { compile } from './scratch.ts';
 import type { Work } from './ring-writer.ts';

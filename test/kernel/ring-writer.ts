@@ -1,6 +1,6 @@
 /** A worker thread that runs a program `runs` times, which writes to the ring buffer while the main thread reads. */
 import { workerData } from 'node:worker_threads';
-import { testRun } from '../../kernel/index.ts';
+import { testRun } from '../../base/kernel/index.ts';
 
 export interface Work {
   program: number;

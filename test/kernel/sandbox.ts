@@ -2,7 +2,7 @@
 import { spawn, spawnSync } from 'node:child_process';
 import type { ChildProcess, StdioOptions } from 'node:child_process';
 import { once } from 'node:events';
-import type { Attachment, EndpointSpec } from '../../datapath/index.ts';
+import type { Attachment, EndpointSpec } from '../../network/datapath/index.ts';
 
 /** Only a test that fails waits this long. `assertDropped` proves a denial. */
 const TIMEOUT_S = 30;

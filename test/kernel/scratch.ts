@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Netlink, requireBpffs } from '../../kernel/index.ts';
+import { Netlink, requireBpffs } from '../../base/kernel/index.ts';
 import { CLANG } from '../support/clang.ts';
 
 let made = 0;

@@ -2,7 +2,7 @@
 // shared process: agent
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { variants } from '../support/long.ts';
 import { enterEmptyNamespace } from './empty-namespace.ts';
 import { call, Place } from './place.ts';

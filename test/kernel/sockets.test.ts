@@ -19,7 +19,7 @@ import {
   ServiceFlag,
 } from '../../bpf/index.ts';
 import type { Maps } from '../../bpf/index.ts';
-import { hasFeature } from '../../kernel/index.ts';
+import { hasFeature } from '../../base/kernel/index.ts';
 import { scratchBpffs } from './scratch.ts';
 
 /** The address of the "container", which is also an address of the host. */

@@ -2,7 +2,12 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
-import { inNetworkNamespace, listeningSockets, lockoutError, sshConnections } from '../../kernel/index.ts';
+import {
+  inNetworkNamespace,
+  listeningSockets,
+  lockoutError,
+  sshConnections,
+} from '../../base/kernel/index.ts';
 import { Sandbox } from './sandbox.ts';
 
 const [SERVER, CLIENT, SERVER6, CLIENT6] = ['192.0.2.1', '192.0.2.7', '2001:db8::1', '2001:db8::7'];

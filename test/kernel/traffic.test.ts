@@ -2,7 +2,7 @@
 // shared process: datapath
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { Netlink } from '../../kernel/index.ts';
+import { Netlink } from '../../base/kernel/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
 import * as rig from './datapath-rig.ts';
 import { assertDropped } from './drops.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import test from 'node:test';
-import { openUdpServers } from '../../kernel/index.ts';
+import { openUdpServers } from '../../base/kernel/index.ts';
 
 const PORT = 47_053;
 const SOCKETS = 4;

@@ -1,6 +1,6 @@
 /** A machine outside, behind the uplink, without routes to containers. */
-import { writeSysctl } from '../../kernel/index.ts';
-import type { Netlink } from '../../kernel/index.ts';
+import { writeSysctl } from '../../base/kernel/index.ts';
+import type { Netlink } from '../../base/kernel/index.ts';
 import { Sandbox } from './sandbox.ts';
 
 export const WORLD = '192.0.2.1';

@@ -1,8 +1,8 @@
 /** `weir allow` on the wire. All names but other.example share their addresses. */
 import assert from 'node:assert/strict';
-import type { api } from '../../base/index.ts';
-import { eventually } from '../../base/wait.test-support.ts';
-// oxlint-disable no-restricted-imports -- cli/ has no index
+import type { api } from '../../base/core/index.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
+// past the index: cli/ has no index
 import { Client } from '../../cli/client.ts';
 import { formatReport, watchSandbox } from '../../cli/sandbox/report.ts';
 import { setPolicy } from './api.ts';

@@ -1,6 +1,6 @@
 /** Calls the agent's API from outside of the lab host, which is faster than a CLI process per request. */
 import { request } from 'node:http';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { LabNamespace } from './namespace.ts';
 import { until } from './run.ts';
 

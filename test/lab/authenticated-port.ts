@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { reaches } from './containers.ts';
 import type { LabHost } from './host.ts';
 import { until } from './run.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import type { ChildProcess } from 'node:child_process';
 import { appendFileSync, cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { CHECKOUT, LabHost, WEIR } from './host.ts';
 import { lab } from './lab-test.ts';
 import { exitCode, run, until } from './run.ts';

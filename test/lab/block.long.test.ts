@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { compile } from './compile.ts';
 import { HOST, ROUTER, sh, SIDES, StackLab, WORLD } from './host-stack-lab.ts';
 import { type LabHost, WEIR } from './host.ts';

@@ -1,7 +1,7 @@
 /** Compares the effect of options of Docker's bridge on a bridge network and on a weir network. */
 import assert from 'node:assert/strict';
-import type { api } from '../../base/index.ts';
-import { eventually } from '../../base/wait.test-support.ts';
+import type { api } from '../../base/core/index.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { callApi, identified, setPolicy } from './api.ts';
 import { addressOf, reaches, start } from './containers.ts';
 import { cannotConnect, isDenied } from './denials.ts';

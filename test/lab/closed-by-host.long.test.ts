@@ -1,7 +1,7 @@
 /** Tests that ufw closes a published port of weir wherever it closes that of the bridge of the same runtime. */
 import assert from 'node:assert/strict';
-import type { api } from '../../base/index.ts';
-import { eventually } from '../../base/wait.test-support.ts';
+import type { api } from '../../base/core/index.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { CniContainer } from './cni.ts';
 import { remove, start } from './containers.ts';
 import { addressLine } from './floating-lab.ts';

@@ -1,6 +1,6 @@
 /** Several Docker hosts on one segment, with an etcd server beside them. */
 import assert from 'node:assert/strict';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { importLabImage } from './containers.ts';
 import { LabHost } from './host.ts';
 import { Lan } from './lan.ts';

@@ -1,8 +1,8 @@
 /** Hosts that return to a cluster after large changes or with an expired certificate, and a full etcd. Three run etcd. */
 import assert from 'node:assert/strict';
 import { after, before, test, type TestContext } from 'node:test';
-import type { api } from '../../base/index.ts';
-import { eventually } from '../../base/wait.test-support.ts';
+import type { api } from '../../base/core/index.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { loadSigning } from '../../cluster/index.ts';
 import { setPolicy } from './api.ts';
 import { ClusterLab } from './cluster-lab.ts';

@@ -1,6 +1,6 @@
 /** Compares the containers that each host of a cluster reports. */
 import assert from 'node:assert/strict';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { callApi } from './api.ts';
 import type { LabHost } from './host.ts';
 

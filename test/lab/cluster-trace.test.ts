@@ -1,6 +1,6 @@
 /** Holds `weir policy trace` against real packets between two hosts, and tests the lists of a cluster. */
 import assert from 'node:assert/strict';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { ClusterLab } from './cluster-lab.ts';
 import { reachable, reaches, start } from './containers.ts';
 import type { LabHost } from './host.ts';

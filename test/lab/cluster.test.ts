@@ -1,7 +1,7 @@
 /** Two hosts with one policy in etcd. */
 import assert from 'node:assert/strict';
-import type { api } from '../../base/index.ts';
-import { eventually } from '../../base/wait.test-support.ts';
+import type { api } from '../../base/core/index.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { setPolicy } from './api.ts';
 import type { ClusterLab } from './cluster-lab.ts';
 import { reaches, start } from './containers.ts';

@@ -1,7 +1,7 @@
 /** Containers of CNI on a host without Docker: their way to the world, and many calls while the agent is killed. */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { AgentProcess } from './agent-process.ts';
 import { addressIn, CniContainer, SERVER } from './cni.ts';
 import { WEIR } from './host.ts';

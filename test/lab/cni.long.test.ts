@@ -1,7 +1,7 @@
 /** The commands of CNI, on a network that Docker's containers use too. */
 import assert from 'node:assert/strict';
 import { isDeepStrictEqual } from 'node:util';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { addressIn, type CniCall, CniContainer, SERVER } from './cni.ts';
 import { IMAGE, importLabImage, reachable, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';

@@ -3,7 +3,7 @@ import type { ChildProcess } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer, type IncomingHttpHeaders, type Server } from 'node:http';
 import { join } from 'node:path';
-import { openServer } from '../../kernel/index.ts';
+import { openServer } from '../../base/kernel/index.ts';
 import { LabHost } from './host.ts';
 import { HttpsServer, type KeyPair, makeCertificate, serveNames } from './https-sites.ts';
 import { REAL } from './https-lab.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { IMAGE, importLabImage, reaches, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
 import { CHECKOUT, LabHost } from './host.ts';

@@ -1,8 +1,8 @@
 /** The comparisons of published ports and rules in labels, after changes that the agent has not made. */
 import assert from 'node:assert/strict';
 import { basename } from 'node:path';
-import type { api } from '../../base/index.ts';
-import { eventually } from '../../base/wait.test-support.ts';
+import type { api } from '../../base/core/index.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { statusOf } from './api.ts';
 import { CniContainer } from './cni.ts';
 import { LabContainerd } from './containerd.ts';

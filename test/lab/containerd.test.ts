@@ -1,8 +1,8 @@
 /** containerd and `ctr run --cni` on a host without Docker. */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import type { api } from '../../base/index.ts';
-import { eventually } from '../../base/wait.test-support.ts';
+import type { api } from '../../base/core/index.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { AgentProcess } from './agent-process.ts';
 import { callApi, statusOf } from './api.ts';
 import { LabContainerd } from './containerd.ts';

@@ -3,7 +3,7 @@ import { EventEmitter, once } from 'node:events';
 import { type IncomingMessage, request } from 'node:http';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { agentSocketOf } from './api.ts';
 import { LabHost } from './host.ts';
 import { Client } from './sockets.ts';

@@ -1,6 +1,6 @@
 /** Tests that a container with rules by DNS name has no way around them, and that the monitor shows each attempt. */
 import assert from 'node:assert/strict';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { setPolicy } from './api.ts';
 import { reachable, remove, start } from './containers.ts';
 import { debianProgram, MOUNT } from './debian-program.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { CLIENT, dnsLab, loadDns, MANY, SERVERS } from './dns-lab.ts';
 import type { LabHost } from './host.ts';
 import { exitCode, until } from './run.ts';

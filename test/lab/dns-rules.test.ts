@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { after } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { setPolicy } from './api.ts';
 import { start } from './containers.ts';
 import { isDropped } from './denials.ts';

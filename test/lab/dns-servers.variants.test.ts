@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { DropReason } from '../../bpf/index.ts';
 import { callApi, setPolicy } from './api.ts';
 import { IMAGE, reachable, start } from './containers.ts';

@@ -1,6 +1,6 @@
 /** Tests Docker's options for networks and containers. docs/reference/docker.md lists them all. */
 import assert from 'node:assert/strict';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { callApi } from './api.ts';
 import { addressOf, IMAGE, CURL_RETRY, reaches, remove, start } from './containers.ts';
 import { isDenied } from './denials.ts';

@@ -1,7 +1,7 @@
 /** Tests restarts of dockerd: containers, labels and policy must stay the same. */
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { variants } from '../support/long.ts';
 import { callApi, setPolicy } from './api.ts';
 import { addressOf, reaches, remove, start } from './containers.ts';

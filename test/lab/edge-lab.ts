@@ -2,9 +2,8 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { api } from '../../base/index.ts';
-// oxlint-disable-next-line no-restricted-imports -- the index has no code for tests
-import { NODE_LABEL, OUTSIDE } from '../../trace/firewall/model.test-support.ts';
+import type { api } from '../../base/core/index.ts';
+import { NODE_LABEL, OUTSIDE } from '../../features/trace/firewall/model.test-support.ts';
 import { callApi } from './api.ts';
 import { start } from './containers.ts';
 import { HOST, sh, StackLab, WORLD } from './host-stack-lab.ts';

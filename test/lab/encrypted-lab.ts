@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { compile } from './compile.ts';
 import { importLabImage, start } from './containers.ts';
 import type { LabHost } from './host.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import type { LabHost } from './host.ts';
 import { until } from './run.ts';

@@ -3,7 +3,7 @@
  * exactly where the same port of Docker's bridge is.
  */
 import assert from 'node:assert/strict';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { compile } from './compile.ts';
 import { start } from './containers.ts';
 import { DRIVERS } from './driver.ts';

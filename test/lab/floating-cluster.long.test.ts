@@ -1,7 +1,7 @@
 /** Tests floating addresses while hosts create, join and leave a cluster. Each test starts from the state of the one before. */
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import { start } from './containers.ts';
 import { addressLine, floatingStatus, onlyHolder, untilServed, untilStatus } from './floating-lab.ts';

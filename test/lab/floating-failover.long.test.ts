@@ -1,7 +1,7 @@
 /** Tests how floating addresses move between two hosts, by ARP and NDP. Each test starts from the state of the one before. */
 import assert from 'node:assert/strict';
 import { after, type TestContext } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import { IMAGE, start } from './containers.ts';
 import {

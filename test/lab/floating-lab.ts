@@ -1,5 +1,5 @@
 /** Two hosts that share a service on a floating IPv4 and IPv6 address, and a client in their LAN. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { ClusterLab } from './cluster-lab.ts';
 import { start } from './containers.ts';
 import type { LabHost } from './host.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { IMAGE, importLabImage, remove, start } from './containers.ts';
 import { addressLine, floatingStatus, pageOf, untilServed, untilStatus } from './floating-lab.ts';
 import { LabHost } from './host.ts';

@@ -1,6 +1,6 @@
 /** Docker's containers that have rules in their labels, and use the network of another container. */
 import assert from 'node:assert/strict';
-import { eventually } from '../../base/wait.test-support.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { statusOf } from './api.ts';
 import { IMAGE, importLabImage, reachable, start } from './containers.ts';
 import { LabHost } from './host.ts';

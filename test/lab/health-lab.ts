@@ -1,6 +1,6 @@
 /** Two hosts with a service on both, for tests of probes. */
 import type { TestContext } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { ClusterLab } from './cluster-lab.ts';
 import { start } from './containers.ts';
 import type { LabHost } from './host.ts';

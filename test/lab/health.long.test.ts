@@ -1,7 +1,7 @@
 /** Tests probes between hosts: on each path of containers, with broken networks, restarts and reboots. */
 import assert from 'node:assert/strict';
 import { after, type TestContext } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import { healthLine, otherHost, startSite, stateOfBackend, timed } from './health-lab.ts';
 import type { LabHost } from './host.ts';

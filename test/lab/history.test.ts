@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { after } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { callApi, edgesOf } from './api.ts';
 import { IMAGE, start } from './containers.ts';
 import { DRIVERS, PLUGIN_FOLDER } from './driver.ts';

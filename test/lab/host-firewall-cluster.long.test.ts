@@ -1,8 +1,8 @@
 /** The host firewall in a cluster. `WEIR_FORMER` is the checkout of a release without it. */
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
-import type { api } from '../../base/index.ts';
-import { eventually } from '../../base/wait.test-support.ts';
+import type { api } from '../../base/core/index.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { callApi, setPolicy, statusOf } from './api.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import { compile } from './compile.ts';

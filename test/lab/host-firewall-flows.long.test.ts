@@ -1,7 +1,7 @@
 /** The host firewall explains itself: flows, traces, previews and suggestions, with both values of host-routing. */
 import assert from 'node:assert/strict';
-import type { api } from '../../base/index.ts';
-import { eventually } from '../../base/wait.test-support.ts';
+import type { api } from '../../base/core/index.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { EdgeLab, hostAddressFor, SERVED } from './edge-lab.ts';
 import { HOST, SIDES, WORLD } from './host-stack-lab.ts';
 import { type LabHost, WEIR } from './host.ts';

@@ -4,15 +4,14 @@
  */
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import type { api } from '../../base/index.ts';
-// oxlint-disable-next-line no-restricted-imports -- the index has no code for tests
+import type { api } from '../../base/core/index.ts';
 import {
   hostRules,
   isAllowed,
   type ModelClient,
   type ModelRule,
   OUTSIDE,
-} from '../../trace/firewall/model.test-support.ts';
+} from '../../features/trace/firewall/model.test-support.ts';
 import { EdgeLab, hostAddressFor, SERVED } from './edge-lab.ts';
 import { HOST } from './host-stack-lab.ts';
 import type { Knock } from './knock.ts';

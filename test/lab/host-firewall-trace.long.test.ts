@@ -1,7 +1,7 @@
 /** A trace to the address of another host has the verdict of that host's firewall, as packets do. */
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { setPolicy } from './api.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import { reaches, start } from './containers.ts';

@@ -1,7 +1,7 @@
 /** One rule on a port of the host covers its processes, and the ports that weir and Docker's bridge publish. */
 import assert from 'node:assert/strict';
-import type { api } from '../../base/index.ts';
-import { eventually } from '../../base/wait.test-support.ts';
+import type { api } from '../../base/core/index.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { setPolicy, statusOf } from './api.ts';
 import { start } from './containers.ts';
 import { DRIVERS } from './driver.ts';

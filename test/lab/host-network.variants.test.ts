@@ -4,7 +4,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after } from 'node:test';
 import type { TestContext } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { CURL_RETRY, importLabImage, reaches, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
 import { LabHost } from './host.ts';

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { compile } from './compile.ts';
 import { importLabImage, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';

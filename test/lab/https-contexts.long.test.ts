@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { afterEach } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { callApi, setPolicy } from './api.ts';
 import { addressOf, remove } from './containers.ts';
 import type { LabHost } from './host.ts';

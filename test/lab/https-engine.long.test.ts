@@ -1,6 +1,6 @@
 /** Tests that traces and the status say what a host refuses whose proxy cannot open TLS, or is missing. */
 import assert from 'node:assert/strict';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { callApi, setPolicy } from './api.ts';
 import { curl, httpsLab, setSecret, SITE, startClient } from './https-lab.ts';
 

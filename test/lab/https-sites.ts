@@ -5,7 +5,7 @@ import { createSecureServer, type SecureServerOptions } from 'node:http2';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import type { TLSSocket } from 'node:tls';
-import { openServer } from '../../kernel/index.ts';
+import { openServer } from '../../base/kernel/index.ts';
 import { FLAG, TYPE, words } from '../packets/dns-message.ts';
 import { ipBytes } from '../support/packet.ts';
 import { run } from './run.ts';

@@ -1,6 +1,6 @@
 /** Compares traces and suggestions for requests inside TLS with what the proxy does. */
 import assert from 'node:assert/strict';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { callApi, setPolicy } from './api.ts';
 import { remove } from './containers.ts';
 import { curl, httpsLab, setSecret, startClient } from './https-lab.ts';

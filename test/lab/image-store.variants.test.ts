@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { callApi } from './api.ts';
 import { IMAGE, reaches, remove, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';

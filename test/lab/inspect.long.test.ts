@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
-import type { api } from '../../base/index.ts';
-import { openServer } from '../../kernel/index.ts';
+import type { api } from '../../base/core/index.ts';
+import { openServer } from '../../base/kernel/index.ts';
 import { setPolicy } from './api.ts';
 import { IMAGE, remove } from './containers.ts';
 import type { LabHost } from './host.ts';

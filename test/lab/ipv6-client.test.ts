@@ -1,7 +1,7 @@
 /** Tests published ports of IPv4-only containers with IPv6 clients. The same tests run on Docker's bridge. */
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { callApi, setPolicy } from './api.ts';
 import { remove, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { after } from 'node:test';
-import type { api } from '../../base/index.ts';
-import { eventually } from '../../base/wait.test-support.ts';
+import type { api } from '../../base/core/index.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { Packet } from '../support/packet.ts';
 import { callApi, setPolicy } from './api.ts';
 import { addressOf, reaches, remove, start, startDual } from './containers.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { isLong } from '../support/long.ts';
 import { callApi, setPolicy } from './api.ts';
 import { compile } from './compile.ts';

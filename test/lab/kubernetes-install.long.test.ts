@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { CniContainer } from './cni.ts';
 import { LabHost } from './host.ts';
 import { KUBE_BIN, LabKubernetes, NO_KUBERNETES } from './kube.ts';

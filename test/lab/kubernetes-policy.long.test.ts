@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { eventually } from '../../base/wait.test-support.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import { withResolver } from './cni.ts';
 import { reachable, start } from './containers.ts';

@@ -1,7 +1,7 @@
 /** Services of a real API server on two nodes and a Docker host. Network namespaces stand for the pods. */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import { addressIn, CniContainer } from './cni.ts';
 import { importLabImage, start } from './containers.ts';

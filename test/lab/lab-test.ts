@@ -8,8 +8,8 @@ import type { LabHost } from './host.ts';
 
 // for the folders below, which cannot import test/support
 export { isLong, withLong, type WithLong } from '../support/long.ts';
-export { type api, cidrContains, parseCidr } from '../../base/index.ts';
-export { eventually } from '../../base/wait.test-support.ts';
+export { type api, cidrContains, parseCidr } from '../../base/core/index.ts';
+export { eventually } from '../../base/core/wait.test-support.ts';
 export { MESH_KEYS, meshRanges } from '../../cluster/index.ts';
 export { Random } from '../support/random.ts';
 

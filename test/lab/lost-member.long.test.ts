@@ -1,7 +1,7 @@
 /** Tests that a fourth host replaces a lost member of etcd. That takes a minute. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { setPolicy } from './api.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import type { LabHost } from './host.ts';

@@ -1,6 +1,6 @@
 /** Installs and controls weir as a managed plugin of a lab host's dockerd. */
 import { join } from 'node:path';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { callApi } from './api.ts';
 import { PLUGIN } from './driver.ts';
 import type { LabNamespace } from './namespace.ts';

@@ -3,7 +3,7 @@
  * trace` and a simple model must have the same result.
  */
 import assert from 'node:assert/strict';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { callApi, setPolicy } from './api.ts';
 import { importLabImage, reachable, startDual } from './containers.ts';
 import type { Dual } from './containers.ts';

@@ -1,8 +1,8 @@
 /** Tests hosts that exchange packets of containers without a tunnel. They have only IPv6 addresses at first. */
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
-import type { api } from '../../base/index.ts';
-import { eventually } from '../../base/wait.test-support.ts';
+import type { api } from '../../base/core/index.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { ClusterLab, expectForgedPingsDropped } from './cluster-lab.ts';
 import { addressOf, reaches, start } from './containers.ts';
 import type { LabHost } from './host.ts';

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import type { api } from '../../base/index.ts';
-import { eventually } from '../../base/wait.test-support.ts';
+import type { api } from '../../base/core/index.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { callApi, edgesOf, statusOf } from './api.ts';
 import { LabContainerd } from './containerd.ts';
 import { CHECKOUT, type LabHost } from './host.ts';

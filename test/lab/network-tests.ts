@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { withLong, type WithLong } from '../support/long.ts';
 import { callApi } from './api.ts';
 import { importLabImage, remove } from './containers.ts';

@@ -1,7 +1,7 @@
 /** Tests options for networks and addresses with a real dockerd. */
 import assert from 'node:assert/strict';
-import type { api } from '../../base/index.ts';
-import { eventually } from '../../base/wait.test-support.ts';
+import type { api } from '../../base/core/index.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { callApi, identified, setPolicy } from './api.ts';
 import { IMAGE, CURL_RETRY, addressOf, reaches, remove, start } from './containers.ts';
 import { isDenied } from './denials.ts';

@@ -1,7 +1,7 @@
 /** weir observe with two hosts. */
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { callApi } from './api.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import { reaches, start } from './containers.ts';

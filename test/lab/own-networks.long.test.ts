@@ -1,7 +1,7 @@
 /** A cluster of a host with Docker and one without, with the networks of `weir network` and the files of `weir cni`. */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import { addressIn, CniContainer, RELAY, SERVER } from './cni.ts';
 import { importLabImage, reaches, remove, start } from './containers.ts';

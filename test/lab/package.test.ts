@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { lstatSync } from 'node:fs';
 import { after, before, test } from 'node:test';
 import { join } from 'node:path';
-import { eventually } from '../../base/wait.test-support.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { BootedMachine, NEEDS_SYSTEMD } from './booted-machine.ts';
 import { CHECKOUT } from './host.ts';
 import { importImage } from './image.ts';

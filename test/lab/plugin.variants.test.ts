@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { api } from '../../base/index.ts';
-import { eventually } from '../../base/wait.test-support.ts';
+import type { api } from '../../base/core/index.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { callApi, setPolicy } from './api.ts';
 import { addressOf, IMAGE, importLabImage, reachable, remove, start } from './containers.ts';
 import { driversOf, PLUGIN } from './driver.ts';

@@ -1,6 +1,6 @@
 /** Invariant 6: policy revisions are applied atomically, and also to existing connections. */
 import assert from 'node:assert/strict';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { isLong } from '../support/long.ts';
 import { callApi, setPolicy } from './api.ts';
 import { reaches, remove, start } from './containers.ts';

@@ -1,6 +1,6 @@
 /** Tests rules in the labels of containers and in the options of networks. */
 import assert from 'node:assert/strict';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { setPolicy } from './api.ts';
 import { reaches, remove, start } from './containers.ts';
 import { isDenied } from './denials.ts';

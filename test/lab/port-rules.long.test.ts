@@ -1,7 +1,7 @@
 /** Tests rules of the host that name a published port. Docker's bridge is the control. */
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { compile } from './compile.ts';
 import { remove, start } from './containers.ts';
 import { HOST, ROUTER, sh, SIDES, StackLab } from './host-stack-lab.ts';

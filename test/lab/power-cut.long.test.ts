@@ -1,6 +1,6 @@
 /** A host whose dockerd starts after a power cut, and gives up on removing the old endpoints before the agent runs. */
 import assert from 'node:assert/strict';
-import { eventually } from '../../base/wait.test-support.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { statusOf } from './api.ts';
 import { importLabImage, start } from './containers.ts';
 import { LabHost } from './host.ts';

@@ -5,7 +5,7 @@ import { createServer as createHttpsServer } from 'node:https';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after } from 'node:test';
-import { openServer } from '../../kernel/index.ts';
+import { openServer } from '../../base/kernel/index.ts';
 import { IMAGE } from './containers.ts';
 import type { LabHost } from './host.ts';
 import { BUNDLE, type HttpsLab, NETWORK } from './https-lab.ts';

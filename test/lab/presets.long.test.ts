@@ -1,7 +1,7 @@
 /** The user's presets while containers run, and an upgrade that changes a built-in one. */
 import assert from 'node:assert/strict';
-import type { api } from '../../base/index.ts';
-import { eventually } from '../../base/wait.test-support.ts';
+import type { api } from '../../base/core/index.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { IMAGE, start } from './containers.ts';
 import { DRIVERS, PLUGIN_FOLDER } from './driver.ts';
 import { type LabHost, WEIR } from './host.ts';

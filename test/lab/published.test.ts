@@ -1,7 +1,7 @@
 /** Tests `docker run -p`: who can reach the port and at which address, policy, and restarts. */
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { variants } from '../support/long.ts';
 import { callApi, setPolicy } from './api.ts';
 import { IMAGE, remove, start } from './containers.ts';

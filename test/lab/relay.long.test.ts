@@ -1,7 +1,7 @@
 /** Tests a service's published port on hosts without a backend. The backend runs on the second of three hosts. */
 import assert from 'node:assert/strict';
 import { after, describe } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { setPolicy } from './api.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import { remove, start } from './containers.ts';

@@ -1,7 +1,7 @@
 /** Tests names of containers with replicas on three hosts, as nginx and dig get them. */
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import { IMAGE, start, startDual } from './containers.ts';
 import type { Dual } from './containers.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { identified } from './api.ts';
 import { DRIVER } from './driver.ts';
 import { CHECKOUT, LabHost, WEIR } from './host.ts';

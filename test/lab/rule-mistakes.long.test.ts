@@ -1,6 +1,6 @@
 /** Labels that cannot mean what they say keep their effect, and status, flows and traces give the right spelling. */
 import assert from 'node:assert/strict';
-import { eventually } from '../../base/wait.test-support.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { remove } from './containers.ts';
 import { curl, httpsLab, startClient } from './https-lab.ts';
 

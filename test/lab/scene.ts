@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict';
 import { after, before } from 'node:test';
-import { eventually } from '../../base/wait.test-support.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { callApi, setPolicy, statusOf } from './api.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import { importLabImage, remove } from './containers.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { AgentProcess } from './agent-process.ts';
 import { callApi, setPolicy } from './api.ts';
 import { IMAGE, remove, start } from './containers.ts';

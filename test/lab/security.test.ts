@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { ipBytes, macBytes, Packet } from '../support/packet.ts';
 import { callApi, identified, setPolicy } from './api.ts';
 import { IMAGE, addressOf, reaches, remove, start } from './containers.ts';

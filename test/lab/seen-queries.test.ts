@@ -1,7 +1,7 @@
 /** DNS queries become flows on each way to a server: one on another machine, and one on the host's loopback address. */
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { start } from './containers.ts';
 import { debianProgram } from './debian-program.ts';
 import { DRIVERS } from './driver.ts';

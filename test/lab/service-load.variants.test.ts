@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { AgentService } from './agent-service.ts';
 import { callApi } from './api.ts';
 import { compile } from './compile.ts';

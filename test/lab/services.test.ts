@@ -1,7 +1,7 @@
 /** Tests services of containers: labels, health, scaling, and restarts of the agent and of dockerd. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { callApi } from './api.ts';
 import { IMAGE, remove, start } from './containers.ts';
 import type { LabHost } from './host.ts';

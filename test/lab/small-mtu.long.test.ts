@@ -1,7 +1,7 @@
 /** Tests networks of the cluster with IPv6 on small uplinks and paths, most with less than the 1280 bytes that IPv6 needs. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { eventually } from '../../base/wait.test-support.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import { addressOf, reaches, start } from './containers.ts';
 import { download, importTalkImage, LARGE_BYTES, startServer } from './encrypted-lab.ts';

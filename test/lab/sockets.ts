@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { Agent, createServer, request, type Server } from 'node:http';
 import { Socket } from 'node:net';
-import { inNetworkNamespace, openBound, openServer, startConnecting } from '../../kernel/index.ts';
+import { inNetworkNamespace, openBound, openServer, startConnecting } from '../../base/kernel/index.ts';
 import type { LabHost } from './host.ts';
 
 /** The process whose network namespace is used. */

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import { IMAGE, reaches, start } from './containers.ts';
 import { DRIVER } from './driver.ts';

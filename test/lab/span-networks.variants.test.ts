@@ -1,7 +1,7 @@
 /** Tests that hosts agree on the networks of their cluster. */
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { setPolicy } from './api.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import { reaches, start } from './containers.ts';

@@ -1,7 +1,7 @@
 /** Tests a network that spans two hosts: traffic, names, policy, restarts, and forged packets. */
 import assert from 'node:assert/strict';
-import type { api } from '../../base/index.ts';
-import { eventually } from '../../base/wait.test-support.ts';
+import type { api } from '../../base/core/index.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { setPolicy } from './api.ts';
 import { type ClusterLab, expectForgedPingsDropped } from './cluster-lab.ts';
 import { compile } from './compile.ts';

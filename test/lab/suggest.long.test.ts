@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { identified } from './api.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import { addressOf, IMAGE, reachable, remove, start } from './containers.ts';

@@ -1,5 +1,5 @@
 /** A swarm service `web` with two replicas on a lab host. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { callApi } from './api.ts';
 import { IMAGE } from './containers.ts';
 import type { LabHost } from './host.ts';

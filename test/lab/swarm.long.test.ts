@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { setPolicy, statusOf } from './api.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import { IMAGE, importLabImage } from './containers.ts';

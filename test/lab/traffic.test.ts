@@ -1,8 +1,8 @@
 /** The bytes and connections that the datapath counts, as the metrics of real containers show them. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import type { api } from '../../base/index.ts';
-import { eventually } from '../../base/wait.test-support.ts';
+import type { api } from '../../base/core/index.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { callApi } from './api.ts';
 import { start } from './containers.ts';
 import { DRIVERS } from './driver.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { appendFileSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { eventually } from '../../base/wait.test-support.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { codeBlocksOf, runStep, stepsOf } from './document-steps.ts';
 import { DRIVER } from './driver.ts';
 import { CHECKOUT, LabHost } from './host.ts';

@@ -5,7 +5,7 @@ import { chmodSync, copyFileSync, mkdtempSync, renameSync, rmSync } from 'node:f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after } from 'node:test';
-import { eventually } from '../../base/wait.test-support.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { statusOf } from './api.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import { IMAGE, reaches, start } from './containers.ts';

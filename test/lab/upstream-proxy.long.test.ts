@@ -1,8 +1,8 @@
 /** Tests the setting upstream-proxy with tinyproxy, in a network that has no other way to the sites. */
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
-import type { api } from '../../base/index.ts';
-import { eventually } from '../../base/wait.test-support.ts';
+import type { api } from '../../base/core/index.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { Company, INTRANET, PASSWORD, PROXY, startTinyproxy, USER } from './company-lab.ts';
 import { IMAGE, remove, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, beforeEach, test } from 'node:test';
 import { answerSize, decodeAnswer } from '../../bpf/index.ts';
-import { RingBuffer } from '../../kernel/index.ts';
+import { RingBuffer } from '../../base/kernel/index.ts';
 import { CASTS } from '../support/cast.ts';
 import { Packet } from '../support/packet.ts';
 import { arriving, entering, leaving, packetFrom, packetTo, pass, unwanted } from './case.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ConfigFlag, DropReason, EndpointFlag, EventType } from '../../bpf/index.ts';
-import { isAuthenticated, isEncryptedPath } from '../../datapath/index.ts';
+import { isAuthenticated, isEncryptedPath } from '../../network/datapath/index.ts';
 import { CASTS } from '../support/cast.ts';
 import type { Packet } from '../support/packet.ts';
 import { arriving, describeEvent, entering, leaving, packetFrom, packetTo, type Where } from './case.ts';

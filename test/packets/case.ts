@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DropReason, dropReason, ObservationPoint, StackTag, TraceLevel } from '../../bpf/index.ts';
 import type { Event, Metric, ProgramName } from '../../bpf/index.ts';
-import { isKernelAtLeast, testRun } from '../../kernel/index.ts';
+import { isKernelAtLeast, testRun } from '../../base/kernel/index.ts';
 import type { Role } from '../support/cast.ts';
 import { readFrame } from '../support/frame.ts';
 import { needsLinux } from '../support/needs.ts';

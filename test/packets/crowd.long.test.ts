@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { EndpointFlag, TraceLevel } from '../../bpf/index.ts';
 import type { ProgramName } from '../../bpf/index.ts';
-import { testRun } from '../../kernel/index.ts';
+import { testRun } from '../../base/kernel/index.ts';
 import { CASTS, client, db, partner, uplink, web, webBack, world } from '../support/cast.ts';
 import type { Packet } from '../support/packet.ts';
 import { balance } from './balanced.ts';

@@ -1,5 +1,5 @@
 /** A simple frame parser for the model of the fuzz test. It shares no code with the parser of the other tests. */
-import { addressFromBytes } from '../../base/index.ts';
+import { addressFromBytes } from '../../base/core/index.ts';
 
 export const TCP = 6;
 const FRAGMENT = 44;

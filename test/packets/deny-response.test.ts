@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { EndpointFlag, IpcacheFlag } from '../../bpf/index.ts';
-import { RESERVED } from '../../identity/index.ts';
+import { RESERVED } from '../../base/identity/index.ts';
 import type { Packet } from '../support/packet.ts';
 import { leaving, packetFrom } from './case.ts';
 import { selecting } from './policy-entries.ts';

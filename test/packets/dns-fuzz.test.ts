@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Names } from '../../datapath/index.ts';
-import { testRun } from '../../kernel/index.ts';
-import { answerQuery } from '../../names/index.ts';
+import { Names } from '../../network/datapath/index.ts';
+import { testRun } from '../../base/kernel/index.ts';
+import { answerQuery } from '../../features/names/index.ts';
 import { CASTS } from '../support/cast.ts';
 import type { Cast } from '../support/cast.ts';
 import { readFrame } from '../support/frame.ts';

@@ -1,5 +1,5 @@
 /** DNS messages (RFC 1035), and a model of the queries that the datapath answers. */
-import { familyOf } from '../../base/index.ts';
+import { familyOf } from '../../base/core/index.ts';
 import { ipBytes } from '../support/packet.ts';
 
 export const TYPE = { A: 1, SOA: 6, MX: 15, TXT: 16, AAAA: 28, OPT: 41, ANY: 255 } as const;

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
-import { openAnyAddress } from '../../kernel/index.ts';
+import { openAnyAddress } from '../../base/kernel/index.ts';
 import { PEER_DNS } from '../../policy/index.ts';
 import { CASTS } from '../support/cast.ts';
 import { delivered, leaving, packetFrom, packetTo, runCases } from './case.ts';

@@ -1,9 +1,9 @@
 /** A rig whose policies are written by the agent's code: enforcement, policy map and ipcache. */
-import { silentLog, Supervisor } from '../../base/index.ts';
-import { Enforcement } from '../../datapath/policy/enforcement.ts';
-import { Ipcache } from '../../datapath/policy/ipcache.ts';
-import { PolicyMap } from '../../datapath/policy/map.ts';
-import { canonicalLabels, CidrIdentities, networkLabel, RESERVED } from '../../identity/index.ts';
+import { silentLog, Supervisor } from '../../base/core/index.ts';
+import { Enforcement } from '../../network/datapath/policy/enforcement.ts';
+import { Ipcache } from '../../network/datapath/policy/ipcache.ts';
+import { PolicyMap } from '../../network/datapath/policy/map.ts';
+import { canonicalLabels, CidrIdentities, networkLabel, RESERVED } from '../../base/identity/index.ts';
 import type { CompiledPolicy, PolicyContext, Rule } from '../../policy/index.ts';
 import type { ModelContext, ModelPeer } from '../../policy/resolve/model.test-support.ts';
 import { CASTS, client, db, stranger, web } from '../support/cast.ts';

@@ -1,5 +1,5 @@
 /** Many IPv4 connections that differ in the port of the client. */
-import { testRun } from '../../kernel/index.ts';
+import { testRun } from '../../base/kernel/index.ts';
 import { client, partner, web } from '../support/cast.ts';
 import type { Role } from '../support/cast.ts';
 import type { Packet } from '../support/packet.ts';

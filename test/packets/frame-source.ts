@@ -1,5 +1,5 @@
 /** Frames for the fuzz test: packets with few different ports, so that flows repeat, and random mutations of them. */
-import { addressFromBytes } from '../../base/index.ts';
+import { addressFromBytes } from '../../base/core/index.ts';
 import { CASTS, GATEWAY, ROLES, router, uplink } from '../support/cast.ts';
 import type { Cast, Role } from '../support/cast.ts';
 import { ipBytes, macBytes, Packet } from '../support/packet.ts';

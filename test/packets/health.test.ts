@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { after, beforeEach, test } from 'node:test';
 import { decodeHealthProbe, DropReason, encodeHealthProbe, HealthKind, NodeFlag } from '../../bpf/index.ts';
 import type { HealthProbe } from '../../bpf/index.ts';
-import { RingBuffer } from '../../kernel/index.ts';
+import { RingBuffer } from '../../base/kernel/index.ts';
 import { CASTS } from '../support/cast.ts';
 import { needsLinux } from '../support/needs.ts';
 import { Packet } from '../support/packet.ts';

@@ -1,7 +1,7 @@
 /** Connections with the world through the host's stack. netfilter translates them, so the programs see the container's address. */
 import assert from 'node:assert/strict';
 import { ConfigFlag, EndpointFlag } from '../../bpf/index.ts';
-import { RESERVED } from '../../identity/index.ts';
+import { RESERVED } from '../../base/identity/index.ts';
 import { CASTS } from '../support/cast.ts';
 import type { Packet } from '../support/packet.ts';
 import { balance, serviceAddress } from './balanced.ts';

@@ -1,6 +1,6 @@
 /** Open flows of a service that changes between its own backends and those of another cluster. */
 import { ServiceFlag } from '../../bpf/index.ts';
-import { meshIdentity } from '../../identity/index.ts';
+import { meshIdentity } from '../../base/identity/index.ts';
 import { CASTS } from '../support/cast.ts';
 import { balance, serviceAddress } from './balanced.ts';
 import { delivered, leaving, packetFrom, pass, runCases } from './case.ts';

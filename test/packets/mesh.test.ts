@@ -2,12 +2,12 @@
 // own process: it adds devices and attaches programs
 import assert from 'node:assert/strict';
 import { after, before, beforeEach, describe, test } from 'node:test';
-import { addressBytes } from '../../base/index.ts';
+import { addressBytes } from '../../base/core/index.ts';
 import { decodeHealthProbe, DropReason, encodeHealthProbe, EndpointFlag } from '../../bpf/index.ts';
 import { type Event, HealthKind, IpcacheFlag } from '../../bpf/index.ts';
-import { meshHostOf, writeMeshWays } from '../../datapath/index.ts';
-import { meshIdentity } from '../../identity/index.ts';
-import { RingBuffer } from '../../kernel/index.ts';
+import { meshHostOf, writeMeshWays } from '../../network/datapath/index.ts';
+import { meshIdentity } from '../../base/identity/index.ts';
+import { RingBuffer } from '../../base/kernel/index.ts';
 import { CASTS, ROLES } from '../support/cast.ts';
 import type { Packet } from '../support/packet.ts';
 import { arriving, forwarded, leaving, packetFrom, packetTo, translated, type Where } from './case.ts';

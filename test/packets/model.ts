@@ -2,7 +2,7 @@
  * A simple model of the datapath, without tries, keys and clock. It only allows correct packets: if the datapath
  * forwards a packet that the model denies, that is a security bug. It uses its own frame parser (datagram.ts).
  */
-import { addressBytes, addressFromBytes } from '../../base/index.ts';
+import { addressBytes, addressFromBytes } from '../../base/core/index.ts';
 import { CASTS, GATEWAY, host, UNSPECIFIED, partner, ROLES, world } from '../support/cast.ts';
 import type { Cast, Role } from '../support/cast.ts';
 import { readDatagram, turned, typeOf } from './datagram.ts';

@@ -2,7 +2,7 @@
 // own process: it attaches programs
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { writeSysctl } from '../../kernel/index.ts';
+import { writeSysctl } from '../../base/kernel/index.ts';
 import { DropReason, ObservationPoint, TraceLevel } from '../../bpf/index.ts';
 import type { Event } from '../../bpf/index.ts';
 import { CASTS, client, db, ROLES, stranger, web } from '../support/cast.ts';

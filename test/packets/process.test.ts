@@ -8,7 +8,7 @@ import { after, before, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 import { attachSockets, EventType } from '../../bpf/index.ts';
 import type { Event } from '../../bpf/index.ts';
-import { Netlink } from '../../kernel/index.ts';
+import { Netlink } from '../../base/kernel/index.ts';
 import { CASTS } from '../support/cast.ts';
 import { packetFrom } from './case.ts';
 import { Rig } from './rig.ts';

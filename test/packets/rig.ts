@@ -13,8 +13,8 @@ import {
   RingBuffer,
   testRun,
   writeSysctl,
-} from '../../kernel/index.ts';
-import type { BpfMap } from '../../kernel/index.ts';
+} from '../../base/kernel/index.ts';
+import type { BpfMap } from '../../base/kernel/index.ts';
 import { CASTS, GATEWAY, NAT, ROLES, router, uplink } from '../support/cast.ts';
 import type { Role } from '../support/cast.ts';
 import { is6 } from '../support/packet.ts';

@@ -1,7 +1,7 @@
 /** Tests routes via a neighbour and further source addresses. `web` is the router, `client` is on its network. */
-import { parseCidr } from '../../base/index.ts';
+import { parseCidr } from '../../base/core/index.ts';
 import { EndpointFlag, IpcacheFlag } from '../../bpf/index.ts';
-import { Claims } from '../../datapath/index.ts';
+import { Claims } from '../../network/datapath/index.ts';
 import { CASTS, ROLES } from '../support/cast.ts';
 import type { Role } from '../support/cast.ts';
 import { macBytes, Packet } from '../support/packet.ts';

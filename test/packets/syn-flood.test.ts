@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TraceLevel } from '../../bpf/index.ts';
-import { RESERVED } from '../../identity/index.ts';
+import { RESERVED } from '../../base/identity/index.ts';
 import { CASTS, partner, web } from '../support/cast.ts';
 import { variants } from '../support/long.ts';
 import { leaving, pass, runOn } from './case.ts';

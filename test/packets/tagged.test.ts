@@ -5,7 +5,7 @@ import { createSocket } from 'node:dgram';
 import type { Socket } from 'node:dgram';
 import { after, test } from 'node:test';
 import { DropReason, PolicyDirection } from '../../bpf/index.ts';
-import { attachClsact, BpfObject, writeSysctl } from '../../kernel/index.ts';
+import { attachClsact, BpfObject, writeSysctl } from '../../base/kernel/index.ts';
 import { db, web } from '../support/cast.ts';
 import { compile } from '../kernel/scratch.ts';
 import { Rig } from './rig.ts';

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ConfigFlag, TraceLevel } from '../../bpf/index.ts';
-import { Traffic } from '../../datapath/index.ts';
-import type { TrafficCount } from '../../datapath/index.ts';
+import { Traffic } from '../../network/datapath/index.ts';
+import type { TrafficCount } from '../../network/datapath/index.ts';
 import { CASTS } from '../support/cast.ts';
 import type { Packet } from '../support/packet.ts';
 import { balance, serviceAddress } from './balanced.ts';

@@ -1,5 +1,5 @@
 /** Replies of the gateway to undeliverable packets of containers: ICMP errors and TCP resets. */
-import { addressFromBytes } from '../../base/index.ts';
+import { addressFromBytes } from '../../base/core/index.ts';
 import type { ProgramName } from '../../bpf/index.ts';
 import { GATEWAY, ROLES } from '../support/cast.ts';
 import type { Role } from '../support/cast.ts';

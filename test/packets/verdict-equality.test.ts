@@ -8,7 +8,7 @@ import { after, test } from 'node:test';
 import * as fc from 'fast-check';
 import type { Event } from '../../bpf/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
-import { trace, type TracePort, type TraceResult } from '../../trace/index.ts';
+import { trace, type TracePort, type TraceResult } from '../../features/trace/index.ts';
 import type { Rule } from '../../policy/index.ts';
 import { type ModelContext, type ModelPeer, model } from '../../policy/resolve/model.test-support.ts';
 import * as random from '../../policy/resolve/random-policy.test-support.ts';

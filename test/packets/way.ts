@@ -8,7 +8,7 @@ export type Way = (typeof WAYS)[number];
 
 export const CASTS_ON_WAYS = CASTS.flatMap((cast) => WAYS.map((way) => [cast, way] as const));
 
-/** As the agent sets them in datapath/stack/host-routing.ts. */
+/** As the agent sets them in network/datapath/stack/host-routing.ts. */
 export const WAY_FLAGS = { stack: ConfigFlag.CONFIG_HOST_STACK | ConfigFlag.CONFIG_HANDED_OVER, direct: 0 };
 
 /** Options of a test with packets that the host forwards. */

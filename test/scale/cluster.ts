@@ -3,7 +3,7 @@ import { fork } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
-import { EtcdServer } from '../../kvstore/etcd-server.test-support.ts';
+import { EtcdServer } from '../../base/kvstore/etcd-server.test-support.ts';
 import type { Answer, Hosts, Rollout } from './hosts.ts';
 
 type Method = keyof Hosts;

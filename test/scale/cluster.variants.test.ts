@@ -1,5 +1,5 @@
 import test from 'node:test';
-import { until } from '../../base/wait.test-support.ts';
+import { until } from '../../base/core/wait.test-support.ts';
 import { SimulatedCluster } from './cluster.ts';
 
 test('a container on one simulated host becomes known to the others', async () => {

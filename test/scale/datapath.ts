@@ -1,19 +1,19 @@
 /** The datapath of a simulated host: the agent's code for policy, names and remote containers, with maps in memory. */
-import { Listeners, silentLog } from '../../base/index.ts';
+import { Listeners, silentLog } from '../../base/core/index.ts';
 import { EMPTY_CONFIG } from '../../bpf/index.ts';
-import { fakeMaps } from '../../datapath/fake-maps.test-support.ts';
-import { Balancer, Ipcache } from '../../datapath/index.ts';
-import type { Datapath, EndpointSpec, Owner } from '../../datapath/index.ts';
-import { EndpointTable } from '../../datapath/endpoint/table.ts';
-import { Hosts } from '../../datapath/overlay/hosts.ts';
-import { Overlay } from '../../datapath/overlay/overlay.ts';
-import type { HostsOptions } from '../../datapath/overlay/hosts.ts';
-import type { OverlayOptions } from '../../datapath/overlay/overlay.ts';
-import { Enforcement } from '../../datapath/policy/enforcement.ts';
-import { PolicyMap } from '../../datapath/policy/map.ts';
-import { Names } from '../../datapath/service/names.ts';
-import { CidrIdentities, RESERVED } from '../../identity/index.ts';
-import type { Supervisor } from '../../base/index.ts';
+import { fakeMaps } from '../../network/datapath/fake-maps.test-support.ts';
+import { Balancer, Ipcache } from '../../network/datapath/index.ts';
+import type { Datapath, EndpointSpec, Owner } from '../../network/datapath/index.ts';
+import { EndpointTable } from '../../network/datapath/endpoint/table.ts';
+import { Hosts } from '../../network/datapath/overlay/hosts.ts';
+import { Overlay } from '../../network/datapath/overlay/overlay.ts';
+import type { HostsOptions } from '../../network/datapath/overlay/hosts.ts';
+import type { OverlayOptions } from '../../network/datapath/overlay/overlay.ts';
+import { Enforcement } from '../../network/datapath/policy/enforcement.ts';
+import { PolicyMap } from '../../network/datapath/policy/map.ts';
+import { Names } from '../../network/datapath/service/names.ts';
+import { CidrIdentities, RESERVED } from '../../base/identity/index.ts';
+import type { Supervisor } from '../../base/core/index.ts';
 import type { PolicyContext } from '../../policy/index.ts';
 
 const MTU = 1500;

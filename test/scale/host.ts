@@ -1,8 +1,8 @@
 /** A host of a cluster: the agent's subsystems that share something, without Docker and without a kernel datapath. */
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
-import { Listeners, silentLog, Supervisor } from '../../base/index.ts';
-import { sketchOf } from '../../base/sketch.test-support.ts';
+import { Listeners, silentLog, Supervisor } from '../../base/core/index.ts';
+import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import { repeated } from '../../agent/cluster/cluster.ts';
 import { loadConfig } from '../../agent/config/config.ts';
 import { Lifecycle } from '../../agent/lifecycle.ts';
@@ -25,9 +25,14 @@ import { recordsSubsystem } from '../../agent/subsystems/records.ts';
 import { runtimeSubsystem } from '../../agent/subsystems/runtime.ts';
 import { secretsSubsystem } from '../../agent/subsystems/secrets.ts';
 import { spanSubsystem } from '../../agent/subsystems/span.ts';
-import type { AttachmentTable } from '../../cni/index.ts';
-import type { EndpointDatapath, OwnNetworks, Runtime, RuntimeNetworks } from '../../endpoint/index.ts';
-import { networkLabel } from '../../identity/index.ts';
+import type { AttachmentTable } from '../../features/cni/index.ts';
+import type {
+  EndpointDatapath,
+  OwnNetworks,
+  Runtime,
+  RuntimeNetworks,
+} from '../../network/endpoint/index.ts';
+import { networkLabel } from '../../base/identity/index.ts';
 import { simulateDatapath } from './datapath.ts';
 import { NETWORK, SimulatedNetworks, spanned } from './networks.ts';
 

@@ -1,6 +1,6 @@
 /** Docker's networks on a simulated host. */
-import type { DockerNetworkSpec, NetworkSpecs } from '../../endpoint/index.ts';
-import type { Networks } from '../../endpoint/index.ts';
+import type { DockerNetworkSpec, NetworkSpecs } from '../../network/endpoint/index.ts';
+import type { Networks } from '../../network/endpoint/index.ts';
 import type { Ipam } from '../../ipam/index.ts';
 
 export const NETWORK = 'shop';

@@ -2,7 +2,7 @@
  * Measures how long this host takes to put a new identity and a new policy into force, with the rules and identities of a
  * large cluster. Run by bench/policy-scale.
  */
-import { silentLog, Supervisor } from '../../base/index.ts';
+import { silentLog, Supervisor } from '../../base/core/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
 import type { Rule } from '../../policy/index.ts';
 import { simulateDatapath } from './datapath.ts';

@@ -6,14 +6,14 @@
  */
 import { rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { silentLog, Supervisor } from '../../base/index.ts';
+import { silentLog, Supervisor } from '../../base/core/index.ts';
 import { DatapathObject, EMPTY_CONFIG } from '../../bpf/index.ts';
 import { PEER_CHANNEL_PORT, PeerChannel } from '../../cluster/index.ts';
-import { Probes, type Way } from '../../datapath/index.ts';
-import { hasFeature, Netlink, requireBpffs } from '../../kernel/index.ts';
-import type { Store } from '../../kvstore/index.ts';
-import { HostHealth } from '../../span/health/host-health.ts';
-import { Probing } from '../../span/index.ts';
+import { Probes, type Way } from '../../network/datapath/index.ts';
+import { hasFeature, Netlink, requireBpffs } from '../../base/kernel/index.ts';
+import type { Store } from '../../base/kvstore/index.ts';
+import { HostHealth } from '../../features/span/health/host-health.ts';
+import { Probing } from '../../features/span/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 
 /** The first windows include the compiler and the garbage collection after the start. */

@@ -1,5 +1,5 @@
 /** Parses frames to objects with named fields, so that a failed comparison shows the header and the field. */
-import { addressFromBytes } from '../../base/index.ts';
+import { addressFromBytes } from '../../base/core/index.ts';
 import { crc32c, internetChecksum } from './checksum.ts';
 
 type Fields = Record<string, unknown>;

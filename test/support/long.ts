@@ -1,7 +1,7 @@
 /** Keeps the default run short: it has one test of each feature, and `scripts/test --long` adds the others. */
-import { isLong } from '../../base/long.test-support.ts';
+import { isLong } from '../../base/core/long.test-support.ts';
 
-export { isLong, longTest } from '../../base/long.test-support.ts';
+export { isLong, longTest } from '../../base/core/long.test-support.ts';
 
 type Define = (...parameters: never[]) => unknown;
 

@@ -1,6 +1,6 @@
 /** Skips tests whose kernel feature is missing, but only on kernels that are older than the feature. */
-import { hasFeature, isKernelAtLeast, probeHost } from '../../kernel/index.ts';
-import type { FeatureName } from '../../kernel/index.ts';
+import { hasFeature, isKernelAtLeast, probeHost } from '../../base/kernel/index.ts';
+import type { FeatureName } from '../../base/kernel/index.ts';
 
 type Skip = { skip?: string };
 

@@ -3,7 +3,7 @@
  * replaced, so an expected packet can be written as the sent one with some changes. Lengths and checksums are correct
  * unless they are set explicitly.
  */
-import { addressBytes } from '../../base/index.ts';
+import { addressBytes } from '../../base/core/index.ts';
 import { crc32c, internetChecksum } from './checksum.ts';
 
 export interface Ethernet {

@@ -1,9 +1,9 @@
 /** Checks what the page offers with the parser and the evaluation that the agent uses. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { checkPolicyLabels, compile, DeclaredRules, parsePolicy } from '../../policy/index.ts';
-import { trace, type TracePort } from '../../trace/index.ts';
+import { trace, type TracePort } from '../../features/trace/index.ts';
 import type { Request, Rule } from '../../policy/index.ts';
 import { adviceFor } from './advice.ts';
 import { allowanceOf } from './allowance.ts';

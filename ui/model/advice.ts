@@ -1,5 +1,5 @@
 /** Explains the decision on a flow, and what would allow a denied one. */
-// oxlint-disable-next-line no-restricted-imports -- the index needs Node.js
+// past the index: the index needs Node.js
 import {
   DROP_AUTH_REQUIRED,
   DROP_DNS_NAME,
@@ -7,8 +7,8 @@ import {
   DROP_HOST_POLICY_DENY,
   DROP_POLICY_DENIED,
   DROP_POLICY_DENY,
-} from '../../base/drop-reasons.ts';
-import type { api } from '../../base/index.ts';
+} from '../../base/core/drop-reasons.ts';
+import type { api } from '../../base/core/index.ts';
 import { allowanceOf, crossesNetworks, type Direction } from './allowance.ts';
 import { DNS_PORT, hasProxyReason, outcomeOf, portOf, requestOf, ruleName } from './flow-text.ts';
 import { hostAdviceFor } from './host-advice.ts';

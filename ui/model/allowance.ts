@@ -1,5 +1,5 @@
 /** Describes the least that allows a flow, as an item of a label and as items of a rule. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { hostEntity, isContainer, isPod, refusedName, selectorOf, siteOf, valuesOf } from './party.ts';
 
 export type Direction = 'ingress' | 'egress';

@@ -1,5 +1,5 @@
 /** The traffic from one party to another with one outcome. Its numbers are the history's; flows only explain it. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { DNS_PORT, type Outcome, outcomeOf, portOf, portText, requestOf } from './flow-text.ts';
 import type { Party } from './party.ts';
 import { atLeast, sumOf, type Totals, troubleOf } from './totals.ts';

@@ -1,5 +1,5 @@
 /** Short texts for the parts of a flow. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { refusedName } from './party.ts';
 
 export const DNS_PORT = 53;

@@ -1,5 +1,5 @@
 /** Selects the parties and edges that the map shows. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { containerParty, type Party, projectOf, titleOf } from './party.ts';
 import type { Edge } from './edge.ts';
 

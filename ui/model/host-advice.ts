@@ -1,5 +1,5 @@
 /** Says what would allow a flow that the host firewall has denied. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { allowanceOf } from './allowance.ts';
 
 /** `label` names the rule. */

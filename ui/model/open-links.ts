@@ -1,5 +1,5 @@
 /** Finds the parties of open connections. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { DNS_PORT, portText } from './flow-text.ts';
 import { endpointParty } from './graph.ts';
 import { knownParty, outside, type Party } from './party.ts';

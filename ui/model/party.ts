@@ -1,5 +1,5 @@
 /** The ends of flows as the page shows them: services, containers, hosts and outside sites. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 
 export interface Party {
   id: string;

@@ -1,5 +1,5 @@
 /** Flows for tests. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 
 export function container(name: string, ...labels: string[]): api.FlowPeer {
   const network = labels.some((label) => label.startsWith('weir:network=')) ? [] : ['weir:network=shop'];

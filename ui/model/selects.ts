@@ -1,5 +1,5 @@
 /** Finds the rules that apply to a container. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 
 interface Selector {
   matchLabels?: Record<string, string>;

@@ -1,5 +1,5 @@
 /** Sums of the history's numbers, and what they say about the health of an edge. */
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 
 const COUNTS = [
   'connections',

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { graphOf } from './graph.ts';
 import { readingOf } from './measure.ts';
 import { openLinks } from './open-links.ts';

@@ -1,7 +1,7 @@
 /** The newest flows, and the edges of the map: those of the history, of these flows and of open connections. */
-// oxlint-disable-next-line no-restricted-imports -- the index needs Node.js
-import { ABSENCE_DROP_REASONS } from '../../base/drop-reasons.ts';
-import type { api } from '../../base/index.ts';
+// past the index: the index needs Node.js
+import { ABSENCE_DROP_REASONS } from '../../base/core/drop-reasons.ts';
+import type { api } from '../../base/core/index.ts';
 import { Edge, keep, type Link, type Row } from './edge.ts';
 import { DNS_PORT, outcomeOf } from './flow-text.ts';
 import { OTHER_SITES, outside, partiesOf, type Party, partyOfEnd } from './party.ts';

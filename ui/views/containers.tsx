@@ -1,6 +1,6 @@
 /** The containers of all hosts, with their ports and rules. */
 import type { JSX } from 'preact';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { linkTo } from '../address.ts';
 import type { Live } from '../live.ts';
 import { counted, ruleName } from '../model/flow-text.ts';

@@ -1,6 +1,6 @@
 /** Why a flow was allowed or denied, and what would allow it. */
 import type { JSX } from 'preact';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { adviceFor, decisionsOf } from '../model/advice.ts';
 import { outcomeOf, portOf, requestOf } from '../model/flow-text.ts';
 import { partiesOf, titleOf } from '../model/party.ts';

@@ -1,6 +1,6 @@
 /** The hosts of the cluster, and the health of this one. */
 import type { JSX } from 'preact';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { Badge, Empty, Head, type ViewProps } from '../parts.tsx';
 
 const COLUMNS = [

@@ -1,7 +1,7 @@
 /** The least-privilege policy for what was seen, as `weir policy suggest` writes it. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { api } from '../../base/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { get, messageOf } from '../live.ts';
 import { forShell, labelFlags, nameFor, serviceLines } from '../model/quote.ts';
 import { Choice, Empty, PERIODS, secondsOf, sentences, Snippet, type ViewProps } from '../parts.tsx';

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
-/* The ring buffer in which the agent gets copies of DNS messages (names/seen). */
+/* The ring buffer in which the agent gets copies of DNS messages (features/names/seen). */
 #pragma once
 #include "../metric.h"
 #include "../packet/addr.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
  * Copies of the DNS answers that containers get over UDP, and of their queries that policy drops, for the agent
- * (names/seen). The packets are not changed.
+ * (features/names/seen). The packets are not changed.
  */
 #pragma once
 #include "../event.h"

@@ -8,7 +8,7 @@
 #include "../packet/parse.h"
 #include "probe.h"
 
-#define FIRST_LISTENER_PORT 10000 /* same as in l7/engine.ts */
+#define FIRST_LISTENER_PORT 10000 /* same as in features/l7/engine.ts */
 
 /* Returns the slot in a frame, or 0 if it has none. */
 static __always_inline __u32 frame_slot(struct __sk_buff *skb)

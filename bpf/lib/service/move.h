@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
  * On the host of a backend: connections to a floating address that continue through another host, because the address or
- * the router's next hop has changed. netfilter on that host has chosen the same backend (datapath/floating). The entry
+ * the router's next hop has changed. netfilter on that host has chosen the same backend (network/datapath/floating). The entry
  * keeps its verdict, so a denied connection stays denied. Only the way of its replies changes.
  */
 #pragma once

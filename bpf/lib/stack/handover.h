@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
  * Hands admitted packets to the host's stack. It forwards them by its own routes, firewall and IPsec policies, and
- * netfilter translates them from weir's tables (datapath/stack).
+ * netfilter translates them from weir's tables (network/datapath/stack).
  */
 #pragma once
 #include "../connection/nat.h"
@@ -16,7 +16,7 @@ enum stack_tag {
 	STACK_COPY = 0x77000004,       /* only for netfilter's connection tracking */
 	STACK_RESET = 0x77000005,      /* see stray-reset.h */
 	STACK_ACCEPTED = 0x77000006,   /* see input_return */
-	STACK_HIDDEN = 0x77000007,     /* only between two chains (datapath/stack/bridge-replies.ts) */
+	STACK_HIDDEN = 0x77000007,     /* only between two chains (network/datapath/stack/bridge-replies.ts) */
 };
 
 /* In the mark: only weir's own rule in the host's firewall has accepted the packet. */

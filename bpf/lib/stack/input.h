@@ -23,7 +23,7 @@ static __always_inline void input_note(struct __sk_buff *skb)
 
 /*
  * Lets a first packet that the host's rules for input have accepted arrive again on its client's device, where netfilter
- * now translates it (datapath/stack/host-consent.ts). Each device takes a multicast frame. Returns the tc action.
+ * now translates it (network/datapath/stack/host-consent.ts). Each device takes a multicast frame. Returns the tc action.
  */
 static __always_inline int input_return(struct __sk_buff *skb)
 {

@@ -1,0 +1,32 @@
+/**
+ * Code that every other folder uses: addresses, errors, log, durable files, background tasks, Docker's plugin protocol,
+ * the registry of weir's labels.
+ * Note: an address is a string in canonical form. Parse addresses once, where they enter the program.
+ */
+export { alignedDelay } from './aligned-delay.ts';
+export * from './address.ts';
+export type * as api from './api.gen.ts';
+export * from './changes.ts';
+export * from './clock.ts';
+export * from './drift.ts';
+export * from './drop-reasons.ts';
+export * from './durable-file.ts';
+export * from './edit-distance.ts';
+export * from './errors.ts';
+export * from './http.ts';
+export * from './installation.ts';
+export * from './keyed-lock.ts';
+export * from './listen.ts';
+export * from './listeners.ts';
+export * from './log.ts';
+export * from './misspelt-label.ts';
+export * from './plugin-request.ts';
+export * from './resolv-conf.ts';
+export * from './split-list.ts';
+export * from './subsystem.ts';
+export * from './supervisor.ts';
+export * from './unfinished-calls.ts';
+export * from './weir-labels.ts';
+export * from './yaml.ts';
+export * from './credentials.ts';
+export { replacedFilesOf, replacedFilesWarning } from './replaced-files.ts';

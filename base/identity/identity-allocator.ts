@@ -1,0 +1,335 @@
+import { type Clock, HostError, monotonicClock } from '../core/index.ts';
+import {
+  FIRST_ENDPOINT_IDENTITY,
+  type Identity,
+  LAST_ENDPOINT_IDENTITY,
+  isEndpointIdentity,
+  isMeshIdentity,
+  isReserved,
+} from './identity.ts';
+import { canonicalLabels } from './label.ts';
+import { reservedIdentities } from './reserved.ts';
+
+/** The part of a store that the allocator uses. A write is durable when its promise resolves. */
+export interface IdentityRecords {
+  list(prefix: string): Promise<{ key: string; value: unknown }[]>;
+  put(key: string, value: unknown): Promise<unknown>;
+  delete(key: string): Promise<unknown>;
+}
+
+export interface HeldIdentity extends Identity {
+  /** Number of endpoints that have this identity; 0 during the grace period. */
+  endpoints: number;
+}
+
+/** Store keys are `identities/<number>`. */
+const PREFIX = 'identities/';
+/** A number is not reused for this time after its last endpoint, so that no open connection gets another identity. */
+const GRACE_PERIOD_MS = 3_600_000;
+
+interface Slot extends Identity {
+  holders: Set<string>;
+  unusedSince: number;
+  /** Whether the record is in the store. False while that is not certain. */
+  durable: boolean;
+  /** The pending write, if any. */
+  writing: Promise<void> | undefined;
+  /** Whether new holders get the common number of these labels instead. The record then lists the holders. */
+  isDuplicate: boolean;
+}
+
+export interface IdentityAllocatorOptions {
+  store: IdentityRecords;
+  /** Default: the monotonic clock. */
+  clock?: Clock;
+  /** Numbers to allocate. Default: all of 16 bits. */
+  numbers?: Numbers;
+}
+
+/** The numbers that a host can allocate. In a cluster, these are its own blocks. */
+export interface Numbers {
+  list(): readonly { first: number; last: number }[];
+  /** Adds a block. Resolves to false if there is none. */
+  extend(): Promise<boolean>;
+  /** Preferred to the blocks. */
+  common?: CommonNumbers;
+}
+
+/** The numbers that are the same on all hosts of a cluster. Labels are canonical. */
+export interface CommonNumbers {
+  has(id: number, labels: readonly string[]): boolean;
+  /** Resolves to undefined if the number cannot be claimed now. Never rejects. */
+  claim(labels: readonly string[]): Promise<number | undefined>;
+}
+
+const ALL: Numbers = {
+  list: () => [{ first: FIRST_ENDPOINT_IDENTITY, last: LAST_ENDPOINT_IDENTITY }],
+  extend: () => Promise.resolve(false),
+};
+
+/**
+ * Allocates identity numbers for label sets. A holder (an endpoint) has one identity at a time: `acquire` releases the
+ * previous one. Calls may overlap; the latest call for a holder wins.
+ */
+export class IdentityAllocator {
+  readonly #store: IdentityRecords;
+  readonly #clock: Clock;
+  readonly #numbers: Numbers;
+  /** All numbers in use, including those with a pending deletion. */
+  readonly #byId = new Map<number, Slot>();
+  readonly #byLabels = new Map<string, Slot>();
+  readonly #held = new Map<string, Slot>();
+  /** The latest call for each holder with a pending one. */
+  readonly #latest = new Map<string, symbol>();
+  /** Holders of duplicates before the restart. */
+  readonly #restored = new Map<string, Slot>();
+  /** Pending claims of common numbers, by label set. */
+  readonly #claiming = new Map<string, Promise<void>>();
+  #isRestoring = true;
+  #collecting: Promise<number[]> | undefined;
+  #cursor = FIRST_ENDPOINT_IDENTITY;
+
+  constructor(options: IdentityAllocatorOptions) {
+    this.#store = options.store;
+    this.#clock = options.clock ?? monotonicClock;
+    this.#numbers = options.numbers ?? ALL;
+    for (const identity of reservedIdentities()) this.#install(identity, true);
+  }
+
+  /**
+   * Loads the stored identities. Call once, before any other method. Numbers that this host may not allocate any more are
+   * removed: their containers get others. Throws IDENTITY_RECORD_INVALID.
+   */
+  async load(): Promise<void> {
+    for (const { key, value } of await this.#store.list(PREFIX)) {
+      const identity = readRecord(key, key.slice(PREFIX.length), value);
+      const isInBlock = this.#isInBlock(identity.id);
+      if (!isInBlock && this.#numbers.common?.has(identity.id, identity.labels) !== true) {
+        await this.#store.delete(key);
+        continue;
+      }
+      const { holders } = value as { holders?: unknown };
+      const slot = this.#install(identity, true, Array.isArray(holders));
+      if (Array.isArray(holders)) for (const holder of holders) this.#restored.set(String(holder), slot);
+      if (isInBlock) this.#cursor = Math.max(this.#cursor, identity.id + 1);
+    }
+  }
+
+  /** Call it after `acquire` for all restored endpoints, which keep their numbers. Later holders get common ones. */
+  endRestore(): void {
+    this.#isRestoring = false;
+    this.#restored.clear();
+  }
+
+  /**
+   * Assigns the identity of a label set to `holder`. Resolves when the identity is durable. Idempotent. If it rejects,
+   * the holder keeps its previous identity. Rejects with IDENTITY_EXHAUSTED if no number is free.
+   */
+  async acquire(labels: string[], holder: string): Promise<Identity> {
+    const canonical = canonicalLabels(labels);
+    const key = keyOf(canonical);
+    const call = Symbol(holder);
+    this.#latest.set(holder, call);
+    try {
+      const kept = this.#slotOf(holder, key);
+      if (kept === undefined && this.#wantsCommon(key)) await this.#claimCommon(canonical);
+      if (kept === undefined && !this.#hasNumberFor(key)) await this.#makeSpace();
+      const slot = kept ?? this.#byLabels.get(key) ?? this.#create(canonical);
+      if (!slot.durable) await (slot.writing ??= this.#write(slot));
+      if (this.#latest.get(holder) === call) this.#assign(holder, slot);
+      return { id: slot.id, labels: slot.labels };
+    } finally {
+      if (this.#latest.get(holder) === call) this.#latest.delete(holder);
+    }
+  }
+
+  /** Releases the identity of `holder`, if it has one. */
+  release(holder: string): Promise<void> {
+    this.#latest.delete(holder);
+    this.#unassign(holder);
+    return Promise.resolve();
+  }
+
+  /** Returns the identity with this number, also during its grace period. */
+  get(id: number): Identity | undefined {
+    const slot = this.#byId.get(id);
+    return slot?.durable === true ? { id, labels: slot.labels } : undefined;
+  }
+
+  /** Returns all identities, sorted by number. Omits duplicates without endpoints. */
+  list(): HeldIdentity[] {
+    return [...this.#byId.values()]
+      .filter((slot) => slot.durable && (!slot.isDuplicate || slot.holders.size > 0))
+      .map((slot) => ({ id: slot.id, labels: slot.labels, endpoints: slot.holders.size }))
+      .toSorted((a, b) => a.id - b.id);
+  }
+
+  /** How many numbers of this host's blocks are not free. */
+  get usedOfBlocks(): number {
+    return [...this.#byId.keys()].filter((id) => this.#isInBlock(id)).length;
+  }
+
+  /** Whether this host may release its claim of a common number. */
+  isUnused(id: number): boolean {
+    return !this.#byId.has(id) && this.#claiming.size === 0;
+  }
+
+  /** Frees the numbers whose grace period has ended and returns them. The next call retries failed deletions. */
+  collect(): Promise<number[]> {
+    // Never run two sweeps at once: the second one could delete a number that was just allocated again.
+    this.#collecting ??= this.#sweep().finally(() => (this.#collecting = undefined));
+    return this.#collecting;
+  }
+
+  async #sweep(): Promise<number[]> {
+    const before = this.#clock.now() - GRACE_PERIOD_MS;
+    const expired = [...this.#byId.values()].filter(
+      (slot) => !isReserved(slot.id) && isExpired(slot, before),
+    );
+    // From now on these label sets get new numbers. The old numbers are not free until their records are deleted.
+    for (const slot of expired) {
+      if (this.#byLabels.get(keyOf(slot.labels)) === slot) this.#byLabels.delete(keyOf(slot.labels));
+      slot.durable = false; // a failed deletion may still have reached the disk
+    }
+    for (const slot of expired) {
+      await this.#store.delete(PREFIX + String(slot.id));
+      this.#byId.delete(slot.id);
+    }
+    return expired.map((slot) => slot.id);
+  }
+
+  /** Returns the identity that a holder has already, if it has these labels. */
+  #slotOf(holder: string, key: string): Slot | undefined {
+    const slot = this.#held.get(holder) ?? this.#restored.get(holder);
+    return slot !== undefined && keyOf(slot.labels) === key ? slot : undefined;
+  }
+
+  #hasNumberFor(key: string): boolean {
+    return this.#byLabels.has(key) || this.#freeNumber() !== undefined;
+  }
+
+  async #makeSpace(): Promise<void> {
+    await this.collect();
+    if (this.#freeNumber() === undefined) await this.#numbers.extend();
+  }
+
+  #wantsCommon(key: string): boolean {
+    if (this.#numbers.common === undefined) return false;
+    const slot = this.#byLabels.get(key);
+    return slot === undefined || (!this.#isRestoring && this.#isInBlock(slot.id));
+  }
+
+  #claimCommon(labels: string[]): Promise<void> {
+    const key = keyOf(labels);
+    const claiming =
+      this.#claiming.get(key) ?? this.#useCommon(labels).finally(() => this.#claiming.delete(key));
+    this.#claiming.set(key, claiming);
+    return claiming;
+  }
+
+  /** Gives a label set its common number, if that can be claimed. Holders of a number of this host keep theirs. */
+  async #useCommon(labels: string[]): Promise<void> {
+    const id = await this.#numbers.common?.claim(labels);
+    if (id === undefined || this.#byId.has(id)) return;
+    const own = this.#byLabels.get(keyOf(labels));
+    if (own !== undefined) {
+      // `writing` keeps `collect` from deleting the record meanwhile
+      await own.writing;
+      await (own.writing = this.#write(own, { holders: [...own.holders] }));
+      own.isDuplicate = true;
+      this.#byLabels.delete(keyOf(labels));
+    }
+    this.#install({ id, labels }, false);
+  }
+
+  #create(labels: string[]): Slot {
+    const id = this.#freeNumber();
+    if (id === undefined) {
+      throw new HostError('IDENTITY_EXHAUSTED', `all ${this.#size()} identities are in use`, {
+        hint: 'use a label filter to exclude labels that differ per container; unused identities are freed after an hour',
+        retryable: true,
+      });
+    }
+    this.#cursor = id + 1;
+    return this.#install({ id, labels }, false);
+  }
+
+  /** Returns the next free number after the last allocated one, so that a number is reused as late as possible. */
+  #freeNumber(): number | undefined {
+    for (const from of [this.#cursor, 0])
+      for (const { first, last } of this.#numbers.list())
+        for (let id = Math.max(first, from); id <= last; id++) if (!this.#byId.has(id)) return id;
+    return undefined;
+  }
+
+  #isInBlock(id: number): boolean {
+    return this.#numbers.list().some(({ first, last }) => id >= first && id <= last);
+  }
+
+  #size(): number {
+    return this.#numbers.list().reduce((sum, { first, last }) => sum + last - first + 1, 0);
+  }
+
+  #install(identity: Identity, durable: boolean, isDuplicate = false): Slot {
+    const slot: Slot = {
+      ...identity,
+      holders: new Set(),
+      unusedSince: this.#clock.now(),
+      durable,
+      writing: undefined,
+      isDuplicate,
+    };
+    this.#byId.set(slot.id, slot);
+    if (!isDuplicate && !this.#byLabels.has(keyOf(slot.labels))) this.#byLabels.set(keyOf(slot.labels), slot);
+    return slot;
+  }
+
+  /** A failed write may still have reached the disk, so the label set keeps the number and the next call retries. */
+  async #write(slot: Slot, more?: { holders: string[] }): Promise<void> {
+    try {
+      await this.#store.put(PREFIX + String(slot.id), { labels: slot.labels, ...more });
+      slot.durable = true;
+    } finally {
+      slot.writing = undefined;
+    }
+  }
+
+  #assign(holder: string, slot: Slot): void {
+    if (this.#held.get(holder) === slot) return;
+    this.#unassign(holder);
+    slot.holders.add(holder);
+    this.#held.set(holder, slot);
+  }
+
+  #unassign(holder: string): void {
+    const slot = this.#held.get(holder);
+    if (slot === undefined) return;
+    this.#held.delete(holder);
+    slot.holders.delete(holder);
+    slot.unusedSince = this.#clock.now();
+  }
+}
+
+function isExpired(slot: Slot, before: number): boolean {
+  return slot.holders.size === 0 && slot.writing === undefined && slot.unusedSince <= before;
+}
+
+function keyOf(labels: string[]): string {
+  return JSON.stringify(labels);
+}
+
+function readRecord(key: string, number: string, value: unknown): Identity {
+  const labels = (value as { labels?: unknown } | null)?.labels;
+  const id = /^\d{1,8}$/.test(number) ? Number(number) : 0;
+  if (
+    isEndpointIdentity(id) &&
+    !isMeshIdentity(id) &&
+    Array.isArray(labels) &&
+    labels.every((label) => typeof label === 'string')
+  ) {
+    return { id, labels: canonicalLabels(labels) };
+  }
+  throw new HostError('IDENTITY_RECORD_INVALID', `store entry ${key} is not an identity`, {
+    hint: 'restore the state directory from a backup, or remove it with weir cleanup',
+  });
+}

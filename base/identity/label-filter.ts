@@ -1,0 +1,95 @@
+import { UserError } from '../core/index.ts';
+import { canonicalLabels, formatLabel, isLabelKey } from './label.ts';
+
+interface Item {
+  pattern: RegExp;
+  exclude: boolean;
+}
+
+/**
+ * The default filter. It excludes labels that tools set to a different value on each container, because every replica
+ * would get its own identity. It keeps the labels that name a Compose or Swarm service.
+ */
+const DEFAULT = [
+  String.raw`!com\.docker\.compose\.`,
+  String.raw`com\.docker\.compose\.(project|service)$`,
+  String.raw`!com\.docker\.swarm\.`,
+  String.raw`com\.docker\.swarm\.service\.name$`,
+  String.raw`!org\.opencontainers\.image\.`,
+  String.raw`!maintainer$`,
+  String.raw`!desktop\.docker\.io`,
+].map(parseItem);
+
+const RULES = /^weir\.(ingress|egress)$/;
+
+/** Selects the labels of a container that are part of its identity. */
+export class LabelFilter {
+  readonly #items: Item[];
+  readonly #onlyIncluded: boolean;
+
+  private constructor(items: Item[]) {
+    this.#items = items;
+    this.#onlyIncluded = items.some((item) => !item.exclude);
+  }
+
+  /**
+   * Parses a list of regular expressions, separated by spaces or commas. They match keys from the start; `!` in front
+   * excludes. If includes and excludes match a key, the longest include must match more characters than the shortest
+   * exclude. Keys without a match are excluded if the list has an include; otherwise the default filter applies.
+   * Throws LABEL_FILTER_INVALID.
+   */
+  static parse(spec = ''): LabelFilter {
+    return new LabelFilter(
+      spec
+        .split(/[\s,]+/)
+        .filter((text) => text !== '')
+        .map(parseItem),
+    );
+  }
+
+  /**
+   * Returns the identity labels of a container in canonical form (`container:key=value`). Ignores invalid keys: empty,
+   * or with a space, a control character or `=`.
+   */
+  identityLabels(labels: Record<string, string>): string[] {
+    const selected = Object.entries(labels).filter(([key]) => isLabelKey(key) && this.includes(key));
+    return canonicalLabels(selected.map(([key, value]) => formatLabel({ source: 'container', key, value })));
+  }
+
+  /** Returns whether labels with this key are part of identities. Labels with rules always are: they select the container. */
+  includes(key: string): boolean {
+    if (RULES.test(key)) return true;
+    return isIncluded(this.#items, key) ?? (this.#onlyIncluded ? false : (isIncluded(DEFAULT, key) ?? true));
+  }
+}
+
+/** Returns undefined if no item matches the key. */
+function isIncluded(items: Item[], key: string): boolean | undefined {
+  let included = -1;
+  let excluded = Infinity;
+  for (const item of items) {
+    const length = item.pattern.exec(key)?.[0].length;
+    if (length === undefined) continue;
+    if (item.exclude) excluded = Math.min(excluded, length);
+    else included = Math.max(included, length);
+  }
+  if (excluded === Infinity) return included < 0 ? undefined : true;
+  return included > excluded;
+}
+
+function parseItem(text: string): Item {
+  const exclude = text.startsWith('!');
+  const source = (exclude ? text.slice(1) : text).replace(/^container:/, '');
+  if (source === '') throw invalid(text, 'it is empty');
+  try {
+    return { pattern: new RegExp(`^(?:${source})`, 'u'), exclude };
+  } catch (error) {
+    throw invalid(text, error instanceof Error ? error.message : String(error));
+  }
+}
+
+function invalid(item: string, why: string): UserError {
+  return new UserError('LABEL_FILTER_INVALID', `label filter item ${JSON.stringify(item)}: ${why}`, {
+    hint: 'an item is a regular expression on label keys, with ! in front to exclude',
+  });
+}

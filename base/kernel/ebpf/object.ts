@@ -1,0 +1,278 @@
+/** Loads compiled BPF objects: reuses pinned maps, and lets the kernel verify the programs. */
+import { dirname } from 'node:path';
+import { BugError, HostError } from '../../core/index.ts';
+import { BpfMap, mapShape } from './map.ts';
+import type { MapShape } from './map.ts';
+import { expect, KernelError } from '../failure.ts';
+import { callAsync, lastErrno, libbpf, writePointer } from './libbpf.ts';
+import type { Pointer } from './libbpf.ts';
+import { objectLayout, layoutDifferences, mapLayout } from './map-layout.ts';
+import { closeFd, makeFolders, openPinned } from './pin.ts';
+import { ProgramPins } from './program-pins.ts';
+import { VerifierError } from './verifier-error.ts';
+
+export interface LoadOptions {
+  /** Name in the output of bpftool and in errors. */
+  name: string;
+  /** Map name → path in a bpffs. A map that is pinned there is reused, a new map is pinned there. */
+  mapPins?: Record<string, string>;
+  /** Map name → map of another object, which this one uses in place of its own. */
+  sharedMaps?: Record<string, BpfMap>;
+  /** Map name → number of entries, if it differs from the compiled default. */
+  maxEntries?: Record<string, number>;
+  /**
+   * Folder in a bpffs for the programs. The next load of the same code with the same maps uses them, and the kernel does
+   * not verify them again. All maps that the process uses must be pinned.
+   */
+  programPins?: string;
+  /** Programs that are loaded at their first use, because few hosts need them. Only with `programPins`. */
+  deferred?: readonly string[];
+}
+
+/** Buffer size for the verifier log of one program. The memory is only used if the program is rejected. */
+const LOG_BYTES = 1 << 20;
+
+function* walk(
+  step: (object: Pointer, at: Pointer | null) => Pointer | null,
+  object: Pointer,
+): Generator<Pointer> {
+  for (let at = step(object, null); at; at = step(object, at)) yield at;
+}
+
+function mapsOf(object: Pointer): Map<string, Pointer> {
+  const lib = libbpf();
+  return new Map(Array.from(walk(lib.bpf_object__next_map, object), (map) => [lib.bpf_map__name(map), map]));
+}
+
+function programsOf(object: Pointer): Map<string, Pointer> {
+  const lib = libbpf();
+  const programs = walk(lib.bpf_object__next_program, object);
+  return new Map(Array.from(programs, (program) => [lib.bpf_program__name(program), program]));
+}
+
+function open(bytes: Buffer, name: string): Pointer {
+  const title = Buffer.from(`${name}\0`);
+  const options = Buffer.alloc(80); // struct bpf_object_open_opts of libbpf 1.0; later ones only append
+  options.writeBigUInt64LE(80n);
+  writePointer(options, title, 8);
+  const object = libbpf().bpf_object__open_mem(bytes, bytes.length, options);
+  if (!object) throw new KernelError(`open BPF object ${name}`, lastErrno());
+  return object;
+}
+
+/** Returns the differences that prevent reusing a pinned map, such as "max_entries 16, pinned 32". */
+function differences(wanted: Omit<MapShape, 'name'>, pinned: MapShape): string[] {
+  const fields = ['type', 'keySize', 'valueSize', 'maxEntries', 'flags'] as const;
+  const different = fields.filter((field) => wanted[field] !== pinned[field]);
+  return different.map((field) => `${field} ${wanted[field]}, pinned ${pinned[field]}`);
+}
+
+/**
+ * Checks that a pinned map has the same shape and layout. libbpf only returns EINVAL for other sizes, and ignores a
+ * different order of fields.
+ */
+function checkPinned(object: Pointer, map: Pointer, [name, path]: [string, string]): void {
+  const fd = openPinned(path, 'map');
+  if (fd === undefined) return;
+  try {
+    const wanted = {
+      type: libbpf().bpf_map__type(map),
+      keySize: libbpf().bpf_map__key_size(map),
+      valueSize: libbpf().bpf_map__value_size(map),
+      maxEntries: libbpf().bpf_map__max_entries(map),
+      flags: libbpf().bpf_map__map_flags(map),
+    };
+    const fields = layoutDifferences(objectLayout(object, map), mapLayout(fd));
+    const found = [...differences(wanted, mapShape(fd)), ...fields];
+    if (found.length === 0) return;
+    const message = `map ${name} is incompatible with the map pinned at ${path}: ${found.join('; ')}`;
+    throw new HostError('MAP_INCOMPATIBLE', message, {
+      hint: 'remove the pin to start with an empty map, or keep the old size',
+    });
+  } finally {
+    closeFd(fd);
+  }
+}
+
+/** A loaded object. It owns the descriptors of its maps and programs and closes them. Pins stay. */
+export class BpfObject {
+  readonly name: string;
+  readonly #object: Pointer;
+  readonly #maps = new Map<string, BpfMap>();
+  readonly #programs = new Map<string, number>();
+  readonly #pins: ProgramPins | undefined;
+  readonly #bytes: Buffer;
+  readonly #deferred: readonly string[];
+  /** Names of the maps that only the programs use. */
+  readonly #privateMaps: readonly string[];
+  /** Descriptors that were opened from `#pins`, by name. */
+  readonly #pinned = new Map<string, number>();
+
+  private constructor(
+    bytes: Buffer,
+    { name, mapPins = {}, programPins: folder, deferred = [] }: LoadOptions,
+  ) {
+    this.name = name;
+    this.#bytes = bytes;
+    this.#object = open(bytes, name);
+    const maps = Object.values(mapPins);
+    this.#pins = folder === undefined ? undefined : new ProgramPins({ folder, code: bytes, maps });
+    this.#deferred = folder === undefined ? [] : deferred;
+    this.#privateMaps = [...mapsOf(this.#object).keys()].filter((map) => !(map in mapPins));
+  }
+
+  /**
+   * Loads an ELF object, which takes about 10 ms. Throws VerifierError if the kernel rejects a program, HostError
+   * MAP_INCOMPATIBLE if a pinned map has another shape, and KernelError otherwise. If it throws, nothing stays
+   * loaded.
+   */
+  static load(bytes: Buffer, options: LoadOptions): BpfObject {
+    const { object, logs } = BpfObject.#prepare(bytes, options);
+    return object.#finish(libbpf().bpf_object__load(object.#object), logs);
+  }
+
+  /** Like `load`, but the kernel verifies the programs on a worker thread. */
+  static async loadAsync(bytes: Buffer, options: LoadOptions): Promise<BpfObject> {
+    const { object, logs } = BpfObject.#prepare(bytes, options);
+    return object.#finish(await callAsync(libbpf().bpf_object__load, object.#object), logs);
+  }
+
+  static #prepare(bytes: Buffer, options: LoadOptions): { object: BpfObject; logs: Map<string, Buffer> } {
+    const object = new BpfObject(bytes, options);
+    try {
+      object.#prepareMaps(options);
+      object.#findPrograms();
+      return { object, logs: object.#prepareLogs() };
+    } catch (error) {
+      object.close();
+      throw error;
+    }
+  }
+
+  map(name: string): BpfMap {
+    const map = this.#maps.get(name);
+    if (map === undefined) throw new BugError(`object ${this.name} has no map ${name}`);
+    return map;
+  }
+
+  /** Returns the descriptor of a program by its function name. For a deferred program, it can throw like `load`. */
+  program(name: string): number {
+    const fd = this.#programs.get(name) ?? this.#openDeferred(name);
+    if (fd === undefined) throw new BugError(`object ${this.name} has no program ${name}`);
+    return fd;
+  }
+
+  close(): void {
+    this.#maps.clear();
+    this.#programs.clear();
+    for (const fd of this.#pinned.values()) closeFd(fd);
+    this.#pinned.clear();
+    libbpf().bpf_object__close(this.#object);
+  }
+
+  #prepareMaps({ mapPins = {}, maxEntries = {}, sharedMaps = {} }: LoadOptions): void {
+    const lib = libbpf();
+    const known = mapsOf(this.#object);
+    const find = (name: string): Pointer => {
+      const map = known.get(name);
+      if (map === undefined) throw new BugError(`object ${this.name} has no map ${name}`);
+      return map;
+    };
+    for (const [name, count] of Object.entries(maxEntries)) {
+      expect(lib.bpf_map__set_max_entries(find(name), count), `size map ${name}`);
+    }
+    for (const [name, { fd }] of Object.entries(sharedMaps))
+      expect(lib.bpf_map__reuse_fd(find(name), fd), `use map ${name}`);
+    for (const [name, path] of Object.entries(mapPins)) {
+      makeFolders(dirname(path));
+      checkPinned(this.#object, find(name), [name, path]);
+      expect(lib.bpf_map__set_pin_path(find(name), path), `pin map ${name} at ${path}`);
+    }
+  }
+
+  /** Uses the pinned programs, if there are any. */
+  #findPrograms(): void {
+    const needed = [...programsOf(this.#object).keys()].filter((name) => !this.#deferred.includes(name));
+    for (const [name, fd] of this.#pins?.openAll(needed, this.#privateMaps) ?? []) this.#pinned.set(name, fd);
+    this.#select(this.#pinned.size > 0 ? [] : needed, (name) => this.#pinned.get(name));
+  }
+
+  /** Chooses the programs to load, and the existing maps to use. */
+  #select(programs: readonly string[], descriptorOf: (map: string) => number | undefined): void {
+    const lib = libbpf();
+    for (const [name, program] of programsOf(this.#object))
+      expect(lib.bpf_program__set_autoload(program, programs.includes(name)), `select program ${name}`);
+    for (const [name, map] of mapsOf(this.#object)) {
+      const fd = descriptorOf(name);
+      if (fd !== undefined) expect(lib.bpf_map__reuse_fd(map, fd), `use map ${name}`);
+    }
+  }
+
+  /** Opens a deferred program, and loads it unless an earlier process has. Returns undefined for other names. */
+  #openDeferred(name: string): number | undefined {
+    const pins = this.#pins;
+    if (pins === undefined || !this.#deferred.includes(name)) return undefined;
+    const fd = pins.open(name) ?? this.#loadDeferred(name, pins);
+    if (fd !== undefined) for (const known of [this.#pinned, this.#programs]) known.set(name, fd);
+    return fd;
+  }
+
+  /** libbpf loads an object only once, so the program comes from a second object with the same maps. */
+  #loadDeferred(name: string, pins: ProgramPins): number | undefined {
+    const second = new BpfObject(this.#bytes, { name: this.name });
+    try {
+      second.#select([name], (map) => this.map(map).fd);
+      const logs = second.#prepareLogs();
+      second.#check(libbpf().bpf_object__load(second.#object), logs);
+      second.#collect();
+      pins.add(name, second.program(name));
+      return pins.open(name);
+    } finally {
+      second.close();
+    }
+  }
+
+  /** Returns a buffer for each program's verifier log. They must exist until the object is loaded. */
+  #prepareLogs(): Map<string, Buffer> {
+    const lib = libbpf();
+    const logs = new Map<string, Buffer>();
+    for (const [name, program] of programsOf(this.#object)) {
+      const log = Buffer.allocUnsafeSlow(LOG_BYTES);
+      log[0] = 0;
+      lib.bpf_program__set_log_buf(program, log, log.length);
+      logs.set(name, log);
+    }
+    return logs;
+  }
+
+  #finish(result: number, logs: Map<string, Buffer>): this {
+    try {
+      this.#check(result, logs);
+      this.#collect();
+      return this;
+    } catch (error) {
+      this.close();
+      throw error;
+    }
+  }
+
+  #check(result: number, logs: Map<string, Buffer>): void {
+    if (result >= 0) return;
+    // libbpf loads a program again with a log if the kernel rejects it, so only that program has a log
+    const rejected = [...logs].find(([, log]) => log[0] !== 0);
+    if (rejected === undefined) throw new KernelError(`load BPF object ${this.name}`, result);
+    const [program, log] = rejected;
+    throw new VerifierError(`load program ${program}`, result, log.toString('latin1', 0, log.indexOf(0)));
+  }
+
+  #collect(): void {
+    const lib = libbpf();
+    for (const [name, map] of mapsOf(this.#object)) this.#maps.set(name, new BpfMap(lib.bpf_map__fd(map)));
+    for (const [name, program] of programsOf(this.#object))
+      if (!this.#deferred.includes(name))
+        this.#programs.set(name, this.#pinned.get(name) ?? lib.bpf_program__fd(program));
+    if (this.#pinned.size > 0) return;
+    const maps = this.#privateMaps.map((name) => [name, this.map(name).fd] as const);
+    this.#pins?.save(new Map([...maps, ...this.#programs]));
+  }
+}

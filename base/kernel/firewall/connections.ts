@@ -1,0 +1,237 @@
+/** Entries of netfilter's connection tracking. */
+import { familyOf } from '../../core/index.ts';
+import type { Family } from '../../core/index.ts';
+import { KernelError } from '../failure.ts';
+import {
+  address,
+  addressText,
+  bytes,
+  decodeAttributes,
+  nested,
+  readNested,
+  u16be,
+  u32,
+  u32be,
+  u8,
+} from '../netlink/attribute.ts';
+import type { Attributes } from '../netlink/attribute.ts';
+import { FLAG } from '../netlink/message.ts';
+import { NetlinkSocket } from '../netlink/socket.ts';
+import { dump } from './dump.ts';
+import { labelBytes } from './expressions.ts';
+import { NETFILTER } from './nftables.ts';
+
+const MESSAGE = { create: 1 << 8, get: (1 << 8) | 1, delete: (1 << 8) | 2 } as const; // NFNL_SUBSYS_CTNETLINK
+const ENTRY = {
+  original: 1,
+  reply: 2,
+  status: 3,
+  state: 4,
+  sourceNat: 6,
+  timeout: 7,
+  id: 12,
+  destinationNat: 13,
+  zone: 18,
+  labels: 22,
+  filter: 25,
+} as const;
+const TUPLE = { addresses: 1, transport: 2 } as const;
+const TRANSPORT = { protocol: 1, source: 2, destination: 3 } as const;
+/** The number of each family, and its attributes for addresses in a tuple and in a translation. */
+const FAMILIES = {
+  4: { number: 2, source: 1, destination: 2, nat: 1 },
+  6: { number: 10, source: 3, destination: 4, nat: 4 },
+} as const;
+const NAT_PORTS = 3;
+const FILTER = { original: 1, reply: 2, bySource: 1, byProtocol: 1 << 3, byPort: 1 << 5 } as const;
+const STATUS = { replied: 1 << 1, assured: 1 << 2, confirmed: 1 << 3, snat: 1 << 4, dnat: 1 << 5 } as const;
+const TCP = 6;
+const TCP_ESTABLISHED = 3;
+/** State ESTABLISHED. Both ends use SACK, and their windows are not checked, because their scale is not known. */
+const ESTABLISHED = nested(
+  ENTRY.state,
+  nested(1, u8(1, TCP_ESTABLISHED), bytes(4, Buffer.of(10, 10)), bytes(5, Buffer.of(10, 10))),
+);
+
+export interface AddressAndPort {
+  address: string;
+  port: number;
+}
+
+export interface TrackedConnection {
+  protocol: number;
+  /** Of the first packet. */
+  source: AddressAndPort;
+  destination: AddressAndPort;
+  /** What netfilter replaces them by. */
+  newSource?: AddressAndPort | undefined;
+  newDestination?: AddressAndPort | undefined;
+  /** Whether it has the label that the table was opened with. */
+  hasLabel: boolean;
+}
+
+/** The connections that the kernel lists: by the first packet, or by the address that replies. */
+export type Among =
+  | 'all'
+  | 'IPv6'
+  | { address: string; side: 'original' | 'reply' }
+  | { protocol: number; port?: number };
+
+function endOf(tuple: Attributes, family: Family, side: 'source' | 'destination'): AddressAndPort {
+  return {
+    address: addressText(readNested(tuple, TUPLE.addresses).get(FAMILIES[family][side]) ?? Buffer.alloc(4)),
+    port: readNested(tuple, TUPLE.transport).get(TRANSPORT[side])?.readUInt16BE() ?? 0,
+  };
+}
+
+function decode(entry: Attributes, family: Family, label = 0): TrackedConnection {
+  const status = entry.get(ENTRY.status)?.readUInt32BE() ?? 0;
+  const [original, reply] = [readNested(entry, ENTRY.original), readNested(entry, ENTRY.reply)];
+  return {
+    protocol: readNested(original, TUPLE.transport).get(TRANSPORT.protocol)?.readUInt8() ?? 0,
+    source: endOf(original, family, 'source'),
+    destination: endOf(original, family, 'destination'),
+    newSource: status & STATUS.snat ? endOf(reply, family, 'destination') : undefined,
+    newDestination: status & STATUS.dnat ? endOf(reply, family, 'source') : undefined,
+    hasLabel: ((entry.get(ENTRY.labels)?.[label >> 3] ?? 0) & (1 << (label & 7))) !== 0,
+  };
+}
+
+function tupleOf(type: number, protocol: number, from: AddressAndPort, to: AddressAndPort): Buffer {
+  const { source, destination } = FAMILIES[familyOf(from.address)];
+  const ports = [u16be(TRANSPORT.source, from.port), u16be(TRANSPORT.destination, to.port)];
+  return nested(
+    type,
+    nested(TUPLE.addresses, address(source, from.address), address(destination, to.address)),
+    nested(TUPLE.transport, u8(TRANSPORT.protocol, protocol), ...ports),
+  );
+}
+
+function natOf(type: number, to: AddressAndPort | undefined): Buffer[] {
+  if (to === undefined) return [];
+  const { nat } = FAMILIES[familyOf(to.address)];
+  return [nested(type, address(nat, to.address), nested(NAT_PORTS, u16be(1, to.port)))];
+}
+
+function headerOf(family: Family): Buffer {
+  return Buffer.of(FAMILIES[family].number, 0, 0, 0);
+}
+
+function filterOf(among: Among): Buffer[] {
+  const filter = (flags: number, tuple: Buffer, side: 'original' | 'reply' = 'original'): Buffer[] => [
+    nested(ENTRY[side], tuple),
+    nested(ENTRY.filter, u32(FILTER[side], flags)),
+  ];
+  if (typeof among === 'string') return [];
+  if ('address' in among)
+    return filter(
+      FILTER.bySource,
+      nested(TUPLE.addresses, address(FAMILIES[4].source, among.address)),
+      among.side,
+    );
+  const protocol = u8(TRANSPORT.protocol, among.protocol);
+  if (among.port === undefined) return filter(FILTER.byProtocol, nested(TUPLE.transport, protocol));
+  return filter(
+    FILTER.byProtocol | FILTER.byPort,
+    nested(TUPLE.transport, protocol, u16be(TRANSPORT.destination, among.port)),
+  );
+}
+
+/** An address is one of IPv4: some kernels invert the filter for IPv6. */
+function familiesOf(among: Among): Family[] {
+  if (among === 'IPv6') return [6];
+  return among !== 'all' && 'address' in among ? [4] : [4, 6];
+}
+
+/** Whether both ends have sent, and TCP has not begun to close. */
+function isOpen(entry: Attributes): boolean {
+  const state = readNested(readNested(entry, ENTRY.state), 1).get(1)?.readUInt8() ?? TCP_ESTABLISHED;
+  return state === TCP_ESTABLISHED && ((entry.get(ENTRY.status)?.readUInt32BE() ?? 0) & STATUS.replied) !== 0;
+}
+
+/** Returns the open connections that have ports. Throws KernelError. */
+export function openTrackedConnections(): Omit<TrackedConnection, 'hasLabel'>[] {
+  return familiesOf('all').flatMap((family) => {
+    const body = headerOf(family);
+    return dump(NETFILTER.protocol, { type: MESSAGE.get, body, action: 'list the connections of netfilter' })
+      .map((message) => decodeAttributes(message.subarray(body.length)))
+      .flatMap((entry) => (isOpen(entry) ? decode(entry, family) : []))
+      .filter(({ destination }) => destination.port !== 0);
+  });
+}
+
+/** Methods throw KernelError. */
+export class TrackedConnections {
+  readonly #label: number;
+  #socket: NetlinkSocket | undefined;
+
+  constructor(label: number) {
+    this.#label = label;
+  }
+
+  /** Deletes the selected connections. */
+  delete(among: Among, selects: (connection: TrackedConnection) => boolean): void {
+    for (const family of familiesOf(among)) {
+      const header = headerOf(family);
+      const body = Buffer.concat([header, ...filterOf(among)]);
+      for (const message of this.#open().dump({
+        type: MESSAGE.get,
+        body,
+        action: 'list the connections of netfilter',
+      })) {
+        const entry = decodeAttributes(message.subarray(header.length));
+        const tuple = entry.get(ENTRY.original);
+        // a request without a tuple would delete all entries
+        if (tuple === undefined || !selects(decode(entry, family, this.#label))) continue;
+        const details = [...entry].filter(([type]) => type === ENTRY.id || type === ENTRY.zone);
+        this.#remove(
+          header,
+          nested(ENTRY.original, tuple),
+          ...details.map(([type, value]) => bytes(type, value)),
+        );
+      }
+    }
+  }
+
+  /** Adds an established connection, in place of those that have its addresses and ports before or after translation. */
+  replace(connection: TrackedConnection, seconds: number): void {
+    const { protocol, source, destination, newSource, newDestination, hasLabel } = connection;
+    const header = headerOf(familyOf(source.address));
+    const original = tupleOf(ENTRY.original, protocol, source, destination);
+    this.#remove(header, original);
+    this.#remove(
+      header,
+      tupleOf(ENTRY.original, protocol, newDestination ?? destination, newSource ?? source),
+    );
+    const body = Buffer.concat([
+      header,
+      original,
+      tupleOf(ENTRY.reply, protocol, destination, source),
+      u32be(ENTRY.status, STATUS.replied | STATUS.assured | STATUS.confirmed),
+      u32be(ENTRY.timeout, seconds),
+      ...natOf(ENTRY.sourceNat, newSource),
+      ...natOf(ENTRY.destinationNat, newDestination),
+      ...(protocol === TCP ? [ESTABLISHED] : []),
+      ...(hasLabel ? [bytes(ENTRY.labels, labelBytes(this.#label))] : []),
+    ]);
+    const flags = FLAG.create | FLAG.exclusive;
+    this.#open().request({ type: MESSAGE.create, flags, body, action: 'add a connection to netfilter' });
+  }
+
+  close(): void {
+    this.#socket?.close();
+  }
+
+  #remove(...parts: Buffer[]): void {
+    try {
+      const body = Buffer.concat(parts);
+      this.#open().request({ type: MESSAGE.delete, body, action: 'delete a connection of netfilter' });
+    } catch (error) {
+      if (!(error instanceof KernelError && error.errno === 'ENOENT')) throw error;
+    }
+  }
+
+  #open(): NetlinkSocket {
+    return (this.#socket ??= new NetlinkSocket(NETFILTER.protocol));
+  }
+}

@@ -1,0 +1,21 @@
+/** Encodes socket addresses for libc. */
+import { addressBytes, familyOf } from '../../core/index.ts';
+
+export const AF_INET = 2;
+export const AF_INET6 = 10;
+export const SOCK_STREAM = 1;
+export const SOCK_DGRAM = 2;
+export const SOCK_CLOEXEC = 0o2000000;
+export const SOCK_NONBLOCK = 0o4000;
+export const SOL_SOCKET = 1;
+
+/** struct sockaddr_in or sockaddr_in6 */
+export function socketAddress(address: string, port: number): Buffer {
+  const isIpv4 = familyOf(address) === 4;
+  const bytes = Buffer.alloc(isIpv4 ? 16 : 28);
+  bytes.writeUInt16LE(isIpv4 ? AF_INET : AF_INET6);
+  bytes.writeUInt16BE(port, 2);
+  if (isIpv4) addressBytes(address).copy(bytes, 4, 12);
+  else addressBytes(address).copy(bytes, 8);
+  return bytes;
+}

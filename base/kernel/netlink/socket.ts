@@ -1,0 +1,271 @@
+/** A netlink socket for requests, dumps and change notifications. */
+import { BugError } from '../../core/index.ts';
+import { ERRNO, KernelError } from '../failure.ts';
+import { callAsync, lastErrno, libc, onReadable } from '../ebpf/libbpf.ts';
+import {
+  decodeAcknowledgement,
+  decodeMessages,
+  encodeMessage,
+  FLAG,
+  isInterrupted,
+  NLMSG,
+} from './message.ts';
+import type { Message } from './message.ts';
+import { closeFd } from '../ebpf/pin.ts';
+
+const AF_NETLINK = 16;
+const SOCK_RAW_CLOEXEC = 3 | 0o2000000;
+const SOL_SOCKET = 1;
+const SO_RCVTIMEO = 20;
+const SO_SNDBUFFORCE = 32;
+const SOL_NETLINK = 270;
+/** NETLINK_CAP_ACK, NETLINK_EXT_ACK, NETLINK_GET_STRICT_CHK (filters of dumps are honoured) */
+const OPTIONS = [10, 11, 12] as const;
+const MSG_DONTWAIT = 0x40;
+/** Buffer size. The kernel sends at most 32 KiB per datagram of a dump. */
+const DATAGRAM = 1 << 16;
+/** Responses are available when `send` returns. The timeout only prevents a kernel bug from blocking the agent. */
+const RESPONSE_TIMEOUT_S = 10n;
+const DUMP_ATTEMPTS = 5;
+
+export interface Request {
+  type: number;
+  /** In addition to request and acknowledge: create, replace, exclusive. */
+  flags?: number;
+  body: Buffer;
+  /** Description of the request for error messages. */
+  action: string;
+}
+
+function integer(value: number): Buffer {
+  const word = Buffer.alloc(4);
+  word.writeUInt32LE(value);
+  return word;
+}
+
+interface SocketOptions {
+  /** NETLINK_ROUTE (0) and others. */
+  protocol: number;
+  /** The notifications that the socket receives, as bits. */
+  groups: number;
+}
+
+/** Opens and binds a socket. */
+function openSocket({ protocol, groups }: SocketOptions): number {
+  const fd = libc().socket(AF_NETLINK, SOCK_RAW_CLOEXEC, protocol);
+  if (fd < 0) throw new KernelError('open a netlink socket', lastErrno());
+  const at = Buffer.alloc(12); // struct sockaddr_nl: family, port (0: the kernel chooses), groups
+  at.writeUInt16LE(AF_NETLINK);
+  at.writeUInt32LE(groups, 8);
+  if (libc().bind(fd, at, at.length) < 0) {
+    const error = new KernelError('bind a netlink socket', lastErrno());
+    closeFd(fd);
+    throw error;
+  }
+  // errors are ignored, because the options are not essential: error texts, filtered dumps
+  for (const option of OPTIONS) libc().setsockopt(fd, SOL_NETLINK, option, integer(1), 4);
+  const timeout = Buffer.alloc(16);
+  timeout.writeBigUInt64LE(RESPONSE_TIMEOUT_S);
+  libc().setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, timeout, timeout.length);
+  return fd;
+}
+
+/**
+ * A socket for synchronous requests. The kernel processes a request inside `send`, so there is no waiting for a
+ * response.
+ */
+export class NetlinkSocket {
+  readonly #fd: number;
+  readonly #datagram = Buffer.allocUnsafeSlow(DATAGRAM);
+  #sequence = 0;
+  #open = true;
+
+  constructor(protocol = 0) {
+    this.#fd = openSocket({ protocol, groups: 0 });
+  }
+
+  /** For a child process that keeps the socket open. */
+  get fd(): number {
+    return this.#fd;
+  }
+
+  /**
+   * Sends a request and returns the messages before the acknowledgement. Throws KernelError with the kernel's error
+   * text.
+   */
+  request(request: Request): Buffer[] {
+    const message = this.#next(request, FLAG.ack | (request.flags ?? 0));
+    this.#send(encodeMessage(message), request.action);
+    return this.#responses(message, request.action).payloads;
+  }
+
+  /**
+   * Sends requests as one transaction of netfilter, between the messages `begin` and `end`. Throws KernelError for the
+   * first one that fails; the others have no effect then.
+   */
+  transact([begin, end]: readonly [Request, Request], requests: readonly Request[]): void {
+    const first = this.#next(begin, 0);
+    // errors are always reported; hundreds of acknowledgements would overflow the socket
+    const messages = requests.map((request, at) =>
+      this.#next(request, (at === requests.length - 1 ? FLAG.ack : 0) | (request.flags ?? 0)),
+    );
+    const last = this.#sequence;
+    const batch = Buffer.concat([first, ...messages, this.#next(end, 0)].map(encodeMessage));
+    // a transaction is one datagram; if this fails, sending reports it
+    if (batch.length > DATAGRAM)
+      libc().setsockopt(this.#fd, SOL_SOCKET, SO_SNDBUFFORCE, integer(batch.length), 4);
+    this.#send(batch, begin.action);
+    for (;;) {
+      const size = libc().recv(this.#fd, this.#datagram, DATAGRAM, MSG_DONTWAIT);
+      if (size < 0) throw new KernelError(`${begin.action}: no response`, lastErrno());
+      for (const message of decodeMessages(this.#datagram.subarray(0, size))) {
+        const { code, text } = decodeAcknowledgement(message);
+        if (code < 0) throw new KernelError(begin.action, code, text);
+        if (message.sequence === last) return;
+      }
+    }
+  }
+
+  /** Runs a request on a worker thread with its own socket, for slow requests such as deleting a link. */
+  async requestAsync(request: Request): Promise<void> {
+    const other = new NetlinkSocket();
+    try {
+      const message = other.#next(request, FLAG.ack | (request.flags ?? 0));
+      const encoded = encodeMessage(message);
+      const sent = await callAsync(libc().send, other.#fd, encoded, encoded.length, 0);
+      if (sent < 0) throw new KernelError(request.action, ERRNO.EIO); // the errno is only available in the worker thread
+      other.#responses(message, request.action, MSG_DONTWAIT);
+    } finally {
+      other.close();
+    }
+  }
+
+  /** Returns all objects of a kind. Repeats the request if they change meanwhile, at most `DUMP_ATTEMPTS` times. */
+  dump(request: Request): Buffer[] {
+    for (let attempt = 1; ; attempt += 1) {
+      const message = this.#next(request, FLAG.dump);
+      this.#send(encodeMessage(message), request.action);
+      const { payloads, interrupted } = this.#responses(message, request.action);
+      if (!interrupted || attempt === DUMP_ATTEMPTS) return payloads;
+    }
+  }
+
+  /**
+   * Calls `onMessages` from the event loop with each datagram that the kernel sends unasked. The messages are valid
+   * during the call. Dispose the result before the socket is closed.
+   */
+  listen(onMessages: (messages: Message[]) => void): Disposable {
+    return onReadable(this.#fd, () => {
+      const size = libc().recv(this.#fd, this.#datagram, DATAGRAM, MSG_DONTWAIT);
+      if (size > 0) onMessages([...decodeMessages(this.#datagram.subarray(0, size))]);
+    });
+  }
+
+  close(): void {
+    if (this.#open) closeFd(this.#fd);
+    this.#open = false;
+  }
+
+  #next({ type, body }: Request, flags: number): Message {
+    if (!this.#open) throw new BugError('netlink socket is closed');
+    this.#sequence = (this.#sequence + 1) >>> 0;
+    return { type, flags: FLAG.request | flags, sequence: this.#sequence, payload: body };
+  }
+
+  #send(message: Buffer, action: string): void {
+    if (libc().send(this.#fd, message, message.length, 0) < 0) throw new KernelError(action, lastErrno());
+  }
+
+  #responses(request: Message, action: string, flags = 0): { payloads: Buffer[]; interrupted: boolean } {
+    const payloads: Buffer[] = [];
+    let interrupted = false;
+    for (;;) {
+      const size = libc().recv(this.#fd, this.#datagram, DATAGRAM, flags);
+      if (size < 0 && lastErrno() === -ERRNO.EINTR) continue;
+      if (size < 0) throw new KernelError(`${action}: no response`, lastErrno());
+      for (const message of decodeMessages(this.#datagram.subarray(0, size))) {
+        if (message.sequence !== request.sequence) continue; // response to a request that timed out
+        interrupted ||= isInterrupted(message);
+        if (message.type === NLMSG.error || message.type === NLMSG.done) {
+          const { code, text } = decodeAcknowledgement(message);
+          if (code < 0) throw new KernelError(action, code, text);
+          return { payloads, interrupted };
+        }
+        payloads.push(Buffer.from(message.payload));
+      }
+    }
+  }
+}
+
+/** RTMGRP_* of each kind of notification. */
+const GROUPS = {
+  link: 0x1,
+  address: 0x10 | 0x100,
+  route: 0x40 | 0x400,
+  rule: 0x80 | 0x4_0000,
+  /** Settings such as forwarding in net.ipv4.conf and net.ipv6.conf. */
+  setting: 0x80_0000 | 0x100_0000,
+} as const;
+export type Change = keyof typeof GROUPS;
+/** RTM_NEW… and RTM_DEL… of each kind. */
+const NOTIFICATIONS = new Map<number, Change>([
+  [16, 'link'],
+  [17, 'link'],
+  [20, 'address'],
+  [21, 'address'],
+  [24, 'route'],
+  [25, 'route'],
+  [32, 'rule'],
+  [33, 'rule'],
+  [80, 'setting'],
+  [81, 'setting'],
+]);
+
+/**
+ * Reads all pending notifications and returns their kinds. Returns all kinds if the kernel has dropped notifications.
+ */
+function drain(fd: number, datagram: Buffer): Set<Change> {
+  const seen = new Set<Change>();
+  for (;;) {
+    const size = libc().recv(fd, datagram, datagram.length, MSG_DONTWAIT);
+    if (size < 0) {
+      if (lastErrno() !== -ERRNO.ENOBUFS) return seen;
+      for (const kind of NOTIFICATIONS.values()) seen.add(kind);
+      continue;
+    }
+    for (const { type } of decodeMessages(datagram.subarray(0, size))) {
+      const kind = NOTIFICATIONS.get(type);
+      if (kind !== undefined) seen.add(kind);
+    }
+  }
+}
+
+/**
+ * Calls `onChange` from the event loop after changes, once per kind for several changes in a row. Does not keep Node
+ * alive.
+ */
+export function watchChanges(onChange: (what: Change) => void): Disposable {
+  const groups = Object.values(GROUPS).reduce((all, group) => all | group);
+  return watchGroups({ protocol: 0, groups }, (kinds) => {
+    for (const kind of kinds) onChange(kind);
+  });
+}
+
+/** Calls `onChange` from the event loop after notifications, with their kinds if the protocol is NETLINK_ROUTE. */
+export function watchGroups(
+  options: SocketOptions,
+  onChange: (kinds: ReadonlySet<Change>) => void,
+): Disposable {
+  const fd = openSocket(options);
+  const datagram = Buffer.allocUnsafeSlow(DATAGRAM);
+  const poll = onReadable(fd, () => onChange(drain(fd, datagram)));
+  let open = true;
+  return {
+    [Symbol.dispose]() {
+      if (!open) return;
+      open = false;
+      poll[Symbol.dispose]();
+      closeFd(fd);
+    },
+  };
+}

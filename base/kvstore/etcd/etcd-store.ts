@@ -1,0 +1,313 @@
+/** The store of a cluster: etcd. All hosts see the same entries. */
+import { handleWhen, retry } from 'cockatiel';
+import { Etcd3, GRPCDeadlineExceededError } from 'etcd3';
+import type { IOptions, Namespace } from 'etcd3';
+import { KeyedLock, monotonicClock, UserError } from '../../core/index.ts';
+import type { Log } from '../../core/index.ts';
+import type { Entry, Lease, Operation, Store, Watch, WatchEvent } from '../store.ts';
+import { checkedKey, encodeOperations, encodeValue } from '../value.ts';
+import { entryOf } from './entry.ts';
+import { isUnanswered, isUnsent, storeError } from './failure.ts';
+import { EtcdLease } from './lease.ts';
+import { Members } from './members.ts';
+import { Recovery } from './recovery.ts';
+import { EtcdWatch } from './watch.ts';
+
+export interface EtcdOptions {
+  /** URLs of members, such as "https://10.0.0.5:2379". */
+  urls: string[];
+  /** The one of `urls` on this host, if there is one. It is preferred, because other hosts may become unreachable. */
+  nearest?: string;
+  /** Prefix of all keys, such as "/weir/". */
+  prefix: string;
+  /** PEM texts. */
+  certificates?: { authority: Buffer; key: Buffer; certificate: Buffer };
+  /** Host name in the certificates of the members, if it differs from the URLs. */
+  serverName?: string;
+  log: Log;
+}
+
+/** Timeout of a request. Members answer within milliseconds, or within seconds during an election. */
+const CALL_MS = 3_000;
+/** Timeout of a request that can be repeated. If the leader fails, its pending requests are never answered. */
+const SHORT_CALL_MS = 1_000;
+/** Longest timeout of a read on a slow link. */
+const SLOW_CALL_MS = 48_000;
+/** Time that a request waits for etcd to answer again, if the previous one has failed. */
+const RECOVERY_MS = 1_000;
+const PROBE_MS = 300;
+/** Detects a broken connection. etcd disconnects clients that send more than one keepalive in five seconds. */
+const KEEPALIVE = { 'grpc.keepalive_time_ms': 6_000, 'grpc.keepalive_timeout_ms': 2_000 };
+/** Attempts for a request, each with another member. */
+const ATTEMPTS = 3;
+const REPEATED = retry(handleWhen(isUnanswered), { maxAttempts: ATTEMPTS });
+/** Entries in one response, unless they are too large for it. */
+const PAGE = 500;
+/** Bytes of a message. etcd sends up to 1,000 missed changes in one, so a watch lists the entries if it is larger. */
+const MAX_MESSAGE = 32 << 20;
+/** Each entry that can be written can also be read. */
+const SIZES = {
+  'grpc.max_receive_message_length': MAX_MESSAGE,
+  'grpc.max_send_message_length': MAX_MESSAGE / 2,
+};
+
+/** The part of gRPC's description of a call that is used here. */
+interface Call {
+  methodDefinition: { path: string };
+  metadata: { set(key: string, value: string): void };
+}
+
+/** A member that is cut off from the others gets no changes. Without this header, it keeps its watches open and silent. */
+function requireLeader(call: Call): Call {
+  if (call.methodDefinition.path.endsWith('/Watch')) call.metadata.set('hasleader', 'true');
+  return call;
+}
+
+/** Returns the options of the client library. */
+export function clientOptions({
+  urls,
+  nearest,
+  certificates,
+  serverName,
+}: Omit<EtcdOptions, 'prefix' | 'log'>): IOptions {
+  const members = new Members(urls, nearest);
+  return {
+    hosts: urls,
+    grpcOptions: {
+      ...KEEPALIVE,
+      ...SIZES,
+      callInvocationTransformer: requireLeader,
+      ...(serverName && { 'grpc.ssl_target_name_override': serverName }),
+      // the client opens a channel after each failure, but channels with equal options share their connection
+      get 'weir.connection'() {
+        return members.connection;
+      },
+    },
+    faultHandling: {
+      global: retry(handleWhen(isUnsent), { maxAttempts: ATTEMPTS }),
+      host: (url) => members.policyOf(url),
+    },
+    defaultCallOptions: ({ isStream }) => (isStream ? {} : { deadline: Date.now() + CALL_MS }),
+    ...(certificates && {
+      credentials: {
+        rootCertificate: certificates.authority,
+        privateKey: certificates.key,
+        certChain: certificates.certificate,
+      },
+    }),
+  };
+}
+
+/** Each attempt gets the whole time. */
+function within(ms: number): { deadline: number } {
+  return {
+    get deadline() {
+      return Date.now() + ms;
+    },
+  };
+}
+
+export class EtcdStore implements Store {
+  readonly #client: Etcd3;
+  readonly #keys: Namespace;
+  readonly #options: EtcdOptions;
+  /** Keeps the order of writes to one key. */
+  readonly #writes = new KeyedLock();
+  readonly #leases = new Set<EtcdLease>();
+  readonly #watches = new Set<EtcdWatch>();
+  readonly #recovery = new Recovery(() => this.#keys.get('probe').options(within(PROBE_MS)).exec());
+  /** Description of a read → its timeout, if that is longer than usual. */
+  readonly #slowReads = new Map<string, number>();
+  #isClosed = false;
+
+  constructor(options: EtcdOptions) {
+    this.#options = options;
+    this.#client = new Etcd3(clientOptions(options));
+    this.#keys = this.#client.namespace(options.prefix);
+  }
+
+  async get(key: string): Promise<Entry | undefined> {
+    const { kvs } = await this.#read(`read ${key}`, (limit) => this.#keys.get(key).options(limit).exec());
+    return kvs[0] && entryOf({ ...kvs[0], key: Buffer.from(key) });
+  }
+
+  async revisionOf(key: string): Promise<number> {
+    const request = { key: Buffer.from(this.#options.prefix + key), keys_only: true };
+    const { kvs } = await this.#read(`find ${key}`, (limit) => this.#client.kv.range(request, limit));
+    return Number(kvs[0]?.mod_revision ?? 0);
+  }
+
+  async list(prefix: string): Promise<Entry[]> {
+    return (await this.#list(prefix)).entries;
+  }
+
+  async put(key: string, value: unknown, options: { lease?: Lease } = {}): Promise<number> {
+    const json = encodeValue(checkedKey(key), value);
+    const lease = options.lease as EtcdLease | undefined;
+    return this.#write(key, async () => {
+      this.#forget(key, lease);
+      const { header } =
+        lease === undefined ? await this.#keys.put(key).value(json).exec() : await lease.put(key, json);
+      return Number(header.revision);
+    });
+  }
+
+  create(key: string, value: unknown): Promise<boolean> {
+    return this.compareAndSwap(key, value, 0);
+  }
+
+  async compareAndSwap(key: string, value: unknown, revision: number): Promise<boolean> {
+    const json = encodeValue(checkedKey(key), value);
+    return this.#write(key, async () => {
+      const put = this.#keys.put(key).value(json);
+      const { succeeded } = await this.#keys.if(key, 'Mod', '==', revision).then(put).commit();
+      if (succeeded) this.#forget(key);
+      return succeeded;
+    });
+  }
+
+  delete(key: string): Promise<boolean> {
+    return this.#write(key, async () => {
+      this.#forget(key);
+      const { deleted } = await this.#keys.delete().key(key).exec();
+      return Number(deleted) > 0;
+    });
+  }
+
+  async apply(operations: Operation[]): Promise<number> {
+    const encoded = encodeOperations(operations);
+    const [first] = encoded;
+    if (first === undefined) return 0;
+    const changes = encoded.map(([key, json]) =>
+      json === undefined ? this.#keys.delete().key(key) : this.#keys.put(key).value(json),
+    );
+    for (const [key] of encoded) this.#forget(key);
+    // a transaction needs a condition; this one always holds
+    const always = this.#keys.if(first[0], 'Version', '>', -1);
+    const { header } = await this.#call('write several keys', () =>
+      always
+        .then(...changes)
+        .options(within(SHORT_CALL_MS))
+        .commit(),
+    );
+    return Number(header.revision);
+  }
+
+  async lease(ttlSeconds: number): Promise<Lease> {
+    const lease = new EtcdLease(this.#keys, {
+      ttlSeconds,
+      writes: this.#writes,
+      log: this.#options.log,
+      onRevoked: () => this.#leases.delete(lease),
+    });
+    this.#leases.add(lease);
+    try {
+      await this.#call('start a lease', () => lease.grant());
+    } catch (error) {
+      this.#leases.delete(lease);
+      lease.release();
+      throw error;
+    }
+    return lease;
+  }
+
+  watch(prefix: string, onEvent: (event: WatchEvent) => void, fromRevision?: number): Watch {
+    const watch: EtcdWatch = new EtcdWatch({
+      keys: this.#keys,
+      prefix,
+      onEvent,
+      log: this.#options.log,
+      list: () => this.#list(prefix),
+      head: () => this.#head(),
+      onClose: () => this.#watches.delete(watch),
+    });
+    this.#watches.add(watch);
+    watch.start(fromRevision);
+    return watch;
+  }
+
+  async probe(): Promise<void> {
+    await this.get('probe');
+  }
+
+  async close(): Promise<void> {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#recovery.close();
+    for (const watch of this.#watches) watch.close();
+    for (const lease of this.#leases) lease.release();
+    this.#client.close();
+  }
+
+  async #head(): Promise<{ revision: number; history: string }> {
+    const { header } = await this.#read('read the revision', () => this.#keys.get('head').exec());
+    return { revision: Number(header.revision), history: header.cluster_id };
+  }
+
+  /** Reads all pages at one revision. */
+  async #list(prefix: string): Promise<{ entries: Entry[]; revision: number }> {
+    const entries: Entry[] = [];
+    const range = this.#keys.range({ prefix });
+    let [revision, size, isMore] = [0, PAGE, true];
+    while (isMore) {
+      const from = entries.at(-1)?.key;
+      const start = from === undefined ? range.start : Buffer.from(`${from}\0`);
+      try {
+        const { kvs, header, more } = await this.#read(`list ${prefix}`, (limit) =>
+          this.#keys
+            .getAll()
+            .inRange({ start, end: range.end })
+            .limit(size)
+            .revision(revision)
+            .options(limit)
+            .exec(),
+        );
+        entries.push(...kvs.map(entryOf));
+        revision ||= Number(header.revision);
+        isMore = more;
+      } catch (error) {
+        if (size === 1 || !(error instanceof UserError)) throw error;
+        size = Math.ceil(size / 8); // the page was too large
+      }
+    }
+    return { entries, revision };
+  }
+
+  #write<T>(key: string, write: () => Promise<T>): Promise<T> {
+    return this.#writes.run(key, () => this.#call(`write ${key}`, write));
+  }
+
+  /** Keeps the leases from writing a key again after an outage, because it was written without them. */
+  #forget(key: string, kept?: EtcdLease): void {
+    for (const lease of this.#leases) if (lease !== kept) lease.forget(key);
+  }
+
+  /**
+   * Runs a read. It is repeated if there is no answer, because it has no side effects. After a timeout, the same read gets
+   * more time: a large answer on a slow link would never arrive.
+   */
+  #read<T>(what: string, request: (limit: { deadline: number }) => Promise<T>): Promise<T> {
+    return this.#call(what, async () => {
+      const [ms, start] = [this.#slowReads.get(what) ?? CALL_MS, monotonicClock.now()];
+      try {
+        const answer = await REPEATED.execute(() => request(within(ms)));
+        if (monotonicClock.now() - start < SHORT_CALL_MS) this.#slowReads.delete(what);
+        return answer;
+      } catch (error) {
+        if (error instanceof GRPCDeadlineExceededError && !isUnsent(error))
+          this.#slowReads.set(what, Math.min(4 * ms, SLOW_CALL_MS));
+        throw error;
+      }
+    });
+  }
+
+  async #call<T>(what: string, request: () => Promise<T>): Promise<T> {
+    try {
+      await this.#recovery.wait(RECOVERY_MS);
+      return await request();
+    } catch (error) {
+      if (isUnanswered(error)) this.#recovery.start(error);
+      throw storeError(what, this.#options.urls, error);
+    }
+  }
+}

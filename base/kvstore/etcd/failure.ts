@@ -1,0 +1,52 @@
+/** Tells the failures of etcd's client apart, and converts them to weir's errors. */
+import { GRPCDeadlineExceededError, GRPCUnavailableError, isRecoverableError } from 'etcd3';
+import { describeError, HostError, UserError } from '../../core/index.ts';
+
+/**
+ * Whether a request was certainly not sent. Only then a write can be repeated, because other failed writes may have
+ * taken effect.
+ */
+export function isUnsent(error: unknown): boolean {
+  const { message } = error as Error;
+  return (
+    (error instanceof GRPCUnavailableError && message.includes('No connection established')) ||
+    (error instanceof GRPCDeadlineExceededError && /Waiting for (LB pick|name resolution)$/i.test(message))
+  );
+}
+
+/** Whether etcd, or gRPC at either end, has refused a message for its size. */
+export function isTooLarge(error: unknown): boolean {
+  return /too large|larger than max|size larger than/.test(describeError(error));
+}
+
+function isFull(error: unknown): boolean {
+  return describeError(error).includes('database space exceeded');
+}
+
+/** Whether etcd has given no answer. The client also counts refusals as that. */
+export function isUnanswered(error: unknown): boolean {
+  return isRecoverableError(error as Error) && !isTooLarge(error) && !isFull(error);
+}
+
+/** Returns UserError ENTRY_TOO_LARGE, or HostError STORE_WRITE or STORE_UNREACHABLE. */
+export function storeError(what: string, urls: readonly string[], error: unknown): Error {
+  const cause = new Error(describeError(error));
+  if (isTooLarge(error))
+    return new UserError('ENTRY_TOO_LARGE', `${what} in etcd`, {
+      cause,
+      hint: 'etcd accepts 1.5 MB: make it smaller, or start your own etcd with a larger --max-request-bytes',
+    });
+  if (isFull(error))
+    return new HostError('STORE_WRITE', `${what} in etcd`, {
+      cause,
+      hint: 'the database of etcd is full; `weir status` has the remedy',
+      retryable: true,
+    });
+  return new HostError('STORE_UNREACHABLE', `${what} in etcd at ${urls.join()}`, {
+    cause,
+    hint: /certificate (has expired|is not yet valid)/.test(cause.message)
+      ? "correct the clock of this host if it is wrong; otherwise renew etcd's certificate, which weir's agent does for its own member"
+      : 'check that a majority of its members runs and is reachable; running containers are not affected',
+    retryable: true,
+  });
+}

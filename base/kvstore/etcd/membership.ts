@@ -1,0 +1,152 @@
+/** Lists, adds and removes the members of an etcd cluster, and maintains their databases. */
+import { Etcd3 } from 'etcd3';
+import { describeError, HostError } from '../../core/index.ts';
+import { clientOptions } from './etcd-store.ts';
+import type { EtcdOptions } from './etcd-store.ts';
+
+export interface EtcdMember {
+  id: string;
+  /** Empty until it has started. */
+  name: string;
+  peerUrl: string;
+  /** Empty until it has started. */
+  clientUrl: string;
+  /** A new member, which does not vote yet. */
+  isLearner: boolean;
+}
+
+export interface EtcdMemberState {
+  /** "alone": there is no leader, because the member cannot reach a majority. */
+  role: 'leader' | 'follower' | 'new' | 'alone';
+  version: string;
+  bytes: number;
+  /** Alarms, such as an exhausted quota. */
+  errors: string[];
+}
+
+export interface EtcdAlarms {
+  /** Such as NOSPACE and CORRUPT. */
+  names: string[];
+  /** The latest revision. */
+  revision: number;
+}
+
+const STATE_MS = 1_000;
+/** Timeout for rewriting a database of 2 GB. */
+const REWRITE_MS = 120_000;
+
+export class EtcdMembership {
+  readonly #client: Etcd3;
+  readonly #options: Omit<EtcdOptions, 'prefix' | 'log'>;
+
+  constructor(options: Omit<EtcdOptions, 'prefix' | 'log'>) {
+    this.#options = options;
+    this.#client = new Etcd3(clientOptions(options));
+  }
+
+  async list(): Promise<EtcdMember[]> {
+    const { members } = await this.#call('list the members', () => this.#client.cluster.memberList({}));
+    return members.map(({ ID: id, name, peerURLs, clientURLs, isLearner }) => ({
+      id,
+      name,
+      isLearner,
+      peerUrl: peerURLs[0] ?? '',
+      clientUrl: clientURLs[0] ?? '',
+    }));
+  }
+
+  async add(peerUrl: string): Promise<void> {
+    const request = { peerURLs: [peerUrl], isLearner: true };
+    await this.#call(`add member ${peerUrl}`, () => this.#client.cluster.memberAdd(request));
+  }
+
+  /** Lets a new member vote. Rejects until it has all entries. */
+  async promote(id: string): Promise<void> {
+    await this.#call('promote a member', () => this.#client.cluster.memberPromote({ ID: id }));
+  }
+
+  /** Changes the URL at which other members reach one. */
+  async update(id: string, peerUrl: string): Promise<void> {
+    const request = { ID: id, peerURLs: [peerUrl] };
+    await this.#call(`move a member to ${peerUrl}`, () => this.#client.cluster.memberUpdate(request));
+  }
+
+  async remove(id: string): Promise<void> {
+    await this.#call('remove a member', () => this.#client.cluster.memberRemove({ ID: id }));
+  }
+
+  /** Returns the state of the member at a URL. Rejects if it does not answer. */
+  async stateOf(url: string): Promise<EtcdMemberState> {
+    const client = new Etcd3(clientOptions({ ...this.#options, urls: [url] }));
+    try {
+      const answer = await client.maintenance.status({ deadline: Date.now() + STATE_MS });
+      const { header, leader, isLearner, version, dbSize, errors } = answer;
+      const role = isLearner ? 'new' : header.member_id === leader ? 'leader' : 'follower';
+      return { role: leader === '0' ? 'alone' : role, version, bytes: Number(dbSize), errors };
+    } finally {
+      client.close();
+    }
+  }
+
+  /** Returns the alarms of all members, as one of them knows them. */
+  async alarms(): Promise<EtcdAlarms> {
+    const { errors, header } = await this.#call('read the alarms', () => this.#client.maintenance.status());
+    const names = new Set(errors.flatMap((text) => /alarm:\s*(\w+)/.exec(text)?.[1] ?? []));
+    return { names: [...names].toSorted(), revision: Number(header.revision) };
+  }
+
+  /** Deletes the history, shrinks the database of each member that answers, and ends the alarm NOSPACE. */
+  async reclaim(): Promise<void> {
+    const { kv, maintenance } = this.#client;
+    const { revision } = await this.alarms();
+    await kv
+      .compact({ revision, physical: true }, { deadline: Date.now() + REWRITE_MS })
+      .catch((error: unknown) => {
+        if (!describeError(error).includes('has been compacted')) throw error;
+      });
+    for (const { clientUrl } of await this.list()) await this.#defragment(clientUrl);
+    const { alarms } = await maintenance.alarm({ action: 'Get' });
+    for (const { memberID, alarm } of alarms)
+      if (alarm === 'Nospace') await maintenance.alarm({ action: 'Deactivate', memberID, alarm });
+  }
+
+  /** Skips a member that does not work. If it is full when it returns, it raises the alarm again. */
+  async #defragment(url: string): Promise<void> {
+    const state = await this.stateOf(url).catch(() => undefined);
+    if (state === undefined || state.role === 'new') return;
+    const client = new Etcd3(clientOptions({ ...this.#options, urls: [url] }));
+    try {
+      await client.maintenance.defragment({ deadline: Date.now() + REWRITE_MS });
+    } finally {
+      client.close();
+    }
+  }
+
+  /**
+   * Returns the entries under a prefix from a single member. Works without a majority, but may miss the latest changes.
+   */
+  async copy(prefix: string): Promise<{ key: string; value: unknown }[]> {
+    const read = this.#client.getAll().prefix(prefix).serializable(true);
+    const { kvs } = await this.#call('read a copy', () => read.exec());
+    return kvs.map(({ key, value }) => ({
+      key: key.toString(),
+      value: JSON.parse(value.toString()) as unknown,
+    }));
+  }
+
+  close(): void {
+    this.#client.close();
+  }
+
+  async #call<T>(what: string, request: () => Promise<T>): Promise<T> {
+    try {
+      return await request();
+    } catch (error) {
+      throw new HostError('STORE_UNREACHABLE', `${what} of etcd`, {
+        cause: new Error(describeError(error)),
+        hint: 'check that all of its members run, and try again',
+        retryable: true,
+      });
+    }
+  }
+}

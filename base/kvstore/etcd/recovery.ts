@@ -1,0 +1,55 @@
+/**
+ * Waits after a failed request until etcd answers again. Requests in the meantime are not sent: they could fail although the
+ * members are reachable again, and a write could take effect later.
+ */
+import { Changes } from '../../core/index.ts';
+
+const PROBE_MS = 250;
+
+export class Recovery {
+  readonly #probe: () => Promise<unknown>;
+  readonly #changes = new Changes();
+  /** Why the last request has failed; undefined if it has not. */
+  #reason: unknown;
+  #timer: NodeJS.Timeout | undefined;
+  #isClosed = false;
+
+  /** `probe` sends a small request, and rejects soon if there is no answer. */
+  constructor(probe: () => Promise<unknown>) {
+    this.#probe = probe;
+  }
+
+  /** Resolves when etcd answers. Rejects with the reason of the last failure on timeout. */
+  async wait(timeoutMs: number): Promise<void> {
+    if (this.#reason === undefined) return;
+    const isReached = await this.#changes.until(() => this.#reason === undefined, timeoutMs);
+    if (!isReached) throw this.#reason as Error;
+  }
+
+  /** Call it after a request without an answer. */
+  start(reason: unknown): void {
+    const isRunning = this.#reason !== undefined;
+    this.#reason = reason;
+    if (!isRunning) this.#next();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    clearTimeout(this.#timer);
+  }
+
+  #next(): void {
+    if (this.#isClosed) return;
+    this.#timer = setTimeout(() => void this.#try(), PROBE_MS * (0.5 + Math.random())).unref();
+  }
+
+  async #try(): Promise<void> {
+    try {
+      await this.#probe();
+      this.#reason = undefined;
+      this.#changes.notify();
+    } catch {
+      this.#next();
+    }
+  }
+}

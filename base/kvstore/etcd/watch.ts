@@ -1,0 +1,142 @@
+/**
+ * A watch that survives outages: it continues after the last event, or lists all entries again if etcd cannot
+ * deliver the changes since then.
+ */
+import type { Namespace, Watcher } from 'etcd3';
+import { describeError } from '../../core/index.ts';
+import type { Log } from '../../core/index.ts';
+import type { Entry, Watch, WatchEvent } from '../store.ts';
+import { entryOf } from './entry.ts';
+import { isTooLarge } from './failure.ts';
+
+const FIRST_RETRY_MS = 100;
+const MAX_RETRY_MS = 1_000;
+/** Attempts to continue after the same revision. The next change may be one that never arrives. */
+const MAX_ATTEMPTS = 3;
+
+export interface EtcdWatchOptions {
+  keys: Namespace;
+  prefix: string;
+  onEvent: (event: WatchEvent) => void;
+  list: () => Promise<{ entries: Entry[]; revision: number }>;
+  /** Returns the latest revision, and the id of the etcd cluster. */
+  head: () => Promise<{ revision: number; history: string }>;
+  onClose: () => void;
+  log: Log;
+}
+
+export class EtcdWatch implements Watch {
+  readonly #options: EtcdWatchOptions;
+  #watcher: Watcher | undefined;
+  /** The last delivered revision; undefined if all entries have to be listed. */
+  #revision: number | undefined;
+  /** Id of the etcd cluster. It changes when its data is restored. */
+  #history: string | undefined;
+  /** Attempts to continue since the last event. */
+  #attempts = 0;
+  #retry: NodeJS.Timeout | undefined;
+  #retryMs = FIRST_RETRY_MS;
+  #isClosed = false;
+
+  constructor(options: EtcdWatchOptions) {
+    this.#options = options;
+  }
+
+  start(fromRevision: number | undefined): void {
+    this.#revision = fromRevision;
+    void this.#run();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    clearTimeout(this.#retry);
+    this.#stop();
+    this.#options.onClose();
+  }
+
+  async #run(): Promise<void> {
+    try {
+      if (!(await this.#canContinue())) this.#revision = undefined;
+      if (this.#revision === undefined) await this.#resync();
+      if (!this.#isClosed) this.#listen(this.#revision ?? 0);
+    } catch (error) {
+      this.#again(error);
+    }
+  }
+
+  /** Whether etcd still has the history of this watch. It may have been restored from a backup, or started again empty. */
+  async #canContinue(): Promise<boolean> {
+    const before = this.#history;
+    const { revision, history } = await this.#options.head();
+    this.#history = history;
+    if (this.#revision === undefined || this.#attempts >= MAX_ATTEMPTS) return false;
+    return revision >= this.#revision && (before === undefined || before === history);
+  }
+
+  async #resync(): Promise<void> {
+    const { entries, revision } = await this.#options.list();
+    this.#deliver({ type: 'resync', entries, revision }, revision);
+  }
+
+  #listen(revision: number): void {
+    const { keys, prefix } = this.#options;
+    const watcher = keys
+      .watch()
+      .prefix(prefix)
+      .startRevision(String(revision + 1))
+      .watcher();
+    this.#watcher = watcher;
+    this.#attempts++;
+    watcher
+      .on('put', (kv) => {
+        const entry = entryOf(kv);
+        this.#deliver({ type: 'put', entry }, entry.revision);
+      })
+      .on('delete', ({ key, mod_revision: at }) => {
+        this.#deliver({ type: 'delete', key: key.toString(), revision: Number(at) }, Number(at));
+      })
+      // the client would resume after the server's revision, and lose events that it has not received
+      .on('disconnected', (error) => {
+        if (isTooLarge(error)) this.#revision = undefined;
+        this.#again(error);
+      })
+      .on('error', (error) => {
+        // etcd has ended it. If it is cancelled again, the client's stream stops, and with it all other watches.
+        this.#watcher = undefined;
+        this.#revision = undefined;
+        this.#again(error);
+      });
+  }
+
+  #deliver(event: WatchEvent, revision: number): void {
+    if (this.#isClosed) return;
+    this.#revision = revision;
+    this.#attempts = 0;
+    this.#retryMs = FIRST_RETRY_MS;
+    try {
+      this.#options.onEvent(event);
+    } catch (error) {
+      this.#options.log.error('watcher failed', { prefix: this.#options.prefix, error: String(error) });
+    }
+  }
+
+  #again(reason: unknown): void {
+    this.#stop();
+    if (this.#isClosed) return;
+    this.#options.log.debug('watch interrupted', {
+      prefix: this.#options.prefix,
+      reason: describeError(reason),
+    });
+    clearTimeout(this.#retry);
+    this.#retry = setTimeout(() => void this.#run(), this.#retryMs * (0.5 + Math.random())).unref();
+    this.#retryMs = Math.min(2 * this.#retryMs, MAX_RETRY_MS);
+  }
+
+  #stop(): void {
+    const watcher = this.#watcher;
+    this.#watcher = undefined;
+    watcher?.removeAllListeners('put').removeAllListeners('delete').removeAllListeners('disconnected');
+    watcher?.on('error', () => {});
+    watcher?.cancel().catch(() => {});
+  }
+}

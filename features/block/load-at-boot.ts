@@ -1,0 +1,47 @@
+/** Puts the stored lists into force during the boot. The agent takes over the maps and the links without a gap. */
+import { existsSync, mkdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { HostError } from '../../base/core/index.ts';
+import { hasFeature, lockFolder, requireBpffs } from '../../base/kernel/index.ts';
+import { bootSeconds } from './boot-time.ts';
+import { Dropper } from './dropper/dropper.ts';
+import { unionOf } from './entries.ts';
+import { BLOCK_FOLDER, ListFiles } from './list-files.ts';
+import { readSurroundings } from './saved-surroundings.ts';
+
+interface Folders {
+  stateDir: string;
+  bpffs: string;
+}
+
+/**
+ * Resolves to the names of the devices; undefined if there are no lists, or if an agent or an earlier call has put them into
+ * force. Throws HostError BLOCK_LIST_UNREADABLE after it has loaded the other lists.
+ */
+export async function loadAtBoot({ stateDir, bpffs }: Folders): Promise<string[] | undefined> {
+  const [folder, pins] = [join(stateDir, BLOCK_FOLDER), join(bpffs, 'weir')];
+  if (!existsSync(folder) || existsSync(join(pins, 'block'))) return undefined;
+  const lists = [...(await new ListFiles(folder).load()).values()];
+  if (lists.length === 0) return undefined;
+  requireBpffs(bpffs);
+  mkdirSync(pins, { recursive: true });
+  using lock = lockFolder(pins);
+  if (lock === undefined) return undefined;
+  const dropper = new Dropper({
+    bpffs,
+    tcx: hasFeature('tcx'),
+    xdp: false,
+    uplinks: () => [],
+    cluster: () => ({ hosts: new Map(), ranges: [] }),
+  });
+  const entries = unionOf(lists.filter((list) => typeof list !== 'string')).at(bootSeconds());
+  await dropper
+    .enforce(entries, dropper.survey(await readSurroundings(folder)))
+    .finally(() => dropper.close());
+  const reason = lists.find((list) => typeof list === 'string');
+  if (reason !== undefined)
+    throw new HostError('BLOCK_LIST_UNREADABLE', reason, {
+      hint: 'import or delete that list when the agent runs',
+    });
+  return entries.size > 0 ? dropper.devices : undefined;
+}

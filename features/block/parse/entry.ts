@@ -1,0 +1,29 @@
+/** Reads one entry as people write it: an address, a CIDR or a range. */
+import { UserError } from '../../../base/core/index.ts';
+import { isIpv4, type Prefix, prefixesOfRange, tryAddressPrefix, tryPrefix } from '../prefix.ts';
+
+const SHOWN = 50;
+
+export function invalidList(message: string, hint: string): UserError {
+  return new UserError('BLOCK_LIST_INVALID', message, { hint });
+}
+
+/** Returns the prefixes of an entry. Throws UserError BLOCK_LIST_INVALID. */
+export function parseEntry(text: string): Prefix[] {
+  const prefix = tryPrefix(text);
+  if (prefix !== undefined) return [prefix];
+  const [first, last, ...others] = text.split('-', 3).map((part) => tryAddressPrefix(part.trim()));
+  if (first === undefined || last === undefined || others.length > 0) {
+    const shown = text.length > SHOWN ? `${text.slice(0, SHOWN)}...` : text;
+    throw invalidList(`"${shown}" is not an address, a CIDR or a range`, hintFor(text));
+  }
+  const prefixes = isIpv4(first) === isIpv4(last) ? prefixesOfRange(first, last) : [];
+  if (prefixes.length > 0) return prefixes;
+  throw invalidList(`"${text}" is not a range`, 'write the lower address first, and both of one family');
+}
+
+function hintFor(text: string): string {
+  if (text.startsWith('<')) return 'this looks like a web page: check the download';
+  if (/[\p{Cc}\uFFFD]/u.test(text)) return 'this is not text: unpack the file first';
+  return 'write 192.0.2.7, 2001:db8::/32 or 192.0.2.10-192.0.2.20';
+}

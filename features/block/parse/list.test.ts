@@ -1,0 +1,92 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { gzipSync } from 'node:zlib';
+import { describeError } from '../../../base/core/index.ts';
+import { longTest } from '../../../base/core/long.test-support.ts';
+import { FOREVER } from '../entries.ts';
+import { prefixText } from '../prefix.ts';
+import { parseList } from './list.ts';
+
+async function entriesOf(file: string | Buffer, chunkSize = 65_536): Promise<string[]> {
+  const bytes = Buffer.from(file);
+  const chunks = Array.from({ length: Math.ceil(bytes.length / chunkSize) }, (_, i) =>
+    bytes.subarray(i * chunkSize, (i + 1) * chunkSize),
+  );
+  return Array.from(await parseList({ name: 'f', chunks }, FOREVER), ([prefix]) => prefixText(prefix));
+}
+
+const TWO = ['192.0.2.7', '198.51.100.0/24'];
+const PLAIN = '# für alle\r\n192.0.2.7\r\n\r\n198.51.100.0/24';
+const FORMATS: Record<string, string | Buffer> = {
+  'Spamhaus DROP': '; Spamhaus DROP List\n192.0.2.7/32 ; SBL1\n198.51.100.0/24;SBL2\n',
+  'Spamhaus as JSON':
+    '{"cidr":"192.0.2.7/32","sblid":"SBL1"}\n{"cidr":"198.51.100.0\\/24"}\n{"type":"metadata","records":2}\n',
+  'further columns': '192.0.2.7\t10\n  198.51.100.0/24   # US AS64496 192.0.2.9\n',
+  'a remark after a dash': '192.0.2.7 - bad bot\n198.51.100.0/24 - 2024\n',
+  'CSV without a header': '"192.0.2.7","US",100\n198.51.100.0/24,DE,90\n',
+  'CSV with a header': 'ipAddress,countryCode\n192.0.2.7,US\n198.51.100.0/24,DE\n',
+  'CSV with the address in a later column':
+    '"seen, first";"dst_ip";port\n"May 1, 2026";"192.0.2.7";443\n;198.51.100.0/24;80\n',
+  'CRLF and a byte order mark': `\uFEFF${PLAIN}`,
+  'joined files with byte order marks': '\uFEFF192.0.2.7\n\uFEFF198.51.100.0/24\n',
+  'CR alone': '192.0.2.7\r198.51.100.0/24\r',
+  'Latin-1 in a comment': Buffer.from(PLAIN, 'latin1'),
+  'UTF-16LE': Buffer.from(`\uFEFF${PLAIN}`, 'utf16le'),
+  'UTF-16LE without a mark': Buffer.from(PLAIN, 'utf16le'),
+  'UTF-16BE': Buffer.from(`\uFEFF${PLAIN}`, 'utf16le').swap16(),
+  ranges: '192.0.2.7-192.0.2.7\n198.51.100.0 - 198.51.100.255 , 000 , name\n',
+  'a range with a typographic dash': '192.0.2.7\n198.51.100.0 – 198.51.100.255\n',
+  'host bits and duplicates': '198.51.100.77/24\n192.0.2.7\n::ffff:192.0.2.7\n198.51.100.0/24\n',
+};
+
+for (const [name, file] of Object.entries(FORMATS))
+  test(`reads a list with ${name}, however it is split`, async () => {
+    for (const chunkSize of [1, 3, 1000]) assert.deepEqual(await entriesOf(file, chunkSize), TWO);
+  });
+
+test('a range becomes the fewest prefixes', async () => {
+  assert.deepEqual(await entriesOf('192.0.2.1-192.0.2.8\n2001:DB8::-2001:db8::1:0'), [
+    ...['192.0.2.1', '192.0.2.2/31', '192.0.2.4/30', '192.0.2.8'],
+    ...['2001:db8::/112', '2001:db8::1:0'],
+  ]);
+  assert.deepEqual(await entriesOf('0.0.0.0-255.255.255.255'), ['0.0.0.0/0']);
+});
+
+const WRONG: [string | Buffer, RegExp][] = [
+  ['192.0.2.7\r\n\r\n192.0.2.256\r\n', /^f, line 3: "192.0.2.256" is not an address/],
+  ['192.0.2.7\nip', /line 2: "ip"/],
+  ['<!DOCTYPE html>\n<html>', /line 1: .*web page/],
+  ['Too many requests, try later', /line 1: "Too"/],
+  ['{"errors":[{"detail":"limit"}]}', /line 1/],
+  [gzipSync('192.0.2.7\n'), /line 1: .*unpack/],
+  ['192.0.2.9-192.0.2.1', /is not a range/],
+  ['192.0.2.9-2001:db8::1', /is not a range/],
+  ['192.0.2.0\t192.0.2.255\t24', /is followed by "192.0.2.255"/],
+  ['192.0.2.0 255.255.255.0', /is followed by/],
+  ['start,end,ip\n1,2,', /line 2: ""/],
+  ...[
+    '192.0.2.0/33',
+    '192.0.2.0 /24',
+    '192.0.2.4 - 9',
+    '192.0.2.0/',
+    '010.0.0.1',
+    '192.0.2',
+    '192.0.2.7:22',
+    'example.com',
+  ].map((text): [string, RegExp] => [text, /line 1/]),
+  ['1'.repeat(200_000), /line 1: the line has more than/],
+];
+
+for (const [file, reason] of WRONG)
+  test(`refuses ${typeof file === 'string' ? JSON.stringify(file.slice(0, 40)) : 'a compressed file'}`, async () => {
+    for (const chunkSize of file.length < 100 ? [1, 100] : [65_536])
+      assert.match(await entriesOf(file, chunkSize).then(String, describeError), reason);
+  });
+
+longTest('stops reading a list that is far beyond the limit', async () => {
+  const chunk = Buffer.from('192.0.2.7\n'.repeat(10_000));
+  function* endless(): Generator<Buffer> {
+    for (;;) yield chunk;
+  }
+  await assert.rejects(parseList({ name: 'f', chunks: endless() }, FOREVER), { code: 'BLOCK_LIST_FULL' });
+});

@@ -1,0 +1,90 @@
+/** Addresses and prefixes as numbers, which lists of 100,000 entries need. IPv4 is mapped into ::ffff:0:0/96. */
+import { addressBytes, addressFromBytes, tryAddress } from '../../base/core/index.ts';
+
+/** The address in four words, the most significant first, and the prefix length of 128 bits. Host bits are zero. */
+export type Prefix = readonly [number, number, number, number, length: number];
+
+export const ADDRESS_BITS = 128;
+const MAPPED_BITS = 96;
+const MAPPED = 0xffff;
+const OCTET = '(25[0-5]|2[0-4]\\d|1\\d\\d|[1-9]?\\d)';
+const IPV4 = new RegExp(`^${OCTET}\\.${OCTET}\\.${OCTET}\\.${OCTET}$`);
+
+export function isIpv4(prefix: Prefix): boolean {
+  return prefix[2] === MAPPED && prefix[0] === 0 && prefix[1] === 0 && prefix[4] >= MAPPED_BITS;
+}
+
+export function prefixFromBytes(bytes: Buffer, at = 0, length = ADDRESS_BITS): Prefix {
+  const word = (index: number): number => bytes.readUInt32BE(at + 4 * index);
+  return [word(0), word(1), word(2), word(3), length];
+}
+
+export function writeAddress(prefix: Prefix, bytes: Buffer, at: number): void {
+  for (let word = 0; word < 4; word++) bytes.writeUInt32BE(prefix[word] ?? 0, at + 4 * word);
+}
+
+/** Returns undefined if the text is not an address. */
+export function tryAddressPrefix(text: string): Prefix | undefined {
+  const [, a, b, c, d] = IPV4.exec(text) ?? [];
+  if (a !== undefined)
+    return [0, 0, MAPPED, ((Number(a) * 256 + Number(b)) * 256 + Number(c)) * 256 + Number(d), ADDRESS_BITS];
+  const address = tryAddress(text);
+  return address === undefined ? undefined : prefixFromBytes(addressBytes(address));
+}
+
+/** Reads an address or a CIDR, and clears host bits. Returns undefined for other text. */
+export function tryPrefix(text: string): Prefix | undefined {
+  const slash = text.indexOf('/');
+  if (slash < 0) return tryAddressPrefix(text);
+  const [address, digits] = [tryAddressPrefix(text.slice(0, slash)), text.slice(slash + 1)];
+  const length = Number(digits) + (text.includes(':') ? 0 : MAPPED_BITS);
+  return address && /^\d{1,3}$/.test(digits) && length <= ADDRESS_BITS ? shorten(address, length) : undefined;
+}
+
+/** Returns the prefix of that length which contains `prefix`. */
+export function shorten([a, b, c, d]: Prefix, length: number): Prefix {
+  const mask = (word: number, bits: number): number => {
+    if (bits <= 0) return 0;
+    return bits >= 32 ? word : (word & (-1 << (32 - bits))) >>> 0;
+  };
+  return [mask(a, length), mask(b, length - 32), mask(c, length - 64), mask(d, length - 96), length];
+}
+
+/** Returns a prefix and all of its family that contain it, the longest first. */
+export function enclosing(prefix: Prefix): Prefix[] {
+  const shortest = isIpv4(prefix) ? MAPPED_BITS : 0;
+  return Array.from({ length: prefix[4] - shortest + 1 }, (_, step) => shorten(prefix, prefix[4] - step));
+}
+
+export function contains(outer: Prefix, inner: Prefix): boolean {
+  if (outer[4] > inner[4] || isIpv4(outer) !== isIpv4(inner)) return false;
+  return shorten(inner, outer[4]).every((word, index) => word === outer[index]);
+}
+
+/** Returns a CIDR, or an address without its length. */
+export function prefixText(prefix: Prefix): string {
+  const bytes = Buffer.allocUnsafe(16);
+  writeAddress(prefix, bytes, 0);
+  const address = addressFromBytes(bytes);
+  return prefix[4] === ADDRESS_BITS
+    ? address
+    : `${address}/${prefix[4] - (isIpv4(prefix) ? MAPPED_BITS : 0)}`;
+}
+
+/** Returns the fewest prefixes that contain exactly the addresses from `first` to `last`; none if `last` is lower. */
+export function prefixesOfRange(first: Prefix, last: Prefix): Prefix[] {
+  const prefixes: Prefix[] = [];
+  const end = numberOf(last) + 1n;
+  for (let at = numberOf(first); at < end;) {
+    let bits = 0n;
+    while (at % (2n << bits) === 0n && at + (2n << bits) <= end) bits++;
+    const word = (shift: bigint): number => Number(BigInt.asUintN(32, at >> shift));
+    prefixes.push([word(96n), word(64n), word(32n), word(0n), ADDRESS_BITS - Number(bits)]);
+    at += 1n << bits;
+  }
+  return prefixes;
+}
+
+function numberOf(prefix: Prefix): bigint {
+  return prefix.slice(0, 4).reduce((sum, word) => (sum << 32n) | BigInt(word), 0n);
+}

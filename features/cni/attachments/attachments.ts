@@ -1,0 +1,257 @@
+/** Connects containers to networks: address, endpoint, interface and published ports, all or none. */
+import { randomUUID } from 'node:crypto';
+import {
+  BugError,
+  describeError,
+  KeyedLock,
+  Listeners,
+  type Log,
+  UserError,
+} from '../../../base/core/index.ts';
+import { type Datapath, type Endpoint, SandboxLink } from '../../../network/datapath/index.ts';
+import type { Endpoints, Network, OwnNetworks, PortRequest } from '../../../network/endpoint/index.ts';
+import type { Ipam } from '../../../ipam/index.ts';
+import type { Netlink } from '../../../base/kernel/index.ts';
+import { allocate, withPrefixes } from './addresses.ts';
+import type { Attached, AttachmentName, AttachmentRecord, AttachRequest } from './contract.ts';
+import { hashOf, keyOf } from './contract.ts';
+import { containerNamespace } from './namespace.ts';
+import { hostResolver } from './resolver.ts';
+import { type AttachmentTable, namespaceOf } from './table.ts';
+
+export interface AttachmentsOptions {
+  attachmentTable: AttachmentTable;
+  ownNetworks: OwnNetworks;
+  endpoints: Endpoints;
+  ipam: Ipam;
+  datapath: Pick<Datapath, 'endpoints' | 'object'>;
+  /** In the host's network namespace. */
+  netlink: Pick<Netlink, 'link'>;
+  log: Log;
+}
+
+export class Attachments {
+  /** Called when a container has got an interface, before its runtime gets the answer. */
+  readonly onAttached = new Listeners<[AttachmentRecord]>();
+  /** Called after an attachment was removed. */
+  readonly onRemoved = new Listeners();
+  readonly #options: AttachmentsOptions;
+  readonly #table: AttachmentTable;
+  /** Runs one call at a time for each container, by the ID that its runtime sends. */
+  readonly #calls = new KeyedLock();
+
+  constructor(options: AttachmentsOptions) {
+    this.#options = options;
+    this.#table = options.attachmentTable;
+  }
+
+  /** Returns the network with this name. Throws UserError NETWORK_UNKNOWN. */
+  network(name: string): Network {
+    const network = this.#options.ownNetworks.named(name);
+    if (network !== undefined) return network;
+    throw new UserError('NETWORK_UNKNOWN', `weir has no network ${name}`, {
+      hint: `create it with \`weir network create ${name}\``,
+    });
+  }
+
+  /** Gives a container an interface. Durable when it resolves. The same request has the same result. */
+  add(request: AttachRequest): Promise<Attached> {
+    return this.#calls.run(request.containerId, async () => {
+      const network = this.network(request.network);
+      const record = this.#recordOf(request);
+      const known = this.#table.find(record.key);
+      if (known?.request === record.request && this.#isConnected(known))
+        return this.#complete(known, request);
+      if (known?.namespace.inode === record.namespace.inode && this.#isConnected(known)) throw taken(request);
+      // the container has started again without a call that removes its attachments
+      for (const former of this.#table.all())
+        if (former.key === record.key || (former.owner === record.owner && former.sandbox !== record.sandbox))
+          await this.#drop(former);
+      await this.#requireFreeName(request);
+      try {
+        await this.#create(record, network, request);
+        return await this.#complete(record, request);
+      } catch (error) {
+        await this.#drop(record).catch((reason: unknown) => this.#warn(record, reason));
+        throw error;
+      }
+    });
+  }
+
+  /** Removes an attachment with its interface and its addresses. Idempotent. */
+  remove(name: AttachmentName): Promise<void> {
+    return this.#calls.run(name.containerId, async () => {
+      const record = this.#table.find(keyOf(name));
+      if (record === undefined) return;
+      await this.#drop(record);
+      await this.#options.datapath.endpoints.settled();
+    });
+  }
+
+  /** Publishes those of a container's ports that none of its attachments has, unless its networks are internal. */
+  publish(containerId: string, ports: PortRequest[]): Promise<void> {
+    return this.#calls.run(containerId, async () => {
+      const { datapath, endpoints } = this.#options;
+      for (const record of this.#table.all()) {
+        if (record.containerId !== containerId || !this.#isConnected(record)) continue;
+        const networkId = datapath.endpoints.get(record.key)?.networkId;
+        if (networkId !== undefined && !this.network(record.network).internal)
+          await endpoints.publish({ networkId, endpointId: record.key, ports });
+      }
+    });
+  }
+
+  list(): AttachmentRecord[] {
+    return this.#table.all();
+  }
+
+  /** Returns the attachments of the containers for which no call is running. */
+  settled(): AttachmentRecord[] {
+    return this.list().filter(({ containerId }) => !this.#calls.isBusy(containerId));
+  }
+
+  /** Returns the addresses of an attachment that works. Throws UserError ENDPOINT_UNKNOWN or ATTACHMENT_BROKEN. */
+  check(name: AttachmentName): readonly string[] {
+    const record = this.#table.find(keyOf(name));
+    const endpoint = record && this.#options.datapath.endpoints.get(record.key);
+    const what = `interface ${name.interface} of container ${name.containerId}`;
+    if (record === undefined || endpoint === undefined)
+      throw new UserError('ENDPOINT_UNKNOWN', `${what} is not on network ${name.network}`);
+    const fault = this.#faultOf(record, endpoint);
+    if (fault === undefined) return endpoint.addresses;
+    throw new UserError('ATTACHMENT_BROKEN', `${what} ${fault}`, { hint: 'start the container again' });
+  }
+
+  /** Removes the attachments whose interface is gone, as after a reboot, or was never complete. */
+  async collect(): Promise<void> {
+    for (const { key, containerId } of this.#table.all()) {
+      if (this.#calls.isBusy(containerId)) continue;
+      await this.#calls.run(containerId, async () => {
+        const record = this.#table.find(key);
+        if (record === undefined || this.#isConnected(record)) return;
+        await this.#drop(record);
+        this.#options.log.info('removed the endpoint of a container that has ended', {
+          container: containerId,
+          network: record.network,
+        });
+      });
+    }
+  }
+
+  #recordOf(request: AttachRequest): AttachmentRecord {
+    const { network, containerId, runtime, aliases, dns, container, addresses, mac, ports } = request;
+    const namespace = containerNamespace(request.namespace);
+    const sibling = this.#table
+      .ofContainer(container.id)
+      .find((each) => each.namespace.inode === namespace.inode && this.#isConnected(each));
+    return {
+      key: keyOf(request),
+      network,
+      containerId,
+      interface: request.interface,
+      runtime,
+      aliases,
+      dns,
+      hostDns: hostResolver(),
+      ...(request.store !== undefined && { store: request.store }),
+      owner: container.id,
+      sandbox: sibling?.sandbox ?? `${runtime}/${randomUUID()}`,
+      namespace,
+      ...(ports.length > 0 && { ports }),
+      request: hashOf([namespace.inode, container.labels, aliases, dns, addresses, mac, ports]),
+    };
+  }
+
+  /** A veth pair is deleted with the namespace of one end. An endpoint that is restored then has both ends on the host. */
+  #isConnected({ key }: AttachmentRecord): boolean {
+    const { datapath, netlink } = this.#options;
+    const endpoint = datapath.endpoints.get(key);
+    return (
+      endpoint !== undefined &&
+      netlink.link(endpoint.hostInterface)?.index === endpoint.ifindex &&
+      netlink.link(endpoint.containerInterface) === undefined
+    );
+  }
+
+  async #requireFreeName(request: AttachRequest): Promise<void> {
+    const link = new SandboxLink(request.namespace, request.interface);
+    if (link.read() === undefined) return;
+    await this.#options.datapath.endpoints.settled();
+    if (link.read() !== undefined) throw taken(request);
+  }
+
+  /** The record is written first, so that the next start finds what a crash has left. */
+  async #create(record: AttachmentRecord, network: Network, request: AttachRequest): Promise<void> {
+    const { endpoints, ipam } = this.#options;
+    const [stored, allocated] = [this.#table.put(record), allocate(ipam, network, request)];
+    await Promise.allSettled([stored, allocated]);
+    await stored;
+    await endpoints.create({
+      networkId: network.id,
+      endpointId: record.key,
+      runtime: record.runtime,
+      addresses: await allocated,
+      peer: { namespace: request.namespace, name: request.interface },
+      ...(request.mac !== undefined && { mac: request.mac }),
+    });
+  }
+
+  /** Does the remaining steps for an endpoint that exists. Each can be repeated. */
+  async #complete(
+    record: AttachmentRecord,
+    { container, ports, namespace }: AttachRequest,
+  ): Promise<Attached> {
+    const { datapath, endpoints } = this.#options;
+    const endpoint = datapath.endpoints.get(record.key);
+    if (endpoint?.networkId === undefined) throw new BugError(`attachment ${record.key} has no endpoint`);
+    const ids = { networkId: endpoint.networkId, endpointId: record.key };
+    const { routing } = await endpoints.join({ ...ids, sandbox: record.sandbox, container });
+    const addresses = withPrefixes(this.network(record.network), endpoint.addresses);
+    const prefixes = addresses.map(({ prefix }) => prefix);
+    const routes = new SandboxLink(namespace, record.interface).configure(prefixes, routing);
+    endpoints.started(container.id);
+    await endpoints.publish({ ...ids, ports });
+    this.onAttached.emit(record);
+    const { hostInterface: name, gatewayMac, mac, mtu } = endpoint;
+    return { hostInterface: { name, mac: gatewayMac }, mac, mtu, addresses, routes };
+  }
+
+  #faultOf(record: AttachmentRecord, endpoint: Endpoint): string | undefined {
+    const { object } = this.#options.datapath;
+    const path = namespaceOf(record);
+    const link = path === undefined ? undefined : new SandboxLink(path, record.interface).read();
+    if (link?.peerIndex !== endpoint.ifindex) return 'does not exist';
+    if (!link.up || !link.carrier) return 'is down';
+    const missing = endpoint.addresses.find((address) => !link.addresses.includes(address));
+    if (missing !== undefined) return `lacks the address ${missing}`;
+    const device = { name: endpoint.hostInterface, ifindex: endpoint.ifindex };
+    const isProtected = object.hasProgram(device, 'ingress') && object.hasProgram(device, 'egress');
+    return isProtected ? undefined : `has no programs on ${device.name}`;
+  }
+
+  async #drop({ key, owner }: AttachmentRecord): Promise<void> {
+    const { datapath, endpoints, ipam } = this.#options;
+    await endpoints.remove(key);
+    const used = new Set(datapath.endpoints.list().flatMap(({ addresses }) => addresses));
+    await ipam.releaseLost(ipam.addressesOf(owner).filter((address) => !used.has(address)));
+    await this.#table.delete(key);
+    this.onRemoved.emit();
+  }
+
+  #warn({ containerId }: AttachmentRecord, reason: unknown): void {
+    this.#options.log.warn('cannot remove an unused endpoint yet', {
+      container: containerId,
+      reason: describeError(reason),
+    });
+  }
+}
+
+function taken(request: AttachRequest): UserError {
+  return new UserError(
+    'INTERFACE_EXISTS',
+    `container ${request.containerId} has an interface ${request.interface} already`,
+    {
+      hint: 'remove it first, or choose another name',
+    },
+  );
+}

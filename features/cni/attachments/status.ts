@@ -1,0 +1,47 @@
+import type { api } from '../../../base/core/index.ts';
+import { type Datapath, SandboxLink } from '../../../network/datapath/index.ts';
+import type { Endpoints } from '../../../network/endpoint/index.ts';
+import { isPolicyKey } from '../../../policy/index.ts';
+import type { AttachmentRecord } from './contract.ts';
+import { type AttachmentTable, namespaceOf } from './table.ts';
+
+interface Sources {
+  attachmentTable: AttachmentTable;
+  endpoints: Pick<Endpoints, 'containers'>;
+  datapath: Pick<Datapath, 'endpoints'>;
+}
+
+/** Counts the containers of each runtime, and names those whose rules a network of another plugin evades. */
+export function attachmentsStatus({
+  attachmentTable,
+  endpoints,
+  datapath,
+}: Sources): api.Component | undefined {
+  const containers = new Map(attachmentTable.all().map((record) => [record.owner, record]));
+  if (containers.size === 0) return undefined;
+  const counts = new Map<string, number>();
+  for (const { runtime } of containers.values()) counts.set(runtime, (counts.get(runtime) ?? 0) + 1);
+  const message = `containers: ${[...counts].map(([runtime, count]) => `${count} of ${runtime}`).join(', ')}`;
+  const own = new Set(datapath.endpoints.list().map(({ ifindex }) => ifindex));
+  const exposed = endpoints.containers().filter(({ id, labels }) => {
+    const record = containers.get(id);
+    return record !== undefined && Object.keys(labels).some(isPolicyKey) && hasOtherNetwork(record, own);
+  });
+  if (exposed.length === 0) return { state: 'ok', message };
+  const names = [...new Set(exposed.map(({ name }) => name))].join(', ');
+  return {
+    state: 'warning',
+    message: `${message}; the rules of ${names} do not apply on networks of other plugins`,
+  };
+}
+
+/** `own` has the host's sides of weir's interfaces. */
+function hasOtherNetwork(record: AttachmentRecord, own: ReadonlySet<number>): boolean {
+  const path = namespaceOf(record);
+  try {
+    const links = path === undefined ? [] : new SandboxLink(path, record.interface).siblings();
+    return links.some(({ peerIndex = 0 }) => !own.has(peerIndex));
+  } catch {
+    return false; // it has just ended
+  }
+}

@@ -1,0 +1,70 @@
+/** Finds what nerdctl has done without a call. */
+import {
+  configuresWeir,
+  type Container,
+  type Labels,
+  type ListedGuest,
+  ownKeys,
+} from '../../../network/endpoint/index.ts';
+import { isPolicyKey } from '../../../policy/index.ts';
+import type { Changes } from '../attachments/contract.ts';
+import { type Found, inheritedLabels } from './image.ts';
+import type { Containerd } from './messages.ts';
+import { jsonIn, NAMESPACE_LABEL, NERDCTL } from './workload.ts';
+
+const NAME = `${NERDCTL}name`;
+const GUEST = 'container:';
+
+export async function changesInContainerd(
+  containerd: Containerd,
+  connected: readonly Container[],
+): Promise<Changes> {
+  const changes: Changes = { renamed: new Map(), idleLabels: [] };
+  const byId = new Map(connected.map((container) => [container.id, container]));
+  const follow = async (found: Found): Promise<void> => {
+    const { id, labels } = found.container;
+    const [name = id, known] = [labels[NAME], byId.get(id)?.name];
+    // a container that is called by its ID is not nerdctl's: the label is that of its image
+    if (known !== undefined && known !== id && known !== name) changes.renamed.set(id, name);
+    if (known !== undefined) return;
+    const networks = jsonIn(labels, 'networks').texts();
+    const host = connected.find((each) => networks.includes(GUEST + each.id));
+    if (host === undefined) return;
+    for (const key of await ownWeirKeys(containerd, found, host.labels))
+      if (!isPolicyKey(key)) changes.idleLabels.push({ key, guest: name, owner: host.name });
+  };
+  for (const namespace of namespacesOf(connected))
+    for (const container of await containerd.list(namespace, `labels."${NAME}"`))
+      await follow({ namespace, container });
+  return changes;
+}
+
+/** Returns the containers with `--network container:NAME` in the namespaces of these ones. */
+export async function guestsInContainerd(
+  containerd: Containerd,
+  connected: readonly Container[],
+): Promise<ListedGuest[]> {
+  const filter = `labels."${NERDCTL}networks"~="${GUEST}"`;
+  const lists = await Promise.all([...namespacesOf(connected)].map((each) => containerd.list(each, filter)));
+  return lists.flat().flatMap(({ id, labels }) => {
+    // it may be the label of an image, and no JSON
+    const owner = /"container:(\w+)"/.exec(labels[`${NERDCTL}networks`] ?? '')?.[1];
+    return owner === undefined ? [] : { id, name: labels[NAME] ?? id, labels, owner };
+  });
+}
+
+function namespacesOf(containers: readonly Container[]): Set<string> {
+  return new Set(containers.flatMap(({ labels }) => labels[NAMESPACE_LABEL] ?? []));
+}
+
+/** Returns the keys of weir's labels that are neither the image's nor among `others`. */
+async function ownWeirKeys(containerd: Containerd, found: Found, others: Labels): Promise<string[]> {
+  const { labels } = found.container;
+  const differing = ownKeys(labels, others).filter(configuresWeir);
+  if (differing.length === 0) return [];
+  const own = ownKeys(
+    labels,
+    (await inheritedLabels(containerd, found, labels[`${NERDCTL}image-digest`])) ?? {},
+  );
+  return differing.filter((key) => own.includes(key));
+}

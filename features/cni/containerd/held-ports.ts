@@ -1,0 +1,26 @@
+/** nerdctl binds the published ports before it calls the plugin, and keeps them in a process of its own. */
+import { readFileSync } from 'node:fs';
+import type { PortRequest } from '../../../network/endpoint/index.ts';
+import { hasPort } from '../../../base/kernel/index.ts';
+import type { CniRequest } from '../protocol/cni-request.ts';
+
+const NERDCTL_ID = /^(.+)-([0-9a-f]{64})$/;
+
+/** Marks the ports that this process has. nerdctl also goes on if another program has one, which stays an error. */
+export function withHeldPorts({ containerId, ports }: CniRequest): PortRequest[] {
+  const pid = ports.length === 0 ? undefined : holderOf(containerId);
+  if (pid === undefined) return ports;
+  return ports.map((each) => {
+    const { hostAddress: address, hostPort: port, protocol } = each;
+    return hasPort(pid, { address, port, protocol }) ? { ...each, isHeld: true } : each;
+  });
+}
+
+function holderOf(containerId: string): string | undefined {
+  const [, namespace, id] = NERDCTL_ID.exec(containerId) ?? [];
+  try {
+    return id && readFileSync(`/run/nerdctl/${namespace}/${id}/port-reserver.pid`, 'utf8').trim();
+  } catch {
+    return undefined; // another runtime, or an older nerdctl
+  }
+}

@@ -1,0 +1,70 @@
+/** Lists containerd's running containers, also if none of them has ever been on a weir network. */
+import { readdirSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import type { RunningWorkload } from '../../../network/endpoint/index.ts';
+import type { AttachmentTable } from '../attachments/table.ts';
+import { CONTAINERD_SOCKET, withContainerd } from './connect.ts';
+import { idOf, NERDCTL } from './workload.ts';
+
+/** In containerd's state folder. It has NAMESPACE/ID for each task. */
+const TASKS = 'io.containerd.runtime.v2.task';
+/** Their containers have their labels elsewhere. A host with only these never loads the client of the API. */
+const OF_OTHERS = /^(moby|plugins\.moby|k8s\.io|buildkit)/;
+
+export class ContainerdContainers {
+  readonly #attachments: Pick<AttachmentTable, 'all'>;
+  readonly #sockets = new Set([CONTAINERD_SOCKET]);
+  /** By task and process: a change of labels takes effect at the next start. */
+  #known = new Map<string, RunningWorkload | undefined>();
+
+  constructor(attachments: Pick<AttachmentTable, 'all'>) {
+    this.#attachments = attachments;
+  }
+
+  /** Rejects if containerd does not answer for a new container. */
+  async running(): Promise<RunningWorkload[]> {
+    for (const { runtime, store } of this.#attachments.all())
+      if (runtime === 'containerd' && store) this.#sockets.add(store);
+    const found = new Map<string, RunningWorkload | undefined>();
+    for (const socket of this.#sockets)
+      for (const task of tasksIn(join(dirname(socket), TASKS))) {
+        const key = [socket, task.namespace, task.id, task.pid].join(' ');
+        found.set(key, this.#known.has(key) ? this.#known.get(key) : await read(socket, task));
+      }
+    this.#known = found;
+    return [...found.values()].filter((container) => container !== undefined);
+  }
+}
+
+interface Task {
+  namespace: string;
+  id: string;
+  pid: number;
+}
+
+function tasksIn(folder: string): Task[] {
+  const list = (path: string): string[] => unlessGone(() => readdirSync(path)) ?? [];
+  return list(folder)
+    .filter((namespace) => !OF_OTHERS.test(namespace))
+    .flatMap((namespace) =>
+      list(join(folder, namespace)).flatMap((id) => {
+        const pid = Number(unlessGone(() => readFileSync(join(folder, namespace, id, 'init.pid'), 'utf8')));
+        return pid > 0 ? { namespace, id, pid } : [];
+      }),
+    );
+}
+
+async function read(socket: string, { namespace, id, pid }: Task): Promise<RunningWorkload | undefined> {
+  const container = await withContainerd(socket, (client) => client.container(namespace, id));
+  if (container === undefined) return undefined;
+  const { labels } = container;
+  return { id: idOf({ namespace, container }), name: labels[`${NERDCTL}name`] || id, labels, pid };
+}
+
+function unlessGone<T>(get: () => T): T | undefined {
+  try {
+    return get();
+  } catch {
+    return undefined;
+  }
+}

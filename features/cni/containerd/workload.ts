@@ -1,0 +1,104 @@
+/** Describes a container of containerd, which `ctr` or nerdctl has created. */
+import { UserError } from '../../../base/core/index.ts';
+import { countedLabels, needsImage, ownKeys } from '../../../network/endpoint/index.ts';
+import type { ImageLabelsMode, Labels } from '../../../network/endpoint/index.ts';
+import { type DnsSettings, hashOf, type Workload } from '../attachments/contract.ts';
+import { type CniRequest, searchDomainOf } from '../protocol/cni-request.ts';
+import { Field } from '../protocol/fields.ts';
+import { type Found, inheritedLabels } from './image.ts';
+import type { Containerd } from './messages.ts';
+
+/** The form of containerd's namespaces and IDs. */
+const IDENTIFIER = /^(?=.{1,76}$)[A-Za-z0-9]+([._-][A-Za-z0-9]+)*$/;
+const RANDOM_ID = /^[0-9a-f]{64}$/;
+export const NAMESPACE_LABEL = 'containerd.namespace';
+export const NERDCTL = 'nerdctl/';
+/** The labels in which the runtimes keep their state. */
+const BOOKKEEPING = /^(nerdctl\/|containerd\.io\/|io\.(cri-)?containerd\.)/;
+
+/** Resolves to undefined if containerd has no such container. */
+export async function workloadOfContainerd(
+  containerd: Containerd,
+  request: CniRequest,
+  mode: ImageLabelsMode,
+): Promise<Workload | undefined> {
+  const found = await find(containerd, request.containerId);
+  if (found === undefined) return undefined;
+  const { namespace, container } = found;
+  const own = await ownLabels(containerd, found, request, mode);
+  const counted = countedLabels(withoutBookkeeping(container.labels), Object.keys(own), mode);
+  const labels: Labels = { ...counted.labels, [NAMESPACE_LABEL]: namespace };
+  const name = own[`${NERDCTL}name`] || container.id;
+  const names = [own[`${NERDCTL}hostname`], labels['com.docker.compose.service']];
+  const networks = new Set([request.network, ...jsonIn(own, 'networks').texts()]);
+  return {
+    runtime: 'containerd',
+    container: { ...counted, id: idOf(found), name, labels, networks: [...networks] },
+    aliases: [...new Set([...request.aliases, ...names.flatMap((each) => each || [])])],
+    dns: dnsOf(jsonIn(own, 'dns'), request.dns),
+  };
+}
+
+/** The call has NAMESPACE-ID, and both can contain dashes. */
+async function find(containerd: Containerd, full: string): Promise<Found | undefined> {
+  const lookups = [...full.matchAll(/-/g)].map(async ({ index }): Promise<Found[]> => {
+    const [namespace, id] = [full.slice(0, index), full.slice(index + 1)];
+    if (!IDENTIFIER.test(namespace) || !IDENTIFIER.test(id)) return [];
+    const container = await containerd.container(namespace, id);
+    return container === undefined ? [] : [{ namespace, container }];
+  });
+  const found = (await Promise.all(lookups)).flat();
+  if (found.length <= 1) return found[0];
+  const names = found.map(({ namespace, container }) => `${container.id} in namespace ${namespace}`);
+  throw new UserError('LABELS_UNKNOWN', `container ${full} can be ${names.join(' or ')}`, {
+    hint: 'give one of them another name',
+  });
+}
+
+/** The user of `ctr` chooses the ID, and can use it again. weir needs one that is unique, also in its first digits. */
+export function idOf({ namespace, container: { id, createdAt } }: Found): string {
+  return RANDOM_ID.test(id) ? id : hashOf([namespace, id, createdAt.seconds, createdAt.nanos]);
+}
+
+/** Returns the labels that are not the image's; all, if no label that matters can be. */
+async function ownLabels(
+  containerd: Containerd,
+  found: Found,
+  { args }: CniRequest,
+  mode: ImageLabelsMode,
+): Promise<Labels> {
+  const { labels, image } = found.container;
+  // nerdctl overwrites the labels with the names, while `ctr` passes on those of an image
+  const isNerdctl = args.has('NERDCTL_CNI_DHCP_HOSTNAME');
+  const claimsNerdctl = !isNerdctl && Object.keys(labels).some((key) => key.startsWith(NERDCTL));
+  if (!claimsNerdctl && !needsImage(withoutBookkeeping(labels), mode)) return labels;
+  const digest = isNerdctl ? labels[`${NERDCTL}image-digest`] : undefined;
+  const inherited = await inheritedLabels(containerd, found, digest);
+  if (inherited === undefined)
+    throw new UserError(
+      'LABELS_UNKNOWN',
+      `image ${image} was removed or replaced before the container's first start`,
+      {
+        hint: 'its labels cannot be separated from those of the container: create the container again',
+      },
+    );
+  const own = ownKeys(labels, inherited);
+  return Object.fromEntries(Object.entries(labels).filter(([key]) => own.includes(key)));
+}
+
+function withoutBookkeeping(labels: Labels): Labels {
+  return Object.fromEntries(Object.entries(labels).filter(([key]) => !BOOKKEEPING.test(key)));
+}
+
+export function jsonIn(labels: Labels, name: string): Field {
+  return new Field(JSON.parse(labels[NERDCTL + name] ?? 'null'), `label ${NERDCTL}${name}`);
+}
+
+/** `--dns` and `--dns-search` take precedence over the configuration. */
+function dnsOf(flags: Field, configured: DnsSettings): DnsSettings {
+  const [servers, searches] = [flags.get('DNSServers').list(), flags.get('DNSSearchDomains').list()];
+  return {
+    servers: servers.length > 0 ? servers.map((server) => server.address()) : configured.servers,
+    searches: searches.length > 0 ? searches.map(searchDomainOf) : configured.searches,
+  };
+}

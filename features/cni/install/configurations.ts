@@ -1,0 +1,112 @@
+/**
+ * Chooses the files of networks in a folder of CNI configurations. `ctr --cni` and containerd's CRI use the first file in
+ * the order of names, so a file's name decides whether its network is the default.
+ */
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { UserError } from '../../../base/core/index.ts';
+import type { InstalledFiles } from './installed-files.ts';
+
+/** Before all others, before those without a number, and after those with one. */
+const PREFIXES = { chosen: '00-', first: '90-', other: '' };
+
+interface Request {
+  folder: string;
+  networks: readonly string[];
+  isDefault: boolean;
+}
+
+export interface Placement {
+  network: string;
+  path: string;
+  /** Its present path, if that is another one. */
+  from?: string;
+}
+
+export function configurationOf(name: string, cniVersion: string): string {
+  const capabilities = { portMappings: true, dns: true, ips: true, mac: true, aliases: true };
+  return `${JSON.stringify({ cniVersion, name, plugins: [{ type: 'weir', capabilities }] }, undefined, 2)}\n`;
+}
+
+/** Returns the paths in the order in which runtimes read them. */
+export function configurationsIn(folder: string): string[] {
+  const names = existsSync(folder) ? readdirSync(folder) : [];
+  return names.flatMap((name) => (/\.(conf|conflist|json)$/.test(name) ? join(folder, name) : [])).toSorted();
+}
+
+/** Returns undefined for a file that is no configuration. */
+export function networkIn(path: string): string | undefined {
+  try {
+    const value: unknown = JSON.parse(readFileSync(path, 'utf8'));
+    return value instanceof Object && 'name' in value ? String(value.name) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Returns where the files of the networks belong, and the former default if it has to move. With `isDefault` the first
+ * network becomes the default. Throws UserError CNI_FILE_CONFLICT.
+ */
+export function placeConfigurations(request: Request, files: InstalledFiles): Placement[] {
+  const { folder, networks, isDefault } = request;
+  const present = configurationsIn(folder);
+  const own = new Map(present.filter((path) => files.has(path)).map((path) => [networkOfName(path), path]));
+  const paths = choosePaths(request, own, present.length === 0);
+  const placements = [...paths].map(([network, path]): Placement => {
+    const from = own.get(network);
+    return { network, path, ...(from !== undefined && from !== path && { from }) };
+  });
+  const foreign = present.filter((path) => !files.has(path));
+  for (const placement of placements) requireFree(placement, foreign);
+  const staying = present.filter((path) => !placements.some(({ from }) => from === path));
+  const wanted = isDefault ? paths.get(networks[0] ?? '') : present[0];
+  requireDefault(wanted, [...staying, ...paths.values()], isDefault);
+  return placements;
+}
+
+/** `own` has the present files of weir, and the result the future ones, by network. */
+function choosePaths(
+  { folder, networks, isDefault }: Request,
+  own: ReadonlyMap<string, string>,
+  isEmpty: boolean,
+): Map<string, string> {
+  const pathOf = (network: string, rank: keyof typeof PREFIXES): string =>
+    join(folder, `${PREFIXES[rank]}weir-${network}.conflist`);
+  const former = [...own].filter(([network, path]) => isDefault && path === pathOf(network, 'chosen'));
+  const paths = new Map(former.map(([network]) => [network, pathOf(network, 'other')]));
+  for (const [index, network] of networks.entries()) {
+    const fresh = pathOf(network, index === 0 && isEmpty ? 'first' : 'other');
+    const path = paths.get(network) ?? own.get(network) ?? fresh;
+    paths.set(network, isDefault && index === 0 ? pathOf(network, 'chosen') : path);
+  }
+  return paths;
+}
+
+export function networkOfName(path: string): string {
+  return basename(path, '.conflist').replace(/^(\d\d-)?weir-/, '');
+}
+
+function requireFree({ network, path }: Placement, foreign: readonly string[]): void {
+  const other = foreign.find((each) => each === path || networkIn(each) === network);
+  if (other !== undefined)
+    throw new UserError(
+      'CNI_FILE_CONFLICT',
+      `network ${network}: ${other} exists, and weir has not written it`,
+      {
+        hint: 'remove that file, or leave out this network',
+      },
+    );
+}
+
+function requireDefault(wanted: string | undefined, after: string[], isChosen: boolean): void {
+  const [first] = after.toSorted();
+  if (wanted === undefined || first === wanted) return;
+  const [message, hint] = isChosen
+    ? [`${first} would stay the default network`, 'give that file a name that sorts later']
+    : [
+        `${first} would replace ${wanted} as the default network`,
+        'add --default, or put 10- before the name of that file',
+      ];
+  throw new UserError('CNI_FILE_CONFLICT', message, { hint });
+}

@@ -1,0 +1,185 @@
+/** Installs the relay and the configurations of networks where runtimes look for them. */
+import { existsSync, readFileSync, realpathSync, statSync } from 'node:fs';
+import { basename, join, resolve } from 'node:path';
+import { type api, HostError, KeyedLock, UserError } from '../../../base/core/index.ts';
+import { START_HOOK } from '../podman/start-hook.ts';
+import { RELAY_MARK, RELAY_RUN_DIR } from '../relay-program.ts';
+import {
+  configurationOf,
+  configurationsIn,
+  networkIn,
+  networkOfName,
+  placeConfigurations,
+  type Placement,
+} from './configurations.ts';
+import { InstalledFiles } from './installed-files.ts';
+
+const NAME = 'weir';
+const BIN_DIR = '/opt/cni/bin';
+/** nerdctl and the containerd of distributions prefer these if they exist. */
+const OTHER_BIN_DIRS = ['/usr/local/libexec/cni', '/usr/local/lib/cni', '/usr/libexec/cni', '/usr/lib/cni'];
+const CONF_DIR = '/etc/cni/net.d';
+const NETAVARK_DIR = '/usr/local/libexec/netavark';
+const PACKAGED_NETAVARK = '/usr/libexec/netavark/weir';
+/** Podman has this folder. Its hooks are read from below it. */
+const OF_PODMAN = '/usr/share/containers';
+const HOOK_FILE = `${OF_PODMAN}/oci/hooks.d/weir.json`;
+/** The latest that containerd 1.x accepts. */
+const CNI_VERSION = '1.0.0';
+
+export interface InstallerOptions {
+  /** The path of the relay. */
+  program: string;
+  stateDir: string;
+  runDir: string;
+  isManagedPlugin: boolean;
+  hasNetwork: (name: string) => boolean;
+}
+
+export class Installer {
+  readonly #options: InstallerOptions;
+  readonly #changes = new KeyedLock();
+
+  constructor(options: InstallerOptions) {
+    this.#options = options;
+  }
+
+  /** Idempotent. Rejects with UserError before it changes anything, or with HostError CNI_FILE_UNWRITABLE. */
+  install(request: api.CniInstallRequest, { hasNetavark = true } = {}): Promise<api.CniInstallation> {
+    return this.#change(async (files) => {
+      const { cniVersion = CNI_VERSION, default: isDefault = false } = request;
+      const [networks, folder] = [[...new Set(request.networks)], resolve(request.confDir ?? CONF_DIR)];
+      this.#requirePossible(networks);
+      const programs = this.#programPaths(request, hasNetavark);
+      for (const path of programs) requireRelay(path);
+      const placements = placeConfigurations({ folder, networks, isDefault }, files);
+      const result: api.CniFile[] = [];
+      for (const path of programs) result.push(await this.#copy(path, files));
+      if (programs.includes(join(NETAVARK_DIR, NAME)) && existsSync(OF_PODMAN))
+        result.push(await addHook(files));
+      for (const placement of placements) {
+        const text = networks.includes(placement.network)
+          ? configurationOf(placement.network, cniVersion)
+          : undefined;
+        result.push(await configure(placement, text, files));
+      }
+      const [path] = configurationsIn(folder);
+      return {
+        files: result,
+        ...(path !== undefined && { default: { path, network: networkIn(path) ?? '' } }),
+      };
+    });
+  }
+
+  /** Resolves to one line for each file. The relay stays, because it takes the removals of all networks. */
+  removeConfigurations(network: string): Promise<string[]> {
+    return this.#change(async (files) => {
+      const lines: string[] = [];
+      for (const path of files.paths())
+        if (path.endsWith('.conflist') && networkOfName(path) === network)
+          lines.push(await files.remove(path));
+      return lines;
+    });
+  }
+
+  /** Returns the first configuration of a folder, and whether weir has written it for `network`. */
+  defaultIn(folder: string, network: string): { path: string; isOfWeir: boolean } | undefined {
+    const [path] = configurationsIn(folder);
+    if (path === undefined) return undefined;
+    return {
+      path,
+      isOfWeir: new InstalledFiles(this.#options.stateDir).has(path) && networkIn(path) === network,
+    };
+  }
+
+  /** Replaces the copies of another version of weir. Rejects if they cannot reach this agent. */
+  refresh(): Promise<void> {
+    return this.#change(async (files) => {
+      const programs = files.paths().filter((path) => basename(path) === NAME && isRelay(path));
+      if (programs.length > 0) this.#requirePossible([]);
+      for (const path of programs) await this.#copy(path, files);
+    });
+  }
+
+  #change<T>(work: (files: InstalledFiles) => Promise<T>): Promise<T> {
+    return this.#changes.run('', async () => {
+      try {
+        return await work(new InstalledFiles(this.#options.stateDir));
+      } catch (error) {
+        if (!(error instanceof Error && 'syscall' in error)) throw error;
+        throw new HostError('CNI_FILE_UNWRITABLE', `install the CNI plugin: ${error.message}`, {
+          hint: 'choose other folders with --bin-dir, --netavark-dir and --conf-dir',
+        });
+      }
+    });
+  }
+
+  #requirePossible(networks: readonly string[]): void {
+    const { isManagedPlugin, runDir, hasNetwork } = this.#options;
+    if (isManagedPlugin)
+      throw new UserError('CNI_NOT_INSTALLABLE', 'the managed plugin serves only Docker', {
+        hint: 'install the package of weir for other runtimes',
+      });
+    if (![RELAY_RUN_DIR, `/var${RELAY_RUN_DIR}`].includes(resolve(runDir)))
+      throw new UserError(
+        'CNI_NOT_INSTALLABLE',
+        `the CNI plugin cannot find an agent with the run-dir ${runDir}`,
+        {
+          hint: `start the agent with the default, ${RELAY_RUN_DIR}`,
+        },
+      );
+    const missing = networks.find((name) => !hasNetwork(name));
+    if (missing !== undefined)
+      throw new UserError('NETWORK_NOT_FOUND', `weir has no network ${JSON.stringify(missing)}`, {
+        hint: `create it with: weir network create ${missing}`,
+      });
+  }
+
+  #programPaths({ binDir, netavarkDir }: api.CniInstallRequest, hasNetavark: boolean): string[] {
+    const isPackaged =
+      existsSync(PACKAGED_NETAVARK) &&
+      realpathSync(PACKAGED_NETAVARK) === realpathSync(this.#options.program);
+    const folders = [
+      ...(binDir === undefined ? [BIN_DIR, ...OTHER_BIN_DIRS.filter((path) => existsSync(path))] : [binDir]),
+      ...(!hasNetavark || (netavarkDir === undefined && isPackaged) ? [] : [netavarkDir ?? NETAVARK_DIR]),
+    ];
+    return [...new Set(folders.map((folder) => join(folder, NAME)))];
+  }
+
+  /** A copy, unlike a link, still takes removals after the package has been removed. */
+  async #copy(path: string, files: InstalledFiles): Promise<api.CniFile> {
+    const isChanged = await files.write(path, readFileSync(this.#options.program), 0o755);
+    return { path, change: isChanged ? 'written' : 'none' };
+  }
+}
+
+/** Without `text`, only moves the file. */
+async function configure(
+  { path, from }: Omit<Placement, 'network'>,
+  text: string | undefined,
+  files: InstalledFiles,
+): Promise<api.CniFile> {
+  if (from !== undefined) await files.rename(from, path);
+  const file = { path, ...(from !== undefined && { from }) };
+  if (text === undefined) return { ...file, change: 'none' };
+  if (existsSync(path) && files.isEdited(path)) return { ...file, change: 'kept' };
+  return { ...file, change: (await files.write(path, text, 0o644)) ? 'written' : 'none' };
+}
+
+/** The package has the same file, packaging/podman-hook.json, with the path of its own relay. */
+async function addHook(files: InstalledFiles): Promise<api.CniFile> {
+  const hook = { path: join(NETAVARK_DIR, NAME), args: [NAME, START_HOOK] };
+  const text = JSON.stringify({ version: '1.0.0', hook, when: { always: true }, stages: ['createRuntime'] });
+  return configure({ path: HOOK_FILE }, `${text}\n`, files);
+}
+
+function isRelay(path: string): boolean {
+  return statSync(path).isFile() && readFileSync(path).includes(RELAY_MARK);
+}
+
+function requireRelay(path: string): void {
+  if (existsSync(path) && !isRelay(path))
+    throw new UserError('CNI_FILE_CONFLICT', `${path} exists, and is not the CNI plugin of weir`, {
+      hint: 'remove it, or choose another folder',
+    });
+}

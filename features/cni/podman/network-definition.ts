@@ -1,0 +1,90 @@
+/** Translates between Podman's definition of a network and weir's settings. Throws UserError. */
+import { familyOf, UserError } from '../../../base/core/index.ts';
+import type { DockerNetworkSpec } from '../../../network/endpoint/index.ts';
+import { Field } from '../protocol/fields.ts';
+import { rangeOf } from './lease-range.ts';
+import { labelsIn } from './store.ts';
+
+/** Podman chooses the addresses of a network with subnets, so these are kept among the options of its IPAM driver. */
+const SUBNETS = 'weir.subnets';
+/** Set there if the network existed before Podman's definition. */
+const SHARED = 'weir.shared';
+
+/** Returns the settings that the user has given, from the input of `create` or from its result. */
+export function specOf(network: Field): DockerNetworkSpec {
+  refuseUnsupported(network);
+  const Config = subnetsIn(network)
+    .list()
+    .map((each) => {
+      const [Subnet, gateway, range] = [
+        each.get('subnet').text(),
+        each.get('gateway'),
+        each.get('lease_range'),
+      ];
+      return {
+        Subnet,
+        ...(gateway.value !== undefined && { Gateway: gateway.address() }),
+        ...(range.value !== undefined && { IPRange: rangeOf(range) }),
+      };
+    });
+  return {
+    Name: network.get('name').text(),
+    Driver: 'weir',
+    EnableIPv6:
+      network.get('ipv6_enabled').value === true || Config.some(({ Subnet }) => familyOf(Subnet) === 6),
+    Internal: network.get('internal').value === true,
+    Attachable: false,
+    IPAM: { Driver: 'weir', Config },
+    Options: Object.fromEntries(Object.entries(labelsIn(network.get('options'))).flatMap(optionOf)),
+    Labels: labelsIn(network.get('labels')),
+  };
+}
+
+/** Returns the definition that Podman stores, and sends with each later call. */
+export function definitionOf(network: Field, shares: boolean): object {
+  const { value: subnets } = subnetsIn(network);
+  return {
+    ...Object.fromEntries(network.entries().map(([key, { value }]) => [key, value])),
+    subnets: undefined,
+    ipam_options: {
+      driver: 'none',
+      ...(subnets !== undefined && { [SUBNETS]: JSON.stringify({ subnets }) }),
+      ...(shares && { [SHARED]: 'true' }),
+    },
+  };
+}
+
+export function isShared(network: Field): boolean {
+  return network.get('ipam_options').get(SHARED).text() === 'true';
+}
+
+function subnetsIn(network: Field): Field {
+  const kept = network.get('ipam_options').get(SUBNETS).text();
+  return (kept === '' ? network : Field.parse(kept)).get('subnets');
+}
+
+function unsupported(what: string, hint: string): UserError {
+  return new UserError('CNI_UNSUPPORTED', `${what} is not supported`, { hint });
+}
+
+function refuseUnsupported(network: Field): void {
+  if (network.get('routes').list().length > 0)
+    throw unsupported('--route', 'leave it out: containers reach everything through the host');
+  if (network.get('network_interface').text() !== '')
+    throw unsupported('--interface-name', 'leave it out: weir has no bridge');
+  if (network.get('network_dns_servers').list().length > 0)
+    throw unsupported('--dns of a network', 'give it to `podman run`');
+  if (network.get('ipam_options').get('driver').text() === 'dhcp')
+    throw unsupported('--ipam-driver dhcp', 'leave it out: weir allocates the addresses');
+}
+
+/** The options of Podman's own drivers have no dots. Most of them restrict something, so none is ignored. */
+function optionOf([name, value]: [string, string]): [string, string][] {
+  if (name.includes('.')) return [[name, value]];
+  if (name === 'mtu') return [['com.docker.network.driver.mtu', value]];
+  if (name === 'isolate' && ['1', 'true', 'strict'].includes(value)) return [['weir.isolation', 'network']];
+  throw unsupported(
+    `option ${name}=${value}`,
+    "use mtu, isolate=true, or weir's options (docs/reference/labels.md)",
+  );
+}

@@ -1,0 +1,125 @@
+/** The commands of CNI 0.4.0 to 1.1.0. `relay.c` answers VERSION itself. */
+import { describeError, type Log, UserError } from '../../../base/core/index.ts';
+import type { Attachments } from '../attachments/attachments.ts';
+import { keyOf, type Workload } from '../attachments/contract.ts';
+import { resolverFor } from '../attachments/resolver.ts';
+import { withHeldPorts } from '../containerd/held-ports.ts';
+import type { Answer, Call } from './call.ts';
+import { cniErrorOf } from './cni-error.ts';
+import { type CniRequest, nameOf, networkOf, parseAdd, type Version, versionOf } from './cni-request.ts';
+import { resultOf } from './cni-result.ts';
+import { Field } from './fields.ts';
+
+/** The runtime of containers that are known only by what the call contains. */
+export const UNNAMED_RUNTIME = 'cni';
+
+export interface CniCallsOptions {
+  attachments: Attachments;
+  /** Finds the container of a call. Rejects with UserError LABELS_UNKNOWN if it cannot. */
+  workloadOf: (request: CniRequest) => Promise<Workload>;
+  log: Log;
+}
+
+export class CniCalls {
+  readonly #options: CniCallsOptions;
+
+  constructor(options: CniCallsOptions) {
+    this.#options = options;
+  }
+
+  /** Never rejects. ADD fails with `obstacle`, if there is one. */
+  async handle(call: Call, obstacle?: unknown): Promise<Answer> {
+    const command = call.env['CNI_COMMAND'] ?? '';
+    let version: Version = '1.1.0';
+    try {
+      const config = Field.parse(call.input);
+      version = versionOf(config);
+      if (command === 'ADD' && obstacle !== undefined) throw new Error(describeError(obstacle));
+      return { isFailure: false, output: (await this.#run(command, call, config)) ?? undefined };
+    } catch (error) {
+      const fields = { command, container: call.env['CNI_CONTAINERID'], reason: describeError(error) };
+      if (command !== 'STATUS') this.#options.log.warn('a call of CNI has failed', fields);
+      return {
+        isFailure: true,
+        output: cniErrorOf(error, version),
+        isTemporary: !(error instanceof UserError),
+      };
+    }
+  }
+
+  async #run(command: string, call: Call, config: Field): Promise<object | void> {
+    if (command === 'ADD') return this.#add(call, config);
+    if (command === 'DEL') return this.#options.attachments.remove(nameOf(call, config));
+    if (command === 'CHECK') return this.#check(call, config);
+    if (command !== 'GC' && command !== 'STATUS')
+      throw new UserError('CNI_VARIABLE', `CNI_COMMAND is ${JSON.stringify(command.slice(0, 80))}`, {
+        hint: 'set it to ADD, DEL, CHECK, GC, STATUS or VERSION',
+      });
+    if (versionOf(config) !== '1.1.0')
+      throw new UserError('CNI_VERSION', `cniVersion ${versionOf(config)} has no command ${command}`, {
+        hint: 'write 1.1.0',
+      });
+    return command === 'GC' ? this.#collect(config) : this.#status(config);
+  }
+
+  async #add(call: Call, config: Field): Promise<object> {
+    const { attachments, workloadOf } = this.#options;
+    const request = parseAdd(call, config);
+    const network = attachments.network(request.network);
+    const workload = await workloadOf(request);
+    const attached = await attachments.add({ ...request, ...workload, ports: withHeldPorts(request) });
+    // kubelet chooses the DNS settings of a pod
+    const dns = workload.container.pod === undefined ? resolverFor(network, workload.dns) : workload.dns;
+    return resultOf(versionOf(config), request, attached, dns);
+  }
+
+  #check(call: Call, config: Field): void {
+    const name = nameOf(call, config);
+    const addresses = this.#options.attachments.check(name);
+    const previous = config.get('prevResult');
+    if (previous.value === undefined) return;
+    const expected = previous
+      .get('ips')
+      .list()
+      .map((ip) => ip.get('address').address());
+    const other = addresses.find((address) => !expected.includes(address));
+    if (other !== undefined)
+      throw new UserError(
+        'ATTACHMENT_BROKEN',
+        `container ${name.containerId} has the address ${other}, which prevResult lacks`,
+        {
+          hint: 'start the container again',
+        },
+      );
+  }
+
+  /**
+   * Several runtimes can use one configuration, and the call does not say which one it comes from. So it removes only
+   * attachments of the runtimes that have the listed ones. Those of ended containers go in any case.
+   */
+  async #collect(config: Field): Promise<void> {
+    const { attachments } = this.#options;
+    const network = networkOf(config);
+    const listed = config.get('cni.dev/valid-attachments').list();
+    const valid = new Set(
+      listed.map((each) =>
+        keyOf({ network, containerId: each.get('containerID').text(), interface: each.get('ifname').text() }),
+      ),
+    );
+    const records = attachments.list().filter((record) => record.network === network);
+    const named = records.filter(({ key }) => valid.has(key)).map(({ runtime }) => runtime);
+    const runtimes = new Set(named.length > 0 ? named : [UNNAMED_RUNTIME]);
+    for (const record of records)
+      if (runtimes.has(record.runtime) && !valid.has(record.key)) await attachments.remove(record);
+    await attachments.collect();
+  }
+
+  #status(config: Field): void {
+    const network = networkOf(config);
+    try {
+      this.#options.attachments.network(network);
+    } catch (cause) {
+      throw new UserError('CNI_UNAVAILABLE', 'no container can start', { cause });
+    }
+  }
+}

@@ -1,0 +1,37 @@
+/** The errors of the CNI specification. */
+import { describeError, UserError, WeirError } from '../../../base/core/index.ts';
+
+/** The first code that the specification leaves to plugins. */
+const OWN = 100;
+const TRY_LATER = 11;
+
+/** The codes of the specification for those of weir. */
+const CODES: Partial<Record<string, number>> = {
+  CNI_VERSION: 1,
+  CNI_UNSUPPORTED: 2,
+  ENDPOINT_UNKNOWN: 3,
+  CNI_VARIABLE: 4,
+  INTERFACE_EXISTS: 4,
+  NAMESPACE_INVALID: 4,
+  CNI_NOT_JSON: 6,
+  CNI_CONFIG: 7,
+  NETWORK_UNKNOWN: 7,
+  IPAM_REQUIRED: 7,
+  LABELS_UNKNOWN: TRY_LATER,
+  CNI_UNAVAILABLE: 50,
+};
+
+/** Runtimes print `msg` and `details` in one line. */
+export function cniErrorOf(
+  error: unknown,
+  cniVersion: string,
+): { cniVersion: string; code: number; msg: string } {
+  const name = error instanceof WeirError ? error.code : undefined;
+  const code = CODES[name ?? ''] ?? (error instanceof UserError ? OWN : TRY_LATER);
+  return { cniVersion, code, msg: messageOf(error) };
+}
+
+/** Returns the line that a runtime shows to its user. */
+export function messageOf(error: unknown): string {
+  return `weir: ${describeError(error)}${error instanceof WeirError ? ` [${error.code}]` : ''}`;
+}

@@ -1,0 +1,149 @@
+/** Parses the variables and the configuration of a CNI call. Throws UserError with a code of `cni-error.ts`. */
+import { familyOf, UserError } from '../../../base/core/index.ts';
+import { parseMac, type PortRequest } from '../../../network/endpoint/index.ts';
+import type { AttachmentName, AttachRequest, DnsSettings } from '../attachments/contract.ts';
+import { type Call, splitPair } from './call.ts';
+import { Field } from './fields.ts';
+
+/** relay.c has the same list. */
+export const VERSIONS = ['0.4.0', '1.0.0', '1.1.0'] as const;
+export type Version = (typeof VERSIONS)[number];
+
+const NAME = /^[A-Za-z0-9][A-Za-z0-9_.-]*$/;
+/** As Linux accepts it. */
+export const INTERFACE = /^(?!\.\.?$)[!-$&-.0-9;-~]{1,15}$/;
+
+/** What a runtime sends with ADD, apart from the container's labels. */
+export interface CniRequest extends Omit<AttachRequest, 'runtime' | 'container'> {
+  /** The pairs of CNI_ARGS. */
+  args: ReadonlyMap<string, string>;
+  config: Field;
+}
+
+export function versionOf(config: Field): Version {
+  const given = config.get('cniVersion').text();
+  const version = VERSIONS.find((each) => each === given);
+  if (version !== undefined) return version;
+  throw new UserError('CNI_VERSION', `cniVersion ${JSON.stringify(given)} is not supported`, {
+    hint: `write one of ${VERSIONS.join(', ')}`,
+  });
+}
+
+export function networkOf(config: Field): string {
+  const name = config.get('name');
+  if (!NAME.test(name.text())) throw name.invalid('the name of a weir network');
+  return name.text();
+}
+
+function variable({ env }: Call, name: string, form: RegExp, right: string): string {
+  const value = env[name] ?? '';
+  if (form.test(value)) return value;
+  const given = value === '' ? 'is not set' : `is ${JSON.stringify(value.slice(0, 80))}`;
+  throw new UserError('CNI_VARIABLE', `${name} ${given}`, { hint: `set it to ${right}` });
+}
+
+export function nameOf(call: Call, config: Field): AttachmentName {
+  return {
+    network: networkOf(config),
+    containerId: variable(call, 'CNI_CONTAINERID', NAME, 'letters, digits, dots, dashes and underscores'),
+    interface: variable(call, 'CNI_IFNAME', INTERFACE, 'the name of an interface, with up to 15 characters'),
+  };
+}
+
+export function parseAdd(call: Call, config: Field): CniRequest {
+  const name = nameOf(call, config);
+  const args = argsOf(call);
+  const runtime = config.get('runtimeConfig');
+  refuseUnsupported(config);
+  const mac = runtime.get('mac').text() || args.get('MAC') || '';
+  return {
+    ...name,
+    namespace: variable(call, 'CNI_NETNS', /^\//, 'the absolute path of a network namespace'),
+    args,
+    config,
+    addresses: addressesOf(config, args),
+    ...(mac !== '' && { mac: parseMac(mac) }),
+    ports: portsOf(runtime.get('portMappings')),
+    aliases: aliasesOf(runtime.get('aliases'), name.network),
+    dns: dnsOf(config),
+  };
+}
+
+function argsOf({ env }: Call): Map<string, string> {
+  const pairs = (env['CNI_ARGS'] ?? '').split(';').filter((pair) => pair !== '');
+  const wrong = pairs.find((pair) => pair.indexOf('=') < 1);
+  if (wrong === undefined) return new Map(pairs.map(splitPair));
+  throw new UserError('CNI_VARIABLE', `CNI_ARGS has ${JSON.stringify(wrong.slice(0, 80))}`, {
+    hint: 'write NAME=VALUE, with semicolons between pairs and none in a value',
+  });
+}
+
+function refuseUnsupported(config: Field): void {
+  const refuse = (field: Field, hint: string): never => {
+    throw new UserError(
+      'CNI_UNSUPPORTED',
+      `${field.path} is not supported: ${JSON.stringify(field.value).slice(0, 80)}`,
+      { hint },
+    );
+  };
+  const [ipam, bandwidth] = [config.get('ipam'), config.get('runtimeConfig').get('bandwidth')];
+  if (ipam.entries().length > 0) refuse(ipam, 'remove it, and give the subnet to `weir network create`');
+  if (bandwidth.entries().some(([, { value }]) => Boolean(value))) refuse(bandwidth, 'weir limits no rates');
+}
+
+function addressesOf(config: Field, args: ReadonlyMap<string, string>): string[] {
+  const ofArgs = (args.get('IP') ?? '').split(',').filter((text) => text !== '');
+  const given = [
+    ...config.get('runtimeConfig').get('ips').list(),
+    ...config.get('args').get('cni').get('ips').list(),
+    ...ofArgs.map((text) => new Field(text.trim(), 'IP in CNI_ARGS')),
+  ];
+  const addresses = [...new Set(given.map((field) => field.address()))];
+  if (new Set(addresses.map(familyOf)).size === addresses.length) return addresses;
+  throw new Field(addresses, 'ips').invalid('at most one address of each family');
+}
+
+/** Returns a published port. */
+export function portOf(
+  protocol: Field,
+  hostAddress: Field,
+  ports: { port: number; hostPort: number },
+): PortRequest {
+  const name = protocol.text().trim().toLowerCase() || 'tcp';
+  if (name !== 'tcp' && name !== 'udp')
+    throw new UserError('PORT_PROTOCOL', `cannot publish port ${ports.port} of protocol ${name}`, {
+      hint: 'weir publishes TCP and UDP',
+    });
+  const address = hostAddress.text() === '' ? '' : hostAddress.address();
+  return { protocol: name, hostAddress: address, ...ports, hostPortEnd: ports.hostPort };
+}
+
+function portsOf(mappings: Field): PortRequest[] {
+  const ports = mappings.list().map((each) =>
+    portOf(each.get('protocol'), each.get('hostIP'), {
+      port: each.get('containerPort').port(),
+      hostPort: each.get('hostPort').port(0),
+    }),
+  );
+  return [...new Map(ports.map((port) => [JSON.stringify(port), port])).values()];
+}
+
+/** The convention is a list. Podman sends one for each network. */
+function aliasesOf(aliases: Field, network: string): string[] {
+  return (Array.isArray(aliases.value) ? aliases : aliases.get(network)).texts();
+}
+
+/** The runtime's settings take precedence over those of the configuration. */
+function dnsOf(config: Field): DnsSettings {
+  const [runtime, own] = [config.get('runtimeConfig').get('dns'), config.get('dns')];
+  const first = (...fields: Field[]): Field[] =>
+    fields.map((field) => field.list()).find((list) => list.length > 0) ?? [];
+  return {
+    servers: first(runtime.get('servers'), own.get('nameservers')).map((server) => server.address()),
+    searches: first(runtime.get('searches'), own.get('search')).map(searchDomainOf),
+  };
+}
+
+export function searchDomainOf(domain: Field): string {
+  return domain.text().toLowerCase().replace(/\.$/, '');
+}

@@ -1,0 +1,85 @@
+/** Takes the calls of `relay.c`: from its socket, and from the folder in which it leaves removals while the agent is away. */
+import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { createServer, type Socket } from 'node:net';
+import { join } from 'node:path';
+import { describeError, KeyedLock, listenOn, type Log } from '../../../base/core/index.ts';
+import { peerCredentials } from '../../../base/kernel/index.ts';
+import { type Answer, type Call, decodeCall, encodeAnswer } from './call.ts';
+
+/** Both are in --run-dir, and relay.c has the same names. */
+export const RELAY_FILES = { socket: 'cni.sock', spool: 'cni-calls' } as const;
+/** @limit containers | bytes of a call of CNI or netavark | It is refused. */
+const MAX_CALL_BYTES = 1_048_576;
+
+export interface RelaySocketOptions {
+  runDir: string;
+  /** Never rejects. `obstacle` is why an earlier call could not be completed. */
+  handle: (call: Call, obstacle?: unknown) => Promise<Answer>;
+  log: Log;
+}
+
+export class RelaySocket {
+  readonly #options: RelaySocketOptions;
+  readonly #server = createServer({ allowHalfOpen: true }, (socket) => this.#accept(socket));
+  readonly #sockets = new Set<Socket>();
+  readonly #running = new Set<Promise<void>>();
+  readonly #draining = new KeyedLock();
+
+  constructor(options: RelaySocketOptions) {
+    this.#options = options;
+  }
+
+  listen(): Promise<void> {
+    return listenOn(this.#server, join(this.#options.runDir, RELAY_FILES.socket));
+  }
+
+  /** Waits for the running calls. The relay repeats the others. */
+  async close(): Promise<void> {
+    this.#server.close();
+    await Promise.all(this.#running);
+    for (const socket of this.#sockets) socket.destroy();
+  }
+
+  /** Handles the calls in the folder. Rejects if one of them has to be repeated. */
+  drain(): Promise<void> {
+    const folder = join(this.#options.runDir, RELAY_FILES.spool);
+    return this.#draining.run('', async () => {
+      // a name with a dot in front is still being written
+      const names = existsSync(folder) ? readdirSync(folder).filter((name) => !name.startsWith('.')) : [];
+      for (const file of names.map((name) => join(folder, name))) {
+        const { isTemporary, output } = await this.#options.handle(decodeCall(readFileSync(file)));
+        if (isTemporary === true) throw new Error(`an earlier removal has failed: ${JSON.stringify(output)}`);
+        rmSync(file);
+      }
+    });
+  }
+
+  #accept(socket: Socket): void {
+    const chunks: Buffer[] = [];
+    this.#sockets.add(socket);
+    socket
+      .on('error', () => {})
+      .on('close', () => this.#sockets.delete(socket))
+      .on('data', (chunk: Buffer) =>
+        socket.bytesRead > MAX_CALL_BYTES ? socket.destroy() : chunks.push(chunk),
+      )
+      .on('end', () => {
+        if (chunks.length === 0 || !this.#server.listening) return void socket.destroy();
+        const running = this.#answer(Buffer.concat(chunks), socket).finally(() =>
+          this.#running.delete(running),
+        );
+        this.#running.add(running);
+      });
+  }
+
+  /** A removal in the folder is older than this call, and must not undo it later. */
+  async #answer(bytes: Buffer, socket: Socket): Promise<void> {
+    const { handle, log } = this.#options;
+    const obstacle = await this.drain().catch((error: unknown) => {
+      log.warn('cannot remove an unused endpoint yet', { reason: describeError(error) });
+      return error;
+    });
+    const call = { ...decodeCall(bytes), pid: peerCredentials(socket)?.pid };
+    socket.end(encodeAnswer(await handle(call, obstacle)));
+  }
+}

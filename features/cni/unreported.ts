@@ -1,0 +1,69 @@
+/**
+ * Follows what runtimes do without a call of the plugin: they rename containers, and start some in the network
+ * namespace of a pod or of another container.
+ */
+import { type api, describeError } from '../../base/core/index.ts';
+import type { Container, Endpoints } from '../../network/endpoint/index.ts';
+import type { Changes } from './attachments/contract.ts';
+import type { AttachmentTable } from './attachments/table.ts';
+import { changesInContainerd } from './containerd/changes.ts';
+import { withContainerd } from './containerd/connect.ts';
+import { changesInPodman } from './podman/changes.ts';
+import { PodmanStore } from './podman/store.ts';
+
+const SOURCES: Record<string, (store: string, containers: Container[]) => Promise<Changes>> = {
+  podman: (path, containers) => changesInPodman(new PodmanStore(path), containers),
+  containerd: (socket, containers) =>
+    withContainerd(socket, (client) => changesInContainerd(client, containers)),
+};
+
+export interface UnreportedOptions {
+  attachmentTable: Pick<AttachmentTable, 'all'>;
+  endpoints: Pick<Endpoints, 'containers' | 'rename'>;
+}
+
+export class Unreported {
+  readonly #options: UnreportedOptions;
+  readonly #problems = new Map<string, string[]>();
+
+  constructor(options: UnreportedOptions) {
+    this.#options = options;
+  }
+
+  /** Never rejects. */
+  async check(): Promise<void> {
+    for (const runtime of Object.keys(SOURCES)) {
+      const records = this.#options.attachmentTable.all().filter((record) => record.runtime === runtime);
+      const problems: string[] = [];
+      for (const store of new Set(records.flatMap((record) => record.store ?? []))) {
+        const ids = new Set(records.flatMap((record) => (record.store === store ? record.owner : [])));
+        problems.push(...(await this.#follow(runtime, store, ids)));
+      }
+      this.#problems.set(runtime, problems);
+    }
+  }
+
+  /** Returns undefined if the last check has found nothing. */
+  status(runtime: string): api.Component | undefined {
+    const [first, ...others] = this.#problems.get(runtime) ?? [];
+    if (first === undefined) return undefined;
+    return { state: 'warning', message: first + (others.length > 0 ? ` (and ${others.length} more)` : '') };
+  }
+
+  async #follow(runtime: string, store: string, ids: ReadonlySet<string>): Promise<string[]> {
+    const { endpoints } = this.#options;
+    const containers = new Map(
+      endpoints.containers().flatMap((each) => (ids.has(each.id) ? [[each.id, each]] : [])),
+    );
+    try {
+      const { renamed, idleLabels } = await SOURCES[runtime]!(store, [...containers.values()]);
+      for (const [id, name] of renamed) await endpoints.rename(id, name);
+      return idleLabels.map(
+        ({ key, guest, owner }) =>
+          `the label ${key} of ${guest} has no effect, as it uses the network of ${owner}`,
+      );
+    } catch (error) {
+      return [`cannot follow the names and labels of containers: ${describeError(error)}`];
+    }
+  }
+}

@@ -1,0 +1,65 @@
+/** In audit mode, records the outside clients that the host's ports answer, whatever the rules say. */
+import { setImmediate } from 'node:timers/promises';
+import type { Datapath } from '../../../network/datapath/index.ts';
+import type { ConnectionLog } from '../../../observe/index.ts';
+import { ClientTables, removeClientTables } from './client-tables.ts';
+import { translatedConnections } from './translated-connections.ts';
+
+/** Less than the time for which the datapath keeps a closed connection. */
+const READ_MS = 5_000;
+/** Clients stored per batch before yielding to other tasks. */
+const BATCH = 1_000;
+
+export interface ClientRecorderOptions {
+  isAuditing: () => boolean;
+  conntrack: Pick<Datapath['conntrack'], 'flows'>;
+  connections: Pick<ConnectionLog, 'hostClients' | 'onMissed'>;
+}
+
+export class ClientRecorder {
+  readonly #options: ClientRecorderOptions;
+  #tables: ClientTables | undefined;
+  /** An earlier agent may have left them. */
+  #mayHaveTables = true;
+
+  constructor(options: ClientRecorderOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Stores the clients of the last seconds, and creates or removes the tables. Returns the time until the next call is
+   * due, or undefined outside audit mode. Rejects with KernelError.
+   */
+  async record(): Promise<number | undefined> {
+    const isAuditing = this.#options.isAuditing();
+    if (isAuditing) this.#ensureTables();
+    const { clients, isFull } = this.#tables?.read() ?? { clients: [], isFull: false };
+    if (!isAuditing) this.#removeTables();
+    if (isFull) this.#options.connections.onMissed.emit();
+    for (const { protocol, source, destination } of isAuditing
+      ? await translatedConnections(this.#options.conntrack)
+      : [])
+      clients.push({ address: source.address, protocol, port: destination.port });
+    for (const [at, client] of clients.entries()) {
+      if (at % BATCH === BATCH - 1) await setImmediate();
+      this.#options.connections.hostClients.add({ ...client, lastSeen: Date.now() });
+    }
+    return isAuditing ? READ_MS : undefined;
+  }
+
+  close(): void {
+    this.#tables?.close();
+    this.#tables = undefined;
+  }
+
+  #ensureTables(): void {
+    this.#mayHaveTables = true;
+    (this.#tables ??= new ClientTables()).ensure();
+  }
+
+  #removeTables(): void {
+    this.close();
+    if (this.#mayHaveTables) removeClientTables();
+    this.#mayHaveTables = false;
+  }
+}

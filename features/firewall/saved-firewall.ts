@@ -1,0 +1,76 @@
+/** The file in the state folder from which the table can be written without the agent, its store or etcd. */
+import { readFileSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import {
+  HostError,
+  removeStaleTemporaries,
+  syncFolder,
+  tryAddress,
+  writeDurably,
+} from '../../base/core/index.ts';
+import type { nft, TableContent } from '../../base/kernel/index.ts';
+import { hostPolicyFrom, parsePolicy } from '../../policy/index.ts';
+import type { NumberedRule } from '../../policy/index.ts';
+import { tableOf } from './table-content.ts';
+
+export const FIREWALL_FILE = 'firewall.json';
+export const FIREWALL_MODES = ['enforce', 'audit', 'off'] as const;
+export type FirewallMode = (typeof FIREWALL_MODES)[number];
+
+export interface SavedFirewall {
+  mode: FirewallMode;
+  /** The name by which the rules select this host. */
+  name: string;
+  /** Those that select this host. */
+  rules: readonly NumberedRule[];
+  clusterHosts: readonly string[];
+  ownBridges: readonly string[];
+  storePorts: readonly number[];
+  masqueradePorts: nft.PortRange;
+}
+
+/** Returns undefined if the host needs no table. */
+export function contentOf(saved: SavedFirewall): TableContent | undefined {
+  const { mode, rules, storePorts } = saved;
+  if (mode === 'off' || rules.length === 0) return undefined;
+  const policy = hostPolicyFrom(rules, storePorts);
+  return tableOf({ ...saved, policy, isAudit: mode === 'audit' });
+}
+
+/** Returns undefined if there is no file. Throws HostError FIREWALL_UNREADABLE. */
+export function readSaved(stateDir: string): SavedFirewall | undefined {
+  const file = join(stateDir, FIREWALL_FILE);
+  try {
+    return checked(JSON.parse(readFileSync(file, 'utf8')), file);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
+    const hint = 'start the agent, which writes it again from the policy';
+    throw new HostError('FIREWALL_UNREADABLE', `read ${file}`, { cause: error, hint });
+  }
+}
+
+/** A host without rules and with the default mode has no file. Calls must not overlap. */
+export async function writeSaved(stateDir: string, saved: SavedFirewall): Promise<void> {
+  const file = join(stateDir, FIREWALL_FILE);
+  await removeStaleTemporaries(file);
+  if (saved.mode !== 'enforce' || saved.rules.length > 0)
+    return writeDurably(file, `${JSON.stringify(saved)}\n`);
+  await rm(file, { force: true });
+  await syncFolder(stateDir);
+}
+
+function checked(saved: SavedFirewall, file: string): SavedFirewall {
+  const { mode, rules, clusterHosts, ownBridges, storePorts, masqueradePorts } = saved;
+  const numbers = [
+    ...rules.map(({ number }) => number),
+    ...storePorts,
+    masqueradePorts.first,
+    masqueradePorts.last,
+  ];
+  const areNames = clusterHosts.every(tryAddress) && ownBridges.every((name) => name.startsWith('br-'));
+  if (!FIREWALL_MODES.includes(mode) || !numbers.every(Number.isInteger) || !areNames)
+    throw new Error('a field has a wrong value');
+  parsePolicy(JSON.stringify(rules.map(({ rule }) => rule)), file);
+  return saved;
+}

@@ -1,0 +1,206 @@
+/** The content of the table `inet weir-firewall`. Pure functions. */
+import { familyOf, parseCidr } from '../../base/core/index.ts';
+import { masqueradeRanges, OWN_DEVICES, PUBLISHED } from '../../network/datapath/index.ts';
+import { nft } from '../../base/kernel/index.ts';
+import type { NftChain, NftSet, TableContent } from '../../base/kernel/index.ts';
+import type { HostClient, HostPolicy, HostVerdict } from '../../policy/index.ts';
+import { matchesOf } from './entry-rules.ts';
+import { NFLOG_GROUP } from './nflog-group.ts';
+
+export interface TableFacts {
+  policy: HostPolicy;
+  /** Denied packets are logged and counted, but pass. */
+  isAudit: boolean;
+  /** Addresses of the other hosts of the cluster. */
+  clusterHosts: readonly string[];
+  /** Devices that begin with `br-`, but are not Docker's. */
+  ownBridges: readonly string[];
+  masqueradePorts: nft.PortRange;
+}
+
+/** The chains that count denied packets. They never change, so their counters outlast changes of the rules. */
+export const COUNTING_CHAINS = ['dropped', 'audited'] as const;
+
+const TO_DROPPED = nft.goTo(COUNTING_CHAINS[0]);
+const [TCP, UDP, SCTP] = [6, 17, 132];
+/** After connection tracking, and before any destination is translated. */
+const BEFORE_DNAT = -150;
+/** @limit policy | new connections that the host firewall denies and that become flows, each second for each rule | Further ones are only counted. */
+const LOGGED_NEW = 100;
+/** Packets of open connections have a limit of their own, so that one stream does not hide new clients. */
+const LOGGED_OTHERS = 10;
+
+function udp(field: nft.Field, port: number): nft.Term {
+  return [...nft.protocol(UDP), ...nft.ports(field, { first: port, last: port })];
+}
+
+function to(text: string): nft.Term {
+  const cidr = parseCidr(text);
+  return [...nft.ipVersion(cidr.family), ...nft.within(nft.DESTINATION, cidr)];
+}
+
+/** The programs have decided on what arrives on weir's devices. */
+const EXEMPT: readonly nft.Rule[] = [
+  [nft.isReply, nft.accept],
+  [nft.input('lo'), nft.accept],
+  [nft.input(OWN_DEVICES), nft.accept],
+];
+
+const HOOKED: readonly NftChain[] = [
+  {
+    name: 'prerouting',
+    base: { hook: 'prerouting', type: 'filter', priority: BEFORE_DNAT },
+    rules: [
+      ...EXEMPT,
+      [nft.isLocal(nft.DESTINATION), nft.goTo('to-host')],
+      [nft.isOfInputDevice, nft.goTo('to-host')], // an address in a VRF
+      [nft.hasLabel(PUBLISHED), nft.goTo('to-host')], // a floating address that the host has given up
+    ],
+  },
+  // With br_netfilter, prerouting also sees the broadcasts that a bridge only passes between its ports.
+  {
+    name: 'input',
+    base: { hook: 'input', type: 'filter', priority: BEFORE_DNAT },
+    rules: [
+      [nft.isReply, nft.accept],
+      [nft.isLocal(nft.DESTINATION), nft.accept],
+      ...[to('224.0.0.0/4'), to('ff00::/8'), nft.isTo('broadcast'), nft.isTo('anycast')].map((group) => [
+        group,
+        nft.goTo('to-group'),
+      ]),
+    ],
+  },
+  {
+    name: 'to-group',
+    rules: [
+      ...EXEMPT,
+      [nft.isLocal(nft.SOURCE), nft.accept], // the host receives its own broadcasts
+      [to('224.0.0.251'), udp(nft.PORT, 5353), nft.accept],
+      [to('ff02::fb'), udp(nft.PORT, 5353), nft.accept],
+      [nft.goTo('to-host')],
+    ],
+  },
+];
+
+const DOCKER_BRIDGES = ['docker0', 'docker_gwbridge', 'br-+'];
+
+/**
+ * Docker also opens a published port on the container's own address: in its gateway mode `routed`, and always before
+ * version 28. A bridge that it creates while the agent is stopped must be closed too, so these are no list of devices.
+ */
+function bridgeChains({ ownBridges }: TableFacts): NftChain[] {
+  const toBridge = nft.goTo('to-docker-bridge');
+  return [
+    {
+      name: 'forward',
+      base: { hook: 'forward', type: 'filter', priority: BEFORE_DNAT },
+      rules: [
+        ...EXEMPT,
+        [nft.status('dnat'), nft.accept],
+        ...ownBridges.map((name) => [nft.output(name), nft.accept]),
+        ...ownBridges.map((name) => [nft.input(name), toBridge]),
+        ...DOCKER_BRIDGES.map((name) => [nft.input(name), nft.accept]),
+        [toBridge],
+      ],
+    },
+    {
+      name: 'to-docker-bridge',
+      rules: DOCKER_BRIDGES.map((name) => [nft.output(name), nft.goTo('to-host')]),
+    },
+  ];
+}
+
+/** Errors about connections, connections that a helper expects, and replies of DHCP, which conntrack cannot match. */
+const ALWAYS: readonly nft.Rule[] = [
+  [nft.state('related'), nft.accept],
+  [nft.status('expected'), nft.accept],
+  [nft.ipVersion(4), udp(nft.PORT, 68), nft.ports(nft.SOURCE_PORT, { first: 67, last: 67 }), nft.accept],
+  [to('fe80::/10'), udp(nft.PORT, 546), nft.accept],
+];
+
+export function tableOf(facts: TableFacts): TableContent {
+  const { policy, clusterHosts } = facts;
+  const clients: HostClient[] =
+    clusterHosts.length > 0 ? ['world', 'remote-node', 'remote-container'] : ['world'];
+  const entries = policy.entries
+    .filter((entry) => clients.some((client) => entry.clients.includes(client)))
+    .map((entry) => ({ ...entry, matches: matchesOf(entry) }));
+  const chainOf = (client: HostClient): NftChain => {
+    const rules = entries
+      .filter((entry) => entry.clients.includes(client))
+      .flatMap(({ matches, verdict }) => matches.map(({ terms }) => [...terms, actionOf(verdict)]));
+    return { name: `from-${client}`, rules: [...rules, [actionOf(policy.otherwise)]] };
+  };
+  const sets = entries.flatMap(({ matches }) => matches.flatMap((match) => match.sets));
+  const sorting = sortingOf(facts);
+  return {
+    sets: [...sorting.sets, ...new Map(sets.map((set) => [set.name, set])).values()],
+    chains: [
+      ...HOOKED,
+      ...bridgeChains(facts),
+      ...sorting.chains,
+      ...clients.map(chainOf),
+      ...denialChains(facts),
+    ],
+  };
+}
+
+/**
+ * Returns the same rules for the table's guard, or none if they drop nothing. They run after the table's own, so they
+ * deny, count and log only while that is missing.
+ */
+export function guardOf({ sets, chains }: TableContent): TableContent | undefined {
+  const isDropping = chains.some(({ rules }) => rules.flat().includes(TO_DROPPED));
+  const later = (chain: NftChain): NftChain =>
+    chain.base ? { ...chain, base: { ...chain.base, priority: chain.base.priority + 1 } } : chain;
+  return isDropping ? { sets, chains: chains.map(later) } : undefined;
+}
+
+/** Leads each kind of client to its chain. */
+function sortingOf({ clusterHosts, masqueradePorts }: TableFacts): TableContent {
+  const families = [...new Set(clusterHosts.map(familyOf))].toSorted((a, b) => a - b);
+  const hosts = families.map((family) => {
+    const elements = new Map(
+      clusterHosts.filter((each) => familyOf(each) === family).map((each) => [each, '']),
+    );
+    const set: NftSet = { name: `cluster-hosts-ipv${family}`, key: [nft.SOURCE[family]], elements };
+    return { set, rule: [nft.ipVersion(family), nft.inSet(set), nft.goTo('from-cluster')] };
+  });
+  const masqueraded = [TCP, UDP, SCTP].flatMap((protocol) =>
+    masqueradeRanges(masqueradePorts).map((range) => [
+      nft.protocol(protocol),
+      nft.ports(nft.SOURCE_PORT, range),
+      nft.goTo('from-remote-container'),
+    ]),
+  );
+  const fromCluster = { name: 'from-cluster', rules: [...masqueraded, [nft.goTo('from-remote-node')]] };
+  const toHost = {
+    name: 'to-host',
+    rules: [...ALWAYS, ...hosts.map(({ rule }) => rule), [nft.goTo('from-world')]],
+  };
+  return { sets: hosts.map(({ set }) => set), chains: hosts.length > 0 ? [toHost, fromCluster] : [toHost] };
+}
+
+function actionOf({ allowed, rule = 0 }: HostVerdict): nft.Term {
+  return allowed ? nft.accept : nft.goTo(`denied-by-${rule}`);
+}
+
+function denialChains({ policy, isAudit }: TableFacts): NftChain[] {
+  const verdicts = [...policy.entries.map(({ verdict }) => verdict), policy.otherwise];
+  const numbers = new Set(verdicts.filter(({ allowed }) => !allowed).map(({ rule = 0 }) => rule));
+  const [dropped, audited] = COUNTING_CHAINS;
+  const counted = isAudit ? nft.goTo(audited) : TO_DROPPED;
+  const logging = [...numbers].map((rule): NftChain => {
+    const log = nft.log(NFLOG_GROUP, `${isAudit ? 'audit' : 'drop'} ${rule}`);
+    const ofNew = [
+      [nft.state('new'), nft.limit(LOGGED_NEW), log],
+      [nft.state('new'), counted],
+    ];
+    return { name: `denied-by-${rule}`, rules: [...ofNew, [nft.limit(LOGGED_OTHERS), log], [counted]] };
+  });
+  return [
+    ...logging,
+    { name: dropped, rules: [[nft.count, nft.drop]] },
+    { name: audited, rules: [[nft.count, nft.accept]] },
+  ];
+}

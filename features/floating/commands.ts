@@ -1,0 +1,208 @@
+/** Adds and deletes ranges, and releases addresses, for the API. */
+import { type api, tryAddress, UserError } from '../../base/core/index.ts';
+import type { Ask } from './exchange.ts';
+import type { Findings, RangeCheck } from './range-check.ts';
+import {
+  contains,
+  invalid,
+  isSameRange,
+  overlaps,
+  parseRange,
+  type Range,
+  type Span,
+  spanText,
+} from './range.ts';
+import type { OtherHosts } from './reports.ts';
+import { rangeNotFound } from './service-addresses.ts';
+import { addressKey, type Change, type FloatingTable, rangeKey } from './table.ts';
+
+export const RANGE_QUESTION = 'floating-range';
+const ANSWER_MS = 5_000;
+
+/** A service that publishes a port now. `on` is a range or an address. */
+export interface Use {
+  on: string;
+  service: string;
+  network: string;
+  /** Whether only another host has reported it. */
+  isElsewhere: boolean;
+}
+
+export interface FloatingCommandsOptions {
+  node: string;
+  table: FloatingTable;
+  hosts: OtherHosts;
+  check: Pick<RangeCheck, 'inspect'>;
+  ask: Ask;
+  uses: () => Use[];
+  /** Whether all hosts know all containers of the network with this name. */
+  isSpanned: (network: string) => boolean;
+}
+
+export class FloatingCommands {
+  readonly #options: FloatingCommandsOptions;
+
+  constructor(options: FloatingCommandsOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Adds a range, or changes the hosts of one that is the same otherwise. Rejects with UserError FLOATING_INVALID or
+   * FLOATING_EXISTS, and if the shared store is not reachable.
+   */
+  async add(name: string, spec: api.FloatingRangeSpec): Promise<api.FloatingRangeChange> {
+    const { table } = this.#options;
+    const range = parseRange(name, spec);
+    await table.compare();
+    const before = this.#requireNoOther(range);
+    if (before?.hosts.join() === range.hosts.join()) return { range, change: 'none' };
+    await this.#requireUsable(range, before === undefined);
+    await table.change(() => (this.#requireNoOther(range), [{ key: rangeKey(name), value: range }]));
+    return { range, change: before === undefined ? 'added' : 'changed' };
+  }
+
+  /** Deletes a range with its reservations. Rejects with UserError FLOATING_NOT_FOUND or FLOATING_IN_USE. */
+  async delete(name: string): Promise<Range> {
+    const { table } = this.#options;
+    const find = (): Range => {
+      const range = table.range(name);
+      if (range === undefined) throw rangeNotFound(name, table.ranges);
+      return range;
+    };
+    await table.compare();
+    const range = find();
+    await table.change(() => {
+      this.#requireUnused(find(), `range ${name}`, name);
+      const reserved = [...table.reservations.keys()].filter((address) => contains(range, address));
+      return [...reserved.map((address) => ({ key: addressKey(address) })), { key: rangeKey(name) }];
+    });
+    return range;
+  }
+
+  /** Frees the address of a service that does not run. Rejects with UserError FLOATING_NOT_FOUND or FLOATING_IN_USE. */
+  async release(text: string): Promise<api.FloatingRelease> {
+    const { table } = this.#options;
+    const address = tryAddress(text) ?? text.slice(0, 80);
+    await table.compare();
+    const reservation = table.reservations.get(address);
+    if (reservation === undefined)
+      throw new UserError('FLOATING_NOT_FOUND', `no service has the floating address ${address}`, {
+        hint: '`weir floating list` shows the addresses',
+      });
+    await table.change(() => {
+      this.#requireUnused({ first: address, last: address }, address);
+      return [{ key: addressKey(address) }];
+    });
+    return { address, ...reservation };
+  }
+
+  /** Returns the networks on which a service with this name has an address. */
+  networksOf(service: string): string[] {
+    const reservations = [...this.#options.table.reservations.values()];
+    return [...new Set(reservations.flatMap((each) => (each.service === service ? each.network : [])))];
+  }
+
+  /** Frees the addresses of a deleted service, unless they are still in use. Returns them. */
+  async releaseService(service: string, network: string): Promise<string[]> {
+    const { table, uses, isSpanned } = this.#options;
+    const isOwn = (each: Pick<Use, 'service' | 'network'>): boolean =>
+      each.service === service && each.network === network;
+    // Other hosts report a service of a cluster-wide network until they have learned of its deletion.
+    const isUsed = (address: string): boolean =>
+      uses().some((use) => use.on === address && !(use.isElsewhere && isOwn(use) && isSpanned(network)));
+    const unused = (): string[] =>
+      [...table.reservations].flatMap(([address, each]) => (isOwn(each) && !isUsed(address) ? address : []));
+    const addresses = unused();
+    if (addresses.length > 0)
+      await table.change(() => unused().map((address): Change => ({ key: addressKey(address) })));
+    return addresses;
+  }
+
+  /** Returns the range with the same name, if there is one. */
+  #requireNoOther(range: Range): Range | undefined {
+    const { table } = this.#options;
+    const before = table.range(range.name);
+    if (before !== undefined && !isSameRange(before, range))
+      throw new UserError(
+        'FLOATING_EXISTS',
+        `range ${range.name} exists as ${spanText(before)} with --announce ${before.announce}`,
+        {
+          hint: `use another name, or run \`weir floating delete ${range.name}\` first`,
+        },
+      );
+    const other = table.ranges.find((each) => each !== before && overlaps(each, range));
+    if (other !== undefined)
+      throw new UserError(
+        'FLOATING_EXISTS',
+        `${spanText(range)} overlaps range ${other.name}, ${spanText(other)}`,
+        {
+          hint: 'choose other addresses',
+        },
+      );
+    return before;
+  }
+
+  #requireUnused(span: Span, what: string, name?: string): void {
+    const uses = this.#options
+      .uses()
+      .filter(({ on }) => on === name || (tryAddress(on) && contains(span, on)));
+    const services = [...new Set(uses.map(({ service }) => service))];
+    if (services.length === 0) return;
+    const who = services.length === 1 ? `service ${services[0]} uses` : `services ${services.join(', ')} use`;
+    throw new UserError('FLOATING_IN_USE', `${who} ${what}`, {
+      hint: 'stop the containers with the label weir.publish, or use `weir service update --publish none`',
+    });
+  }
+
+  async #requireUsable(range: Range, isNew: boolean): Promise<void> {
+    const { node, hosts } = this.#options;
+    const all = [node, ...hosts.names()];
+    const unknown = range.hosts.find((host) => !all.includes(host));
+    if (unknown !== undefined)
+      throw invalid(`--hosts: there is no host ${JSON.stringify(unknown)}`, `known: ${all.join(', ')}`);
+    const owned = hosts.addresses().find(([, address]) => contains(range, address));
+    if (owned !== undefined)
+      throw invalid(
+        `${spanText(range)} contains ${owned[1]}, an address of host ${owned[0]}`,
+        'choose addresses that no machine has',
+      );
+    const live = all.filter((host) => host === node || hosts.isLive(host));
+    const able = await Promise.all(live.map((host) => this.#canAnnounce(host, range, false)));
+    const first = live.find(
+      (host, at) => able[at] && (range.hosts.length === 0 || range.hosts.includes(host)),
+    );
+    if (first === undefined) throw unreachable(range);
+    if (isNew && range.announce === 'arp') await this.#canAnnounce(first, range, true);
+  }
+
+  /** Rejects if the host refuses the range. A host that does not answer checks each address before it takes it. */
+  async #canAnnounce(host: string, range: Range, probe: boolean): Promise<boolean> {
+    const { node, check, ask } = this.#options;
+    const silent: Findings = { canAnnounce: false };
+    const findings =
+      host === node
+        ? await check.inspect({ range, probe })
+        : ((await ask(host, RANGE_QUESTION, { range, probe }, ANSWER_MS).catch(() => silent)) as
+            | Findings
+            | undefined);
+    if (findings === undefined && range.hosts.includes(host))
+      throw invalid(`--hosts: the version of weir on ${host} has no floating addresses`, 'upgrade it first');
+    if (findings?.refusal !== undefined) throw invalid(findings.refusal.message, findings.refusal.hint);
+    return findings?.canAnnounce === true;
+  }
+}
+
+function unreachable(range: Range): UserError {
+  const none = range.hosts.length === 0 ? 'no host' : 'no host of --hosts';
+  if (range.announce === 'hook')
+    return invalid(
+      `${none} has the setting floating-hook`,
+      'set it to a program that moves an address, and restart the agent; the managed plugin cannot run one',
+    );
+  if (range.announce === 'route')
+    return invalid(`${none} answers and has a connected uplink`, 'see `weir status`');
+  return invalid(
+    `${none} has an uplink in the subnet of ${spanText(range)}`,
+    'choose addresses of the LAN, or use --announce route or hook',
+  );
+}

@@ -1,0 +1,104 @@
+/** Exchanges reports with the other hosts, directly and not through etcd: after each change, and every ten seconds. */
+import { type Clock, describeError } from '../../base/core/index.ts';
+import type { OtherHosts, Report, Reports } from './reports.ts';
+
+/** Resolves to the answer of another host's agent; undefined if its version does not know the question. */
+export type Ask = (host: string, question: string, body: unknown, timeoutMs: number) => Promise<unknown>;
+
+export const REPORT_QUESTION = 'floating-report';
+const REPEAT_MS = 10_000;
+const RETRY_MS = 500;
+const TIMEOUT_MS = 2_000;
+
+export interface ExchangeOptions {
+  node: string;
+  hosts: OtherHosts;
+  reports: Reports;
+  ask: Ask;
+  clock: Clock;
+  /** Returns the present report of this host. */
+  own: () => Report;
+  /** Called when an exchange has ended. */
+  onEnded: () => void;
+}
+
+interface Contact {
+  /** Sequence of the last report that the host has received. */
+  sequence: number;
+  /** When the last attempt has ended; undefined before the first one. */
+  endedAt?: number;
+  isRunning: boolean;
+  failure?: string | undefined;
+}
+
+export class Exchange {
+  readonly #options: ExchangeOptions;
+  readonly #contacts = new Map<string, Contact>();
+
+  constructor(options: ExchangeOptions) {
+    this.#options = options;
+  }
+
+  /** Whether each live host has been asked. Before that, this host cannot know who holds an address. */
+  get isInformed(): boolean {
+    return this.#live().every((host) => this.#contacts.get(host)?.endedAt !== undefined);
+  }
+
+  /** Returns why live hosts have no valid report. */
+  problems(): string[] {
+    const reported = this.#options.reports.live();
+    return this.#live().flatMap((host) => {
+      const failure = this.#contacts.get(host)?.failure;
+      if (failure === undefined || reported.has(host)) return [];
+      return `the agent of ${host} does not answer on TCP port 2482, so both hosts may hold an address: ${failure}`;
+    });
+  }
+
+  /** Starts the exchanges that are due. A host that returns is asked at once. */
+  run(): void {
+    const live = this.#live();
+    for (const host of this.#contacts.keys()) if (!live.includes(host)) this.#contacts.delete(host);
+    for (const host of live) {
+      const contact = this.#contacts.get(host) ?? { sequence: -1, isRunning: false };
+      this.#contacts.set(host, contact);
+      if (this.#isDue(host, contact)) void this.#exchange(host, contact);
+    }
+  }
+
+  /** Takes the report that another host has sent, and returns that of this host. */
+  answer({ host, report }: { host: string; report: Report }): Report {
+    this.#options.reports.receive(host, report);
+    return this.#options.own();
+  }
+
+  #live(): string[] {
+    const { hosts } = this.#options;
+    return hosts.names().filter((host) => hosts.isLive(host));
+  }
+
+  #isDue(host: string, { sequence, endedAt = -Infinity, isRunning, failure }: Contact): boolean {
+    const { clock, own, reports } = this.#options;
+    const waited = clock.now() - endedAt;
+    if (isRunning) return false;
+    if (failure !== undefined) return waited >= RETRY_MS;
+    return sequence !== own().sequence || Math.min(waited, reports.ageOf(host)) >= REPEAT_MS;
+  }
+
+  async #exchange(host: string, contact: Contact): Promise<void> {
+    const { node, ask, own, reports, clock, onEnded } = this.#options;
+    const report = own();
+    contact.isRunning = true;
+    try {
+      const answer = await ask(host, REPORT_QUESTION, { host: node, report }, TIMEOUT_MS);
+      if (answer === undefined) reports.forget(host);
+      else reports.receive(host, answer as Report);
+      contact.sequence = report.sequence;
+      contact.failure = undefined;
+    } catch (error) {
+      contact.failure = describeError(error);
+    }
+    contact.isRunning = false;
+    contact.endedAt = clock.now();
+    onEnded();
+  }
+}

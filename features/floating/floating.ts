@@ -1,0 +1,192 @@
+/** Runs the floating addresses of a host: holds them, reports to the other hosts, and shows their state. */
+import {
+  type api,
+  type Clock,
+  describeError,
+  type Log,
+  type Supervisor,
+  type Task,
+} from '../../base/core/index.ts';
+import type { FloatingPorts } from '../../network/service/index.ts';
+import type { Use } from './commands.ts';
+import type { Devices } from './devices.ts';
+import { type Ask, Exchange } from './exchange.ts';
+import { Holdings, type HoldingsOptions } from './holdings.ts';
+import { HookAnnouncer } from './hook-announcer.ts';
+import { NeighbourAnnouncer } from './neighbour-announcer.ts';
+import { findProblems, listAddresses, type Overview } from './overview.ts';
+import type { OtherHosts, Reports } from './reports.ts';
+import { runHook } from './run-hook.ts';
+import type { FloatingTable } from './table.ts';
+
+const STEP_MS = 500;
+const SETTLING_MS = 100;
+const MAX_RETRY_MS = 1_000;
+/** Problems in the line of `weir status`. */
+const SHOWN = 3;
+
+export interface FloatingOptions extends Pick<HoldingsOptions, 'node' | 'protect' | 'boot'> {
+  table: FloatingTable;
+  reports: Reports;
+  hosts: OtherHosts;
+  devices: Devices;
+  ports: Pick<FloatingPorts, 'list' | 'declared'>;
+  ask: Ask;
+  /** The program of the setting `floating-hook`. */
+  hook: string | undefined;
+  supervisor: Supervisor;
+  clock: Clock;
+  log: Log;
+}
+
+export class Floating {
+  readonly exchange: Exchange;
+  readonly #options: FloatingOptions;
+  readonly #holdings: Holdings;
+  readonly #hook: HookAnnouncer | undefined;
+  readonly #closing = new AbortController();
+  #task: Task | undefined;
+  #watch: Disposable | undefined;
+
+  constructor(options: FloatingOptions) {
+    this.#options = options;
+    const { hook: program, clock, log, ports } = options;
+    const { signal } = this.#closing;
+    const onEnded = (): void => this.wake();
+    this.#hook =
+      program === undefined
+        ? undefined
+        : new HookAnnouncer({
+            call: (action, address) => runHook(program, { action, address, signal }),
+            clock,
+            log,
+            onEnded,
+          });
+    const neighbours = new NeighbourAnnouncer(clock);
+    this.#holdings = new Holdings({
+      ...options,
+      neighbours,
+      hook: this.#hook,
+      frontends: () => ports.list(),
+    });
+    this.exchange = new Exchange({ ...options, own: () => this.#holdings.report, onEnded });
+  }
+
+  get isInUse(): boolean {
+    return this.#options.table.ranges.length > 0 || !this.#holdings.isEmpty;
+  }
+
+  get ranges(): readonly api.FloatingRange[] {
+    return this.#options.table.ranges;
+  }
+
+  /** Call it before the services are written. */
+  restore(): void {
+    this.#holdings.restore();
+  }
+
+  /** Call it after the ports of services have changed, and once when they are restored. */
+  notePorts(): void {
+    try {
+      this.#holdings.protect();
+    } catch (error) {
+      // the next step tries again, and shows the failure in the status
+      this.#options.log.debug('cannot write the floating addresses', { reason: describeError(error) });
+    }
+    this.wake();
+  }
+
+  serve(): void {
+    this.#holdings.assess();
+    const name = 'hold floating addresses';
+    this.#task = this.#options.supervisor.start({
+      name,
+      run: () => this.#step(),
+      maxRetryMs: MAX_RETRY_MS,
+      isVital: true,
+    });
+  }
+
+  /** Call it after anything has changed that decides who holds an address. */
+  wake(): void {
+    this.#task?.wake();
+  }
+
+  /** The addresses stay, with their whole lifetime. */
+  async close(): Promise<void> {
+    const task = this.#task;
+    this.#task = undefined;
+    await task?.stop();
+    this.#watch?.[Symbol.dispose]();
+    this.#closing.abort();
+    if (task !== undefined) this.#holdings.renew();
+  }
+
+  list(): api.FloatingAddress[] {
+    return listAddresses(this.#overview());
+  }
+
+  /** Returns what services on this host and on other live hosts publish now. */
+  uses(): Use[] {
+    const { ports, reports } = this.#options;
+    const own = [...ports.declared(), ...ports.list().map(({ address: on, service }) => ({ on, service }))];
+    const others = [...reports.live().values()].flatMap((offers) => Object.entries(offers));
+    return [
+      ...own.map(({ on, service }) => ({
+        on,
+        service: service.name,
+        network: service.networks[0] ?? '',
+        isElsewhere: false,
+      })),
+      ...others.flatMap(([on, offer]) =>
+        offer.ports.map(({ service, network }) => ({ on, service, network, isElsewhere: true })),
+      ),
+    ];
+  }
+
+  status(): api.Component {
+    const { node, table } = this.#options;
+    const problems = [
+      ...this.#holdings.problems(),
+      ...findProblems(this.#overview()),
+      ...this.exchange.problems(),
+    ];
+    const more = problems.length > SHOWN ? [`${problems.length - SHOWN} more`] : [];
+    if (problems.length > 0)
+      return { state: 'warning', message: [...problems.slice(0, SHOWN), ...more].join('; ') };
+    const held = this.list().filter(({ hosts }) => hosts.length > 0);
+    const here = held.filter(({ hosts }) => hosts.includes(node));
+    const ranges = table.ranges.map(({ name }) => name).join(', ');
+    return { state: 'ok', message: `${held.length} in use, ${here.length} on this host; ranges: ${ranges}` };
+  }
+
+  counters(): { takeovers: number; hookFailures: number } {
+    return { takeovers: this.#holdings.takeovers, hookFailures: this.#hook?.failures ?? 0 };
+  }
+
+  #overview(): Overview {
+    const { node, table, reports } = this.#options;
+    const live = new Map([[node, this.#holdings.report.offers], ...reports.live()]);
+    return { table, live, lost: new Map([...reports.all()].filter(([host]) => !live.has(host))) };
+  }
+
+  /** Returns the time until the next step. A host without ranges needs none. */
+  async #step(): Promise<number | undefined> {
+    const { devices, table, hosts } = this.#options;
+    try {
+      const live = hosts.names().filter((host) => hosts.isLive(host));
+      this.#holdings.step({ hosts: live, isInformed: this.exchange.isInformed });
+    } finally {
+      if (this.isInUse) this.exchange.run();
+    }
+    if (!table.ranges.some(({ announce }) => announce === 'route')) await devices.removeEdge();
+    else devices.edge();
+    if (this.isInUse) {
+      this.#watch ??= devices.watch(() => this.wake());
+      return this.#holdings.isSettling ? SETTLING_MS : STEP_MS;
+    }
+    this.#watch?.[Symbol.dispose]();
+    this.#watch = undefined;
+    return undefined;
+  }
+}

@@ -1,0 +1,198 @@
+/** One floating address on this host: what it offers to the other hosts, and when it takes and gives up the address. */
+import { describeError, type Log } from '../../base/core/index.ts';
+import type { InterfaceAddress, Link } from '../../base/kernel/index.ts';
+import type { Announcer } from './announcer.ts';
+import type { Devices } from './devices.ts';
+import { roleOf } from './election.ts';
+import type { Range } from './range.ts';
+import type { Offer, OfferedPort } from './reports.ts';
+
+/** Hosts learn of a backend's start or end at different moments. Waiting for all of them saves a move of the address. */
+const SETTLE_MS = 500;
+const HAND_BACK_MS = 5_000;
+/** Longer than other hosts wait for a stopped agent, so that the address is never without a holder. */
+const VALID_SECONDS = 30;
+const RENEW_MS = 5_000;
+/** After so many failed announcements in a row, the host leaves the address to another one for a while. */
+const FAILURES = 3;
+const STEP_BACK_MS = 60_000;
+
+export interface HoldingOptions {
+  address: string;
+  announce: Range['announce'];
+  node: string;
+  devices: Pick<Devices, 'put' | 'remove' | 'edge'>;
+  /** Undefined for `route`: the routing daemon announces the address. */
+  announcer: Announcer | undefined;
+  log: Log;
+}
+
+/** What is true for an address now. */
+export interface Situation {
+  now: number;
+  ports: (OfferedPort & { hasBackend: boolean })[];
+  /** The uplink for the address, or why this host cannot hold it. */
+  uplink: Link | { obstacle: string };
+  /** Where the kernel has the address. */
+  present: readonly InterfaceAddress[];
+  /** The offers of the other live hosts. */
+  others: ReadonlyMap<string, Offer>;
+  /** The other live hosts, also those without an offer. */
+  hosts: readonly string[];
+  /** Whether `others` is complete. */
+  isInformed: boolean;
+}
+
+export class Holding {
+  readonly announce: Range['announce'];
+  /** Whether this host has the address, or has it again in a moment. */
+  isTaken: boolean;
+  /** Number of times that this host has taken the address. */
+  takeovers = 0;
+  readonly #options: HoldingOptions;
+  #ports: OfferedPort[] = [];
+  #obstacle: string | undefined;
+  #served = 0;
+  #grownAt = -Infinity;
+  #shrunkAt: number | undefined;
+  #yieldsSince: number | undefined;
+  #renewal = { at: -Infinity, expires: false };
+  /** What the last announcement was started for. Undefined while there is none. */
+  #announced: { link: string; hosts: readonly string[]; holders: readonly string[] } | undefined;
+  #failure: { reason: string; until: number } | undefined;
+
+  /** `isTaken`: the kernel has the address from before a restart. */
+  constructor(options: HoldingOptions, isTaken: boolean) {
+    this.#options = options;
+    this.announce = options.announce;
+    this.isTaken = isTaken;
+  }
+
+  get offer(): Offer {
+    const { address, announcer } = this.#options;
+    const isHeld = this.announce === 'hook' ? announcer?.isAnnounced(address) === true : this.isTaken;
+    const obstacle = this.#obstacle;
+    return { ports: this.#ports, served: this.#served, ...(obstacle !== undefined && { obstacle }), isHeld };
+  }
+
+  /** Why this host has failed to take or to announce the address. */
+  get problem(): string | undefined {
+    const { address, announcer } = this.#options;
+    return this.#failure?.reason ?? announcer?.failureOf(address)?.reason;
+  }
+
+  /** Whether something is due in less than a second. */
+  isSettling(now: number): boolean {
+    return this.#shrunkAt !== undefined || now < this.#grownAt + SETTLE_MS;
+  }
+
+  /** Updates the offer. */
+  assess({ now, ports, uplink }: Pick<Situation, 'now' | 'ports' | 'uplink'>): void {
+    if (this.#failure !== undefined && (now >= this.#failure.until || ports.length === 0))
+      this.#failure = undefined;
+    this.#ports = ports.map(({ hasBackend: _, ...port }) => port);
+    this.#obstacle = 'obstacle' in uplink ? uplink.obstacle : this.#failure && 'has failed to announce it';
+    this.#settle(now, this.#obstacle === undefined ? ports.filter(({ hasBackend }) => hasBackend).length : 0);
+  }
+
+  /** Offers more ports at once, and fewer after a moment. */
+  #settle(now: number, served: number): void {
+    if (served > this.#served) this.#grownAt = now;
+    const isLess = served < this.#served && this.#obstacle === undefined && this.announce !== 'route';
+    this.#shrunkAt = isLess ? (this.#shrunkAt ?? now) : undefined;
+    if (this.#shrunkAt !== undefined && now < this.#shrunkAt + SETTLE_MS) return;
+    this.#shrunkAt = undefined;
+    this.#served = served;
+  }
+
+  /** Updates the offer, and then the kernel and the announcements. */
+  step(situation: Situation): void {
+    this.assess(situation);
+    const { now, uplink, others } = situation;
+    const role = roleOf({ ...this.#options, own: this.offer, others });
+    this.#yieldsSince = role === 'yield' && this.isTaken ? (this.#yieldsSince ?? now) : undefined;
+    const isOver = role === 'drop' || now >= (this.#yieldsSince ?? Infinity) + HAND_BACK_MS;
+    const isWanted = this.isTaken ? !isOver : role === 'take' && this.#mayTake(situation);
+    if (!isWanted || 'obstacle' in uplink) return this.#giveUp(situation.present);
+    try {
+      this.#hold(situation, this.announce === 'route' ? this.#options.devices.edge() : uplink);
+    } catch (error) {
+      this.#stepBack(situation, describeError(error), RENEW_MS);
+    }
+  }
+
+  /** Renews the lifetime of the address, if it has one. */
+  renew(present: Situation['present']): void {
+    const { address, devices } = this.#options;
+    if (this.#renewal.expires)
+      for (const { ifindex } of present) devices.put(address, ifindex, VALID_SECONDS);
+  }
+
+  #mayTake({ now, hosts, isInformed }: Situation): boolean {
+    if (this.announce === 'route' || hosts.length === 0) return true;
+    return isInformed && now >= this.#grownAt + SETTLE_MS;
+  }
+
+  #hold(situation: Situation, link: Link): void {
+    const { address, devices, log } = this.#options;
+    const { now, present, others, isInformed } = situation;
+    const isMissing = !present.some(({ ifindex }) => ifindex === link.index);
+    const hasRival = [...others.values()].some(({ served }) => served > 0);
+    const expires = hasRival || !isInformed;
+    if (isMissing || this.#isRenewalDue(now, expires)) {
+      devices.put(address, link.index, expires ? VALID_SECONDS : undefined);
+      this.#renewal = { at: now, expires };
+    }
+    for (const each of present) if (each.ifindex !== link.index) devices.remove(each);
+    if (!this.isTaken) this.takeovers++;
+    if (isMissing) log.info('this host holds a floating address', { address, device: link.name });
+    this.isTaken = true;
+    if (isInformed) this.#announce(situation, link, isMissing);
+    if (hasRival) this.#leaveIfFailing(situation);
+  }
+
+  #leaveIfFailing(situation: Situation): void {
+    const failure = this.#options.announcer?.failureOf(this.#options.address);
+    if (failure !== undefined && failure.count >= FAILURES)
+      this.#stepBack(situation, failure.reason, STEP_BACK_MS);
+  }
+
+  #isRenewalDue(now: number, expires: boolean): boolean {
+    const { at, expires: before } = this.#renewal;
+    return at === -Infinity || expires !== before || (expires && now >= at + RENEW_MS);
+  }
+
+  /** Announces again whenever neighbours may have learned another host: one has returned, or has held the address. */
+  #announce({ others, hosts }: Situation, link: Link, isNew: boolean): void {
+    const { address, announcer } = this.#options;
+    const before = this.#announced;
+    const holders = [...others].flatMap(([host, { isHeld }]) => (isHeld ? host : []));
+    if (this.#yieldsSince !== undefined && holders.length > 0) {
+      this.#announced = undefined;
+      return announcer?.pause(address);
+    }
+    this.#announced = { link: `${link.index} ${link.mac}`, hosts, holders };
+    const isSame =
+      before?.link === this.#announced.link &&
+      hosts.every((host) => before.hosts.includes(host)) &&
+      before.holders.every((host) => holders.includes(host));
+    if (isNew || !isSame) announcer?.start(address, link);
+  }
+
+  #stepBack({ now, present }: Situation, reason: string, ms: number): void {
+    const { address, log } = this.#options;
+    log.warn('cannot hold a floating address', { address, reason });
+    this.#failure = { reason, until: now + ms };
+    this.#giveUp(present);
+  }
+
+  #giveUp(present: Situation['present']): void {
+    const { address, devices, announcer, log } = this.#options;
+    for (const each of present) devices.remove(each);
+    if (!this.isTaken) return;
+    this.isTaken = false;
+    this.#announced = undefined;
+    announcer?.stop(address);
+    log.info('this host has given up a floating address', { address });
+  }
+}

@@ -1,0 +1,174 @@
+/** The floating addresses that this host serves or holds. */
+import { randomUUID } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
+import type { Clock, Log } from '../../base/core/index.ts';
+import type { Link } from '../../base/kernel/index.ts';
+import type { FloatingFrontend } from '../../network/service/index.ts';
+import type { Announcer } from './announcer.ts';
+import { type AddressView, type Devices, type Subnet, uplinkFor } from './devices.ts';
+import { Holding, type Situation } from './holding.ts';
+import type { HookAnnouncer } from './hook-announcer.ts';
+import { offersFor, type Report, type Reports } from './reports.ts';
+import type { FloatingTable } from './table.ts';
+
+export interface HoldingsOptions {
+  node: string;
+  table: Pick<FloatingTable, 'rangeOf'>;
+  reports: Pick<Reports, 'live'>;
+  devices: Pick<Devices, 'view' | 'uplinks' | 'put' | 'remove' | 'edge'>;
+  neighbours: Announcer;
+  /** Undefined without the setting `floating-hook`. */
+  hook: HookAnnouncer | undefined;
+  frontends: () => readonly FloatingFrontend[];
+  /** Tells the datapath which addresses answer only ping and their published ports. */
+  protect: (addresses: readonly string[]) => void;
+  boot: () => number | undefined;
+  clock: Clock;
+  log: Log;
+}
+
+interface Host {
+  addresses: AddressView;
+  uplinks: readonly Link[];
+  subnets: readonly Subnet[];
+}
+
+export class Holdings {
+  readonly #options: HoldingsOptions;
+  readonly #all = new Map<string, Holding>();
+  #report: Report = { process: randomUUID(), sequence: 0, offers: {} };
+  #protected: string[] | undefined;
+  #formerTakeovers = 0;
+
+  constructor(options: HoldingsOptions) {
+    this.#options = options;
+  }
+
+  /** The offers of this host, as of the last step. */
+  get report(): Report {
+    return this.#report;
+  }
+
+  get isEmpty(): boolean {
+    return this.#all.size === 0;
+  }
+
+  /** Number of times that this host has taken an address. */
+  get takeovers(): number {
+    return [...this.#all.values()].reduce((sum, { takeovers }) => sum + takeovers, this.#formerTakeovers);
+  }
+
+  get isSettling(): boolean {
+    return [...this.#all.values()].some((holding) => holding.isSettling(this.#options.clock.now()));
+  }
+
+  problems(): string[] {
+    return [...this.#all].flatMap(([address, { problem }]) =>
+      problem === undefined ? [] : `cannot announce ${address}: ${problem}`,
+    );
+  }
+
+  /** Keeps the addresses that the kernel has from before a restart, unless their range is gone. */
+  restore(): void {
+    const { devices, table } = this.#options;
+    for (const each of devices.view().floating)
+      if (table.rangeOf(each.address) === undefined) devices.remove(each);
+      else this.#add(each.address, true);
+  }
+
+  /** Tells the datapath about new and former addresses. An address stays protected while the kernel has it. */
+  protect(): void {
+    const taken = [...this.#all].flatMap(([address, { isTaken }]) => (isTaken ? address : []));
+    const addresses = [
+      ...new Set([...this.#options.frontends().map(({ address }) => address), ...taken]),
+    ].toSorted();
+    if (isDeepStrictEqual(addresses, this.#protected)) return;
+    this.#options.protect(addresses);
+    this.#protected = addresses;
+  }
+
+  /** Updates only the offers. */
+  assess(): void {
+    for (const [holding, situation] of this.#situations({ hosts: [], isInformed: false }))
+      holding.assess(situation);
+    this.#updateReport();
+  }
+
+  /** Takes, renews and gives up addresses. Throws an error before it takes one that the datapath cannot protect. */
+  step(cluster: Pick<Situation, 'hosts' | 'isInformed'>): void {
+    const { neighbours, hook } = this.#options;
+    let refusal: Error | undefined;
+    try {
+      this.protect();
+    } catch (error) {
+      refusal = new Error('the datapath does not take the floating addresses', { cause: error });
+    }
+    for (const [holding, situation] of this.#situations(cluster)) holding.step(situation);
+    for (const announcer of [neighbours, hook]) announcer?.run();
+    this.#removeUnused();
+    this.#updateReport();
+    if (refusal !== undefined) throw refusal;
+    this.protect();
+  }
+
+  renew(): void {
+    for (const each of this.#options.devices.view().floating) this.#all.get(each.address)?.renew([each]);
+  }
+
+  #situations(cluster: Pick<Situation, 'hosts' | 'isInformed'>): [Holding, Situation][] {
+    const { devices, reports, clock } = this.#options;
+    const frontends = this.#options.frontends();
+    for (const { address } of frontends) if (!this.#all.has(address)) this.#add(address, false);
+    if (this.isEmpty) return [];
+    const [addresses, others, now] = [devices.view(), reports.live(), clock.now()];
+    const host = { addresses, uplinks: devices.uplinks(), subnets: addresses.subnets() };
+    return [...this.#all].map(([address, holding]) => {
+      const ports = frontends
+        .filter((frontend) => frontend.address === address)
+        .map(({ port, protocol, service, hasBackend }) => {
+          return { port, protocol, service: service.name, network: service.networks[0] ?? '', hasBackend };
+        });
+      const present = addresses.floating.filter((each) => each.address === address);
+      const uplink = this.#uplinkOf(address, holding, host);
+      return [holding, { ...cluster, now, ports, uplink, present, others: offersFor(address, others) }];
+    });
+  }
+
+  #uplinkOf(address: string, { announce }: Holding, host: Host): Situation['uplink'] {
+    const { table, node, hook } = this.#options;
+    const range = table.rangeOf(address);
+    if (range?.announce !== announce) return { obstacle: 'has no such range' };
+    if (range.hosts.length > 0 && !range.hosts.includes(node)) return { obstacle: 'is not among --hosts' };
+    if (announce === 'hook' && hook === undefined) return { obstacle: 'lacks the setting floating-hook' };
+    if (host.addresses.ordinary.some((each) => each.address === address))
+      return { obstacle: 'has it as an ordinary address' };
+    if (this.#protected?.includes(address) !== true) return { obstacle: 'cannot write it to the datapath' };
+    const where = announce === 'arp' ? ' in its subnet' : '';
+    return uplinkFor(address, announce, host) ?? { obstacle: `has no connected uplink${where}` };
+  }
+
+  #add(address: string, isTaken: boolean): void {
+    const { table, node, devices, neighbours, hook, log } = this.#options;
+    const announce = table.rangeOf(address)?.announce;
+    if (announce === undefined) return;
+    const announcer = { arp: neighbours, hook, route: undefined }[announce];
+    this.#all.set(address, new Holding({ address, announce, node, devices, announcer, log }, isTaken));
+  }
+
+  /** Also removes one whose range was replaced by one with another method. */
+  #removeUnused(): void {
+    const { hook, table } = this.#options;
+    for (const [address, { offer, isTaken, takeovers, announce }] of this.#all) {
+      const isNeeded = offer.ports.length > 0 && table.rangeOf(address)?.announce === announce;
+      if (isNeeded || isTaken || hook?.isBusy(address) === true) continue;
+      this.#formerTakeovers += takeovers;
+      this.#all.delete(address);
+    }
+  }
+
+  #updateReport(): void {
+    const offers = Object.fromEntries([...this.#all].map(([address, { offer }]) => [address, offer]));
+    const report = { ...this.#report, boot: this.#options.boot(), offers };
+    if (!isDeepStrictEqual(report, this.#report)) this.#report = { ...report, sequence: report.sequence + 1 };
+  }
+}

@@ -1,0 +1,107 @@
+/** Announces addresses with the user's program. Calls for one address do not overlap, and failed ones are repeated. */
+import { type Clock, describeError, type Log } from '../../base/core/index.ts';
+import type { Announcer } from './announcer.ts';
+import type { HookAction } from './run-hook.ts';
+
+const FIRST_RETRY_MS = 1_000;
+const MAX_RETRY_MS = 60_000;
+
+export interface HookAnnouncerOptions {
+  call: (action: HookAction, address: string) => Promise<void>;
+  clock: Clock;
+  log: Log;
+  /** Called when a call has ended. */
+  onEnded: () => void;
+}
+
+interface Calls {
+  action: HookAction;
+  /** Infinity while nothing is left to do. */
+  dueAt: number;
+  isRunning: boolean;
+  isAdded: boolean;
+  failure?: { reason: string; count: number } | undefined;
+}
+
+export class HookAnnouncer implements Announcer {
+  /** Number of failed calls. */
+  failures = 0;
+  readonly #options: HookAnnouncerOptions;
+  readonly #all = new Map<string, Calls>();
+
+  constructor(options: HookAnnouncerOptions) {
+    this.#options = options;
+  }
+
+  start(address: string): void {
+    this.#request(address, 'add');
+  }
+
+  pause(address: string): void {
+    const calls = this.#all.get(address);
+    if (calls?.action !== 'add') return;
+    calls.dueAt = Infinity;
+    calls.failure = undefined;
+  }
+
+  stop(address: string): void {
+    this.#request(address, 'remove');
+  }
+
+  run(): void {
+    for (const [address, calls] of this.#all)
+      if (!calls.isRunning && calls.dueAt <= this.#options.clock.now()) void this.#call(address, calls);
+  }
+
+  /** True until `remove` has been tried, so that the next holder adds the address again after that. */
+  isAnnounced(address: string): boolean {
+    return this.#all.get(address)?.isAdded === true;
+  }
+
+  failureOf(address: string): Calls['failure'] {
+    return this.#all.get(address)?.failure;
+  }
+
+  /** Whether a call runs, or has to. */
+  isBusy(address: string): boolean {
+    const calls = this.#all.get(address);
+    return calls !== undefined && (calls.isRunning || calls.dueAt < Infinity);
+  }
+
+  #request(address: string, action: HookAction): void {
+    const calls = this.#all.get(address) ?? { action, dueAt: 0, isRunning: false, isAdded: false };
+    if (calls.action !== action) calls.failure = undefined;
+    calls.action = action;
+    calls.dueAt = this.#options.clock.now();
+    this.#all.set(address, calls);
+  }
+
+  async #call(address: string, calls: Calls): Promise<void> {
+    const { action } = calls;
+    calls.isRunning = true;
+    calls.dueAt = Infinity;
+    try {
+      await this.#options.call(action, address);
+      calls.failure = undefined;
+      calls.isAdded = action === 'add';
+    } catch (error) {
+      this.#fail(calls, describeError(error));
+      calls.isAdded = false;
+    }
+    calls.isRunning = false;
+    if (calls.action === 'remove' && calls.dueAt === Infinity) this.#all.delete(address);
+    this.#options.onEnded();
+  }
+
+  #fail(calls: Calls, reason: string): void {
+    const { clock, log } = this.#options;
+    const count = (calls.failure?.count ?? 0) + 1;
+    this.failures++;
+    log[count === 1 ? 'warn' : 'debug']('the hook has failed, trying again', { reason });
+    calls.failure = { reason, count };
+    calls.dueAt = Math.min(
+      calls.dueAt,
+      clock.now() + Math.min(FIRST_RETRY_MS * 2 ** (count - 1), MAX_RETRY_MS),
+    );
+  }
+}

@@ -1,0 +1,76 @@
+/** Background tasks that keep the ranges and reservations of this host and of the cluster equal and complete. */
+import type { Clock, Subsystem, Supervisor, Task } from '../../base/core/index.ts';
+import type { Store, Watch } from '../../base/kvstore/index.ts';
+import { type FloatingPorts, RANGE_NAME } from '../../network/service/index.ts';
+import type { OtherHosts } from './reports.ts';
+import type { ServiceAddresses } from './service-addresses.ts';
+import { type FloatingTable, PREFIX } from './table.ts';
+
+const CHECK_MS = 1_000;
+/** A service that another host has deleted, and whose address it has released, is gone here by then. */
+const DELAY_MS = 5_000;
+
+export interface ReservationsOptions {
+  table: FloatingTable;
+  shared: Store | undefined;
+  addresses: Pick<ServiceAddresses, 'isReserved' | 'reserve'>;
+  ports: Pick<FloatingPorts, 'declared'>;
+  hosts: OtherHosts;
+  supervisor: Supervisor;
+  clock: Clock;
+}
+
+export function keepReservations(options: ReservationsOptions): Required<Pick<Subsystem, 'serve' | 'close'>> {
+  const { table, shared, supervisor } = options;
+  const tasks: Task[] = [];
+  let watch: Watch | undefined;
+  const serve = (): void => {
+    const since = new Map<string, number>();
+    const run = (): Promise<number | undefined> => reserveMissing(options, since);
+    const reserving = supervisor.start({ name: 'reserve floating addresses', run, maxRetryMs: DELAY_MS });
+    tasks.push(reserving);
+    table.onChange.add(() => reserving.wake());
+    let comparing: Task | undefined;
+    watch = shared?.watch(PREFIX, (event) => {
+      if (event.type === 'resync' && event.entries.length + table.ranges.length === 0) return;
+      if (comparing !== undefined) return comparing.wake();
+      const name = 'compare floating addresses with the cluster';
+      comparing = supervisor.start({ name, run: () => table.compare(), maxRetryMs: CHECK_MS });
+      tasks.push(comparing);
+    });
+  };
+  const close = async (): Promise<void> => {
+    watch?.close();
+    await Promise.all(tasks.map((task) => task.stop()));
+  };
+  return { serve, close };
+}
+
+/**
+ * Reserves addresses for services that have started without: they have named one while etcd was away, or their range is
+ * new. `since` has the time at which each was first seen. Returns the time until the next call.
+ */
+async function reserveMissing(
+  options: ReservationsOptions,
+  since: Map<string, number>,
+): Promise<number | undefined> {
+  const { table, addresses, ports, hosts, clock } = options;
+  await table.noteOtherHosts(table.ranges.length > 0 && hosts.names().length > 0);
+  const isUnknown = (on: string): boolean => RANGE_NAME.test(on) && table.range(on) === undefined;
+  const missing = ports
+    .declared()
+    .filter(({ service, on, isRemote }) => !isRemote && !isUnknown(on) && !addresses.isReserved(service, on));
+  const byKey = new Map(
+    missing.map((each) => [`${each.service.networks[0]}/${each.service.name} ${each.on}`, each]),
+  );
+  for (const key of since.keys()) if (!byKey.has(key)) since.delete(key);
+  const failures: unknown[] = [];
+  for (const [key, { service, on }] of byKey) {
+    const seenAt = since.get(key) ?? clock.now();
+    since.set(key, seenAt);
+    if (clock.now() >= seenAt + DELAY_MS)
+      await addresses.reserve(service, on).catch((error: unknown) => failures.push(error));
+  }
+  if (failures.length > 0) throw failures[0];
+  return table.ranges.length > 0 ? CHECK_MS : undefined;
+}

@@ -1,0 +1,167 @@
+/** Gives services their addresses: one of a range, one that they name, or one of this host. */
+import {
+  cidrContains,
+  describeError,
+  familyOf,
+  HostError,
+  type Log,
+  parseCidr,
+  UserError,
+} from '../../base/core/index.ts';
+import {
+  type FloatingAddresses,
+  type FloatingService,
+  floatingText,
+  RANGE_NAME,
+} from '../../network/service/index.ts';
+import { addressesOf, contains, type Range, spanText } from './range.ts';
+import { offersFor, type OtherHosts, type Reports } from './reports.ts';
+import { addressKey, type Change, type FloatingTable } from './table.ts';
+
+const LOOPBACK = parseCidr('127.0.0.0/8');
+
+export interface ServiceAddressesOptions {
+  table: FloatingTable;
+  reports: Reports;
+  hosts: OtherHosts;
+  /** Returns the ordinary addresses of this host. */
+  ownAddresses: () => readonly string[];
+  log: Log;
+}
+
+export class ServiceAddresses implements FloatingAddresses {
+  readonly #options: ServiceAddressesOptions;
+  /** Addresses that services have named, as long as the shared store has not confirmed their reservation. */
+  readonly #named = new Set<string>();
+
+  constructor(options: ServiceAddressesOptions) {
+    this.#options = options;
+  }
+
+  find(service: FloatingService, on: string): { address: string; isOfHost: boolean } | undefined {
+    const { table, ownAddresses } = this.#options;
+    if (RANGE_NAME.test(on)) {
+      const address = this.#reservedIn(table.range(on), service);
+      return address === undefined ? undefined : { address, isOfHost: false };
+    }
+    if (table.rangeOf(on) !== undefined) return { address: on, isOfHost: false };
+    return cidrContains(LOOPBACK, on) || ownAddresses().includes(on)
+      ? { address: on, isOfHost: true }
+      : undefined;
+  }
+
+  check(...[service, { on, port, protocol }]: Parameters<FloatingAddresses['check']>): 4 | 6 {
+    const address = this.find(service, on)?.address ?? this.#freeIn(this.#rangeNamed(on));
+    for (const [host, { ports }] of offersFor(address, this.#options.reports.live())) {
+      const other = ports.find((each) => each.port === port && each.protocol === protocol);
+      if (other === undefined || (other.service === service.name && service.networks.includes(other.network)))
+        continue;
+      throw new UserError(
+        'PORT_IN_USE',
+        `port ${floatingText({ on: address, port })}/${protocol} is published for service ${other.service} on network ${other.network} of host ${host} already`,
+      );
+    }
+    return familyOf(address);
+  }
+
+  /** Waits for the shared store only if the service needs a new address of a range. */
+  async assign(service: FloatingService, on: string): Promise<void> {
+    if (this.isReserved(service, on)) return;
+    if (RANGE_NAME.test(on)) return this.reserve(service, on);
+    this.#named.add(on);
+    this.reserve(service, on).catch((error: unknown) =>
+      this.#options.log.debug('cannot reserve a floating address yet', { reason: describeError(error) }),
+    );
+  }
+
+  /** Whether nothing is left to reserve. */
+  isReserved(service: FloatingService, on: string): boolean {
+    const { table } = this.#options;
+    if (!RANGE_NAME.test(on)) return table.rangeOf(on) === undefined || table.reservations.has(on);
+    return this.#reservedIn(table.range(on), service) !== undefined;
+  }
+
+  /** Rejects with FLOATING_NOT_FOUND, FLOATING_FULL or STORE_UNREACHABLE. */
+  async reserve(service: FloatingService, on: string): Promise<void> {
+    const decide = (): Change[] => {
+      if (this.isReserved(service, on)) return [];
+      const address = RANGE_NAME.test(on) ? this.#freeIn(this.#rangeNamed(on)) : on;
+      return [
+        { key: addressKey(address), value: { network: service.networks[0] ?? '', service: service.name } },
+      ];
+    };
+    try {
+      await this.#options.table.change(decide);
+      this.#named.delete(on);
+    } catch (cause) {
+      if (!(cause instanceof HostError) || cause.code !== 'STORE_UNREACHABLE') throw cause;
+      throw new HostError(
+        cause.code,
+        `service ${service.name} cannot get an address of ${on}: etcd does not answer`,
+        {
+          retryable: true,
+          hint: 'try again later, or name a free address of the range in its place',
+        },
+      );
+    }
+  }
+
+  /** Frees an address if it is reserved for the service. Rejects if the shared store is not reachable. */
+  release({ name, networks }: FloatingService, address: string): Promise<void> {
+    const { table } = this.#options;
+    return table.change(() => {
+      const { service, network = '' } = table.reservations.get(address) ?? {};
+      return service === name && networks.includes(network) ? [{ key: addressKey(address) }] : [];
+    });
+  }
+
+  isOfOtherHost(on: string): boolean {
+    return this.#ownerOf(on) !== undefined;
+  }
+
+  #ownerOf(address: string): string | undefined {
+    return this.#options.hosts.addresses().find(([, each]) => each === address)?.[0];
+  }
+
+  #reservedIn(range: Range | undefined, { name, networks }: FloatingService): string | undefined {
+    if (range === undefined) return undefined;
+    for (const [address, { service, network }] of this.#options.table.reservations)
+      if (service === name && networks.includes(network) && contains(range, address)) return address;
+    return undefined;
+  }
+
+  #rangeNamed(on: string): Range {
+    const { table } = this.#options;
+    const range = table.range(on);
+    if (range !== undefined) return range;
+    if (RANGE_NAME.test(on)) throw rangeNotFound(on, table.ranges);
+    const owner = this.#ownerOf(on);
+    const what =
+      owner === undefined ? 'neither a floating address nor one of this host' : `an address of host ${owner}`;
+    throw new UserError('FLOATING_NOT_FOUND', `${on} is ${what}`, { hint: knownRanges(table.ranges) });
+  }
+
+  /** Returns the lowest address that no service has or uses. */
+  #freeIn(range: Range): string {
+    const { table, reports } = this.#options;
+    const others = reports.live();
+    const isUsed = (address: string): boolean =>
+      this.#named.has(address) ||
+      [...offersFor(address, others).values()].some(({ ports }) => ports.length > 0);
+    for (const address of addressesOf(range))
+      if (!table.reservations.has(address) && !isUsed(address)) return address;
+    throw new UserError('FLOATING_FULL', `range ${range.name} (${spanText(range)}) has no free address`, {
+      hint: 'release that of a former service with `weir floating delete ADDRESS`, or share one by naming it',
+    });
+  }
+}
+
+export function rangeNotFound(name: string, ranges: readonly Range[]): UserError {
+  const message = `no range ${JSON.stringify(name.slice(0, 80))} of floating addresses`;
+  return new UserError('FLOATING_NOT_FOUND', message, { hint: knownRanges(ranges) });
+}
+
+function knownRanges(ranges: readonly Range[]): string {
+  if (ranges.length === 0) return 'add a range with `weir floating add`';
+  return `ranges: ${ranges.map((range) => `${range.name} ${spanText(range)}`).join(', ')}`;
+}

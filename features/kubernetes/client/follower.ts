@@ -1,0 +1,125 @@
+/** Lists the objects of one kind, and then watches them. */
+import { describeError } from '../../../base/core/index.ts';
+import { type ApiClient, ApiError, hasStatus } from './api.ts';
+import type { Objects } from './collection.ts';
+
+const PAGE = 500;
+/** The server ends a watch after this time at the latest, and at least half of it. */
+const WATCH_SECONDS = 600;
+const [FIRST_RETRY_MS, MAX_RETRY_MS] = [100, 3_000];
+/** Time until a custom resource that is missing is looked for again. */
+const MISSING_MS = 5_000;
+
+interface Metadata {
+  name?: string;
+  namespace?: string;
+  resourceVersion?: string;
+  continue?: string;
+}
+
+interface WatchEvent {
+  type: 'ADDED' | 'MODIFIED' | 'DELETED' | 'BOOKMARK' | 'ERROR';
+  object: { metadata: Metadata; code?: number; message?: string };
+}
+
+export class Follower<T> {
+  readonly objects: Objects<T>;
+  /** Why the objects may be outdated; undefined while they are current. */
+  problem: string | undefined = 'it has not answered yet';
+  /** Until when they are known to have been current, in ms since 1970. */
+  seenAt: number | undefined;
+  readonly #api: Pick<ApiClient, 'request' | 'watch'>;
+  /** Where the watch continues; undefined if a list is needed. */
+  #version: string | undefined;
+  #retryMs = FIRST_RETRY_MS;
+
+  constructor(objects: Objects<T>, api: Pick<ApiClient, 'request' | 'watch'>, seenAt?: number) {
+    this.objects = objects;
+    this.#api = api;
+    this.seenAt = seenAt;
+  }
+
+  /** Follows the objects until the watch ends. Resolves to the delay of the next call. Never rejects. */
+  async run(signal: AbortSignal): Promise<number> {
+    try {
+      this.#version ??= await this.#list(signal);
+      await this.#watch(signal);
+      return FIRST_RETRY_MS;
+    } catch (error) {
+      // the version may be too old, or too new for a server that comes back from a backup and does not say so
+      this.#version = undefined;
+      if (this.objects.kind.isOptional === true && hasStatus(error, 404)) return this.#noteMissing();
+      if (!hasStatus(error, 410) || this.#retryMs > FIRST_RETRY_MS) this.problem = describeError(error);
+      this.#retryMs = Math.min(2 * this.#retryMs, MAX_RETRY_MS);
+      return this.#retryMs * (0.5 + Math.random() / 2);
+    }
+  }
+
+  #noteMissing(): number {
+    this.#noteCurrent();
+    this.objects.replace(new Map());
+    return MISSING_MS;
+  }
+
+  #noteCurrent(): void {
+    this.problem = undefined;
+    this.seenAt = Date.now();
+  }
+
+  /** Returns the version of the list. */
+  async #list(signal: AbortSignal): Promise<string> {
+    const { kind } = this.objects;
+    const all = new Map<string, T>();
+    let metadata: Metadata = {};
+    do {
+      const path = this.#path({ limit: PAGE, continue: metadata.continue });
+      const page = (await this.#api.request('GET', path, undefined, signal)) as {
+        metadata: Metadata;
+        items: WatchEvent['object'][] | null;
+      };
+      for (const item of page.items ?? []) all.set(keyOf(item.metadata), kind.reduce(item));
+      ({ metadata } = page);
+    } while (metadata.continue);
+    this.objects.replace(all);
+    return metadata.resourceVersion ?? '';
+  }
+
+  async #watch(signal: AbortSignal): Promise<void> {
+    const timeoutSeconds = Math.round(WATCH_SECONDS * (0.5 + Math.random() / 2));
+    const path = this.#path({
+      watch: 1,
+      allowWatchBookmarks: 'true',
+      resourceVersion: this.#version,
+      timeoutSeconds,
+    });
+    for await (const events of this.#api.watch(path, signal)) {
+      this.#apply(events as WatchEvent[]);
+      this.#noteCurrent();
+      if (events.length > 0) this.#retryMs = FIRST_RETRY_MS;
+    }
+  }
+
+  #apply(events: readonly WatchEvent[]): void {
+    const changed = new Map<string, T | undefined>();
+    for (const { type, object } of events) {
+      if (type === 'ERROR') throw new ApiError(object.code ?? 500, object.message ?? 'the watch has failed');
+      this.#version = object.metadata.resourceVersion;
+      if (type !== 'BOOKMARK')
+        changed.set(
+          keyOf(object.metadata),
+          type === 'DELETED' ? undefined : this.objects.kind.reduce(object),
+        );
+    }
+    this.objects.update(changed);
+  }
+
+  #path(query: Record<string, string | number | undefined>): string {
+    const { path, fieldSelector } = this.objects.kind;
+    const given = Object.entries({ ...query, fieldSelector }).filter(([, value]) => value !== undefined);
+    return `${path}?${given.map(([key, value = '']) => `${key}=${encodeURIComponent(value)}`).join('&')}`;
+  }
+}
+
+function keyOf({ namespace, name = '' }: Metadata): string {
+  return namespace === undefined ? name : `${namespace}/${name}`;
+}

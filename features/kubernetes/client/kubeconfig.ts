@@ -1,0 +1,74 @@
+/** Reads the address of the API server and the credentials for it from a kubeconfig file. */
+import { readFileSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
+import { UserError, yaml } from '../../../base/core/index.ts';
+
+export interface Credentials {
+  /** Such as https://192.0.2.1:6443. */
+  server: URL;
+  /** Options of Node's TLS. */
+  tls: { ca?: Buffer; cert?: Buffer; key?: Buffer; servername?: string };
+  token?: string;
+}
+
+type Section = Partial<Record<string, unknown>>;
+
+/** Reads the files that it names too, so call it again for a renewed token. Throws UserError KUBECONFIG_INVALID. */
+export function readKubeconfig(path: string): Credentials {
+  try {
+    const config = sectionOf(yaml().parse(readFileSync(path, 'utf8'), { logLevel: 'error' }));
+    const context = named(config, 'context', config['current-context']);
+    const [cluster, user] = [
+      named(config, 'cluster', context['cluster']),
+      named(config, 'user', context['user']),
+    ];
+    return credentialsOf(cluster, user, dirname(path));
+  } catch (cause) {
+    // the parser's message quotes the file, which has secrets
+    const reason =
+      cause instanceof yaml().YAMLError ? `line ${cause.linePos?.[0].line} is not valid YAML` : cause;
+    throw new UserError('KUBECONFIG_INVALID', `cannot use ${path}`, { cause: reason });
+  }
+}
+
+function credentialsOf(cluster: Section, user: Section, folder: string): Credentials {
+  const server = URL.canParse(textOf(cluster['server'])) ? new URL(textOf(cluster['server'])) : undefined;
+  if (server?.protocol !== 'https:') throw new Error('its cluster needs a server with https://');
+  if (cluster['insecure-skip-tls-verify'] === true)
+    throw new Error('weir verifies the server: replace insecure-skip-tls-verify by certificate-authority');
+  const file = (name: unknown): Buffer | undefined =>
+    textOf(name) === '' ? undefined : readFileSync(resolve(folder, textOf(name)));
+  const pem = (section: Section, key: string): Buffer | undefined => {
+    const data = textOf(section[`${key}-data`]);
+    return data === '' ? file(section[key]) : Buffer.from(data, 'base64');
+  };
+  const [ca, cert, key] = [
+    pem(cluster, 'certificate-authority'),
+    pem(user, 'client-certificate'),
+    pem(user, 'client-key'),
+  ];
+  const token = (file(user['tokenFile'])?.toString() ?? textOf(user['token'])).trim();
+  if (token === '' && cert === undefined)
+    throw new Error('its user needs a token or a client certificate; weir runs no program for credentials');
+  const servername = textOf(cluster['tls-server-name']);
+  const tls = Object.entries({ ca, cert, key, servername }).filter(([, value]) => Boolean(value));
+  return { server, tls: Object.fromEntries(tls), ...(token !== '' && { token }) };
+}
+
+/** Returns an entry of `clusters`, `contexts` or `users`. Without a name, it must be the only one. */
+function named(config: Section, kind: string, name: unknown): Section {
+  const list = config[`${kind}s`];
+  const entries = Array.isArray(list) ? list.map(sectionOf) : [];
+  const found = entries.find((entry) => entry['name'] === name || (!name && entries.length === 1));
+  if (found === undefined)
+    throw new Error(name ? `it has no ${kind} ${JSON.stringify(name)}` : `it chooses no ${kind}`);
+  return sectionOf(found[kind]);
+}
+
+function sectionOf(value: unknown): Section {
+  return typeof value === 'object' && value !== null ? { ...value } : {};
+}
+
+function textOf(value: unknown): string {
+  return typeof value === 'string' ? value : '';
+}

@@ -1,0 +1,63 @@
+/** The nodes of Kubernetes, and which of them this host is. */
+import { UserError } from '../../../base/core/index.ts';
+import type { Kind } from '../client/collection.ts';
+
+export interface KubernetesNode {
+  name: string;
+  addresses: string[];
+  isReady: boolean;
+}
+
+interface NodeObject {
+  metadata: { name: string };
+  status?: {
+    addresses?: { type: string; address: string }[];
+    conditions?: { type: string; status: string }[];
+  };
+}
+
+export const NODES: Kind<KubernetesNode> = {
+  name: 'nodes',
+  path: '/api/v1/nodes',
+  reduce(object) {
+    const { metadata, status: { addresses = [], conditions = [] } = {} } = object as NodeObject;
+    return {
+      name: metadata.name,
+      addresses: addresses.flatMap(({ type, address }) => (type.endsWith('IP') ? address : [])),
+      isReady: conditions.some(({ type, status }) => type === 'Ready' && status === 'True'),
+    };
+  },
+};
+
+const NODE_NAME = /^[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?$/;
+
+/**
+ * Returns the name of this host's node: `given`, else the node with one of its addresses, else the host's name. Any name
+ * is possible while Kubernetes has no node. Throws UserError KUBERNETES_NODE_NAME.
+ */
+export function chooseNodeName(
+  nodes: readonly KubernetesNode[],
+  host: { name: string; addresses: readonly string[] },
+  given: string | undefined,
+): string {
+  const own = nodes.flatMap(({ name, addresses }) =>
+    addresses.some((each) => host.addresses.includes(each)) ? name : [],
+  );
+  const name = given ?? (own.length === 1 ? own[0] : undefined) ?? host.name.toLowerCase();
+  const refuse = (message: string): UserError =>
+    new UserError('KUBERNETES_NODE_NAME', message, {
+      hint:
+        own.length > 0
+          ? `this host has the address of a node: write --node-name ${own.join(' or ')}`
+          : 'start kubelet first, and give its name in `kubectl get nodes` with --node-name',
+    });
+  if (!NODE_NAME.test(name)) throw refuse(`${JSON.stringify(name)} is not possible as the name of a node`);
+  if (nodes.length === 0 || own.includes(name)) return name;
+  const node = nodes.find((each) => each.name === name);
+  if (node === undefined) throw refuse(`Kubernetes has no node ${name}`);
+  // kubelet reports no address until a cloud provider has initialized the node
+  if (node.addresses.length === 0 && own.length === 0) return name;
+  throw refuse(
+    `node ${name} is another host${node.addresses.length > 0 ? `, at ${node.addresses.join(', ')}` : ''}`,
+  );
+}

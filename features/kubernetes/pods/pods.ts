@@ -1,0 +1,210 @@
+/** Describes the pods of this node as containers, and keeps the running ones in step with their objects. */
+import { isDeepStrictEqual } from 'node:util';
+import { type api, describeError, Listeners, UserError } from '../../../base/core/index.ts';
+import type { Container, Endpoints, PodFacts } from '../../../network/endpoint/index.ts';
+import type { Presets } from '../../../policy/index.ts';
+import type { Collection } from '../client/collection.ts';
+import type { View } from '../client/view.ts';
+import { idleLabelsOf, rulesOfPod } from './annotations.ts';
+import { type Namespace, NAMESPACES, type Pod, podsOfNode } from './kinds.ts';
+import { labelsOfPod } from './labels.ts';
+
+export interface PodsOptions {
+  view: Pick<View, 'watch' | 'event'>;
+  nodeName: string;
+  endpoints: Pick<Endpoints, 'containers' | 'relabel'>;
+  presets: { readonly current: Presets | undefined; refresh(): Promise<void> };
+  /** Whether the rules from the API server are known. */
+  hasPolicy: () => boolean;
+  /** Whether the setting `policy-labels` is off. */
+  ignoresRules?: boolean;
+}
+
+/** A pod, as kubelet names it. */
+export interface PodName {
+  namespace: string;
+  name: string;
+  uid: string;
+}
+
+export class Pods {
+  /** Called when `update` may have something to do. */
+  readonly onChange = new Listeners();
+  readonly #options: PodsOptions;
+  readonly #pods: Collection<Pod>;
+  readonly #namespaces: Collection<Namespace>;
+  /** Objects that the API server has sent. Those of the copy on disk may be older than the labels of a container. */
+  readonly #received = new WeakSet<object>();
+  /** Containers whose last change has failed. */
+  readonly #unfinished = new Set<string>();
+  /** UIDs of the pods that have had an endpoint. An object says Running for a moment after its pod has ended. */
+  #attached = new Set<string>();
+  #warnings: string[] = [];
+
+  constructor(options: PodsOptions) {
+    this.#options = options;
+    this.#pods = options.view.watch(podsOfNode(options.nodeName));
+    this.#namespaces = options.view.watch(NAMESPACES);
+    const note = (changes: { now?: object }[]): void => {
+      for (const { now } of changes) if (now !== undefined) this.#received.add(now);
+      this.onChange.emit();
+    };
+    this.#pods.onChange.add(note);
+    this.#namespaces.onChange.add(note);
+  }
+
+  /** Describes a pod that is about to start. Rejects with UserError LABELS_UNKNOWN or POLICY_LABEL_INVALID. */
+  async find(wanted: PodName): Promise<PodFacts & Pick<Container, 'name'> & Pick<Pod, 'nameservers'>> {
+    const { presets, hasPolicy } = this.#options;
+    const name = keyOf(wanted);
+    const [pod, namespace] = await this.#objectsOf(wanted).catch((cause: unknown) => {
+      throw new UserError('LABELS_UNKNOWN', `cannot find the labels of pod ${name}`, { cause });
+    });
+    if (!hasPolicy())
+      throw new UserError('LABELS_UNKNOWN', `the policy for pod ${name} is not known yet`, {
+        hint: '`weir status` shows what this node cannot read from the API server',
+      });
+    if (pod.annotations['weir.egress']?.includes('@')) await presets.refresh();
+    const [cause] = rulesOfPod(pod, presets.current).mistakes;
+    if (cause !== undefined) throw new UserError('POLICY_LABEL_INVALID', `pod ${name}`, { cause });
+    const { nameservers } = pod;
+    return { name, ...this.#factsOf(wanted, pod, namespace), ...(nameservers && { nameservers }) };
+  }
+
+  /** Applies changed labels and annotations. A pod whose object is gone keeps its last ones. Can be repeated after a failure. */
+  async update(): Promise<void> {
+    const running = this.#running();
+    this.#noteAttached();
+    for (const id of this.#unfinished) if (!running.has(id)) this.#unfinished.delete(id);
+    const results = await Promise.allSettled([...running.values()].map((each) => this.#updateOne(each)));
+    this.#warnings = [...running.values()].flatMap((each) => this.#warnAbout(nameOf(each)));
+    for (const result of results) if (result.status === 'rejected') throw result.reason;
+  }
+
+  status(): api.Component {
+    const [first, ...others] = this.#warnings;
+    const message = `pods on node ${this.#options.nodeName}: ${this.#running().size}`;
+    const foreign = this.#foreign();
+    if (foreign.length > 0) {
+      const names =
+        foreign.slice(0, 3).join(', ') + (foreign.length > 3 ? ` and ${foreign.length - 3} more` : '');
+      const remedy = 'delete them, so that they start again with weir';
+      return {
+        state: 'failure',
+        message: `${message}; no policy applies to pods of another network plugin (${names}): ${remedy}`,
+      };
+    }
+    if (first === undefined) return { state: 'ok', message };
+    const more = others.length > 0 ? ` (and ${others.length} more)` : '';
+    return { state: 'warning', message: `${message}; ${first}${more}` };
+  }
+
+  #noteAttached(): void {
+    const existing = [...this.#pods.entries()].map(([, pod]) => uidOf(pod));
+    const running = [...this.#running().values()].map((container) => nameOf(container).uid);
+    this.#attached = new Set([...running, ...existing.filter((uid) => this.#attached.has(uid))]);
+  }
+
+  /** Returns the names of the pods that run on this node without an endpoint. */
+  #foreign(): string[] {
+    const { nodeName } = this.#options;
+    this.#noteAttached();
+    return [...this.#pods.entries()]
+      .filter(([, pod]) => pod.isRunning && pod.nodeName === nodeName && !this.#attached.has(uidOf(pod)))
+      .map(([key]) => key);
+  }
+
+  #running(): Map<string, Container> {
+    const pods = this.#options.endpoints.containers().filter(({ pod }) => pod !== undefined);
+    return new Map(pods.map((container) => [container.id, container]));
+  }
+
+  async #objectsOf(wanted: PodName): Promise<[Pod, Namespace]> {
+    const { nodeName } = this.#options;
+    if (wanted.uid === '') throw new Error('the runtime sends no K8S_POD_UID');
+    const pod = this.#podOf(wanted) ?? (await this.#pods.fetch(keyOf(wanted)));
+    if (pod === undefined) throw new Error('the API server does not have it');
+    if (uidOf(pod) !== wanted.uid) throw new Error(`its UID is ${uidOf(pod)}, not ${wanted.uid}`);
+    if (pod.nodeName !== nodeName)
+      throw new Error(
+        `it is on node ${JSON.stringify(pod.nodeName)}, and weir was installed for ${nodeName}`,
+      );
+    const namespace =
+      this.#namespaces.get(wanted.namespace) ?? (await this.#namespaces.fetch(wanted.namespace));
+    if (namespace === undefined) throw new Error('the API server does not have its namespace');
+    return [pod, namespace];
+  }
+
+  #podOf(wanted: PodName): Pod | undefined {
+    const pod = this.#pods.get(keyOf(wanted));
+    return pod !== undefined && uidOf(pod) === wanted.uid ? pod : undefined;
+  }
+
+  /** Ignores whether presets exist, so that the list applies again when a missing one is back. */
+  #factsOf({ namespace: namespaceName, uid }: PodName, pod: Pod, namespace: Namespace): PodFacts {
+    return {
+      pod: { uid, labels: labelsOfPod(pod, namespaceName, namespace) },
+      imageRules: rulesOfPod(pod, undefined).rules,
+    };
+  }
+
+  /** Returns undefined if the container needs no change. */
+  #changeOf(container: Container): PodFacts | undefined {
+    const name = nameOf(container);
+    const [pod, namespace] = [this.#podOf(name), this.#namespaces.get(name.namespace)];
+    if (pod === undefined || namespace === undefined) return undefined;
+    const facts = this.#factsOf(name, pod, namespace);
+    const isSame = isDeepStrictEqual(facts, { pod: container.pod, imageRules: container.imageRules });
+    return isSame && !this.#unfinished.has(container.id) ? undefined : facts;
+  }
+
+  async #updateOne(container: Container): Promise<void> {
+    if (this.#changeOf(container) === undefined) return;
+    await this.#confirm(this.#pods, container.name);
+    await this.#confirm(this.#namespaces, nameOf(container).namespace);
+    const facts = this.#changeOf(container);
+    if (facts === undefined) return;
+    this.#unfinished.add(container.id);
+    await this.#options.endpoints.relabel(container.id, facts);
+    this.#unfinished.delete(container.id);
+  }
+
+  async #confirm<T extends object>(collection: Collection<T>, key: string): Promise<void> {
+    const known = collection.get(key);
+    if (known === undefined || this.#received.has(known)) return;
+    await collection.fetch(key);
+    this.#received.add(collection.get(key) ?? known);
+  }
+
+  /** Returns the mistakes of a running pod, and posts them as Events. */
+  #warnAbout(wanted: PodName): string[] {
+    const { view, presets } = this.#options;
+    const pod = this.#podOf(wanted);
+    if (pod === undefined) return [];
+    const object = { apiVersion: 'v1', kind: 'Pod', ...wanted, uid: pod.uid };
+    const mistakes = rulesOfPod(pod, presets.current).mistakes.map((error) => describeError(error));
+    const idle = idleLabelsOf(pod);
+    if (this.#options.ignoresRules === true)
+      mistakes.push(
+        ...Object.keys(pod.annotations).map((key) => `annotation ${key} has no effect: policy-labels is off`),
+      );
+    for (const message of mistakes) view.event(object, 'InvalidAnnotation', message);
+    for (const message of idle) view.event(object, 'IgnoredLabel', message);
+    return [...mistakes, ...idle].map((message) => `pod ${keyOf(wanted)}: ${message}`);
+  }
+}
+
+/** Returns the UID by which kubelet knows a pod. */
+function uidOf(pod: Pod): string {
+  return pod.staticUid ?? pod.uid;
+}
+
+/** Is also the name of its container. No other container has a slash in its name. */
+function keyOf({ namespace, name }: PodName): string {
+  return `${namespace}/${name}`;
+}
+
+function nameOf(container: Container): PodName {
+  const [namespace = '', name = ''] = container.name.split('/');
+  return { namespace, name, uid: container.pod?.uid ?? '' };
+}

@@ -1,0 +1,149 @@
+/** What rules depend on besides their objects. It notes what each object has asked for, so that few are translated again. */
+import { type Cidr, cidrContains, parseCidr } from '../../../base/core/index.ts';
+import {
+  NAMED_PORT_PREFIX,
+  parseLabel,
+  POD_SOURCE,
+  podIdentityLabels,
+} from '../../../base/identity/index.ts';
+import {
+  type LabelSelector,
+  type Peer,
+  podsIn,
+  Selector,
+  type ServiceSelector,
+} from '../../../policy/index.ts';
+import type { Collection } from '../client/collection.ts';
+import type { EndpointSlice, Service } from '../services/kinds.ts';
+
+const PORT_LABEL = `${POD_SOURCE}:${NAMED_PORT_PREFIX}`;
+/** Every host has such addresses, so they say nothing about whether a range means it. */
+const OF_EVERY_HOST = ['127.0.0.0/8', '::1/128', 'fe80::/10'].map(parseCidr);
+
+export interface FactSources {
+  services: Collection<Service>;
+  slices: Collection<EndpointSlice>;
+  /** The identities of all hosts. */
+  identities: () => Iterable<Peer>;
+  podSubnets: () => readonly string[];
+  hostAddresses: () => readonly string[];
+}
+
+export interface Addresses {
+  podSubnets: Cidr[];
+  /** Those of this host, without loopback, IPv6 link-local ones and the gateways of pods. */
+  host: Cidr[];
+}
+
+export interface Backends {
+  pods: LabelSelector[];
+  addresses: string[];
+}
+
+export class Facts {
+  /** The topics that have changed. The caller clears it. */
+  readonly changed = new Set<string>();
+  readonly #sources: FactSources;
+  /** The numbers of named ports, by the key of their label. */
+  #ports = new Map<string, Set<string>>();
+  #addresses: Addresses = { podSubnets: [], host: [] };
+  #addressesText = '';
+  /** The addresses in EndpointSlices, by Service. Made when it is needed. */
+  #endpoints: Map<string, string[]> | undefined;
+
+  constructor(sources: FactSources) {
+    this.#sources = sources;
+    sources.services.onChange.add((changes) => {
+      for (const { key } of changes) this.changed.add('services').add(`service ${key}`);
+    });
+    sources.slices.onChange.add((changes) => {
+      this.#endpoints = undefined;
+      for (const { before, now } of changes)
+        for (const slice of [before, now]) if (slice) this.changed.add(`endpoints ${slice.service}`);
+    });
+  }
+
+  /** Reads the addresses of the host and of the pods' network again. */
+  readAddresses(): void {
+    const [subnets, own] = [this.#sources.podSubnets(), this.#sources.hostAddresses()];
+    const text = JSON.stringify([subnets, own]);
+    if (text === this.#addressesText) return;
+    const podSubnets = subnets.map(parseCidr);
+    const ignored = [...OF_EVERY_HOST, ...podSubnets];
+    const host = own.map(parseCidr).filter((address) => !ignored.some((each) => cidrContains(each, address)));
+    this.#addresses = { podSubnets, host };
+    this.#addressesText = text;
+    this.changed.add('addresses');
+  }
+
+  /** Notes the named ports of an identity. */
+  addPorts(labels: readonly string[]): void {
+    for (const label of labels) {
+      if (!label.startsWith(PORT_LABEL)) continue;
+      const { key, value } = parseLabel(label);
+      const numbers = this.#ports.get(key) ?? new Set();
+      if (numbers.has(value)) continue;
+      this.#ports.set(key, numbers.add(value));
+      this.changed.add(key);
+    }
+  }
+
+  /** Forgets the numbers of named ports that no identity has any more. */
+  prunePorts(): void {
+    for (const key of this.#ports.keys()) this.changed.add(key);
+    this.#ports = new Map();
+    for (const { labels } of this.#sources.identities()) this.addPorts(labels);
+  }
+
+  /** Each of the following methods adds the topics on which its result depends to `uses`. */
+  numbersOf(key: string, uses: Set<string>): string[] {
+    uses.add(key);
+    return [...(this.#ports.get(key) ?? [])].toSorted();
+  }
+
+  addresses(uses: Set<string>): Addresses {
+    uses.add('addresses');
+    return this.#addresses;
+  }
+
+  /** Returns the pods of Services with a selector, and the addresses of the others. */
+  backendsOf(selector: ServiceSelector, uses: Set<string>): Backends {
+    const backends: Backends = { pods: [], addresses: [] };
+    for (const [key, service] of this.#servicesOf(selector, uses)) {
+      if (service.selector === undefined) backends.addresses.push(...this.endpointsOf(key, uses));
+      else backends.pods.push(podsIn(key.split('/')[0], service.selector));
+    }
+    return backends;
+  }
+
+  /** `service` is NAMESPACE/NAME. */
+  endpointsOf(service: string, uses: Set<string>): string[] {
+    uses.add(`endpoints ${service}`);
+    this.#endpoints ??= endpointsByService(this.#sources.slices);
+    return [...new Set(this.#endpoints.get(service))].toSorted();
+  }
+
+  #servicesOf({ namespace, name, labels = {} }: ServiceSelector, uses: Set<string>): [string, Service][] {
+    const { services } = this.#sources;
+    if (namespace !== undefined && name !== undefined) {
+      const key = `${namespace}/${name}`;
+      const service = services.get(key);
+      uses.add(`service ${key}`);
+      return service === undefined ? [] : [[key, service]];
+    }
+    uses.add('services');
+    const selector = new Selector(labels);
+    return [...services.entries()].filter(([key, service]) => {
+      const [ownNamespace, ownName] = key.split('/');
+      if ((namespace ?? ownNamespace) !== ownNamespace || (name ?? ownName) !== ownName) return false;
+      return selector.matchesLabels(podIdentityLabels(service.labels));
+    });
+  }
+}
+
+function endpointsByService(slices: Collection<EndpointSlice>): Map<string, string[]> {
+  const found = new Map<string, string[]>();
+  for (const [, { service, endpoints }] of slices.entries())
+    found.set(service, [...(found.get(service) ?? []), ...endpoints.map(({ address }) => address)]);
+  return found;
+}

@@ -1,0 +1,216 @@
+/** The policy objects of the API server, in force on this node beside the imported rules. */
+import { type api, Listeners, parseCidr, type Supervisor, type Task } from '../../../base/core/index.ts';
+import type { Datapath } from '../../../network/datapath/index.ts';
+import { POD_NAMESPACE_KEY, POD_SOURCE } from '../../../base/identity/index.ts';
+import { ALL_PODS, API_VERSIONS, type ApiObject, type Peer, type Rule } from '../../../policy/index.ts';
+import type { Collection } from '../client/collection.ts';
+import type { View } from '../client/view.ts';
+import { ENDPOINT_SLICES, SERVICES } from '../services/kinds.ts';
+import { Admission } from './admission.ts';
+import { Facts } from './facts.ts';
+import type { IpBlock } from './ip-blocks.ts';
+import { POLICY_KINDS } from './kinds.ts';
+import { isSameList, Translation } from './translation.ts';
+
+/** Objects that lacked space or the proxy are tried again at this interval. */
+const RETRY_MS = 30_000;
+const MAX_NAMED_IN_STATUS = 5;
+
+/** In force while it is unknown which objects exist. A deny rule would also stop the probes. */
+const ALL_CLOSED: Rule = {
+  labels: ['weir:kubernetes=policy-unknown'],
+  endpointSelector: ALL_PODS,
+  ingress: [{ fromEntities: ['host'] }],
+  egress: [{}],
+  isOfKubernetes: true,
+};
+
+export interface PoliciesOptions {
+  view: Pick<View, 'watch' | 'event'>;
+  enforcement: Pick<
+    Datapath['enforcement'],
+    'identities' | 'ofKubernetes' | 'setKubernetes' | 'onIdentity' | 'onFull'
+  >;
+  /** Of the policy map. */
+  capacity: number;
+  podSubnets: () => readonly string[];
+  hostAddresses: () => readonly string[];
+  /** Throws if this host lacks the proxy for these rules. */
+  requireProxy: (rules: readonly Rule[]) => void;
+  /** Resolves when identities have the labels that these rules name. */
+  useLabels: (rules: readonly Rule[]) => Promise<void>;
+}
+
+export class Policies {
+  /** Called when `addressLabels` may have other results. A listener resolves when the pods have them. */
+  readonly onBlocks = new Listeners<[], Promise<void>>();
+  readonly #options: PoliciesOptions;
+  readonly #objects: Collection<ApiObject>[];
+  readonly #needed: Pick<Collection<unknown>, 'isKnown'>[];
+  readonly #facts: Facts;
+  readonly #admission: Admission;
+  #translations = new Map<ApiObject, Translation>();
+  /** Those whose rules are not in force yet. */
+  readonly #changed = new Set<Translation>();
+  #blocks = new Map<string, IpBlock>();
+  /** The labels of the blocks that all pods of this host were compared with. */
+  #labelled: string[] = [];
+  #hasObjects = false;
+  #isKnown = false;
+  #tasks: Task[] = [];
+
+  constructor(options: PoliciesOptions) {
+    const { view, enforcement } = options;
+    const [services, slices] = [view.watch(SERVICES), view.watch(ENDPOINT_SLICES)];
+    this.#options = options;
+    this.#objects = POLICY_KINDS.map((kind) => view.watch(kind));
+    this.#needed = [...this.#objects, services, slices];
+    this.#facts = new Facts({ ...options, services, slices, identities: () => enforcement.identities.all });
+    this.#admission = new Admission({
+      ...options,
+      translations: () => [...this.#translations.values()],
+      others: () => (this.#hasObjects ? [] : [ALL_CLOSED]),
+    });
+    for (const { onChange } of [...this.#objects, services, slices]) onChange.add(() => this.wake());
+    enforcement.onIdentity.add((labels) => this.#addIdentity(labels));
+    enforcement.onFull.add((added) => this.#makeSpace(added));
+  }
+
+  /** Whether the objects are known and in force. Until then all pods are closed. */
+  get isKnown(): boolean {
+    return this.#isKnown;
+  }
+
+  /** Returns the labels that a container gets for the ipBlocks around its addresses; none if it is no pod. */
+  addressLabels(labels: readonly string[], addresses: readonly string[]): string[] {
+    if (!labels.some((label) => label.startsWith(`${POD_SOURCE}:${POD_NAMESPACE_KEY}=`))) return [];
+    const own = addresses.map(parseCidr);
+    return [...this.#blocks].flatMap(([label, block]) =>
+      own.some((each) => block.contains(each)) ? label : [],
+    );
+  }
+
+  /** Puts the current objects into force. Calls must not overlap. */
+  async update(): Promise<void> {
+    this.#facts.readAddresses();
+    if (this.#needed.every(({ isKnown }) => isKnown)) await this.#readObjects();
+    const changed = this.#apply();
+    this.#isKnown = this.#hasObjects;
+    this.#postEvents();
+    await this.#options.useLabels(changed.flatMap(({ rules }) => rules)); // the selectors of Services
+    const labels = [...this.#blocks.keys()];
+    if (isSameList(labels, this.#labelled)) return;
+    this.#labelled = ['']; // equal to no list of labels, in case that a listener fails halfway
+    await Promise.all(this.onBlocks.emit());
+    this.#labelled = labels;
+  }
+
+  /** Checks the sizes of all objects again. Call it when the identities are restored. */
+  review(): void {
+    for (const each of this.#translations.values()) this.#changed.add(each);
+    this.#apply();
+  }
+
+  start(supervisor: Supervisor): void {
+    const retry = { name: 'try policies of Kubernetes again', afterMs: RETRY_MS, everyMs: RETRY_MS };
+    this.#tasks = [
+      supervisor.start({
+        name: 'apply the policy of Kubernetes',
+        run: () => this.update(),
+        maxRetryMs: 5000,
+        isVital: true,
+      }),
+      supervisor.start({ ...retry, run: () => this.retry() }),
+    ];
+  }
+
+  /** Call it when `podSubnets` or `hostAddresses` may have changed. */
+  wake(): void {
+    this.#tasks[0]?.wake();
+  }
+
+  /** Tries the objects again that lacked space or the proxy. */
+  retry(): void {
+    this.#facts.prunePorts();
+    for (const each of this.#translations.values()) if (each.retry()) this.#changed.add(each);
+    this.#apply();
+    this.wake();
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all(this.#tasks.map((task) => task.stop()));
+  }
+
+  status(): api.Component {
+    if (!this.#isKnown)
+      return { state: 'failure', message: 'the policy objects are not known yet, so all pods are closed' };
+    const bad = [...this.#translations.values()].filter(({ problem }) => problem !== undefined);
+    const count = `${this.#translations.size - bad.length} objects in force`;
+    const named = bad
+      .slice(0, MAX_NAMED_IN_STATUS)
+      .map(({ title, problem }) => `${title} allows nothing: ${problem}`);
+    const more = bad.length > named.length ? [`${bad.length - named.length} more have an Event`] : [];
+    return { state: bad.length > 0 ? 'warning' : 'ok', message: [count, ...named, ...more].join('; ') };
+  }
+
+  /** A collection keeps an object until it changes, so only new ones are translated. */
+  async #readObjects(): Promise<void> {
+    const { requireProxy, useLabels } = this.#options;
+    const next = new Map<ApiObject, Translation>();
+    for (const collection of this.#objects)
+      for (const [, object] of collection.entries())
+        next.set(
+          object,
+          this.#translations.get(object) ?? new Translation(object, { facts: this.#facts, requireProxy }),
+        );
+    const added = [...next.values()].filter(({ object }) => !this.#translations.has(object));
+    await useLabels(added.flatMap(({ rules }) => rules));
+    for (const each of added) {
+      each.follow(); // the facts may have changed meanwhile
+      this.#changed.add(each);
+    }
+    this.#translations = next;
+    this.#hasObjects = true;
+  }
+
+  /** Returns the translations that have changed. */
+  #apply(): Translation[] {
+    const all = [...this.#translations.values()];
+    for (const each of all) if (each.follow(this.#facts.changed)) this.#changed.add(each);
+    this.#facts.changed.clear();
+    const changed = all.filter((each) => this.#changed.has(each));
+    this.#admission.apply(changed);
+    this.#changed.clear();
+    this.#blocks = new Map(all.flatMap(({ blocks }) => blocks.map((block) => [block.label, block] as const)));
+    return changed;
+  }
+
+  /** The rules need the numbers of its named ports before its first packet. */
+  #addIdentity(labels: readonly string[]): void {
+    this.#facts.addPorts(labels);
+    this.#facts.readAddresses();
+    if (this.#facts.changed.size === 0) return;
+    this.wake(); // for labels and Events, or to repeat what fails here
+    this.#apply();
+  }
+
+  #makeSpace(added: Peer | undefined): boolean {
+    if (!this.#admission.closeLargest(added)) return false;
+    this.#apply();
+    this.wake();
+    return true;
+  }
+
+  #postEvents(): void {
+    for (const { object, problem } of this.#translations.values()) {
+      if (problem === undefined) continue;
+      const { spec: _spec, specs: _specs, ...reference } = object;
+      const message = `weir does not enforce it as written, and it allows nothing: ${problem}`;
+      this.#options.view.event(
+        { apiVersion: API_VERSIONS[object.kind], ...reference },
+        'PolicyInvalid',
+        message,
+      );
+    }
+  }
+}

@@ -1,0 +1,93 @@
+/** Tells whose an address is, so that a Service takes none that is not its own. */
+import { type Cidr, cidrContains, cidrsOverlap, familyOf, parseCidr } from '../../../base/core/index.ts';
+import { METADATA } from '../../../policy/index.ts';
+
+const SPECIAL = Object.entries({
+  'a metadata address of a cloud': METADATA,
+  'a loopback address': ['127.0.0.0/8', '::1/128'],
+  'a link-local address': ['169.254.0.0/16', 'fe80::/10'],
+  'a multicast address': ['224.0.0.0/4', 'ff00::/8'],
+  'a reserved address': ['0.0.0.0/8', '240.0.0.0/4', '::/8'],
+}).flatMap(([what, cidrs]) => cidrs.map((cidr) => ({ what, cidr: parseCidr(cidr) })));
+/** For each first byte of IPv4, whether it has such addresses. Every endpoint is checked, and this rules out most. */
+const HAS_SPECIAL = Array.from({ length: 256 }, (_, byte) => parseCidr(`${byte}.0.0.0/8`)).map((block) =>
+  SPECIAL.some(({ cidr }) => cidrsOverlap(cidr, block)),
+);
+
+export interface AddressFacts {
+  /** Where this agent reaches the API server. */
+  server?: { address: string; port: number } | undefined;
+  /** The namespaces whose Services may have `externalIPs`. */
+  trustedNamespaces: readonly string[];
+  /** The addresses of this host, and those of the other hosts of the cluster. */
+  host: readonly string[];
+  nodes: readonly string[];
+  /** The CIDRs of weir's containers and services, and those within them that the host reaches without weir. */
+  cluster: readonly string[];
+  external: readonly string[];
+  /** The subnets of this host's networks, except the network of the pods. */
+  otherNetworks: readonly string[];
+  /** The subnets of Docker's bridges. */
+  bridges: readonly string[];
+}
+
+/** `container` stands for all addresses of weir's networks. */
+export type Place = 'host' | 'node' | 'container' | 'bridge' | 'outside';
+
+const OWNERS: Record<Place, string | undefined> = {
+  host: 'an address of a node',
+  node: 'an address of a node',
+  container: "in the range of weir's containers",
+  bridge: 'in the subnet of a bridge',
+  outside: undefined,
+};
+
+/** Returns what an address is if no Service can have it or lead to it. */
+export function specialKindOf(address: string): string | undefined {
+  if (familyOf(address) === 4 && !HAS_SPECIAL[Number.parseInt(address, 10)]) return undefined;
+  const parsed = parseCidr(address);
+  return SPECIAL.find(({ cidr }) => cidrContains(cidr, parsed))?.what;
+}
+
+/** Returns the length of the smallest CIDR that contains the address; -1 if none does. */
+function closest(cidrs: readonly Cidr[], address: Cidr): number {
+  return Math.max(-1, ...cidrs.filter((cidr) => cidrContains(cidr, address)).map(({ length }) => length));
+}
+
+export class Addresses {
+  readonly #machines: ReadonlyMap<string, Place>;
+  readonly #cidrs: Record<'cluster' | 'external' | 'otherNetworks' | 'bridges', Cidr[]>;
+
+  constructor({ host, nodes, cluster, external, otherNetworks, bridges }: AddressFacts) {
+    this.#machines = new Map([
+      ...nodes.map((address) => [address, 'node'] as const),
+      ...host.map((address) => [address, 'host'] as const),
+    ]);
+    this.#cidrs = {
+      cluster: cluster.map(parseCidr),
+      external: external.map(parseCidr),
+      otherNetworks: otherNetworks.map(parseCidr),
+      bridges: bridges.map(parseCidr),
+    };
+  }
+
+  placeOf(address: string): Place {
+    const machine = this.#machines.get(address);
+    if (machine !== undefined) return machine;
+    const parsed = parseCidr(address);
+    const cluster = closest(this.#cidrs.cluster, parsed);
+    if (cluster >= 0 && cluster >= closest(this.#cidrs.external, parsed)) return 'container';
+    return closest(this.#cidrs.bridges, parsed) >= 0 ? 'bridge' : 'outside';
+  }
+
+  /** Returns what an address is if it cannot be that of a Service. */
+  ownerOf(address: string): string | undefined {
+    return specialKindOf(address) ?? OWNERS[this.placeOf(address)];
+  }
+
+  /** Whether it belongs to a container of this host that is not on the network of the pods. */
+  isOfOtherNetwork(address: string): boolean {
+    const { otherNetworks, bridges } = this.#cidrs;
+    return !this.#machines.has(address) && closest([...otherNetworks, ...bridges], parseCidr(address)) >= 0;
+  }
+}

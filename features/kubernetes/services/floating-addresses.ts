@@ -1,0 +1,152 @@
+/** Reserves floating addresses for LoadBalancers, writes them to their status, and releases them. */
+import { isDeepStrictEqual } from 'node:util';
+import { type api, describeError, familyOf, splitList, tryAddress } from '../../../base/core/index.ts';
+import { POD_NETWORK } from '../../../base/identity/index.ts';
+import type { FloatingService } from '../../../network/service/index.ts';
+import type { Collection } from '../client/collection.ts';
+import type { View } from '../client/view.ts';
+import type { Service } from './kinds.ts';
+import type { Problems } from './problems.ts';
+
+/** Precedes the name of a range in `loadBalancerClass`. */
+const CLASS_PREFIX = 'weir/';
+
+export interface FloatingRanges {
+  table: {
+    readonly ranges: readonly api.FloatingRange[];
+    readonly reservations: ReadonlyMap<string, { network: string; service: string }>;
+    rangeOf(address: string): api.FloatingRange | undefined;
+    compare(): Promise<void>;
+  };
+  addresses: {
+    reserve(service: FloatingService, on: string): Promise<void>;
+    release(service: FloatingService, address: string): Promise<void>;
+  };
+}
+
+export interface FloatingAddressesOptions extends FloatingRanges {
+  services: Collection<Service>;
+  view: Pick<View, 'request'>;
+  problems: Problems;
+}
+
+export function floatingService(key: string): FloatingService {
+  return { name: key, networks: [POD_NETWORK] };
+}
+
+/** Returns the ranges and addresses that a Service names. The annotation comes before the range of the class. */
+export function wishesOf(service: Service | undefined): string[] {
+  const { class: given = CLASS_PREFIX, floating } = service?.loadBalancer ?? {};
+  if (!given.startsWith(CLASS_PREFIX) || service?.hasOtherProxy) return [];
+  return splitList(floating ?? given.slice(CLASS_PREFIX.length)).map((on) => tryAddress(on) ?? on);
+}
+
+export class FloatingAddresses {
+  readonly #options: FloatingAddressesOptions;
+  /** The Services that want an address, or did so at the last `settle`. */
+  readonly #keys = new Set<string>();
+
+  constructor(options: FloatingAddressesOptions) {
+    this.#options = options;
+  }
+
+  /** Returns the addresses that a Service has now; undefined if it wants none. */
+  of(key: string, service: Service | undefined): string[] | undefined {
+    const wishes = wishesOf(service);
+    if (wishes.length === 0) return undefined;
+    this.#keys.add(key);
+    return [...new Set(wishes.flatMap((on) => this.#find(key, on) ?? []))];
+  }
+
+  /** Returns the Services whose addresses or status are not as they should be. */
+  pending(): string[] {
+    const { table, services, problems } = this.#options;
+    const reserved = [...table.reservations.values()].flatMap(({ network, service }) =>
+      network === POD_NETWORK && service.includes('/') ? service : [],
+    );
+    return [...new Set([...this.#keys, ...reserved])].filter((key) => {
+      const service = services.get(key);
+      if (!this.#isSettled(key, service)) return true;
+      problems.set(key, service, []);
+      if (wishesOf(service).length === 0) this.#keys.delete(key);
+      return false;
+    });
+  }
+
+  /** Uses the Service as the API server has it now, because the view of this node may be old. Never rejects. */
+  async settle(key: string): Promise<void> {
+    const { table, services, addresses, problems } = this.#options;
+    const reasons: string[] = [];
+    try {
+      await table.compare();
+      const service = await services.fetch(key);
+      for (const on of wishesOf(service))
+        await this.#reserve(key, service, on).catch((error: unknown) => reasons.push(describeError(error)));
+      if (!this.#hasStatus(key, service)) await this.#writeStatus(key, service);
+      for (const address of this.#unwanted(key, service))
+        await addresses.release(floatingService(key), address);
+    } catch (error) {
+      reasons.push(`cannot update its floating address: ${describeError(error)}`);
+    }
+    problems.set(key, services.get(key), reasons);
+  }
+
+  async #reserve(key: string, service: Service | undefined, on: string): Promise<void> {
+    const { table, addresses } = this.#options;
+    if (this.#find(key, on) !== undefined) return;
+    const range = tryAddress(on) ? table.rangeOf(on) : table.ranges.find(({ name }) => name === on);
+    if (range === undefined)
+      throw new Error(
+        `${JSON.stringify(on.slice(0, 80))} is neither a range of \`weir floating add\` nor in one`,
+      );
+    const family = familyOf(range.first);
+    if (!service?.clusterIps.map(familyOf).includes(family))
+      throw new Error(`${on} is for IPv${family}, which ipFamilies lacks`);
+    await addresses.reserve(floatingService(key), on);
+    if (this.#find(key, on) === undefined)
+      throw new Error(`the floating address ${on} belongs to service ${table.reservations.get(on)?.service}`);
+  }
+
+  /** The uid keeps the write from a new Service with the same name. */
+  async #writeStatus(key: string, service: Service | undefined): Promise<void> {
+    const [namespace, name] = key.split('/');
+    const ingress = (this.of(key, service) ?? []).map((ip) => ({ ip, ipMode: 'VIP' }));
+    const patch = { metadata: { uid: service?.uid }, status: { loadBalancer: { ingress } } };
+    await this.#options.view.request(
+      'PATCH',
+      `/api/v1/namespaces/${namespace}/services/${name}/status`,
+      patch,
+    );
+  }
+
+  #isSettled(key: string, service: Service | undefined): boolean {
+    const hasAll = wishesOf(service).every((on) => this.#find(key, on) !== undefined);
+    return hasAll && this.#unwanted(key, service).length === 0 && this.#hasStatus(key, service);
+  }
+
+  /** The status of a Service that wants no address belongs to others, unless it still shows one of its former ones. */
+  #hasStatus(key: string, service: Service | undefined): boolean {
+    const { addresses: shown = [], hasOthers = false } = service?.loadBalancer ?? {};
+    const own = this.of(key, service);
+    if (own === undefined) return !this.#reserved(key).some((address) => shown.includes(address));
+    return !hasOthers && isDeepStrictEqual(shown, own);
+  }
+
+  #unwanted(key: string, service: Service | undefined): string[] {
+    const own = this.of(key, service) ?? [];
+    return this.#reserved(key).filter((address) => !own.includes(address));
+  }
+
+  #find(key: string, on: string): string | undefined {
+    return this.#reserved(key).find(
+      (address) => address === on || this.#options.table.rangeOf(address)?.name === on,
+    );
+  }
+
+  #reserved(key: string): string[] {
+    const found: string[] = [];
+    for (const [address, { network, service }] of this.#options.table.reservations)
+      if (service === key && network === POD_NETWORK) found.push(address);
+    return found;
+  }
+}

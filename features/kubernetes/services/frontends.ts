@@ -1,0 +1,129 @@
+/** Finds the addresses on which this host serves a port of a Service. */
+import { addressBits, familyOf, prefixAround, tryAddress } from '../../../base/core/index.ts';
+import type { PublicPort } from '../../../network/datapath/index.ts';
+import { SSH_PORT } from '../../../base/kernel/index.ts';
+import type { Addresses, AddressFacts } from './addresses.ts';
+import type { Claims } from './claims.ts';
+import { FLOATING_ANNOTATION, type Service, type ServicePort } from './kinds.ts';
+
+/** With `externalIPs`, a Service gets the connections of all pods and nodes to any address (CVE-2020-8554). */
+export const EXTERNAL_IPS_LABEL = 'weir.external-ips';
+
+export interface FrontendSources extends Pick<AddressFacts, 'server' | 'trustedNamespaces'> {
+  nodeName: string | undefined;
+  addresses: Addresses;
+  claims: Pick<Claims, 'ownerOf'>;
+  /** Whether an address is in a range of floating addresses. */
+  isFloating: (address: string) => boolean;
+  /** Returns the floating addresses of a Service; undefined if it wants none. */
+  floatingOf: (key: string, service: Service) => string[] | undefined;
+  /** Whether no process or container has a port of an address of this host. */
+  isFree: (address: string, port: ServicePort) => boolean;
+}
+
+export interface Frontends {
+  clusterIps: string[];
+  external: PublicPort[];
+  floating: PublicPort[];
+  problems: string[];
+}
+
+export function frontendsOf(
+  { key, service }: { key: string; service: Service },
+  port: ServicePort,
+  sources: FrontendSources,
+): Frontends {
+  const { addresses, nodeName } = sources;
+  const problems: string[] = [];
+  const admit = (field: string, given: readonly string[], mayBeOfNode = false): string[] =>
+    given.filter((address) => {
+      // otherwise the agent could not even learn that the Service is gone
+      if (address === sources.server?.address && port.port === sources.server.port) return false;
+      const reason = refusalOf({ key, service, port, address, mayBeOfNode }, sources);
+      if (reason !== undefined) problems.push(`${field} ${address} is not served: ${reason}`);
+      return reason === undefined;
+    });
+  const clusterIps = admit('clusterIP', service.clusterIps);
+  if (nodeName === undefined) return { clusterIps, external: [], floating: [], problems };
+  const floating = sources.floatingOf(key, service);
+  const inStatus = floating === undefined ? (service.loadBalancer?.addresses ?? []) : [];
+  const ofBalancer = admit('load balancer address', without(inStatus, service.clusterIps), true);
+  // an address of the load balancer keeps its source ranges if it is also among these
+  const externalIps = without(service.externalIps ?? [], [
+    ...service.clusterIps,
+    ...inStatus,
+    ...(floating ?? []),
+  ]);
+  const ranges = sourceRangesOf(service, problems);
+  const restricted = (address: string): PublicPort => ({ address, port: port.port, ...ranges });
+  const external = [
+    ...admit('externalIP', ifTrusted(key, externalIps, sources, problems)).map((address) => ({
+      address,
+      port: port.port,
+    })),
+    ...ofBalancer.filter((address) => addresses.placeOf(address) !== 'node').map(restricted),
+  ];
+  return { clusterIps, external, floating: (floating ?? []).map(restricted), problems };
+}
+
+function ifTrusted(
+  key: string,
+  externalIps: string[],
+  sources: FrontendSources,
+  problems: string[],
+): string[] {
+  const [namespace = ''] = key.split('/');
+  if (externalIps.length === 0 || sources.trustedNamespaces.includes(namespace)) return externalIps;
+  problems.push(
+    `externalIPs can take the traffic of others, so they need \`kubectl label namespace ${namespace} ${EXTERNAL_IPS_LABEL}=allow\``,
+  );
+  return [];
+}
+
+/** Kubernetes accepts host bits. A range that is not valid admits no client. */
+function sourceRangesOf({ loadBalancer }: Service, problems: string[]): Pick<PublicPort, 'sourceRanges'> {
+  if (loadBalancer === undefined || loadBalancer.sourceRanges.length === 0) return {};
+  const sourceRanges = loadBalancer.sourceRanges.flatMap((text) => {
+    const [, given = '', length = ''] = /^(.+)\/(\d{1,3})$/.exec(text) ?? [];
+    const address = tryAddress(given);
+    if (address !== undefined && Number(length) <= addressBits(familyOf(address)))
+      return prefixAround(address, Number(length)).text;
+    problems.push(
+      `source range ${JSON.stringify(text.slice(0, 80))} admits no client: write it as in 10.0.0.0/8`,
+    );
+    return [];
+  });
+  return { sourceRanges };
+}
+
+function without(all: readonly string[], others: readonly string[]): string[] {
+  return all.filter((address) => !others.includes(address));
+}
+
+/** A controller may give a load balancer the addresses of nodes. Ports that the node uses itself stay its own. */
+function refusalOf(
+  wish: { key: string; service: Service; port: ServicePort; address: string; mayBeOfNode: boolean },
+  sources: FrontendSources,
+): string | undefined {
+  const { addresses, claims, isFloating } = sources;
+  const { key, service, port, address, mayBeOfNode } = wish;
+  const isOfNode = mayBeOfNode && ['host', 'node'].includes(addresses.placeOf(address));
+  const refusal = isOfNode ? refusalOnNode(address, port, sources) : addresses.ownerOf(address);
+  if (refusal !== undefined) return isOfNode ? refusal : `it is ${refusal}`;
+  if (isFloating(address))
+    return `it is a floating address, which a LoadBalancer gets by the annotation ${FLOATING_ANNOTATION}`;
+  if (!service.clusterIps.map(familyOf).includes(familyOf(address)))
+    return `ipFamilies lacks IPv${familyOf(address)}`;
+  const other = claims.ownerOf(address, port) ?? key;
+  return other === key ? undefined : `Service ${other} has it on port ${port.port}/${port.protocol}`;
+}
+
+function refusalOnNode(
+  address: string,
+  port: ServicePort,
+  { addresses, isFree }: FrontendSources,
+): string | undefined {
+  if (port.port === SSH_PORT) return `port ${SSH_PORT} of a node is kept for SSH`;
+  if (addresses.placeOf(address) !== 'host' || isFree(address, port)) return undefined;
+  return `the node uses port ${port.port}/${port.protocol} itself`;
+}

@@ -1,0 +1,220 @@
+/** The fields of Services and EndpointSlices that weir uses. Addresses are in canonical form; invalid ones are left out. */
+import { tryAddress } from '../../../base/core/index.ts';
+import type { Kind } from '../client/collection.ts';
+
+export type Protocol = 'tcp' | 'udp' | 'sctp';
+
+/** Names the range or the address of `weir floating` that a LoadBalancer gets. */
+export const FLOATING_ANNOTATION = 'weir.floating';
+const OTHER_PROXY = 'service.kubernetes.io/service-proxy-name';
+const SERVICE_NAME = 'kubernetes.io/service-name';
+const SOURCE_RANGES = 'service.beta.kubernetes.io/load-balancer-source-ranges';
+const DEFAULT_AFFINITY_SECONDS = 10_800;
+
+export interface ServicePort {
+  /** Empty if the Service has only one port. */
+  name: string;
+  protocol: Protocol;
+  port: number;
+  /** A number, or the name of a port of the pods. */
+  targetPort: number | string;
+  nodePort?: number;
+}
+
+export interface LoadBalancer {
+  /** The addresses in the status whose packets arrive unchanged. */
+  addresses: string[];
+  /** Whether the status has further entries: host names, or addresses of a proxy. */
+  hasOthers?: true;
+  /** As written; empty for all clients. */
+  sourceRanges: string[];
+  class?: string;
+  /** The value of `FLOATING_ANNOTATION`. */
+  floating?: string;
+  healthCheckNodePort?: number;
+}
+
+export interface Service {
+  uid: string;
+  /** Decides which of two Services gets an address that both name. */
+  createdAt: string;
+  labels: Record<string, string>;
+  /** Missing if the EndpointSlices are not made from pods. */
+  selector?: Record<string, string>;
+  /** Empty for headless Services and for ExternalName. */
+  clusterIps: string[];
+  ports: ServicePort[];
+  externalIps?: string[];
+  /** Present if that is the type. */
+  loadBalancer?: LoadBalancer;
+  affinitySeconds?: number;
+  isInternalLocal?: true;
+  isExternalLocal?: true;
+  hasOtherProxy?: true;
+}
+
+export interface SliceEndpoint {
+  address: string;
+  /** Missing if it is ready. `terminating` still serves, and `unready` does not. */
+  state?: 'terminating' | 'unready';
+  node?: string;
+  /** The name of its pod. */
+  pod?: string;
+}
+
+export interface EndpointSlice {
+  /** NAMESPACE/NAME of its Service; empty if it has none. */
+  service: string;
+  ports: Pick<ServicePort, 'name' | 'protocol' | 'port'>[];
+  endpoints: SliceEndpoint[];
+}
+
+interface Metadata {
+  namespace?: string;
+  uid?: string;
+  creationTimestamp?: string;
+  labels?: Record<string, string>;
+  annotations?: Record<string, string>;
+}
+
+interface ApiPort {
+  name?: string;
+  protocol?: string;
+  port?: number;
+  targetPort?: number | string;
+  nodePort?: number;
+}
+
+interface ApiService {
+  metadata?: Metadata;
+  spec?: {
+    type?: string;
+    selector?: Record<string, string>;
+    clusterIPs?: string[];
+    externalIPs?: string[];
+    ports?: ApiPort[];
+    sessionAffinity?: string;
+    sessionAffinityConfig?: { clientIP?: { timeoutSeconds?: number } };
+    internalTrafficPolicy?: string;
+    externalTrafficPolicy?: string;
+    healthCheckNodePort?: number;
+    loadBalancerClass?: string;
+    loadBalancerSourceRanges?: string[];
+  };
+  status?: { loadBalancer?: { ingress?: { ip?: string; ipMode?: string }[] } };
+}
+
+interface ApiEndpoint {
+  addresses?: string[];
+  conditions?: { ready?: boolean; serving?: boolean; terminating?: boolean };
+  nodeName?: string;
+  targetRef?: { kind?: string; name?: string };
+}
+
+interface ApiSlice {
+  metadata?: Metadata;
+  addressType?: string;
+  ports?: ApiPort[] | null;
+  endpoints?: ApiEndpoint[] | null;
+}
+
+export const SERVICES: Kind<Service> = {
+  name: 'services',
+  path: '/api/v1/services',
+  reduce: (object) => serviceOf(object as ApiService),
+};
+
+export const ENDPOINT_SLICES: Kind<EndpointSlice> = {
+  name: 'endpointslices',
+  path: '/apis/discovery.k8s.io/v1/endpointslices',
+  reduce: (object) => sliceOf(object as ApiSlice),
+};
+
+function addressesOf(texts: readonly string[] = []): string[] {
+  return [...new Set(texts.flatMap((text) => tryAddress(text) ?? []))];
+}
+
+function portOf({ name = '', protocol, port = 0 }: ApiPort): EndpointSlice['ports'][number] {
+  return { name, protocol: protocol === 'UDP' ? 'udp' : protocol === 'SCTP' ? 'sctp' : 'tcp', port };
+}
+
+function servicePortOf(port: ApiPort): ServicePort {
+  const { targetPort = port.port ?? 0, nodePort } = port;
+  return { ...portOf(port), targetPort, ...(nodePort && { nodePort }) };
+}
+
+function serviceOf(object: ApiService): Service {
+  const { metadata: { uid = '', creationTimestamp = '', labels = {} } = {}, spec = {} } = object;
+  const { type, selector = {}, ports = [] } = spec;
+  return {
+    uid,
+    createdAt: creationTimestamp,
+    labels,
+    ...(type !== 'ExternalName' && Object.keys(selector).length > 0 && { selector }),
+    clusterIps: addressesOf(spec.clusterIPs),
+    ports: ports.map(servicePortOf),
+    ...settingsOf(spec),
+    ...(type === 'LoadBalancer' && { loadBalancer: loadBalancerOf(object) }),
+    ...(OTHER_PROXY in labels && { hasOtherProxy: true }),
+  };
+}
+
+function settingsOf(spec: NonNullable<ApiService['spec']>): Partial<Service> {
+  const externalIps = addressesOf(spec.externalIPs);
+  const affinitySeconds = spec.sessionAffinityConfig?.clientIP?.timeoutSeconds ?? DEFAULT_AFFINITY_SECONDS;
+  return {
+    ...(externalIps.length > 0 && { externalIps }),
+    ...(spec.sessionAffinity === 'ClientIP' && { affinitySeconds }),
+    ...(spec.internalTrafficPolicy === 'Local' && { isInternalLocal: true }),
+    ...(spec.externalTrafficPolicy === 'Local' && { isExternalLocal: true }),
+  };
+}
+
+function loadBalancerOf(object: ApiService): LoadBalancer {
+  const { metadata, spec: { loadBalancerClass, healthCheckNodePort } = {}, status } = object;
+  const floating = metadata?.annotations?.[FLOATING_ANNOTATION];
+  const ingress = status?.loadBalancer?.ingress ?? [];
+  const addresses = addressesOf(ingress.flatMap(({ ip = '', ipMode }) => (ipMode === 'Proxy' ? [] : ip)));
+  return {
+    addresses,
+    ...(ingress.length > addresses.length && { hasOthers: true }),
+    sourceRanges: sourceRangesOf(object),
+    ...(loadBalancerClass !== undefined && { class: loadBalancerClass }),
+    ...(floating !== undefined && { floating }),
+    ...(healthCheckNodePort && { healthCheckNodePort }),
+  };
+}
+
+/** The field comes before the older annotation. */
+function sourceRangesOf({ metadata, spec }: ApiService): string[] {
+  const field = spec?.loadBalancerSourceRanges ?? [];
+  const ranges = field.length > 0 ? field : (metadata?.annotations?.[SOURCE_RANGES] ?? '').split(',');
+  return ranges.map((range) => range.trim()).filter(Boolean);
+}
+
+function sliceOf({ metadata = {}, addressType, ports, endpoints }: ApiSlice): EndpointSlice {
+  const name = metadata.labels?.[SERVICE_NAME];
+  return {
+    service: name === undefined ? '' : `${metadata.namespace}/${name}`,
+    ports: (ports ?? []).map(portOf).filter(({ port }) => port > 0),
+    endpoints: addressType === 'FQDN' ? [] : (endpoints ?? []).flatMap(endpointOf),
+  };
+}
+
+/** Only the first address has a meaning. With publishNotReadyAddresses, Kubernetes marks every endpoint as ready. */
+function endpointOf({ addresses = [], conditions = {}, nodeName, targetRef }: ApiEndpoint): SliceEndpoint[] {
+  const address = tryAddress(addresses[0] ?? '');
+  if (address === undefined) return [];
+  return [
+    {
+      address,
+      ...stateOf(conditions),
+      ...(nodeName !== undefined && { node: nodeName }),
+      ...(targetRef?.kind === 'Pod' && targetRef.name !== undefined && { pod: targetRef.name }),
+    },
+  ];
+}
+
+function stateOf({ ready = true, serving = true, terminating = false }): Pick<SliceEndpoint, 'state'> {
+  return ready ? {} : { state: serving && terminating ? 'terminating' : 'unready' };
+}

@@ -1,0 +1,124 @@
+/** Translates a Service and its EndpointSlices to ports of the balancer. */
+import { familyOf } from '../../../base/core/index.ts';
+import type { BalancedPort } from '../../../network/datapath/index.ts';
+import { POD_NETWORK } from '../../../base/identity/index.ts';
+import { backendOf, type Candidate, candidatesOf, localOf, refusalsOf, serving } from './backends.ts';
+import type { BackendSources } from './backends.ts';
+import { type Frontends, frontendsOf, type FrontendSources } from './frontends.ts';
+import type { EndpointSlice, Service, ServicePort } from './kinds.ts';
+
+export type PlanSources = BackendSources & FrontendSources;
+
+export interface Subject {
+  /** NAMESPACE/NAME */
+  key: string;
+  service: Service;
+  slices: readonly EndpointSlice[];
+}
+
+export interface Plan {
+  ports: BalancedPort[];
+  /** What is left out, and why. */
+  problems: string[];
+  /** What `healthCheckNodePort` reports. */
+  health?: { port: number; localEndpoints: number };
+  /** Whether it depends on the containers or the sockets of this host. */
+  isVolatile: boolean;
+}
+
+export const NOTHING: Plan = { ports: [], problems: [], isVolatile: false };
+
+/** Returns the key of the balancer's port with the ClusterIPs. The one with the other frontends has a suffix. */
+export function portKey(key: string, { port, protocol }: ServicePort): string {
+  return `${POD_NETWORK}/${key}:${port}/${protocol}`;
+}
+
+export function planOf(subject: Subject, sources: PlanSources): Plan {
+  const { service, slices } = subject;
+  if (service.hasOtherProxy || service.clusterIps.length === 0) return NOTHING;
+  const problems = refusalsOf(slices);
+  const all: Candidate[][] = [];
+  const ports = service.ports.flatMap((port) => {
+    const candidates = candidatesOf(subject, port, sources);
+    all.push(candidates);
+    const frontends = frontendsOf(subject, port, sources);
+    problems.push(...frontends.problems);
+    const parts = { ...subject, port, frontends, candidates, problems };
+    return [...internalOf(parts), ...externalOf(parts, sources)];
+  });
+  const port = sources.nodeName === undefined ? undefined : service.loadBalancer?.healthCheckNodePort;
+  return {
+    ports,
+    problems: [...new Set(problems)],
+    ...(port !== undefined && { health: { port, localEndpoints: readyCount(localOf(all.flat())) } }),
+    isVolatile:
+      all.flat().some(({ place, node }) => place === 'container' && node === undefined) ||
+      (service.loadBalancer?.addresses ?? []).some(
+        (address) => sources.addresses.placeOf(address) === 'host',
+      ),
+  };
+}
+
+interface Parts extends Subject {
+  port: ServicePort;
+  frontends: Frontends;
+  candidates: Candidate[];
+  /** Gets further ones. */
+  problems: string[];
+}
+
+function portOf({ key, service, port }: Parts, suffix: string, chosen: readonly Candidate[]): BalancedPort {
+  return {
+    key: portKey(key, port) + suffix,
+    isKubernetes: true,
+    protocol: port.protocol,
+    addresses: [],
+    port: port.port,
+    hostPorts: [],
+    affinitySeconds: service.affinitySeconds ?? 0,
+    backends: chosen.map(backendOf),
+  };
+}
+
+function internalOf(parts: Parts): BalancedPort[] {
+  const { service, candidates, frontends } = parts;
+  if (frontends.clusterIps.length === 0) return [];
+  const chosen = serving(service.isInternalLocal ? localOf(candidates) : candidates);
+  return [{ ...portOf(parts, '', chosen), addresses: frontends.clusterIps }];
+}
+
+/** A host that is no node gets a port without frontends if nodes relay clients to its containers. */
+function externalOf(parts: Parts, { addresses, nodeName }: PlanSources): BalancedPort[] {
+  const { service, port, frontends, problems } = parts;
+  if (port.nodePort === undefined && !service.externalIps && !service.loadBalancer) return [];
+  const candidates = parts.candidates.filter(({ address }) => {
+    if (!addresses.isOfOtherNetwork(address)) return true;
+    problems.push(
+      `endpoint ${address} gets no clients from outside: it is not on the network ${POD_NETWORK}`,
+    );
+    return false;
+  });
+  const relayed = localOf(candidates).flatMap(({ address, port: own, place }) =>
+    place === 'container' ? { address, port: own } : [],
+  );
+  if (nodeName === undefined)
+    return relayed.length > 0 ? [{ ...portOf(parts, '/external', []), relayed }] : [];
+  const { external, floating } = frontends;
+  return [
+    {
+      ...portOf(parts, '/external', serving(candidates)),
+      hostPorts: port.nodePort === undefined ? [] : [port.nodePort],
+      ...(external.length > 0 && { external }),
+      ...(floating.length > 0 && { floating }),
+      ...(service.isExternalLocal && { outsideBackends: serving(localOf(candidates)).map(backendOf) }),
+      relayed,
+    },
+  ];
+}
+
+function readyCount(candidates: readonly Candidate[]): number {
+  const ready = candidates.filter(({ state }) => state === undefined);
+  const countOf = (family: number): number =>
+    new Set(ready.flatMap(({ address }) => (familyOf(address) === family ? address : []))).size;
+  return Math.max(countOf(4), countOf(6));
+}

@@ -1,0 +1,43 @@
+/** Reports Services that are not completely in force: in the log, as Events, and in `weir status`. */
+import type { Log } from '../../../base/core/index.ts';
+import type { View } from '../client/view.ts';
+import type { Service } from './kinds.ts';
+
+/** Services in the line of `weir status`, and reasons for each. */
+const SHOWN = 3;
+
+export interface ProblemsOptions {
+  /** Undefined on a host that may not post Events. */
+  view: Pick<View, 'event'> | undefined;
+  reason: string;
+  log: Log;
+}
+
+function firstOf(texts: readonly string[]): string[] {
+  return texts.length > SHOWN ? [...texts.slice(0, SHOWN), `${texts.length - SHOWN} more`] : [...texts];
+}
+
+export class Problems {
+  readonly #options: ProblemsOptions;
+  readonly #byService = new Map<string, string>();
+
+  constructor(options: ProblemsOptions) {
+    this.#options = options;
+  }
+
+  /** Replaces the problems of a Service, which is undefined if it is gone. */
+  set(key: string, service: Service | undefined, problems: readonly string[]): void {
+    if (service === undefined || problems.length === 0) return void this.#byService.delete(key);
+    const { view, reason, log } = this.#options;
+    const message = firstOf([...new Set(problems)]).join('; ');
+    const [namespace, name = ''] = key.split('/');
+    view?.event({ apiVersion: 'v1', kind: 'Service', namespace, name, uid: service.uid }, reason, message);
+    if (this.#byService.get(key) !== message)
+      log.warn('a Service is not completely in force', { service: key, reason: message });
+    this.#byService.set(key, message);
+  }
+
+  list(): string[] {
+    return firstOf(Array.from(this.#byService, ([key, message]) => `Service ${key}: ${message}`));
+  }
+}

@@ -1,0 +1,220 @@
+/** Keeps the balancer equal to the Services of the view. The work for a change does not depend on the number of Services. */
+import { type api, describeError, Listeners, type Log } from '../../../base/core/index.ts';
+import type { Balancer } from '../../../network/datapath/index.ts';
+import type { FloatingFrontend } from '../../../network/service/index.ts';
+import type { Change, Collection } from '../client/collection.ts';
+import type { View } from '../client/view.ts';
+import { Addresses, type AddressFacts } from './addresses.ts';
+import { Claims } from './claims.ts';
+import { FloatingAddresses, type FloatingRanges, wishesOf } from './floating-addresses.ts';
+import { HealthPorts } from './health-ports.ts';
+import { ENDPOINT_SLICES, type EndpointSlice, type Service, SERVICES } from './kinds.ts';
+import { NOTHING, type Plan, planOf, type PlanSources, type Subject } from './plan.ts';
+import { PortWriter } from './port-writer.ts';
+import { Problems } from './problems.ts';
+import { floatingFrontendsOf, viewsOf } from './views.ts';
+
+/** Limits the work of `retry` while a map is full. */
+const MAX_RETRIES = 200;
+
+export interface ServicesOptions extends Pick<PlanSources, 'hasContainer' | 'isFree'> {
+  view: Pick<View, 'watch' | 'event' | 'request'>;
+  /** Undefined on a host that is no node. It serves only ClusterIPs. */
+  nodeName: string | undefined;
+  balancer: Pick<Balancer, 'set' | 'remove' | 'list'>;
+  floating: FloatingRanges;
+  log: Log;
+}
+
+export class Services {
+  /** Called after Services with floating addresses have changed, but not by `restore`. */
+  readonly onFloating = new Listeners();
+  readonly floating: FloatingAddresses;
+  readonly health = new HealthPorts();
+  readonly #options: ServicesOptions;
+  readonly #services: Collection<Service>;
+  readonly #slices: Collection<EndpointSlice>;
+  /** The keys of the slices of each Service. */
+  readonly #slicesOf = new Map<string, string[]>();
+  readonly #claims = new Claims((key) => this.#services.get(key));
+  readonly #writer: PortWriter;
+  readonly #problems: Record<'ports' | 'floating', Problems>;
+  /** The Services whose result may change while their objects stay the same. */
+  readonly #unsettled = new Set<string>();
+  readonly #withFloating = new Set<string>();
+  /** Undefined before `restore` and after `close`. */
+  #sources: PlanSources | undefined;
+
+  constructor(options: ServicesOptions) {
+    this.#options = options;
+    const { view, nodeName, log } = options;
+    const services = (this.#services = view.watch(SERVICES));
+    this.#slices = view.watch(ENDPOINT_SLICES);
+    this.#writer = new PortWriter(options.balancer);
+    const problemsOf = (reason: string): Problems =>
+      new Problems({ view: nodeName === undefined ? undefined : view, reason, log });
+    this.#problems = { ports: problemsOf('ServiceNotInForce'), floating: problemsOf('NoFloatingAddress') };
+    this.floating = new FloatingAddresses({
+      ...options.floating,
+      services,
+      view,
+      problems: this.#problems.floating,
+    });
+    for (const [key, now] of services.entries()) this.#claims.change(key, undefined, now);
+    for (const [key, now] of this.#slices.entries()) this.#noteSlice({ key, now });
+    services.onChange.add((changes) =>
+      this.#update(changes.flatMap(({ key, before, now }) => this.#claims.change(key, before, now))),
+    );
+    this.#slices.onChange.add((changes) =>
+      this.#update(changes.flatMap((change) => this.#noteSlice(change))),
+    );
+    this.health.onChange.add((key) => this.#update([key]));
+  }
+
+  /** Writes all Services for the first time. Returns the errors of the balancer. */
+  restore(facts: AddressFacts): unknown[] {
+    this.#useFacts(facts);
+    return this.#write(this.#allKeys());
+  }
+
+  /** Checks all Services again. Call it after addresses of hosts, networks or floating ranges have changed. */
+  review(facts: AddressFacts): void {
+    this.#useFacts(facts);
+    this.#update(this.#allKeys());
+  }
+
+  /** Call it after reservations of floating addresses have changed. */
+  reviewFloating(): void {
+    this.#update(this.#withFloating);
+  }
+
+  /** Writes those again that were refused, or whose backends may have moved. Each call continues with the next ones. */
+  retry(): void {
+    this.#update([...this.#unsettled].slice(0, MAX_RETRIES));
+  }
+
+  /** The Services stay in force. */
+  close(): void {
+    this.#sources = undefined;
+    this.health.close();
+  }
+
+  get isKnown(): boolean {
+    return this.#services.isKnown && this.#slices.isKnown;
+  }
+
+  has(key: string): boolean {
+    return this.#services.get(key) !== undefined;
+  }
+
+  /** Returns NAMESPACE/NAME. */
+  serviceAt(address: string): string | undefined {
+    const key = this.#claims.serviceAt(address);
+    const ports = this.#writer.written.get(key ?? '') ?? [];
+    const isServed = ports.some(
+      ({ addresses, external = [], floating = [] }) =>
+        addresses.includes(address) || [...external, ...floating].some((each) => each.address === address),
+    );
+    return isServed ? key : undefined;
+  }
+
+  list(): api.Service[] {
+    const ids = new Map(this.#options.balancer.list().map(({ key, id }) => [key, id]));
+    return [...this.#writer.written.keys()].toSorted().flatMap((key) => {
+      const [subject, written = []] = [this.#subjectOf(key), this.#writer.written.get(key)];
+      return subject && this.#sources ? viewsOf(subject, { written, ids }, this.#sources) : [];
+    });
+  }
+
+  floatingFrontends(): FloatingFrontend[] {
+    return [...this.#withFloating].flatMap((key) =>
+      floatingFrontendsOf(key, this.#writer.written.get(key) ?? []),
+    );
+  }
+
+  status(): api.Component {
+    if (!this.isKnown)
+      return { state: 'warning', message: 'waiting for Services and EndpointSlices of the API server' };
+    const problems = Object.values(this.#problems).flatMap((each) => each.list());
+    const { size } = this.#writer.written;
+    const message = [`${size} ${size === 1 ? 'Service' : 'Services'}`, ...problems].join('; ');
+    return { state: problems.length > 0 ? 'warning' : 'ok', message };
+  }
+
+  #useFacts(facts: AddressFacts): void {
+    const { nodeName, hasContainer, isFree, floating } = this.#options;
+    this.#sources = {
+      nodeName,
+      hasContainer,
+      isFree,
+      addresses: new Addresses(facts),
+      claims: this.#claims,
+      server: facts.server,
+      trustedNamespaces: facts.trustedNamespaces,
+      isFloating: (address) => floating.table.rangeOf(address) !== undefined,
+      floatingOf: (key, service) => this.floating.of(key, service),
+    };
+  }
+
+  #allKeys(): string[] {
+    return Array.from(this.#services.entries(), ([key]) => key);
+  }
+
+  /** Returns the Services that it belongs or belonged to. */
+  #noteSlice({ key, before, now }: Change<EndpointSlice>): string[] {
+    const services = [...new Set([before?.service, now?.service])].flatMap((service) => service || []);
+    for (const service of services) {
+      const others = (this.#slicesOf.get(service) ?? []).filter((other) => other !== key);
+      const keys = service === now?.service ? [...others, key] : others;
+      if (keys.length === 0) this.#slicesOf.delete(service);
+      else this.#slicesOf.set(service, keys);
+    }
+    return services;
+  }
+
+  #subjectOf(key: string): Subject | undefined {
+    const service = this.#services.get(key);
+    const slices = (this.#slicesOf.get(key) ?? []).flatMap((slice) => this.#slices.get(slice) ?? []);
+    return service && { key, service, slices };
+  }
+
+  #update(changed: Iterable<string>): void {
+    const keys = [...new Set(changed)];
+    const hasFloating = (): boolean => keys.some((key) => this.#withFloating.has(key));
+    const hadFloating = hasFloating();
+    this.#write(keys);
+    if (hadFloating || hasFloating()) this.onFloating.emit();
+  }
+
+  #write(keys: readonly string[]): unknown[] {
+    const sources = this.#sources;
+    if (sources === undefined) return [];
+    const plans = keys.map((key) => ({ key, ...this.#prepare(key, sources) }));
+    return plans.flatMap(({ key, plan, errors }) => this.#apply(key, plan, errors));
+  }
+
+  /** A failure for one Service must not end the batch. */
+  #prepare(key: string, sources: PlanSources): { plan: Plan; errors: unknown[] } {
+    try {
+      const subject = this.#subjectOf(key);
+      const plan = subject === undefined ? NOTHING : planOf(subject, sources);
+      this.#writer.release(key, plan.ports);
+      return { plan, errors: [] };
+    } catch (error) {
+      return { plan: NOTHING, errors: [error] };
+    }
+  }
+
+  #apply(key: string, plan: Plan, earlier: readonly unknown[]): unknown[] {
+    const service = this.#services.get(key);
+    const errors = [...earlier, ...this.#writer.write(key, plan.ports)];
+    this.health.set(key, plan.health);
+    const failures = [errors.map((error) => describeError(error)), this.health.problemOf(key) ?? []].flat();
+    this.#problems.ports.set(key, service, [...plan.problems, ...failures]);
+    this.#unsettled.delete(key);
+    if (failures.length > 0 || plan.isVolatile) this.#unsettled.add(key);
+    if (wishesOf(service).length > 0 && this.#options.nodeName !== undefined) this.#withFloating.add(key);
+    else this.#withFloating.delete(key);
+    return errors;
+  }
+}

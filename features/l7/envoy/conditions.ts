@@ -1,0 +1,104 @@
+/** Translates clauses into conditions of Envoy's RBAC filters, which it calls permissions. */
+import { complementToRe2, headerMatchesOf, literalToPcre } from '../../../policy/index.ts';
+import { patternToRe2, SPELLINGS, targetOf } from '../../../policy/index.ts';
+import type { HeaderMatch, HttpRule, Spelling } from '../../../policy/index.ts';
+
+export type Condition = object;
+
+export const ALWAYS: Condition = { any: true };
+export const not = (condition: Condition): Condition => ({ not_rule: condition });
+export const all = (rules: Condition[]): Condition =>
+  rules.length === 0 ? ALWAYS : { and_rules: { rules } };
+export const some = (rules: Condition[]): Condition =>
+  rules.length === 0 ? not(ALWAYS) : { or_rules: { rules } };
+
+/** Envoy tries each value of a repeated header, and one match is enough. */
+function header(name: string, regex: string): Condition {
+  return { header: { name, string_match: { safe_regex: { regex } } } };
+}
+
+/** Each `weir status` checks all rules. */
+const complements = new Map<string, string | undefined>();
+const MAX_COMPLEMENTS = 10_000;
+
+const CONNECT = header(':method', '(?i)CONNECT');
+
+/**
+ * Holds for requests that only the clause `{}` allows. Envoy joins several hosts with commas, and a server could choose
+ * any of them.
+ */
+export const IS_AMBIGUOUS = header(':authority', '.*,.*');
+const HAS_ENCODED_SLASH = header(':path', withOneOf([SPELLINGS.encodedSlash]));
+
+/** Returns a pattern for the targets whose path has one of these. */
+function withOneOf(spellings: readonly Spelling[]): string {
+  return `[^?]*(?:${spellings.map((each) => each.regex(String.raw`(?:\?|$)`)).join('|')}).*`;
+}
+
+/** Has the meaning of `decideHttp` for a request that is not ambiguous, and a rule that is supported. */
+export function httpCondition(rule: HttpRule): Condition {
+  const { method, host } = rule;
+  return all([
+    method === undefined ? not(CONNECT) : header(':method', patternToRe2(method)),
+    ...targetConditions(rule),
+    ...(host === undefined ? [] : [header(':authority', String.raw`${patternToRe2(host, true)}(?::\d+)?`)]),
+    ...headerMatchesOf(rule).flatMap(headerConditions),
+  ]);
+}
+
+/** The target of CONNECT is its authority. */
+function targetConditions(rule: HttpRule): Condition[] {
+  const target = targetOf(rule);
+  if (target === undefined) return [];
+  const plain = patternToRe2(target.plain);
+  const mayConnect =
+    rule.method !== undefined && new RegExp(`^${patternToRe2(rule.method)}$`).test('CONNECT');
+  const fits = some([
+    all([header(':path', plain), not(HAS_ENCODED_SLASH)]),
+    all([HAS_ENCODED_SLASH, header(':path', patternToRe2(target.encoded))]),
+    ...(mayConnect ? [all([CONNECT, header(':authority', plain)])] : []),
+  ]);
+  const refused = withOneOf([SPELLINGS.parent, SPELLINGS.badEscape, ...target.refused]);
+  return [fits, not(header(':path', `${refused}|.*#.*`))];
+}
+
+/** Every value must match. For Envoy, that is: the header is present, and no value is one of the others. */
+function headerConditions(match: HeaderMatch): Condition[] {
+  const name = match.name === 'host' ? ':authority' : match.name;
+  const none = othersOf(match).map((others) => not(others === undefined ? ALWAYS : header(name, others)));
+  return [{ header: { name, present_match: true } }, ...none];
+}
+
+/** Returns patterns of the values that do not match; undefined for one that is too large. */
+export function othersOf({ value, regex }: HeaderMatch): (string | undefined)[] {
+  return [
+    ...(value === undefined ? [] : [complementOf({ value })]),
+    ...(regex === undefined ? [] : [complementOf({ regex })]),
+  ];
+}
+
+function complementOf(match: Pick<HeaderMatch, 'value' | 'regex'>): string | undefined {
+  const key = JSON.stringify(match);
+  if (complements.size > MAX_COMPLEMENTS) complements.clear();
+  if (!complements.has(key)) complements.set(key, complementToRe2(match));
+  return complements.get(key);
+}
+
+/** Has the meaning of `selectsName`. Envoy has the name in lower case. */
+export function nameCondition(pattern: string): Condition {
+  if (pattern === '') return not(ALWAYS);
+  if (pattern === '*') return serverName('(?s).+');
+  if (!pattern.includes('*')) return { requested_server_name: { exact: pattern } };
+  const isDeep = pattern.startsWith('**.');
+  const rest = pattern
+    .slice(isDeep ? 3 : 0)
+    .split(/\*+/)
+    .map(literalToPcre)
+    .join(String.raw`[\w-]*`);
+  const labels = isDeep ? String.raw`(?:[\w-]+\.)+` : '';
+  return all([serverName(labels + rest), serverName(String.raw`[\w-]+(?:\.[\w-]+)*`)]);
+}
+
+function serverName(regex: string): Condition {
+  return { requested_server_name: { safe_regex: { regex } } };
+}

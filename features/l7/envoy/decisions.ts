@@ -1,0 +1,139 @@
+/**
+ * Writes the rules of a slot as a list of decisions, of which the first that holds counts: a denial for each layer that
+ * is enforced, then one for each that is audited, then the clauses that allow. Envoy logs the name of that decision.
+ */
+import { type Clause, type Direction, type HttpRule, selectsName } from '../../../policy/index.ts';
+import type { RequestRecord, Slot, SlotSide } from '../engine.ts';
+import { all, ALWAYS, type Condition, httpCondition, IS_AMBIGUOUS, nameCondition } from './conditions.ts';
+import { not, some } from './conditions.ts';
+import { changedBy, INSIDE_TLS, refusalText, TLS_TO_SERVERS, unsupportedInHttp } from './unsupported.ts';
+
+export type Verdict = Pick<RequestRecord, 'verdict' | 'direction' | 'rule'>;
+
+export interface Decisions {
+  list: [name: string, condition: Condition][];
+  problems: string[];
+}
+
+interface Layer {
+  /** The rule that a denial names. */
+  first: number;
+  clauses: Clause<Condition>[];
+  allows: Condition;
+}
+
+interface Side {
+  direction: Direction;
+  isAudited: boolean;
+  layers: Layer[];
+}
+
+/** Matches the names of the decisions that let a request pass. */
+export const PASSES = String.raw`\S+ (?:allowed|audited) .*`;
+
+/** Envoy tries decisions in the order of their names. */
+function nameOf(slot: number, at: number, { verdict, direction, rule }: Verdict): string {
+  return `${slot}.${String(at).padStart(7, '0')} ${verdict} ${direction} ${rule}`;
+}
+
+export function verdictOf(name: string): Verdict | undefined {
+  const [, verdict, direction, rule] = name.split(' ');
+  return rule === undefined ? undefined : ({ verdict, direction, rule: Number(rule) } as Verdict);
+}
+
+export function decisionsOf(slot: Slot): Decisions {
+  const problems: string[] = [];
+  const sides = (['egress', 'ingress'] as const).flatMap((direction): Side[] => {
+    const side = slot[direction];
+    return side === undefined ? [] : [{ ...side, direction, layers: layersOf(side, problems) }];
+  });
+  const { direction = 'ingress', layers: [first] = [] } = sides.at(-1) ?? {};
+  const allowing = first?.clauses ?? [{ rule: 0, match: ALWAYS }];
+  const refused = [...refusedIn(slot, problems), ...unlistedIn(slot)];
+  const list: [Verdict, Condition][] = [
+    ...refused.map((condition): [Verdict, Condition] => [
+      { verdict: 'denied', direction: sides[0]?.direction ?? direction, rule: 0 },
+      condition,
+    ]),
+    ...sides.filter(({ isAudited }) => !isAudited).flatMap(denialsOf),
+    ...sides.filter(({ isAudited }) => isAudited).flatMap(denialsOf),
+    ...allowing.map(({ rule, match }): [Verdict, Condition] => [
+      { verdict: 'allowed', direction, rule },
+      match,
+    ]),
+  ];
+  return { list: list.map(([verdict, when], at) => [nameOf(slot.number, at, verdict), when]), problems };
+}
+
+function denialsOf({ direction, isAudited, layers }: Side): [Verdict, Condition][] {
+  const verdict = isAudited ? 'audited' : 'denied';
+  return layers.map(({ first, allows }) => [{ verdict, direction, rule: first }, not(allows)]);
+}
+
+/** Returns the conditions for what would need TLS in the proxy. It is refused in audit mode, too. */
+function refusedIn(slot: Slot, problems: string[]): Condition[] {
+  if (slot.origin !== undefined) {
+    problems.push(`${refusalText(TLS_TO_SERVERS)}, so such a rule allows nothing`);
+    return [ALWAYS];
+  }
+  const names = openedIn(slot);
+  if (names.length === 0) return [];
+  return [names.includes('') ? ALWAYS : some(names.map(nameCondition))];
+}
+
+function openedIn({ sites = [], opened = [] }: Slot): string[] {
+  return [...new Set([...opened, ...sites.flatMap((site) => site.names.map(({ name }) => name))])];
+}
+
+/** Returns one line with all names and patterns that these slots would open, if there are any. */
+export function refusedNamesIn(slots: readonly Slot[]): string | undefined {
+  const all = [...new Set(slots.flatMap(openedIn))].toSorted();
+  const patterns = all.filter((name) => name.includes('*'));
+  const names = all
+    .filter((name) => name.includes('*') || !patterns.some((pattern) => selectsName(pattern, name)))
+    .map((name) => name || 'any name on a port with terminatingTLS');
+  return names.length === 0 ? undefined : `${refusalText(INSIDE_TLS)}, so it refuses ${names.join(', ')}`;
+}
+
+function unlistedIn({ unopenedAt }: Slot): Condition[] {
+  const isAt = (address: string): Condition => ({
+    destination_ip: { address_prefix: address, prefix_len: address.includes(':') ? 128 : 32 },
+  });
+  return unopenedAt === undefined ? [] : [not(some(unopenedAt.map(isAt)))];
+}
+
+function layersOf({ filter }: SlotSide, problems: string[]): Layer[] {
+  if (filter.kind === 'http') return filter.layers.map((layer) => httpLayer(layer, problems));
+  return filter.layers.map((layer) => {
+    const clauses = layer.flatMap(({ rule, match }) =>
+      typeof match === 'string' ? { rule, match: nameCondition(match) } : [],
+    );
+    return { first: layer[0]?.rule ?? 0, clauses, allows: some(clauses.map(({ match }) => match)) };
+  });
+}
+
+function httpLayer(layer: readonly Clause<HttpRule>[], problems: string[]): Layer {
+  const first = layer[0]?.rule ?? 0;
+  const clauses = layer.flatMap(({ rule, match }) => {
+    const what = unsupportedInHttp(match);
+    if (what === undefined)
+      return { rule, match: Object.keys(match).length === 0 ? ALWAYS : httpCondition(match) };
+    problems.push(`${refusalText(what)}, so an entry of rule ${rule} allows nothing`);
+    return [];
+  });
+  const open = clauses.findIndex(({ match }) => match === ALWAYS);
+  // A request must not pass by another clause without the change that this one demands.
+  const unchanged = layer
+    .flatMap(({ match }) => changedBy(match) ?? [])
+    .map((match) => not(httpCondition(match)));
+  if (open < 0)
+    return { first, clauses, allows: all([plain(some(clauses.map(({ match }) => match))), ...unchanged]) };
+  const named = clauses
+    .slice(0, open + 1)
+    .map(({ rule, match }) => ({ rule, match: match === ALWAYS ? match : plain(match) }));
+  return { first, clauses: named, allows: all(unchanged) };
+}
+
+function plain(condition: Condition): Condition {
+  return all([condition, not(IS_AMBIGUOUS)]);
+}

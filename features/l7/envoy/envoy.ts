@@ -1,0 +1,184 @@
+/** The second engine for HTTP, gRPC and TLS server names. It does not open TLS. */
+import { createHash } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { HostError, Listeners, monotonicClock, type Task } from '../../../base/core/index.ts';
+import type { Direction } from '../../../policy/index.ts';
+import type { Engine, EngineOptions, RequestRecord, Slot } from '../engine.ts';
+import { connectionLimits, fileLimit } from '../limits.ts';
+import { ProxyProcess, stopProxyProcess, workFolder } from '../process.ts';
+import { readRecords, STOP_MS, writeRecord } from '../process-record.ts';
+import { AccessLog, MAX_FILE_SIZE } from './access-log.ts';
+import { ask, total } from './admin.ts';
+import { configOf, SOCKET, WORK } from './config.ts';
+import { type Decisions, decisionsOf, refusedNamesIn } from './decisions.ts';
+import { findEnvoy } from './find.ts';
+import { load } from './load.ts';
+import { probeWorker } from './probe.ts';
+import { RecordReader } from './records.ts';
+import { KINDS, resourceOf } from './resources.ts';
+
+const CONFIG_FILE = 'envoy.json';
+const READ_MS = 50;
+const CHECK_MS = 2_000;
+/** A write beyond the limit fails, and would also end the process if it did not ignore the signal. */
+const LIMITED = ['env', '--ignore-signal=XFSZ', 'prlimit', `--fsize=${MAX_FILE_SIZE}`, '--core=0', '--'];
+const FLAGS = [
+  // no socket and no shared memory for a later process
+  '--disable-hot-restart',
+  ...['--concurrency', '1', '--log-level', 'warn', '--file-flush-interval-msec', String(READ_MS)],
+];
+const IN_PROGRESS = String.raw`^http\.requests\.downstream_rq_active$|^listener\.tls\.downstream_cx_active$`;
+
+/**
+ * Starts nothing before the first `apply`, which ignores Kafka slots and rejects with HostError PROXY_FAILED. `program`
+ * is the absolute path of Envoy; by default it is in PATH.
+ */
+export function openEnvoy(options: EngineOptions, program?: string): Engine {
+  return new Envoy(options, program);
+}
+
+class Envoy implements Engine {
+  readonly onRequest = new Listeners<[record: RequestRecord]>();
+  readonly onLost = new Listeners<[count: number]>();
+  readonly #options: EngineOptions;
+  readonly #program: string | undefined;
+  readonly #log: AccessLog;
+  #process: ProxyProcess | undefined;
+  #reader: Task | undefined;
+  /** Says that the limit of connections is reached. */
+  #limit: string | undefined;
+  /** A warning with the names that are refused because their TLS would have to be opened. */
+  #refusedNames: string | undefined;
+  #slots: readonly Slot[] = [];
+  /** By the JSON of a slot. */
+  #decisions = new Map<string, Decisions>();
+
+  constructor(options: EngineOptions, program: string | undefined) {
+    this.#options = options;
+    this.#program = program;
+    this.#log = new AccessLog(options.folder);
+  }
+
+  get process(): ProxyProcess | undefined {
+    return this.#process;
+  }
+
+  get problem(): string | undefined {
+    const inRules = new Set([...this.#decisions.values()].flatMap(({ problems }) => problems));
+    const unsupported = [...inRules, this.#refusedNames ?? []].flat().join('; ');
+    return this.#process?.problem ?? this.#limit ?? (unsupported || undefined);
+  }
+
+  async apply(slots: readonly Slot[]): Promise<void> {
+    const process = (this.#process ??= this.#createProcess());
+    const known = this.#decisions;
+    this.#decisions = new Map();
+    this.#slots = slots.toSorted((a, b) => a.number - b.number);
+    const refused = refusedNamesIn(slots);
+    if (refused !== undefined && refused !== this.#refusedNames) this.#options.log.warn(refused);
+    this.#refusedNames = refused;
+    const resources = KINDS.map((kind) => {
+      const own = this.#slots.filter((slot) => slot.kind === kind);
+      const lists = own.map((slot) => [slot.number, this.#translate(slot, known).list] as const);
+      return [kind, resourceOf(kind, lists)] as const;
+    });
+    await load(process, new Map(resources));
+  }
+
+  async stop(): Promise<void> {
+    const socket = this.#process?.path(SOCKET);
+    const { folder } = this.#options;
+    await this.#process?.close();
+    // No later agent may take over a process without listeners.
+    const deadline = monotonicClock.now() + STOP_MS;
+    for (const record of readRecords(folder)) writeRecord(folder, { deadline, ...record });
+    // a process that does not answer has no requests to wait for
+    if (socket !== undefined) await drain(socket, deadline).catch(() => undefined);
+    await this.close();
+    await stopProxyProcess(folder);
+  }
+
+  async close(): Promise<void> {
+    await this.#process?.close();
+    await this.#reader?.stop();
+    if (this.#reader !== undefined) this.#log.save();
+    this.#process = this.#reader = this.#limit = this.#refusedNames = undefined;
+    this.#decisions.clear();
+  }
+
+  #translate(slot: Slot, known: ReadonlyMap<string, Decisions>): Decisions {
+    const json = JSON.stringify(slot);
+    const decisions = known.get(json) ?? decisionsOf(slot);
+    if (!known.has(json)) for (const problem of decisions.problems) this.#options.log.warn(problem);
+    this.#decisions.set(json, decisions);
+    return decisions;
+  }
+
+  #createProcess(): ProxyProcess {
+    const { folder } = this.#options;
+    const program = findEnvoy(this.#program);
+    if ('problem' in program) throw new HostError('PROXY_FAILED', program.problem);
+    const config = configOf({ hasIpv6: existsSync('/proc/net/if_inet6'), maxFiles: fileLimit() });
+    const process: ProxyProcess = new ProxyProcess({
+      ...this.#options,
+      name: 'the HTTP proxy',
+      command: [...LIMITED, program.path, ...FLAGS, '--config-path', `${WORK}/${CONFIG_FILE}`],
+      shared: workFolder(folder),
+      version: `${program.version} ${createHash('sha256').update(config).digest('hex')}`,
+      socketOf: () => SOCKET,
+      // Envoy has no signal for a soft stop
+      stopSignal: 'SIGTERM',
+      probe: (_, signal) =>
+        Promise.all([
+          ask(process.path(SOCKET), 'GET', '/ready', signal),
+          probeWorker(this.#options.namespace, signal),
+        ]),
+      isReady: async () => (await ask(process.path(SOCKET), 'GET', '/ready')) !== '',
+    });
+    process.write(CONFIG_FILE, config);
+    process.onReady.add(() => (this.#reader ??= this.#follow(process)));
+    return process;
+  }
+
+  #follow(process: ProxyProcess): Task {
+    const records = new RecordReader(this.#directionOf, this.#options.recordsValues);
+    let checkedAt = monotonicClock.now();
+    return this.#options.supervisor.start({
+      name: 'read the requests of the HTTP proxy',
+      everyMs: READ_MS,
+      maxRetryMs: 1_000,
+      run: async () => {
+        if (process.pid === undefined) return;
+        await this.#log.read(process.pid, (line) => {
+          const record = records.read(line);
+          if (record !== undefined) this.onRequest.emit(record);
+        });
+        if (monotonicClock.now() - checkedAt < CHECK_MS) return;
+        // the process reports its own problems
+        await this.#check(process.path(SOCKET)).catch(() => undefined);
+        checkedAt = monotonicClock.now();
+        this.#log.save();
+      },
+    });
+  }
+
+  async #check(socket: string): Promise<void> {
+    const lost = await this.#log.lost();
+    if (lost > 0) this.onLost.emit(lost);
+    const { all } = connectionLimits(fileLimit());
+    const isFull = (await total(socket, String.raw`^listener\.(http|tls)\.downstream_cx_active$`)) >= all;
+    const limit = isFull ? `the HTTP proxy refuses connections, because it has ${all}` : undefined;
+    if (limit !== undefined && this.#limit === undefined) this.#options.log.warn(limit);
+    this.#limit = limit;
+  }
+
+  readonly #directionOf = (number: number): Direction =>
+    this.#slots.find((slot) => slot.number === number)?.egress === undefined ? 'ingress' : 'egress';
+}
+
+/** Closes the listeners, and waits for the requests in progress. */
+async function drain(socket: string, deadline: number): Promise<void> {
+  await ask(socket, 'POST', '/drain_listeners');
+  while ((await total(socket, IN_PROGRESS)) > 0 && monotonicClock.now() < deadline) await sleep(100);
+}

@@ -1,0 +1,24 @@
+/** Tells a trace what `decisionsOf` does with the rules that Envoy cannot enforce. */
+import { decideRequest, type HttpRule, type ProxyLimits } from '../../../policy/index.ts';
+import { changedBy, INSIDE_TLS, refusalText, TLS_TO_SERVERS, unsupportedInHttp } from './unsupported.ts';
+
+export const ENVOY_LIMITS: ProxyLimits = {
+  ofFilter: (filter) =>
+    filter.kind === 'http' && filter.originatingTLS !== undefined
+      ? `the proxy refuses every request: ${refusalText(TLS_TO_SERVERS)}`
+      : undefined,
+  ofOpening: () => refusalText(INSIDE_TLS),
+  ofRequest: (filter, request) => {
+    if (filter.kind !== 'http') return undefined;
+    const fits = (match: HttpRule | undefined): boolean =>
+      match !== undefined &&
+      decideRequest({ kind: 'http', layers: [[{ rule: 0, match }]] }, request).isAllowed;
+    const [what] = filter.layers.flatMap((layer) => {
+      const matches = layer.map(({ match }) => match);
+      const isAllowed = matches.some((match) => unsupportedInHttp(match) === undefined && fits(match));
+      const missed = matches.filter((match) => !isAllowed || fits(changedBy(match)));
+      return missed.flatMap((match) => unsupportedInHttp(match) ?? []);
+    });
+    return what && refusalText(what);
+  },
+};

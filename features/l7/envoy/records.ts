@@ -1,0 +1,121 @@
+/** The format of Envoy's access log, and its translation into records. */
+import type { Direction, HttpRequest } from '../../../policy/index.ts';
+import { FIRST_PORT, type RequestRecord, type SocketAddress } from '../engine.ts';
+import { NOT_HTTP, pathWithoutValues, refusalOf } from '../record-text.ts';
+import { verdictOf } from './decisions.ts';
+import type { EnvoyKind } from './resources.ts';
+
+/** Where the metadata of a request has the name of its decision. */
+export const DECISION = {
+  http: 'envoy.filters.http.rbac',
+  tls: 'envoy.filters.network.rbac',
+  key: 'shadow_effective_policy_id',
+};
+/** Streams that were reported before their end. Beyond this number, one may be reported twice. */
+const MAX_OPEN = 200_000;
+
+const COMMON = {
+  event: '%ACCESS_LOG_TYPE%',
+  connection: '%CONNECTION_ID%',
+  start: '%START_TIME(%s.%6f)%',
+  port: '%DOWNSTREAM_DIRECT_LOCAL_PORT%',
+  client: '%DOWNSTREAM_DIRECT_REMOTE_ADDRESS%',
+  server: '%DOWNSTREAM_LOCAL_ADDRESS%',
+};
+const TLS = { name: '%REQUESTED_SERVER_NAME%', failure: '%DOWNSTREAM_TRANSPORT_FAILURE_REASON%' };
+const HTTP = {
+  method: '%REQ(:METHOD):255%',
+  path: '%REQ(:PATH):2048%',
+  host: '%REQ(:AUTHORITY):255%',
+  type: '%REQ(CONTENT-TYPE):16%',
+  protocol: '%PROTOCOL%',
+  status: '%RESPONSE_CODE%',
+  latency: '%RESPONSE_DURATION%',
+  duration: '%DURATION%',
+};
+
+type Line = Partial<
+  Record<keyof (typeof COMMON & typeof TLS & typeof HTTP) | 'kind' | 'decision', string | number | null>
+>;
+
+export function logFormat(kind: EnvoyKind): Record<string, string> {
+  const decision = `%DYNAMIC_METADATA(${DECISION[kind]}:${DECISION.key})%`;
+  return { kind, decision, ...COMMON, ...(kind === 'tls' ? TLS : HTTP) };
+}
+
+export class RecordReader {
+  /** Returns the side to name for a request that was refused before the rules were read. */
+  readonly #directionOf: (slot: number) => Direction;
+  readonly #recordsValues: boolean;
+  readonly #open = new Set<string>();
+
+  constructor(directionOf: (slot: number) => Direction, recordsValues: boolean) {
+    this.#directionOf = directionOf;
+    this.#recordsValues = recordsValues;
+  }
+
+  /** Returns undefined for a line that describes no request, or one that was reported already. */
+  read(text: string): RequestRecord | undefined {
+    const line = parse(text);
+    if (line === undefined || !this.#isFirst(line)) return undefined;
+    const decided = verdictOf(String(line.decision));
+    const direction = this.#directionOf(Number(line.port) - FIRST_PORT);
+    const record = {
+      time: Math.floor(Number(line.start) * 1000),
+      client: addressOf(line.client),
+      server: addressOf(line.server),
+      ...(decided ?? { verdict: 'denied' as const, direction, rule: 0 }),
+    };
+    return line.kind === 'tls' ? tlsRecord(record, line) : this.#httpRecord(record, line);
+  }
+
+  #isFirst({ event, connection, start }: Line): boolean {
+    const key = `${connection} ${start}`;
+    if (String(event).endsWith('End')) return !this.#open.delete(key);
+    if (this.#open.size >= MAX_OPEN) this.#open.clear();
+    return this.#open.size < this.#open.add(key).size;
+  }
+
+  #httpRecord(base: Omit<RequestRecord, 'request'>, line: Line): RequestRecord {
+    const [method, host] = [String(line.method ?? ''), String(line.host ?? '')];
+    const target = String(line.path ?? (method === 'CONNECT' ? host : ''));
+    const path = this.#recordsValues ? target : pathWithoutValues(target);
+    const request: HttpRequest = { kind: 'http', method, path, host, headers: [] };
+    const record: RequestRecord = { ...base, request, ...exchangeOf(line) };
+    if (record.verdict === 'allowed') return record;
+    const isDecided = typeof line.decision === 'string' || record.status === 403;
+    const reason = isDecided ? refusalOf(request) : NOT_HTTP;
+    return reason === undefined ? record : { ...record, reason };
+  }
+}
+
+function exchangeOf({ status, latency, duration, protocol, type }: Line): Partial<RequestRecord> {
+  const isGrpc = protocol === 'HTTP/2' && type === 'application/grpc';
+  return {
+    // an answer of Envoy's own has only a duration
+    ...(Number(status) > 0 && { status: Number(status), latencyMs: Number(latency ?? duration ?? 0) }),
+    ...(typeof protocol === 'string' && { protocol: isGrpc ? 'gRPC' : protocol }),
+  };
+}
+
+function parse(text: string): Line | undefined {
+  try {
+    return JSON.parse(text) as Line;
+  } catch {
+    return undefined; // the limit of the file's size has cut the line
+  }
+}
+
+function addressOf(field: Line['client']): SocketAddress {
+  const [, address = '', port] = /^\[?(.*?)\]?:(\d+)$/.exec(String(field)) ?? [];
+  return { address, port: Number(port) };
+}
+
+function tlsRecord(base: Omit<RequestRecord, 'request'>, { name, failure, decision }: Line): RequestRecord {
+  const record: RequestRecord = { ...base, request: { kind: 'tls', serverName: String(name ?? '') } };
+  if (typeof decision !== 'string' && typeof name !== 'string')
+    record.reason = 'the client sent nothing, or only the start of a handshake';
+  else if (record.verdict !== 'allowed' && typeof failure === 'string')
+    record.reason = 'the connection does not start with a TLS handshake';
+  return record;
+}

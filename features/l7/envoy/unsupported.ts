@@ -1,0 +1,57 @@
+/** What weir can do with HAProxy, but not with Envoy. */
+import { headerMatchesOf, partsOf } from '../../../policy/index.ts';
+import type { HeaderMatch, HttpRule, Rule } from '../../../policy/index.ts';
+import { othersOf } from './conditions.ts';
+
+export const INSIDE_TLS = 'rules and secrets inside TLS';
+export const TLS_TO_SERVERS = 'originatingTLS';
+
+/** Envoy adds, removes or rewrites these before it decides. */
+const REWRITTEN =
+  /^(connection|keep-alive|proxy-connection|transfer-encoding|te|upgrade|http2-settings|x-forwarded-proto|x-envoy-.*)$/;
+
+type Item = NonNullable<Rule['egress']>[number];
+type PortRule = NonNullable<Item['toPorts']>[number];
+
+/** Returns the first thing in these rules that Envoy cannot enforce, as the object of a sentence. */
+export function unsupportedIn(rules: readonly Rule[]): string | undefined {
+  if (rules.some(({ inspect }) => inspect !== undefined)) return 'TLS interception';
+  if (rules.some(({ secret }) => secret !== undefined)) return INSIDE_TLS;
+  const items = rules.flatMap(({ ingress = [], egress = [] }): Item[] => [...ingress, ...egress]);
+  return items.flatMap((item) => (item.toPorts ?? []).flatMap((each) => inPortRule(each, item) ?? []))[0];
+}
+
+function inPortRule(rule: PortRule, { toFQDNs = [] }: Item): string | undefined {
+  if (rule.terminatingTLS !== undefined) return 'terminatingTLS';
+  if (rule.originatingTLS !== undefined) return TLS_TO_SERVERS;
+  const names = toFQDNs.map(({ matchName, matchPattern = '' }) => matchName ?? matchPattern);
+  if (partsOf(rule, names).some(({ opened }) => opened !== undefined))
+    return `${INSIDE_TLS}, as for ${names[0]}:443`;
+  return rule.rules?.http?.flatMap((each) => unsupportedInHttp(each) ?? [])[0];
+}
+
+export function unsupportedInHttp(rule: HttpRule): string | undefined {
+  return headerMatchesOf(rule).flatMap((match) => inHeader(match) ?? [])[0];
+}
+
+/** Returns a rule for the requests whose headers a rule may change, if there are any. */
+export function changedBy({ headerMatches = [], ...rest }: HttpRule): HttpRule | undefined {
+  if (headerMatches.every(({ mismatch = 'LOG' }) => mismatch === 'LOG')) return undefined;
+  const others = headerMatches.filter(({ mismatch, secret }) => (mismatch ?? secret) === undefined);
+  return { ...rest, headerMatches: others };
+}
+
+function inHeader(match: HeaderMatch): string | undefined {
+  const { name, secret, mismatch } = match;
+  if (secret !== undefined) return `a secret for the header ${name}`;
+  if (mismatch !== undefined) return `mismatch: ${mismatch} for the header ${name}`;
+  if (REWRITTEN.test(name)) return `a rule on the header ${name}`;
+  return othersOf(match).includes(undefined)
+    ? `so large a pattern or value for the header ${name}`
+    : undefined;
+}
+
+/** Returns one line for users. */
+export function refusalText(what: string): string {
+  return `proxy-engine envoy does not support ${what}`;
+}

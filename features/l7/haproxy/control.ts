@@ -1,0 +1,110 @@
+/** HAProxy's runtime API, on its control socket. */
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { addAbortSignal } from 'node:stream';
+import { text } from 'node:stream/consumers';
+import { HostError } from '../../../base/core/index.ts';
+
+const ANSWER_MS = 30_000;
+/** A command must fit into HAProxy's buffer. A longer line is sent alone. */
+const PAYLOAD_SIZE = 32_000;
+/** Reading the log in batches takes less time in both processes. */
+const BATCH_MS = 50;
+/** After a large batch, more can be waiting than fits into the socket. */
+const BACKLOG_MS = 5;
+const READ_SIZE = 65_536;
+
+/** With a signal, it has no timeout. */
+export async function ask(socket: string, command: string, signal?: AbortSignal): Promise<string> {
+  const connection = connect(socket);
+  if (signal !== undefined) addAbortSignal(signal, connection);
+  else connection.setTimeout(ANSWER_MS, () => connection.destroy(new Error('HAProxy does not respond')));
+  connection.write(`${command}\n`);
+  return (await text(connection)).trim();
+}
+
+export async function processId(socket: string): Promise<number> {
+  return Number(/^Pid: (\d+)$/m.exec(await ask(socket, 'show info'))?.[1]);
+}
+
+/** Returns the keys of a table that have at least so many connections. */
+export async function busyKeys(socket: string, table: string, connections: number): Promise<string[]> {
+  const lines = await ask(socket, `show table ${table} data.conn_cur ge ${connections}`);
+  return [...lines.matchAll(/ key=(?:::ffff:)?(\S+)/g)].map(([, key = '']) => key);
+}
+
+/** Rejects with HostError PROXY_FAILED if the answer does not fit. */
+export async function expect(socket: string, command: string, answer = /^$/): Promise<string> {
+  const got = await ask(socket, command);
+  if (answer.test(got)) return got;
+  // an answer can quote the payload, which can contain secrets
+  const [head = '', payload] = command.split(' <<\n');
+  const reason = payload === undefined || got === '' ? got.slice(0, 200) || 'no answer' : `${head} failed`;
+  throw new HostError('PROXY_FAILED', `change the rules of HAProxy: ${reason.replaceAll(/\s+/g, ' ')}`);
+}
+
+/** Replaces the lines of a map at once. If it rejects, the map has either all old lines or all new ones. */
+export async function replaceMap(socket: string, map: string, lines: readonly string[]): Promise<void> {
+  const version = /\d+/.exec(await expect(socket, `prepare map ${map}`, /^New version created: \d+$/))?.[0];
+  await extendMap(socket, `@${version} ${map}`, lines);
+  await expect(socket, `commit map @${version} ${map}`);
+}
+
+export async function extendMap(socket: string, map: string, lines: readonly string[]): Promise<void> {
+  for (const payload of payloadsOf(lines)) await expect(socket, `add map ${map} <<\n${payload}`);
+}
+
+function payloadsOf(lines: readonly string[]): string[] {
+  const payloads: string[] = [];
+  for (const line of lines) {
+    const hasRoom = (payloads.at(-1)?.length ?? Infinity) + line.length < PAYLOAD_SIZE;
+    payloads.push(`${hasRoom ? payloads.pop() : ''}${line}\n`);
+  }
+  return payloads;
+}
+
+/** The last one is incomplete or empty. Parts of one large string would keep all of it in memory. */
+function linesOf(bytes: Buffer): string[] {
+  const text = bytes.toString('latin1');
+  const lines: string[] = [];
+  let start = 0;
+  for (let end; (end = text.indexOf('\n', start)) >= 0; start = end + 1)
+    lines.push(bytes.toString('latin1', start, end));
+  lines.push(bytes.toString('latin1', start));
+  return lines;
+}
+
+/**
+ * Reports the lines that are in a ring, and then new ones. Resolves when HAProxy ends. If the reader is slow, HAProxy
+ * drops lines and later writes their number.
+ */
+export async function followRing(
+  socket: string,
+  ring: string,
+  signal: AbortSignal,
+  report: (lines: string[]) => void,
+): Promise<void> {
+  const buffer = Buffer.alloc(READ_SIZE);
+  let rest = '';
+  let pauseMs = BATCH_MS;
+  const callback = (length: number): boolean => {
+    const lines = linesOf(buffer.subarray(0, length));
+    lines[0] = rest + lines[0]!;
+    rest = lines.pop()!;
+    try {
+      report(lines);
+    } catch (error) {
+      connection.destroy(error as Error);
+    }
+    if (length === READ_SIZE) {
+      pauseMs = BACKLOG_MS;
+      return true;
+    }
+    setTimeout(() => connection.resume(), pauseMs);
+    pauseMs = BATCH_MS;
+    return false;
+  };
+  const connection = addAbortSignal(signal, connect({ path: socket, onread: { buffer, callback } }));
+  connection.write(`show events ${ring} -w\n`);
+  await once(connection, 'close');
+}

@@ -1,0 +1,183 @@
+/** The format of HAProxy's log, and its translation into records. */
+import type { Direction, HttpRequest } from '../../../policy/index.ts';
+import type { RequestRecord } from '../engine.ts';
+import { HELLO_MS } from '../limits.ts';
+import { NOT_HTTP, pathWithoutValues, refusalOf } from '../record-text.ts';
+import { CAUSE, withCause } from './causes.ts';
+import { NOTES } from './changes-config.ts';
+import { withChanges } from './changes-record.ts';
+import type { HaproxyKind } from './maps.ts';
+
+export const RING = 'requests';
+export const ENDS = ['%ci', '%cp', '%fi', '%fp'];
+/** For a frontend with requests. Formatting two addresses for each request would take half the time of the log. */
+export const KEEP_ENDS = String.raw`tcp-request session set-var-fmt(sess.ends) "%[src]\t%[src_port]\t%[dst]\t%[dst_port]"`;
+
+type Decision = Pick<RequestRecord, 'verdict' | 'direction' | 'rule'>;
+/** Returns the side to name for a request that was refused before the rules were read. The slot may be NaN. */
+export type DirectionOf = (slot: number, serverName?: string) => Direction;
+
+const VERDICTS = { a: 'allowed', u: 'audited', d: 'denied' } as const;
+const AUTHORITY = /^[a-z][a-z\d+.-]*:\/\/[^/?]*/i;
+
+/** Fields are separated by tabs, which HAProxy escapes in the text of requests. */
+export function logFormat(kind: HaproxyKind, recordsValues: boolean, isOpened = false): string {
+  const slot = isOpened ? '%[var(sess.slot)]/%[var(sess.bare)]' : '%[so_name]';
+  const common = ['%[date(0,ms)]', slot, '%[var(txn.result)]', CAUSE];
+  const tls = [...ENDS, '%Tt', '%ts', '%[var(txn.whole)]', '%[var(txn.name)]'];
+  const values = recordsValues ? ['%HU', '%[var(txn.key),bytes(0,8192),base64]'] : ['%HU'];
+  const http = ['%[var(sess.ends)]', '%Ta', '%ST', '%HV', '%HM', '%hr', NOTES, ...values];
+  return [kind, ...common, ...(kind === 'tls' ? tls : http)].join(String.raw`\t`);
+}
+
+/** Returns the time at which a line was written, or 0 if it has none. */
+export function loggedAt(line: string): number {
+  return Number(line.split('\t', 2)[1]) || 0;
+}
+
+/** Returns undefined for a line that describes no request, or was written before the time `since`. */
+export function parseRecord(
+  line: string,
+  since: number,
+  directionOf: DirectionOf,
+): RequestRecord | undefined {
+  const fields = line.split('\t');
+  const [kind, now, place = '', results = '', cause = ''] = fields;
+  const [elapsed, rest] = [fields[9], fields.slice(10)];
+  if (rest.length < 3 || Number(now) < since) return undefined;
+  const slash = place.indexOf('/');
+  const elapsedMs = Math.max(0, Number(elapsed));
+  const { verdict, direction, rule } = cachedDecisionOf(results) ?? {
+    verdict: 'denied' as const,
+    direction: directionOf(Number.parseInt(place, 10)),
+    rule: 0,
+  };
+  const { client, server } = endsOf(fields.slice(5, 9));
+  const request =
+    kind === 'tls' ? { kind: 'tls' as const, serverName: textOf(rest[2]) } : httpRequestOf(rest);
+  const record: RequestRecord = {
+    time: Number(now) - elapsedMs,
+    client,
+    server,
+    request,
+    verdict,
+    direction,
+    rule,
+  };
+  if (slash >= 0) record.serverName = textOf(place.slice(slash + 1));
+  const progress = { isDecided: results !== '-', elapsedMs };
+  const detailed =
+    kind === 'tls'
+      ? withTlsDetails(record, rest, progress)
+      : withChanges(withHttpDetails(record, rest, progress), rest[4]);
+  return cause === '-' ? detailed : withCause(detailed ?? record, cause, progress.isDecided);
+}
+
+/** Reads the fields `ENDS`. */
+export function endsOf([client = '', from, server = '', to]: string[]): Pick<
+  RequestRecord,
+  'client' | 'server'
+> {
+  return { client: { address: client, port: Number(from) }, server: { address: server, port: Number(to) } };
+}
+
+let last = { results: '-', decision: undefined as Decision | undefined };
+
+/** Most requests have the same results as the one before. */
+function cachedDecisionOf(results: string): Decision | undefined {
+  if (results !== last.results) last = { results, decision: decisionOf(results) };
+  return last.decision;
+}
+
+/** `results` has those of the last step first. */
+function decisionOf(results: string): Decision | undefined {
+  let decision: Decision | undefined;
+  for (const result of results.split('/').toReversed()) {
+    const [, letter, side, rule, ruler = ''] = /^.([aud])([ei])(\d+)(x*)$/.exec(result) ?? [];
+    if (letter === undefined) return undefined;
+    const verdict = VERDICTS[letter as keyof typeof VERDICTS];
+    const step: Decision = {
+      verdict,
+      direction: side === 'e' ? 'egress' : 'ingress',
+      rule: Number(rule) + ruler.length,
+    };
+    if (decision === undefined || outweighs(step, decision)) decision = step;
+  }
+  return decision;
+}
+
+function outweighs(later: Decision, earlier: Decision): boolean {
+  if (later.verdict === 'denied') return true;
+  return (
+    earlier.verdict === 'allowed' && (later.verdict === 'audited' || later.direction !== earlier.direction)
+  );
+}
+
+interface Progress {
+  isDecided: boolean;
+  elapsedMs: number;
+}
+
+function withTlsDetails(
+  record: RequestRecord,
+  [state = '', whole]: string[],
+  { isDecided, elapsedMs }: Progress,
+): RequestRecord | undefined {
+  // Without a decision, the connection has another protocol, or has ended before its first byte.
+  if (!isDecided)
+    return state.startsWith('P') && elapsedMs >= HELLO_MS / 2
+      ? { ...record, reason: 'the client sent nothing' }
+      : undefined;
+  if (record.verdict !== 'allowed' && whole === '-')
+    record.reason = 'the handshake does not start with a complete hello in one TLS record';
+  return record;
+}
+
+function httpRequestOf([, , method = '', captured = '', , target = '', key]: string[]): HttpRequest {
+  if (method === '<BADREQ>') return { kind: 'http', method: '', path: '', host: '', headers: [] };
+  const host = unescape(captured.slice(1, captured.indexOf('|')));
+  const whole = unescape(target.startsWith('/') ? target : target.replace(AUTHORITY, ''));
+  const path = key === undefined ? pathWithoutValues(whole) : whole;
+  return {
+    kind: 'http',
+    method: unescape(method),
+    path,
+    host,
+    headers: key === undefined ? [] : headersOf(key),
+  };
+}
+
+function withHttpDetails(
+  record: RequestRecord,
+  [status, version, , captured = '']: string[],
+  { isDecided, elapsedMs }: Progress,
+): RequestRecord {
+  if (Number(status) > 0) {
+    record.status = Number(status);
+    record.latencyMs = elapsedMs;
+  }
+  if (version === 'HTTP/2.0') record.protocol = captured.endsWith('|application/grpc}') ? 'gRPC' : 'HTTP/2';
+  else if (version?.startsWith('HTTP/') === true) record.protocol = version;
+  if (record.verdict === 'allowed') return record;
+  const reason = isDecided ? refusalOf(record.request as HttpRequest) : NOT_HTTP;
+  return reason === undefined ? record : { ...record, reason };
+}
+
+function headersOf(key: string): HttpRequest['headers'] {
+  const lines = Buffer.from(key, 'base64')
+    .toString()
+    .matchAll(/^([^:\s]+): (.*)\r$/gm);
+  return Array.from(lines, ([, name = '', value = '']) => [name, value]);
+}
+
+export function textOf(field = '-'): string {
+  return field === '-' ? '' : field;
+}
+
+/** HAProxy writes special bytes as #HH. */
+function unescape(text: string): string {
+  if (!text.includes('#')) return text;
+  return text.replaceAll(/(?:#[\dA-F]{2})+/g, (run) =>
+    Buffer.from(run.replaceAll('#', ''), 'hex').toString(),
+  );
+}

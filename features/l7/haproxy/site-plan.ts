@@ -1,0 +1,191 @@
+/**
+ * Translates sites and origins into maps and certificates.
+ *
+ * The ID of a site's rules follows from their content. So a new name changes no rules, and a name can never lead to the
+ * rules or secrets of another site while the maps change one after the other.
+ */
+import { selectsName } from '../../../policy/index.ts';
+import type { Origin, Site, SiteName, Slot } from '../engine.ts';
+import { linesOfSides, type SlotLines } from './maps.ts';
+import { Memo } from './memo.ts';
+import { authorityFile, digestOf, keyPairFile, type PemFile } from './pem.ts';
+import { nameLines, NAMES_MAP, ORIGINS_MAP, patternLine, PATTERNS_MAP } from './site-maps.ts';
+import { drainingLines, PLAIN, REFUSED, RULE_MAPS, unopenedLines } from './site-maps.ts';
+import { listName, type TlsNeeds, type OriginFiles } from './tls-setup.ts';
+
+const SERVER_NAME = /^[a-z\d_-]+(\.[a-z\d_-]+)*$/;
+
+export interface SitePlan extends TlsNeeds {
+  maps: Map<string, string[]>;
+  /** Lists of certificates by server name. A name with several certificates is in several lists. */
+  lists: Map<string, PemFile>[];
+  problems: string[];
+}
+
+interface Rules {
+  map: string;
+  id: string;
+  lines: SlotLines;
+}
+
+/** What the sites of a slot have so far: patterns, and names with their addresses. */
+interface Earlier {
+  patterns: string[];
+  names: Map<string, string[]>;
+}
+
+interface Memos {
+  names: Memo<string[]>;
+  rules: Memo<Rules>;
+  keyPairs: Memo<Map<string, PemFile | undefined>>;
+  authorities: Memo<PemFile | undefined>;
+}
+
+export class SitePlanner {
+  readonly #memos: Memos = {
+    names: new Memo(),
+    rules: new Memo(),
+    keyPairs: new Memo(),
+    authorities: new Memo(),
+  };
+
+  /** What cannot be used is refused, and is among the problems. */
+  plan(slots: readonly Slot[], roots: string): SitePlan {
+    for (const memo of Object.values(this.#memos) as Memo<unknown>[]) memo.nextRound();
+    const round = new Round(this.#memos, roots);
+    for (const slot of slots.toSorted((a, b) => a.number - b.number)) round.add(slot);
+    return round.finish();
+  }
+}
+
+class Round {
+  readonly #memos: Memos;
+  readonly #roots: PemFile | undefined;
+  readonly #rules = new Set<Rules>();
+  readonly #lines = { names: [] as string[], patterns: [] as string[], origins: [] as string[] };
+  readonly #lists: SitePlan['lists'] = [];
+  readonly #certificates = new Map<string, PemFile>();
+  readonly #origins = new Map<string, OriginFiles>();
+  readonly #problems = new Set<string>();
+
+  constructor(memos: Memos, roots: string) {
+    this.#memos = memos;
+    this.#roots = this.#authority(roots);
+  }
+
+  add({ number, kind, sites = [], opened = [], draining, unopenedAt, origin }: Slot): void {
+    if (kind === 'http' && origin !== undefined)
+      this.#lines.origins.push(`${number} ${this.#origin(origin, 'a rule on HTTP') ?? REFUSED}`);
+    if (kind !== 'tls') return;
+    const earlier: Earlier = { patterns: [], names: new Map() };
+    for (const site of sites) {
+      const target = this.#target(site);
+      for (const name of site.names) this.#addName(number, name, target, earlier);
+    }
+    this.#addDraining(number, draining);
+    for (const line of unopenedAt ? unopenedLines(number, unopenedAt) : []) this.#lines.names.push(line);
+    for (const pattern of opened) this.#lines.patterns.push(patternLine(number, pattern, REFUSED));
+  }
+
+  finish(): SitePlan {
+    const maps = new Map(RULE_MAPS.map((name): [string, string[]] => [name, []]));
+    const rules = [...this.#rules].toSorted((a, b) => (a.id < b.id ? -1 : 1));
+    for (const part of ['matches', 'defaults'] as const)
+      for (const { map, lines } of rules) maps.get(map)?.push(...lines[part]);
+    const { names, patterns, origins } = this.#lines;
+    return {
+      maps: maps.set(NAMES_MAP, names).set(PATTERNS_MAP, patterns).set(ORIGINS_MAP, origins),
+      lists: this.#lists,
+      certificates: [...this.#certificates.values()],
+      origins: [...this.#origins.values()],
+      spareOrigins: this.#roots === undefined ? [] : [originOf(this.#roots)],
+      problems: [...this.#problems, ...rules.flatMap(({ lines }) => lines.problems)],
+    };
+  }
+
+  /** Returns the value for the site without its listener, or undefined if the site is refused. */
+  #target(site: Site): string | undefined {
+    const [first] = site.names;
+    if (first === undefined) return undefined;
+    if (site.origin === undefined && site.headers.length > 0)
+      return this.#refuse(first.name, 'a secret needs TLS to the server');
+    const origin = site.origin === undefined ? PLAIN : this.#origin(site.origin, first.name);
+    if (origin === undefined) return undefined;
+    const json = JSON.stringify([site.egress, site.ingress, site.headers]);
+    const rules = this.#memos.rules.get(json, () => rulesOf(site, digestOf(json)));
+    this.#rules.add(rules);
+    return `${rules.map}/${rules.id}/${origin}`;
+  }
+
+  #addName(slot: number, siteName: SiteName, target: string | undefined, { patterns, names }: Earlier): void {
+    const { name, addresses } = siteName;
+    const isHidden = (): boolean => patterns.some((each) => each === '' || selectsName(each, name));
+    if (addresses !== undefined && (!SERVER_NAME.test(name) || isHidden())) return;
+    const listener = target && this.#listener(siteName);
+    const value = listener === undefined ? REFUSED : `${target}/${listener}`;
+    if (addresses === undefined) {
+      patterns.push(name);
+      this.#lines.patterns.push(patternLine(slot, name, value));
+      return;
+    }
+    const taken = names.get(name) ?? [];
+    const free = taken.length === 0 ? addresses : addresses.filter((address) => !taken.includes(address));
+    names.set(name, taken.concat(free));
+    const key = [slot, name, value, ...free].join(' ');
+    this.#lines.names.push(...this.#memos.names.get(key, () => nameLines(slot, name, free, value)));
+  }
+
+  #addDraining(slot: number, draining: Slot['draining'] = []): void {
+    for (const { name, addresses } of draining) {
+      const target = this.#target({ names: [{ name, certificate: '' }], headers: [], origin: {} });
+      if (target !== undefined && SERVER_NAME.test(name))
+        this.#lines.names.push(...drainingLines(slot, name, addresses, target));
+    }
+  }
+
+  /** A list finds a certificate by the exact name. So that of a pattern has a listener for itself. */
+  #listener({ name, addresses, certificate }: SiteName): string | undefined {
+    const file = this.#keyPair(certificate, addresses === undefined ? '' : name);
+    if (file === undefined) return this.#refuse(name, 'its certificate or key is not valid, or too weak');
+    if (addresses === undefined) return this.#certificates.set(file.name, file) && file.name;
+    const found = this.#lists.findIndex((list) => (list.get(name) ?? file).name === file.name);
+    const at = found < 0 ? this.#lists.push(new Map()) - 1 : found;
+    this.#lists[at]?.set(name, file);
+    return listName(at);
+  }
+
+  #origin(origin: Origin, user: string): string | undefined {
+    const authority = origin.authority === undefined ? this.#roots : this.#authority(origin.authority);
+    if (authority === undefined) return this.#refuse(user, 'there is no authority to verify the server with');
+    const client = origin.client === undefined ? undefined : this.#keyPair(origin.client, '');
+    if (client === undefined && origin.client !== undefined)
+      return this.#refuse(user, 'its client certificate or key is not valid, or too weak');
+    const files = originOf(authority, client);
+    this.#origins.set(files.name, files);
+    return files.name;
+  }
+
+  #keyPair(pem: string, use: string): PemFile | undefined {
+    const uses = this.#memos.keyPairs.get(pem, () => new Map());
+    if (!uses.has(use)) uses.set(use, keyPairFile(pem, use));
+    return uses.get(use);
+  }
+
+  #authority(pem: string): PemFile | undefined {
+    return this.#memos.authorities.get(pem, () => authorityFile(pem));
+  }
+
+  #refuse(name: string, reason: string): undefined {
+    this.#problems.add(`the HTTP proxy refuses connections for ${name || 'any name'}: ${reason}`);
+  }
+}
+
+function rulesOf(site: Site, id: string): Rules {
+  const map = RULE_MAPS[Number.parseInt(id.slice(0, 4), 16) % RULE_MAPS.length] ?? '';
+  return { map, id, lines: linesOfSides(`s${id}`, site) };
+}
+
+function originOf(authority: PemFile, client?: PemFile): OriginFiles {
+  const name = digestOf(authority.name + (client?.name ?? ''));
+  return { name, authority, ...(client !== undefined && { client }) };
+}

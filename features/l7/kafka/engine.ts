@@ -1,0 +1,131 @@
+/** The agent's side of the Kafka proxy. */
+import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import { closeSync, openSync, readFileSync } from 'node:fs';
+import { connect } from 'node:net';
+import type { Socket } from 'node:net';
+import { join, relative } from 'node:path';
+import { createInterface } from 'node:readline';
+import { fileURLToPath } from 'node:url';
+import { HostError, KeyedLock, Listeners } from '../../../base/core/index.ts';
+import type { Engine, EngineOptions, RequestRecord, Slot } from '../engine.ts';
+import { hangs } from '../hang.ts';
+import { folderWithPackages, NODE, NODE_FLAGS, ProxyProcess, SHARED } from '../process.ts';
+import { controlSocket, RULES_FILE } from './control.ts';
+import type { FromProxy, ToProxy } from './control.ts';
+
+const NAME = 'the Kafka proxy';
+
+/** Returns the engine for slots of kind `kafka`. It starts no process before `apply`. */
+export function openKafka(options: EngineOptions): Engine {
+  return new KafkaEngine(options);
+}
+
+class KafkaEngine implements Engine {
+  readonly onRequest = new Listeners<[record: RequestRecord]>();
+  readonly onLost = new Listeners<[count: number]>();
+  readonly #options: EngineOptions;
+  #process: ProxyProcess | undefined;
+  #control: Socket | undefined;
+  /** The process at the other end of `#control`. */
+  #controlled: number | undefined;
+  /** An answer does not name its request. */
+  readonly #lock = new KeyedLock();
+
+  constructor(options: EngineOptions) {
+    this.#options = options;
+  }
+
+  get process(): ProxyProcess | undefined {
+    return this.#process;
+  }
+
+  get problem(): string | undefined {
+    return this.#process?.problem;
+  }
+
+  async apply(slots: readonly Slot[]): Promise<void> {
+    const process = this.#open();
+    process.write(RULES_FILE, JSON.stringify(slots));
+    await process.start();
+    const reloaded = this.#reload(process.pid!);
+    const isLoaded =
+      !(await hangs(process.pid!, () => reloaded)) &&
+      (await reloaded.then(
+        () => true,
+        () => false,
+      ));
+    if (isLoaded) return;
+    await process.stop(0); // it has just ended, or hangs with the old rules
+    await process.start();
+  }
+
+  async stop(): Promise<void> {
+    await this.#open().stop();
+    this.#control?.destroy();
+  }
+
+  async close(): Promise<void> {
+    await this.#process?.close();
+    this.#control?.destroy();
+  }
+
+  #open(): ProxyProcess {
+    if (this.#process !== undefined) return this.#process;
+    const script = fileURLToPath(new URL('./kafka-proxy.js', import.meta.url));
+    const shared = folderWithPackages(script);
+    return (this.#process = new ProxyProcess({
+      ...this.#options,
+      name: NAME,
+      shared,
+      command: [...NODE, ...NODE_FLAGS, join(SHARED, relative(shared, script))],
+      version: createHash('sha256').update(readFileSync(script)).digest('hex'),
+      socketOf: controlSocket,
+      stopSignal: 'SIGTERM',
+      probe: (pid) => this.#reload(pid),
+      isReady: (pid) => this.#reload(pid).then(() => true),
+    }));
+  }
+
+  /** Resolves when the proxy has read the rules again. Rejects if it ends before. */
+  #reload(pid: number): Promise<void> {
+    if (pid !== this.#controlled) this.#control?.destroy();
+    return this.#lock.run('', async () => {
+      const control =
+        this.#control?.writable && pid === this.#controlled ? this.#control : await this.#connect(pid);
+      control.write(`${JSON.stringify({ reload: true } satisfies ToProxy)}\n`);
+      const [error] = (await once(control, 'reloaded')) as [string?];
+      if (error !== undefined) throw new HostError('PROXY_FAILED', `change the rules of ${NAME}: ${error}`);
+    });
+  }
+
+  async #connect(pid: number): Promise<Socket> {
+    this.#control?.destroy();
+    this.#controlled = pid;
+    const folder = openSync(this.#open().path(''), 'r'); // the whole path may be too long for a socket
+    const control = (this.#control = connect(`/proc/self/fd/${folder}/${controlSocket(pid)}`));
+    control.on('error', () => undefined).on('close', () => control.emit('reloaded', 'it does not respond'));
+    await once(control, 'connect').finally(() => closeSync(folder));
+    createInterface({ input: control })
+      .on('line', (line) => this.#receive(control, line))
+      .on('error', () => undefined);
+    return control;
+  }
+
+  #receive(control: Socket, line: string): void {
+    const message = parse(line);
+    if (message === undefined) return;
+    if ('reloaded' in message) return void control.emit('reloaded', message.error);
+    if (message.lost > 0) this.onLost.emit(message.lost);
+    for (const record of message.records) this.onRequest.emit(record);
+  }
+}
+
+/** The last line of a proxy that is killed can be incomplete. */
+function parse(line: string): FromProxy | undefined {
+  try {
+    return JSON.parse(line) as FromProxy;
+  } catch {
+    return undefined;
+  }
+}

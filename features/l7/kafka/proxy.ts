@@ -1,0 +1,133 @@
+/** The listeners of the slots, and their connections. */
+import { closeSync } from 'node:fs';
+import { createServer, Socket } from 'node:net';
+import type { Server } from 'node:net';
+import { hasIpv6, openServer, startConnecting } from '../../../base/kernel/index.ts';
+import { FIRST_PORT } from '../engine.ts';
+import type { RequestRecord, Slot } from '../engine.ts';
+import { Connection, MAX_FRAME } from './connection.ts';
+import type { ConnectionOptions } from './connection.ts';
+import { Peer, SOCKET_OPTIONS } from './peer.ts';
+import { Quota } from './quota.ts';
+import { NO_REQUEST } from './request.ts';
+
+/** @limit L7 | Kafka connections of one client | New ones are refused. */
+export const CONNECTIONS_PER_CLIENT = 256;
+/** @limit L7 | Kafka connections of all clients | New ones are refused. */
+const CONNECTIONS = 8192;
+const LARGE_FRAME_BYTES = { perClient: MAX_FRAME, total: 8 * MAX_FRAME };
+
+type Addresses = ConnectionOptions['addresses'];
+
+interface OpenSlot {
+  slot: Slot;
+  servers: Server[];
+  connections: Set<Connection>;
+}
+
+export class KafkaProxy {
+  readonly #report: (record: RequestRecord) => void;
+  readonly #slots = new Map<number, OpenSlot>();
+  readonly #connections = new Quota(CONNECTIONS_PER_CLIENT, CONNECTIONS);
+  readonly #quotas = {
+    requests: new Quota(LARGE_FRAME_BYTES.perClient, LARGE_FRAME_BYTES.total),
+    responses: new Quota(LARGE_FRAME_BYTES.perClient, LARGE_FRAME_BYTES.total),
+  };
+
+  constructor(report: (record: RequestRecord) => void) {
+    this.#report = report;
+  }
+
+  /** The next request of each connection obeys these rules. Closes other slots. Throws if it cannot listen. */
+  apply(slots: readonly Slot[]): void {
+    const wanted = new Map(slots.map((slot) => [slot.number, slot]));
+    for (const [number, open] of this.#slots) {
+      open.slot = wanted.get(number) ?? { number, kind: 'kafka' };
+      for (const connection of open.connections) connection.review();
+      if (wanted.delete(number)) continue;
+      this.#slots.delete(number);
+      void finish(open);
+    }
+    for (const slot of wanted.values()) this.#slots.set(slot.number, this.#listen(slot));
+  }
+
+  /** Closes the listeners at once, and resolves when the requests in progress are done. */
+  async stop(): Promise<void> {
+    await Promise.all([...this.#slots.values()].map(finish));
+  }
+
+  #listen(slot: Slot): OpenSlot {
+    const open: OpenSlot = { slot, servers: [], connections: new Set() };
+    try {
+      for (const address of hasIpv6() ? ['127.0.0.1', '::1'] : ['127.0.0.1']) {
+        const server = createServer(SOCKET_OPTIONS, (socket) => void this.#serve(open, socket));
+        server.on('error', (error) => console.error(error.message));
+        open.servers.push(server.listen({ fd: openServer(address, FIRST_PORT + slot.number, 'TCP') }));
+      }
+    } catch (error) {
+      void finish(open);
+      throw error;
+    }
+    return open;
+  }
+
+  async #serve(open: OpenSlot, socket: Socket): Promise<void> {
+    const addresses = addressesOf(socket);
+    if (addresses === undefined || !this.#admit(open.slot, addresses)) return void socket.destroy();
+    let connection: Connection | undefined;
+    try {
+      const peers = { broker: new Peer(connectAsClient(addresses)), client: new Peer(socket) };
+      const slot = (): Slot => open.slot;
+      connection = new Connection({ ...peers, addresses, slot, quotas: this.#quotas, report: this.#report });
+      open.connections.add(connection);
+      await connection.run();
+    } catch (error) {
+      if (connection !== undefined) console.error(error); // otherwise the broker is unreachable
+    } finally {
+      socket.destroy();
+      if (connection !== undefined) open.connections.delete(connection);
+      this.#connections.release(addresses.client.address, 1);
+    }
+  }
+
+  #admit(slot: Slot, addresses: Addresses): boolean {
+    if (this.#connections.take(addresses.client.address, 1)) return true;
+    const direction = slot.ingress === undefined ? 'egress' : 'ingress';
+    const reason = `too many Kafka connections: the limit is ${CONNECTIONS_PER_CLIENT} for a client and ${CONNECTIONS} in all`;
+    this.#report({
+      time: Date.now(),
+      ...addresses,
+      request: NO_REQUEST,
+      verdict: 'denied',
+      direction,
+      rule: 0,
+      reason,
+    });
+    return false;
+  }
+}
+
+async function finish({ servers, connections }: OpenSlot): Promise<void> {
+  for (const server of servers) server.close();
+  await Promise.all([...connections].map((connection) => connection.finish()));
+}
+
+/** Undefined if the client has reset the connection already. */
+function addressesOf({ remoteAddress, remotePort, localAddress, localPort }: Socket): Addresses | undefined {
+  if (remoteAddress === undefined || localAddress === undefined) return undefined;
+  return {
+    client: { address: remoteAddress, port: remotePort! },
+    server: { address: localAddress, port: localPort! },
+  };
+}
+
+function connectAsClient({ client, server }: Addresses): Socket {
+  const fd = openServer(client.address, 0, 'TCP');
+  try {
+    startConnecting(fd, server.address, server.port);
+  } catch (error) {
+    closeSync(fd);
+    throw error;
+  }
+  return new Socket({ fd, ...SOCKET_OPTIONS });
+}

@@ -1,0 +1,319 @@
+/**
+ * Runs a proxy as a detached process without privileges, and restarts it when it ends.
+ *
+ * Only root can enter the folder. The proxy starts in its subfolder `work`, and so reaches its files and sockets by
+ * relative paths, or below /proc/self/cwd. No other process of any user but root can.
+ */
+import { chmodSync, chownSync, existsSync, mkdirSync, renameSync, statSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { describeError, Listeners, monotonicClock, replacedFilesOf } from '../../base/core/index.ts';
+import type { Supervisor, Task } from '../../base/core/index.ts';
+import { hangs } from './hang.ts';
+import { isRunning, isServing, readRecords, retire, signal, STOP_MS, untilEnded } from './process-record.ts';
+import type { ProcessRecord } from './process-record.ts';
+import { idOf, outputIn, type SpawnOptions, spawnProxy, startError } from './spawn-proxy.ts';
+
+const CHECK_MS = 300;
+const POLL_MS = 10;
+const START_MS = 30_000;
+/** A process that waits for a disk does not end at once. */
+const KILL_MS = 5_000;
+/** How long `problem` reports a restart. */
+const REPORT_MS = 300_000;
+/** So many replaced processes get `finishMs`. Older ones get `STOP_MS` from then on. */
+const MAX_REPLACED = 4;
+
+/** Where the proxy finds `ProxyProcessOptions.shared`. */
+export const SHARED = '/proc/self/fd/3';
+/** Runs a script below `SHARED` or /proc/self/cwd. Without the flags, Node.js would use the real path. */
+export const NODE = [process.execPath, '--preserve-symlinks', '--preserve-symlinks-main'];
+/** By default, garbage grows to 32 MB, and two compilers that a proxy can do without take 4 MB. */
+export const NODE_FLAGS = ['--max-semi-space-size=2', '--no-maglev', '--no-sparkplug'];
+
+export interface ProxyProcessOptions extends SpawnOptions {
+  /**
+   * A process that was started with another version, command or namespace is stopped softly and replaced. So is one of an
+   * earlier agent whose program or libraries have changed.
+   */
+  version: string;
+  /** Returns the socket in the working folder by which a process gets its rules. One that has lost it is replaced. */
+  socketOf: (pid: number) => string;
+  /** Time that a replaced process has for them. Default: `STOP_MS`. */
+  finishMs?: number;
+  /** For the log, if a process is replaced. */
+  reason?: string | undefined;
+  /** Called before a process that serves is replaced. */
+  beforeReplace?: (pid: number) => Promise<void>;
+  /**
+   * With these further arguments, a new process takes the listeners of the one that serves, so that no connection is lost.
+   * After its signal, that one may apply its rules for `lingerMs`, and `start` waits for this.
+   */
+  handOver?: { flags: readonly string[]; lingerMs: number };
+  /** Sends a request to the process with this ID, and resolves at its answer. It has no timeout. */
+  probe(pid: number, signal: AbortSignal): Promise<unknown>;
+  /** Whether the process with this ID serves. Called repeatedly after a start; a rejection counts as false. */
+  isReady(pid: number): Promise<boolean>;
+  supervisor: Supervisor;
+}
+
+interface Probe {
+  record: ProcessRecord;
+  verdict: Promise<boolean>;
+  isHung?: boolean;
+}
+
+export function workFolder(folder: string): string {
+  return join(folder, 'work');
+}
+
+/** Returns the nearest folder above a script that has all the packages which it imports. */
+export function folderWithPackages(script: string): string {
+  let folder = dirname(script);
+  while (folder !== '/' && !existsSync(join(folder, 'node_modules/koffi'))) folder = dirname(folder);
+  return folder;
+}
+
+export class ProxyProcess {
+  /** Called when a process is ready that has been started or taken over. */
+  readonly onReady = new Listeners();
+  readonly #options: ProxyProcessOptions;
+  #current: ProcessRecord | undefined;
+  #starting: Promise<void> | undefined;
+  #task: Task | undefined;
+  #failure: string | undefined;
+  /** When and why a process has ended last without being asked to. */
+  #end: { at: number; cause: string } | undefined;
+  /** The request of `hangs` that has no answer yet. It stays if the process hangs. */
+  #probe: Probe | undefined;
+  #closing = new AbortController();
+
+  constructor(options: ProxyProcessOptions) {
+    this.#options = options;
+  }
+
+  /** Why the proxy does not run, or that it has been restarted recently. */
+  get problem(): string | undefined {
+    if (this.#failure !== undefined) return this.#failure;
+    const ago = monotonicClock.now() - (this.#end?.at ?? -Infinity);
+    if (ago > REPORT_MS) return undefined;
+    return `${this.name} ${this.#end?.cause} ${Math.round(ago / 1000)} s ago and was restarted`;
+  }
+
+  get name(): string {
+    return this.#options.name;
+  }
+
+  /** ID of the process that was ready last. */
+  get pid(): number | undefined {
+    return this.#current?.pid;
+  }
+
+  /** Returns the agent's path of a file or socket in the proxy's working folder. */
+  path(name: string): string {
+    return join(workFolder(this.#options.folder), name);
+  }
+
+  /** Replaces a file in the working folder atomically. Only root and the proxy can read it, and only root change it. */
+  write(name: string, content: string | Uint8Array): void {
+    this.#createFolders();
+    const temporary = join(this.#options.folder, 'file.tmp');
+    writeFileSync(temporary, content, { mode: 0o600 });
+    chownSync(temporary, 0, idOf(this.#options));
+    chmodSync(temporary, 0o640);
+    renameSync(temporary, this.path(name));
+  }
+
+  /**
+   * Takes over or starts the process unless it runs, and resolves when it is ready. From then on it is kept running,
+   * also if this call rejects with HostError PROXY_FAILED.
+   */
+  start(): Promise<void> {
+    const { name, supervisor } = this.#options;
+    this.#task ??= supervisor.start({
+      name: `run ${name}`,
+      afterMs: CHECK_MS,
+      everyMs: CHECK_MS,
+      maxRetryMs: 5_000,
+      run: () => this.#ensure(),
+    });
+    return this.#ensure();
+  }
+
+  /** Sends a request, and resolves to whether the process hangs. For a slow one, that can take any time. */
+  hangs(): Promise<boolean> {
+    const record = this.#current;
+    if (record === undefined || !isRunning(record)) return Promise.resolve(false);
+    if (this.#probe?.record === record && this.#probe.isHung !== false) return this.#probe.verdict;
+    const probe: Probe = { record, verdict: this.#hangs(record).then((isHung) => (probe.isHung = isHung)) };
+    return (this.#probe = probe).verdict;
+  }
+
+  /** Kills the process if `hangs` has found that it hangs, and starts another. */
+  async replaceHung(): Promise<void> {
+    if (this.#probe?.isHung !== true || this.#probe.record !== this.#current) return;
+    await this.#killHung(this.#probe.record);
+    if (this.#task !== undefined) await this.#ensure();
+  }
+
+  /** Stops the process softly, kills it after `limitMs`, and resolves when it has ended. `start` may follow. */
+  async stop(limitMs = STOP_MS): Promise<void> {
+    await this.close();
+    await stopProxyProcess(this.#options.folder, limitMs);
+    this.#failure = this.#end = undefined;
+  }
+
+  /** Leaves the process running, and no longer restarts it. */
+  async close(): Promise<void> {
+    this.#closing.abort();
+    await this.#task?.stop();
+    await this.#starting?.catch(() => undefined); // the caller of `start` gets the error
+    this.#task = this.#current = undefined;
+    this.#closing = new AbortController();
+  }
+
+  #ensure(): Promise<void> {
+    this.#starting ??= this.#check()
+      .catch((error: unknown) => {
+        this.#failure = describeError(error);
+        throw error;
+      })
+      .finally(() => (this.#starting = undefined));
+    return this.#starting;
+  }
+
+  async #check(): Promise<void> {
+    const { folder, namespace, command, version } = this.#options;
+    const signature = JSON.stringify([version, command, statSync(namespace).ino]);
+    const records = await this.#withoutHung(readRecords(folder));
+    const serving = records.find((one) => one.signature === signature && isServing(one));
+    const flaw = this.#flawOf(serving);
+    const found = flaw === undefined ? serving : undefined;
+    const others = records.filter((record) => record !== found);
+    const former = others.find(isServing);
+    const successor = former && (await this.#prepareEnd(former, flaw, found ? undefined : signature));
+    this.#retire(others);
+    if (found !== undefined && found.pid === this.pid) return;
+    this.#forgetCurrent();
+    const record = found ?? successor ?? (await this.#spawn(signature));
+    if (former !== undefined) await untilEnded(former, this.#options.handOver?.lingerMs);
+    await this.#untilReady(record);
+    this.#current = record;
+    this.#failure = undefined;
+    this.onReady.emit();
+  }
+
+  /** Kills the processes of an earlier agent that hang: they would keep their listeners. */
+  async #withoutHung(records: ProcessRecord[]): Promise<ProcessRecord[]> {
+    const unknown = records.filter((record) => isServing(record) && record.pid !== this.pid);
+    for (const record of unknown) if (await this.#hangs(record)) await this.#killHung(record);
+    return unknown.length === 0 ? records : records.filter(isRunning);
+  }
+
+  /** Returns why a process with the right signature must be replaced. */
+  #flawOf(record: ProcessRecord | undefined): string | undefined {
+    if (record === undefined) return undefined;
+    const { pid } = record;
+    if (!existsSync(this.path(this.#options.socketOf(pid)))) return 'its control socket is gone';
+    // the administrator chooses the time for this, by a restart of the agent
+    const files = pid === this.pid ? [] : replacedFilesOf(pid);
+    return files.length === 0 ? undefined : `it runs an old version of ${files.join(', ')}`;
+  }
+
+  /** Comes before the signal for `former`. With a signature, it returns the result of `#succeed`. */
+  async #prepareEnd(
+    former: ProcessRecord,
+    flaw?: string,
+    signature?: string,
+  ): Promise<ProcessRecord | undefined> {
+    const { name, log, beforeReplace, reason = 'its program or settings have changed' } = this.#options;
+    log.info(`replacing ${name}`, { pid: former.pid, reason: flaw ?? reason });
+    await beforeReplace?.(former.pid);
+    return signature === undefined ? undefined : this.#succeed(former, signature);
+  }
+
+  /** Starts a process with the listeners of `former`. Returns undefined if that is not possible. */
+  async #succeed(former: ProcessRecord, signature: string): Promise<ProcessRecord | undefined> {
+    const { name, namespace, handOver, log } = this.#options;
+    try {
+      if (handOver === undefined || statSync(`/proc/${former.pid}/ns/net`).ino !== statSync(namespace).ino)
+        return undefined;
+      const record = await this.#spawn(signature, handOver.flags);
+      await this.#untilReady(record);
+      return record;
+    } catch (error) {
+      log.info(`${name} gets new listeners`, { reason: describeError(error) });
+      return undefined;
+    }
+  }
+
+  #retire(records: readonly ProcessRecord[]): void {
+    const { folder, finishMs = STOP_MS } = this.#options;
+    const last = Number.MAX_SAFE_INTEGER;
+    const newestFirst = records.toSorted((a, b) => (b.deadline ?? last) - (a.deadline ?? last));
+    for (const [at, record] of newestFirst.entries())
+      retire(folder, record, at < MAX_REPLACED ? finishMs : STOP_MS);
+  }
+
+  #hangs({ pid }: ProcessRecord): Promise<boolean> {
+    return hangs(pid, (aborted) => this.#options.probe(pid, aborted), this.#closing.signal);
+  }
+
+  async #killHung(record: ProcessRecord): Promise<void> {
+    this.#options.log.warn(`${this.name} does not answer, killing it`, { pid: record.pid });
+    this.#end = { at: monotonicClock.now(), cause: 'stopped answering' };
+    signal(record, 'SIGKILL');
+    await untilEnded(record, KILL_MS);
+  }
+
+  /** Reports its end, unless it was killed because it hung. */
+  #forgetCurrent(): void {
+    const record = this.#current;
+    this.#current = undefined;
+    if (record === undefined || isRunning(record)) return;
+    if (this.#probe?.record === record && this.#probe.isHung === true) return;
+    this.#end = { at: monotonicClock.now(), cause: 'ended unexpectedly' };
+    this.#options.log.warn(`${this.name} has ended, restarting it`, {
+      output: outputIn(this.#options.folder),
+    });
+  }
+
+  #createFolders(): void {
+    mkdirSync(this.path(''), { recursive: true });
+    chmodSync(this.#options.folder, 0o700);
+    chownSync(this.path(''), 0, idOf(this.#options));
+    chmodSync(this.path(''), 0o1770);
+  }
+
+  async #spawn(signature: string, flags: readonly string[] = []): Promise<ProcessRecord> {
+    const { name, command, log } = this.#options;
+    this.#createFolders();
+    const options = { ...this.#options, command: [...command, ...flags], cwd: this.path(''), signature };
+    const record = await spawnProxy(options, (pid) => pid === this.pid && this.#task?.wake());
+    log.info(`started ${name}`, { pid: record.pid });
+    return record;
+  }
+
+  async #untilReady(record: ProcessRecord): Promise<void> {
+    const deadline = monotonicClock.now() + START_MS;
+    while (!(await this.#options.isReady(record.pid).catch(() => false))) {
+      if (!isRunning(record)) throw startError(this.name, outputIn(this.#options.folder) || 'it has ended');
+      if (monotonicClock.now() > deadline) {
+        signal(record, 'SIGKILL');
+        throw startError(this.name, 'it does not respond');
+      }
+      await sleep(POLL_MS);
+    }
+  }
+}
+
+/**
+ * Ends the processes of the proxy with this folder, and resolves when they are gone. They get `limitMs` for the requests
+ * in progress; by default they are killed at once.
+ */
+export async function stopProxyProcess(folder: string, limitMs = 0): Promise<void> {
+  for (let records = readRecords(folder); records.length > 0; records = readRecords(folder)) {
+    for (const record of records) retire(folder, record, limitMs);
+    await sleep(5 * POLL_MS);
+  }
+}

@@ -1,0 +1,30 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Request } from '../../../policy/index.ts';
+import { HiddenValues } from './hidden-values.ts';
+
+const END = { address: '10.0.0.1', port: 1 };
+const RECORD = {
+  time: 0,
+  client: END,
+  server: END,
+  verdict: 'allowed',
+  direction: 'egress',
+  rule: 1,
+} as const;
+
+test('hides present and former values in all texts of a request, also encoded or in another case', () => {
+  const values = new HiddenValues();
+  values.set(['Former']);
+  values.set(['a+b/C', 'a+b/C-longer']);
+  const hide = (request: Request): Request => values.hide({ ...RECORD, request }).request;
+  const sent = { method: 'GET', path: '/A?k=a%2Bb%2FC&l=Former', host: 'Former.example' };
+  assert.deepEqual(hide({ kind: 'http', ...sent, headers: [['x', 'İ a+b/C-longer a+b/C']] }), {
+    ...{ kind: 'http', method: 'GET', path: '/A?k=[secret]&l=[secret]', host: '[secret].example' },
+    headers: [['x', `${'İ'.toLowerCase()} [secret] [secret]`]],
+  });
+  assert.deepEqual(hide({ kind: 'tls', serverName: 'former.example' }), {
+    kind: 'tls',
+    serverName: '[secret].example',
+  });
+});

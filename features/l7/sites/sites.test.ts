@@ -1,0 +1,168 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Listeners } from '../../../base/core/index.ts';
+import type { HttpRule, TlsFilter } from '../../../policy/index.ts';
+import type { Secret } from '../../secrets/index.ts';
+import type { Slot } from '../engine.ts';
+import { Sites } from './sites.ts';
+
+type NameClause = TlsFilter['layers'][number][number];
+
+const GET = [{ method: 'GET' }];
+const KEY: Secret = {
+  name: 'key',
+  value: '$&1',
+  names: ['a.example'],
+  header: { name: 'X-Key', template: 'K {}' },
+};
+const SITE: Secret = { name: 'site', certificate: 'CERT', key: 'KEY' };
+const ENDS = { isResolved: false, hasOrigin: false, terminatingTLS: { name: 'site' } };
+
+function sitesOf(resolved: Record<string, string[]>, secrets = [KEY, SITE]): Sites {
+  return new Sites({
+    bundle: '/bundle.crt',
+    names: {
+      onAnswer: new Listeners(),
+      addressesOf: (name) => resolved[name] ?? [],
+      list: () => Object.keys(resolved).map((name) => ({ name, expires: 0 })),
+    },
+    secrets: {
+      onChanged: new Listeners(),
+      get: ({ name }) => secrets.find((secret) => secret.name === name),
+      list: () => secrets.map((secret) => ({ ...secret, setAt: '' })),
+    },
+    authority: { onChanged: new Listeners(), roots: () => '', certificateFor: async (name) => `for ${name}` },
+  });
+}
+
+function https(match: string, http: HttpRule[] = GET, isHttps = true): NameClause {
+  return { rule: 1, match, inside: { http, isResolved: true, hasOrigin: true, ...(isHttps && { isHttps }) } };
+}
+
+function slotOf(filter: Omit<TlsFilter, 'kind'>, isAudited = false): Slot {
+  return { number: 513, kind: 'tls', egress: { filter: { kind: 'tls', ...filter }, isAudited } };
+}
+
+async function complete(sites: Sites, slot: Slot): Promise<Slot> {
+  sites.review();
+  const { slots, onLoaded } = await sites.complete([slot]);
+  onLoaded();
+  return slots[0]!;
+}
+
+const namesIn = ({ sites = [] }: Slot): string[][] => sites.map(({ names }) => names.map(({ name }) => name));
+const ALL = { 'a.example': ['192.0.2.1'], 'b.example': ['192.0.2.1'], 'c.example': ['192.0.2.2'] };
+
+test('names with equal rules share a site, and only the name of a secret gets it', async () => {
+  const slot = await complete(sitesOf(ALL), slotOf({ layers: [[https('*.example')]], secrets: ['key'] }));
+  assert.deepEqual(namesIn(slot), [['a.example'], ['b.example', 'c.example']]);
+  assert.deepEqual(
+    slot.sites?.map(({ headers }) => headers),
+    [[{ secret: 'key', name: 'X-Key', value: 'K $&1' }], []],
+  );
+  assert.deepEqual(
+    [slot.egress?.filter, slot.opened],
+    [{ kind: 'tls', layers: [[]] }, ['*.example', 'a.example']],
+  );
+});
+
+test('a name with a plain allow is neither opened nor refused, and its answers do not wait', async () => {
+  const resolved: Record<string, string[]> = { ...ALL };
+  const sites = sitesOf(resolved);
+  const slot = await complete(
+    sites,
+    slotOf({ layers: [[https('*.example'), { rule: 2, match: 'b.example' }]] }),
+  );
+  assert.deepEqual([namesIn(slot), slot.opened], [[['a.example', 'c.example']], ['a.example', 'c.example']]);
+  for (const name of ['b.example', 'c.example', 'd.example', 'e.test']) resolved[name] = ['192.0.2.9'];
+  assert.deepEqual(
+    Object.keys(resolved).filter((name) => sites.lacks(name)),
+    ['c.example', 'd.example'],
+  );
+});
+
+test('a secret opens no name that the rules deny, except in audit mode', async () => {
+  const filter = { layers: [[{ rule: 1, match: 'b.example' }]], secrets: ['key'] };
+  assert.deepEqual(namesIn(await complete(sitesOf(ALL), slotOf(filter))), []);
+  const [site] = (await complete(sitesOf(ALL), slotOf(filter, true))).sites!;
+  assert.deepEqual(
+    [site?.headers.length, site?.egress],
+    [1, { filter: { kind: 'http', layers: [[]] }, isAudited: true }],
+  );
+});
+
+test('headerMatches get a bound secret only for port 443 of its names', async () => {
+  const http = [{ headerMatches: [{ name: 'x', value: 'fallback', secret: { name: 'key' } }] }];
+  const valuesIn = async (sites: Sites, clause: NameClause): Promise<unknown> =>
+    /"value":"(.*?)"/.exec(JSON.stringify(await complete(sites, slotOf({ layers: [[clause]] }))))?.[1];
+  const sites = sitesOf(ALL);
+  assert.equal(await valuesIn(sites, https('a.example', http)), KEY.value);
+  for (const clause of [https('b.example', http), https('a.example', http, false)]) {
+    assert.equal(await valuesIn(sites, clause), undefined);
+    assert.match(sites.problems.join(), /secret key is only for TLS to port 443 of a\.example/);
+  }
+  assert.equal(await valuesIn(sitesOf(ALL, []), https('b.example', http)), 'fallback');
+});
+
+test('a name is refused if the server would get its secret without TLS', async () => {
+  const filter: TlsFilter = {
+    kind: 'tls',
+    layers: [[{ rule: 1, match: '', inside: { http: GET, ...ENDS } }]],
+  };
+  const slot = { ...slotOf({ layers: [], secrets: ['key'] }), ingress: { filter, isAudited: false } };
+  const sites = sitesOf(ALL);
+  assert.ok(!JSON.stringify(await complete(sites, slot)).includes('X-Key'));
+  assert.match(sites.problems.join(), /a\.example is refused/);
+});
+
+test('terminatingTLS tries the narrowest pattern first, and allows nothing without its secret', async () => {
+  const clauses = ['', '*.example', 'a.example'].map((match) => ({
+    rule: 1,
+    match,
+    inside: { http: GET, ...ENDS },
+  }));
+  const slot = slotOf({ layers: [clauses] }, true);
+  assert.deepEqual(namesIn(await complete(sitesOf({}), slot)), [['a.example'], ['*.example'], ['']]);
+  const sites = sitesOf({}, []);
+  const refusing = await complete(sites, slot);
+  assert.deepEqual([refusing.sites, refusing.opened], [[], ['', '*.example', 'a.example']]);
+  assert.deepEqual(sites.problems, [
+    'the secret site of terminatingTLS does not exist on this host, so its rule allows nothing',
+  ]);
+});
+
+test('a released slot keeps its names without rules and secrets', async () => {
+  const sites = sitesOf(ALL);
+  await complete(sites, slotOf({ layers: [[https('a.example')]], secrets: ['key'] }));
+  const names = [{ name: 'a.example', addresses: ['192.0.2.1'], certificate: 'for a.example' }];
+  assert.deepEqual((await complete(sites, slotOf({ layers: [] }))).sites, [
+    { names, headers: [], origin: {} },
+  ]);
+});
+
+test('unopened connections need an address of each list, which the engine gets before the answer', async () => {
+  const resolved: Record<string, string[]> = { ...ALL };
+  const sites = sitesOf(resolved);
+  const filter = { layers: [[https('a.example')]], unopenedAt: [['*.example'], ['c.example', 'd.example']] };
+  assert.deepEqual((await complete(sites, slotOf(filter))).unopenedAt, ['192.0.2.2']);
+  resolved['d.example'] = ['192.0.2.3'];
+  assert.deepEqual([sites.lacks('c.example'), sites.lacks('d.example')], [false, true]);
+  assert.deepEqual((await sites.complete([slotOf(filter)])).slots[0]?.unopenedAt, ['192.0.2.2', '192.0.2.3']);
+  delete resolved['c.example'];
+  assert.deepEqual((await complete(sites, slotOf(filter))).unopenedAt, ['192.0.2.3']);
+  assert.equal((await complete(sites, slotOf(filter, true))).unopenedAt, undefined);
+});
+
+test('a name that is no longer opened drains only where it may pass unopened', async () => {
+  const drained = async (next: Omit<TlsFilter, 'kind'>): Promise<unknown> => {
+    const sites = sitesOf(ALL);
+    await complete(sites, slotOf({ layers: [[https('a.example')]] }));
+    await complete(sites, slotOf(next));
+    return (await complete(sites, slotOf(next))).draining;
+  };
+  const layers = [[{ rule: 1, match: 'a.example' }]];
+  assert.deepEqual(await drained({ layers }), [{ name: 'a.example', addresses: ['192.0.2.1'] }]);
+  assert.equal(await drained({ layers, unopenedAt: [['c.example']] }), undefined);
+  assert.equal(await drained({ layers, secrets: ['key'] }), undefined);
+  assert.equal(await drained({ layers: [[{ rule: 1, match: 'b.example' }]] }), undefined);
+});

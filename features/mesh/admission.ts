@@ -1,0 +1,98 @@
+/** Decides whether this cluster can have a name and range in a mesh, and whether it can connect with another one. */
+import { cidrsOverlap, HostError, parseCidr, UserError } from '../../base/core/index.ts';
+import { type MeshMember, meshRanges } from '../../cluster/index.ts';
+import type { Questions } from '../span/index.ts';
+import type { Registered } from './registry.ts';
+
+const ANSWER_MS = 5_000;
+
+/** Asks a host whether it can take part in a mesh with these clusters. */
+export interface HostQuery {
+  self: MeshMember;
+  peer?: MeshMember;
+}
+
+export interface HostAnswer {
+  /** The first range that is in use on the host. `used` is such as "route 10.0.0.0/8". */
+  overlap?: { cluster: string; range: string; used: string };
+  /** Set if the name would widen rules that mean a Compose project. */
+  clash?: { message: string; hint: string };
+  /** Why it cannot use WireGuard. */
+  noWireguard?: string;
+}
+
+/** The hosts of this cluster. */
+export interface OwnHosts {
+  node: string;
+  questions: Pick<Questions, 'others' | 'askIfKnown'>;
+  /** The question whose answer is `check` of another host. */
+  checkQuestion: string;
+  check(query: HostQuery): Promise<HostAnswer>;
+}
+
+function overlapError(message: string, cluster: string): UserError {
+  return new UserError('MESH_OVERLAP', message, {
+    hint: `give cluster ${cluster} another range with \`weir mesh init ${cluster} --cidr RANGE\``,
+  });
+}
+
+/** Throws UserError MESH_NAME or MESH_OVERLAP if `peer` conflicts with this cluster or one that it is connected with. */
+export function requireDistinct(peer: MeshMember, self: MeshMember, peers: Registered['peers']): void {
+  if (peer.name === self.name)
+    throw new UserError('MESH_NAME', `both clusters have the name ${self.name}`, {
+      hint: 'give one of them another name with `weir mesh init NAME --cidr RANGE`',
+    });
+  if (peers.some(({ name }) => name === peer.name))
+    throw new UserError(
+      'MESH_NAME',
+      `cluster ${self.name} is connected with a cluster named ${peer.name} already`,
+      {
+        hint: `run \`weir mesh disconnect ${peer.name}\` in cluster ${self.name}, or use another name`,
+      },
+    );
+  for (const other of [self, ...peers]) {
+    const via = other === self ? '' : `, which is connected with ${self.name}`;
+    for (const range of meshRanges(peer)) {
+      const used = meshRanges(other).find((each) => cidrsOverlap(parseCidr(each), parseCidr(range)));
+      if (used === undefined) continue;
+      const message = `the range ${range} of cluster ${peer.name} overlaps ${used} of cluster ${other.name}${via}`;
+      throw overlapError(message, peer.name);
+    }
+  }
+}
+
+/**
+ * Checks all hosts of this cluster, and returns the names of those that do not answer. Rejects with MESH_OVERLAP, MESH_NAME,
+ * HOST_OUTDATED or NO_WIREGUARD.
+ */
+export async function checkHosts(hosts: OwnHosts, query: HostQuery): Promise<string[]> {
+  const { questions, checkQuestion } = hosts;
+  const { others } = questions;
+  const asked = Promise.allSettled(
+    others.map((name) => questions.askIfKnown(name, checkQuestion, query, ANSWER_MS)),
+  );
+  requireFit(await hosts.check(query), `host ${hosts.node} of cluster ${query.self.name}`);
+  const answers = await asked;
+  return others.filter((name, at) => {
+    const answer = answers[at];
+    if (answer?.status !== 'fulfilled') return true;
+    requireFit(answer.value as HostAnswer | undefined, `host ${name} of cluster ${query.self.name}`);
+    return false;
+  });
+}
+
+function requireFit(answer: HostAnswer | undefined, host: string): void {
+  if (answer === undefined)
+    throw new UserError('HOST_OUTDATED', `${host} has a version of weir without meshes`, {
+      hint: 'upgrade weir on all hosts',
+    });
+  const { overlap, clash, noWireguard } = answer;
+  if (clash !== undefined)
+    throw new UserError('MESH_NAME', `on ${host}, ${clash.message}`, { hint: clash.hint });
+  if (overlap !== undefined) {
+    const { range, cluster, used } = overlap;
+    throw overlapError(`on ${host}, the range ${range} of cluster ${cluster} overlaps ${used}`, cluster);
+  }
+  if (noWireguard !== undefined)
+    throw new HostError('NO_WIREGUARD', `${host} cannot encrypt traffic to other clusters: ${noWireguard}`);
+}

@@ -1,0 +1,196 @@
+/**
+ * The backends that one other cluster has for the services on mesh networks. The time for a change depends on the limits
+ * here, and not on the number of containers.
+ */
+import { familyOf } from '../../base/core/index.ts';
+import {
+  keyOf,
+  type LabelledPort,
+  type PeerBackend,
+  type PeerPort,
+  type ServiceRef,
+} from '../../network/service/index.ts';
+import { type Declared, readDeclaration } from './declaration.ts';
+import type { PeerContainer } from './peer-view.ts';
+
+/** @limit services | ports of all services of another cluster | Containers with further ones are no backends, and status warns. */
+const MAX_PORTS = 512;
+/** @limit services | ports of one service of another cluster | Containers with further ones are no backends, and status warns. */
+const MAX_SERVICE_PORTS = 32;
+/**
+ * @limit services | backends in other clusters, for IPv4 and IPv6 each | Clusters, and their ports, get equal shares. Further
+ * backends are used when others fail.
+ */
+const MAX_BACKENDS = 2048;
+/** @limit services | backends of one port in another cluster, for IPv4 and IPv6 each | Further ones are used when others fail. */
+const MAX_PORT_BACKENDS = 256;
+
+export interface PeerBackendsOptions {
+  cluster: string;
+  /** Called with all ports of a service that has changed. */
+  write: (service: ServiceRef, ports: readonly PeerPort[]) => void;
+}
+
+/** A container, as this host sees it. */
+export interface Candidate {
+  container: PeerContainer;
+  networkId: string;
+  /** Whether its state is unknown, because its host or agent does not answer. */
+  isLost: boolean;
+}
+
+type Group = Map<string, PeerBackend>;
+
+interface Port extends Pick<PeerPort, 'port' | 'protocol'> {
+  /** By address: the healthy backends of each family, and all others. */
+  groups: Record<4 | 6 | 'unusable', Group>;
+}
+
+interface Service {
+  ref: ServiceRef;
+  ports: Map<string, Port>;
+}
+
+export class PeerBackends {
+  readonly #options: PeerBackendsOptions;
+  /** By "NETWORK-ID/NAME". */
+  readonly #services = new Map<string, Service>();
+  readonly #changed = new Set<Service>();
+  /** Address → where it is a backend. */
+  readonly #places = new Map<string, { service: Service; id: string; port: Port }[]>();
+  readonly #refused = new Map<string, { candidate: Candidate; reason: string }>();
+  /** The addresses that were refused because of a limit. */
+  readonly #waiting = new Map<string, Candidate>();
+  #hasNewRoom = false;
+  #portCount = 0;
+  #budget = MAX_BACKENDS;
+  #share = 0;
+
+  constructor(options: PeerBackendsOptions) {
+    this.#options = options;
+  }
+
+  get services(): ServiceRef[] {
+    return Array.from(this.#services.values(), ({ ref }) => ref);
+  }
+
+  /** Why a container is no backend, with the number of further ones. */
+  get problem(): string | undefined {
+    const [first] = this.#refused.values();
+    if (first === undefined) return undefined;
+    const more = this.#refused.size > 1 ? ` (and ${this.#refused.size - 1} more addresses)` : '';
+    const name = JSON.stringify(first.candidate.container.name);
+    return `container ${name} of cluster ${this.#options.cluster} is no backend: ${first.reason}${more}`;
+  }
+
+  /** Sets the container that has an address, or none. `flush` writes the change. */
+  set(address: string, candidate: Candidate | undefined): void {
+    this.#remove(address);
+    if (candidate?.container.backend === undefined) return;
+    const declared = readDeclaration(candidate.container.backend);
+    if (typeof declared === 'string') return void this.#refused.set(address, { candidate, reason: declared });
+    const reason = this.#limitOf(candidate.networkId, declared.ports);
+    if (reason === undefined) return this.#add(address, candidate, declared);
+    this.#refused.set(address, { candidate, reason });
+    this.#waiting.set(address, candidate);
+  }
+
+  /** Tries the refused containers again if there is new room. `clusters` share the limit of backends. */
+  review(clusters: number): void {
+    const budget = Math.floor(MAX_BACKENDS / Math.max(1, clusters));
+    const isDue = this.#hasNewRoom || budget > this.#budget;
+    this.#budget = budget;
+    this.#hasNewRoom = false;
+    if (isDue) for (const [address, candidate] of [...this.#waiting]) this.set(address, candidate);
+  }
+
+  flush(): void {
+    // a power of two, so that a new port seldom changes all others
+    const share = 2 ** Math.floor(Math.log2(Math.max(1, this.#budget / Math.max(1, this.#portCount))));
+    const before = this.#share;
+    this.#share = Math.min(share, MAX_PORT_BACKENDS);
+    if (this.#share !== before) for (const service of this.#services.values()) this.#changed.add(service);
+    for (const service of this.#changed) {
+      this.#changed.delete(service);
+      if (service.ports.size === 0) this.#services.delete(keyOf(service.ref));
+      this.#options.write(
+        service.ref,
+        Array.from(service.ports.values(), (port) => chosenOf(port, this.#share)),
+      );
+    }
+  }
+
+  #limitOf(networkId: string, ports: readonly LabelledPort[]): string | undefined {
+    const knownOf = (name: string): Service['ports'] | undefined =>
+      this.#services.get(keyOf({ networkId, name }))?.ports;
+    const added = ports.filter((port) => knownOf(port.name)?.has(idOf(port)) !== true);
+    const limit = Math.min(MAX_PORTS, this.#budget);
+    if (added.length > 0 && this.#portCount + added.length > limit)
+      return `the services of that cluster have more than ${limit} ports`;
+    const full = added.find(
+      ({ name }) =>
+        (knownOf(name)?.size ?? 0) + added.filter((each) => each.name === name).length > MAX_SERVICE_PORTS,
+    );
+    return full && `service ${full.name} has more than ${MAX_SERVICE_PORTS} ports`;
+  }
+
+  #add(address: string, { container, networkId, isLost }: Candidate, declared: Declared): void {
+    const { cluster, node, name } = container;
+    const state = isLost ? 'unhealthy' : declared.state;
+    const places = declared.ports.map((each) => {
+      const service = this.#serviceOf({ networkId, name: each.name });
+      const port = this.#portOf(service, each);
+      const backend = { cluster, node, container: name, address, port: each.targetPort, state };
+      port.groups[state === 'healthy' ? familyOf(address) : 'unusable'].set(address, backend);
+      this.#changed.add(service);
+      return { service, id: idOf(each), port };
+    });
+    this.#places.set(address, places);
+  }
+
+  #serviceOf(ref: ServiceRef): Service {
+    const key = keyOf(ref);
+    const service = this.#services.get(key) ?? { ref, ports: new Map() };
+    this.#services.set(key, service);
+    return service;
+  }
+
+  #portOf({ ports }: Service, declared: LabelledPort): Port {
+    const known = ports.get(idOf(declared));
+    if (known !== undefined) return known;
+    const groups: Port['groups'] = { 4: new Map(), 6: new Map(), unusable: new Map() };
+    const port = { port: declared.port, protocol: declared.protocol, groups };
+    ports.set(idOf(declared), port);
+    this.#portCount++;
+    return port;
+  }
+
+  #remove(address: string): void {
+    this.#refused.delete(address);
+    this.#waiting.delete(address);
+    for (const { service, id, port } of this.#places.get(address) ?? []) {
+      const groups = Object.values(port.groups);
+      for (const group of groups) group.delete(address);
+      this.#changed.add(service);
+      if (groups.some(({ size }) => size > 0)) continue;
+      service.ports.delete(id);
+      this.#portCount--;
+      this.#hasNewRoom = true;
+    }
+    this.#places.delete(address);
+  }
+}
+
+function idOf({ port, protocol }: LabelledPort): string {
+  return `${port}/${protocol}`;
+}
+
+function chosenOf({ port, protocol, groups }: Port, share: number): PeerPort {
+  return { port, protocol, backends: Object.values(groups).flatMap((group) => firstOf(group, share)) };
+}
+
+function firstOf(group: Group, count: number): PeerBackend[] {
+  const backends: PeerBackend[] = [];
+  for (const backend of group.values()) if (backends.push(backend) === count) break;
+  return backends;
+}

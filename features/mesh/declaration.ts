@@ -1,0 +1,42 @@
+/** Checks how a container of another cluster declares services. Its published ports and selectors are never read. */
+import { describeError } from '../../base/core/index.ts';
+import { type BackendState, type LabelledPort, labelsOf, parseLabels } from '../../network/service/index.ts';
+
+export interface Declared {
+  state: BackendState;
+  ports: readonly LabelledPort[];
+}
+
+/** @limit services | ports that a container of another cluster declares | It is no backend, and status warns. */
+const MAX_PORTS = 32;
+/** More than the longest name with two ports and a protocol. */
+const MAX_ITEM = 100;
+const MAX_REASON = 300;
+const STATES: readonly BackendState[] = ['healthy', 'starting', 'unhealthy', 'paused', 'stopping'];
+
+/** Returns the declaration in the field `backend` of a record, or one line with the reason why it is not valid. */
+export function readDeclaration(backend: unknown): Declared | string {
+  if (typeof backend !== 'object' || backend === null) return 'its declaration is not an object';
+  const state = STATES.find((each) => 'state' in backend && each === backend.state);
+  if (state === undefined) return `its state is none of ${STATES.join(', ')}`;
+  try {
+    const all = [Reflect.get(backend, 'ports'), Reflect.get(backend, 'defined')].flatMap(portsOf);
+    // as in its own cluster, the label takes precedence
+    const ports = new Map(
+      all.toReversed().map((each) => [`${each.name}:${each.port}/${each.protocol}`, each]),
+    );
+    if (ports.size > MAX_PORTS) return `it declares more than ${MAX_PORTS} ports`;
+    return { state, ports: [...ports.values()] };
+  } catch (error) {
+    return describeError(error)
+      .replaceAll(/[^ -~]/g, '?')
+      .slice(0, MAX_REASON);
+  }
+}
+
+function portsOf(text: unknown): LabelledPort[] {
+  if (text === undefined) return [];
+  if (typeof text !== 'string') throw new Error('its ports are not a text');
+  if (text.length > MAX_PORTS * MAX_ITEM) throw new Error(`it declares more than ${MAX_PORTS} ports`);
+  return parseLabels(labelsOf({ ports: text }));
+}

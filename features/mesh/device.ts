@@ -1,0 +1,129 @@
+/** Keeps the WireGuard device to other clusters, and its peers. */
+import { randomBytes } from 'node:crypto';
+import { monotonicClock } from '../../base/core/index.ts';
+import { MESH_PORTS } from '../../cluster/index.ts';
+import { type Datapath, MESH_DEVICE, removeMeshDevice, setMeshDevice } from '../../network/datapath/index.ts';
+import type { Netlink } from '../../base/kernel/index.ts';
+import { openDevice, readDevice, setKey, setPeers } from '../span/index.ts';
+import type { WireguardConfiguration, WireguardPeer } from '../span/index.ts';
+
+/**
+ * WireGuard repeats a handshake after 5 s, and begins a new one only after 15 s without a reply. A peer that is added again
+ * begins one at once. Without an answer, that happens each second for `QUICK_MS` after it is new, and else after each `SLOW_MS`.
+ * An answer does not end the quick phase: the other side may be about to add this host again, which ends the session there.
+ */
+const [RENEW_MS, QUICK_MS, SLOW_MS] = [1_000, 15_000, 30_000];
+/** Time in which probes get an answer after a handshake, in whole seconds as WireGuard reports it. */
+const PROOF_SECONDS = 2;
+
+export interface DevicePeer extends WireguardPeer {
+  /** Changes when it has lost its sessions. */
+  session: string;
+  /** Whether it answers probes. */
+  isAnswering: boolean;
+  /** Without that, there is no quick phase: adding it again could only destroy the handshake that it has just begun. */
+  canDial: boolean;
+}
+
+interface Known {
+  /** Its endpoint, addresses and session. */
+  facts: string;
+  /** When these were new, by the monotonic clock. */
+  newAt: number;
+  canDial: boolean;
+  /** When it was last added, or has answered. */
+  freshAt: number;
+}
+
+function factsOf({ endpoint, allowedIps, session }: DevicePeer): string {
+  return JSON.stringify([endpoint, allowedIps, session]);
+}
+
+export class Device {
+  /** Changes when the device has lost its sessions, and with each process. */
+  session = '';
+  readonly #netlink: Netlink;
+  readonly #object: Datapath['object'];
+  readonly #key: { file: string; publicKey: string };
+  #ifindex: number | undefined;
+  /** By public key. */
+  #known = new Map<string, Known>();
+
+  constructor(netlink: Netlink, object: Datapath['object'], key: { file: string; publicKey: string }) {
+    [this.#netlink, this.#object, this.#key] = [netlink, object, key];
+  }
+
+  /** Creates or repairs the device. It keeps the peers that it has. */
+  async open(): Promise<void> {
+    const [name, link] = [MESH_DEVICE, this.#netlink.link(MESH_DEVICE)];
+    if (
+      link?.up &&
+      link.index === this.#ifindex &&
+      this.#object.hasProgram({ name, ifindex: link.index }, 'ingress')
+    )
+      return;
+    [this.#ifindex, this.#known] = [undefined, new Map<string, Known>()];
+    setMeshDevice(this.#object.maps, link?.index ?? 0);
+    const ifindex = await openDevice(this.#netlink, this.#object, name);
+    setMeshDevice(this.#object.maps, ifindex);
+    const { publicKey, port } = await readDevice(name);
+    if (publicKey !== this.#key.publicKey || port !== MESH_PORTS.udp)
+      await setKey(name, { file: this.#key.file, port: MESH_PORTS.udp });
+    [this.#ifindex, this.session] = [ifindex, randomBytes(4).toString('hex')];
+  }
+
+  async remove(): Promise<void> {
+    if (this.#ifindex === 0) return;
+    await removeMeshDevice(this.#object);
+    this.#ifindex = 0;
+  }
+
+  /** Replaces the peers, by public key. Those that stay keep their sessions, and the endpoints from which they send. */
+  async setPeers(wanted: ReadonlyMap<string, DevicePeer>): Promise<void> {
+    const before = this.#known;
+    const known = new Map([...wanted].map(([key, peer]) => [key, this.#note(before.get(key), peer)]));
+    const isChanged =
+      known.size !== before.size || [...known].some(([key, each]) => before.get(key) !== each);
+    if (!isChanged && ![...known.values()].some(isDue)) return;
+    const { peers: present } = await readDevice(MESH_DEVICE);
+    const kept = new Map<string, WireguardPeer>();
+    for (const [key, peer] of wanted) {
+      const [found, state] = [present.get(key), known.get(key)!];
+      if (found !== undefined && isUsable(found, peer, state))
+        kept.set(key, { ...peer, endpoint: found.endpoint });
+      if (isDue(state)) state.freshAt = monotonicClock.now();
+    }
+    await setPeers(MESH_DEVICE, kept, present);
+    await setPeers(MESH_DEVICE, new Map([...wanted, ...kept]), kept);
+    this.#known = known;
+  }
+
+  #note(known: Known | undefined, peer: DevicePeer): Known {
+    const [facts, now] = [factsOf(peer), monotonicClock.now()];
+    if (known?.facts !== facts) return { facts, newAt: now, freshAt: now, canDial: peer.canDial };
+    known.canDial = peer.canDial;
+    if (peer.isAnswering) known.freshAt = now;
+    return known;
+  }
+}
+
+function isQuick({ newAt, canDial }: Known): boolean {
+  return canDial && monotonicClock.now() < newAt + QUICK_MS;
+}
+
+function isDue(known: Known): boolean {
+  return monotonicClock.now() >= known.freshAt + (isQuick(known) ? RENEW_MS : SLOW_MS);
+}
+
+/** A peer with a recent handshake stays: if only the other side can reach this one, it would not notice the removal. */
+function isUsable(
+  found: NonNullable<ReturnType<WireguardConfiguration['peers']['get']>>,
+  peer: DevicePeer,
+  known: Known,
+): boolean {
+  if (found.allowedIps.toSorted().join() !== peer.allowedIps.toSorted().join()) return false;
+  const since = isQuick(known)
+    ? Math.floor(Date.now() / 1000) - PROOF_SECONDS
+    : (Date.now() - SLOW_MS) / 1000;
+  return !isDue(known) || found.handshakeAt >= since;
+}

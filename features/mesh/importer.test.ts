@@ -1,0 +1,239 @@
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { monotonicClock, silentLog } from '../../base/core/index.ts';
+import { meshIdentity } from '../../base/identity/index.ts';
+import { openEmbeddedStore, type Store } from '../../base/kvstore/index.ts';
+import { PeerIdentities } from './identities.ts';
+import { Importer, type ImporterOptions } from './importer.ts';
+import { added, addressOf, HOST_RECORD, removed, US } from './peer.test-support.ts';
+import { keepCopies, PeerRecords } from './peer-records.ts';
+import type { PeerContainer } from './peer-view.ts';
+import type { Change } from './records.ts';
+
+type Remotes = Map<string, Parameters<ImporterOptions['datapath']['overlay']['add']>[1]>;
+
+/** An agent. `remotes` stands for the datapath, which outlives it. */
+class Host {
+  readonly records = new PeerRecords(US);
+  readonly imported = new Map<string, PeerContainer>();
+  readonly names = new Set<string>();
+  readonly importer: Importer;
+  readonly remotes: Remotes;
+  isFull = false;
+  /** The end of the work of those who follow the containers. */
+  followed = Promise.resolve();
+  #updated = Promise.resolve();
+
+  constructor(remotes: Remotes = new Map()) {
+    this.remotes = remotes;
+    this.importer = new Importer({
+      peer: US,
+      records: this.records.containers,
+      imported: this.imported,
+      onChange: () => this.followed,
+      datapath: {
+        overlay: {
+          add: (address, remote) => {
+            if (this.isFull) throw new Error('the map is full');
+            remotes.set(address, remote);
+          },
+          remove: (address) => void remotes.delete(address),
+        },
+        ipcache: { identityOf: (address) => remotes.get(address)?.identity ?? 0 },
+      },
+      hostOf: (node) => (node === 'one' ? 'fd77:6569:6d65:7368::1' : undefined),
+      hasName: (name) => this.names.has(name),
+      admit: (address) => assert.notEqual(address, addressOf(99), 'this cluster uses the address'),
+    });
+    this.records.onChange.add((_, addresses) => void (this.#updated = this.importer.update(addresses)));
+  }
+
+  apply(...changes: Change[]): Promise<void> {
+    this.records.apply(changes);
+    return this.#updated;
+  }
+
+  identities(...numbers: number[]): (number | undefined)[] {
+    return numbers.map((number) => this.remotes.get(addressOf(number))?.identity);
+  }
+
+  followNames(): Promise<void> {
+    return this.importer.updateWhere(() => true);
+  }
+}
+
+async function openStore(context: TestContext): Promise<Store> {
+  const folder = mkdtempSync(join(tmpdir(), 'weir-mesh-'));
+  const store = await openEmbeddedStore({ file: join(folder, 'store'), log: silentLog });
+  context.after(async () => {
+    await store.close();
+    rmSync(folder, { recursive: true });
+  });
+  return store;
+}
+
+const FIRST = meshIdentity(US.index, 256);
+
+test('a container gets the name of its own cluster, and no group', async () => {
+  const host = new Host();
+  await host.apply(
+    added(1, {
+      cluster: 'eu',
+      labels: ['weir:cluster=eu', 'weir:name=db', 'reserved:host', 'container:app=api'],
+    }),
+  );
+  assert.deepEqual(host.remotes.get(addressOf(1)), {
+    name: 'api',
+    identity: FIRST,
+    announced: 256,
+    labels: ['container:app=api', 'weir:cluster=us'],
+    host: 'fd77:6569:6d65:7368::1',
+    network: 0,
+    groups: [],
+  });
+  assert.equal(host.imported.get(addressOf(1))?.cluster, 'us');
+});
+
+test('the labels decide on the identity, not the announced number', async () => {
+  const host = new Host();
+  await host.apply(added(1), added(2, { labels: ['container:app=admin'] }), added(3, { identity: 300 }));
+  const [first, second, third] = host.identities(1, 2, 3);
+  assert.deepEqual([first, second === first, third], [FIRST, false, FIRST]);
+  assert.equal(host.remotes.get(addressOf(3))?.announced, 300);
+});
+
+test('an address of this cluster, and a container without a host, are not imported', async () => {
+  const host = new Host();
+  await host.apply(added(99), added(1, { node: 'unknown' }));
+  assert.deepEqual([host.remotes.size, host.imported.size], [0, 0]);
+  assert.match(host.importer.problem ?? '', /container api \(10.222.0.99\): this cluster uses the address/);
+  await host.apply(removed(99));
+  assert.equal(host.importer.problem, undefined);
+});
+
+test('a name in a rule splits an identity, until the rule is gone', async () => {
+  const host = new Host();
+  await host.apply(added(1), added(2, { name: 'db' }));
+  host.names.add('db');
+  await host.followNames();
+  const { identity, announced, labels = [] } = host.remotes.get(addressOf(2)) ?? {};
+  assert.deepEqual([identity === FIRST, announced, labels.includes('weir:name=db')], [false, 256, true]);
+  host.names.clear();
+  await host.followNames();
+  assert.deepEqual(host.identities(1, 2), [FIRST, FIRST]);
+});
+
+test('a removed container stays in the datapath until its followers are done, and also if it returns', async () => {
+  const host = new Host();
+  await host.apply(added(1), added(2));
+  let finish = (): void => {};
+  host.followed = new Promise((resolve) => (finish = resolve));
+  const updates = [host.apply(removed(1), removed(2)), host.apply(added(2))];
+  assert.deepEqual(host.identities(1, 2), [FIRST, FIRST]);
+  finish();
+  await Promise.all(updates);
+  assert.deepEqual(host.identities(1, 2), [undefined, FIRST]);
+  await host.importer.close();
+  await host.apply(added(3));
+  assert.deepEqual([host.remotes.size, host.imported.size], [0, 0]);
+});
+
+test('a container whose new labels have no room loses its former identity', async () => {
+  const host = new Host();
+  await host.apply(added(1));
+  host.isFull = true;
+  await host.apply(added(1, { labels: [] }));
+  assert.deepEqual([host.remotes.size, host.imported.size], [0, 0]);
+  assert.match(host.importer.problem ?? '', /the map is full/);
+});
+
+test('a displaced identity returns when there is room', async (context) => {
+  const host = new Host();
+  context.mock.method(monotonicClock, 'now', () => 0); // a retry has a limit of time
+  await host.apply(added(1), added(2));
+  host.remotes.clear();
+  host.isFull = true;
+  await host.importer.noteDisplaced(FIRST);
+  assert.match(host.importer.problem ?? '', /and 1 more: this cluster needs the room/);
+  await host.importer.retry();
+  assert.equal(host.imported.size, 0);
+  host.isFull = false;
+  await host.importer.retry();
+  assert.deepEqual(
+    [host.identities(1, 2), host.imported.size, host.importer.problem],
+    [[FIRST, FIRST], 2, undefined],
+  );
+});
+
+test('the number of identities is limited', () => {
+  const identities = new PeerIdentities(US.index);
+  const all = Array.from({ length: 16_384 }, (_, number) =>
+    identities.acquire([`container:id=${number}`], 256),
+  );
+  assert.equal(new Set(all.map(({ id }) => identities.numberOf(id))).size, all.length);
+  assert.throws(() => identities.acquire([], 256), /more than 16384 identities/);
+  identities.release(all[0]!);
+  assert.equal(identities.acquire([], 256).id, FIRST);
+});
+
+for (const [what, count, labels, reason] of [
+  ['number', 32_769, [], /that cluster has more than 32768$/],
+  ['size', 4_000, [`container:note=${'x'.repeat(8_000)}`], /more than 32000000 characters$/],
+] as const)
+  test(`the ${what} of all records is limited`, () => {
+    const records = new PeerRecords(US);
+    records.apply(Array.from({ length: count }, (_, number) => added(number, { labels })));
+    assert.ok(records.containers.size < count && !records.hasRoomAgain);
+    assert.match(records.problem ?? '', reason);
+    records.apply([removed(0), removed(1)]);
+    assert.ok(records.hasRoomAgain);
+    records.apply([added(count - 1, { labels })]);
+    assert.ok(records.containers.has(addressOf(count - 1)));
+  });
+
+test('after a restart, the local copy gives each container its former identity', async (context) => {
+  const [store, host] = [await openStore(context), new Host()];
+  host.names.add('db');
+  // the store has another order, in which the first container would get the announced number
+  await host.apply(['host/one', HOST_RECORD], added(3), added(1, { name: 'db' }), added(2));
+  await host.records.keepCopy(store);
+  await host.apply(removed(2));
+  await host.records.keepCopy(store);
+  const next = new Host(new Map(host.remotes));
+  next.names.add('db');
+  await next.records.restore(store);
+  assert.deepEqual(
+    [next.remotes, next.imported, next.records.hosts],
+    [host.remotes, host.imported, host.records.hosts],
+  );
+
+  const again = { ...US, secret: 'other' };
+  const records = new PeerRecords(again);
+  await records.restore(store);
+  assert.equal(records.containers.size, 0);
+  await keepCopies(store, [again]);
+  assert.deepEqual(await store.list('cluster/mesh/'), []);
+});
+
+test('the copy follows changes during a write, and a failing store accumulates nothing', async (context) => {
+  const [store, records] = [await openStore(context), new PeerRecords(US)];
+  records.apply([added(1), added(2)]);
+  const written = records.keepCopy(store);
+  records.apply([removed(1)]);
+  await written;
+  const failing = context.mock.method(store, 'apply', () => Promise.reject(new Error('the disk is full')));
+  for (let number = 10; number < 20; number++) {
+    records.apply([removed(number - 1), added(number)]);
+    await assert.rejects(records.keepCopy(store), /the disk is full/);
+  }
+  assert.equal(failing.mock.calls.at(-1)?.arguments[0]?.length, 2);
+  failing.mock.restore();
+  await records.keepCopy(store);
+  assert.deepEqual(
+    (await store.list('cluster/mesh/')).map(({ key }) => key.split('/').at(-1)),
+    [19, 2].map(addressOf),
+  );
+});

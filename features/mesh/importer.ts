@@ -1,0 +1,160 @@
+/** Writes the containers of one other cluster to the datapath. Handles each change on its own: there may be thousands. */
+import { isDeepStrictEqual } from 'node:util';
+import { describeError, monotonicClock } from '../../base/core/index.ts';
+import type { MeshPeer } from '../../cluster/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import { CLUSTER_LABEL, NAME_LABEL } from '../../base/identity/index.ts';
+import { PeerIdentities, type PeerIdentity } from './identities.ts';
+import type { PeerContainer } from './peer-view.ts';
+import type { ContainerRecord } from './records.ts';
+
+/** An attempt for a container that has no room may cost as much as a change of the policy. */
+const RETRY_MS = 20;
+
+export interface ImporterOptions {
+  peer: Pick<MeshPeer, 'name' | 'index'>;
+  /** By address. */
+  records: ReadonlyMap<string, ContainerRecord>;
+  /** The containers of all other clusters that the datapath has. */
+  imported: Map<string, PeerContainer>;
+  /** Called with the addresses that have changed in `imported`. Removed ones stay in the datapath until it resolves. */
+  onChange(addresses: readonly string[]): Promise<void>;
+  datapath: {
+    overlay: Pick<Datapath['overlay'], 'add' | 'remove'>;
+    ipcache: Pick<Datapath['ipcache'], 'identityOf'>;
+  };
+  /** Returns the address that stands for a host of that cluster; undefined while it has no key. */
+  hostOf(node: string): string | undefined;
+  /** Whether a rule of this cluster contains the name of a container. */
+  hasName(name: string): boolean;
+  /** Throws an error if the datapath cannot have this further address, or if this cluster uses it. */
+  admit(address: string): void;
+}
+
+export class Importer {
+  readonly #options: ImporterOptions;
+  readonly #identities: PeerIdentities;
+  /** The addresses that the datapath has. */
+  readonly #held = new Map<string, PeerIdentity>();
+  /** Address → reason, the one that has waited longest first. */
+  readonly #failed = new Map<string, string>();
+  #isClosed = false;
+
+  constructor(options: ImporterOptions) {
+    this.#options = options;
+    this.#identities = new PeerIdentities(options.peer.index);
+  }
+
+  get problem(): string | undefined {
+    const [first] = this.#failed;
+    if (first === undefined) return undefined;
+    const [address, reason] = first;
+    const more = this.#failed.size > 1 ? ` and ${this.#failed.size - 1} more` : '';
+    return `this host has no connection with container ${this.#options.records.get(address)?.name} (${address})${more}: ${reason}`;
+  }
+
+  /** Follows the records of these addresses. Resolves when removed ones have left the datapath. */
+  async update(addresses: Iterable<string>): Promise<void> {
+    const { imported, datapath } = this.#options;
+    const changed: string[] = [];
+    for (const address of addresses) if (this.#set(address)) changed.push(address);
+    if (changed.length === 0) return;
+    try {
+      await this.#options.onChange(changed);
+    } finally {
+      for (const address of changed.filter((each) => !imported.has(each) && this.#held.has(each))) {
+        datapath.overlay.remove(address);
+        this.#release(address);
+      }
+    }
+  }
+
+  /** The same for the records that match. */
+  updateWhere(matches: (record: ContainerRecord) => boolean): Promise<void> {
+    return this.update(
+      [...this.#options.records].flatMap(([address, record]) => (matches(record) ? address : [])),
+    );
+  }
+
+  /** Call it after the datapath has removed the containers of an identity, because this cluster needs their room. */
+  async noteDisplaced(identity: number): Promise<void> {
+    const addresses = [...this.#held].flatMap(([address, { id }]) => (id === identity ? address : []));
+    for (const address of addresses) {
+      this.#release(address);
+      if (this.#options.imported.delete(address))
+        this.#failed.set(address, 'this cluster needs the room in the policy map; increase --bpf-map-size');
+    }
+    await Promise.resolve(); // the policy is still changing
+    if (addresses.length > 0) await this.#options.onChange(addresses);
+  }
+
+  /** Tries again some of the containers that have failed. */
+  retry(): Promise<void> {
+    return this.update(this.#inTime([...this.#failed.keys()]));
+  }
+
+  /** Removes all containers. */
+  close(): Promise<void> {
+    this.#isClosed = true;
+    return this.update([...this.#held.keys()]);
+  }
+
+  *#inTime(addresses: readonly string[]): Generator<string> {
+    const end = monotonicClock.now() + RETRY_MS;
+    for (const address of addresses) if (monotonicClock.now() < end) yield address;
+  }
+
+  /** Returns whether `imported` has changed. */
+  #set(address: string): boolean {
+    const { records, imported, peer } = this.#options;
+    const record = this.#isClosed ? undefined : records.get(address);
+    const host = record && this.#options.hostOf(record.node);
+    this.#failed.delete(address);
+    if (record === undefined || host === undefined)
+      return this.#held.has(address) && imported.delete(address);
+    try {
+      const { labels } = this.#add(address, record, host);
+      const { identity: _, ...named } = record;
+      const [before, container] = [imported.get(address), { ...named, labels, cluster: peer.name }];
+      imported.set(address, container);
+      return !isDeepStrictEqual(before, container);
+    } catch (error) {
+      this.#failed.set(address, describeError(error));
+      return this.#held.has(address) && imported.delete(address);
+    }
+  }
+
+  #add(address: string, { name, identity: announced, labels }: ContainerRecord, host: string): PeerIdentity {
+    const { datapath, peer } = this.#options;
+    const isNew = !this.#held.has(address);
+    if (isNew) this.#options.admit(address);
+    const named = this.#options.hasName(name) ? [`${NAME_LABEL}=${name}`] : [];
+    const all = [...labels, ...named, `${CLUSTER_LABEL}=${peer.name}`].toSorted((a, b) => (a < b ? -1 : 1));
+    // the policy of an earlier process is in force until the commit, so its numbers have to stay
+    const earlier = isNew ? this.#identities.numberOf(datapath.ipcache.identityOf(address)) : undefined;
+    const identity = this.#identities.acquire(all, earlier ?? announced);
+    try {
+      datapath.overlay.add(address, {
+        name,
+        identity: identity.id,
+        announced,
+        labels: identity.labels,
+        host,
+        network: 0,
+        groups: [],
+      });
+    } catch (error) {
+      this.#identities.release(identity);
+      throw error;
+    }
+    this.#release(address);
+    this.#held.set(address, identity);
+    return identity;
+  }
+
+  #release(address: string): void {
+    const identity = this.#held.get(address);
+    if (identity !== undefined) this.#identities.release(identity);
+    this.#held.delete(address);
+  }
+}

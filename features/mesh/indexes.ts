@@ -1,0 +1,50 @@
+/** The numbers that this cluster gives to the others. The identities of their containers begin with them. */
+import { UserError } from '../../base/core/index.ts';
+import { MESH_KEYS, type MeshMember, type MeshPeer } from '../../cluster/index.ts';
+import { LAST_MESH_INDEX } from '../../base/identity/index.ts';
+import type { Store } from '../../base/kvstore/index.ts';
+
+interface Indexed {
+  self: (MeshMember & { lastIndex?: number }) | undefined;
+  peers: readonly MeshPeer[];
+}
+
+/** Returns the first free index after the last one: packets and flows may still carry that of a former peer. */
+export function nextIndex({ self, peers }: Indexed): number {
+  const last = self?.lastIndex ?? 0;
+  for (let step = 0; step < LAST_MESH_INDEX; step++) {
+    const index = ((last + step) % LAST_MESH_INDEX) + 1;
+    if (!peers.some((peer) => peer.index === index)) return index;
+  }
+  throw new UserError('MESH_FULL', `cluster ${self?.name} is connected with ${LAST_MESH_INDEX} clusters`, {
+    hint: 'remove one there with `weir mesh disconnect`',
+  });
+}
+
+/**
+ * Returns the peers by name, each with an index of its own. Version 0.2.0 has given the same one to clusters that connected
+ * at once. The first keeps it, and the others get the highest free ones, so all hosts agree without the store. A peer
+ * for which none is left is omitted.
+ */
+export function withDistinctIndexes(peers: Iterable<MeshPeer>): MeshPeer[] {
+  const sorted = [...peers].toSorted((a, b) => (a.name < b.name ? -1 : 1));
+  const all = Array.from({ length: LAST_MESH_INDEX }, (_, at) => at + 1);
+  const free = all.filter((index) => !sorted.some((peer) => peer.index === index));
+  return sorted.flatMap((peer) => {
+    const isFirst = sorted.find(({ index }) => index === peer.index) === peer;
+    const index = isFirst ? peer.index : free.pop();
+    return index === undefined ? [] : { ...peer, index };
+  });
+}
+
+/** Stores the result of `withDistinctIndexes`, for hosts of earlier versions, and so that the indexes stay. */
+export async function repairIndexes(store: Store): Promise<void> {
+  const entries = await store.list(MESH_KEYS.peers);
+  const stored = entries.map(({ key, value }) => ({ ...(value as MeshPeer), name: key }));
+  for (const { name: key, index } of withDistinctIndexes(stored)) {
+    const { value, revision } = entries.find((entry) => entry.key === key)!;
+    const peer = value as MeshPeer;
+    if (peer.index !== index && !(await store.compareAndSwap(key, { ...peer, index }, revision)))
+      return repairIndexes(store);
+  }
+}

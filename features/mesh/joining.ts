@@ -1,0 +1,139 @@
+/**
+ * Accepts a cluster that connects with a token. The caller sends a `Hello`. This side stores the peer and sends a
+ * `Welcome`, or a `Refusal`. It keeps the peer only if the caller then confirms that it has stored this cluster too.
+ */
+import { createHash } from 'node:crypto';
+import { describeError, type Log, UserError, WeirError } from '../../base/core/index.ts';
+import { MESH_KEYS, type MeshMember, type MeshSettings } from '../../cluster/index.ts';
+import { checkHosts, type OwnHosts, requireDistinct } from './admission.ts';
+import type { Link } from './link.ts';
+import { fieldsOf, parseAddresses, parseMember } from './member.ts';
+import { newSecret, type Registered, type Registry, validToken } from './registry.ts';
+
+export const JOIN_VERSION = 1;
+/** For the whole exchange, so that a slow caller cannot keep the lock. */
+export const JOIN_MS = 30_000;
+/** If two clusters connect to each other at once, each holds its own lock. The one that waits less gives way. */
+const [SHORT_WAIT_MS, LONG_WAIT_MS] = [8_000, 16_000];
+const MAX_CALLERS = 16;
+/** The caller learns only of these errors. Others may name internals, such as the members of etcd. */
+export const REFUSALS: readonly unknown[] = [
+  'HOST_OUTDATED',
+  'MESH_BUSY',
+  'MESH_FULL',
+  'MESH_NAME',
+  'MESH_OVERLAP',
+  'MESH_RANGE',
+  'NO_WIREGUARD',
+  'TOKEN_INVALID',
+];
+
+export interface Hello extends MeshMember {
+  version: number;
+  addresses: string[];
+  /** Fingerprint of the secret, if the caller has this cluster as a peer already. Then nothing is stored. */
+  known?: string;
+}
+
+interface Welcome extends MeshMember {
+  addresses: string[];
+  secret: string;
+}
+
+interface Refusal {
+  code: string;
+  message: string;
+  hint?: string | undefined;
+}
+
+export interface JoiningOptions {
+  settings: MeshSettings;
+  registry: Registry;
+  hosts: OwnHosts;
+  /** Returns the addresses at which other clusters reach the hosts of this one. */
+  addresses: () => string[];
+  log: Log;
+}
+
+export function fingerprintOf(secret: string): string {
+  return createHash('sha256').update(`weir mesh pair ${secret}`).digest('hex');
+}
+
+function refusalOf(error: unknown): Refusal {
+  if (error instanceof WeirError && REFUSALS.includes(error.code))
+    return { code: error.code, message: error.message, hint: error.hint };
+  return {
+    code: 'MESH_REFUSED',
+    message: 'its agent has failed',
+    hint: 'see `weir status` and the log there',
+  };
+}
+
+export class Joining {
+  readonly #options: JoiningOptions;
+  #callers = 0;
+
+  constructor(options: JoiningOptions) {
+    this.#options = options;
+  }
+
+  /** Returns the secret of a token, unless it is unknown or has expired. */
+  secretOf(id: string): string | undefined {
+    return validToken(this.#options.settings.get(MESH_KEYS.tokens + id))?.secret;
+  }
+
+  /** Serves a caller that has the secret of a token, and closes the link. Never rejects. */
+  async accept(id: string, link: Link): Promise<void> {
+    const deadline = setTimeout(() => link.close(), JOIN_MS);
+    const messages = link.messages(JOIN_MS);
+    const next = async (): Promise<unknown> => (await messages.next().catch(() => undefined))?.value;
+    try {
+      // a caller opens links to several hosts, and uses one
+      const hello = ++this.#callers > MAX_CALLERS ? undefined : await next();
+      if (hello !== undefined) await this.#serve(id, link, hello, next);
+    } catch (error) {
+      const reason = describeError(error);
+      this.#options.log.warn('refused to connect with a cluster', { address: link.address, reason });
+      link.send({ refusal: refusalOf(error) });
+    } finally {
+      this.#callers--;
+      clearTimeout(deadline);
+      link.end();
+      void next(); // reading the end stops the timer of the messages
+    }
+  }
+
+  async #serve(id: string, link: Link, hello: unknown, next: () => Promise<unknown>): Promise<void> {
+    const { registry, settings } = this.#options;
+    const { version, known, addresses: announced } = fieldsOf(hello);
+    if (version !== JOIN_VERSION)
+      throw new UserError('HOST_OUTDATED', 'the clusters have versions of weir that cannot connect', {
+        hint: 'use the same version in both',
+      });
+    const peer = parseMember(hello);
+    if (known !== undefined) {
+      const secret = settings.peers.get(peer.name)?.secret;
+      return link.send({ isKnown: secret !== undefined && fingerprintOf(secret) === known });
+    }
+    const waitMs = peer.name < (settings.self?.name ?? '') ? LONG_WAIT_MS : SHORT_WAIT_MS;
+    await registry.locked(waitMs, async (registered) => {
+      const welcome = await this.#welcome(id, peer, registered);
+      const addresses = parseAddresses([...parseAddresses(announced), link.address]);
+      const record = { ...peer, secret: welcome.secret, addresses };
+      await registry.addPeer(record, registered);
+      link.send(welcome);
+      if (fieldsOf(await next())['isStored'] !== true) await registry.removePeer(record);
+    });
+  }
+
+  async #welcome(id: string, peer: MeshMember, { self, peers }: Registered): Promise<Welcome> {
+    const { registry, hosts, addresses } = this.#options;
+    if (self === undefined || !(await registry.validTokens()).includes(id))
+      throw new UserError('TOKEN_INVALID', 'the token is not valid any more', {
+        hint: 'run `weir mesh token` there for a new one; if this one is new, correct the clocks of the hosts there',
+      });
+    requireDistinct(peer, self, peers);
+    await checkHosts(hosts, { self, peer });
+    return { name: self.name, cidr: self.cidr, addresses: parseAddresses(addresses()), secret: newSecret() };
+  }
+}

@@ -1,0 +1,253 @@
+/** This host's part in the mesh: follows the settings with the other clusters, and runs the tasks that keep them connected. */
+import { join } from 'node:path';
+import type { Server } from 'node:tls';
+import { describeError, KeyedLock, Listeners, type Task } from '../../base/core/index.ts';
+import { MESH_PORTS, type MeshPeer } from '../../cluster/index.ts';
+import { keyIn } from '../span/index.ts';
+import { repairIndexes, withDistinctIndexes } from './indexes.ts';
+import { admitting } from './room.ts';
+import type { Joining } from './joining.ts';
+import { type Caller, type Link, listen } from './link.ts';
+import type { MeshOptions } from './options.ts';
+import { OwnSite } from './own-site.ts';
+import { Paths } from './paths.ts';
+import { Peer } from './peer.ts';
+import { keepCopies } from './peer-records.ts';
+import type { PeerContainer, PeerState, PeerView } from './peer-view.ts';
+import { openPeerServices, type PeerServices } from './services.ts';
+import { BEAT_MS } from './session.ts';
+import { overlapsOf, stateOf } from './state.ts';
+
+/** Runs of the task for the paths between two looks at the routes. */
+const ROUTE_RUNS = 10;
+
+function isSameConnection(a: MeshPeer, b: MeshPeer | undefined): boolean {
+  return a.secret === b?.secret && a.index === b.index && a.cidr === b.cidr;
+}
+
+export class Mesh {
+  readonly view: PeerView;
+  joining: Pick<Joining, 'secretOf' | 'accept'> | undefined;
+  readonly #options: MeshOptions;
+  readonly #publicKey: string;
+  readonly #site: OwnSite;
+  readonly #paths: Paths;
+  readonly #services: PeerServices;
+  readonly #imported = new Map<string, PeerContainer>();
+  /** By name. */
+  readonly #peers = new Map<string, Peer>();
+  readonly #changes = new KeyedLock();
+  #tasks: Partial<
+    Record<'peers' | 'links' | 'paths' | 'probes' | 'store' | 'retry' | 'listener' | 'indexes', Task>
+  > = {};
+  #server: Server | undefined;
+  #listenerProblem: string | undefined;
+  /** Runs of the task for the paths until it reads the hosts and their routes again. */
+  #runsLeft = 0;
+
+  /** Creates the key of this host, and connects the containers that were known before a restart. */
+  static async restore(options: MeshOptions): Promise<Mesh> {
+    const mesh = new Mesh(options, await keyIn(join(options.folder, 'private.key')));
+    mesh.#site.catalog.refresh();
+    await mesh.#followSettings();
+    await mesh.#keepPaths();
+    await mesh.#services.restore();
+    return mesh;
+  }
+
+  private constructor(options: MeshOptions, key: { file: string; publicKey: string }) {
+    const { settings, datapath, policyLabels, log } = options;
+    [this.#options, this.#publicKey] = [options, key.publicKey];
+    this.#site = new OwnSite(options);
+    const paths = (this.#paths = new Paths(datapath, key));
+    this.view = {
+      containers: this.#imported,
+      onChange: new Listeners(),
+      onHealth: paths.onHealth,
+      isLost: ({ cluster, node, boot }) => paths.isLost(cluster, node, boot),
+      isStopped: ({ cluster, node }) => paths.isStopped(cluster, node),
+    };
+    paths.onReachability.add((host, isReachable) =>
+      isReachable
+        ? log.info('a host of another cluster answers', { host })
+        : log.warn('a host of another cluster does not answer: its containers are not used', { host }),
+    );
+    this.#services = openPeerServices(options, this.view);
+    this.#site.catalog.onChange.add((changes) => {
+      for (const { feed } of this.#peers.values()) feed.publish(changes);
+    });
+    settings.onChange.add(() => this.#tasks.peers?.wake());
+    policyLabels.onNames.add((names) =>
+      this.#each(({ importer }) => importer.updateWhere(({ name }) => names.includes(name))),
+    );
+    datapath.enforcement.onMeshDisplaced.add(
+      (identity) => void this.#each(({ importer }) => importer.noteDisplaced(identity)),
+    );
+  }
+
+  serve(): void {
+    const start = (name: string, run: () => number | undefined | Promise<number | undefined | void>): Task =>
+      this.#options.supervisor.start({ name, run, maxRetryMs: BEAT_MS });
+    // a cluster that is connected with no other one has nothing to do
+    const repeat = (name: string, run: () => void | Promise<void>): Task =>
+      start(name, async () => {
+        await run();
+        return this.#peers.size > 0 ? BEAT_MS : undefined;
+      });
+    this.#tasks = {
+      listener: start('listen for other clusters', () => this.#listen()),
+      store: repeat('check etcd for other clusters', () => this.#site.check()),
+      peers: start('follow the settings of the mesh', () => this.#followSettings()),
+      links: repeat('keep links with other clusters', () => this.#each((peer) => peer.keepLinks())),
+      paths: repeat('keep paths to other clusters', () => this.#keepPaths()),
+      probes: start('probe hosts of other clusters', () =>
+        this.#peers.size > 0 ? this.#paths.probe() : undefined,
+      ),
+      indexes: start('repair the indexes of other clusters', () => this.#repairIndexes()),
+      retry: start('connect containers of other clusters', () => this.#retry()),
+    };
+  }
+
+  /** Traffic continues. */
+  async close(): Promise<void> {
+    await Promise.all(Object.values(this.#tasks).map((task) => task.stop()));
+    this.#server?.close();
+    for (const { feed } of this.#peers.values()) feed.close();
+    await this.#each(({ records }) => records.keepCopy(this.#options.store)).finally(() =>
+      this.#paths.close(),
+    );
+  }
+
+  /** Returns the addresses at which other clusters reach the hosts of this one, that of this host first. */
+  addresses(): string[] {
+    return this.#site.addresses();
+  }
+
+  /** Asks another cluster to remove this one. Resolves to whether it has. */
+  async farewell(name: string): Promise<boolean> {
+    return (await this.#peers.get(name)?.feed.farewell()) ?? false;
+  }
+
+  states(): PeerState[] {
+    const own = { cluster: this.#options.settings.self?.name ?? '', ...this.#site.beat() };
+    const ofServices = this.#services.problems();
+    return Array.from(this.#peers, ([name, { settings: peer, records, importer, feed, dialer }]) =>
+      stateOf({
+        peer,
+        own,
+        hosts: records.hosts,
+        probed: (node) => this.#paths.probed(name, node),
+        source: feed.source,
+        dialFailures: dialer.failures(),
+        containers: new Set(Array.from(records.containers.values(), (each) => `${each.node}/${each.name}`))
+          .size,
+        deviceProblem: this.#paths.problem,
+        listenerProblem: this.#listenerProblem,
+        problems: [
+          overlapsOf(peer, this.#options.settings.peers.values()),
+          records.problem ?? [],
+          importer.problem ?? [],
+          ofServices.flatMap(({ cluster, message }) =>
+            cluster === name || cluster === own.cluster ? message : [],
+          ),
+        ].flat(),
+      }),
+    );
+  }
+
+  async #each(act: (peer: Peer) => void | Promise<void>): Promise<void> {
+    await Promise.all(Array.from(this.#peers.values(), async (peer) => act(peer)));
+  }
+
+  /** Removes clusters before it adds others, which may have their index or range. */
+  #followSettings(): Promise<void> {
+    return this.#changes.run('', async () => {
+      const { settings, store, log } = this.#options;
+      const wanted = new Map(withDistinctIndexes(settings.peers.values()).map((peer) => [peer.name, peer]));
+      const former = [...this.#peers].filter(
+        ([name, peer]) => !isSameConnection(peer.settings, wanted.get(name)),
+      );
+      for (const [name, peer] of former) {
+        await peer.remove();
+        this.#peers.delete(name);
+        log.info('disconnected from a cluster', { cluster: name });
+      }
+      const added = [...wanted.values()].filter(({ name }) => !this.#peers.has(name));
+      for (const peer of added.toSorted((a, b) => a.index - b.index)) await this.#add(peer);
+      this.#runsLeft = 0;
+      for (const name of ['store', 'links', 'paths', 'probes', 'retry', 'indexes'] as const)
+        this.#tasks[name]?.wake();
+      await keepCopies(store, [...settings.peers.values()]);
+    });
+  }
+
+  async #repairIndexes(): Promise<void> {
+    const { settings, cluster } = this.#options;
+    const indexes = new Set(Array.from(settings.peers.values(), ({ index }) => index));
+    if (indexes.size < settings.peers.size) await repairIndexes(cluster.store);
+  }
+
+  async #add(settings: MeshPeer): Promise<void> {
+    const peer = new Peer(settings, {
+      ...this.#options,
+      site: this.#site,
+      imported: this.#imported,
+      admit: admitting(this.#options, this.#imported),
+      onChange: async (addresses) =>
+        void (await Promise.all(this.view.onChange.emit(addresses).map(async (result) => result))),
+      onHosts: () => {
+        this.#runsLeft = 0;
+        this.#tasks.paths?.wake();
+      },
+    });
+    this.#peers.set(settings.name, peer);
+    await peer.records.restore(this.#options.store);
+  }
+
+  async #keepPaths(): Promise<void> {
+    const paths = this.#paths;
+    if (this.#runsLeft-- <= 0) {
+      this.#runsLeft = ROUTE_RUNS;
+      paths.set(
+        Array.from(this.#peers.values(), ({ settings: peer, records: { hosts }, dialer }) => ({
+          peer,
+          hosts,
+          dialer,
+        })),
+      );
+      paths.onHealth.emit();
+    }
+    await paths.apply(this.#peers.size > 0);
+    const { problem, device } = paths;
+    this.#site.describe({
+      publicKey: this.#publicKey,
+      session: device.session || 'none',
+      ...(problem !== undefined && { problem }),
+    });
+  }
+
+  async #retry(): Promise<number> {
+    await this.#each(({ importer }) => importer.retry());
+    await this.#services.retry();
+    await this.#changes.run('', () => this.#each(({ records }) => records.keepCopy(this.#options.store)));
+    return BEAT_MS;
+  }
+
+  async #listen(): Promise<void> {
+    const secretOf = ({ kind, name }: Caller): string | undefined =>
+      kind === 'token' ? this.joining?.secretOf(name) : this.#peers.get(name)?.settings.secret;
+    const accept = ({ kind, name }: Caller, link: Link): void => {
+      const feed = kind === 'peer' ? this.#peers.get(name)?.feed : undefined;
+      if (feed !== undefined) feed.add(link);
+      else if (kind === 'token' && this.joining !== undefined) void this.joining.accept(name, link);
+      else link.close();
+    };
+    try {
+      this.#server = await listen(MESH_PORTS.tcp, { secretOf, accept });
+      this.#listenerProblem = undefined;
+    } catch (error) {
+      this.#listenerProblem = describeError(error);
+      throw error;
+    }
+  }
+}

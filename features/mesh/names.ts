@@ -1,0 +1,146 @@
+/** NAME.CLUSTER.weir for the containers of one cluster. The time for a change does not depend on their number. */
+import { describeError, familyOf } from '../../base/core/index.ts';
+import type { Names } from '../../network/datapath/index.ts';
+import { shortNamesOf } from '../span/index.ts';
+import { readDeclaration } from './declaration.ts';
+import type { PeerContainer } from './peer-view.ts';
+
+/**
+ * @limit DNS | names below clusters of a mesh in the datapath | Clusters get equal shares. Only the agent answers further
+ * names, and only for containers of Docker; status warns.
+ */
+const MAX_NAMES = 24_000;
+/** @limit DNS | names of one container below its cluster | Further aliases do not resolve. */
+const MAX_OF_CONTAINER = 64;
+const VALID = /^[\w-]{1,63}(\.[\w-]{1,63})*$/;
+const MAX_LENGTH = 253;
+
+export interface ClusterNamesOptions {
+  cluster: string;
+  isOfPeer: boolean;
+  names: Pick<Names, 'setMesh'>;
+}
+
+export interface Named {
+  container: Pick<PeerContainer, 'name' | 'aliases' | 'labels' | 'backend'>;
+  group: number;
+  /** Whether its host does not answer. */
+  isLost: boolean;
+}
+
+interface Name {
+  name: string;
+  group: number;
+  addresses: Record<4 | 6 | 'lost', Set<string>>;
+}
+
+export class ClusterNames {
+  readonly #options: ClusterNamesOptions;
+  readonly #domain: string;
+  /** By "GROUP NAME". */
+  readonly #names = new Map<string, Name>();
+  readonly #ofAddress = new Map<string, Name[]>();
+  readonly #changed = new Set<Name>();
+  readonly #written = new Set<Name>();
+  /** Those beyond this cluster's share of the datapath. */
+  readonly #omitted = new Set<Name>();
+  #share = MAX_NAMES;
+  #failure: string | undefined;
+
+  constructor(options: ClusterNamesOptions) {
+    this.#options = options;
+    this.#domain = `.${options.cluster.toLowerCase()}.weir`;
+  }
+
+  get isEmpty(): boolean {
+    return this.#names.size === 0;
+  }
+
+  get problem(): string | undefined {
+    const { cluster } = this.#options;
+    if (this.#failure !== undefined) return `cannot update the names of cluster ${cluster}: ${this.#failure}`;
+    if (this.#omitted.size === 0) return undefined;
+    return `cluster ${cluster} has more than ${this.#share} names: ${this.#omitted.size} resolve only for containers of Docker, while the agent runs`;
+  }
+
+  /** Returns the addresses of reachable containers: null if the name does not exist, undefined if it is not below the cluster. */
+  resolve(name: string, group: number): string[] | null | undefined {
+    if (!name.endsWith(this.#domain)) return undefined;
+    const { addresses } = this.#names.get(`${group} ${name}`) ?? {};
+    return addresses === undefined ? null : [...addresses[4], ...addresses[6]];
+  }
+
+  /** Sets the container that has an address, or none. `flush` writes the change. */
+  set(address: string, named: Named | undefined): void {
+    const before = this.#ofAddress.get(address) ?? [];
+    const names = named === undefined ? [] : this.#namesOf(named);
+    const kind = named?.isLost ? 'lost' : familyOf(address);
+    for (const name of before)
+      for (const each of [4, 6, 'lost'] as const)
+        if (each !== kind || !names.includes(name)) name.addresses[each].delete(address);
+    for (const name of names) name.addresses[kind].add(address);
+    for (const name of [...before, ...names]) this.#changed.add(name);
+    if (names.length > 0) this.#ofAddress.set(address, names);
+    else this.#ofAddress.delete(address);
+  }
+
+  /** Follows the share of this cluster, which is one of `clusters`. */
+  review(clusters: number): void {
+    this.#share = Math.floor(MAX_NAMES / clusters);
+    const excess = this.#written.size > this.#share ? [...this.#written].slice(this.#share) : [];
+    for (const name of excess) {
+      this.#written.delete(name);
+      this.#changed.add(name);
+    }
+    let room = this.#share - this.#written.size;
+    for (const name of this.#omitted) {
+      if (room-- <= 0) break;
+      this.#changed.add(name);
+    }
+  }
+
+  /** After a failure, the next call continues. */
+  flush(): void {
+    try {
+      for (const name of this.#changed) {
+        this.#write(name);
+        this.#changed.delete(name);
+      }
+      this.#failure = undefined;
+    } catch (error) {
+      this.#failure = describeError(error);
+    }
+  }
+
+  #write(item: Name): void {
+    const { names, isOfPeer } = this.#options;
+    const { name, group, addresses: all } = item;
+    const exists = Object.values(all).some(({ size }) => size > 0);
+    const isWritten = exists && (this.#written.has(item) || this.#written.size < this.#share);
+    const [[ip4], [ip6]] = [all[4], all[6]];
+    const addresses = [ip4, ip6].filter((address) => address !== undefined);
+    names.setMesh({ name, group, addresses, isOfPeer }, isWritten);
+    this.#written.delete(item);
+    this.#omitted.delete(item);
+    if (exists) (isWritten ? this.#written : this.#omitted).add(item);
+    else this.#names.delete(`${group} ${name}`);
+  }
+
+  #namesOf({ container, group }: Named): Name[] {
+    const declared = container.backend === undefined ? '' : readDeclaration(container.backend);
+    const services = typeof declared === 'string' ? [] : declared.ports.map(({ name }) => name);
+    const texts = [...services, ...shortNamesOf(container)]
+      .filter((text) => text.length + this.#domain.length <= MAX_LENGTH && VALID.test(text))
+      .map((text) => text.toLowerCase() + this.#domain);
+    return [...new Set(texts)].slice(0, MAX_OF_CONTAINER).map((name) => {
+      const key = `${group} ${name}`;
+      const known = this.#names.get(key) ?? {
+        name,
+        group,
+        addresses: { 4: new Set(), 6: new Set(), lost: new Set() },
+      };
+      this.#names.set(key, known);
+      return known;
+    });
+  }
+}

@@ -1,0 +1,27 @@
+import type { Log, Supervisor } from '../../base/core/index.ts';
+import type { Cluster, MeshSettings } from '../../cluster/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import type { Networks, PolicyLabels } from '../../network/endpoint/index.ts';
+import type { Store } from '../../base/kvstore/index.ts';
+import type { ServiceRegistry } from '../../network/service/index.ts';
+import type { ClusterContainers, ClusterHosts } from '../span/index.ts';
+
+/** What this folder needs from the rest of the agent. */
+export interface MeshOptions {
+  settings: MeshSettings;
+  cluster: Cluster;
+  /** The store of this host. */
+  store: Store;
+  datapath: Datapath;
+  networks: Networks;
+  policyLabels: Pick<PolicyLabels, 'hasName' | 'onNames'>;
+  services: ServiceRegistry;
+  containers: ClusterContainers;
+  hosts: ClusterHosts;
+  /** Returns the address at which other clusters reach this host, or undefined if it has none. */
+  address: () => string | undefined;
+  /** For the private key. */
+  folder: string;
+  supervisor: Supervisor;
+  log: Log;
+}

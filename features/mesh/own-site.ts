@@ -1,0 +1,90 @@
+/** Keeps what this host shows of its own cluster: the catalog with its hosts, and whether its etcd answers. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { HostMesh } from '../../network/datapath/index.ts';
+import { Catalog } from './catalog.ts';
+import type { MeshOptions } from './options.ts';
+import type { HostRecord } from './records.ts';
+import type { Beat } from './session.ts';
+
+const STORE_MS = 1_500;
+/** Checks in a row. Rounds count, not time: this process may be stalled. */
+const MISSES = 2;
+const OUTDATED = 'its agent has not started the mesh: start or upgrade it';
+
+export class OwnSite {
+  readonly catalog: Catalog;
+  readonly #options: MeshOptions;
+  /** Until the first answer, the records are only those of the local copy. */
+  #misses = MISSES;
+  #isUnpublished = false;
+
+  constructor(options: MeshOptions) {
+    const { cluster, containers, datapath } = options;
+    this.#options = options;
+    this.catalog = new Catalog({ node: cluster.node, containers });
+    datapath.hosts.onChange.add(() => this.#updateHosts());
+  }
+
+  beat(): Beat {
+    const { node, urls } = this.#options.cluster;
+    return this.#misses < MISSES ? { node } : { node, silentStore: urls.map((url) => new URL(url).host) };
+  }
+
+  /** Sets what other clusters need to know of this host. */
+  describe(facts: Omit<HostMesh, 'address'>): void {
+    const { hosts, address: ofHost } = this.#options;
+    const [before, address] = [JSON.stringify(hosts.ownMesh), ofHost()];
+    hosts.ownMesh = address === undefined ? undefined : { address, ...facts };
+    if (JSON.stringify(hosts.ownMesh) === before) return;
+    this.#updateHosts();
+    this.#isUnpublished = true;
+  }
+
+  /** Checks etcd, and publishes a change of this host sooner than the cluster's own task would. */
+  async check(): Promise<void> {
+    const { cluster, hosts } = this.#options;
+    const answer = cluster.store.probe().then(
+      () => true,
+      () => false,
+    );
+    const isAnswered = await Promise.race([answer, sleep(STORE_MS, false, { ref: false })]);
+    this.#misses = isAnswered ? 0 : this.#misses + 1;
+    if (!isAnswered || !this.#isUnpublished || !cluster.nodes.isKnown || cluster.nodes.namesake !== undefined)
+      return;
+    this.#isUnpublished = false;
+    hosts.publish().catch(() => {}); // that task repeats it
+  }
+
+  /** Returns the addresses of the hosts, that of this one first. */
+  addresses(): string[] {
+    const ready = this.readyHosts().flatMap((name) => this.catalog.hosts.get(name)?.address ?? []);
+    return [...new Set([this.#options.address() ?? [], ready].flat())];
+  }
+
+  /** Returns the hosts whose agents run with a mesh, with this one. */
+  readyHosts(): string[] {
+    const { cluster, hosts } = this.#options;
+    const others = [...hosts.peers].filter(
+      ([name, { mesh }]) => mesh !== undefined && hosts.health.isReady(name),
+    );
+    return [cluster.node, ...others.map(([name]) => name)];
+  }
+
+  /** Returns the addresses that lead to hosts of this cluster. */
+  ownAddresses(): Set<string> {
+    const { host, nodes } = this.#options.datapath.ipcache.sources;
+    return new Set([...host, ...nodes.map(({ address }) => address)]);
+  }
+
+  #updateHosts(): void {
+    const { cluster, hosts } = this.#options;
+    const records = new Map(
+      Array.from(hosts.peers, ([name, { address, mesh }]): [string, HostRecord] => [
+        name,
+        mesh ?? { address, problem: OUTDATED },
+      ]),
+    );
+    if (hosts.ownMesh !== undefined) records.set(cluster.node, hosts.ownMesh);
+    this.catalog.setHosts(records);
+  }
+}

@@ -1,0 +1,140 @@
+/** The records that clusters exchange, and their checks. Hosts of all versions must agree on them. */
+import { cidrContains, tryAddress } from '../../base/core/index.ts';
+import type { Cidr } from '../../base/core/index.ts';
+import { type HostMesh, PUBLIC_KEY } from '../../network/datapath/index.ts';
+import {
+  canonicalLabels,
+  isEndpointIdentity,
+  isMeshIdentity,
+  NETWORK_LABEL,
+  POD_SOURCE,
+} from '../../base/identity/index.ts';
+import { fieldsOf } from './member.ts';
+
+/** A key is one of these and the name of a host, or an address of a container. */
+export const HOST = 'host/';
+export const CONTAINER = 'container/';
+
+/** @limit cluster | characters of the names and labels of a container of another cluster | It is not reachable, and status warns. */
+export const MAX_RECORD = 8_192;
+const MAX_NAME = 253;
+const MAX_PROBLEM = 300;
+/** Lone surrogates are no valid UTF-8. */
+const UNPRINTABLE = /[\p{Cc}\p{Cs}]/u;
+const NAME = /^[^\s\p{Cc}\p{Cs}\p{Cf}]+$/u;
+const TOO_LARGE = `its names and labels have more than ${MAX_RECORD} characters`;
+const KEPT_LABELS = ['container:', `${POD_SOURCE}:`, `${NETWORK_LABEL}=`];
+
+/** A host of a version without meshes has no key. */
+export type HostRecord = HostMesh | { address: string; publicKey?: undefined; problem: string };
+
+/** An address of a container on a mesh network. */
+export interface ContainerRecord {
+  node: string;
+  name: string;
+  aliases?: readonly string[];
+  network: string;
+  /** Its number in its own cluster. */
+  identity: number;
+  labels: readonly string[];
+  boot?: number;
+  backend?: unknown;
+}
+
+/** Stands for a record that no cluster accepts, and that may not fit into a message. */
+export interface OversizedRecord {
+  node: string;
+  isTooLarge: true;
+}
+
+/** A record, or undefined if it was deleted. */
+export type Change = readonly [key: string, record?: unknown];
+
+export function isName(value: unknown): value is string {
+  return typeof value === 'string' && value.length <= MAX_NAME && NAME.test(value);
+}
+
+/** Returns a text of another cluster as one short line. */
+export function lineOf(text: string): string {
+  // a slice alone would keep the whole text in memory
+  return Buffer.from(text.slice(0, MAX_PROBLEM).replaceAll(/[^ -~]/g, '?')).toString();
+}
+
+/** Returns the number of characters in a message. The record must be a checked one, or of this cluster. */
+export function sizeOf(record: object | undefined): number {
+  return record === undefined ? 0 : JSON.stringify(record).length;
+}
+
+/** Whether other clusters may have a label. It is never one that weir itself sets, except that of a network. */
+export function isSharedLabel(label: string): boolean {
+  return KEPT_LABELS.some((prefix) => label.startsWith(prefix)) && !UNPRINTABLE.test(label);
+}
+
+/** Returns undefined if it is not valid. */
+export function readHost(name: string, value: unknown): HostRecord | undefined {
+  const { address: text, publicKey, session, problem: said } = fieldsOf(value);
+  const address = isName(text) ? tryAddress(text) : undefined;
+  if (!isName(name) || address === undefined) return undefined;
+  const problem = typeof said === 'string' ? { problem: lineOf(said) } : {};
+  if (typeof publicKey !== 'string' || !PUBLIC_KEY.test(publicKey) || !isName(session))
+    return { address, problem: 'it has no key', ...problem };
+  return { address, publicKey, session, ...problem };
+}
+
+/** Returns the record with only the labels that another cluster may set, or the reason why it is not valid. */
+export function readContainer(
+  address: string,
+  value: unknown,
+  ranges: readonly Cidr[],
+): ContainerRecord | string {
+  if (
+    !isName(address) ||
+    tryAddress(address) !== address ||
+    !ranges.some((range) => cidrContains(range, address))
+  )
+    return 'its address is not in the range of that cluster';
+  const fields = fieldsOf(value);
+  const { node, name, network, identity, labels: all, isTooLarge } = fields;
+  if (isTooLarge === true) return TOO_LARGE;
+  const labels = labelsOf(all);
+  if (!isName(node) || !isName(name) || !isName(network)) return 'a name is not valid';
+  if (!isNumberOfContainers(identity) || labels === undefined) return 'its identity is not valid';
+  const record = { node, name, network, identity, labels, ...optionalOf(fields) };
+  return sizeOf(record) > MAX_RECORD ? TOO_LARGE : record;
+}
+
+function isNumberOfContainers(value: unknown): value is number {
+  return (
+    typeof value === 'number' &&
+    Number.isInteger(value) &&
+    isEndpointIdentity(value) &&
+    !isMeshIdentity(value)
+  );
+}
+
+function optionalOf({ aliases, boot, backend }: Partial<Record<string, unknown>>): Partial<ContainerRecord> {
+  return {
+    ...(Array.isArray(aliases) && { aliases: aliases.filter(isName) }),
+    ...(typeof boot === 'number' && Number.isInteger(boot) && { boot }),
+    ...(backend !== undefined && { backend: backendOf(backend) }),
+  };
+}
+
+/** Keeps only texts, because nested values can overflow the stack. Others become null, which `readDeclaration` refuses. */
+function backendOf(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null) return null;
+  const fields = fieldsOf(value);
+  const present = ['ports', 'defined', 'state'].filter((key) => fields[key] !== undefined);
+  return Object.fromEntries(
+    present.map((key) => [key, typeof fields[key] === 'string' ? fields[key] : null]),
+  );
+}
+
+function labelsOf(value: unknown): string[] | undefined {
+  if (!Array.isArray(value)) return undefined;
+  try {
+    return canonicalLabels(value.filter((label) => typeof label === 'string' && isSharedLabel(label)));
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,140 @@
+/** Reads and changes the keys of the mesh in the shared store. A change resolves when this host's settings show it. */
+import { randomBytes } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { HostError } from '../../base/core/index.ts';
+import { MESH_KEYS, revokeMeshTokens } from '../../cluster/index.ts';
+import type { MeshMember, MeshPeer, MeshSettings } from '../../cluster/index.ts';
+import type { Store } from '../../base/kvstore/index.ts';
+import { nextIndex, withDistinctIndexes } from './indexes.ts';
+import { fieldsOf } from './member.ts';
+import type { StoredToken } from './token.ts';
+
+/** Outside of `mesh/`, which all hosts watch. */
+const LOCKS = 'locks/mesh/';
+const LOCK_TTL_SECONDS = 10;
+const SETTLE_MS = 10_000;
+const POLL_MS = 25;
+/** @limit cluster | time for which a token of a mesh is valid | `weir mesh connect` fails (TOKEN_INVALID). */
+const TOKEN_MS = 24 * 3_600_000;
+
+export interface Registered {
+  self: (MeshMember & { lastIndex?: number }) | undefined;
+  /** Of the entry of `self`. */
+  revision: number;
+  peers: MeshPeer[];
+}
+
+/** Returns the token in a stored value, unless it has expired. */
+export function validToken(value: unknown): StoredToken | undefined {
+  const { secret, expires } = fieldsOf(value);
+  if (typeof secret !== 'string' || typeof expires !== 'number' || expires <= Date.now()) return undefined;
+  return { secret, expires };
+}
+
+export function newSecret(): string {
+  return randomBytes(32).toString('base64url');
+}
+
+function busy(): HostError {
+  return new HostError('MESH_BUSY', 'another `weir mesh` command is running', { hint: 'try again' });
+}
+
+export class Registry {
+  readonly #store: Store;
+  readonly #settings: MeshSettings;
+
+  constructor(store: Store, settings: MeshSettings) {
+    this.#store = store;
+    this.#settings = settings;
+  }
+
+  async read(): Promise<Registered> {
+    const { value: self, revision = 0 } = (await this.#store.get(MESH_KEYS.self)) ?? {};
+    const peers = (await this.#store.list(MESH_KEYS.peers)).map(({ key, value }) => ({
+      ...(value as MeshPeer),
+      name: key.slice(MESH_KEYS.peers.length),
+    }));
+    return { self: self as Registered['self'], revision, peers: withDistinctIndexes(peers) };
+  }
+
+  /** Runs a task while no other one runs in the cluster. Rejects with HostError MESH_BUSY after `waitMs`. */
+  async locked<T>(waitMs: number, task: (registered: Registered) => Promise<T>): Promise<T> {
+    const lease = await this.#store.lease(LOCK_TTL_SECONDS);
+    try {
+      await this.#store.put(LOCKS + lease.id, {}, { lease });
+      const deadline = performance.now() + waitMs;
+      while ((await this.#holder()) !== LOCKS + lease.id) {
+        if (performance.now() > deadline) throw busy();
+        await sleep(4 * POLL_MS);
+      }
+      return await task(await this.read());
+    } finally {
+      await lease.revoke().catch(() => {}); // then it expires
+    }
+  }
+
+  /** Call it in `locked`. The tokens of a former name or range become invalid. */
+  async setSelf({ name, cidr }: MeshMember, registered: Registered): Promise<void> {
+    await this.deleteTokens();
+    await this.#replaceSelf({ name, cidr, lastIndex: registered.self?.lastIndex }, registered);
+    await this.#settled(({ self: shown }) => shown?.name === name && shown.cidr === cidr);
+  }
+
+  /** Call it in `locked`. */
+  async addPeer(peer: Omit<MeshPeer, 'index'>, registered: Registered): Promise<void> {
+    const { name, cidr, secret, addresses } = peer;
+    const index = nextIndex(registered);
+    await this.#replaceSelf({ ...registered.self, lastIndex: index }, registered);
+    await this.#store.put(MESH_KEYS.peers + name, { index, cidr, secret, addresses });
+    await this.#settled(({ peers }) => peers.get(name)?.secret === secret);
+  }
+
+  /** Call it in `locked`. */
+  async setAddresses({ name, index, cidr, secret }: MeshPeer, addresses: string[]): Promise<void> {
+    await this.#store.put(MESH_KEYS.peers + name, { index, cidr, secret, addresses });
+    await this.#settled(({ peers }) => peers.get(name)?.addresses.join() === addresses.join());
+  }
+
+  async removePeer({ name, secret }: Pick<MeshPeer, 'name' | 'secret'>): Promise<void> {
+    await this.#store.delete(MESH_KEYS.peers + name);
+    await this.#settled(({ peers }) => peers.get(name)?.secret !== secret);
+  }
+
+  async createToken(): Promise<StoredToken & { id: string }> {
+    const id = randomBytes(8).toString('hex');
+    const token: StoredToken = { secret: newSecret(), expires: Date.now() + TOKEN_MS };
+    await this.#store.put(MESH_KEYS.tokens + id, token);
+    await this.#settled((settings) => settings.get(MESH_KEYS.tokens + id) !== undefined);
+    return { ...token, id };
+  }
+
+  /** Returns the ids of the valid tokens, and deletes the others. */
+  async validTokens(): Promise<string[]> {
+    const valid: string[] = [];
+    for (const { key, value } of await this.#store.list(MESH_KEYS.tokens)) {
+      if (validToken(value) === undefined) await this.#store.delete(key);
+      else valid.push(key.slice(MESH_KEYS.tokens.length));
+    }
+    return valid;
+  }
+
+  async deleteTokens(): Promise<void> {
+    await revokeMeshTokens(this.#store);
+  }
+
+  /** Returns the key that has waited longest. One that was lost in an outage returns as the newest. */
+  async #holder(): Promise<string | undefined> {
+    return (await this.#store.list(LOCKS)).toSorted((a, b) => a.revision - b.revision)[0]?.key;
+  }
+
+  /** Rejects if another command has made a change. It can get the lock during an outage, or have version 0.2.0. */
+  async #replaceSelf(value: object, { revision }: Registered): Promise<void> {
+    if (!(await this.#store.compareAndSwap(MESH_KEYS.self, value, revision))) throw busy();
+  }
+
+  /** The change is stored, so it is no failure if the watch is late, or a later change has replaced it. */
+  async #settled(isShown: (settings: MeshSettings) => boolean): Promise<void> {
+    for (let waited = 0; waited < SETTLE_MS && !isShown(this.#settings); waited += POLL_MS)
+      await sleep(POLL_MS);
+  }
+}

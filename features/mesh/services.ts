@@ -1,0 +1,230 @@
+/** Follows the containers of other clusters with their names, and with the backends of services. */
+import { isDeepStrictEqual } from 'node:util';
+import { describeError, KeyedLock, monotonicClock, UserError } from '../../base/core/index.ts';
+import type { Names } from '../../network/datapath/index.ts';
+import type { Network } from '../../network/endpoint/index.ts';
+import type { ServiceRef } from '../../network/service/index.ts';
+import { PeerBackends } from './backends.ts';
+import { ClusterNames } from './names.ts';
+import type { MeshOptions } from './options.ts';
+import { OwnNames, type OwnNamesOptions } from './own-names.ts';
+import type { PeerContainer, PeerView } from './peer-view.ts';
+
+/** After a service has got no address. An attempt may wait for the shared store, and containers that start wait for it. */
+const RETRY_MS = 10_000;
+/** The same at the limit of services. */
+const LIMIT_MS = 500;
+
+export interface PeerServices {
+  /** Call it after the stored containers are imported, and before the enforcement commits. */
+  restore(): Promise<void>;
+  /** Call it each second. */
+  retry(): Promise<void>;
+  /** `cluster` may be this one. */
+  problems(): { cluster: string; message: string }[];
+}
+
+/** The parts of `MeshOptions` that are used. */
+export interface PeerServicesOptions {
+  settings: Pick<MeshOptions['settings'], 'self' | 'peers'>;
+  networks: { list(): readonly Pick<Network, 'id' | 'name' | 'group' | 'isMesh'>[] } & Pick<
+    MeshOptions['networks'],
+    'onChange'
+  >;
+  services: Pick<MeshOptions['services'], 'peers'>;
+  datapath: { names: Names };
+  containers: OwnNamesOptions['containers'];
+}
+
+interface Peer {
+  names: ClusterNames;
+  backends: PeerBackends;
+  /** The last failure to create a service. */
+  failure?: { message: string; retryAt: number } | undefined;
+}
+
+class MeshServices implements PeerServices {
+  readonly #options: PeerServicesOptions;
+  readonly #view: PeerView;
+  readonly #peers = new Map<string, Peer>();
+  /** Address → its cluster, and the health of its host when it was set. */
+  readonly #known = new Map<string, { peer: Peer; health: string }>();
+  readonly #own: { cluster: string; names: ClusterNames; containers: OwnNames };
+  readonly #creations = new KeyedLock();
+  /** The mesh networks, by name. */
+  #networks = new Map<string, { id: string; group: number }>();
+  #isCreationDue = false;
+
+  constructor(options: PeerServicesOptions, view: PeerView) {
+    this.#options = options;
+    this.#view = view;
+    const { settings, containers, datapath, networks } = options;
+    const cluster = settings.self?.name ?? '';
+    const names = new ClusterNames({ cluster, isOfPeer: false, names: datapath.names });
+    const groupOf = (network: string): number | undefined => this.#networks.get(network)?.group;
+    this.#own = { cluster, names, containers: new OwnNames({ containers, names, groupOf }) };
+    this.#readNetworks();
+    view.onChange.add((addresses) => this.#update(addresses));
+    view.onHealth.add(() => this.#update(this.#withOtherHealth()));
+    networks.onChange.add(() => this.#readNetworks() && this.#refresh());
+    datapath.names.onMeshQuery.add((name, group) => this.#resolve(name, group));
+  }
+
+  async restore(): Promise<void> {
+    this.#readNetworks();
+    this.#refresh();
+  }
+
+  /** Does not wait for new services, which may need the shared store. */
+  async retry(): Promise<void> {
+    this.#review();
+    this.#flush();
+    const { settings, datapath } = this.#options;
+    for (const [cluster, { backends, names }] of this.#peers)
+      if (!settings.peers.has(cluster) && backends.services.length === 0 && names.isEmpty)
+        this.#peers.delete(cluster);
+    try {
+      datapath.names.complete();
+    } catch {
+      // the status of the datapath has the reason
+    }
+  }
+
+  problems(): { cluster: string; message: string }[] {
+    const { omitted } = this.#options.datapath.names;
+    const full = `the map of names has no room for ${omitted} names of the mesh: they resolve only for containers of Docker, while the agent runs`;
+    const all = [...this.#peers].map(([cluster, { names, backends, failure }]) => ({
+      cluster,
+      messages: [names.problem, backends.problem, failure?.message],
+    }));
+    all.push({
+      cluster: this.#own.cluster,
+      messages: [this.#own.names.problem, omitted > 0 ? full : undefined],
+    });
+    return all.flatMap(({ cluster, messages }) =>
+      messages.flatMap((message) => (message === undefined ? [] : { cluster, message })),
+    );
+  }
+
+  #resolve(name: string, group: number): string[] | null | undefined {
+    const peer = this.#peers.get(name.split('.').at(-2) ?? '');
+    return (peer ?? this.#own).names.resolve(name, group);
+  }
+
+  /** Returns whether they have changed. */
+  #readNetworks(): boolean {
+    const before = this.#networks;
+    const all = this.#options.networks.list();
+    this.#networks = new Map(
+      all.flatMap(({ id, name, group, isMesh }) =>
+        isMesh && name !== undefined ? [[name, { id, group }] as const] : [],
+      ),
+    );
+    return !isDeepStrictEqual(before, this.#networks);
+  }
+
+  #refresh(): void {
+    this.#review();
+    this.#own.containers.refresh();
+    this.#update([...new Set([...this.#known.keys(), ...this.#view.containers.keys()])]);
+  }
+
+  #healthOf(container: PeerContainer): 'lost' | 'stopped' | 'present' {
+    if (this.#view.isLost(container)) return 'lost';
+    return this.#view.isStopped(container) ? 'stopped' : 'present';
+  }
+
+  #withOtherHealth(): string[] {
+    const changed: string[] = [];
+    for (const [address, container] of this.#view.containers)
+      if (this.#known.get(address)?.health !== this.#healthOf(container)) changed.push(address);
+    return changed;
+  }
+
+  #update(addresses: readonly string[]): void {
+    for (const address of addresses) this.#set(address, this.#view.containers.get(address));
+    this.#flush();
+  }
+
+  #set(address: string, container: PeerContainer | undefined): void {
+    const [before, peer] = [this.#known.get(address)?.peer, container && this.#peerOf(container.cluster)];
+    if (before !== undefined && before !== peer) {
+      before.names.set(address, undefined);
+      before.backends.set(address, undefined);
+    }
+    if (container === undefined || peer === undefined) return void this.#known.delete(address);
+    const [network, health] = [this.#networks.get(container.network), this.#healthOf(container)];
+    this.#known.set(address, { peer, health });
+    peer.names.set(address, network && { container, group: network.group, isLost: health === 'lost' });
+    peer.backends.set(address, network && { container, networkId: network.id, isLost: health !== 'present' });
+  }
+
+  #peerOf(cluster: string): Peer {
+    const known = this.#peers.get(cluster);
+    if (known !== undefined) return known;
+    const { datapath, services } = this.#options;
+    const peer = {
+      names: new ClusterNames({ cluster, isOfPeer: true, names: datapath.names }),
+      backends: new PeerBackends({
+        cluster,
+        write: (service, ports) => services.peers.set(service, cluster, ports),
+      }),
+    };
+    this.#peers.set(cluster, peer);
+    this.#review();
+    return peer;
+  }
+
+  #review(): void {
+    const clusters = Math.max(this.#options.settings.peers.size, this.#peers.size);
+    this.#own.names.review(clusters + 1);
+    for (const { names, backends } of this.#peers.values()) {
+      names.review(clusters + 1);
+      backends.review(clusters);
+    }
+  }
+
+  #flush(): void {
+    this.#own.names.flush();
+    for (const { names, backends } of this.#peers.values()) {
+      backends.flush();
+      names.flush();
+    }
+    if (this.#isCreationDue) return;
+    this.#isCreationDue = true;
+    void this.#creations.run('', () => this.#createServices());
+  }
+
+  async #createServices(): Promise<void> {
+    this.#isCreationDue = false;
+    const { services, settings } = this.#options;
+    // the next call repeats a removal that the store has refused
+    await services.peers.removeFormer((cluster) => settings.peers.has(cluster)).catch(() => {});
+    for (const [cluster, peer] of this.#peers) {
+      const due = peer.backends.services.filter((service) => services.peers.isDue(service));
+      if (due.length === 0 || monotonicClock.now() >= (peer.failure?.retryAt ?? 0))
+        peer.failure = await this.#create(cluster, due);
+    }
+  }
+
+  /** Returns the first failure. Continues only after the limit of services, which costs no time. */
+  async #create(cluster: string, due: readonly ServiceRef[]): Promise<Peer['failure']> {
+    let failure: Peer['failure'];
+    for (const service of due) {
+      try {
+        await this.#options.services.peers.settle(service);
+      } catch (error) {
+        const isLimit = error instanceof UserError && error.code === 'SERVICE_INVALID';
+        const message = `service ${service.name} of cluster ${cluster} has no address on this host: ${describeError(error)}`;
+        if (!isLimit) return { message, retryAt: monotonicClock.now() + RETRY_MS };
+        failure ??= { message, retryAt: monotonicClock.now() + LIMIT_MS };
+      }
+    }
+    return failure;
+  }
+}
+
+/** Call it before the first container is imported. */
+export function openPeerServices(options: PeerServicesOptions, view: PeerView): PeerServices {
+  return new MeshServices(options, view);
+}

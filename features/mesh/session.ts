@@ -1,0 +1,164 @@
+/**
+ * What two agents of different clusters send on a link. It is the same in both directions, so either can have dialled.
+ *
+ * Each second, a `beat` has the sender's name and state. After `subscribe`, the other side sends `begin`, all its records in
+ * messages `changes`, `end`, and then each change until `unsubscribe`. `farewell` ends the connection of the clusters, and
+ * is answered by `gone`.
+ */
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { monotonicClock } from '../../base/core/index.ts';
+import type { Link } from './link.ts';
+import { fieldsOf } from './member.ts';
+import { type Change, isName } from './records.ts';
+
+export const BEAT_MS = 1_000;
+const SILENCE_MS = 4_000;
+/** Records in one message. With the largest ones, it stays below the limit of a link. */
+const BATCH = 100;
+/** Work on the messages of a link, after which the rest of the agent runs. */
+const TURN_MS = 10;
+
+export interface Beat {
+  node: string;
+  /** "HOST:PORT" of the members of its etcd, if they do not answer. Its records may be outdated then. */
+  silentStore?: readonly string[] | undefined;
+}
+
+/** The part of the records that a subscriber gets. */
+export type Delivery =
+  | { type: 'begin' }
+  | { type: 'changes'; changes: Change[] }
+  | { type: 'end'; isComplete: boolean };
+
+export interface SessionOptions {
+  beat(): Beat;
+  /** Returns undefined if it has to wait for the next beat. */
+  snapshot(): Change[] | undefined;
+  /** Called with the first beat, and with each that differs. */
+  onBeat(): void;
+  onDelivery(delivery: Delivery): void;
+  /** Removes the other cluster. */
+  onFarewell(): Promise<void>;
+}
+
+function beatOf({ node, silentStore }: Partial<Record<string, unknown>>): Beat {
+  if (!isName(node)) throw new Error('a beat has no valid name');
+  return {
+    node,
+    silentStore: Array.isArray(silentStore) ? silentStore.filter(isName).slice(0, 9) : undefined,
+  };
+}
+
+function changesOf(value: unknown): Change[] {
+  const items: unknown[] = Array.isArray(value) ? value : [];
+  return items.flatMap((item) =>
+    Array.isArray(item) && typeof item[0] === 'string' ? [[item[0], item[1]] as const] : [],
+  );
+}
+
+export class Session {
+  /** The last beat of the other side. */
+  other: Beat | undefined;
+  /** Resolves when the link has ended. */
+  readonly ended: Promise<void>;
+  readonly #link: Link;
+  readonly #options: SessionOptions;
+  /** Of the other side. */
+  #subscription: 'none' | 'waiting' | 'served' = 'none';
+  #servedAt = -Infinity;
+  /** Snapshots that this side has asked for, and that have not begun. */
+  #asked = 0;
+  #isLeaving = false;
+  #isGone = false;
+
+  constructor(link: Link, options: SessionOptions) {
+    this.#link = link;
+    this.#options = options;
+    this.beat();
+    this.ended = this.#read().catch(() => {}); // the dialer reports a cluster without links
+  }
+
+  get buffered(): number {
+    return this.#link.buffered;
+  }
+
+  /** Call it each second. */
+  beat(): void {
+    this.#link.send({ type: 'beat', ...this.#options.beat() });
+    this.#serve();
+  }
+
+  subscribe(): void {
+    this.#asked++;
+    this.#link.send({ type: 'subscribe' });
+  }
+
+  unsubscribe(): void {
+    this.#link.send({ type: 'unsubscribe' });
+  }
+
+  /** Sends changes, if the other side has subscribed. */
+  publish(changes: readonly Change[]): void {
+    for (let at = 0; this.#subscription === 'served' && at < changes.length; at += BATCH)
+      this.#link.send({ type: 'changes', changes: changes.slice(at, at + BATCH) });
+  }
+
+  /** Resolves to whether the other cluster has removed this one. */
+  async farewell(): Promise<boolean> {
+    this.#link.send({ type: 'farewell' });
+    await this.ended;
+    return this.#isGone;
+  }
+
+  close(): void {
+    if (!this.#isLeaving) this.#link.close();
+  }
+
+  async #read(): Promise<void> {
+    let busyMs = 0;
+    for await (const message of this.#link.messages(SILENCE_MS)) {
+      const [fields, start] = [fieldsOf(message), monotonicClock.now()];
+      if (fields['type'] === 'farewell') await this.#leave();
+      else this.#take(fields);
+      busyMs += monotonicClock.now() - start;
+      if (busyMs > TURN_MS) busyMs = await nextTurn(0);
+    }
+  }
+
+  #take(fields: Partial<Record<string, unknown>>): void {
+    const { type, changes, isComplete } = fields;
+    if (type === 'begin' && this.#asked-- <= 0) throw new Error('nobody has asked for the records');
+    if (type === 'beat') this.#takeBeat(beatOf(fields));
+    else if (type === 'begin') this.#options.onDelivery({ type });
+    else if (type === 'changes') this.#options.onDelivery({ type, changes: changesOf(changes) });
+    else if (type === 'end') this.#options.onDelivery({ type, isComplete: isComplete === true });
+    else if (type === 'gone') this.#isGone = true;
+    else if (type === 'subscribe') this.#subscription = 'waiting';
+    else if (type === 'unsubscribe') this.#subscription = 'none';
+    this.#serve();
+  }
+
+  #takeBeat(beat: Beat): void {
+    const isSame = JSON.stringify(beat) === JSON.stringify(this.other);
+    this.other = beat;
+    if (!isSame) this.#options.onBeat();
+  }
+
+  /** At most once in a second, because it takes time. */
+  #serve(): void {
+    if (this.#subscription !== 'waiting' || monotonicClock.now() < this.#servedAt + BEAT_MS) return;
+    const records = this.#options.snapshot();
+    if (records === undefined) return;
+    [this.#subscription, this.#servedAt] = ['served', monotonicClock.now()];
+    this.#link.send({ type: 'begin' });
+    this.publish(records);
+    this.#link.send({ type: 'end', isComplete: this.#options.beat().silentStore === undefined });
+  }
+
+  async #leave(): Promise<void> {
+    this.#isLeaving = true;
+    await this.#options.onFarewell();
+    this.#link.send({ type: 'gone' });
+    this.#link.end();
+  }
+}

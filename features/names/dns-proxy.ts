@@ -1,0 +1,112 @@
+/**
+ * Handles DNS queries that the datapath does not answer itself: names of services and containers over TCP, all queries
+ * of containers with DNS rules, and those to the gateway.
+ */
+import { DnsRedirect, type Repair } from '../../network/datapath/index.ts';
+import type { FlowEvent } from '../../observe/index.ts';
+import { BugError } from '../../base/core/index.ts';
+import type { Subsystem } from '../../base/core/index.ts';
+import { GatewayDns } from './gateway-dns.ts';
+import type { NamesOptions } from './options.ts';
+import { DatagramProxy } from './proxy/datagrams.ts';
+import { orIgnore, UNRESTRICTED } from './proxy/name-rules.ts';
+import { DnsProxy } from './proxy/proxy.ts';
+import { deniedQueryEvent, refusedAnswerEvent } from './rules/denied-query.ts';
+import { DnsRules, type DnsRulesOptions } from './rules/dns-rules.ts';
+import type { SeenQueries } from './seen/seen-queries.ts';
+
+const TASK = 'answer and forward DNS queries';
+const DNS_PORT = 53;
+const [TCP, UDP] = [6, 17];
+
+interface Options
+  extends NamesOptions, Pick<DnsRulesOptions, 'learnedNames' | 'onUsed' | 'policyLabels' | 'proxiedNames'> {
+  /** Shows a denial in the monitor. */
+  publish: (event: Omit<FlowEvent, 'revision'>) => void;
+  seen: SeenQueries;
+}
+
+/**
+ * While it is not running, queries go directly to the DNS server, and those of containers with DNS rules wait for it.
+ */
+export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules; gateways: GatewayDns } {
+  const { datapath, endpoints, runtime, seen } = options;
+  const { names, object } = datapath;
+  let redirect: DnsRedirect | undefined;
+  const rules = openRules(options);
+  const gateways = new GatewayDns({ ...options, dnsRules: rules });
+  const datagrams = new DatagramProxy({
+    port: DNS_PORT,
+    listen: (server) => {
+      if (redirect === undefined) throw new BugError('the DNS proxy is closed');
+      return redirect.openDatagramsOf(server);
+    },
+    serverOf: (client) => redirect?.serverOf(client),
+    gatewayOf: (client, server) => gateways.of(client, server),
+    // its rules may have changed since it sent the query
+    rulesOf: (client, server) => rules.of(client, server, UDP) ?? UNRESTRICTED,
+    onResponse: (response, ends) => seen.report(response, ends),
+  });
+  const proxy = new DnsProxy({
+    rulesOf: (client, server) => rules.of(client, server, TCP),
+    gatewayOf: (client, server) => gateways.of(client, server),
+    resolverOf: (client) => {
+      const { groups = [], flags = 0 } = object.maps.endpoint.get(client) ?? {};
+      return (name) => names.resolve(name, groups, flags);
+    },
+    connect: (client, server) => {
+      const sandbox = endpoints.sandboxOf(client);
+      const path = sandbox === undefined ? undefined : runtime.namespaceOf(sandbox);
+      return path === undefined ? undefined : redirect?.connect(path, client, server);
+    },
+    redirect: (client, isOn) => redirect?.set(client, isOn),
+    onResponse: (response, ends) => seen.report(response, ends),
+  });
+  const stop = (): void => {
+    redirect?.close();
+    redirect = undefined;
+    proxy.close();
+    datagrams.close();
+    gateways.close();
+  };
+  const run = async (): Promise<void> => {
+    stop(); // a failed run may have left sockets open
+    redirect = await DnsRedirect.open(object);
+    for (const fd of redirect.openListeners()) await proxy.listen({ fd });
+    for (const socket of redirect.openDatagrams()) datagrams.serve(socket);
+    answerWaiting(redirect, { datagrams, gateways, rules });
+  };
+  let repair: Repair | undefined;
+  return {
+    dnsRules: rules,
+    gateways,
+    serve: () => {
+      repair = datapath.repairs.add({ name: TASK, faults: () => redirect?.faults() ?? [], repair: run });
+      repair.request();
+    },
+    close: async () => {
+      await repair?.stop();
+      stop();
+    },
+  };
+}
+
+/** Answers the queries that an earlier agent has left. A container may have ended since, or have rules without names. */
+function answerWaiting(
+  redirect: DnsRedirect,
+  parts: { datagrams: DatagramProxy; gateways: GatewayDns; rules: DnsRules },
+): void {
+  const { datagrams, gateways, rules } = parts;
+  for (const { query, client, server } of redirect.takeUnanswered())
+    if ((gateways.of(client.address, server) ?? rules.of(client.address, server, UDP)) !== undefined)
+      orIgnore(() => datagrams.handle(query, client, server));
+}
+
+function openRules(options: Options): DnsRules {
+  const { publish } = options;
+  return new DnsRules({
+    ...options,
+    onDenied: (query) => publish(deniedQueryEvent(query)),
+    onLimit: (answer) => publish(refusedAnswerEvent(answer)),
+  });
+}

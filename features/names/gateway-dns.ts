@@ -1,0 +1,129 @@
+/**
+ * The DNS server at the gateway of each container whose runtime has none. The datapath redirects the queries, so the host
+ * needs no port. What the container's rules allow goes to the servers of the host, which may have loopback addresses.
+ */
+import { connect } from 'node:net';
+import { monotonicClock, nameserversIn, readHostFile, RESOLV_CONF } from '../../base/core/index.ts';
+import type { Endpoint } from '../../network/datapath/index.ts';
+import type { NamesOptions } from './options.ts';
+import { ContainerDns, type Route } from './proxy/container.ts';
+import { UNRESTRICTED } from './proxy/name-rules.ts';
+import type { DnsRules } from './rules/dns-rules.ts';
+import type { SeenQueries } from './seen/seen-queries.ts';
+
+const PORT = 53;
+/** The C library uses it if resolv.conf has no server. */
+const DEFAULT_SERVER = '127.0.0.1';
+const MAX_AGE_MS = 1000;
+
+interface GatewayDnsOptions extends Pick<NamesOptions, 'datapath' | 'networks' | 'runtime'> {
+  dnsRules: Pick<DnsRules, 'ofForwarded'>;
+  seen: Pick<SeenQueries, 'report'>;
+}
+
+interface Served {
+  endpoint: Endpoint;
+  dns: ContainerDns;
+  /** The servers that get its queries, and when they were read. */
+  upstream?: { servers: string[]; readAt: number };
+}
+
+export class GatewayDns {
+  readonly #options: GatewayDnsOptions;
+  /** By "CLIENT GATEWAY". */
+  readonly #served = new Map<string, Served>();
+
+  constructor(options: GatewayDnsOptions) {
+    this.#options = options;
+  }
+
+  /** Returns undefined unless the client is a container without a resolver, and the server is its gateway. */
+  of(client: string, server: string): ContainerDns | undefined {
+    return this.#find(client, server)?.dns;
+  }
+
+  /** Returns the servers that get the queries of a client to its gateway, in this order; none for other queries. */
+  serversOf(client: string, server: string): readonly string[] {
+    const served = this.#find(client, server);
+    const owner = served?.endpoint.owner;
+    if (served === undefined || owner === undefined || owner.noWorld) return [];
+    const now = monotonicClock.now();
+    if (served.upstream === undefined || now - served.upstream.readAt > MAX_AGE_MS) {
+      // `--dns GATEWAY` may stand for a server that the host has at this address
+      const own = this.#options.runtime.dnsServersOf(owner.containerId).includes(server) ? [server] : [];
+      const ofHost = nameserversIn(readHostFile(RESOLV_CONF));
+      served.upstream = {
+        servers: [...own, ...(ofHost.length > 0 ? ofHost : [DEFAULT_SERVER])],
+        readAt: now,
+      };
+    }
+    return served.upstream.servers;
+  }
+
+  close(): void {
+    for (const { dns } of this.#served.values()) dns.close();
+    this.#served.clear();
+  }
+
+  #find(client: string, server: string): Served | undefined {
+    const key = `${client} ${server}`;
+    const known = this.#served.get(key);
+    if (known !== undefined && this.#exists(known)) return known;
+    const endpoint = this.#endpointOf(client, server);
+    if (endpoint === undefined) return undefined;
+    this.#closeEnded();
+    const served = { endpoint, dns: this.#open(endpoint, client, server) };
+    this.#served.set(key, served);
+    return served;
+  }
+
+  #exists({ endpoint }: Served): boolean {
+    return this.#options.datapath.endpoints.get(endpoint.key) === endpoint;
+  }
+
+  #closeEnded(): void {
+    for (const [key, served] of this.#served) {
+      if (this.#exists(served)) continue;
+      served.dns.close();
+      this.#served.delete(key);
+    }
+  }
+
+  /** A container on several networks may send from its address on another one. */
+  #endpointOf(client: string, server: string): Endpoint | undefined {
+    const { datapath, networks } = this.#options;
+    if (!networks.list().some(({ gateway4, gateway6 }) => server === gateway4 || server === gateway6))
+      return undefined;
+    const all = datapath.endpoints
+      .list()
+      .filter(({ owner }) => owner?.lacksResolver === true && owner.isPod !== true);
+    const endpoint = all.find(({ addresses }) => addresses.includes(client));
+    const own = all.filter(({ owner }) => owner?.containerId === endpoint?.owner?.containerId);
+    return own.some(({ gateways }) => gateways.includes(server)) ? endpoint : undefined;
+  }
+
+  #open(endpoint: Endpoint, client: string, gateway: string): ContainerDns {
+    const { datapath, seen } = this.#options;
+    return new ContainerDns({
+      port: PORT,
+      resolve: (name) => datapath.names.resolve(name, endpoint.owner?.groups ?? []),
+      routesOf: (protocol) => this.#routesOf(endpoint, { client, gateway, protocol }),
+      connect: (host) => connect({ host, port: PORT }),
+      onResponse: (response, { port, protocol }) =>
+        seen.report(response, {
+          client: { address: client, port },
+          server: { address: gateway, port: PORT },
+          protocol,
+        }),
+    });
+  }
+
+  #routesOf({ owner }: Endpoint, query: { client: string; gateway: string; protocol: number }): Route[] {
+    const { datapath, dnsRules } = this.#options;
+    const isFree = owner !== undefined && datapath.enforcement.allowsDns(owner.identity);
+    return this.serversOf(query.client, query.gateway).flatMap((server) => {
+      const rules = isFree ? UNRESTRICTED : dnsRules.ofForwarded(query.client, server, query.protocol);
+      return rules === undefined ? [] : { server, rules };
+    });
+  }
+}

@@ -1,0 +1,251 @@
+import assert from 'node:assert/strict';
+import { appendFileSync, mkdtempSync, rmSync, statSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { silentLog } from '../../../base/core/index.ts';
+import { ERRNO, MapFullError } from '../../../base/kernel/index.ts';
+import { LearnedNames } from './learned-names.ts';
+
+const HOUR_MS = 3_600_000;
+
+function rig(t: { after: (end: () => void) => void }) {
+  const folder = mkdtempSync(join(tmpdir(), 'weir-names-'));
+  t.after(() => rmSync(folder, { recursive: true }));
+  const path = join(folder, 'names');
+  const state = {
+    now: 0,
+    connected: new Set<string>(),
+    running: new Set<string>(),
+    whileReading: () => {},
+    mapSize: Infinity,
+  };
+  /** "NAME ADDRESS" of everything that is allowed. */
+  const allowed = new Set<string>();
+  const open = (): LearnedNames =>
+    new LearnedNames({
+      path,
+      enforcement: {
+        addNames: (name, addresses) => {
+          if (allowed.size + addresses.length > state.mapSize)
+            throw new MapFullError('ipcache', 100, ERRNO.ENOSPC);
+          for (const address of addresses) allowed.add(`${name} ${address}`);
+        },
+        removeNames: (removed) => {
+          for (const { name, address } of removed) allowed.delete(`${name} ${address}`);
+        },
+      },
+      connected: () => {
+        state.whileReading();
+        return Promise.resolve(state.connected);
+      },
+      running: () => state.running,
+      isInRules: (name) => name.endsWith('.example'),
+      now: () => state.now,
+      log: silentLog,
+    });
+  return { state, allowed, open, path };
+}
+
+test('removes only expired names of an address, and none to which a container is connected', async (t) => {
+  const { state, allowed, open } = rig(t);
+  const names = open();
+  names.add('short.example', ['198.51.100.1', '198.51.100.2'], 60, 'bot');
+  names.add('long.example', ['198.51.100.1'], 7200, 'bot');
+  state.now = HOUR_MS;
+  state.connected = new Set(['198.51.100.2']);
+  await names.collect();
+  assert.deepEqual([...allowed], ['short.example 198.51.100.2', 'long.example 198.51.100.1']);
+});
+
+test('an address stays allowed as long as a container that has resolved it runs', async (t) => {
+  const { state, allowed, open } = rig(t);
+  const names = open();
+  for (const container of ['job', 'nginx', 'cron']) names.add('api.example', ['198.51.100.1'], 60, container);
+  names.add('other.example', ['198.51.100.2'], 60, 'job');
+  state.running = new Set(['nginx']);
+  state.now = 1000 * HOUR_MS;
+  await names.collect();
+  assert.deepEqual([...allowed], ['api.example 198.51.100.1']);
+  const restarted = open();
+  restarted.load();
+  await restarted.collect();
+  assert.deepEqual([...allowed], ['api.example 198.51.100.1']);
+  state.running = new Set();
+  await restarted.collect();
+  assert.deepEqual([...allowed], []);
+});
+
+test('a running container keeps its latest expired addresses, and those to which it is connected', async (t) => {
+  const { state, allowed, open } = rig(t);
+  const names = open();
+  state.running = new Set(['bot']);
+  for (let at = 0; at < 3000; at++) {
+    state.now = at;
+    names.add('bucket.example', [`198.51.${at >> 8}.${at & 0xff}`], 60, 'bot');
+  }
+  state.now = HOUR_MS;
+  state.connected = new Set(['198.51.0.7']);
+  await names.collect();
+  assert.equal(allowed.size, 1001);
+  for (const address of ['198.51.0.7', '198.51.11.183', '198.51.7.208'])
+    assert.ok(allowed.has(`bucket.example ${address}`), address);
+});
+
+test('keeps a name that is resolved again while expired ones are collected', async (t) => {
+  const { state, allowed, open } = rig(t);
+  const names = open();
+  names.add('api.example', ['198.51.100.1'], 60, 'bot');
+  state.now = HOUR_MS;
+  state.whileReading = () => names.add('api.example', ['198.51.100.1'], 60, 'bot');
+  await names.collect();
+  assert.deepEqual([...allowed], ['api.example 198.51.100.1']);
+  assert.equal(names.list().length, 1);
+});
+
+test('an address stays allowed for the whole time to live of each answer', async (t) => {
+  const { state, allowed, open } = rig(t);
+  const names = open();
+  names.add('api.example', ['198.51.100.1'], 3600, 'bot');
+  state.now = 2_000_000;
+  names.add('api.example', ['198.51.100.1'], 3600, 'bot');
+  state.now = 5_599_000;
+  await names.collect();
+  assert.deepEqual([...allowed], ['api.example 198.51.100.1']);
+});
+
+test('an expired address stays allowed after a restart until no container is connected to it', async (t) => {
+  const { state, allowed, open } = rig(t);
+  open().add('api.example', ['198.51.100.1'], 60, 'bot');
+  allowed.clear();
+  state.now = HOUR_MS;
+  state.connected = new Set(['198.51.100.1']);
+  const restarted = open();
+  restarted.load();
+  await restarted.collect();
+  assert.deepEqual([...allowed], ['api.example 198.51.100.1']);
+  state.connected = new Set();
+  await restarted.collect();
+  assert.deepEqual([...allowed], []);
+});
+
+test('a container cannot fill the maps of the host with addresses', async (t) => {
+  const { state, allowed, open } = rig(t);
+  const names = open();
+  const addresses = Array.from({ length: 300 }, (_, at) => `198.51.${at >> 8}.${at & 0xff}`);
+  for (let at = 0; at < 100; at++) names.add(`n${at}.example`, addresses, 60, 'bot');
+  const limit = allowed.size;
+  assert.ok(limit > 1000 && limit < 10_000, String(limit));
+  names.add('api.example', ['198.51.100.1'], 60, 'other');
+  assert.ok(allowed.has('api.example 198.51.100.1'));
+  state.now = HOUR_MS;
+  await names.collect();
+  names.add('new.example', ['198.51.100.1'], 60, 'bot');
+  assert.deepEqual([...allowed], ['new.example 198.51.100.1']);
+});
+
+test('the file does not grow while the same names are resolved again and again', async (t) => {
+  const { state, open, path } = rig(t);
+  const names = open();
+  names.add('api.example', ['198.51.100.1'], 60, 'bot');
+  const { size } = statSync(path);
+  for (let hour = 1; hour < 100; hour++) {
+    state.now = hour * HOUR_MS;
+    names.add('api.example', ['198.51.100.1'], 60, 'bot');
+    await names.collect();
+  }
+  assert.ok(statSync(path).size < 4 * size);
+});
+
+test('the file does not grow with containers that have ended while another one is connected', async (t) => {
+  const { state, allowed, open, path } = rig(t);
+  const names = open();
+  state.connected = new Set(['198.51.100.1']);
+  names.add('api.example', ['198.51.100.1'], 60, 'job');
+  const { size } = statSync(path);
+  for (let hour = 1; hour < 100; hour++) {
+    names.add('api.example', ['198.51.100.1'], 60, `job${hour}`);
+    state.now = hour * HOUR_MS;
+    await names.collect();
+  }
+  assert.deepEqual([...allowed], ['api.example 198.51.100.1']);
+  assert.ok(statSync(path).size < 4 * size);
+});
+
+test('allows the names that were known before a restart, except for an incomplete line', (t) => {
+  const { allowed, open, path } = rig(t);
+  open().add('api.example', ['198.51.100.1'], 60, 'bot');
+  appendFileSync(path, '{"name":"torn.exa');
+  allowed.clear();
+  open().load();
+  assert.deepEqual([...allowed], ['api.example 198.51.100.1']);
+});
+
+/** Resolves a name to a new address each millisecond. Returns the addresses that were refused. */
+function rotate(
+  names: LearnedNames,
+  state: { now: number },
+  name: string,
+  range: [number, number],
+): string[] {
+  return Array.from({ length: range[1] - range[0] }, (_, at) => at + range[0]).flatMap((at) => {
+    state.now += 1;
+    return names.add(name, [`198.18.${at >> 8}.${at & 0xff}`], 60, 'bot');
+  });
+}
+
+test('at the limit of a container, the oldest expired addresses of its largest name make room', async (t) => {
+  const { state, allowed, open } = rig(t);
+  const names = open();
+  state.connected = new Set(['198.18.0.1']);
+  names.add('once.example', ['198.51.100.1'], 1, 'bot');
+  assert.deepEqual(rotate(names, state, 'bucket.example', [0, 8191]), []);
+  await names.collect();
+  state.now += 61_000;
+  names.add('bucket.example', ['198.18.0.2'], 60, 'bot');
+  assert.deepEqual(rotate(names, state, 'bucket.example', [8191, 9000]), []);
+  const isAllowed = (at: string): boolean => allowed.has(`bucket.example 198.18.${at}`);
+  assert.deepEqual(['0.0', '0.3'].filter(isAllowed), [], 'the oldest');
+  for (const at of ['0.1', '0.2', '16.0', '35.39'])
+    assert.ok(isAllowed(at), `connected, repeated or newer: ${at}`);
+  assert.ok(allowed.has('once.example 198.51.100.1'));
+  assert.ok(allowed.size <= 8192);
+  const before = [...allowed];
+  allowed.clear();
+  open().load();
+  assert.deepEqual([...allowed].sort(), before.sort(), 'after a restart');
+});
+
+test('a name is refused while no address has expired, and allowed again afterwards', (t) => {
+  const { state, open } = rig(t);
+  const names = open();
+  state.running = new Set(['bot']);
+  assert.deepEqual(rotate(names, state, 'bucket.example', [0, 8193]), ['198.18.32.0']);
+  assert.deepEqual(names.add('in-no-rule.test', ['198.51.100.1'], 60, 'bot'), []);
+  assert.deepEqual(
+    names.refused().map(({ name, address }) => `${name} ${address}`),
+    ['bucket.example 198.18.32.0'],
+  );
+  state.now += 60_000;
+  assert.deepEqual(rotate(names, state, 'bucket.example', [8192, 8193]), []);
+  assert.deepEqual(names.refused(), []);
+});
+
+test('addresses of names in no rule make room before they expire', (t) => {
+  const { state, open } = rig(t);
+  const names = open();
+  rotate(names, state, 'crawled.test', [0, 8192]);
+  assert.deepEqual(names.add('api.example', ['198.51.100.1'], 60, 'bot'), []);
+  assert.ok(names.has({ name: 'api.example', address: '198.51.100.1', container: 'bot' }));
+});
+
+test('in a full map, expired addresses of all containers make room', (t) => {
+  const { state, open } = rig(t);
+  const names = open();
+  Object.assign(state, { mapSize: 100, running: new Set(['bot', 'other']) });
+  rotate(names, state, 'bucket.example', [0, 100]);
+  assert.deepEqual(names.add('api.example', ['198.51.100.1'], 60, 'other'), ['198.51.100.1']);
+  assert.match(names.refused()[0]!.reason, /ipcache/);
+  state.now += 61_000;
+  assert.deepEqual(names.add('api.example', ['198.51.100.1'], 60, 'other'), []);
+});

@@ -1,0 +1,247 @@
+/**
+ * The addresses to which DNS names of rules have resolved. They survive a restart of the agent, because containers do not
+ * repeat their queries then.
+ */
+import { backgroundTasks, describeError, Listeners, systemClock } from '../../../base/core/index.ts';
+import type { Subsystem } from '../../../base/core/index.ts';
+import { MapFullError } from '../../../base/kernel/index.ts';
+import type { NamesOptions } from '../options.ts';
+import type { LearnedName, LearnedNamesOptions } from './learned-name.ts';
+import { LearnedNamesFile } from './learned-names-file.ts';
+import { NameRoom } from './name-room.ts';
+import { type RefusedName, RefusedNames } from './refused-names.ts';
+
+/** Time for which every address stays allowed after the end of its time to live. */
+const GRACE_MS = 600_000;
+const COLLECT_MS = 60_000;
+const LONGEST_TTL_SECONDS = 86_400;
+/**
+ * Addresses that one container can add, so that it cannot fill the ipcache, which all containers share.
+ * @limit DNS | unexpired addresses of allowed names, for one container | Further addresses are not allowed.
+ */
+const MAX_PER_CONTAINER = 8192;
+/** Share of a limit from which on addresses may soon have to make room. */
+const CROWDED = 3 / 4;
+/** Expired addresses that a running container keeps: much software resolves names only when it starts. */
+const MAX_EXPIRED = 1000;
+
+export class LearnedNames {
+  /** Called before a container gets an answer for a name. The answer waits for a promise, which must not reject. */
+  readonly onAnswer = new Listeners<[name: string], Promise<void> | undefined>();
+  readonly #options: LearnedNamesOptions;
+  readonly #file: LearnedNamesFile;
+  /** By container, name and address. */
+  readonly #entries = new Map<string, LearnedName>();
+  /** Numbers of entries by container. */
+  readonly #counts = new Map<string, number>();
+  /** Numbers of entries by name and address. */
+  readonly #addresses = new Map<string, Map<string, number>>();
+  readonly #room: NameRoom;
+  readonly #refused: RefusedNames;
+
+  constructor(options: LearnedNamesOptions) {
+    this.#options = options;
+    this.#file = new LearnedNamesFile(options.path);
+    this.#room = new NameRoom({ ...options, graceMs: GRACE_MS });
+    this.#refused = new RefusedNames(options);
+  }
+
+  /** Allows the addresses that were known before a restart, also expired ones: a container may be connected to them. */
+  load(): void {
+    for (const entry of this.#file.read()) {
+      this.#set(entry);
+      this.#options.enforcement.addNames(entry.name, [entry.address]);
+    }
+    this.#write();
+  }
+
+  all(): LearnedName[] {
+    return [...this.#entries.values()];
+  }
+
+  /** Whether a container has resolved a name to an address. */
+  has(entry: Omit<LearnedName, 'expires'>): boolean {
+    return this.#entries.has(keyOf(entry));
+  }
+
+  /** Returns the addresses to which any container has resolved a name, sorted. */
+  addressesOf(name: string): string[] {
+    return [...(this.#addresses.get(name)?.keys() ?? [])].toSorted();
+  }
+
+  /** Returns each address of a name once, with the latest time at which it expires. */
+  list(): Omit<LearnedName, 'container'>[] {
+    const entries = [...this.#entries.values()].toSorted((a, b) => a.expires - b.expires);
+    const latest = entries.map(({ container: _, ...entry }) => [pairOf(entry), entry] as const);
+    return [...new Map(latest).values()];
+  }
+
+  /** Returns the names of running containers whose last new addresses could not be allowed. */
+  refused(): RefusedName[] {
+    return this.#refused.list();
+  }
+
+  /**
+   * Allows connections to the addresses of a name by the rules that contain it. They are in force when this returns. At a
+   * limit, expired addresses make room. Returns the addresses that rules would allow, but for which there is none.
+   */
+  add(name: string, addresses: readonly string[], ttlSeconds: number, container: string): string[] {
+    const validUntil = this.#options.now() + Math.min(ttlSeconds, LONGEST_TTL_SECONDS) * 1000;
+    const answer = addresses.map((address) => ({ name, address, expires: validUntil + GRACE_MS, container }));
+    for (const entry of answer) this.#room.renew(this.#entries.get(keyOf(entry)) ?? entry, validUntil);
+    const added = answer.filter((entry) => this.#isNew(entry));
+    if (added.length === 0) return [];
+    let reason = `a container can have ${MAX_PER_CONTAINER} addresses of DNS names that have not expired`;
+    try {
+      this.#allow(name, this.#withinLimit(container, added));
+    } catch (error) {
+      reason = describeError(error);
+    }
+    if (this.#entries.size > MAX_PER_CONTAINER * CROWDED) this.#room.watchConnections();
+    const refused = added.filter((entry) => !this.#isAllowed(entry));
+    if (refused.length === 0) this.#refused.delete(container, name);
+    else if (this.#options.isInRules(name)) this.#refused.add({ ...refused[0]!, reason });
+    else return [];
+    return refused.map(({ address }) => address);
+  }
+
+  /** Removes expired addresses that no container needs any more. */
+  async collect(): Promise<void> {
+    const unused = this.#unused();
+    const isNeeded = unused.length > 0 || this.#entries.size > MAX_PER_CONTAINER * CROWDED;
+    const connected = isNeeded ? await this.#room.readConnections() : new Set();
+    /** One entry for each address in use, whichever containers have resolved it. */
+    const kept = new Map(
+      unused.filter(({ address }) => connected.has(address)).map((entry) => [pairOf(entry), entry]),
+    );
+    // a container may have resolved the name again in the meantime
+    const isUnused = (entry: LearnedName): boolean => this.#entries.get(keyOf(entry)) === entry;
+    const removed = unused.filter((entry) => isUnused(entry) && kept.get(pairOf(entry)) !== entry);
+    this.#remove(removed);
+    if (removed.length > 0 || this.#file.lines > 2 * this.#entries.size) this.#write();
+  }
+
+  /** Returns the expired entries except for the latest of each running container. */
+  #unused(): LearnedName[] {
+    const [now, running] = [this.#options.now(), this.#options.running()];
+    const expired = [...this.#entries.values()].filter(({ expires }) => expires < now);
+    const kept = new Map<string, number>();
+    return expired
+      .toSorted((a, b) => b.expires - a.expires)
+      .filter(({ container }) => {
+        const count = kept.get(container) ?? 0;
+        kept.set(container, count + 1);
+        return !running.has(container) || count >= MAX_EXPIRED;
+      });
+  }
+
+  #remove(entries: readonly LearnedName[]): void {
+    for (const entry of entries) this.#delete(entry);
+    const resolved = new Set([...this.#entries.values()].map(pairOf));
+    const removed = entries.filter((entry) => !resolved.has(pairOf(entry)));
+    if (removed.length > 0) this.#options.enforcement.removeNames(removed);
+  }
+
+  #isNew(entry: LearnedName): boolean {
+    const known = this.#entries.get(keyOf(entry));
+    // within the grace time, an entry does not have to be written again
+    return known === undefined || known.expires < entry.expires - GRACE_MS;
+  }
+
+  /** Whether any container has resolved the name to this address. */
+  #isAllowed(entry: LearnedName): boolean {
+    return this.has(entry) || [...this.#counts.keys()].some((container) => this.has({ ...entry, container }));
+  }
+
+  /** Returns the entries that exist already, and others as long as the container has not reached its limit. */
+  #withinLimit(container: string, entries: LearnedName[]): LearnedName[] {
+    const space = (): number => Math.max(0, MAX_PER_CONTAINER - (this.#counts.get(container) ?? 0));
+    const others = entries.filter((entry) => !this.has(entry));
+    if (others.length > space()) this.#makeRoom(others.length, container);
+    return [...entries.filter((entry) => this.has(entry)), ...others.slice(0, space())];
+  }
+
+  #allow(name: string, entries: readonly LearnedName[]): void {
+    if (entries.length === 0) return;
+    const { enforcement } = this.#options;
+    const addresses = entries.map(({ address }) => address);
+    try {
+      enforcement.addNames(name, addresses);
+    } catch (error) {
+      if (!(error instanceof MapFullError) || !this.#makeRoom(entries.length)) throw error;
+      enforcement.addNames(name, addresses);
+    }
+    this.#file.append(entries);
+    for (const entry of entries) this.#set(entry);
+  }
+
+  /** Removes addresses of a container, or of all. Returns whether there were any. */
+  #makeRoom(count: number, container?: string): boolean {
+    const removed = this.#room.choose(this.#entries.values(), count, container);
+    if (removed.length === 0) return false;
+    this.#remove(removed);
+    this.#write();
+    return true;
+  }
+
+  #set(entry: LearnedName): void {
+    if (!this.#entries.has(keyOf(entry))) this.#count(entry, 1);
+    this.#entries.set(keyOf(entry), entry);
+  }
+
+  #delete(entry: LearnedName): void {
+    if (this.#entries.delete(keyOf(entry))) this.#count(entry, -1);
+  }
+
+  #count({ container, name, address }: LearnedName, change: number): void {
+    const addresses = this.#addresses.get(name) ?? new Map<string, number>();
+    addTo(this.#counts, container, change);
+    addTo(addresses, address, change);
+    if (addresses.size > 0) this.#addresses.set(name, addresses);
+    else this.#addresses.delete(name);
+  }
+
+  #write(): void {
+    this.#file.replace([...this.#entries.values()]);
+  }
+}
+
+export function openLearnedNames({
+  datapath,
+  supervisor,
+  path,
+  log,
+}: Pick<NamesOptions, 'datapath' | 'supervisor'> & Pick<LearnedNamesOptions, 'path' | 'log'>): Subsystem & {
+  learnedNames: LearnedNames;
+} {
+  const learnedNames = new LearnedNames({
+    path,
+    enforcement: datapath.enforcement,
+    connected: () => datapath.conntrack.destinations(),
+    running: () => new Set(datapath.endpoints.list().map(({ owner }) => owner?.containerId ?? '')),
+    isInRules: (name) => datapath.enforcement.compiled.names.selecting(name).length > 0,
+    now: () => systemClock.now(),
+    log,
+  });
+  const collect = {
+    name: 'remove expired addresses of DNS names',
+    everyMs: COLLECT_MS,
+    run: () => learnedNames.collect(),
+  };
+  return { learnedNames, restore: () => learnedNames.load(), ...backgroundTasks(supervisor, [collect]) };
+}
+
+function addTo(counts: Map<string, number>, key: string, change: number): void {
+  const count = (counts.get(key) ?? 0) + change;
+  if (count > 0) counts.set(key, count);
+  else counts.delete(key);
+}
+
+/** Returns a text for an address of a name. */
+function pairOf({ name, address }: Pick<LearnedName, 'name' | 'address'>): string {
+  return `${name} ${address}`;
+}
+
+function keyOf(entry: Omit<LearnedName, 'expires'>): string {
+  return `${entry.container} ${pairOf(entry)}`;
+}

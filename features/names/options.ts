@@ -1,0 +1,29 @@
+/** What the DNS servers of this folder need from the rest of the agent. */
+import type { Supervisor } from '../../base/core/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import type { Endpoints, Networks, Runtime } from '../../network/endpoint/index.ts';
+
+/** The DNS server that the container runtime has in each container. */
+export interface Resolvers {
+  dnsServers: {
+    /** Returns the servers that the runtime queries from the host for a container; undefined while it starts. */
+    hostServersOf(sandbox: string, containerId: string): readonly string[] | undefined;
+    /** Whether a container has started without any server. */
+    hasNone(containerId: string): boolean;
+  };
+  /** Whether the runtime's own server resolves a name for a container. */
+  resolves(containerId: string, name: string): boolean;
+  /** Whether `resolves` is true for all such names. */
+  knowsAllNames(containerId: string): boolean;
+  /** Whether it resolves a name to a container that does not have this name on the network. */
+  resolvesOutside(containerId: string, name: string, network: string): boolean;
+}
+
+export interface NamesOptions {
+  datapath: Datapath;
+  endpoints: Pick<Endpoints, 'isMixed' | 'sandboxOf'>;
+  files: Resolvers;
+  networks: Pick<Networks, 'find' | 'list'>;
+  runtime: Runtime;
+  supervisor: Supervisor;
+}

@@ -1,0 +1,145 @@
+/** Forwards DNS queries in datagrams, for containers with DNS rules. */
+import type { Socket } from 'node:dgram';
+import { monotonicClock } from '../../../base/core/index.ts';
+import type { ContainerDns } from './container.ts';
+import { HEADER } from './message.ts';
+import { type NameRules, orIgnore, type QueryEnds, refuse } from './name-rules.ts';
+import { Upstreams } from './upstreams.ts';
+
+const UDP = 17;
+/** Limits the sockets for servers. */
+const MAX_SERVERS = 64;
+/**
+ * Servers from which a container gets refusals for the first time, per second. Opening their sockets takes time, and a
+ * container can send queries to any number of addresses.
+ */
+const MAX_REFUSING = 20;
+const SECOND = 1000;
+
+interface Client {
+  address: string;
+  port: number;
+}
+
+export interface DatagramOptions {
+  /** Opens sockets that receive the queries to a server, and from which its answers are sent. May throw. */
+  listen: (server: string) => Socket[];
+  /** Port of the servers. */
+  port: number;
+  /** Returns the server of a query that was received by a socket for all servers. */
+  serverOf: (client: Client) => string | undefined;
+  rulesOf: (client: string, server: string) => NameRules;
+  /** Returns the server for a query to the container's gateway. */
+  gatewayOf?: (client: string, server: string) => Pick<ContainerDns, 'handleDatagram'> | undefined;
+  /** Called with each response of a server before the container gets it. */
+  onResponse?: (response: Buffer, ends: QueryEnds) => void;
+}
+
+export class DatagramProxy {
+  readonly #options: DatagramOptions;
+  /** Sockets for all servers. */
+  readonly #open: Socket[] = [];
+  /** Sockets by server. */
+  readonly #servers = new Map<string, Socket[]>();
+  /**
+   * Servers to which no allowed query was sent. They are closed first, because a container can send queries to any
+   * address.
+   */
+  readonly #unused = new Set<string>();
+  readonly #upstreams: Upstreams;
+  /** New refusing servers of each container in this second. */
+  readonly #refusing = new Map<string, number>();
+  #second = 0;
+
+  constructor(options: DatagramOptions) {
+    this.#options = options;
+    this.#upstreams = new Upstreams(options);
+  }
+
+  /** Receives queries to all servers on this socket. */
+  serve(socket: Socket): void {
+    this.#open.push(socket);
+    socket.on('message', (query, client) => {
+      orIgnore(() => {
+        const server = this.#options.serverOf(client);
+        if (server !== undefined) this.handle(query, client, server);
+      });
+    });
+  }
+
+  close(): void {
+    for (const socket of [...this.#open.splice(0), ...[...this.#servers.values()].flat()]) socket.close();
+    this.#servers.clear();
+    this.#unused.clear();
+    this.#upstreams.close();
+  }
+
+  /** Answers or forwards a query. */
+  handle(query: Buffer, client: Client, server: string): void {
+    if (query.length < HEADER || client.port === 0) return;
+    const reply = (response: Buffer): void => this.#reply(response, client, server);
+    const gateway = this.#options.gatewayOf?.(client.address, server);
+    if (gateway !== undefined) {
+      this.#use(server);
+      gateway.handleDatagram(query, client.port, reply);
+      return;
+    }
+    const rules = this.#options.rulesOf(client.address, server);
+    const refusal = refuse(query, rules, { port: client.port, protocol: UDP });
+    if (refusal !== undefined) {
+      if (this.#servers.has(server) || this.#mayRefuse(client.address)) reply(refusal);
+      return;
+    }
+    this.#use(server);
+    const pass = (response: Buffer): void => {
+      this.#options.onResponse?.(response, {
+        client: { address: client.address, port: client.port },
+        server: { address: server, port: this.#options.port },
+        protocol: UDP,
+      });
+      reply(response);
+    };
+    this.#upstreams.send(query, { client: client.address, server, rules, reply: pass });
+  }
+
+  #use(server: string): void {
+    this.#listener(server);
+    this.#unused.delete(server);
+  }
+
+  #mayRefuse(client: string): boolean {
+    const second = Math.floor(monotonicClock.now() / SECOND);
+    if (second !== this.#second) this.#refusing.clear();
+    this.#second = second;
+    const count = (this.#refusing.get(client) ?? 0) + 1;
+    this.#refusing.set(client, count);
+    return count <= MAX_REFUSING;
+  }
+
+  #reply(response: Buffer, { address, port }: Client, server: string): void {
+    this.#listener(server)?.send(response, port, address);
+  }
+
+  /** Returns a socket that sends the answers of a server. Opens the sockets of this server if there are none. */
+  #listener(server: string): Socket | undefined {
+    const known = this.#servers.get(server);
+    if (known !== undefined) return known[0];
+    if (this.#servers.size >= MAX_SERVERS) this.#drop([...this.#unused, ...this.#servers.keys()][0]!);
+    try {
+      const sockets = this.#options.listen(server);
+      this.#servers.set(server, sockets);
+      this.#unused.add(server);
+      for (const socket of sockets)
+        socket.on('message', (query, client) => orIgnore(() => this.handle(query, client, server)));
+      return sockets[0];
+    } catch {
+      return undefined; // the client repeats its query
+    }
+  }
+
+  #drop(server: string): void {
+    for (const socket of this.#servers.get(server) ?? []) socket.close();
+    this.#servers.delete(server);
+    this.#unused.delete(server);
+  }
+}

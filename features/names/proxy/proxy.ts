@@ -1,0 +1,127 @@
+/** Accepts DNS over TCP from containers. */
+import { connect as connectHere, createServer } from 'node:net';
+import type { AddressInfo, Server, Socket } from 'node:net';
+import { resetIfAborted } from '../../../base/kernel/index.ts';
+import type { Resolve } from './answer.ts';
+import { reset, serveConnection } from './connection.ts';
+import type { ContainerDns } from './container.ts';
+import type { NameRules, QueryEnds } from './name-rules.ts';
+
+/** Limits for each container. Further connections are not redirected to the proxy. */
+const MAX_OPEN = 64;
+const MAX_NEW = 200;
+/** Limit for containers with DNS rules, whose connections are always redirected. */
+const MAX_RESTRICTED = 512;
+/** Time for which new connections are counted. */
+const PERIOD_MS = 1_000;
+const TCP = 6;
+
+export interface Address {
+  host: string;
+  port: number;
+}
+
+export interface DnsProxyOptions {
+  /** Returns the function that resolves names for the container with this address. */
+  resolverOf: (client: string) => Resolve;
+  /** Returns the DNS rules of a container for a server; undefined if it has none. */
+  rulesOf?: (client: string, server: string) => NameRules | undefined;
+  /** Returns the server for a connection to the container's gateway. */
+  gatewayOf?: (client: string, server: string) => Pick<ContainerDns, 'accept'> | undefined;
+  /** Opens a connection to a server from the container with the address `client`. May throw, or return undefined. */
+  connect: (client: string, server: Address) => Socket | undefined;
+  /** Stops or starts to redirect new connections of a container to this proxy. */
+  redirect: (client: string, isOn: boolean) => void;
+  /** Called with each response, except refusals, before the container gets it. */
+  onResponse?: (response: Buffer, ends: QueryEnds) => void;
+}
+
+interface Client {
+  open: number;
+  /** New connections in the current period. */
+  recent: number;
+  isRedirected: boolean;
+}
+
+export class DnsProxy {
+  readonly #options: DnsProxyOptions;
+  readonly #servers: Server[] = [];
+  readonly #sockets = new Set<Socket>();
+  readonly #clients = new Map<string, Client>();
+  #period: NodeJS.Timeout | undefined;
+
+  constructor(options: DnsProxyOptions) {
+    this.#options = options;
+  }
+
+  /** Accepts connections on a bound socket or an address, in addition to earlier ones. Returns the address. */
+  listen(on: { fd: number } | Address): Promise<AddressInfo> {
+    const server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => this.#accept(socket));
+    this.#servers.push(server);
+    return new Promise((resolve, reject) => {
+      server.once('error', reject);
+      server.listen(on, () => resolve(server.address() as AddressInfo));
+      server.on('error', () => {}); // a connection was not accepted, for example without free descriptors
+    });
+  }
+
+  /** Ends all connections. */
+  close(): void {
+    clearInterval(this.#period);
+    for (const server of this.#servers.splice(0)) server.close();
+    for (const socket of this.#sockets) reset(socket);
+  }
+
+  #accept(socket: Socket): void {
+    const { remoteAddress: address = '', localAddress: host = '', localPort: port = 0 } = socket;
+    const client = this.#clients.get(address) ?? { open: 0, recent: 0, isRedirected: true };
+    this.#clients.set(address, client);
+    this.#period ??= setInterval(() => this.#startPeriod(), PERIOD_MS).unref();
+    client.recent += 1;
+    if (client.isRedirected && (client.open >= MAX_OPEN || client.recent >= MAX_NEW))
+      this.#redirect(address, client, false);
+    if (client.open >= MAX_RESTRICTED) {
+      reset(socket);
+      return;
+    }
+    client.open += 1;
+    this.#sockets.add(socket);
+    socket.once('close', () => {
+      client.open -= 1;
+      this.#sockets.delete(socket);
+    });
+    const gateway = this.#options.gatewayOf?.(address, host);
+    if (gateway === undefined) this.#serve(socket, address, { host, port });
+    else gateway.accept(socket);
+  }
+
+  #serve(socket: Socket, address: string, { host, port }: Address): void {
+    resetIfAborted(socket);
+    const ends = { client: { address, port: socket.remotePort ?? 0 }, server: { address: host, port } };
+    serveConnection({
+      onResponse: (response) => this.#options.onResponse?.(response, { ...ends, protocol: TCP }),
+      client: socket,
+      resolve: this.#options.resolverOf(address),
+      rulesOf: () => this.#options.rulesOf?.(address, host),
+      // the container could forge answers in its own network namespace (see upstreams.ts)
+      connect: (isRestricted) =>
+        isRestricted ? connectHere({ host, port }) : this.#options.connect(address, { host, port }),
+    });
+  }
+
+  #redirect(address: string, client: Client, isOn: boolean): void {
+    client.isRedirected = isOn;
+    this.#options.redirect(address, isOn);
+  }
+
+  #startPeriod(): void {
+    for (const [address, client] of this.#clients) {
+      client.recent = 0;
+      if (!client.isRedirected && client.open < MAX_OPEN / 2) this.#redirect(address, client, true);
+      if (client.open === 0 && client.isRedirected) this.#clients.delete(address);
+    }
+    if (this.#clients.size > 0) return;
+    clearInterval(this.#period);
+    this.#period = undefined;
+  }
+}

@@ -1,0 +1,69 @@
+/**
+ * Sends DNS queries of containers to servers in datagrams. For containers with DNS rules it sends them from the host: a
+ * process with CAP_NET_RAW in the container could forge the answers to a socket in the container's network namespace.
+ */
+import { createSocket } from 'node:dgram';
+import type { Socket } from 'node:dgram';
+import { isIPv6 } from 'node:net';
+import { type Clock, monotonicClock } from '../../../base/core/index.ts';
+import { answerItself } from './own-answer.ts';
+import { type Client, TIMEOUT_MS, Upstream } from './upstream.ts';
+
+export interface UpstreamsOptions {
+  /** Port of the servers. */
+  port: number;
+  /** Opens a socket for queries to a server. May throw. By default and for undefined, it is one of the host. */
+  open?: (server: string) => Socket | undefined;
+  clock?: Clock;
+}
+
+/** Where a query comes from, and where it is sent to. */
+export interface Origin extends Omit<Client, 'query'> {
+  /** Address of the container. */
+  client: string;
+  server: string;
+}
+
+interface Used {
+  upstream: Upstream;
+  idle: NodeJS.Timeout;
+}
+
+export class Upstreams {
+  readonly #options: UpstreamsOptions;
+  /** By container and server. */
+  readonly #upstreams = new Map<string, Used>();
+
+  constructor(options: UpstreamsOptions) {
+    this.#options = options;
+  }
+
+  /** Sends a query to its server, and later reports and returns the response. There may be none. */
+  send(query: Buffer, { client, server, rules, reply }: Origin): void {
+    if (answerItself(query, rules, true, reply)) return;
+    const key = `${client} ${server}`;
+    const { upstream, idle } = this.#upstreams.get(key) ?? this.#add(key, server);
+    idle.refresh();
+    upstream.send({ query, rules, reply });
+  }
+
+  close(): void {
+    for (const key of this.#upstreams.keys()) this.#end(key);
+  }
+
+  #add(key: string, server: string): Used {
+    const { clock = monotonicClock, open, port } = this.#options;
+    const openSocket = (): Socket => open?.(server) ?? createSocket(isIPv6(server) ? 'udp6' : 'udp4');
+    const upstream = new Upstream({ server, port, open: openSocket, clock });
+    const idle = setTimeout(() => this.#end(key), TIMEOUT_MS).unref();
+    this.#upstreams.set(key, { upstream, idle });
+    return { upstream, idle };
+  }
+
+  #end(key: string): void {
+    const used = this.#upstreams.get(key);
+    this.#upstreams.delete(key);
+    clearTimeout(used?.idle);
+    used?.upstream.close();
+  }
+}

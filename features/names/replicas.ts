@@ -1,0 +1,88 @@
+/** Finds all containers that have a name on a network of the cluster: those of this host, and those of the others. */
+import type { Endpoint, Owner } from '../../network/datapath/index.ts';
+import type { NamesOptions } from './options.ts';
+
+interface ClusterNetwork {
+  id: string;
+  name: string;
+  group: number;
+}
+
+export type ReplicasOptions = Pick<NamesOptions, 'datapath' | 'files' | 'networks' | 'runtime'>;
+
+export class Replicas {
+  readonly #options: ReplicasOptions;
+  /** In lower case. They do not change while an endpoint exists. */
+  readonly #aliases = new WeakMap<Endpoint, string[] | undefined>();
+
+  constructor(options: ReplicasOptions) {
+    this.#options = options;
+  }
+
+  /** Returns the IDs of this host's containers that may resolve names of other hosts. */
+  clients(): Set<string> {
+    const { endpoints, names } = this.#options.datapath;
+    const clients = new Set<string>();
+    for (const endpoint of endpoints.list()) {
+      const { containerId = '' } = endpoint.owner ?? {};
+      const network = this.#networkOf(endpoint);
+      if (containerId !== '' && network && names.isUsedBy([network.group])) clients.add(containerId);
+    }
+    return clients;
+  }
+
+  /**
+   * Returns the addresses for a container's query of NAME or NAME.NETWORK, in lower case. As in Docker, they are those of
+   * one network. Returns undefined if no other host has the name, or if it belongs to a service or to another container.
+   * Also answers the names of a mesh, with null if there is no such name.
+   */
+  of(client: Owner, name: string): readonly string[] | null | undefined {
+    const own = this.#options.datapath.endpoints
+      .list()
+      .filter(({ owner }) => owner?.containerId === client.containerId);
+    const networks = own.flatMap((endpoint) => this.#networkOf(endpoint) ?? []);
+    for (const network of networks.toSorted((one, other) => one.name.localeCompare(other.name))) {
+      const addresses = this.#on(network, client, name);
+      if (addresses !== undefined) return addresses;
+    }
+    const { datapath, files } = this.#options;
+    const ofMesh = datapath.names.ofMesh(
+      name,
+      networks.map(({ group }) => group),
+    );
+    return ofMesh === undefined || files.resolves(client.containerId, name) ? undefined : ofMesh;
+  }
+
+  #on(network: ClusterNetwork, client: Owner, name: string): readonly string[] | undefined {
+    const { datapath, files } = this.#options;
+    const suffix = `.${network.name.toLowerCase()}`;
+    const shorts = name.endsWith(suffix) ? [name, name.slice(0, -suffix.length)] : [name];
+    const remote = shorts.map((short) => datapath.names.replicasOf(short + suffix, network.group));
+    if (remote.every((addresses) => addresses === undefined)) return undefined;
+    const local = datapath.endpoints
+      .list()
+      .filter((endpoint) => endpoint.networkId === network.id)
+      .filter((endpoint) => this.#namesOf(endpoint, network).some((each) => shorts.includes(each)))
+      .flatMap(({ addresses }) => addresses);
+    if (local.length === 0 && datapath.names.hasService(name, client.groups)) return undefined;
+    if (files.resolvesOutside(client.containerId, name, network.name)) return undefined;
+    return [...new Set([...local, ...remote.flatMap((addresses) => addresses ?? [])])];
+  }
+
+  #namesOf(endpoint: Endpoint, network: ClusterNetwork): string[] {
+    const { owner } = endpoint;
+    if (owner === undefined) return [];
+    const aliases =
+      this.#aliases.get(endpoint) ??
+      this.#options.runtime.aliasesOf(owner.containerId, network)?.map((alias) => alias.toLowerCase());
+    this.#aliases.set(endpoint, aliases);
+    return [owner.containerName.toLowerCase(), ...(aliases ?? [])];
+  }
+
+  /** Omits networks of a swarm: Docker knows the names of all hosts there. */
+  #networkOf({ networkId: id = '' }: Endpoint): ClusterNetwork | undefined {
+    const { name, group, isSpanned, isOfSwarm } = this.#options.networks.find(id) ?? {};
+    const isOfCluster = isSpanned === true && isOfSwarm !== true;
+    return isOfCluster && name !== undefined && group !== undefined ? { id, name, group } : undefined;
+  }
+}

@@ -1,0 +1,74 @@
+/** Reports DNS queries that are not allowed like packets that the datapath drops, or only audits. */
+import { DROP_NAME_LIMIT } from '../../../base/core/index.ts';
+import { DropReason, EventType, PolicyDirection } from '../../../bpf/index.ts';
+import type { Endpoint } from '../../../network/datapath/index.ts';
+import { RESERVED } from '../../../base/identity/index.ts';
+import type { FlowEvent } from '../../../observe/index.ts';
+import type { ClientPort } from '../proxy/name-rules.ts';
+
+export interface DeniedQuery {
+  name: string;
+  /** Egress for the rules of the client, ingress for those of the server. */
+  direction: 'ingress' | 'egress';
+  /** Whether the query is forwarded, because the container with these rules is in audit mode. */
+  isAudited: boolean;
+  client: ClientPort & { address: string; endpoint: Endpoint };
+  server: { address: string; port: number; identity: number };
+}
+
+/** An address of an allowed name that a limit keeps from being allowed. */
+export interface RefusedAnswer {
+  name: string;
+  address: string;
+  client: { address: string; endpoint: Endpoint };
+}
+
+/** Returns the event of such an address, without the policy revision. It has no protocol and no ports. */
+export function refusedAnswerEvent({ name, address, client }: RefusedAnswer): Omit<FlowEvent, 'revision'> {
+  const ends = {
+    client: { ...client, port: 0, protocol: 0 },
+    server: { address, port: 0, identity: RESERVED.world },
+  };
+  return {
+    ...deniedQueryEvent({ name, direction: 'egress', isAudited: false, ...ends }),
+    reason: DROP_NAME_LIMIT,
+  };
+}
+
+/** Returns the event of a query, without the policy revision. */
+export function deniedQueryEvent({
+  name,
+  direction,
+  isAudited,
+  client,
+  server,
+}: DeniedQuery): Omit<FlowEvent, 'revision'> {
+  const { endpointId, ifindex, owner } = client.endpoint;
+  const isEgress = direction === 'egress';
+  return {
+    time: process.hrtime.bigint(),
+    type: isAudited ? EventType.EVENT_POLICY_VERDICT : EventType.EVENT_DROP,
+    audit: isAudited ? 1 : 0,
+    reason: isEgress ? DropReason.DROP_DNS_NAME : DropReason.DROP_POLICY,
+    dnsName: name,
+    direction: isEgress ? PolicyDirection.DIRECTION_EGRESS : PolicyDirection.DIRECTION_INGRESS,
+    ifindex,
+    protocol: client.protocol,
+    source: client.address,
+    sourcePort: client.port,
+    sourceEndpoint: endpointId,
+    sourceIdentity: owner?.identity ?? 0,
+    destination: server.address,
+    destinationPort: server.port,
+    destinationEndpoint: 0,
+    destinationIdentity: server.identity,
+    service: '::',
+    length: 0,
+    rule: 0,
+    match: 0,
+    tcpFlags: 0,
+    ctState: 0,
+    icmpType: 0,
+    icmpCode: 0,
+  };
+}

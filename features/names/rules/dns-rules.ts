@@ -1,0 +1,261 @@
+/** Decides which DNS names a container may resolve with which server. */
+import { monotonicClock } from '../../../base/core/index.ts';
+import type { Datapath, Endpoint, Owner } from '../../../network/datapath/index.ts';
+import { isMeshIdentity } from '../../../base/identity/index.ts';
+import {
+  acceptsQuery,
+  isResolvable,
+  resolvableNames,
+  RuleIndex,
+  verdictWithoutSecrets,
+  withRules,
+} from '../../../policy/index.ts';
+import type { CompiledPolicy } from '../../../policy/index.ts';
+import type { ClientPort, NameRules } from '../proxy/name-rules.ts';
+import type { Endpoints, PolicyLabels, Runtime } from '../../../network/endpoint/index.ts';
+import { Aliases } from './aliases.ts';
+import type { DeniedQuery, RefusedAnswer } from './denied-query.ts';
+import { type DnsServer, serversAt } from './dns-server.ts';
+import type { ProxiedNames } from './proxied-names.ts';
+import type { LearnedNames } from '../learned/learned-names.ts';
+
+const DNS_PORT = 53;
+const MAX_CACHED = 10_000;
+/** The server can be a container that starts, ends or changes its labels. */
+const MAX_AGE_MS = 1000;
+
+export interface DnsRulesOptions {
+  datapath: Datapath;
+  runtime: Pick<Runtime, 'dnsServersOf' | 'searchDomainsOf'>;
+  endpoints: Pick<Endpoints, 'isMixed'>;
+  learnedNames: LearnedNames;
+  policyLabels: Pick<PolicyLabels, 'rulesOf'>;
+  /** Absent without an upstream proxy. */
+  proxiedNames?: ProxiedNames | undefined;
+  /** Called for each query that is not allowed. */
+  onDenied: (query: DeniedQuery) => void;
+  /** Called with the first address of an answer that a limit keeps from being allowed. */
+  onLimit?: (answer: RefusedAnswer) => void;
+  /** Called about once a second while queries of a client are forwarded to a server. */
+  onUsed: (client: Endpoint, server: DnsServer, protocol: number) => void;
+}
+
+/** Valid for a short time, as long as the endpoint exists, and its owner and the policy are the same. */
+interface Cached {
+  endpoint: Endpoint;
+  owner: Owner;
+  policy: CompiledPolicy;
+  resolvedAt: number;
+  rules: NameRules;
+}
+
+interface Way {
+  client: string;
+  server: string;
+  /** IANA number. */
+  protocol: number;
+  /** Whether Docker would forward the query to this server. */
+  isOfDocker: boolean;
+}
+
+type Query = Way & Omit<Cached, 'resolvedAt' | 'rules'>;
+
+export class DnsRules {
+  readonly #options: DnsRulesOptions;
+  readonly #aliases = new Aliases(() => monotonicClock.now());
+  readonly #cache = new Map<string, Cached>();
+
+  constructor(options: DnsRulesOptions) {
+    this.#options = options;
+  }
+
+  /** Returns undefined if the container with this address has neither secrets nor rules with DNS names. */
+  of(client: string, server: string, protocol: number): NameRules | undefined {
+    const { owner, rules } = this.#find({ client, server, protocol, isOfDocker: false }) ?? {};
+    return owner && this.#options.datapath.enforcement.hasNames(owner.identity) ? rules : undefined;
+  }
+
+  /** Returns the rules for queries that the agent forwards from the host; undefined if the container does not exist. */
+  ofForwarded(client: string, server: string, protocol: number): NameRules | undefined {
+    return this.#find({ client, server, protocol, isOfDocker: true })?.rules;
+  }
+
+  #find(way: Way): Pick<Cached, 'owner' | 'rules'> | undefined {
+    const { client, server, protocol, isOfDocker } = way;
+    const { endpoints, enforcement } = this.#options.datapath;
+    const key = `${client} ${server} ${protocol} ${isOfDocker}`;
+    const cached = this.#cache.get(key);
+    if (cached !== undefined && this.#isValid(cached)) return cached;
+    const endpoint = endpoints.list().find(({ addresses }) => addresses.includes(client));
+    const owner = endpoint?.owner;
+    if (endpoint === undefined || owner === undefined) return undefined;
+    if (this.#cache.size >= MAX_CACHED) this.#cache.clear();
+    const subject = { endpoint, owner, policy: enforcement.compiled };
+    const rules = this.#resolve({ ...way, ...subject });
+    this.#cache.set(key, { ...subject, resolvedAt: monotonicClock.now(), rules });
+    return { owner, rules };
+  }
+
+  #isValid({ endpoint, owner, policy, resolvedAt }: Cached): boolean {
+    const { endpoints, enforcement } = this.#options.datapath;
+    return (
+      monotonicClock.now() - resolvedAt < MAX_AGE_MS &&
+      endpoints.get(endpoint.key) === endpoint &&
+      endpoint.owner === owner &&
+      enforcement.compiled === policy
+    );
+  }
+
+  #resolve(query: Query): NameRules {
+    const { client, endpoint, owner, protocol, server } = query;
+    const { datapath, runtime, onDenied } = this.#options;
+    const isTrusted = query.isOfDocker || runtime.dnsServersOf(owner.containerId).includes(server);
+    const [address = ''] = server.split('%'); // of a link-local address, without its device
+    // any backend of a service can get the query, so the rules must allow all
+    const servers = serversAt(datapath, address, protocol);
+    const decisions = servers.map((each) => this.#decide(each, query, isTrusted));
+    const lists = decisions.flatMap((each) => each.lists);
+    const isOpen = decisions.every((each) => each.isOpen);
+    const isListed = (name: string): boolean => isResolvable(lists, name);
+    const aliasesOf = (name: string): string[] => this.#aliases.of(endpoint.key, name);
+    const isAudited = (): boolean => isOpen && (owner.audit === true || datapath.audit);
+    let domains: string[] | undefined;
+    return {
+      searchDomains: () => (domains ??= [...runtime.searchDomainsOf(owner.containerId)]),
+      isAllowed: (name) => isOpen && (isListed(name) || aliasesOf(name).some(isListed)),
+      isAudited,
+      ...(isTrusted && !owner.noWorld && this.#throughProxy(query, isListed)),
+      onAlias: (name, targets) => {
+        if (isTrusted) this.#aliases.add(endpoint.key, name, targets);
+      },
+      onAnswer: (name, addresses, ttl) => {
+        if (!isTrusted || owner.noWorld) return;
+        const aliases = aliasesOf(name);
+        const names = aliases.length === 0 || isListed(name) ? [name, ...aliases] : aliases;
+        for (const each of names) this.#learn(query, each, addresses, ttl);
+      },
+      pending: (name) => this.#pending([name, ...aliasesOf(name)]),
+      onDenied: (name, port) =>
+        onDenied({
+          name,
+          direction: 'egress',
+          isAudited: isAudited(),
+          client: { ...port, address: client, endpoint },
+          server: { address, port: DNS_PORT, identity: servers[0]!.peer.id },
+        }),
+      onForwarded: this.#reporterOf(servers, query),
+    };
+  }
+
+  #throughProxy(
+    { owner, policy, server }: Query,
+    isListed: (name: string) => boolean,
+  ): Pick<NameRules, 'ownAddresses'> {
+    const { proxiedNames, runtime } = this.#options;
+    if (proxiedNames === undefined) return {};
+    const rules = RuleIndex.of(policy.rules).selecting({ id: owner.identity, labels: owner.labels });
+    const isSearch = (name: string): boolean =>
+      runtime.searchDomainsOf(owner.containerId).some((domain) => name.endsWith(`.${domain}`));
+    const isAudited = (name: string): boolean =>
+      (owner.audit === true || this.#options.datapath.audit) && !isListed(name) && !isSearch(name);
+    return {
+      ownAddresses: (name) => proxiedNames.addressesOf(name, { rules, server, isAudited: isAudited(name) }),
+    };
+  }
+
+  /** Returns the names that the client may resolve with a server, and whether that accepts the client. */
+  #decide(server: DnsServer, query: Query, isTrusted: boolean): { lists: string[][]; isOpen: boolean } {
+    const { client, isOfDocker, owner, policy, protocol } = query;
+    const { datapath, endpoints } = this.#options;
+    const { context } = datapath.enforcement;
+    const { peer, port, published, isAuthenticated } = server;
+    const subject = { id: owner.identity, labels: owner.labels };
+    const asked = {
+      server: peer,
+      sameNetwork: isOnNetwork(owner, server),
+      protocol,
+      port,
+      published,
+      isForeign: !isTrusted,
+      isAuthenticated,
+      isOfDocker,
+      isMixed: endpoints.isMixed(client),
+    };
+    const verdict = verdictWithoutSecrets(policy, subject, asked, context);
+    const isOpen = (verdict === 'forwarded' && !owner.noWorld) || this.#accepts(server, query, isTrusted);
+    if (verdict === undefined) return { lists: resolvableNames(policy, subject, asked, context), isOpen };
+    return { lists: verdict === 'deny' ? [[]] : [], isOpen };
+  }
+
+  #learn({ client, endpoint, owner }: Query, name: string, addresses: string[], ttl: number): void {
+    const { learnedNames, onLimit } = this.#options;
+    const [address] = learnedNames.add(name, addresses, ttl, owner.containerId);
+    if (address !== undefined) onLimit?.({ name, address, client: { address: client, endpoint } });
+  }
+
+  /** An answer waits for the proxy: for new sets of rules, and for the sites of its own names. */
+  #pending(names: readonly string[]): Promise<void> | undefined {
+    const { datapath, learnedNames } = this.#options;
+    const all = [datapath.redirect.loading, ...names.flatMap((name) => learnedNames.onAnswer.emit(name))];
+    const waiting = all.filter((each) => each !== undefined);
+    return waiting.length === 0 ? undefined : Promise.all(waiting).then(() => {});
+  }
+
+  /** Returns a function that reports forwarded queries. The datapath sees only the host as their client. */
+  #reporterOf(servers: readonly DnsServer[], query: Query): (name: string, port: ClientPort) => void {
+    const { onDenied, onUsed } = this.#options;
+    const { client: address, endpoint, protocol } = query;
+    const audited = servers.filter((each) => this.#isAudited(each) && !this.#isAllowedBy(each, query));
+    let isReported = false;
+    return (name, port) => {
+      if (!isReported) for (const server of servers) onUsed(endpoint, server, protocol);
+      isReported = true;
+      for (const each of audited) {
+        const [client, server] = [
+          { ...port, address, endpoint },
+          { ...each, identity: each.peer.id },
+        ];
+        onDenied({ name, direction: 'ingress', isAudited: true, client, server });
+      }
+    };
+  }
+
+  #isAudited({ container }: DnsServer): boolean {
+    return container !== undefined && (container.audit === true || this.#options.datapath.audit);
+  }
+
+  /** Whether a server accepts the client. The agent forwards queries as the host, which reaches more servers. */
+  #accepts(server: DnsServer, query: Query, isTrusted: boolean): boolean {
+    const { uplinks } = this.#options.datapath;
+    if (isMeshIdentity(server.peer.id)) return false; // no packet of a host gets there
+    if (query.owner.noWorld && !isNeighbour(query.owner, server)) return false;
+    if (server.container === undefined) return isTrusted || !uplinks.leadsInside(server.address);
+    return this.#isAudited(server) || this.#isAllowedBy(server, query);
+  }
+
+  /** Whether the ingress policy of a container allows the client. */
+  #isAllowedBy(server: DnsServer, { owner, policy, protocol }: Query): boolean {
+    const { datapath, policyLabels } = this.#options;
+    const { peer, port, published } = server;
+    // the policy of this host lacks the rules in the labels of containers on other hosts
+    const known = new Set(policy.rules.flatMap(({ rule, isRetired }) => (isRetired ? [] : rule)));
+    const missing = policyLabels.rulesOf(peer.labels).filter((rule) => !known.has(rule));
+    const complete = missing.length === 0 ? policy : withRules(policy, missing);
+    const from = {
+      peer: { id: owner.identity, labels: owner.labels },
+      sameNetwork: isOnNetwork(owner, server),
+      isAuthenticated: server.isAuthenticated,
+    };
+    return acceptsQuery(complete, peer, { ...from, protocol, port, published }, datapath.enforcement.context);
+  }
+}
+
+/** Whether a client is on the network of a server's address, and that network is not closed. */
+function isOnNetwork({ groups }: Owner, { container }: DnsServer): boolean {
+  return container !== undefined && container.network !== 0 && groups.includes(container.network);
+}
+
+/** Whether a client reaches a container over a network of both, and not through a port of the host. */
+function isNeighbour({ groups }: Owner, { container, published }: DnsServer): boolean {
+  return !published && container?.groups.some((group) => group !== 0 && groups.includes(group)) === true;
+}

@@ -1,0 +1,77 @@
+/** Finds the servers that receive a DNS query which the agent sends from the host. */
+import { cidrContains, familyOf, parseCidr } from '../../../base/core/index.ts';
+import { type Datapath, isAuthenticated, type Owner } from '../../../network/datapath/index.ts';
+import { RESERVED } from '../../../base/identity/index.ts';
+import type { Peer } from '../../../policy/index.ts';
+
+const DNS_PORT = 53;
+const TCP = 6;
+const ANY = { 4: '0.0.0.0', 6: '::' } as const;
+/** Loopback and unspecified addresses. */
+const THIS_HOST = /^(127\.|0\.0\.0\.0$|::1?$)/;
+
+interface Target {
+  address: string;
+  port: number;
+  /** Whether the query is sent to a published port of the host. */
+  published: boolean;
+}
+
+export interface DnsServer extends Target {
+  peer: Peer;
+  /** Whether rules that require authentication allow it. */
+  isAuthenticated: boolean;
+  /** Set for containers of this host and of others. */
+  container?: Pick<Owner, 'network' | 'groups' | 'audit'>;
+}
+
+/** Returns the container behind a published port, all backends of a service, or else the server with this address. */
+export function serversAt(datapath: Datapath, address: string, protocol: number): DnsServer[] {
+  const targets = targetsOf(datapath, address, protocol === TCP ? 'tcp' : 'udp');
+  const found = targets.length > 0 ? targets : [{ address, port: DNS_PORT, published: false }];
+  return found.map((target) => ({
+    ...target,
+    ...serverAt(datapath, target.address),
+    isAuthenticated: isAuthenticated(datapath.object.maps, target.address),
+  }));
+}
+
+function targetsOf({ balancer, ipcache, services }: Datapath, to: string, protocol: 'tcp' | 'udp'): Target[] {
+  const published = THIS_HOST.test(to) || ipcache.sources.host.includes(to);
+  const ports = (published ? services.list() : []).filter(
+    (each) =>
+      each.protocol === protocol &&
+      each.hostPort === DNS_PORT &&
+      [to, ANY[familyOf(to)]].includes(each.hostAddress),
+  );
+  const candidates = balancer
+    .forDns()
+    .filter((each) => each.protocol === protocol || each.protocol === 'any');
+  const external = candidates.find((each) =>
+    each.external?.some(({ address, port }) => address === to && port === DNS_PORT),
+  );
+  if (external !== undefined)
+    return external.backends.map(({ address, port }) => ({ address, port, published: true }));
+  const balanced = candidates.filter(({ addresses, hostPorts, port }) =>
+    published ? hostPorts.includes(DNS_PORT) : addresses.includes(to) && [DNS_PORT, 0].includes(port),
+  );
+  const all = [...ports, ...balanced.flatMap(({ backends }) => backends)];
+  return all.map(({ address, port }) => ({ address, port: port || DNS_PORT, published }));
+}
+
+function serverAt(datapath: Datapath, address: string): Pick<DnsServer, 'peer' | 'container'> {
+  const local = datapath.endpoints.list().find(({ addresses }) => addresses.includes(address))?.owner;
+  const container = local ?? datapath.overlay.list().get(address);
+  if (container === undefined) return { peer: machineAt(datapath, address) };
+  return { peer: { id: container.identity, labels: container.labels }, container };
+}
+
+function machineAt({ enforcement, ipcache }: Datapath, address: string): Peer {
+  if (ipcache.sources.host.includes(address)) return { id: RESERVED.host, labels: ['reserved:host'] };
+  const around = enforcement.ranges.filter(({ cidr }) => cidrContains(parseCidr(cidr), address));
+  const closest = around.toSorted((a, b) => parseCidr(b.cidr).length - parseCidr(a.cidr).length)[0];
+  if (!ipcache.sources.nodes.some((node) => node.address === address))
+    return closest ?? { id: RESERVED.world, labels: ['reserved:world'] };
+  const range = closest && { cidr: closest.cidr, range: closest.id };
+  return { id: RESERVED['remote-node'], labels: ['reserved:remote-node'], ...range };
+}

@@ -1,0 +1,30 @@
+/** Describes a DNS query by the response that a container has got. */
+import type { api } from '../../../base/core/index.ts';
+import { answerOf, codeOf, isResponse, QUESTION_END, questionOf } from '../proxy/message.ts';
+
+const TYPES: Partial<Record<number, string>> = {
+  1: 'A',
+  2: 'NS',
+  5: 'CNAME',
+  6: 'SOA',
+  12: 'PTR',
+  15: 'MX',
+  16: 'TXT',
+  28: 'AAAA',
+  33: 'SRV',
+  64: 'SVCB',
+  65: 'HTTPS',
+  255: 'ANY',
+};
+
+/** Returns undefined if the message is no response to one question. Of a cut message, complete records count. */
+export function describeResponse(response: Buffer): api.FlowDns | undefined {
+  const question = questionOf(response);
+  if (question === undefined || !isResponse(response)) return undefined;
+  const type = response.readUInt16BE(question.end - QUESTION_END);
+  const rcode = codeOf(response);
+  const dns = { query: question.name, type: TYPES[type] ?? String(type), rcode, addresses: [] };
+  if (rcode !== 0) return dns;
+  const { addresses, ttl } = answerOf(response, question);
+  return ttl === Infinity ? dns : { ...dns, addresses, ttl };
+}

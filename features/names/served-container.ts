@@ -1,0 +1,154 @@
+/** Watches, replaces and guards Docker's DNS server in the network namespace of one container, as far as the container needs it. */
+import { connect } from 'node:net';
+import { monotonicClock } from '../../base/core/index.ts';
+import {
+  DOCKER_DNS,
+  type DockerResolvers,
+  type Owner,
+  type QueryShare,
+} from '../../network/datapath/index.ts';
+import { ContainerDns, type ContainerDnsOptions } from './proxy/container.ts';
+import type { NamesOptions } from './options.ts';
+import type { Replicas } from './replicas.ts';
+import type { DnsRules } from './rules/dns-rules.ts';
+import type { SeenQueries } from './seen/seen-queries.ts';
+
+const PORT = 53;
+/** Time for the answers to queries that have waited for the labels of their container. */
+const HANDOVER_MS = 5000;
+
+export interface ServingParts extends Pick<NamesOptions, 'datapath' | 'files'> {
+  dnsRules: DnsRules;
+  seen: SeenQueries;
+  replicas: Pick<Replicas, 'of'>;
+  resolvers: DockerResolvers;
+}
+
+export interface Client {
+  sandbox: string;
+  address: string;
+  endpointId: number;
+  owner: Owner;
+  /** Whether Docker's server may not be enough. Otherwise, weir only reads its answers. */
+  needsAgent: boolean;
+  /** Whether it may not resolve all names. */
+  hasRules: boolean;
+  /** Whether queries that no rule allows have to wait, because its labels are not known yet. */
+  isWaiting: boolean;
+  /** Whether it is on a network of the cluster that has names. */
+  hasReplicas: boolean;
+}
+
+export class ServedContainer {
+  /** Of the network namespace. */
+  readonly path: string;
+  /** The servers that Docker queries from the host; undefined while Docker has stored no server at all. */
+  servers: readonly string[] | undefined;
+  readonly #parts: ServingParts;
+  #client: Client;
+  /** Undefined if the container keeps Docker's server. */
+  #dns: ContainerDns | undefined;
+  /** The queries that the agent takes in place of Docker's server. */
+  #share: QueryShare = 'none';
+  /** Undefined until the filters are attached. */
+  #guarded: QueryShare | undefined;
+  #waitedAt = -Infinity;
+
+  constructor(parts: ServingParts, path: string, client: Client) {
+    this.#parts = parts;
+    this.path = path;
+    this.#client = client;
+  }
+
+  get hasJustWaited(): boolean {
+    return monotonicClock.now() - this.#waitedAt < HANDOVER_MS;
+  }
+
+  get #isForwardedInside(): boolean {
+    return this.servers?.length === 0 && !this.#client.owner.noWorld;
+  }
+
+  /** Follows a change of the client or of `servers`. The sockets stay open, so no query is lost. Throws KernelError. */
+  update(client: Client): void {
+    const { servers } = this;
+    this.#client = client;
+    const share = this.#wantedShare();
+    const isBypass = servers === undefined ? client.isWaiting : client.hasRules && servers.length > 0;
+    this.#attach(isBypass ? 'all' : share === 'tcp' ? 'tcp' : 'none');
+    if (client.isWaiting) this.#waitedAt = monotonicClock.now();
+    if (share !== this.#share) this.#take(share);
+    this.#dns?.resume();
+  }
+
+  close(): void {
+    this.#dns?.close();
+    this.#dns = undefined;
+    this.#share = 'none';
+  }
+
+  #attach(guarded: QueryShare): void {
+    if (guarded === this.#guarded) return;
+    this.#parts.resolvers.attach(this.path, { endpointId: this.#client.endpointId, guarded });
+    this.#guarded = guarded;
+  }
+
+  #wantedShare(): QueryShare {
+    const { needsAgent, hasReplicas, owner } = this.#client;
+    if (!needsAgent) return 'none';
+    if (!this.#isForwardedInside || hasReplicas) return 'all';
+    // if the agent ends during a query, the client connects again, but Docker would give up
+    return this.#parts.datapath.enforcement.hasNames(owner.identity) ? 'tcp' : 'none';
+  }
+
+  #take(share: QueryShare): void {
+    const { resolvers } = this.#parts;
+    this.close();
+    if (share === 'none') return;
+    const server = resolvers.takeConnections(this.path);
+    try {
+      this.#dns = this.#serve({
+        server,
+        datagrams: share === 'all' ? resolvers.takeDatagrams(this.path) : undefined,
+      });
+    } catch (error) {
+      server.close();
+      throw error;
+    }
+    this.#share = share;
+    if (share !== 'all') return;
+    for (const { query, client } of resolvers.takeUnanswered(this.#client.endpointId))
+      this.#dns.receive(query, client);
+  }
+
+  #serve(sockets: NonNullable<ContainerDnsOptions['sockets']>): ContainerDns {
+    const { datapath, dnsRules, files, replicas, resolvers, seen } = this.#parts;
+    const { endpoint } = datapath.object.maps;
+    const [{ path }, { address }] = [this, this.#client];
+    const groups = (): number[] => endpoint.get(address)?.groups ?? [];
+    return new ContainerDns({
+      sockets,
+      isOfDocker: (name) => files.resolves(this.#client.owner.containerId, name),
+      hasUnknownNames: () => !files.knowsAllNames(this.#client.owner.containerId),
+      isWaiting: () => this.#client.isWaiting && !this.#isForwardedInside,
+      isForwardedInside: () => this.#isForwardedInside,
+      replicasOf: (name) => (this.#client.hasReplicas ? replicas.of(this.#client.owner, name) : undefined),
+      resolve: (name) => datapath.names.resolve(name, groups()),
+      routesOf: (protocol) =>
+        (this.#client.hasRules ? (this.servers ?? []) : []).flatMap((server) => {
+          const rules = dnsRules.ofForwarded(address, server, protocol);
+          return rules === undefined ? [] : { server, rules };
+        }),
+      onResponse: (response, { port, protocol }) =>
+        seen.reportOfDocker(response, {
+          client: { address, port },
+          server: { address: DOCKER_DNS, port: PORT },
+          protocol,
+        }),
+      docker: DOCKER_DNS,
+      port: PORT,
+      openDatagrams: () => resolvers.openDatagrams(path),
+      connect: (server) =>
+        server === DOCKER_DNS ? resolvers.connect(path) : connect({ host: server, port: PORT }),
+    });
+  }
+}

@@ -1,0 +1,222 @@
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { X509Certificate } from 'node:crypto';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import type { TestContext } from 'node:test';
+import { createSecureContext, rootCertificates } from 'node:tls';
+import { createLog, describeError } from '../../../base/core/index.ts';
+import { loadServerIssuer } from '../../../cluster/index.ts';
+import { Authority } from './authority.ts';
+import type { AuthorityOptions } from './authority.ts';
+
+const DAY_MS = 86_400_000;
+const [FIRST = '', SECOND = '', THIRD = ''] = rootCertificates.map((text) =>
+  new X509Certificate(text).toString(),
+);
+
+/** Creates the folders of a host whose only trusted root is FIRST. */
+function hostOf(t: TestContext) {
+  const folder = mkdtempSync(join(tmpdir(), 'weir-ca-'));
+  t.after(() => rmSync(folder, { recursive: true }));
+  const path = (name: string): string => join(folder, name);
+  mkdirSync(path('state'));
+  writeFileSync(path('roots'), `# a comment\n${FIRST}`);
+  const open = (options: Partial<AuthorityOptions> = {}): Promise<Authority> =>
+    Authority.open({
+      ...{ stateDir: path('state'), runDir: path('run'), hostRoots: [path('missing'), path('roots')] },
+      ...{ upstreamCa: undefined, log: createLog({ level: 'error', format: 'text' }), ...options },
+    });
+  /** Whether OpenSSL's strict check accepts a chain for a name. */
+  const accepts = (trusted: string, chain: string, name: string): boolean => {
+    writeFileSync(path('trusted'), trusted);
+    writeFileSync(path('chain'), chain);
+    const files = ['-trusted', path('trusted'), '-untrusted', path('chain'), path('chain')];
+    const strict = ['-x509_strict', '-purpose', 'sslserver', '-verify_hostname', name];
+    return spawnSync('openssl', ['verify', ...strict, ...files]).status === 0;
+  };
+  const file = path('run/ca/bundle.crt');
+  return { path, open, accepts, file, bundle: () => readFileSync(file, 'utf8') };
+}
+
+function countChanges(authority: Authority): () => number {
+  let count = 0;
+  authority.onChanged.add(() => void count++);
+  return () => count;
+}
+
+test('signs certificates that pass a strict check, also for long names', async (t) => {
+  const { open, accepts, bundle } = hostOf(t);
+  const authority = await open();
+  for (const name of ['api.example.com', `${'a'.repeat(63)}.${'b'.repeat(63)}.example.com`, 'a_b.example']) {
+    const chain = await authority.certificateFor(name.toUpperCase());
+    createSecureContext({ cert: chain, key: chain }); // throws for a key of another certificate
+    assert.ok(accepts(bundle(), chain, name), name);
+    assert.ok(!accepts(bundle(), chain, 'other.example.com'));
+    assert.ok(Date.parse(new X509Certificate(chain).validFrom) < Date.now() - DAY_MS);
+    assert.equal(await authority.certificateFor(name), chain);
+  }
+  await assert.rejects(authority.certificateFor('a,O=b'), /is no name/);
+});
+
+test('keeps its key private and the bundle public, and changes neither at a restart', async (t) => {
+  const { path, open, file, bundle } = hostOf(t);
+  const umask = process.umask(0o077);
+  const first = await open().finally(() => process.umask(umask));
+  const modes = ['state/authority.pem', 'run/ca', 'run/ca/bundle.crt', 'run/ca/ca.crt'];
+  assert.deepEqual(
+    modes.map((name) => statSync(path(name)).mode & 0o777),
+    [0o600, 0o755, 0o644, 0o644],
+  );
+  assert.equal(readFileSync(path('run/ca/ca.crt'), 'utf8'), first.certificate());
+  const { ino, mtimeMs } = statSync(file);
+  await open();
+  assert.equal(bundle(), FIRST + first.certificate());
+  assert.deepEqual([statSync(file).ino, statSync(file).mtimeMs], [ino, mtimeMs]);
+});
+
+test('after a rotation, the old bundle accepts new certificates, and the new bundle refuses old ones', async (t) => {
+  const { open, accepts, file, bundle } = hostOf(t);
+  const authority = await open();
+  const [{ ino }, oldBundle, oldChain] = [statSync(file), bundle(), await authority.certificateFor('a.test')];
+  const seen: string[] = [];
+  authority.onChanged.add(async () => {
+    await authority.certificateFor('a.test');
+    seen.push(bundle());
+  });
+  for (let round = 0; round < 2; round++) await authority.rotate();
+  assert.equal(seen[0], oldBundle, 'the proxy gets the chain before containers get the bundle');
+  assert.equal(statSync(file).ino, ino);
+  const chain = await (await open()).certificateFor('a.test');
+  assert.deepEqual(
+    [...seen, bundle()].map((trusted) => accepts(trusted, chain, 'a.test')),
+    [false, true, true],
+  );
+  assert.ok(!accepts(bundle(), oldChain, 'a.test'));
+});
+
+test('renews a certificate after a month, and if the clock was set back', async (t) => {
+  let now = Date.now();
+  const authority = await hostOf(t).open({ clock: { now: () => now } });
+  const changes = countChanges(authority);
+  const texts = new Set([await authority.certificateFor('a.test')]);
+  for (const [days, count] of [
+    [29, 0],
+    [2, 1],
+    [-31, 2],
+  ] as const) {
+    now += days * DAY_MS;
+    await authority.refresh();
+    texts.add(await authority.certificateFor('a.test'));
+    assert.deepEqual([changes(), texts.size], [count, count + 1]);
+  }
+});
+
+test("follows the host's roots, and leaves its own root out of them", async (t) => {
+  const { path, open, bundle } = hostOf(t);
+  const authority = await open();
+  const changes = countChanges(authority);
+  writeFileSync(path('roots'), SECOND + authority.certificate());
+  await authority.refresh();
+  assert.deepEqual([authority.roots(), bundle(), changes()], [SECOND, SECOND + authority.certificate(), 1]);
+  assert.ok(
+    (await open({ hostRoots: [] })).roots().includes(THIRD),
+    'those of Node.js on a host without roots',
+  );
+});
+
+test('repairs a bundle that is a folder, a link or changed', async (t) => {
+  const { path, open, file, bundle } = hostOf(t);
+  mkdirSync(file, { recursive: true });
+  const authority = await open();
+  const expected = FIRST + authority.certificate();
+  assert.equal(bundle(), expected);
+  writeFileSync(file, expected + SECOND);
+  await authority.refresh();
+  assert.equal(bundle(), expected);
+  rmSync(file);
+  writeFileSync(path('other'), 'other');
+  symlinkSync(path('other'), file);
+  await authority.refresh();
+  assert.deepEqual([bundle(), readFileSync(path('other'), 'utf8')], [expected, 'other']);
+});
+
+test('works while its folders cannot be written, and stores the authority later', async (t) => {
+  const { path, open, bundle } = hostOf(t);
+  rmSync(path('state'), { recursive: true });
+  writeFileSync(path('run'), '');
+  const authority = await open();
+  const certificate = authority.certificate();
+  assert.match(authority.status().message ?? '', /^cannot store .*; cannot write the certificates/);
+  await assert.rejects(authority.rotate(), { code: 'AUTHORITY_FAILED' });
+  mkdirSync(path('state'));
+  rmSync(path('run'));
+  await authority.refresh();
+  assert.deepEqual([authority.status().state, bundle()], ['ok', FIRST + certificate]);
+  assert.equal((await open()).certificate(), certificate);
+});
+
+test('signs nothing with a damaged file, until a rotation replaces it', async (t) => {
+  const { path, open, bundle } = hostOf(t);
+  writeFileSync(path('state/authority.pem'), 'damaged');
+  const authority = await open();
+  assert.equal(bundle(), FIRST);
+  await assert.rejects(
+    authority.certificateFor('a.test'),
+    /authority.pem: it has no certificate.*weir ca rotate/,
+  );
+  await authority.rotate();
+  assert.deepEqual([authority.status().state, bundle()], ['ok', FIRST + authority.certificate()]);
+});
+
+test('takes only the certificates of upstream-ca, however the file was saved', async (t) => {
+  const { path, open, bundle } = hostOf(t);
+  const key = (await (await open()).certificateFor('a.test')).replace(/^[^]*END CERTIFICATE-----/, '');
+  const forms = [
+    `\uFEFF${SECOND.replaceAll('\n', '\r\n').trim()}`,
+    `subject=CN = a-b\n${SECOND.replaceAll('\n', '\n  ')}${key}`,
+    SECOND.replaceAll('\n', ' '),
+    Buffer.from(`\uFEFF${SECOND}`, 'utf16le'),
+    new X509Certificate(SECOND).raw,
+  ];
+  for (const form of forms) {
+    writeFileSync(path('upstream'), form);
+    const authority = await open({ upstreamCa: path('upstream') });
+    assert.equal(bundle(), FIRST + SECOND + authority.certificate());
+  }
+});
+
+test('refuses a bad upstream-ca at the start, and stops trusting one that becomes bad', async (t) => {
+  const { path, open } = hostOf(t);
+  const upstreamCa = path('upstream');
+  const reason = (file = upstreamCa) => open({ upstreamCa: file }).then(() => '', describeError);
+  assert.match(await reason(), /^--upstream-ca: cannot read .*ENOENT/);
+  assert.match(await reason(path('state')), /state is not a file/);
+  writeFileSync(upstreamCa, 'text');
+  assert.match(await reason(), /upstream contains no certificate/);
+  writeFileSync(upstreamCa, SECOND + THIRD.slice(0, 200));
+  assert.match(await reason(), /certificate 2 in .* is damaged/);
+  writeFileSync(upstreamCa, SECOND + THIRD);
+  const authority = await open({ upstreamCa });
+  assert.equal(authority.roots(), FIRST + SECOND + THIRD);
+  rmSync(upstreamCa);
+  await authority.refresh();
+  assert.deepEqual([authority.roots(), authority.status().state], [FIRST, 'warning']);
+});
+
+test('warns about an upstream-ca without a root, unless a root of the host has issued it', async (t) => {
+  const { path, open } = hostOf(t);
+  const upstreamCa = path('upstream');
+  const issuers = await loadServerIssuer();
+  const period = { notBefore: new Date(), notAfter: new Date(Date.now() + DAY_MS) };
+  const root = await issuers.createRoot('company', period);
+  writeFileSync(upstreamCa, (await (await issuers.of(root)).createServerPair('a.test', period)).certificate);
+  const authority = await open({ upstreamCa });
+  assert.equal(authority.status().state, 'warning');
+  assert.match(authority.status().message, /upstream contains no root certificate.*CN=company/);
+  writeFileSync(path('roots'), root.certificate);
+  await authority.refresh();
+  assert.equal(authority.status().state, 'ok');
+});

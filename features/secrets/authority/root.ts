@@ -1,0 +1,55 @@
+/** The root certificate of the authority with its key, and their file. All texts are PEM. */
+import { createPrivateKey, randomBytes, X509Certificate } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { HostError } from '../../../base/core/index.ts';
+import { loadServerIssuer } from '../../../cluster/index.ts';
+import { certificatesIn } from './pem.ts';
+
+export interface Root {
+  certificate: string;
+  key: string;
+  /**
+   * This root, signed by the former one, for clients that still trust that; empty for the first root. Earlier links are
+   * dropped: with two in a chain, GnuTLS does not find the present root.
+   */
+  link: string;
+}
+
+/** Start of the name of every root. */
+export const ROOT_NAME = 'weir authority';
+/** Independent of the clock, which may be wrong at the first start. The end is RFC 5280's date for "none". */
+const VALIDITY = { notBefore: new Date('2020-01-01T00:00:00Z'), notAfter: new Date('9999-12-31T23:59:59Z') };
+
+export async function createRoot(former?: Root): Promise<Root> {
+  const issuers = await loadServerIssuer();
+  // Clients find an issuer by its name, so each root has another one.
+  const root = await issuers.createRoot(`${ROOT_NAME} ${randomBytes(6).toString('hex')}`, VALIDITY);
+  if (former === undefined) return { ...root, link: '' };
+  return { ...root, link: await (await issuers.of(former)).crossSign(root.certificate) };
+}
+
+export function textOf({ key, certificate, link }: Root): string {
+  return key + certificate + link;
+}
+
+/** Returns undefined if the file does not exist. Throws HostError AUTHORITY_FAILED. */
+export function readRoot(file: string): Root | undefined {
+  try {
+    return parseRoot(readFileSync(file));
+  } catch (cause) {
+    if ((cause as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
+    throw new HostError('AUTHORITY_FAILED', `cannot read the certificate authority in ${file}`, {
+      cause,
+      hint: '`weir ca rotate` creates a new one',
+    });
+  }
+}
+
+function parseRoot(content: Buffer): Root {
+  const [certificate, link = ''] = certificatesIn(content);
+  if (certificate === undefined) throw new Error('it has no certificate');
+  const key = createPrivateKey(content);
+  if (!new X509Certificate(certificate).checkPrivateKey(key))
+    throw new Error('the key does not belong to the certificate');
+  return { certificate, link, key: key.export({ type: 'pkcs8', format: 'pem' }).toString() };
+}

@@ -1,0 +1,98 @@
+/** Parses where a secret goes: its DNS names with ports and paths, and its header. */
+import { isIP } from 'node:net';
+import { getDomain } from 'tldts';
+import { exampleOf, FRAMING, isPeerName, SECRET_PORT } from '../../policy/index.ts';
+import { parsePath } from './path.ts';
+import { invalidSecret, PLACEHOLDER, type Secret } from './secret.ts';
+
+/** @limit secrets | entries of `--for` | `weir secret set` fails. */
+const MAX_NAMES = 64;
+const MAX_HEADER = 1024;
+/** A comma in `\,`, `[,]` or `{1,2}` is part of a pattern. */
+const ITEM = /(?:\\\S|\[[^\]\s]{1,200}\]|\{\d+,\d*\}|[^\s,])+/g;
+const EXAMPLE = "write --header 'Authorization: Bearer {}'";
+
+/** Each text is a list with commas or spaces. Returns texts for `secretTarget`. Throws UserError SECRET_INVALID. */
+export function parseNames(texts: readonly string[]): string[] {
+  const items = texts.flatMap(itemsOf);
+  if (items.length === 0 || items.length > MAX_NAMES)
+    throw invalidSecret(`--for needs 1 to ${MAX_NAMES} DNS names`, 'write --for api.example.com');
+  const place = (at: number): string => (items.length === 1 ? '--for' : `item ${at + 1} of --for`);
+  return [...new Set(items.map((item, at) => parseTarget(item, place(at))))];
+}
+
+/** A path on its own belongs to the name before it, as in a rule. */
+function itemsOf(text: string): string[] {
+  const items: string[] = [];
+  for (const word of text.match(ITEM) ?? []) {
+    const last = items.at(-1);
+    if (last === undefined || !word.startsWith('/')) items.push(word);
+    else if (last.includes('/')) items.push(last.slice(0, last.indexOf('/')) + word);
+    else items[items.length - 1] = last + word;
+  }
+  return items;
+}
+
+function parseTarget(text: string, where: string): string {
+  const [, server = '', path] = /^([^/]*)(\/.*)?$/s.exec(text) ?? [];
+  if (/^[a-z]+:\/\//i.test(text) || /[?@]/.test(server))
+    throw invalidSecret(
+      `${where} is a URL`,
+      'write NAME[:PORT][/PATH] without https://, such as api.example.com',
+    );
+  if (/^(GET|HEAD|POST|PUT|PATCH|DELETE)\b[A-Z|]*$/.test(server))
+    throw invalidSecret(`${where} is a method`, 'write NAME[:PORT][/PATH]; rules restrict methods');
+  const [, name = server, digits = SECRET_PORT] = (isIP(server) === 0 && /^(.*):(\d+)$/.exec(server)) || [];
+  return (
+    parseName(name, where) +
+    portText(Number(digits), where) +
+    (path === undefined ? '' : parsePath(path, where))
+  );
+}
+
+function portText(port: number, where: string): string {
+  if (port < 1 || port > 65_535) throw invalidSecret(`${where} has no valid port`, 'write one of 1 to 65535');
+  if (port === 80)
+    throw invalidSecret(
+      `${where} has port 80, but a secret is sent only in TLS`,
+      "write the server's port for HTTPS",
+    );
+  return port === SECRET_PORT ? '' : `:${port}`;
+}
+
+function parseName(text: string, where: string): string {
+  const name = text.toLowerCase().replace(/\.$/, '');
+  if (isIP(name.replace(/^\[|\]$/g, '')) !== 0)
+    throw invalidSecret(`${where} is an address`, "write the DNS name that is in the server's certificate");
+  if (matchesOtherOwners(name))
+    throw invalidSecret(
+      `${where} matches the sites of other owners`,
+      'write a name such as api.example.com, or a pattern below one domain, such as *.example.com',
+    );
+  if (name.length > 253 || name.endsWith('.') || !isPeerName(exampleOf(name)))
+    throw invalidSecret(`${where} is not a DNS name`, 'write a name such as api.example.com, in ASCII');
+  return name;
+}
+
+/** Whether a wildcard stands where anyone can get a name, as in `*.co.uk` or `*.github.io`. */
+export function matchesOtherOwners(pattern: string): boolean {
+  if (!pattern.includes('*')) return false;
+  const domain = getDomain(exampleOf(pattern), { allowPrivateDomains: true, extractHostname: false });
+  return domain === null || !pattern.endsWith(`.${domain}`);
+}
+
+/** Parses `Name: text {}`. Throws UserError SECRET_INVALID. */
+export function parseHeader(text: string): NonNullable<Secret['header']> {
+  const [, name, template = ''] = /^([-\w!#$%&'*+.^`|~]+) *:(.*)$/s.exec(text.trim()) ?? [];
+  if (name === undefined) throw invalidSecret('--header does not start with a name and a colon', EXAMPLE);
+  if (['host', ...FRAMING].includes(name.toLowerCase()))
+    throw invalidSecret(
+      `the header ${name} controls how a request is sent, and cannot hold a secret`,
+      EXAMPLE,
+    );
+  if (template.split(PLACEHOLDER).length !== 2)
+    throw invalidSecret(`--header must contain ${PLACEHOLDER} once, in place of the value`, EXAMPLE);
+  if (text.length > MAX_HEADER || !/^[ -~]+$/.test(template.trim()))
+    throw invalidSecret(`--header must be one line of at most ${MAX_HEADER} ASCII characters`, EXAMPLE);
+  return { name, template: template.trim() };
+}

@@ -1,0 +1,123 @@
+/** Turns the input of `weir secret set` into a secret. */
+import type { api } from '../../base/core/index.ts';
+import { secretNames, secretTarget } from '../../policy/index.ts';
+import { parseHeader, parseNames } from './binding.ts';
+import { parseCertificates, parseKeyPair } from './pem.ts';
+import { renewalOf } from './renewal-spec.ts';
+import { invalidSecret, PLACEHOLDER, type Secret } from './secret.ts';
+
+/**
+ * With the client's other headers, it must fit into the 16 KiB that the proxy and most servers accept.
+ * @limit secrets | characters of a value | `weir secret set` fails.
+ */
+const MAX_VALUE = 8192;
+/** Spaces, and invisible characters that editors and web pages add. */
+const BLANK = /[\s\u200b-\u200d\u2060]/;
+
+type Content = Omit<Secret, 'name'>;
+
+/** Returns the secret after a change. What `spec` does not contain stays, except for the command: a value without one
+ * ends the renewal. Throws UserError SECRET_INVALID. */
+export function changedSecret(name: string, spec: api.SecretSpec, present: Secret | undefined): Secret {
+  const isTls = [spec.certificate, spec.key, spec.authority].some((text) => text !== undefined);
+  if (
+    isTls &&
+    [spec.value, spec.names, spec.header, spec.command, spec.everySeconds].some(
+      (field) => field !== undefined,
+    )
+  )
+    throw invalidSecret(
+      'a secret with --cert, --key or --ca has no value, --for, --header or --from-command',
+      'set two secrets',
+    );
+  if (present !== undefined && isTls !== (present.value === undefined))
+    throw invalidSecret(
+      `secret ${name} contains ${isTls ? 'a value, not certificates' : 'certificates, not a value'}`,
+      'choose another name, or delete it first',
+    );
+  const { renewal: _, ...kept }: Content = present ?? {};
+  const secret = { ...kept, ...(isTls ? tlsOf(spec) : valueOf(spec)), name };
+  if (secret.header !== undefined && secret.names === undefined)
+    throw invalidSecret('--header needs --for', 'add the names that may get it, as in --for api.example.com');
+  return secret;
+}
+
+function tlsOf({ certificate, key, authority }: api.SecretSpec): Content {
+  if ((certificate === undefined) !== (key === undefined))
+    throw invalidSecret('--cert and --key belong together', 'give both; they can be the same file');
+  return {
+    ...(certificate !== undefined && parseKeyPair(certificate, key ?? '')),
+    ...(authority !== undefined && { authority: parseCertificates(authority, '--ca').join('') }),
+  };
+}
+
+function valueOf(spec: api.SecretSpec): Content {
+  const { value = '', names, header } = spec;
+  const renewal = renewalOf(spec);
+  return {
+    ...(renewal && { renewal }),
+    ...(names !== undefined && { names: parseNames(names) }),
+    ...(header !== undefined && { header: parseHeader(header) }),
+    value: parseValue(value),
+  };
+}
+
+/** Throws UserError SECRET_INVALID. */
+export function parseValue(text: string): string {
+  const value = trimmed(text);
+  if (value === '') throw invalidSecret('the value is empty', 'pass it on standard input, or with --file');
+  if (value.includes('-----BEGIN '))
+    throw invalidSecret('the value is a PEM file', 'use --cert and --key, or --ca');
+  if (/[\r\n]/.test(value))
+    throw invalidSecret(
+      'the value has several lines',
+      'a header has one: pass only the key, or use base64 -w 0',
+    );
+  if (value.length > MAX_VALUE)
+    throw invalidSecret(
+      `the value has more than ${MAX_VALUE} characters`,
+      'check that this is the right file',
+    );
+  const at = value.search(/[^ -~]/);
+  if (at >= 0)
+    throw invalidSecret(`character ${at + 1} of the value is not printable ASCII`, 'copy the value again');
+  return value;
+}
+
+function trimmed(text: string): string {
+  let [start, end] = [0, text.length];
+  while (BLANK.test(text.charAt(start))) start++;
+  while (end > start && BLANK.test(text.charAt(end - 1))) end--;
+  return text.slice(start, end);
+}
+
+/** Returns a line for each thing about a secret that is valid, but probably not meant. */
+export function doubtsAbout({ value = '', header, names = [] }: Secret): string[] {
+  const prefix = header?.template.split(PLACEHOLDER)[0]?.toLowerCase() ?? '';
+  const checks = [
+    [/^(["']).*\1$/.test(value), 'the value is in quotes, which are sent with it'],
+    [
+      /^(export )?[A-Z]+(_[A-Z\d]+)+ ?= ?[^=]/.test(value),
+      'the value looks like NAME=VALUE, and all of it is sent',
+    ],
+    [
+      prefix.endsWith(' ') && value.toLowerCase().startsWith(prefix),
+      'the value starts with the same word as the text of --header, so that word is sent twice',
+    ],
+  ] as const;
+  return [
+    ...checks.filter(([applies]) => applies).map(([, text]) => text),
+    ...names
+      .filter((text) => /^[\w/.-]*\/(v\d+\w*|api)?$/.test(secretTarget(text).path ?? ''))
+      .map(
+        (text) =>
+          `only the path ${text} itself gets the value; write ${text.replace(/\/?$/, '/')}.* for those below it`,
+      ),
+    ...secretNames(names)
+      .filter((name) => name.includes('*'))
+      .map(
+        (pattern) =>
+          `anyone who can run a site that matches ${pattern} can get the value from a container's request`,
+      ),
+  ];
+}

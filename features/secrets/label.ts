@@ -1,0 +1,65 @@
+/** The label `weir.secrets`: the secrets that the proxy adds to the requests of a container. */
+import { type LabelKey, splitList, UserError } from '../../base/core/index.ts';
+import { exampleOf, mayShareAPath, secretTarget, selectsName } from '../../policy/index.ts';
+import { isSecretName, type Secret } from './secret.ts';
+import type { Secrets } from './secrets.ts';
+
+export const SECRETS_KEY = 'weir.secrets' satisfies LabelKey;
+
+type Labels = Readonly<Record<string, string>>;
+
+/** Returns the valid names in the label of a container, without duplicates. */
+export function labelledSecrets(labels: Labels): string[] {
+  return [...new Set(splitList(labels[SECRETS_KEY] ?? '').filter(isSecretName))];
+}
+
+/** Throws UserError POLICY_LABEL_INVALID for an item that is no name. An empty label is valid. */
+export function checkSecretsLabel(labels: Labels): void {
+  const at = splitList(labels[SECRETS_KEY] ?? '').findIndex((item) => !isSecretName(item));
+  if (at >= 0)
+    throw new UserError(
+      'POLICY_LABEL_INVALID',
+      `label ${SECRETS_KEY}, item ${at + 1}: not the name of a secret`,
+      {
+        hint: 'write names of weir secret list, separated by commas; a value belongs in weir secret set',
+      },
+    );
+}
+
+/** Returns the secrets of a label. Throws UserError if one is missing, has no header, or conflicts with another. */
+export function usableSecrets(names: readonly string[], secrets: Pick<Secrets, 'require'>): Secret[] {
+  const found = names.map((name) => secrets.require(name));
+  for (const [at, secret] of found.entries()) {
+    if (secret.header === undefined)
+      throw new UserError(
+        'SECRET_UNUSABLE',
+        `secret ${secret.name} has no header, so only policy files can use it`,
+        {
+          hint: "set it with --for NAME --header 'Authorization: Bearer {}'",
+        },
+      );
+    for (const other of found.slice(0, at)) requireNoConflict(other, secret);
+  }
+  return found;
+}
+
+function requireNoConflict(a: Secret, b: Secret): void {
+  if (a.header?.name.toLowerCase() !== b.header?.name.toLowerCase()) return;
+  const shared = (a.names ?? []).find((one) => b.names?.some((other) => overlap(one, other)));
+  if (shared === undefined) return;
+  throw new UserError(
+    'SECRET_UNUSABLE',
+    `secrets ${a.name} and ${b.name} both set ${a.header?.name} for ${shared}`,
+    {
+      hint: 'use one of them, or limit them with --for to paths that start or end differently',
+    },
+  );
+}
+
+/** Whether one pattern of names includes the other, and a request can fit both places. */
+function overlap(one: string, other: string): boolean {
+  const [a, b] = [secretTarget(one), secretTarget(other)];
+  const sharesName = selectsName(a.name, exampleOf(b.name)) || selectsName(b.name, exampleOf(a.name));
+  if (!sharesName || a.port !== b.port) return false;
+  return a.path === undefined || b.path === undefined || mayShareAPath(a.path, b.path);
+}

@@ -1,0 +1,236 @@
+/**
+ * Publishes this host's containers on networks of the cluster, and connects them with those of other hosts. The local
+ * store has a copy of the records of other hosts, for a start while the shared store is not reachable.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { describeError, Listeners } from '../../../base/core/index.ts';
+import { CONTAINERS as PREFIX, SharedRecords } from '../../../cluster/index.ts';
+import type { Datapath } from '../../../network/datapath/index.ts';
+import type { EndpointDatapath } from '../../../network/endpoint/index.ts';
+import type { ServiceView } from '../../../network/service/index.ts';
+import { Announcements } from './announcements.ts';
+import { catchingUp } from './catch-up.ts';
+import type { ClusterContainersOptions } from './options.ts';
+import { OwnContainers } from './own-containers.ts';
+import { RemoteContainers } from './remote-containers.ts';
+import type { SharedContainer } from './shared-container.ts';
+
+const START_MS = 200;
+
+export class ClusterContainers {
+  /** Called with the key of a container of another host that has changed; undefined if any, or `isAbsent`, may have. */
+  readonly onOthers = new Listeners<[key: string | undefined]>();
+  /** Called when `ownRecords` may have changed, also while the shared store is not reachable. */
+  readonly onPublishing = new Listeners();
+  readonly #options: ClusterContainersOptions;
+  readonly #records: SharedRecords<SharedContainer>;
+  readonly #remote: RemoteContainers;
+  readonly announcements: Announcements;
+  readonly own: OwnContainers;
+  /** A container on a network of the cluster waits for these, at most 200 ms. Background tasks repeat failed ones. */
+  readonly beforeStart: (() => Promise<void> | undefined)[] = [];
+  #hasFailed = false;
+  #isOpen = false;
+  #caughtUp: (() => Promise<void>) | undefined;
+
+  constructor(options: ClusterContainersOptions) {
+    this.#options = options;
+    const { shared: store, local, node, cluster, health, log } = options;
+    const { confirmations } = cluster;
+    this.#records = new SharedRecords({
+      store,
+      local,
+      prefix: PREFIX,
+      node,
+      onChange: (others, changed) => {
+        this.#remote.update(others, changed);
+        this.onOthers.emit(changed);
+      },
+      onFollowed: (revision) => {
+        if (this.#hasShared()) confirmations.report({ containers: revision });
+      },
+    });
+    this.own = new OwnContainers(options);
+    this.#remote = new RemoteContainers({ ...options, isAbsent: (name, boot) => health.isLost(name, boot) });
+    health.onChange.add(() => {
+      this.#remote.updateNames();
+      void this.#remote.settle();
+      this.onOthers.emit(undefined);
+    });
+    cluster.nodes.onPresence.add(() => {
+      this.#remote.updateNames();
+      this.onOthers.emit(undefined);
+    });
+    this.announcements = new Announcements({
+      confirmations,
+      log,
+      publish: () => this.publish(),
+      followed: (revision, ms) => this.#records.followed(revision, ms),
+      hosts: () => this.#hosts(),
+    });
+  }
+
+  /** Connects the containers of other hosts that were known before a restart. */
+  async restore(options?: { current: boolean }): Promise<void> {
+    this.#remote.update(await this.#records.restore(options));
+    await this.#remote.settle();
+  }
+
+  /** Starts to watch the containers of other hosts. */
+  open(): void {
+    const { cluster, hasPolicy, log } = this.#options;
+    this.#caughtUp = catchingUp(
+      () => hasPolicy() && cluster.claims.isConfirmed && this.#records.isFollowed,
+      log,
+    );
+    this.#isOpen = true;
+    this.#records.open();
+  }
+
+  close(): void {
+    this.#records.close();
+  }
+
+  /** The containers of other hosts, by "NODE/ADDRESS". */
+  get others(): ReadonlyMap<string, SharedContainer> {
+    return this.#remote.all;
+  }
+
+  /** Whether the host of one of `others` is unreachable, or has rebooted since. */
+  isAbsent(key: string): boolean {
+    return this.#options.health.isLost(key.slice(0, key.indexOf('/')), this.others.get(key)?.boot);
+  }
+
+  /** Connects all containers again. Call it after networks have changed. */
+  connect(): void {
+    this.#remote.refresh();
+  }
+
+  /** Uses containers of other hosts as backends of services. */
+  updateBackends(): Promise<void> {
+    return this.#remote.updateBackends();
+  }
+
+  /** Publishes this host's containers. Returns the revision that has them. Rejects if the shared store is not reachable. */
+  async publish(): Promise<number> {
+    this.onPublishing.emit();
+    await this.#caughtUp?.();
+    try {
+      if (!this.#options.cluster.claims.isConfirmed)
+        throw new Error('the shared store has not confirmed the addresses of this host');
+      const revision = await this.#records.publish(this.ownRecords());
+      this.#hasFailed = false;
+      return revision;
+    } catch (error) {
+      this.#hasFailed = true;
+      throw error;
+    }
+  }
+
+  /** Returns this host's containers by address, as it publishes them. */
+  ownRecords(): Map<string, SharedContainer> {
+    const [records, { boot }] = [this.own.records(), this.#options.health];
+    return boot === undefined
+      ? records
+      : new Map([...records].map(([key, each]) => [key, { ...each, boot }]));
+  }
+
+  /** Publishes a change in the background. */
+  publishSoon(): void {
+    if (this.#isOpen)
+      this.publish().catch((error: unknown) =>
+        this.#options.log.debug('cannot publish containers yet', { reason: describeError(error) }),
+      );
+  }
+
+  /** Returns the services that only other hosts use. */
+  servicesElsewhere(): ServiceView[] {
+    return this.#options.backends.elsewhere(this.#remote.all);
+  }
+
+  /**
+   * Publishes the containers in the background, and updates the local copy. Starts of containers do not wait for this.
+   */
+  async keepPublished(): Promise<void> {
+    try {
+      await this.publish();
+      await this.announcements.review();
+    } finally {
+      this.#records.review();
+      await this.#records.keepCopy();
+    }
+  }
+
+  /** Whether the shared store may lack changes of this host's containers. */
+  get isUnpublished(): boolean {
+    return this.#hasFailed || this.announcements.isStoreLate;
+  }
+
+  /** Whether another host may not receive changes from the shared store. */
+  isBehind(node: string): boolean {
+    return this.announcements.isLate(node) || this.#options.cluster.nodes.isAbsent(node);
+  }
+
+  /** Takes the containers that another host has sent itself; undefined when the shared store has them. */
+  receive(node: string, containers: [string, SharedContainer][] | undefined): void {
+    this.#records.receive(node, containers);
+  }
+
+  /** Connects the containers that could not be connected. Throws an error if that fails again. */
+  retry(): void {
+    this.#remote.retry();
+  }
+
+  /** Updates the backends. Rejects if a container of another host cannot be one. */
+  async retryBackends(): Promise<void> {
+    await this.updateBackends();
+    const [problem] = this.#options.backends.problems;
+    if (problem !== undefined) throw new Error(problem);
+  }
+
+  /** Publishes containers again, if this host could not leave the cluster. */
+  resume(): void {
+    this.#records.resume();
+  }
+
+  /** Removes this host's containers from the cluster. Publishes none afterwards, until `resume`. */
+  withdraw(): Promise<void> {
+    return this.#records.withdraw();
+  }
+
+  /** Returns the datapath for the driver. Other hosts can reach a container before its process starts. */
+  publishing(datapath: Datapath): EndpointDatapath {
+    return {
+      createEndpoint: (spec) => datapath.createEndpoint(spec),
+      activateEndpoint: async (key, owner) => {
+        if (datapath.endpoints.get(key)?.owner === undefined) await this.#caughtUp?.();
+        await datapath.activateEndpoint(key, owner);
+        if (!this.#isOpen || !this.own.isShared(datapath.endpoints.get(key)?.networkId)) return;
+        void this.updateBackends(); // the first container of a network needs its services
+        await this.announcements.announce();
+        const prepared = Promise.allSettled(this.beforeStart.map(async (prepare) => prepare()));
+        await Promise.race([prepared, sleep(START_MS, undefined, { ref: false })]);
+      },
+      publishPorts: (key, ports) => datapath.publishPorts(key, ports),
+      restorePorts: (key, ports) => datapath.restorePorts(key, ports),
+      unpublishPorts: (key) => datapath.unpublishPorts(key),
+      removeEndpoint: async (key) => {
+        const isShared = this.own.isShared(datapath.endpoints.get(key)?.networkId);
+        await datapath.removeEndpoint(key);
+        if (isShared) this.publishSoon();
+      },
+    };
+  }
+
+  /** Whether this host has containers on networks of the cluster. */
+  #hasShared(): boolean {
+    return this.#options.datapath.endpoints.list().some(({ networkId }) => this.own.isShared(networkId));
+  }
+
+  /** Returns the other hosts that run and have containers. */
+  #hosts(): string[] {
+    const names = new Set([...this.#remote.all.keys()].map((key) => key.slice(0, key.indexOf('/'))));
+    const { cluster, health } = this.#options;
+    return [...names].filter((name) => cluster.nodes.isPresent(name) && !health.isUnreachable(name));
+  }
+}

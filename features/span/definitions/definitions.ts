@@ -1,0 +1,96 @@
+/** Background tasks that compare the networks and services of this host with those of the cluster. */
+import type { Subsystem, Task } from '../../../base/core/index.ts';
+import type { NetworkSpecs } from '../../../network/endpoint/index.ts';
+import type { IdentityAllocator } from '../../../base/identity/index.ts';
+import type { ServiceCommands } from '../../../network/service/index.ts';
+import type { SpanOptions } from '../options.ts';
+import { claimAddresses, claimInAdvance, confirmClaims, releaseUnused } from './claims.ts';
+import type { ClusterContainers } from '../containers/containers.ts';
+import { type ConfiguredContainers, hostsUsing, NetworkUsers } from './network-users.ts';
+import { ClusterNetworks, type ClusterNetworksOptions } from './networks.ts';
+import { ClusterServices } from './services.ts';
+
+const INTERVALS = { everyMs: 1_000, maxRetryMs: 250 };
+
+interface Options extends SpanOptions {
+  containers: ClusterContainers;
+  identities: IdentityAllocator;
+  serviceCommands: ServiceCommands;
+  networkSpecs: NetworkSpecs;
+  claimants?: ConfiguredContainers;
+}
+
+export function openDefinitions(
+  options: Options,
+): Required<Pick<Subsystem, 'serve' | 'close'>> & { problems: () => string[] } {
+  const { cluster, containers, networks, services, serviceCommands: commands } = options;
+  const { store: shared } = cluster;
+  const common = { shared, local: options.store, log: options.log };
+  const sharedNetworks = openNetworks(options, (...removed) => sharedServices.remove(...removed));
+  const sharedServices: ClusterServices = new ClusterServices({
+    ...common,
+    services,
+    commands,
+    networks: () => sharedNetworks.list(),
+  });
+  const kinds = Object.entries({ networks: sharedNetworks, services: sharedServices });
+  const tasks = new Map<string, Task>();
+  containers.beforeStart.push(() => sharedServices.compare());
+  services.onChange.add(() => {
+    tasks.get('services')?.wake();
+    containers.publishSoon();
+  });
+  networks.onChange.add(() => tasks.get('networks')?.wake());
+  networks.onCopyCheck.add((request) => sharedNetworks.isCopy(request));
+  networks.onSpanRequest.add((request) => sharedNetworks.check(request));
+  options.claimants?.onRemoved.add(() => tasks.get('networks')?.wake());
+  return {
+    problems: () => kinds.flatMap(([, { problems }]) => problems),
+    serve: async () => {
+      for (const [kind, objects] of kinds) {
+        await objects.open(() => tasks.get(kind)?.wake());
+        const name = `compare ${kind} with the cluster`;
+        tasks.set(kind, options.supervisor.start({ ...INTERVALS, name, run: () => objects.compare() }));
+      }
+    },
+    close: async () => {
+      for (const [, objects] of kinds) objects.close();
+      await Promise.all([...tasks.values()].map((task) => task.stop()));
+    },
+  };
+}
+
+function openNetworks(options: Options, onRemoved: ClusterNetworksOptions['onRemoved']): ClusterNetworks {
+  const { cluster, containers, networks, identities, ipam, services, log } = options;
+  const { slices, store: shared } = cluster;
+  const users = new NetworkUsers(cluster.claims, options.claimants);
+  const sharedNetworks: ClusterNetworks = new ClusterNetworks({
+    shared,
+    local: options.store,
+    log,
+    networks,
+    docker: options.networkSpecs,
+    onRemoved,
+    usersOf: async (network) => {
+      // first, so that the last of several hosts that remove a network at the same time sees no user
+      await users.update(sharedNetworks.list());
+      return hostsUsing({ claims: cluster.claims, containers }, network);
+    },
+    isUsedHere: (network) => users.isUsedHere(network),
+    confirm: async () => {
+      // without confirmed claims, a copy of another host publishes no containers
+      await cluster.nodes.requireUnique(options.address());
+      return confirmClaims(options, cluster);
+    },
+    claim: async () => {
+      await users.update(sharedNetworks.list());
+      const conflicts = await claimAddresses({ containers, slices, networks, services });
+      await claimInAdvance(cluster, { identities, ipam }, sharedNetworks.list());
+      await releaseUnused(cluster, { ipam }, sharedNetworks.list());
+      await services.assignAddresses();
+      return conflicts;
+    },
+    release: (subnet) => slices.release(subnet),
+  });
+  return sharedNetworks;
+}

@@ -1,0 +1,62 @@
+/**
+ * Which hosts have containers on a network of the cluster, running or not. Each of them has a claim, which stays while the
+ * host is switched off.
+ */
+import type { Listeners } from '../../../base/core/index.ts';
+import type { Claims } from '../../../cluster/index.ts';
+import type { ClusterContainers } from '../containers/containers.ts';
+
+/** The network's name follows. */
+const RANGE = 'network ';
+
+/** The containers of this host, also stopped ones. */
+export interface ConfiguredContainers {
+  /** Returns the IDs of their networks, or names before a container's first start; undefined if they are not known. */
+  networks(): ReadonlySet<string> | undefined;
+  onRemoved: Listeners;
+}
+
+interface Network {
+  id: string;
+  name: string;
+}
+
+export class NetworkUsers {
+  readonly #claims: Claims;
+  readonly #containers: Pick<ConfiguredContainers, 'networks'> | undefined;
+
+  constructor(claims: Claims, containers?: Pick<ConfiguredContainers, 'networks'>) {
+    this.#claims = claims;
+    this.#containers = containers;
+  }
+
+  isUsedHere(network: Network): boolean {
+    return isAmong(network, this.#containers?.networks());
+  }
+
+  /** Claims those of `networks` that this host uses, and releases all others. Rejects if a change cannot be stored. */
+  async update(networks: readonly Network[]): Promise<void> {
+    const configured = networks.length === 0 ? new Set<string>() : this.#containers?.networks();
+    if (configured === undefined) return;
+    const used = networks.filter((network) => isAmong(network, configured)).map(({ name }) => RANGE + name);
+    for (const range of this.#claims.ranges(RANGE))
+      if (!used.includes(range)) await this.#claims.release(range);
+    for (const range of used)
+      if (!this.#claims.isShared(range, 'used')) await this.#claims.share(range, 'used');
+  }
+}
+
+/** Returns the other hosts that use a network. Rejects if the shared store is not reachable. */
+export async function hostsUsing(
+  { claims, containers }: { claims: Claims; containers: Pick<ClusterContainers, 'others'> },
+  name: string,
+): Promise<string[]> {
+  // hosts of earlier versions publish only running containers
+  const running = [...containers.others].filter(([, { network }]) => network === name);
+  const hosts = running.map(([key]) => key.slice(0, key.indexOf('/')));
+  return [...new Set([...hosts, ...(await claims.otherOwners(RANGE + name))])].toSorted();
+}
+
+function isAmong({ id, name }: Network, configured: ReadonlySet<string> = new Set()): boolean {
+  return configured.has(id) || configured.has(name);
+}

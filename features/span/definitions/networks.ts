@@ -1,0 +1,351 @@
+/**
+ * Networks of the cluster. A network that one host creates with `-o weir.span=cluster` is created on all others, and removed
+ * there when it is removed anywhere while no container of another host uses it, running or not.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
+import { describeError, monotonicClock } from '../../../base/core/index.ts';
+import type { Clock, Log } from '../../../base/core/index.ts';
+import type { DockerNetworkSpec, NetworkSpecs } from '../../../network/endpoint/index.ts';
+import type { NetworkSettings, Networks } from '../../../network/endpoint/index.ts';
+import type { Entry, Store, Watch, WatchEvent } from '../../../base/kvstore/index.ts';
+import { addressesOf, hasSameOptions, isRequestFor, subnetsOf } from './network-spec.ts';
+import { ReturningNetworks } from './returning-networks.ts';
+
+export interface ClusterNetworksOptions {
+  shared: Store;
+  local: Store;
+  networks: Networks;
+  docker: NetworkSpecs;
+  /** Returns the other hosts that have containers on a network, running or not. */
+  usersOf: (network: string) => Promise<string[]>;
+  /** Whether this host has such containers. */
+  isUsedHere: (network: Common) => boolean;
+  /** Claims everything again that the shared store has lost. Returns false if something was lost. */
+  confirm: () => Promise<boolean>;
+  /** Claims the parts of subnets that containers of this host use. Returns why some are not reachable from other hosts. */
+  claim: () => Promise<string[]>;
+  /** Releases this host's part of the subnet of a removed network. */
+  release: (subnet: string) => Promise<void>;
+  /** Called for a network that was removed from this host, and perhaps from the cluster. */
+  onRemoved: (network: Common, isEverywhere: boolean) => Promise<void>;
+  log: Log;
+  clock?: Clock;
+}
+
+const PREFIX = 'networks/';
+/** Key in the local store of the networks that both this host and the cluster have. */
+const COMMON = 'cluster/networks';
+/** Label of the networks that the agent has created. It may end before it has stored their IDs. */
+const COPY_LABEL = 'weir.copy';
+/** Delays between attempts to create a network whose subnet is in use. Each attempt causes a warning in the log. */
+const [FIRST_RETRY_MS, MAX_RETRY_MS] = [1_000, 60_000];
+/** Time for which a new network waits for the shared store. */
+const CHECK_MS = 1_000;
+
+interface SharedNetwork extends DockerNetworkSpec {
+  /** Its ID on the host that has published it. A later network with the same name has another one. */
+  origin?: string;
+}
+
+/** A network of the cluster on this host. */
+export interface Common extends Pick<SharedNetwork, 'origin'> {
+  name: string;
+  id: string;
+  subnets: string[];
+}
+
+export class ClusterNetworks {
+  readonly #options: ClusterNetworksOptions;
+  /** The cluster's networks by name; undefined until they are known. */
+  #wanted: Map<string, SharedNetwork> | undefined;
+  /** Whether the shared store may be another one than before. */
+  #isNew = true;
+  #common = new Map<string, Common>();
+  readonly #problems = new Map<string, string>();
+  /** When to create networks again whose subnet was in use. A changed network has no entry. */
+  readonly #retries = new WeakMap<SharedNetwork, { at: number; delayMs: number }>();
+  readonly #returning = new ReturningNetworks({ now: () => this.#now() });
+  #conflicts: string[] = [];
+  #watch: Watch | undefined;
+
+  constructor(options: ClusterNetworksOptions) {
+    this.#options = options;
+  }
+
+  /** Why networks of the cluster differ on this host. */
+  get problems(): string[] {
+    const networks = [...this.#problems].map(
+      ([name, problem]) => `network ${name} of the cluster: ${problem}`,
+    );
+    return [...networks, ...this.#conflicts];
+  }
+
+  /** Returns the networks that both this host and the cluster have. */
+  list(): Common[] {
+    return [...this.#common.values()].filter(
+      ({ id, name }) => this.#wanted?.has(name) === true && this.#options.networks.find(id) !== undefined,
+    );
+  }
+
+  /** Starts to watch the cluster's networks. */
+  async open(onChange: () => void): Promise<void> {
+    const { shared, local } = this.#options;
+    const known = ((await local.get(COMMON))?.value ?? []) as Common[];
+    this.#common = new Map(known.map((network) => [network.name, network]));
+    this.#watch = shared.watch(PREFIX, (event) => {
+      this.#follow(event);
+      onChange();
+    });
+  }
+
+  close(): void {
+    this.#watch?.close();
+  }
+
+  /** Whether a new network has the subnets and options of one that the cluster has. */
+  isCopy(request: NetworkSettings): boolean {
+    return [...(this.#wanted?.values() ?? [])].some((spec) => isRequestFor(request, spec));
+  }
+
+  /** Rejects with UserError NETWORK_IN_USE if a new network may replace one that other hosts use. */
+  async check(request: NetworkSettings): Promise<void> {
+    if (this.isCopy(request)) return;
+    const removed = [...this.#common.values()].filter(
+      ({ id }) => this.#options.networks.find(id) === undefined,
+    );
+    const checked = Promise.allSettled(removed.map((network) => this.#keepIfUsed(network)));
+    await Promise.race([checked, sleep(CHECK_MS, undefined, { ref: false })]);
+    this.#returning.requireNone();
+  }
+
+  /** Publishes, creates and removes networks, so that this host has those of the cluster. */
+  async compare(): Promise<void> {
+    const { networks, local, claim } = this.#options;
+    const wanted = this.#wanted;
+    if (wanted === undefined) return;
+    if (this.#isNew) await this.#confirm();
+    const before = [...this.#common.values()];
+    for (const network of before) if (networks.find(network.id) === undefined) await this.#withdraw(network);
+    for (const { id, name, pools: subnets, isSpanned, isOfSwarm } of networks.list())
+      if (isSpanned === true && isOfSwarm !== true && name !== undefined)
+        await this.#compareOne({ id, name, subnets }, wanted.get(name));
+    await this.#createMissing(wanted);
+    const after = [...this.#common.values()];
+    if (!isDeepStrictEqual(before, after)) await local.put(COMMON, after);
+    this.#conflicts = await claim();
+  }
+
+  async #compareOne(network: Common, spec: SharedNetwork | undefined): Promise<void> {
+    if (spec === undefined) return this.#publish(network);
+    const known = this.#common.get(network.name);
+    const namesakes = this.#options.networks.list().filter(({ name }) => name === network.name);
+    if (known !== undefined && namesakes.length > 1) {
+      const others = namesakes.filter(({ id }) => id !== known.id).map(({ id }) => id.slice(0, 12));
+      return this.#report(
+        network.name,
+        `this host has another one of that name: remove its containers, then \`docker network rm ${others.join(' ')}\``,
+      );
+    }
+    if (this.#options.docker.isMissingInDocker?.(network.id) === true)
+      return this.#replace(network, spec, 'no network in Docker');
+    return this.#compareSettings(network, spec, known);
+  }
+
+  async #compareSettings(network: Common, spec: SharedNetwork, known: Common | undefined): Promise<void> {
+    const isShared = known?.id === network.id;
+    const own = isShared && known.origin === spec.origin ? spec : await this.#options.docker.read(network.id);
+    if (!hasSameOptions(own, spec))
+      // the user may have created it with restrictions that the cluster's network lacks
+      return isShared || COPY_LABEL in own.Labels
+        ? this.#replace(network, spec, 'other options')
+        : this.#report(
+            network.name,
+            'it has other options on this host: remove it here to get those of the cluster',
+          );
+    if (!subnetsOf(spec).every((subnet) => network.subnets.includes(subnet)))
+      return this.#replace(network, spec, 'another subnet');
+    if (!isDeepStrictEqual(addressesOf(own), addressesOf(spec)))
+      return this.#replace(network, spec, 'another gateway or address range');
+    this.#common.set(network.name, { ...network, ...originOf(spec) });
+    this.#problems.delete(network.name);
+  }
+
+  /** A store that has lost claims may have lost networks, too: they are published again instead of removed. */
+  async #confirm(): Promise<void> {
+    this.#isNew = false;
+    try {
+      if (!(await this.#options.confirm())) this.#common.clear();
+    } catch (error) {
+      this.#isNew = true;
+      throw error;
+    }
+  }
+
+  /** Removes a network from the cluster that was removed on this host, unless containers of other hosts use it. */
+  async #withdraw(network: Common): Promise<void> {
+    const { name } = network;
+    const { shared, log } = this.#options;
+    const hosts = await this.#keepIfUsed(network);
+    if (hosts.length > 0)
+      log.warn('a removed network is created again: containers of other hosts use it', {
+        network: name,
+        hosts: hosts.join(),
+      });
+    else if (this.#isWanted(network)) {
+      await shared.delete(PREFIX + name);
+      this.#wanted?.delete(name);
+    }
+    await this.#forget(network, this.#wanted?.has(name) !== true);
+  }
+
+  /** Returns the other hosts that use a network which was removed here. It returns to this host if there are any. */
+  async #keepIfUsed(network: Common): Promise<string[]> {
+    const hosts = this.#isWanted(network) ? await this.#options.usersOf(network.name) : [];
+    // a comparison may have created it meanwhile
+    if (hosts.length > 0 && this.#common.get(network.name)?.id === network.id)
+      this.#returning.add(network.name, hosts);
+    return hosts;
+  }
+
+  #isWanted({ name, origin }: Common): boolean {
+    return this.#wanted?.has(name) === true && this.#wanted.get(name)?.origin === origin;
+  }
+
+  async #forget(network: Common, isEverywhere: boolean): Promise<void> {
+    await this.#options.onRemoved(network, isEverywhere);
+    // containers of a new network with the same subnet may have addresses of the slices already
+    const isUsed = (subnet: string): boolean =>
+      this.#options.networks
+        .list()
+        .some(
+          ({ id, isSpanned, pools }) => id !== network.id && isSpanned === true && pools.includes(subnet),
+        );
+    for (const subnet of network.subnets) if (!isUsed(subnet)) await this.#options.release(subnet);
+    this.#common.delete(network.name);
+  }
+
+  /** Publishes a new network. Removes one that another host has removed, if no container uses it. */
+  async #publish(network: Common): Promise<void> {
+    const { shared, docker, isUsedHere, log } = this.#options;
+    const { name, id } = network;
+    if (this.#common.get(name)?.id === id) {
+      if ((await shared.get(PREFIX + name)) !== undefined) return; // the watch is behind
+      try {
+        if (isUsedHere(network)) throw new Error('this host has containers on it');
+        await docker.remove(id);
+        return;
+      } catch (error) {
+        const reason = describeError(error);
+        log.warn('a network that another host has removed is still in use', { network: name, reason });
+      }
+    }
+    const spec = { ...(await docker.read(id)), origin: id };
+    if (!(await shared.create(PREFIX + name, spec))) return;
+    this.#wanted?.set(name, spec);
+    this.#common.set(name, { ...network, origin: id });
+  }
+
+  /** Removes a network that differs from that of the cluster, so that it is created again. */
+  async #replace(network: Common, spec: SharedNetwork, difference: string): Promise<void> {
+    try {
+      await this.#options.docker.remove(network.id);
+    } catch (error) {
+      this.#report(spec.Name, `it has ${difference} on this host: ${describeError(error)}`);
+      return;
+    }
+    this.#options.log.warn('a network is replaced by that of the cluster', {
+      network: spec.Name,
+      difference,
+    });
+    await this.#forget(network, false);
+  }
+
+  async #createMissing(wanted: ReadonlyMap<string, SharedNetwork>): Promise<void> {
+    const spanned = this.#options.networks
+      .list()
+      .filter(({ isSpanned, isOfSwarm }) => isSpanned === true && isOfSwarm !== true);
+    const present = new Set([...this.#common.keys(), ...spanned.map(({ name }) => name)]);
+    for (const [name, spec] of wanted) if (!present.has(name)) await this.#create(spec);
+  }
+
+  async #create(shared: SharedNetwork): Promise<void> {
+    const { origin: _, ...spec } = shared;
+    const { Name: name } = spec;
+    if (this.#now() < (this.#retries.get(shared)?.at ?? -Infinity)) return;
+    try {
+      const id = await this.#options.docker.create({
+        ...spec,
+        Labels: { ...spec.Labels, [COPY_LABEL]: 'true' },
+      });
+      this.#common.set(name, { name, id, subnets: subnetsOf(spec), ...originOf(shared) });
+      this.#returning.handleCreated(name);
+      this.#problems.delete(name);
+    } catch (error) {
+      const reason = describeError(error);
+      this.#report(name, reason.includes('POOL_OVERLAP') ? await this.#postpone(shared, reason) : reason);
+    }
+  }
+
+  /** Delays the next attempt to create a network whose subnet is in use. Returns the reason for the user. */
+  async #postpone(spec: SharedNetwork, reason: string): Promise<string> {
+    const last = this.#retries.get(spec);
+    const delayMs = last === undefined ? FIRST_RETRY_MS : Math.min(2 * last.delayMs, MAX_RETRY_MS);
+    this.#retries.set(spec, { at: this.#now() + delayMs, delayMs });
+    const [other] = await this.#options.docker.overlapping(subnetsOf(spec)).catch(() => []);
+    return other === undefined
+      ? reason
+      : `its subnet overlaps network ${other} of this host: remove one of them`;
+  }
+
+  #now(): number {
+    return (this.#options.clock ?? monotonicClock).now();
+  }
+
+  #report(name: string, reason: string): void {
+    if (this.#problems.get(name) !== reason)
+      this.#options.log.warn('a network of the cluster differs on this host', { network: name, reason });
+    this.#problems.set(name, reason);
+  }
+
+  #follow(event: WatchEvent): void {
+    if (event.type === 'resync') {
+      this.#isNew = true;
+      this.#wanted = new Map();
+      for (const entry of event.entries) this.#want(entry);
+    } else if (event.type === 'put') this.#want(event.entry);
+    else this.#wanted?.delete(event.key.slice(PREFIX.length));
+    for (const name of this.#problems.keys())
+      if (this.#wanted?.has(name) !== true) this.#problems.delete(name);
+  }
+
+  #want({ key, value }: Entry): void {
+    if (value !== undefined) this.#wanted?.set(key.slice(PREFIX.length), value as SharedNetwork);
+  }
+}
+
+/**
+ * Removes the copies of networks that a cluster does not have, before this host joins it and would publish them. Keeps
+ * those with running containers. Never rejects.
+ */
+export async function removeStaleCopies({
+  shared,
+  networks,
+  docker,
+  log,
+}: Pick<ClusterNetworksOptions, 'shared' | 'networks' | 'docker' | 'log'>): Promise<void> {
+  for (const { id, name, isSpanned } of networks.list())
+    try {
+      if (isSpanned !== true || name === undefined || (await shared.get(PREFIX + name)) !== undefined)
+        continue;
+      if (!(COPY_LABEL in (await docker.read(id)).Labels)) continue;
+      await docker.remove(id);
+      log.info('removed a network that the cluster does not have', { network: name });
+    } catch (error) {
+      log.warn('a network of a former cluster stays', { network: name ?? id, reason: describeError(error) });
+    }
+}
+
+function originOf({ origin }: SharedNetwork): Pick<Common, 'origin'> {
+  return origin === undefined ? {} : { origin };
+}

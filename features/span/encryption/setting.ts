@@ -1,0 +1,71 @@
+/**
+ * The cluster's setting for encryption, and its changes. Pure functions. A change passes through phases, and each phase
+ * ends when all hosts have completed it. So no host sends packets that another one refuses.
+ */
+import { UserError } from '../../../base/core/index.ts';
+import type { EncryptionState } from '../../../network/datapath/index.ts';
+
+/**
+ * `starting`: hosts accept both, and encrypt after the handshake. `on`: they refuse the clear. `rotating`: they also have
+ * new keys, and use them after the handshake. `accepting`: they accept both again. `stopping`: they send in the clear.
+ */
+export type Phase = 'off' | 'starting' | 'on' | 'rotating' | 'accepting' | 'stopping';
+export type Command = 'on' | 'off' | 'rotate';
+
+export interface Setting {
+  phase: Phase;
+  /** Increases with each phase. */
+  step: number;
+  /** Generations of the keys that hosts have, the oldest first. At most two. */
+  generations: number[];
+}
+
+export const OFF: Setting = { phase: 'off', step: 0, generations: [] };
+
+const PHASES: Record<Phase, { mode: EncryptionState['mode']; next?: Phase }> = {
+  off: { mode: 'off' },
+  starting: { mode: 'optional', next: 'on' },
+  on: { mode: 'required' },
+  rotating: { mode: 'required', next: 'on' },
+  accepting: { mode: 'optional', next: 'stopping' },
+  stopping: { mode: 'off', next: 'off' },
+};
+
+export function modeOf({ phase }: Setting): EncryptionState['mode'] {
+  return PHASES[phase].mode;
+}
+
+export function isSetting(value: unknown): value is Setting {
+  const { phase = '', step, generations } = (value ?? {}) as Partial<Setting>;
+  return (
+    Object.hasOwn(PHASES, phase) &&
+    Number.isInteger(step) &&
+    Array.isArray(generations) &&
+    generations.every((generation) => Number.isInteger(generation) && generation > 0)
+  );
+}
+
+/** Returns the setting that follows when all hosts have completed this one, or undefined if it is final. */
+export function advanced({ phase, step, generations }: Setting): Setting | undefined {
+  const { next } = PHASES[phase];
+  if (next === undefined) return undefined;
+  const kept = next === 'off' ? [] : next === 'on' ? generations.slice(-1) : generations;
+  return { phase: next, step: step + 1, generations: kept };
+}
+
+/** Returns the setting after a command, or undefined if it changes nothing. Throws UserError ENCRYPTION_NOT_ON. */
+export function commanded({ phase, step, generations }: Setting, command: Command): Setting | undefined {
+  const isWanted = ['starting', 'on', 'rotating'].includes(phase);
+  const next = { step: step + 1, generations };
+  if (command === 'off') return isWanted ? { ...next, phase: 'accepting' } : undefined;
+  if (command === 'on')
+    return isWanted
+      ? undefined
+      : { ...next, phase: 'starting', ...(phase === 'off' && { generations: [1] }) };
+  if (phase === 'rotating') return undefined;
+  if (phase === 'on')
+    return { ...next, phase: 'rotating', generations: [...generations, Math.max(0, ...generations) + 1] };
+  throw new UserError('ENCRYPTION_NOT_ON', 'there are no keys to rotate, because encryption is not on', {
+    hint: 'run `weir cluster encryption on`, and wait until it has finished',
+  });
+}

@@ -1,0 +1,100 @@
+/** Probes the other hosts in the background. */
+import { probeSizeOf } from './findings.ts';
+import type { Log, Subsystem, Supervisor, Task } from '../../../base/core/index.ts';
+import type { ProbedHost, ProbeTransport } from '../../../cluster/index.ts';
+import type { Way } from '../../../network/datapath/index.ts';
+import type { Store } from '../../../base/kvstore/index.ts';
+import type { HostHealth } from './host-health.ts';
+
+/** Key of the unreachable hosts in the local store, so that they get no traffic after a restart of this agent. */
+const UNREACHABLE = 'cluster/health/unreachable';
+const MAX_RETRY_MS = 1_000;
+
+export interface ProbingOptions {
+  health: HostHealth;
+  /** Closed with the subsystem. */
+  transport: ProbeTransport & Disposable & { boot: number };
+  /** Returns the ways to the other hosts by name. It returns the same object until they change. */
+  ways: () => ReadonlyMap<string, Way>;
+  /** Whether a network of the cluster has IPv6. */
+  hasIpv6: () => boolean;
+  /** Whether the version of a host answers probes. */
+  answers: (node: string) => boolean;
+  local: Pick<Store, 'get' | 'put'>;
+  supervisor: Supervisor;
+  log: Log;
+}
+
+export class Probing implements Subsystem {
+  readonly #options: ProbingOptions;
+  #ways: ReadonlyMap<string, Way> | undefined;
+  #hasIpv6 = false;
+  #stored: string[] = [];
+  #tasks: Task[] = [];
+
+  constructor(options: ProbingOptions) {
+    this.#options = options;
+    options.health.boot = options.transport.boot;
+  }
+
+  /** Call it after the other hosts are restored. */
+  async restore(): Promise<void> {
+    const { local, health } = this.#options;
+    this.#stored = ((await local.get(UNREACHABLE))?.value as string[] | undefined) ?? [];
+    this.#follow(this.#stored);
+    health.onChange.emit();
+  }
+
+  serve(): void {
+    const { supervisor, health } = this.#options;
+    const start = (name: string, run: () => number | Promise<number>): Task =>
+      supervisor.start({ name, run, maxRetryMs: MAX_RETRY_MS });
+    const checking = start('check the ports of other hosts', () => this.#check());
+    this.#tasks = [checking, start('probe other hosts', () => this.#probe())];
+    health.prober.onChange.add((hosts) => {
+      for (const host of hosts) this.#log(host);
+      checking.wake();
+    });
+  }
+
+  async close(): Promise<void> {
+    const [, probing] = this.#tasks.map((task) => task.stop());
+    await probing; // a check of ports may wait for its timeout
+    this.#options.transport[Symbol.dispose]();
+  }
+
+  #probe(): number {
+    const { health, transport } = this.#options;
+    this.#follow();
+    return health.prober.round(transport);
+  }
+
+  #follow(unreachable?: readonly string[]): void {
+    const { health, answers } = this.#options;
+    const [ways, hasIpv6] = [this.#options.ways(), this.#options.hasIpv6()];
+    if (ways === this.#ways && hasIpv6 === this.#hasIpv6) return;
+    [this.#ways, this.#hasIpv6] = [ways, hasIpv6];
+    const targets = [...ways]
+      .filter(([name]) => answers(name))
+      .map(([name, way]) => [name, { address: way.address, mtu: probeSizeOf(way, hasIpv6) }] as const);
+    health.prober.set(new Map(targets), unreachable);
+  }
+
+  async #check(): Promise<number> {
+    const { health, ways, local } = this.#options;
+    health.review(ways().keys());
+    const unreachable = [...ways().keys()].filter((name) => health.isUnreachable(name));
+    if (unreachable.join() !== this.#stored.join()) {
+      this.#stored = unreachable;
+      await local.put(UNREACHABLE, unreachable);
+    }
+    return health.channels.run();
+  }
+
+  #log({ name: host, state }: ProbedHost): void {
+    const { log } = this.#options;
+    if (state === 'unreachable')
+      log.warn('another host does not answer: its containers are not used', { host });
+    else log.info('another host answers', { host });
+  }
+}

@@ -1,0 +1,94 @@
+/** Writes the tunnel addresses of the cluster's other hosts to the datapath, and publishes those of this host. */
+import { HOSTS as PREFIX, type Peer, type PeerChannel, SharedRecords } from '../../cluster/index.ts';
+import type { Datapath, HostFacts, HostMesh } from '../../network/datapath/index.ts';
+import type { Store } from '../../base/kvstore/index.ts';
+import type { HostHealth } from './health/host-health.ts';
+
+export interface ClusterHostsOptions {
+  shared: Store;
+  local: Store;
+  node: string;
+  datapath: Pick<Datapath, 'ownAddresses'> & {
+    hosts: Pick<Datapath['hosts'], 'set' | 'links' | 'ownEncryption'>;
+  };
+  /** Returns the address of this host. */
+  address: () => string | undefined;
+  routing: HostFacts['routing'];
+  health: HostHealth;
+}
+
+interface ProbedPeer extends Peer {
+  /** Missing for hosts of earlier versions. */
+  answersProbes?: boolean;
+  mesh?: HostMesh | undefined;
+}
+
+/** Name of the record of each host. */
+const RECORD = 'links';
+
+export class ClusterHosts {
+  /** Direct messages to the other hosts; undefined until the agent has started. */
+  channel: PeerChannel | undefined;
+  /** The other hosts by name, also those that are switched off. */
+  peers: ReadonlyMap<string, ProbedPeer> = new Map();
+  /** What this host publishes for other clusters. */
+  ownMesh: HostMesh | undefined;
+  readonly health: HostHealth;
+  readonly #options: ClusterHostsOptions;
+  readonly #records: SharedRecords<HostFacts & ProbedPeer>;
+
+  constructor(options: ClusterHostsOptions) {
+    this.#options = options;
+    this.health = options.health;
+    const { shared: store, local, node } = options;
+    const onChange = (others: ReadonlyMap<string, HostFacts>): void => this.#set(others);
+    this.#records = new SharedRecords({ store, local, prefix: PREFIX, node, onChange });
+  }
+
+  /** Restores the other hosts from before a restart. */
+  async restore(): Promise<void> {
+    this.#set(await this.#records.restore());
+  }
+
+  /** Starts to watch the other hosts. */
+  open(): void {
+    this.#records.open();
+  }
+
+  close(): void {
+    this.#records.close();
+  }
+
+  /** Publishes this host. Rejects if the shared store is not reachable. */
+  async publish(): Promise<void> {
+    const { datapath, address: ofHost, routing } = this.#options;
+    const address = ofHost();
+    const encryption = datapath.hosts.ownEncryption && { encryption: datapath.hosts.ownEncryption };
+    const facts =
+      address === undefined
+        ? []
+        : [{ address, routing, links: datapath.hosts.links(), addresses: datapath.ownAddresses() }];
+    const own = {
+      publicKey: this.channel?.publicKey ?? '',
+      answersProbes: this.health.boot !== undefined,
+      ...(this.ownMesh && { mesh: this.ownMesh }),
+    };
+    await this.#records.publish(new Map(facts.map((each) => [RECORD, { ...each, ...own, ...encryption }])));
+    await this.#records.keepCopy();
+  }
+
+  /** Removes this host from the records. Does not publish it afterwards, until `resume`. */
+  withdraw(): Promise<void> {
+    return this.#records.withdraw();
+  }
+
+  resume(): void {
+    this.#records.resume();
+  }
+
+  #set(others: ReadonlyMap<string, HostFacts>): void {
+    const named = [...others].map(([key, facts]) => [key.slice(0, key.lastIndexOf('/')), facts] as const);
+    this.peers = new Map(named);
+    this.#options.datapath.hosts.set(new Map(named));
+  }
+}

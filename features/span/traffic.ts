@@ -1,0 +1,108 @@
+/** Connects containers of this host with those of other hosts. */
+import type { Subsystem } from '../../base/core/index.ts';
+import type { Datapath, Routing } from '../../network/datapath/index.ts';
+import type { Runtime } from '../../network/endpoint/index.ts';
+import type { SpanOptions } from './options.ts';
+import { ClusterBackends } from './containers/backends.ts';
+import type { SharedBackend } from './containers/shared-container.ts';
+import { ClusterContainers } from './containers/containers.ts';
+import type { HostHealth } from './health/host-health.ts';
+import { ClusterHosts } from './hosts.ts';
+import { localAddresses } from './containers/local-addresses.ts';
+
+interface Options extends SpanOptions {
+  routing: Routing;
+  health: HostHealth;
+  aliasesOf: Runtime['aliasesOf'];
+  /** Whether the present policy of the cluster is in force. */
+  hasPolicy: () => boolean;
+  /** Called with the labels of containers of other hosts. */
+  onLabels: (labels: readonly string[]) => void;
+}
+
+export function openTraffic(
+  options: Options,
+): Subsystem & { containers: ClusterContainers; hosts: ClusterHosts } {
+  const { cluster, store, datapath, networks, services, address, routing, hasPolicy, onLabels, log } =
+    options;
+  const { health, aliasesOf } = options;
+  const backends = new ClusterBackends({
+    services,
+    log,
+    networks: () => {
+      const used = new Set(
+        [...datapath.endpoints.list(), ...services.definitions()].map(({ networkId }) => networkId),
+      );
+      const shared = networks
+        .list()
+        .filter(({ id, isSpanned, isOfSwarm }) => isSpanned === true && (isOfSwarm !== true || used.has(id)));
+      return new Map(shared.flatMap(({ name, id }) => (name === undefined ? [] : [[name, id] as const])));
+    },
+    isLost: (node, boot) => health.isLost(node, boot) || health.isStopped(node),
+  });
+  const common = { shared: cluster.store, local: store, node: cluster.node, datapath, address, health };
+  const hosts = new ClusterHosts({ ...common, routing });
+  const containers = new ClusterContainers({
+    ...common,
+    cluster,
+    backends,
+    backendOf: (containerId, endpoint) => backendOf(options, containerId, endpoint),
+    aliasesOf,
+    networks,
+    hasPolicy,
+    onLabels,
+    log,
+    isLocal: localAddresses(options),
+  });
+  networks.onChange.add(() => containers.connect());
+  const restore = async (): Promise<void> => {
+    await datapath.overlay.open();
+    // new maps have only the containers that are restored, so the local copy is not enough
+    await Promise.all([hosts.restore(), containers.restore({ current: datapath.object.isMigrating })]);
+  };
+  const serve = (): void => {
+    datapath.overlay.sweep();
+    hosts.open();
+    containers.open();
+  };
+  const close = (): void => {
+    hosts.close();
+    containers.close();
+  };
+  return { containers, hosts, restore, serve, close };
+}
+
+function backendOf(
+  { services, networks, datapath }: Options,
+  containerId: string,
+  endpoint: string,
+): { backend?: SharedBackend } {
+  const [declared, state] = [services.declarationOf(containerId), services.containerState(containerId)];
+  if (declared === undefined || state === undefined) return {};
+  const { isMesh } = networks.find(datapath.endpoints.get(endpoint)?.networkId ?? '') ?? {};
+  const defined = isMesh ? services.definedPortsOf(endpoint) : undefined;
+  const backend: SharedBackend = {
+    containerId,
+    endpoint,
+    ...declared,
+    state,
+    acceptsRelay: true,
+    knowsFloating: true,
+  };
+  return { backend: defined === undefined ? backend : { ...backend, defined } };
+}
+
+/** Whether this host has addresses in all subnets of a network. Only on a cluster-wide network it may have none. */
+export function hasSubnets(
+  { cluster, networks }: Pick<SpanOptions, 'cluster' | 'networks'>,
+  networkId: string,
+): boolean {
+  const { isSpanned, isOfSwarm, pools = [] } = networks.find(networkId) ?? {};
+  return !isSpanned || isOfSwarm === true || pools.every((subnet) => cluster.slices.of(subnet).length > 0);
+}
+
+/** Removes the hosts and containers of a former cluster from the datapath. */
+export function disconnect({ hosts, overlay }: Datapath): Promise<void> {
+  hosts.set(new Map());
+  return overlay.shut();
+}

@@ -1,0 +1,34 @@
+import type { LearnedName } from '../names/index.ts';
+import type { SeenConnection, WithNames } from '../../observe/index.ts';
+import { isPeerName } from '../../policy/index.ts';
+import { isOpened } from './requests.ts';
+
+/**
+ * Returns a connection for each name that its container has resolved to the address: sites often share one. Containers
+ * choose these names, so only plain DNS names count. Without any, the peer stays the address. Requests
+ * are only for their server name or host, and a connection says nothing about a peer whose TLS rules open.
+ */
+export function withAllNames(learned: readonly Omit<LearnedName, 'expires'>[]): WithNames {
+  const names = new Map<string, Set<string>>();
+  for (const { container, address, name } of learned) {
+    const key = `${container} ${address}`;
+    names.set(key, (names.get(key) ?? new Set<string>()).add(name));
+  }
+  const peersOf = ({ peer, resolved, host = '', serverName = host }: SeenConnection): string[] => {
+    if (resolved === undefined) return [peer];
+    const { container, address, isHost, name = '' } = resolved;
+    const found = [...(names.get(`${container} ${address}`) ?? [name])].filter(isPeerName);
+    // a name does not allow the address of a host, only the query for it
+    if (isHost || found.length === 0) return [peer, ...found];
+    return found.includes(serverName) ? [serverName] : found;
+  };
+  return (seen) => {
+    if (seen.resolved === undefined && seen.tlsFilters === undefined) return [seen];
+    const { tlsFilters = [], resolved: _resolved, ...each } = seen;
+    const { isUnnamed: _isUnnamed, ...named } = each;
+    return peersOf(seen).flatMap((peer) => {
+      if (isOpened(tlsFilters, peer)) return [];
+      return peer === each.peer ? each : { ...named, peer, address: each.peer };
+    });
+  };
+}

@@ -1,0 +1,145 @@
+/** Names the ends of a connection, a DNS query or a request as rules would. */
+import { familyOf } from '../../base/core/index.ts';
+import type { Endpoint } from '../../network/datapath/index.ts';
+import { isEndpointIdentity, RESERVED } from '../../base/identity/index.ts';
+import type { ConnectionEnds, FlowEvent, Named, RequestEvent, SeenConnection } from '../../observe/index.ts';
+import { type Distance, type RequestFilter, TCP } from '../../policy/index.ts';
+import type { ConnectionFlow } from './filters.ts';
+import { isWritable, namedBy } from './named-by.ts';
+import { shortPeer } from './peers.ts';
+import { allowsHost } from './requests.ts';
+
+const HOSTS: Record<number, string> = { [RESERVED.host]: 'host', [RESERVED['remote-node']]: 'remote-node' };
+
+export interface EndNames {
+  endpoints: () => readonly Endpoint[];
+  /** Returns a container of another host. */
+  remote: (address: string) => { name: string; labels: readonly string[] } | undefined;
+  /** Returns a DNS name that the container with this ID has resolved to an address. */
+  nameOf: (address: string, container: string) => string | undefined;
+}
+
+export interface ConnectionSources extends EndNames {
+  filtersOf: (flow: ConnectionFlow, distance: Distance) => RequestFilter[];
+}
+
+type FlowEnds = Pick<FlowEvent, `${'source' | 'destination'}${'' | 'Endpoint' | 'Identity'}`>;
+
+function bracketed(address: string): string {
+  return familyOf(address) === 6 ? `[${address}]` : address;
+}
+
+/** Returns the container that has an address, on this host or another one. */
+function containerAt({ endpoints, remote }: EndNames, address: string): Named | undefined {
+  const local = endpoints().find(({ addresses }) => addresses.includes(address))?.owner;
+  if (local !== undefined) return namedBy(local.containerName, local.labels);
+  const found = remote(address);
+  const named = found && namedBy(found.name, found.labels);
+  return named && isWritable(named) ? named : undefined;
+}
+
+/** Returns the names of both ends of a connection; undefined if a container is not known yet. */
+export function endsOf(
+  sources: ConnectionSources,
+  flow: ConnectionFlow,
+  direction: SeenConnection['direction'],
+): ConnectionEnds | undefined {
+  const ends = namedEndsOf(sources, flow, direction);
+  const filters = ends === undefined ? [] : sources.filtersOf(flow, distanceOf(sources, flow));
+  if (ends === undefined || filters.length === 0) return ends;
+  const tlsFilters = filters.filter((filter) => filter.kind === 'tls');
+  return tlsFilters.length === filters.length ? { ...ends, tlsFilters } : { ...ends, hasRequestRules: true };
+}
+
+/** Other hosts of the cluster are near, and so are containers that share a network. */
+function distanceOf(names: EndNames, flow: FlowEnds): Distance {
+  if ([flow.sourceIdentity, flow.destinationIdentity].includes(RESERVED['remote-node'])) return 'near';
+  const [client, server] = [containerAt(names, flow.source), containerAt(names, flow.destination)];
+  return client?.networks.some((network) => server?.networks.includes(network)) ? 'near' : 'far';
+}
+
+function namedEndsOf(
+  names: EndNames,
+  event: FlowEnds,
+  direction: SeenConnection['direction'],
+): ConnectionEnds | undefined {
+  const [number, address, identity] =
+    direction === 'egress'
+      ? [event.sourceEndpoint, event.destination, event.destinationIdentity]
+      : [event.destinationEndpoint, event.source, event.sourceIdentity];
+  const subject = names.endpoints().find(({ endpointId }) => endpointId === number)?.owner;
+  if (subject === undefined || subject.containerName === '') return undefined;
+  const own = namedBy(subject.containerName, subject.labels);
+  const container = identity === RESERVED.host ? undefined : containerAt(names, address);
+  const isAway = event.sourceEndpoint === 0 || event.destinationEndpoint === 0;
+  if (container !== undefined) return { ...withPeer(own, container), ...(isAway && { isAway }) };
+  if (isEndpointIdentity(identity)) return undefined; // the container has ended
+  if (direction === 'ingress') return { ...own, peer: HOSTS[identity] ?? 'world' };
+  return {
+    ...own,
+    ...destinationOf(names, subject.containerId, { address, identity }),
+  };
+}
+
+/** Returns the ends of a DNS query that the agent forwards: for the client, and for the server if it is a container. */
+export function endsOfQuery(
+  names: EndNames,
+  { owner }: Endpoint,
+  { address, identity }: { address: string; identity: number },
+): (ConnectionEnds & Pick<SeenConnection, 'direction'>)[] {
+  if (owner === undefined || owner.containerName === '') return [];
+  const [client, server] = [namedBy(owner.containerName, owner.labels), containerAt(names, address)];
+  if (server !== undefined) return endsBetween(client, server);
+  // no other peer allows a server on the host's loopback address
+  if (/^(127\.|::1$)/.test(address)) return [{ ...client, direction: 'egress', peer: 'world' }];
+  return [{ ...client, direction: 'egress', peer: identity === RESERVED.host ? 'host' : bracketed(address) }];
+}
+
+/**
+ * Returns the ends of a request for the client and for the server, if they are containers. That includes one on another
+ * host, because only a host with rules on requests sees them.
+ */
+export function endsOfRequest(
+  names: ConnectionSources,
+  event: RequestEvent,
+): (ConnectionEnds & Pick<SeenConnection, 'direction'>)[] {
+  const client = event.sourceIdentity === RESERVED.host ? undefined : containerAt(names, event.source);
+  const server = containerAt(names, event.destination);
+  if (client !== undefined && server !== undefined) return endsBetween(client, server);
+  return (['egress', 'ingress'] as const).flatMap((direction) => {
+    const ends = namedEndsOf(names, event, direction);
+    if (ends === undefined) return [];
+    const { request, serverName } = event;
+    if (ends.resolved === undefined || request.kind !== 'http' || serverName !== undefined)
+      return { ...ends, direction };
+    const filters = names.filtersOf({ ...event, protocol: TCP }, 'far');
+    const host = request.host.toLowerCase().replace(/\.?(:\d+)?$/, '');
+    return { ...ends, direction, host, ...(allowsHost(filters, request) && { allowsHost: true }) };
+  });
+}
+
+function endsBetween(client: Named, server: Named): (ConnectionEnds & Pick<SeenConnection, 'direction'>)[] {
+  if (client.subject === '' || server.subject === '') return [];
+  const both = [
+    { ...withPeer(client, server), direction: 'egress' },
+    { ...withPeer(server, client), direction: 'ingress' },
+  ] as const;
+  return both.filter(({ cluster }) => cluster === undefined);
+}
+
+/** Returns the peer for a destination that is not a container. */
+function destinationOf(
+  names: EndNames,
+  container: string,
+  { address, identity }: { address: string; identity: number },
+): Pick<ConnectionEnds, 'peer' | 'resolved'> {
+  const name = names.nameOf(address, container);
+  return {
+    peer: identity === RESERVED.host ? 'host' : bracketed(address),
+    resolved: { container, address, isHost: identity in HOSTS, ...(name !== undefined && { name }) },
+  };
+}
+
+function withPeer(own: Named, other: Named): ConnectionEnds {
+  return { ...own, peer: shortPeer(other, own), other };
+}

@@ -1,0 +1,73 @@
+/** Writes a container as a peer in suggested rules. */
+import {
+  CLUSTER_LABEL,
+  NETWORK_LABEL,
+  POD_NAMESPACE_LABEL,
+  WORKLOAD_LABEL,
+} from '../../base/identity/index.ts';
+import type { Named } from '../../observe/index.ts';
+import { SERVICE_LABELS, STACK_LABEL } from '../../policy/index.ts';
+import { isPod } from './named-by.ts';
+
+/** Is the same for the containers of one service. */
+export function keyOf(named: Named): string {
+  return `${named.isService} ${isPod(named)} ${named.project} ${named.subject} ${named.cluster}`;
+}
+
+function sharesNetwork(a: Named, b: Named): boolean {
+  return a.networks.some((network) => b.networks.includes(network));
+}
+
+function isElsewhere(peer: Named, own: Named): boolean {
+  return peer.networks.length > 0 && !sharesNetwork(peer, own);
+}
+
+function asLabel({ subject, project, selector }: Named): string {
+  if (WORKLOAD_LABEL in selector) return `${POD_NAMESPACE_LABEL}=${project}+${WORKLOAD_LABEL}=${subject}`;
+  return `${Object.keys(selector)[0]}=${subject}`;
+}
+
+/**
+ * Returns the name, which other projects may have too, or the whole network if it is another one. A name that would be
+ * read as an entity, address or DNS name becomes a label. All releases understand these forms, except
+ * those for other clusters.
+ */
+export function shortPeer(peer: Named, own: Named): string {
+  if (peer.cluster !== undefined)
+    return isPod(peer) || isElsewhere(peer, own) ? exactPeer(peer, own) : `${peer.subject}@${peer.cluster}`;
+  if (isElsewhere(peer, own)) return `${NETWORK_LABEL}=${peer.networks[0]}`;
+  return isPod(peer) || /\.|^(\d+|world|host|remote-node|cluster|all|none)$/.test(peer.subject)
+    ? asLabel(peer)
+    : peer.subject;
+}
+
+/** Returns a text that selects only this container or service. */
+export function exactPeer(peer: Named, own: Named): string {
+  const { subject, project = '', selector } = peer;
+  const hasProject =
+    SERVICE_LABELS[0] in selector && [subject, project].every((each) => /^[-\w.]+$/.test(each));
+  const inside = hasProject ? `${subject}@${project}` : asLabel(peer);
+  const name = peer.cluster === undefined ? inside : `${CLUSTER_LABEL}=${peer.cluster}+${inside}`;
+  return isElsewhere(peer, own) ? `${NETWORK_LABEL}=${peer.networks[0]}+${name}` : name;
+}
+
+/** Returns a function for the short text where that selects no other of the known containers, else the exact one. */
+export function clearPeers(known: readonly Named[]): (peer: Named, own: Named) => string {
+  const byName = new Map<string, Map<string, Named>>();
+  for (const each of known.filter((named) => !isPod(named)))
+    for (const name of [each.subject, each.containerName ?? each.subject]) {
+      const same = byName.get(name) ?? new Map<string, Named>();
+      byName.set(name, same.set(`${keyOf(each)} ${each.networks.join()}`, each));
+    }
+  return (peer, own) => {
+    if (peer.cluster !== undefined) {
+      const isAlsoProject = known.some(({ project }) => project === peer.cluster);
+      return isAlsoProject ? exactPeer(peer, own) : shortPeer(peer, own);
+    }
+    const names = [peer.subject, ...(STACK_LABEL in own.selector ? [`${own.project}_${peer.subject}`] : [])];
+    const isAmbiguous = names
+      .flatMap((name) => [...(byName.get(name)?.values() ?? [])])
+      .some((other) => keyOf(other) !== keyOf(peer) && sharesNetwork(other, own));
+    return isAmbiguous || isElsewhere(peer, own) ? exactPeer(peer, own) : shortPeer(peer, own);
+  };
+}

@@ -1,0 +1,34 @@
+/** What this folder reads of a running agent. */
+import type { Cluster } from '../../cluster/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import type { Networks } from '../../network/endpoint/index.ts';
+import type { ClientRecorder, HostFirewall } from '../firewall/index.ts';
+import type { LearnedNames } from '../names/index.ts';
+import type { ConnectionLog, History } from '../../observe/index.ts';
+import type { ClusterHosts } from '../span/index.ts';
+
+export interface NameSources {
+  datapath: Pick<Datapath, 'conntrack' | 'endpoints' | 'enforcement' | 'object' | 'overlay'>;
+  learnedNames: Pick<LearnedNames, 'all' | 'has'>;
+  connections: Pick<ConnectionLog, 'resolved'>;
+}
+
+export interface ObservationSources extends NameSources {
+  connections: Pick<ConnectionLog, 'resolved' | 'since'>;
+  history: Pick<History, 'connectionsCoverage'>;
+}
+
+export interface SuggestSources extends ObservationSources {
+  config: { nodeName: string };
+  networks: Pick<Networks, 'list'>;
+  /** Undefined on a single host. */
+  cluster: Pick<Cluster, 'nodes'> | undefined;
+  /** Undefined on a single host. */
+  hosts: Pick<ClusterHosts, 'channel'> | undefined;
+}
+
+export interface HostSources extends NameSources {
+  connections: Pick<ConnectionLog, 'hostClients' | 'resolved' | 'since'>;
+  hostFirewall: Pick<HostFirewall, 'host' | 'isClusterHost' | 'mode' | 'policyOf'>;
+  hostClients: Pick<ClientRecorder, 'record'>;
+}

@@ -1,0 +1,134 @@
+/** Finds the containers for which the source or destination of a trace stands, on this host and on others. */
+import { type api, HostError, parseCidr, UserError } from '../../../base/core/index.ts';
+import { selectEndpoints } from '../../../network/endpoint/index.ts';
+import { clusterOf, isEndpointIdentity } from '../../../base/identity/index.ts';
+import { askForEndpoints, hostEndpoints, type HostEndpoints } from '../../span/index.ts';
+import type { TraceSources } from '../sources.ts';
+
+/** A container, with those of its endpoints that are meant. */
+export interface End {
+  host: HostEndpoints;
+  endpoints: [api.Endpoint, ...api.Endpoint[]];
+}
+
+/** Returns the error for hosts without which a trace has no verdict. */
+export function cannotAsk(hosts: readonly api.UnavailableHost[]): HostError {
+  const reasons = hosts.map(({ node, reason }) => `host ${node}: ${reason}`);
+  return new HostError('CLUSTER_UNREACHABLE', `trace: no verdict, cannot ask ${reasons.join('; ')}`, {
+    hint: 'check `weir status` there',
+  });
+}
+
+/** Serves one trace. Asks the other hosts at most once. */
+export class EndFinder {
+  /** Hosts that were asked and did not answer. */
+  unavailable: api.UnavailableHost[] = [];
+  readonly #sources: TraceSources;
+  readonly #own: HostEndpoints;
+  #others: HostEndpoints[] | undefined;
+
+  constructor(sources: TraceSources) {
+    this.#sources = sources;
+    this.#own = hostEndpoints(sources);
+  }
+
+  /**
+   * Returns none for the host, the world, other clusters, and labels that no container has. Names and addresses of this host take
+   * precedence. Throws UserError ENDPOINT_NOT_FOUND or ENDPOINT_AMBIGUOUS, and HostError CLUSTER_UNREACHABLE.
+   */
+  async find({ endpoint, address, identity, labels = [] }: api.TraceParty): Promise<End[]> {
+    if (endpoint !== undefined) return this.#named(endpoint);
+    if (address !== undefined) return this.#at(address);
+    if (identity !== undefined)
+      return isEndpointIdentity(identity) ? this.#all((each) => each.identity.id === identity) : [];
+    if (labels.some((label) => /^(reserved|cidr|fqdn):/.test(label)) || clusterOf(labels) !== undefined)
+      return [];
+    return this.#all((each) => labels.every((label) => hasLabel(each.identity.labels, label)));
+  }
+
+  async #all(matches: (endpoint: api.Endpoint) => boolean): Promise<End[]> {
+    const hosts = [this.#own, ...(await this.#askOthers())];
+    return hosts.flatMap((host) => endsOf(host, host.endpoints.filter(matches)));
+  }
+
+  async #at(text: string): Promise<End[]> {
+    const { address, length, family } = parseCidr(text);
+    if (length !== (family === 4 ? 32 : 128)) return [];
+    const matches = ({ ipv4, ipv6 }: api.Endpoint): boolean => ipv4 === address || ipv6 === address;
+    const own = endsOf(this.#own, this.#own.endpoints.filter(matches));
+    return own.length > 0 ? own : this.#all(matches);
+  }
+
+  async #named(id: string): Promise<End[]> {
+    const own = namedOn(this.#own, id);
+    // each host has its own numbers of endpoints
+    const found =
+      own.length > 0 || /^\d{1,5}$/.test(id)
+        ? own
+        : (await this.#askOthers()).flatMap((host) => namedOn(host, id));
+    if (found.length > 1) {
+      const each = found.map(({ host, endpoints: [{ ipv4, ipv6 }] }) => `${ipv4 || ipv6} (on ${host.node})`);
+      throw new UserError('ENDPOINT_AMBIGUOUS', `"${id}" matches containers of ${found.length} hosts`, {
+        hint: `use one of these addresses: ${each.join(', ')}`,
+      });
+    }
+    if (found.length > 0) return found;
+    if (this.unavailable.length > 0) throw cannotAsk(this.unavailable);
+    return endsOf(this.#own, selectEndpoints([], id)); // throws the usual error
+  }
+
+  async #askOthers(): Promise<HostEndpoints[]> {
+    if (this.#others !== undefined) return this.#others;
+    const { hosts, unavailable } = await askForEndpoints(this.#sources);
+    this.unavailable = unavailable;
+    this.#others = [...hosts, ...unavailable.map(({ node }) => lastKnown(this.#sources, node))];
+    return this.#others;
+  }
+}
+
+/** Returns what a host has published about its containers: enough to see whether a trace needs that host. */
+function lastKnown({ containers }: TraceSources, node: string): HostEndpoints {
+  const published = [...(containers?.others ?? [])].filter(([key]) => key.startsWith(`${node}/`));
+  const endpoints = published.map(([key, { name, network, identity, labels }]): api.Endpoint => {
+    const address = key.slice(node.length + 1);
+    return {
+      id: 0,
+      network,
+      containerId: `${node}/${name}`,
+      containerName: name,
+      endpointId: key,
+      ipv4: address,
+      ipv6: address,
+      mac: '',
+      interface: '',
+      identity: { id: identity, labels: [...labels] },
+      state: 'ready',
+      policy: { ingress: false, egress: false, revision: 0, audit: false },
+    };
+  });
+  return { node, endpoints, spanned: endpoints.map(({ network }) => network) };
+}
+
+export function hasLabel(labels: readonly string[], label: string): boolean {
+  return labels.includes(label) || labels.includes(`container:${label.replace(/^any:/, '')}`);
+}
+
+function namedOn(host: HostEndpoints, id: string): End[] {
+  try {
+    return endsOf(host, selectEndpoints(host.endpoints, id));
+  } catch (error) {
+    if (error instanceof UserError && error.code === 'ENDPOINT_NOT_FOUND') return [];
+    throw error;
+  }
+}
+
+function endsOf(host: HostEndpoints, endpoints: readonly api.Endpoint[]): End[] {
+  const ends = new Map<string, End>();
+  for (const endpoint of endpoints) {
+    const key = endpoint.containerId || endpoint.endpointId;
+    const end = ends.get(key);
+    if (end === undefined) ends.set(key, { host, endpoints: [endpoint] });
+    else end.endpoints.push(endpoint);
+  }
+  return [...ends.values()];
+}

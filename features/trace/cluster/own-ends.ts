@@ -1,0 +1,75 @@
+/** Finds the containers of this cluster for the names that rules and clients use: `db`, `db@eu` and `db.eu.weir`. */
+import { type api, UserError } from '../../../base/core/index.ts';
+import { CLUSTER_LABEL, clusterOf } from '../../../base/identity/index.ts';
+import { labelKeysOf, SERVICE_LABELS } from '../../../policy/index.ts';
+import type { MeshTraceSources, ParsedTrace, TraceSources } from '../sources.ts';
+import { EndFinder } from './ends.ts';
+import { nameInCluster } from './mesh-ends.ts';
+
+/** Returns a request that names this cluster in a form without that name. Throws as `nameInCluster`. */
+export function withoutOwnCluster(sources: MeshTraceSources, request: ParsedTrace): ParsedTrace {
+  const own = sources.meshSettings?.self?.name;
+  if (own === undefined) return request;
+  const plain = (party: api.TraceParty): api.TraceParty => {
+    const named = nameInCluster(sources, party);
+    if (named?.cluster === own)
+      return composeService(sources, named.name) ?? { endpoint: `container-name:${named.name}` };
+    return party.labels
+      ? { labels: party.labels.filter((label) => label !== `${CLUSTER_LABEL}=${own}`) }
+      : party;
+  };
+  const named = nameInCluster(sources, request.destination);
+  const backends = named?.cluster === own ? backendsOf(sources, named.name) : [];
+  const [first] = backends;
+  return {
+    ...request,
+    source: plain(request.source),
+    ...(first === undefined ? { destination: plain(request.destination) } : { destination: first, backends }),
+  };
+}
+
+/** Returns the word of a party that is a single label without a value, if no container and no rule has that label. */
+export function unknownLabelOf(
+  { datapath }: TraceSources,
+  { labels = [] }: api.TraceParty,
+): string | undefined {
+  const word = labels.join();
+  if (!/^[-\w]+$/.test(word)) return undefined;
+  const { identities, compiled } = datapath.enforcement;
+  const isIt = (label: string): boolean => /^\w+:([^=]+)/.exec(label)?.[1] === word;
+  if ([...identities.all].some((each) => each.labels.some(isIt))) return undefined;
+  return labelKeysOf(compiled.rules.map(({ rule }) => rule)).includes(word) ? undefined : word;
+}
+
+/** Takes an unknown label for the name of a Compose service or a container, if there is one. Rejects as `EndFinder`. */
+export async function withName(sources: TraceSources, party: api.TraceParty): Promise<api.TraceParty> {
+  const name = unknownLabelOf(sources, party);
+  if (name === undefined) return party;
+  const service = composeService(sources, name);
+  if (service !== undefined) return service;
+  const container = { endpoint: `container-name:${name}` };
+  try {
+    await new EndFinder(sources).find(container);
+    return container;
+  } catch (error) {
+    if (error instanceof UserError && error.code === 'ENDPOINT_NOT_FOUND') return party;
+    throw error;
+  }
+}
+
+function composeService({ datapath }: TraceSources, name: string): api.TraceParty | undefined {
+  const own = [...datapath.enforcement.identities.all].filter(
+    ({ labels }) => clusterOf(labels) === undefined,
+  );
+  const label = SERVICE_LABELS.map((key) => `${key}=${name}`).find((each) =>
+    own.some(({ labels }) => labels.includes(each)),
+  );
+  return label === undefined ? undefined : { labels: [label] };
+}
+
+/** SERVICE.CLUSTER.weir resolves to the containers themselves, so their own ports count. */
+function backendsOf({ services }: TraceSources, name: string): api.TraceParty[] {
+  const backends = services.list().flatMap((service) => (service.name === name ? service.backends : []));
+  const addresses = backends.flatMap(({ member }) => member?.addresses.slice(0, 1) ?? []);
+  return [...new Set(addresses)].map((address) => ({ address }));
+}

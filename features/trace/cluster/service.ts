@@ -1,0 +1,112 @@
+/** A service as the destination of a trace: `service:web` or, if several networks have it, `service:NETWORK/web`. */
+import { type api, UserError } from '../../../base/core/index.ts';
+import type { ServiceView } from '../../../network/service/index.ts';
+import type { ParsedTrace, TraceSources } from '../sources.ts';
+
+/**
+ * Replaces a service by a backend, and ports of the service by ports of the backend: policy is decided on these. Other
+ * requests are returned unchanged. Throws UserError SERVICE_NOT_FOUND, SERVICE_AMBIGUOUS, or TRACE_INVALID if the service
+ * has no such port, no backend, or backends with different identities on this host. If other hosts have backends,
+ * `backends` has all that are containers.
+ */
+export function withBackend(
+  sources: Pick<TraceSources, 'services' | 'endpoints' | 'containers'>,
+  request: ParsedTrace,
+): ParsedTrace {
+  const text = /^service:(.+)$/.exec(request.destination.endpoint ?? '')?.[1];
+  if (text === undefined) return request;
+  const all = portsOf(
+    [...sources.services.list(), ...(sources.containers?.servicesElsewhere() ?? [])],
+    text,
+  ).map(withPeers);
+  const { ports, dports } = narrow(all, request.dports, text);
+  const [backend] = ports.flatMap(({ backends }) => backends);
+  if (backend === undefined) throw invalid(`service ${text} has no backend`, 'connections to it are refused');
+  const containers = ports.flatMap(({ backends }) => backends.flatMap(({ member }) => member ?? []));
+  const ofPeers = ports.flatMap(({ peers = [] }) =>
+    peers.flatMap(({ address, isUsed }) => (isUsed ? address : [])),
+  );
+  if (ofPeers.length > 0 || containers.some(({ node }) => node !== undefined)) {
+    const addresses = new Set([...containers.flatMap((member) => member.addresses.slice(0, 1)), ...ofPeers]);
+    const backends = [...addresses].map((address) => ({ address }));
+    return { ...request, destination: { address: backend.address }, dports, backends };
+  }
+  const keys = new Set(containers.map(({ key }) => key));
+  const members = sources.endpoints.list().filter(({ key }) => keys.has(key));
+  if (new Set(members.map(({ identity }) => identity)).size > 1) {
+    const names = members.map(({ containerName }) => `container-name:${containerName}`);
+    throw invalid(
+      `the backends of service ${text} have different labels`,
+      `trace one of ${names.join(', ')}`,
+    );
+  }
+  const destination =
+    backend.member === undefined
+      ? { address: backend.address }
+      : { endpoint: `docker-endpoint:${backend.member.key}` };
+  return { ...request, destination, dports };
+}
+
+/** Replaces the backends by those of other clusters, while these are in use. */
+function withPeers(view: ServiceView): ServiceView {
+  const used = view.peers?.filter(({ isUsed }) => isUsed) ?? [];
+  return used.length === 0 ? view : { ...view, backends: used.map((peer) => ({ ...peer, weight: 1 })) };
+}
+
+function portsOf(services: readonly ServiceView[], text: string): ServiceView[] {
+  const found = services.filter(({ name, network }) => text === name || text === `${network}/${name}`);
+  const networks = [...new Set(found.map(({ network }) => network))];
+  if (networks.length === 1) return found;
+  if (networks.length === 0)
+    throw new UserError('SERVICE_NOT_FOUND', `no service ${text} on this host`, {
+      hint: '`weir service list` shows all services',
+    });
+  throw new UserError('SERVICE_AMBIGUOUS', `${networks.length} networks have a service ${text}`, {
+    hint: `write ${networks.map((network) => `service:${network}/${text}`).join(' or ')}`,
+  });
+}
+
+/** Returns the ports of the service that a trace asks for, and the ports of the backends behind them. */
+function narrow(
+  all: ServiceView[],
+  asked: readonly api.TracePort[],
+  text: string,
+): { ports: ServiceView[]; dports: api.TracePort[] } {
+  if (asked.length === 0) return { ports: all, dports: all.flatMap(targetPorts) };
+  const meant = all.filter((port) => asked.some((dport) => hasPort(port, dport)));
+  return {
+    ports: meant.length > 0 ? meant : all,
+    dports: asked.flatMap((dport) => targetsOf(all, dport, text)),
+  };
+}
+
+function hasPort(service: ServiceView, { port, protocol }: api.TracePort): boolean {
+  return service.port === port && (protocol === 'ANY' || service.protocol.toUpperCase() === protocol);
+}
+
+/** Returns the ports of the backends behind a port of the service. */
+function targetsOf(
+  services: readonly ServiceView[],
+  { port, protocol }: api.TracePort,
+  text: string,
+): api.TracePort[] {
+  const found = services.filter((service) => hasPort(service, { port, protocol }));
+  if (found.length > 0) return found.flatMap(targetPorts);
+  if (services.some((service) => service.protocol === 'any')) return [{ port, protocol }];
+  const known = services.map((service) => `${service.port}/${service.protocol}`);
+  throw invalid(
+    `service ${text} has no port ${port}/${protocol.toLowerCase()}`,
+    `it has ${known.join(', ')}`,
+  );
+}
+
+/** Returns none for a service of Docker Swarm, which has all ports. */
+function targetPorts({ protocol, backends }: ServiceView): api.TracePort[] {
+  if (protocol === 'any') return [];
+  const ports = new Set(backends.map(({ port }) => port));
+  return [...ports].map((port) => ({ port, protocol: protocol.toUpperCase() as api.ServiceProtocol }));
+}
+
+function invalid(message: string, hint: string): UserError {
+  return new UserError('TRACE_INVALID', `trace: ${message}`, { hint });
+}

@@ -1,0 +1,96 @@
+/** Traces a connection with a container of another cluster. That cluster is not asked. */
+import type { api } from '../../../base/core/index.ts';
+import { NETWORK_LABEL } from '../../../base/identity/index.ts';
+import type { MeshTraceSources, ParsedTrace } from '../sources.ts';
+import { bothElsewhere } from '../verdict/trace-peers.ts';
+import { EndFinder } from './ends.ts';
+import { strictness, withNote } from './merge.ts';
+import { type MeshEnd, meshEndsOf } from './mesh-ends.ts';
+import { withBackend } from './service.ts';
+import { traceContainers } from './trace-policy.ts';
+
+type Side = 'source' | 'destination';
+
+/** One of the connections for which a trace stands. */
+interface Case {
+  request: ParsedTrace;
+  names: Pick<api.TraceResult, Side>;
+}
+
+/**
+ * Returns the strictest result of the containers that fit; undefined if both ends are in this cluster. Rejects as
+ * `meshEndsOf` and `traceContainers`.
+ */
+export async function traceMesh(
+  sources: MeshTraceSources,
+  asked: ParsedTrace,
+): Promise<api.TraceResult | undefined> {
+  if (sources.meshSettings?.self === undefined) return undefined;
+  const { backends, ...resolved } = withBackend(sources, asked);
+  const from = meshEndsOf(sources, asked.source);
+  const parties = backends ?? [resolved.destination];
+  const found = parties.map((party) => meshEndsOf(sources, party));
+  const to = [...new Map(found.flat().map((end) => [JSON.stringify(end.labels), end])).values()];
+  if (from.length > 0 && to.length > 0) throw bothElsewhere();
+  if (from.length > 0) return traceEach(sources, await casesOf(sources, asked, 'source', from));
+  if (to.length === 0) return undefined;
+  // a service can have one port here and another one there
+  const own = parties.filter((_, at) => found[at]?.length === 0);
+  return traceEach(sources, [
+    ...(await casesOf(sources, resolved, 'destination', to)),
+    ...own.map((destination) => ({ request: { ...resolved, destination }, names: {} })),
+  ]);
+}
+
+/** If some of the containers on both sides share a network, returns only these, as `pairsOf` does. */
+async function casesOf(
+  sources: MeshTraceSources,
+  request: ParsedTrace,
+  side: Side,
+  ends: readonly MeshEnd[],
+): Promise<Case[]> {
+  const ownSide = side === 'source' ? 'destination' : 'source';
+  const party = request[ownSide];
+  const networks = await networksOf(sources, party);
+  const caseOf = ({ labels, named }: MeshEnd, own: api.TraceParty): Case => ({
+    request: { ...request, [side]: { labels: [...labels] }, [ownSide]: own },
+    names: named === undefined ? {} : { [side]: named },
+  });
+  const shared = ends.flatMap((end) => {
+    const common = end.labels.filter((label) => networks.has(label));
+    if (party.labels === undefined) return common.length > 0 ? [caseOf(end, party)] : [];
+    return common.map((label) => caseOf(end, { labels: [...new Set(party.labels).add(label)] }));
+  });
+  return shared.length > 0 ? shared : ends.map((end) => caseOf(end, party));
+}
+
+/** Returns the network labels of a party of this cluster. */
+async function networksOf(sources: MeshTraceSources, party: api.TraceParty): Promise<Set<string>> {
+  const service = /^service:(.+)$/.exec(party.endpoint ?? '')?.[1];
+  const networks =
+    service === undefined
+      ? (await new EndFinder(sources).find(party)).flatMap(({ endpoints }) => endpoints)
+      : sources.services.list().filter(({ name, network }) => [name, `${network}/${name}`].includes(service));
+  return new Set(networks.map(({ network }) => `${NETWORK_LABEL}=${network}`));
+}
+
+async function traceEach(sources: MeshTraceSources, cases: readonly Case[]): Promise<api.TraceResult> {
+  const results: api.TraceResult[] = [];
+  for (const { request, names } of cases) {
+    const result = await traceContainers(sources, request);
+    results.push({ ...withState(sources, result), ...names });
+    if (result.verdict === 'denied') break;
+  }
+  const strictest = results.toSorted((a, b) => strictness(b) - strictness(a))[0]!;
+  return cases.length > 1 ? { ...strictest, pairs: cases.length * (strictest.pairs ?? 1) } : strictest;
+}
+
+/** Labels can name any cluster, to see what connecting it would allow. */
+function withState({ meshSettings }: MeshTraceSources, result: api.TraceResult): api.TraceResult {
+  const name = result.otherCluster?.name;
+  if (name === undefined || meshSettings?.peers.has(name) === true) return result;
+  return withNote(
+    result,
+    `cluster ${name} is not connected, so this applies only after \`weir mesh connect\``,
+  );
+}

@@ -1,0 +1,181 @@
+/** Traces a connection in the cluster. The host of each container decides on its side, as it does for packets. */
+import { type api, describeError, UserError } from '../../../base/core/index.ts';
+import { addressOfNode } from '../../span/index.ts';
+import { labelsOfParty } from '../host/party.ts';
+import { type HostQuery, traceHere } from '../host/trace-here.ts';
+import type { ParsedTrace, TraceSources } from '../sources.ts';
+import { cannotAsk, type End, EndFinder } from './ends.ts';
+import { type HostTrace, isRefused, mergeTraces, strictness } from './merge.ts';
+import { type Pair, pairsOf } from './pairs.ts';
+import { withBackend } from './service.ts';
+
+export const TRACE_QUESTION = 'trace';
+const ANSWER_MS = 10_000;
+/** Labels of an identity that contain rules. */
+const RULE_LABEL = /^(container:weir\.|weir:image-|weir:guest-)(in|e)gress=/;
+
+type TraceAnswer = { result: api.TraceResult } | { invalid: api.Error };
+
+/** Returns the result of a trace as the answer for `askHost`. */
+export async function answerOf(run: () => api.TraceResult | Promise<api.TraceResult>): Promise<TraceAnswer> {
+  try {
+    return { result: await run() };
+  } catch (error) {
+    if (!(error instanceof UserError)) throw error;
+    const { code, message, hint } = error;
+    return { invalid: { code, message, ...(hint !== undefined && { hint }) } };
+  }
+}
+
+/**
+ * Returns the strictest result of the containers that fit. Throws UserError for invalid input, and HostError
+ * CLUSTER_UNREACHABLE if the host of one of them cannot be asked.
+ */
+export async function traceContainers(sources: TraceSources, asked: ParsedTrace): Promise<api.TraceResult> {
+  const { backends, ...request } = withBackend(sources, asked);
+  const parties = backends ?? [request.destination];
+  const finder = new EndFinder(sources);
+  const from = await finder.find(request.source);
+  const to: End[] = [];
+  for (const party of parties) to.push(...(await finder.find(party)));
+  const labelled = [
+    ...(request.source.labels === undefined ? [] : from),
+    ...(request.destination.labels === undefined ? [] : to),
+  ];
+  const isAlone = sources.questions.others.length === 0;
+  if (isAlone && parties.length <= 1 && !labelled.some(hasRules)) return traceHere(sources, request);
+  const pairs = pairsOf(from, to);
+  const tracer = new PairTracer(sources, request, finder.unavailable);
+  const results: api.TraceResult[] = [];
+  for (const pair of pairs) {
+    const result = { ...(await tracer.trace(pair)), ...namesOf(pair, isAlone) };
+    results.push(result);
+    if (result.verdict === 'denied') break;
+  }
+  const [strictest] = results.toSorted((a, b) => strictness(b) - strictness(a));
+  return { ...strictest!, ...(pairs.length > 1 && { pairs: pairs.length }) };
+}
+
+/** Rejects as `traceContainers`. */
+export async function askHost(
+  sources: TraceSources,
+  node: string,
+  question: string,
+  query: HostQuery,
+): Promise<api.TraceResult> {
+  const answer = (await sources.questions.ask(node, question, query, ANSWER_MS).catch((error: unknown) => {
+    throw cannotAsk([{ node, reason: describeError(error) }]);
+  })) as TraceAnswer;
+  if ('result' in answer) return answer.result;
+  const { code, message, hint } = answer.invalid;
+  throw new UserError(code, `${message}, says host ${node}`, hint === undefined ? {} : { hint });
+}
+
+function hasRules({ endpoints: [{ identity }] }: End): boolean {
+  return identity.labels.some((label) => RULE_LABEL.test(label));
+}
+
+function namesOf({ source, destination }: Pair, isAlone: boolean): Pick<api.TraceResult, keyof Pair> {
+  const named = ({ host: { node }, endpoints: [{ containerName }] }: End): api.TraceEnd =>
+    isAlone ? { containerName } : { containerName, node };
+  return {
+    ...(source && { source: named(source) }),
+    ...(destination && { destination: named(destination) }),
+  };
+}
+
+/** Returns a container as its own host finds it. */
+function partyOf({ endpoints: [first, ...others] }: End): api.TraceParty {
+  return {
+    endpoint:
+      others.length === 0 ? `docker-endpoint:${first.endpointId}` : `container-id:${first.containerId}`,
+  };
+}
+
+/** Returns a container as other hosts see it. */
+function peerOf({ endpoints: [{ identity }] }: End): api.TraceParty {
+  return { labels: identity.labels };
+}
+
+function addressOf({ endpoints: [{ ipv4, ipv6 }] }: End): string {
+  return ipv4 || ipv6;
+}
+
+/** Serves one trace. Asks no question twice. */
+class PairTracer {
+  readonly #sources: TraceSources;
+  readonly #request: ParsedTrace;
+  readonly #unavailable: readonly api.UnavailableHost[];
+  readonly #answers = new Map<string, Promise<api.TraceResult>>();
+
+  constructor(sources: TraceSources, request: ParsedTrace, unavailable: readonly api.UnavailableHost[]) {
+    this.#sources = sources;
+    this.#request = request;
+    this.#unavailable = unavailable;
+  }
+
+  async trace({ source, destination }: Pair): Promise<api.TraceResult> {
+    if (source && destination && source.host !== destination.host) return this.#across(source, destination);
+    const here = this.#sources.config.nodeName;
+    const node = (source ?? destination)?.host.node ?? here;
+    const other = (party: api.TraceParty) => (node === here ? party : this.#fromAfar(party));
+    const trace = await this.#ask(node, {
+      ...this.#request,
+      source: source ? partyOf(source) : other(this.#request.source),
+      destination: destination ? partyOf(destination) : other(this.#request.destination),
+    });
+    return node === here ? trace.result : mergeTraces([trace]);
+  }
+
+  /** Returns a party that is no container as another host knows it: to that one, this host is an address. */
+  #fromAfar(party: api.TraceParty): api.TraceParty {
+    const labels = party.identity === undefined ? party.labels : labelsOfParty(this.#sources, party, []);
+    if (labels === undefined) return party;
+    if (labels.join() !== 'reserved:host') return { labels };
+    const address = addressOfNode(this.#sources);
+    return address === undefined ? { labels: ['reserved:remote-node'] } : { address };
+  }
+
+  async #across(source: End, destination: End): Promise<api.TraceResult> {
+    const [{ network }, ...others] = destination.endpoints;
+    const common = { ...this.#request, ...(others.length === 0 && { destinationNetwork: network }) };
+    const egress = { source: partyOf(source), destination: peerOf(destination), side: 'egress' } as const;
+    const ingress = { source: peerOf(source), destination: partyOf(destination), side: 'ingress' } as const;
+    const on = async (dports: api.TracePort[]): Promise<api.TraceResult> =>
+      mergeTraces(
+        await Promise.all([
+          this.#ask(source.host.node, { ...common, ...egress, peerAddress: addressOf(destination), dports }),
+          this.#ask(destination.host.node, { ...common, ...ingress, peerAddress: addressOf(source), dports }),
+        ]),
+      );
+    if (common.request !== undefined) return on(common.dports);
+    const dports: api.TracePort[] = [];
+    for (const dport of common.dports) dports.push(await withProtocol(dport, on));
+    return on(dports);
+  }
+
+  async #ask(node: string, query: HostQuery): Promise<HostTrace> {
+    const key = JSON.stringify([node, query]);
+    const answer = this.#answers.get(key) ?? this.#askOnce(node, query);
+    this.#answers.set(key, answer);
+    return { node, result: await answer };
+  }
+
+  async #askOnce(node: string, query: HostQuery): Promise<api.TraceResult> {
+    if (node === this.#sources.config.nodeName) return traceHere(this.#sources, query);
+    const silent = this.#unavailable.filter((host) => host.node === node);
+    if (silent.length > 0) throw cannotAsk(silent);
+    return askHost(this.#sources, node, TRACE_QUESTION, query);
+  }
+}
+
+/** Replaces the protocol ANY by one that both hosts allow, or else by TCP. Each host alone might choose another. */
+async function withProtocol(
+  dport: api.TracePort,
+  trace: (dports: api.TracePort[]) => Promise<api.TraceResult>,
+): Promise<api.TracePort> {
+  if (dport.protocol !== 'ANY') return dport;
+  for (const protocol of ['TCP', 'UDP', 'SCTP'] as const)
+    if (!isRefused(await trace([{ ...dport, protocol }]))) return { ...dport, protocol };
+  return { ...dport, protocol: 'TCP' };
+}

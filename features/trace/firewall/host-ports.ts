@@ -1,0 +1,44 @@
+/** The published ports of this host, as a client finds them. */
+import { type api, type Cidr, type Family, familyOf, parseCidr } from '../../../base/core/index.ts';
+import type { Frontend } from '../../../network/datapath/index.ts';
+import type { TraceSources } from '../sources.ts';
+import { PROTOCOLS } from '../verdict/trace.ts';
+
+export const isWildcard = (address: string): boolean => address === '0.0.0.0' || address === '::';
+export const isLoopback = (address: string): boolean => /^(127\.|::1$)/.test(address);
+
+export function frontendsOf({ datapath }: Pick<TraceSources, 'datapath'>): Frontend[] {
+  return [
+    ...datapath.services.frontends(),
+    ...datapath.balancer.frontends(),
+    ...datapath.balancer.nodePorts(),
+  ];
+}
+
+export function hasPort(
+  own: Pick<Frontend, 'port' | 'protocol'>,
+  { port, protocol }: api.TracePort,
+): boolean {
+  return own.port === port && PROTOCOLS[protocol].includes(own.protocol);
+}
+
+export function tracePortOf({ protocol }: Frontend, port: number): api.TracePort {
+  return { port, protocol: protocol === PROTOCOLS.TCP[0] ? 'TCP' : 'UDP' };
+}
+
+/** Returns the CIDR of a party that is given as an address or a range. */
+export function rangeOf({ address, labels = [] }: api.TraceParty): Cidr | undefined {
+  const text = address ?? labels.find((label) => label.startsWith('cidr:'))?.slice('cidr:'.length);
+  return text === undefined ? undefined : parseCidr(text);
+}
+
+/** Returns the address of a party that is given as exactly one. */
+export function addressOf(party: api.TraceParty): string | undefined {
+  const range = rangeOf(party);
+  return range && range.length === (range.family === 4 ? 32 : 128) ? range.address : undefined;
+}
+
+/** Whether a client of this family can use the frontend; any client if the family is not known. */
+export function fitsFamily({ address }: Frontend, family: Family | undefined): boolean {
+  return family === undefined || familyOf(address) === family;
+}

@@ -1,0 +1,143 @@
+/** Traces a connection to a port of this host, which may lead to containers. */
+import { type api, familyOf } from '../../../base/core/index.ts';
+import type { Frontend } from '../../../network/datapath/index.ts';
+import { strictness } from '../cluster/merge.ts';
+import { traceContainers } from '../cluster/trace-policy.ts';
+import { labelsOfParty } from '../host/party.ts';
+import { traceHere } from '../host/trace-here.ts';
+import type { ParsedTrace, TraceSources } from '../sources.ts';
+import { firewallStateOf } from './edge.ts';
+import { traceFirewall } from './firewall-trace.ts';
+import {
+  addressOf,
+  fitsFamily,
+  frontendsOf,
+  hasPort,
+  isLoopback,
+  isWildcard,
+  rangeOf,
+  tracePortOf,
+} from './host-ports.ts';
+import { withFirewall, withStep } from './steps.ts';
+
+/** Backends of one port that are traced. */
+const MAX_TARGETS = 16;
+const ECHO_REQUESTS = new Set(['8 ICMP', '128 ICMPv6']);
+
+export interface PortQuery extends ParsedTrace {
+  /** Whether the source is this host or one of its containers, to whose published ports no host firewall applies. */
+  isInside: boolean;
+}
+
+export const strictestOf = (results: readonly api.TraceResult[]): api.TraceResult =>
+  results.toSorted((a, b) => strictness(b) - strictness(a))[0]!;
+
+export function isFloating({ datapath }: TraceSources, destination: api.TraceParty): boolean {
+  return datapath.ipcache.sources.floating.includes(addressOf(destination) ?? '');
+}
+
+/** A port on one address takes precedence over the same port on all. */
+function frontendsAt(sources: TraceSources, query: PortQuery, dport: api.TracePort): Frontend[] {
+  const address = addressOf(query.destination);
+  const family = address === undefined ? rangeOf(query.source)?.family : familyOf(address);
+  const all = frontendsOf(sources).filter((each) => hasPort(each, dport) && fitsFamily(each, family));
+  const exact = all.filter((each) => each.address === address);
+  if (exact.length > 0 || isFloating(sources, query.destination)) return exact;
+  const wildcards = all.filter((each) => isWildcard(each.address));
+  if (wildcards.length > 0 || address !== undefined) return wildcards;
+  return all.filter((each) => !isLoopback(each.address) && each.isFloating !== true);
+}
+
+/** Returns the strictest result of its ports. Rejects as `tracePolicy`. */
+export async function tracePort(sources: TraceSources, query: PortQuery): Promise<api.TraceResult> {
+  const isPlain =
+    !isFloating(sources, query.destination) &&
+    query.dports.every((dport) => frontendsAt(sources, query, dport).length === 0);
+  const hasChoice =
+    sources.hostFirewall.policy.isEnforced && query.dports.some(({ protocol }) => protocol === 'ANY');
+  if (isPlain && !hasChoice) return traceContainers(sources, query);
+  if (query.dports.length === 0) return traceUnpublished(sources, query);
+  const results: api.TraceResult[] = [];
+  for (const dport of query.dports) results.push(await traceOne(sources, query, dport));
+  return strictestOf(results);
+}
+
+/** With ANY, the mildest protocol counts: among the published ones, if there are any. */
+async function traceOne(
+  sources: TraceSources,
+  query: PortQuery,
+  dport: api.TracePort,
+): Promise<api.TraceResult> {
+  const frontends = frontendsAt(sources, query, dport);
+  const results: api.TraceResult[] = [];
+  for (const frontend of frontends) results.push(await tracePublished(sources, query, frontend));
+  const isOpenChoice = dport.protocol === 'ANY' && query.request === undefined;
+  const protocols = isOpenChoice ? (['TCP', 'UDP', 'SCTP'] as const) : [dport.protocol];
+  for (const protocol of frontends.length === 0 ? protocols : [])
+    results.push(await traceUnpublished(sources, { ...query, dports: [{ ...dport, protocol }] }));
+  return results.toSorted((a, b) => strictness(a) - strictness(b))[0]!;
+}
+
+async function traceUnpublished(sources: TraceSources, query: PortQuery): Promise<api.TraceResult> {
+  const result = await traceContainers(sources, query);
+  if (!isFloating(sources, query.destination)) return result;
+  const isPing = query.dports.some(({ port, protocol }) => ECHO_REQUESTS.has(`${port} ${protocol}`));
+  const reason = `${addressOf(query.destination)} is a floating address, which answers only ping and its published ports`;
+  const traced = withStep(result, { verdict: isPing ? 'none' : 'denied', reason });
+  return isPing ? traced : { ...traced, ingress: 'denied' };
+}
+
+async function tracePublished(
+  sources: TraceSources,
+  query: PortQuery,
+  frontend: Frontend,
+): Promise<api.TraceResult> {
+  const dport = tracePortOf(frontend, frontend.port);
+  const place = frontend.isFloating ? `the floating address ${frontend.address}` : 'the host';
+  const title = `${dport.port}/${dport.protocol} of ${place} is a published port`;
+  const result = await traceTargets(sources, query, frontend);
+  if (result === undefined) {
+    const toHost = traceHere(sources, {
+      source: { labels: ['reserved:host'] },
+      destination: query.destination,
+      dports: [dport],
+    });
+    return {
+      ...withStep(toHost, { verdict: 'denied', reason: `${title} without a backend` }),
+      ingress: 'denied',
+    };
+  }
+  if (query.isInside || !sources.hostFirewall.policy.isEnforced)
+    return withStep(result, {
+      verdict: 'none',
+      reason: `${title}, on which only the container's policy decides`,
+    });
+  const source = labelsOfParty(sources, query.source, []);
+  const step = traceFirewall(firewallStateOf(sources), { source, dport, isMasqueraded: query.isMasqueraded });
+  return withStep(withFirewall(result, [step], sources.config.nodeName), { verdict: 'none', reason: title });
+}
+
+/** Returns undefined if the port has no backend. */
+async function traceTargets(
+  sources: TraceSources,
+  query: PortQuery,
+  frontend: Frontend,
+): Promise<api.TraceResult | undefined> {
+  const results: api.TraceResult[] = [];
+  for (const { address, port } of frontend.targets.slice(0, MAX_TARGETS)) {
+    const toTarget = {
+      ...query,
+      destination: { address },
+      dports: [tracePortOf(frontend, port)],
+      isPublished: true,
+    };
+    const containerName = sources.endpoints
+      .list()
+      .find(({ ipv4, ipv6 }) => ipv4 === address || ipv6 === address)?.containerName;
+    results.push({
+      ...(containerName && { destination: { containerName } }),
+      ...(await traceContainers(sources, toTarget)),
+    });
+  }
+  return results.length === 0 ? undefined : strictestOf(results);
+}

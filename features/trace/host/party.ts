@@ -1,0 +1,122 @@
+/** Finds the labels of a trace's source or destination, which is given as labels, endpoint, identity or address. */
+import { type api, cidrContains, familyOf, parseCidr, UserError } from '../../../base/core/index.ts';
+import { selectEndpoints, selectIdentity } from '../../../network/endpoint/index.ts';
+import { RESERVED } from '../../../base/identity/index.ts';
+import type { TraceSources } from '../sources.ts';
+import { HostSnapshot } from './snapshot.ts';
+
+const ADDRESS_LABEL = 'cidr:';
+const MAX_ADDRESSES = 50;
+
+/**
+ * Returns the labels. Throws UserError ENDPOINT_NOT_FOUND, ENDPOINT_AMBIGUOUS, IDENTITY_NOT_FOUND, BAD_CIDR, or
+ * TRACE_INVALID for an address of the cluster that is not in use.
+ */
+export function labelsOfParty(
+  sources: TraceSources,
+  { labels = [], endpoint, identity, address }: api.TraceParty,
+  endpoints: readonly api.Endpoint[],
+): string[] {
+  if (endpoint !== undefined) return selectIdentity([...endpoints], endpoint).labels;
+  if (identity !== undefined) return labelsOfIdentity(sources, identity);
+  if (address !== undefined) return labelsAt(sources, address);
+  const [only = '', ...others] = labels;
+  return others.length === 0 && only.startsWith(ADDRESS_LABEL)
+    ? labelsAt(sources, only.slice(ADDRESS_LABEL.length))
+    : labels;
+}
+
+/** Returns a party for each of the first addresses to which a DNS name has resolved; none for other parties. */
+export function resolvedParties(
+  { datapath, learnedNames }: TraceSources,
+  { labels = [] }: api.TraceParty,
+): api.TraceParty[] {
+  const [label = ''] = labels;
+  if (labels.length !== 1 || !label.startsWith('fqdn:')) return [];
+  const found = learnedNames.list().filter(({ name }) => `fqdn:${name}` === label.toLowerCase());
+  // addresses of the host and of containers get no names
+  return found
+    .slice(0, MAX_ADDRESSES)
+    .map(({ address }) =>
+      datapath.enforcement.namesOf(address).length > 0
+        ? { labels: [label, ADDRESS_LABEL + parseCidr(address).text] }
+        : { address },
+    );
+}
+
+/** Returns an address of the destination's name that the source has resolved, but that a limit has kept from being allowed. */
+export function refusedAddress(
+  { learnedNames }: TraceSources,
+  { source, destination: { labels = [] } }: api.TraceRequest,
+  endpoints: readonly api.Endpoint[],
+): { address: string; reason: string } | undefined {
+  const containers = endpointsOf(source, endpoints).map(({ containerId }) => containerId);
+  const name = labels.length === 1 ? labels[0]?.toLowerCase() : undefined;
+  return learnedNames
+    .refused()
+    .filter(({ container }) => containers.length === 0 || containers.includes(container))
+    .find((each) => `fqdn:${each.name}` === name);
+}
+
+/** Returns the endpoints that are given by address, endpoint or container. */
+export function endpointsOf(
+  { endpoint, address }: api.TraceParty,
+  endpoints: readonly api.Endpoint[],
+): api.Endpoint[] {
+  if (endpoint !== undefined) return selectEndpoints([...endpoints], endpoint);
+  return endpoints.filter(({ ipv4, ipv6 }) => address !== undefined && [ipv4, ipv6].includes(address));
+}
+
+/**
+ * Returns the network of a party that is a single endpoint; undefined for labels and for a container on several
+ * networks.
+ */
+export function networkOfParty(
+  party: api.TraceParty,
+  endpoints: readonly api.Endpoint[],
+): string | undefined {
+  const [only, ...others] = endpointsOf(party, endpoints);
+  return others.length === 0 ? only?.network : undefined;
+}
+
+/** Returns whether the party is in audit mode. A party without endpoints has the global mode. */
+export function isAudited(
+  { datapath }: Pick<TraceSources, 'datapath'>,
+  party: api.TraceParty,
+  endpoints: readonly api.Endpoint[],
+): boolean {
+  const matching = endpointsOf(party, endpoints);
+  return datapath.audit || (matching.length > 0 && matching.every(({ policy }) => policy.audit));
+}
+
+function labelsOfIdentity({ labelsOf }: TraceSources, identity: number): string[] {
+  const labels = labelsOf(identity);
+  if (labels.length > 0) return labels;
+  throw new UserError('IDENTITY_NOT_FOUND', `no identity ${identity} on this host`, {
+    hint: '`weir identity list` shows all identities',
+  });
+}
+
+/**
+ * Returns the labels at an address, which can belong to a container, to the host or to the outside. A prefix is always
+ * outside.
+ */
+function labelsAt(sources: TraceSources, text: string): string[] {
+  const cidr = parseCidr(text);
+  const isAddress = cidr.length === (familyOf(cidr.address) === 4 ? 32 : 128);
+  if (!isAddress) return [ADDRESS_LABEL + cidr.text];
+  const { host, floating, nodes, cluster } = sources.datapath.ipcache.sources;
+  if (floating.includes(cidr.address)) return ['reserved:host'];
+  if (!host.includes(cidr.address) && nodes.some(({ address }) => address === cidr.address))
+    return ['reserved:remote-node', ADDRESS_LABEL + cidr.text];
+  const names = sources.datapath.enforcement.namesOf(cidr.address);
+  if (names.length > 0) return [...names.map((name) => `fqdn:${name}`), ADDRESS_LABEL + cidr.text];
+  const isHost = host.some((address) => address === cidr.address);
+  const peer = new HostSnapshot(sources).peerAt(cidr.address, isHost ? RESERVED.host : 0);
+  if (peer !== undefined) return [...peer.labels];
+  const range = cluster.find((text) => cidrContains(parseCidr(text), cidr));
+  if (range === undefined) return [ADDRESS_LABEL + cidr.text];
+  throw new UserError('TRACE_INVALID', `trace: no container has the address ${cidr.address} of ${range}`, {
+    hint: '`weir ip list` shows the addresses in use',
+  });
+}

@@ -1,0 +1,53 @@
+/** Finds out whether the path of a traced connection is encrypted. */
+import { parseCidr } from '../../../base/core/index.ts';
+import {
+  type Connection,
+  type Datapath,
+  isAuthenticated,
+  isEncryptedPath,
+} from '../../../network/datapath/index.ts';
+import type { TraceSources } from '../sources.ts';
+import type { TraceQuery } from '../verdict/query.ts';
+
+/** Returns the addresses of the other hosts to which the path is not encrypted. */
+export function clearHostsOf(datapath: Pick<Datapath, 'ipcache' | 'object'>): string[] {
+  const hosts = new Set(datapath.ipcache.sources.nodes.map(({ host }) => host));
+  return [...hosts].filter((host) => !isEncryptedPath(datapath.object.maps, host));
+}
+
+/** Whether both ends of an open connection satisfy rules that require authentication. */
+export function areAuthenticated(
+  { object: { maps } }: Pick<Datapath, 'object'>,
+  { source, destination, published }: Connection,
+): boolean {
+  const isClientKnown = isAuthenticated(maps, source) || (!published && isEncryptedPath(maps, source));
+  return isClientKnown && isAuthenticated(maps, destination);
+}
+
+/** Returns no path if no other host takes part. If it is not known which one does, all paths have to be encrypted. */
+export function pathOf(
+  sources: TraceSources,
+  { side, peerAddress }: { side?: string; peerAddress?: string },
+  { source, destination }: Pick<TraceQuery, 'source' | 'destination'>,
+): Pick<TraceQuery, 'path'> {
+  const { ipcache, object } = sources.datapath;
+  const isFromHost = source[0] === 'reserved:remote-node';
+  if (side === undefined && !isFromHost) return {};
+  // other hosts use the encrypted path only for networks of the cluster
+  if (isFromHost && !isSpanned(sources, destination)) return { path: 'clear' };
+  const address = isFromHost ? addressIn(source) : peerAddress;
+  const isEncrypted =
+    address === undefined
+      ? ipcache.sources.nodes.length > 0 && clearHostsOf(sources.datapath).length === 0
+      : isEncryptedPath(object.maps, address);
+  return { path: isEncrypted ? 'encrypted' : 'clear' };
+}
+
+function addressIn([, label = '']: readonly string[]): string | undefined {
+  return label.startsWith('cidr:') ? parseCidr(label.slice('cidr:'.length)).address : undefined;
+}
+
+function isSpanned({ datapath }: TraceSources, labels: readonly string[]): boolean {
+  const networks = labels.flatMap((label) => /^weir:network=(.*)/.exec(label)?.[1] ?? []);
+  return networks.some((network) => datapath.enforcement.context.isSpanned?.(network));
+}

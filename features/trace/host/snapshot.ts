@@ -1,0 +1,111 @@
+/** A snapshot of the identities on this host with their containers and addresses. */
+import type { api } from '../../../base/core/index.ts';
+import { clusterOf, isMeshIdentity, RESERVED } from '../../../base/identity/index.ts';
+import type { Peer } from '../../../policy/index.ts';
+import type { SnapshotSources } from '../sources.ts';
+
+const PROTOCOLS = { tcp: 6, udp: 17 };
+
+/** An address of a local endpoint. */
+interface LocalAddress {
+  peer: Peer;
+  endpointId: number;
+  containerName: string;
+}
+
+export class HostSnapshot {
+  /** This host, the others, the world and the identity of every endpoint, without duplicates. */
+  readonly peers: readonly Peer[];
+  /** The identities of other clusters. */
+  readonly ofMesh = new Map<number, Peer>();
+  /** Published ports of containers, by identity. */
+  readonly published = new Map<number, { protocol: number; port: number }[]>();
+  readonly #labelsOf: (identity: number) => string[];
+  readonly #names = new Map<number, Set<string>>();
+  readonly #addresses = new Map<string, LocalAddress>();
+  readonly #internal = new Set<number>();
+
+  constructor({ endpoints, datapath, labelsOf }: SnapshotSources) {
+    this.#labelsOf = labelsOf;
+    const known = new Map<number, Peer>();
+    const peerOf = (id: number): Peer => {
+      const peer = known.get(id) ?? { id, labels: labelsOf(id) };
+      known.set(id, peer);
+      return peer;
+    };
+    peerOf(RESERVED.host);
+    if (datapath.ipcache.sources.nodes.length > 0) peerOf(RESERVED['remote-node']);
+    peerOf(RESERVED.world);
+    for (const { identity, ipv4, ipv6, endpointId = 0, containerName } of endpoints.list()) {
+      if (identity === 0) continue;
+      const local = { peer: peerOf(identity), endpointId, containerName };
+      for (const address of [ipv4, ipv6]) if (address !== '') this.#addresses.set(address, local);
+      const names = this.#names.get(identity) ?? new Set();
+      this.#names.set(identity, containerName === '' ? names : names.add(containerName));
+    }
+    for (const { owner } of datapath.endpoints.list()) if (owner?.noWorld) this.#internal.add(owner.identity);
+    this.peers = [...known.values()];
+    this.#readPorts(endpoints.list(), datapath);
+    this.#readMesh(datapath);
+  }
+
+  #readMesh({ overlay }: SnapshotSources['datapath']): void {
+    for (const { identity: id, labels, name } of overlay.list().values()) {
+      if (!isMeshIdentity(id)) continue;
+      this.ofMesh.set(id, { id, labels });
+      this.#names.set(id, (this.#names.get(id) ?? new Set<string>()).add(`${name}@${clusterOf(labels)}`));
+    }
+  }
+
+  #readPorts(
+    endpoints: readonly { key: string; identity: number }[],
+    { services }: SnapshotSources['datapath'],
+  ): void {
+    const identities = new Map(endpoints.map(({ key, identity }) => [key, identity]));
+    for (const { key, protocol, port } of services.list()) {
+      const identity = identities.get(key);
+      if (identity === undefined) continue;
+      const ports = this.published.get(identity) ?? [];
+      ports.push({ protocol: PROTOCOLS[protocol], port });
+      this.published.set(identity, ports);
+    }
+  }
+
+  /** Returns whether the identity's containers are on internal networks only. */
+  isInternal(identity: number): boolean {
+    return this.#internal.has(identity);
+  }
+
+  /** Returns the names of the containers with this identity. */
+  containersOf(identity: number): string[] {
+    return [...(this.#names.get(identity) ?? [])].toSorted();
+  }
+
+  /**
+   * Returns the endpoint with this address, or the host, another one or another cluster's container if `identity` is theirs; undefined for an external
+   * address.
+   */
+  peerAt(address: string, identity: number): Peer | undefined {
+    const local = this.#addresses.get(address);
+    if (identity === RESERVED['remote-node'])
+      return { id: identity, labels: this.#labelsOf(identity), cidr: address };
+    return (
+      local?.peer ??
+      this.ofMesh.get(identity) ??
+      this.peers.find(({ id }) => id === RESERVED.host && id === identity)
+    );
+  }
+
+  /** Returns the source or destination of a flow. */
+  flowPeerOf(ip: string, identity: number, port: number | undefined): api.FlowPeer {
+    const { endpointId = 0, containerName = '' } = this.#addresses.get(ip) ?? {};
+    return {
+      ip,
+      ...(port !== undefined && { port }),
+      identity,
+      labels: this.#labelsOf(identity),
+      ...(endpointId !== 0 && { endpointId }),
+      ...(containerName !== '' && { containerName }),
+    };
+  }
+}

@@ -1,0 +1,116 @@
+/** The entries of all endpoints under one policy, for comparisons. */
+import {
+  classOf,
+  type CompiledPolicy,
+  decide,
+  type Direction,
+  hasPolicy,
+  openGroupsOf,
+  type Peer,
+  PEER_ANY,
+  type PolicyContext,
+  type PolicyEntry,
+  type Query,
+  type RequestEntry,
+  resolver,
+} from '../../../policy/index.ts';
+
+/** The policy entries of all endpoints under one policy, by "<subject> <direction> <peer>". */
+export class EntryIndex {
+  readonly #entries = new Map<string, PolicyEntry[]>();
+  readonly #requests = new Map<string, RequestEntry[]>();
+  readonly #policy: CompiledPolicy;
+  readonly #context: PolicyContext;
+  /** Caches the network groups of each identity. */
+  readonly #groupsById = new Map<number, number[]>();
+
+  constructor(policy: CompiledPolicy, peers: readonly Peer[], context: PolicyContext) {
+    this.#policy = policy;
+    this.#context = context;
+    const resolveOne = resolver(policy, peers, context);
+    for (const subject of peers.filter(hasPolicy)) {
+      const { entries, requests } = resolveOne(subject);
+      for (const entry of entries) append(this.#entries, subject, entry);
+      for (const entry of requests) append(this.#requests, subject, entry);
+    }
+  }
+
+  /** Whether an endpoint has rules on requests in a direction. */
+  hasRequestRules({ id }: Peer, direction: Direction): boolean {
+    return this.#requests.has(`${id} ${direction} ${PEER_ANY}`);
+  }
+
+  /** Returns the keys whose entries differ in ports or verdicts. The rule numbers are ignored. */
+  difference(other: EntryIndex): Set<string> {
+    const keys = [...new Set([...this.#entries.keys(), ...other.#entries.keys()])];
+    return new Set(keys.filter((key) => this.#fingerprint(key) !== other.#fingerprint(key)));
+  }
+
+  #fingerprint(key: string): string {
+    const entries = this.#entries.get(key) ?? [];
+    const texts = entries.map(
+      (entry) =>
+        `${entry.protocol} ${entry.port} ${entry.portBits} ${entry.verdict} ${entry.only ?? ''} ${entry.authentication ?? ''}`,
+    );
+    return texts.toSorted().join();
+  }
+
+  /** Returns the egress entries of the source and the ingress entries of the destination. */
+  sidesOf(source: Peer, destination: Peer): SideEntries[] {
+    return [this.#sideOf('egress', source, destination), this.#sideOf('ingress', destination, source)];
+  }
+
+  #sideOf(direction: Direction, subject: Peer, peer: Peer): SideEntries {
+    const sameNetwork = this.#shareNetwork(subject, peer);
+    const peerIds = [...new Set([peer.id, classOf(peer, sameNetwork), PEER_ANY])];
+    const keys = peerIds.map((id) => `${subject.id} ${direction} ${id}`);
+    const entries = keys.flatMap((key) => this.#entries.get(key) ?? []);
+    const requests = keys.flatMap((key) => this.#requests.get(key) ?? []);
+    return { direction, subject, peer, sameNetwork, keys, entries, requests, rules: this.#policy.rules };
+  }
+
+  /** Whether two identities have a network group in common, closed networks excluded. */
+  #shareNetwork(subject: Peer, peer: Peer): boolean {
+    const peerGroups = this.#groupsOf(peer);
+    return this.#groupsOf(subject).some((group) => peerGroups.includes(group));
+  }
+
+  #groupsOf(peer: Peer): number[] {
+    let groups = this.#groupsById.get(peer.id);
+    if (groups === undefined) this.#groupsById.set(peer.id, (groups = openGroupsOf(peer, this.#context)));
+    return groups;
+  }
+}
+
+/** The policy entries that apply to one direction between two peers. */
+export interface SideEntries {
+  direction: Direction;
+  subject: Peer;
+  peer: Peer;
+  sameNetwork: boolean;
+  /** Keys of the entries in the index. */
+  keys: string[];
+  entries: PolicyEntry[];
+  requests: RequestEntry[];
+  rules: CompiledPolicy['rules'];
+}
+
+export type Flow = Pick<Query, 'protocol' | 'port' | 'published' | 'isAuthenticated'>;
+
+export function isAllowed(sides: SideEntries[], flow: Flow): boolean {
+  return sides.every(({ direction, subject, peer, sameNetwork, entries }) => {
+    if (!hasPolicy(subject)) return true;
+    return decide(entries, { direction, peer, sameNetwork, ...flow }).verdict === 'allow';
+  });
+}
+
+function append<Entry extends PolicyEntry | RequestEntry>(
+  lists: Map<string, Entry[]>,
+  subject: Peer,
+  entry: Entry,
+): void {
+  const key = `${subject.id} ${entry.direction} ${entry.peer}`;
+  const list = lists.get(key);
+  if (list === undefined) lists.set(key, [entry]);
+  else list.push(entry);
+}

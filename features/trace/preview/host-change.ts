@@ -1,0 +1,112 @@
+/** Calculates which verdicts of this host's firewall an import would change. */
+import { parseCidr } from '../../../base/core/index.ts';
+import { isEndpointIdentity, RESERVED } from '../../../base/identity/index.ts';
+import type { HostPolicy, HostPorts, HostVerdict, Peer } from '../../../policy/index.ts';
+import { type Client, type HostRules, judgeOf, type Port } from '../firewall/host-judge.ts';
+import { cidrsOf, sampleAddress } from '../firewall/sample-address.ts';
+import { isAdjacent, type PortRange, portsOf, splitRanges } from './port-ranges.ts';
+import type { VerdictChange } from './verdict-change.ts';
+
+const HOST: Peer = { id: RESERVED.host, labels: ['reserved:host'] };
+/** Stands for the identities of CIDRs. */
+const CIDR_IDENTITY = 0x100_0001;
+
+export interface HostPeers {
+  /** Those of this host. Other peers in the list are skipped. */
+  containers: readonly Peer[];
+  /** Addresses of the other hosts. */
+  clusterHosts: readonly string[];
+}
+
+export interface HostChange {
+  isAllowed: boolean;
+  /** Of the rules that decide, before and after. */
+  ruleLabels: string[];
+}
+
+function labelsOf({ rules }: HostPolicy, verdict: HostVerdict): string[] {
+  // default deny has no rule of its own
+  const deciding = rules.filter(({ number }) => number === verdict.rule || verdict.reason === 'default-deny');
+  return deciding.flatMap(({ rule }) => rule.labels ?? []);
+}
+
+export class HostComparison {
+  readonly #before: HostRules;
+  readonly #after: HostRules;
+
+  constructor(before: HostRules, after: HostRules) {
+    this.#before = before;
+    this.#after = after;
+  }
+
+  /** Returns a function for the change on a port; undefined if there is none. */
+  of(client: Client): (to: Port) => HostChange | undefined {
+    const [judgeBefore, judgeAfter] = [judgeOf(this.#before, client), judgeOf(this.#after, client)];
+    return (to) => {
+      const [before, after] = [judgeBefore(to), judgeAfter(to)];
+      if (before.allowed === after.allowed) return undefined;
+      const labels = [...labelsOf(this.#before.policy, before), ...labelsOf(this.#after.policy, after)];
+      return { isAllowed: after.allowed, ruleLabels: [...new Set(labels)] };
+    };
+  }
+
+  /** Yields the changes for one client at a time. */
+  *changes(peers: HostPeers): Generator<VerdictChange[]> {
+    const entries = [this.#before, this.#after].flatMap(({ policy }) => policy.entries);
+    const ports = [this.#before, this.#after].flatMap((rules) => namedPortsOf(rules));
+    const ranges = splitRanges([...entries.flatMap((entry) => entry.ports), ...ports]);
+    for (const [source, client] of this.#clients(peers)) yield changesOf(source, ranges, this.of(client));
+  }
+
+  /** A CIDR stands for its addresses that are in no smaller one. */
+  *#clients({ containers, clusterHosts }: HostPeers): Generator<[Peer, Client]> {
+    const cidrs = cidrsOf(this.#before.policy, this.#after.policy);
+    const whole = cidrs.filter(({ length }) => length === 0).length > 0;
+    const ranges = [
+      ...(whole ? ['0.0.0.0/0', '::/0'] : ['0.0.0.0/0']).map((text) => parseCidr(text)),
+      ...cidrs.filter(({ length }) => length > 0),
+    ];
+    for (const range of ranges) {
+      const isWorld = range.length === 0 && !whole;
+      const peer = isWorld
+        ? { id: RESERVED.world, labels: ['reserved:world'] }
+        : { id: CIDR_IDENTITY, labels: [`cidr:${range.text}`] };
+      const source = sampleAddress(range, cidrs);
+      if (source !== undefined) yield [peer, { source }];
+    }
+    for (const source of clusterHosts) {
+      const labels = ['reserved:remote-node', `cidr:${source}`];
+      yield [
+        { id: RESERVED['remote-node'], labels },
+        { source, isClusterHost: true },
+      ];
+    }
+    for (const container of containers)
+      if (isEndpointIdentity(container.id)) yield [container, { container }];
+  }
+}
+
+/** The table has no entries for rules whose peers are containers. */
+function namedPortsOf({ policy, compiled }: HostRules): HostPorts[] {
+  return policy.rules
+    .flatMap(({ number }) => compiled.rules[number - 1]?.items.ingress ?? [])
+    .flatMap(({ ports }) => ports.map(portsOf));
+}
+
+function changesOf(
+  source: Peer,
+  ranges: readonly PortRange[],
+  changeAt: (to: Port) => HostChange | undefined,
+): VerdictChange[] {
+  const changes: VerdictChange[] = [];
+  for (const range of ranges) {
+    const change = changeAt({ protocol: range.protocol, port: range.first });
+    if (change === undefined) continue;
+    const [after, last] = [change.isAllowed ? 'allowed' : 'denied', changes.at(-1)] as const;
+    if (last?.after === after && isAdjacent(last, range)) {
+      last.last = range.last;
+      last.ruleLabels = [...new Set([...last.ruleLabels, ...change.ruleLabels])];
+    } else changes.push({ ...range, source, destination: HOST, after, ruleLabels: change.ruleLabels });
+  }
+  return changes;
+}

@@ -1,0 +1,51 @@
+/** Ranges of ports on which two policies are compared. */
+import type { HostPorts, PortSet } from '../../../policy/index.ts';
+
+const LAST_PORT = 65_535;
+
+export interface Port {
+  /** IANA number. */
+  protocol: number;
+  port: number;
+}
+
+export function isAdjacent(previous: PortRange, next: PortRange): boolean {
+  return previous.protocol === next.protocol && previous.last === next.first - 1;
+}
+
+export interface PortRange {
+  protocol: number;
+  except: number[];
+  first: number;
+  last: number;
+}
+
+/** Splits all ports of all protocols into ranges in which every entry matches either all ports or none. */
+export function splitPorts(entries: readonly PortSet[]): PortRange[] {
+  return splitRanges(entries.map(portsOf));
+}
+
+export function portsOf({ protocol, port, portBits }: PortSet): HostPorts {
+  return { protocol, first: port, last: port + 2 ** (16 - portBits) - 1 };
+}
+
+/** The same for entries with ranges of ports. */
+export function splitRanges(entries: readonly HostPorts[]): PortRange[] {
+  const startsByProtocol = new Map<number, Set<number>>();
+  for (const { protocol, first, last } of entries) {
+    const starts = startsByProtocol.get(protocol) ?? new Set([0]);
+    startsByProtocol.set(protocol, starts.add(first).add(last + 1));
+  }
+  const withEntries = [...startsByProtocol.keys()].filter((protocol) => protocol !== 0);
+  startsByProtocol.set(0, new Set([0]));
+  return [...startsByProtocol].flatMap(([protocol, starts]) => {
+    const except = protocol === 0 ? withEntries : [];
+    const sorted = [...starts].filter((start) => start <= LAST_PORT).toSorted((a, b) => a - b);
+    return sorted.map((first, at) => ({
+      protocol,
+      except,
+      first,
+      last: (sorted[at + 1] ?? LAST_PORT + 1) - 1,
+    }));
+  });
+}

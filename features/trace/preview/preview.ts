@@ -1,0 +1,217 @@
+/** Calculates what an import would change for this host, its containers their live connections. */
+import { type api, labelWithoutCredentials } from '../../../base/core/index.ts';
+import type { Connection } from '../../../network/datapath/index.ts';
+import { isCidrIdentity } from '../../../base/identity/index.ts';
+import { hasPorts, protocolName } from '../../../observe/index.ts';
+import { compile, isOtherMachine, isOutside, type Peer, type Rule } from '../../../policy/index.ts';
+import { areAuthenticated } from '../host/path.ts';
+import { HostSnapshot } from '../host/snapshot.ts';
+import type { PreviewSources } from '../sources.ts';
+import { hostPreviewOf } from './host-preview.ts';
+import { reportInSteps } from './report.ts';
+import { PolicyComparison, type RequestChange, type VerdictChange } from './verdict-change.ts';
+import { setImmediate } from 'node:timers/promises';
+
+/** Limit for each list. A first default-deny rule on a large host changes a million verdicts. */
+const MAX_LISTED = 1000;
+const LAST_PORT = 65_535;
+/** Connections processed per batch before yielding to other tasks. */
+const BATCH = 256;
+/**
+ * ICMP type of an echo request, by protocol. A connection tracking entry of a ping has the echo ID instead of a port.
+ */
+const ECHO_REQUEST = new Map([
+  [1, 8],
+  [58, 128],
+]);
+
+/** The rules before and after an import, and those that it brings. */
+export interface ImportPlan {
+  revision: number;
+  before: readonly Rule[];
+  after: readonly Rule[];
+  imported: readonly Rule[];
+}
+
+/** Compares the verdicts before and after an import, without changing anything. Yields regularly to other tasks. */
+export async function previewOf(sources: PreviewSources, plan: ImportPlan): Promise<api.PolicyPreview> {
+  const snapshot = new HostSnapshot(sources);
+  const { context, declared, ofKubernetes } = sources.datapath.enforcement;
+  const policies = {
+    before: [...plan.before, ...ofKubernetes, ...declared],
+    after: [...plan.after, ...ofKubernetes, ...declared],
+  };
+  const comparison = new PolicyComparison(policies, {
+    peers: snapshot.peers,
+    ofMesh: [...snapshot.ofMesh.values()],
+    context,
+    published: snapshot.published,
+    resolved: resolvedOf(sources),
+  });
+  const host = await hostPreviewOf(sources, plan, snapshot);
+  const changes = await listOf(chained(host.changes, comparison.changes()), snapshot, viewOf);
+  const requestChanges = await listOf(comparison.requestChanges(), snapshot, requestView);
+  const { connections, resets } = await compareConnections(sources, comparison, snapshot);
+  for (const connection of host.connections) connections.add(() => connection);
+  return {
+    revision: plan.revision,
+    count: plan.imported.length,
+    rules: await reportInSteps(sources, compile(plan.after, context.cluster?.()), plan.imported),
+    ...differenceOf(plan),
+    changes: changes.listed,
+    moreChanges: changes.more,
+    connections: connections.listed,
+    moreConnections: connections.more,
+    requestChanges: requestChanges.listed,
+    moreRequestChanges: requestChanges.more,
+    resets: resets.listed,
+    moreResets: resets.more,
+  };
+}
+
+function* chained<T>(...parts: Iterable<T>[]): Generator<T> {
+  for (const part of parts) yield* part;
+}
+
+async function listOf<Change extends VerdictChange | RequestChange, View>(
+  batches: Iterable<Change[]>,
+  snapshot: HostSnapshot,
+  view: (change: Change, snapshot: HostSnapshot) => View,
+): Promise<LimitedList<View>> {
+  const list = new LimitedList<View>();
+  for (const batch of batches) {
+    for (const change of batch) if (canConnect(snapshot, change)) list.add(() => view(change, snapshot));
+    await setImmediate();
+  }
+  return list;
+}
+
+/** Returns the live connections whose verdict changes, and those that are reset because they get rules on requests. */
+async function compareConnections(
+  { datapath }: PreviewSources,
+  comparison: PolicyComparison,
+  snapshot: HostSnapshot,
+): Promise<{ connections: LimitedList<api.ConnectionChange>; resets: LimitedList<api.ConnectionReset> }> {
+  const connections = new LimitedList<api.ConnectionChange>();
+  const resets = new LimitedList<api.ConnectionReset>();
+  for (const [at, connection] of (await datapath.conntrack.list()).entries()) {
+    if (at % BATCH === 0) await setImmediate();
+    const ends = { ...endsOf(connection, snapshot), isAuthenticated: areAuthenticated(datapath, connection) };
+    const { before, after } = comparison.compareConnection(ends);
+    const view = (): api.ConnectionChange => connectionView(connection, snapshot, after);
+    if (before !== after) connections.add(() => ({ ...view(), ruleLabels: comparison.ruleLabelsOf(ends) }));
+    const requests = before && !connection.closing ? comparison.requestChangeOf(ends) : undefined;
+    if (requests?.change !== 'added') continue;
+    resets.add(() => {
+      const { source, destination } = view();
+      return { source, destination, ruleLabels: requests.ruleLabels };
+    });
+  }
+  return { connections, resets };
+}
+
+/** Returns the DNS names of each address that a name can allow. */
+function resolvedOf({ datapath, learnedNames }: PreviewSources): Map<string, string[]> {
+  const resolved = new Map<string, string[]>();
+  for (const { name, address } of learnedNames.list()) {
+    const names = resolved.get(address) ?? [];
+    names.push(name);
+    if (datapath.enforcement.namesOf(address).length > 0) resolved.set(address, names);
+  }
+  return resolved;
+}
+
+/** Keeps the first items and counts the others. */
+class LimitedList<T> {
+  readonly listed: T[] = [];
+  more = 0;
+
+  add(make: () => T): void {
+    if (this.listed.length < MAX_LISTED) this.listed.push(make());
+    else this.more++;
+  }
+}
+
+/** Counts the rules that an import would add and remove. */
+function differenceOf({ before, after }: ImportPlan): { added: number; removed: number } {
+  const textsOf = (rules: readonly Rule[]): Set<string> => new Set(rules.map((rule) => JSON.stringify(rule)));
+  const [old, next] = [textsOf(before), textsOf(after)];
+  const missingFrom = (others: Set<string>, rules: Set<string>): number =>
+    [...rules].filter((rule) => !others.has(rule)).length;
+  return { added: missingFrom(old, next), removed: missingFrom(next, old) };
+}
+
+/**
+ * Returns whether packets can pass between two peers. Internal networks are isolated from the outside, whatever the
+ * policy allows.
+ */
+function canConnect(snapshot: HostSnapshot, { source, destination }: VerdictChange | RequestChange): boolean {
+  if (snapshot.isInternal(destination.id)) return !isOutside(source.id);
+  return !snapshot.isInternal(source.id) || !isOtherMachine(destination.id);
+}
+
+function viewOf(change: VerdictChange, snapshot: HostSnapshot): api.VerdictChange {
+  const { protocol, except, after, ruleLabels } = change;
+  return {
+    source: peerView(change.source, snapshot),
+    destination: peerView(change.destination, snapshot),
+    protocol: nameOf(protocol),
+    except: except.map(nameOf),
+    ports: portsText(change),
+    after,
+    ruleLabels,
+  };
+}
+
+function requestView(found: RequestChange, snapshot: HostSnapshot): api.RequestChange {
+  const [source, destination] = [peerView(found.source, snapshot), peerView(found.destination, snapshot)];
+  return { source, destination, ports: portsText(found), change: found.change, ruleLabels: found.ruleLabels };
+}
+
+function portsText({ first, last }: VerdictChange | RequestChange): string {
+  if (first === 0 && last === LAST_PORT) return 'any';
+  return first === last ? String(first) : `${first}-${last}`;
+}
+
+function nameOf(protocol: number): string {
+  return protocol === 0 ? 'any' : protocolName(protocol);
+}
+
+function peerView({ id, labels }: Peer, snapshot: HostSnapshot): api.PreviewPeer {
+  return {
+    identity: isCidrIdentity(id) ? 0 : id,
+    labels: labels.map(labelWithoutCredentials),
+    containers: snapshot.containersOf(id),
+  };
+}
+
+function endsOf(
+  connection: Connection,
+  snapshot: HostSnapshot,
+): Parameters<PolicyComparison['compareConnection']>[0] {
+  const { source, destination, protocol, destinationPort, message, published } = connection;
+  return {
+    source: snapshot.peerAt(source, connection.sourceIdentity) ?? source,
+    destination: snapshot.peerAt(destination, connection.destinationIdentity) ?? destination,
+    protocol,
+    port: message || (ECHO_REQUEST.get(protocol) ?? destinationPort),
+    published,
+  };
+}
+
+function connectionView(
+  connection: Connection,
+  snapshot: HostSnapshot,
+  isAllowedAfter: boolean,
+): api.ConnectionChange {
+  const { protocol, source, sourcePort, destination, destinationPort } = connection;
+  const portOf = (port: number): number | undefined => (hasPorts(protocol) ? port : undefined);
+  const verdict = (isAllowed: boolean): api.ChangedVerdict => (isAllowed ? 'allowed' : 'denied');
+  return {
+    protocol: protocolName(protocol),
+    source: snapshot.flowPeerOf(source, connection.sourceIdentity, portOf(sourcePort)),
+    destination: snapshot.flowPeerOf(destination, connection.destinationIdentity, portOf(destinationPort)),
+    before: verdict(!isAllowedAfter),
+    after: verdict(isAllowedAfter),
+  };
+}

@@ -1,0 +1,93 @@
+/** What this folder reads of a running agent. */
+import type { api } from '../../base/core/index.ts';
+import type { BlockLists } from '../block/index.ts';
+import type { MeshSettings } from '../../cluster/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import type { Endpoints, Networks } from '../../network/endpoint/index.ts';
+import type { HostConnection, HostFirewall } from '../firewall/index.ts';
+import type { IdentityAllocator } from '../../base/identity/index.ts';
+import type { LearnedNames } from '../names/index.ts';
+import type { ProxyLimits, SecretLookup } from '../../policy/index.ts';
+import type { ServiceRegistry } from '../../network/service/index.ts';
+import type { AddressSources, ClusterContainers, ClusterHosts, EndpointSources } from '../span/index.ts';
+
+/** An empty `dports` means any port. */
+export interface ParsedTrace extends api.TraceRequest {
+  dports: api.TracePort[];
+  /** All containers for which the destination stands; that is the first of them. */
+  backends?: api.TraceParty[];
+  /** Set if the connection comes through a published port, on which the caller decides. */
+  isPublished?: boolean;
+  /** Set if the source is the address of another host, and stands for a container there. */
+  isMasqueraded?: boolean;
+}
+
+export interface ReportSources {
+  config: { nodeName: string; nodeLabels: readonly string[] };
+  /** Undefined on a single host. */
+  cluster: { nodes: { list(): { name: string; isLocal: boolean; labels?: string[] }[] } } | undefined;
+  datapath: Pick<Datapath, 'endpoints' | 'enforcement' | 'ipcache' | 'object' | 'overlay'>;
+  identities: Pick<IdentityAllocator, 'list'>;
+  networks: Pick<Networks, 'list'>;
+  secrets: { get: SecretLookup };
+  meshSettings: Pick<MeshSettings, 'self' | 'peers'> | undefined;
+}
+
+export interface SnapshotSources {
+  datapath: Pick<Datapath, 'endpoints' | 'ipcache' | 'overlay' | 'services'>;
+  endpoints: Pick<Endpoints, 'list'>;
+  labelsOf: (identity: number) => string[];
+}
+
+export interface PreviewSources extends ReportSources, SnapshotSources {
+  datapath: ReportSources['datapath'] & Pick<Datapath, 'conntrack' | 'services'>;
+  learnedNames: Pick<LearnedNames, 'list'>;
+  config: ReportSources['config'] & { masqueradePorts: { first: number; last: number } };
+  hostFirewall: Pick<HostFirewall, 'host' | 'isClusterHost' | 'policyOf'>;
+  hostConnections: () => Promise<HostConnection[]>;
+}
+
+/** What decides on a connection besides the policy of containers. */
+export interface EdgeSources {
+  blockLists: Pick<BlockLists, 'check'>;
+  hostFirewall: Pick<HostFirewall, 'host' | 'mode' | 'policy'>;
+  /** Undefined on a single host. */
+  hosts: Pick<ClusterHosts, 'peers'> | undefined;
+}
+
+/** A container of another cluster. */
+export interface MeshContainer {
+  cluster: string;
+  node: string;
+  name: string;
+  aliases?: readonly string[];
+  labels: readonly string[];
+}
+
+export interface TraceSources extends EndpointSources, EdgeSources {
+  config: EndpointSources['config'] & AddressSources['config'];
+  datapath: Pick<
+    Datapath,
+    | 'audit'
+    | 'balancer'
+    | 'endpoints'
+    | 'enforcement'
+    | 'ipcache'
+    | 'object'
+    | 'overlay'
+    | 'services'
+    | 'uplinks'
+  >;
+  learnedNames: Pick<LearnedNames, 'list' | 'refused'>;
+  secrets: { get: SecretLookup };
+  requests: { limits(): ProxyLimits };
+  services: Pick<ServiceRegistry, 'list'>;
+  /** Undefined on a single host. */
+  containers: Pick<ClusterContainers, 'others' | 'servicesElsewhere'> | undefined;
+}
+
+export interface MeshTraceSources extends TraceSources {
+  meshSettings: ReportSources['meshSettings'];
+  /** `containers` are by address. */
+  mesh: { current: { view: { containers: ReadonlyMap<string, MeshContainer> } } | undefined };
+}

@@ -1,0 +1,51 @@
+/** Writes the agent's settings to the datapath. */
+import { ConfigFlag, EMPTY_CONFIG, type Maps, TraceLevel } from '../../bpf/index.ts';
+import type { Link } from '../../base/kernel/index.ts';
+import type { DatapathOptions } from './options.ts';
+import { HOST_FLAGS } from './policy/host-subject.ts';
+import type { PortRange } from './service/reserved-ports.ts';
+
+/** Other parts set these when they are ready. */
+const KEPT_FLAGS =
+  ConfigFlag.CONFIG_ENCRYPTED |
+  ConfigFlag.CONFIG_HOST_STACK |
+  ConfigFlag.CONFIG_HANDED_OVER |
+  ConfigFlag.CONFIG_EXTERNAL |
+  HOST_FLAGS;
+
+/** Returns the masquerade ports that were configured before. */
+export function configure(config: Maps['config'], options: DatapathOptions): PortRange | undefined {
+  const { first, last } = options.masqueradePorts;
+  const before = config.get(0);
+  config.set(0, {
+    ...(before ?? EMPTY_CONFIG),
+    traceLevel: TraceLevel.TRACE_MEDIUM,
+    natLow: first,
+    natHigh: last,
+    flags:
+      ((before?.flags ?? 0) & KEPT_FLAGS) |
+      (options.uplinks.length > 0 ? ConfigFlag.CONFIG_NAMED_UPLINKS : 0) |
+      (options.audit === true ? ConfigFlag.CONFIG_AUDIT : 0) |
+      (options.denyIcmp === true ? ConfigFlag.CONFIG_DENY_ICMP : 0),
+  });
+  if (before === undefined || before.natHigh === 0) return undefined;
+  return { first: before.natLow, last: before.natHigh };
+}
+
+/** Tells the programs the device by which they hand packets to the host's stack. */
+export function configureHostDevice(
+  config: Maps['config'],
+  link: Pick<Link, 'index' | 'mac'> | undefined,
+): void {
+  const current = config.get(0);
+  if (current !== undefined && link?.mac !== undefined)
+    config.set(0, { ...current, host: link.index, hostMac: link.mac });
+}
+
+/** Tells the programs whether services have external addresses. */
+export function configureExternal(config: Maps['config'], isUsed: boolean): void {
+  const current = config.get(0);
+  if (current === undefined) return;
+  const others = current.flags & ~ConfigFlag.CONFIG_EXTERNAL;
+  config.set(0, { ...current, flags: isUsed ? others | ConfigFlag.CONFIG_EXTERNAL : others });
+}

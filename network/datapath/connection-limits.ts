@@ -1,0 +1,113 @@
+/**
+ * Reports how close the connection table and the shares of the containers are to their limits, which
+ * bpf/lib/connection/table.h enforces.
+ */
+import { setImmediate } from 'node:timers/promises';
+import type { Log } from '../../base/core/index.ts';
+import { DropReason } from '../../bpf/index.ts';
+import type { DatapathObject } from '../../bpf/index.ts';
+import { testRun } from '../../base/kernel/index.ts';
+import type { EndpointTable } from './endpoint/table.ts';
+
+const NEARLY_FULL = 0.9;
+/** Number of shares that a warning names. */
+const NAMED = 3;
+/** Tickets that one run of the program `reclaim` reviews, and runs before yielding to the event loop. */
+const [TICKETS, RUNS] = [64, 16];
+const FRAME = Buffer.alloc(64);
+const METRIC_DIRECTIONS = [0, 1, 2, 3];
+const REFUSALS = [DropReason.DROP_SHARE_FULL, DropReason.DROP_CT_INSERT_FAILED];
+
+export interface ConnectionLimitsOptions {
+  object: Pick<DatapathObject, 'maps' | 'program'>;
+  endpoints: Pick<EndpointTable, 'list'>;
+  log: Log;
+}
+
+/** Open connections and their limit. The newest connections, up to 1/16 of the table, are not counted yet. */
+export interface Occupancy {
+  /** Whose connections these are, such as "from container web". */
+  whose: string;
+  open: number;
+  limit: number;
+}
+
+export class ConnectionLimits {
+  readonly #options: ConnectionLimitsOptions;
+  #refusedBefore: number;
+  /** Packets that were refused between the last two reviews. */
+  #refused = 0;
+  /** What the log has reported as full. */
+  #logged = '';
+
+  constructor(options: ConnectionLimitsOptions) {
+    this.#options = options;
+    this.#refusedBefore = this.#refusals();
+  }
+
+  /** Returns the occupancy of the table, and that of the shares with the fullest one first. */
+  read(): { table: Occupancy; shares: Occupancy[] } {
+    const { object, endpoints } = this.#options;
+    const size = object.maps.ct.map.maxEntries;
+    const openOf = (index: number): number => object.maps.share.get(index)?.open ?? 0;
+    const table = { whose: 'of this host', open: openOf(0), limit: Math.floor((3 * size) / 4) };
+    const share = (whose: string, index: number): Occupancy => {
+      const open = openOf(index);
+      const room = table.limit - (table.open - open);
+      return { whose, open, limit: Math.floor(Math.max((4 * room) / 5, size / 256)) };
+    };
+    const shares = endpoints.list().flatMap(({ endpointId, owner }) => {
+      const name = owner?.containerName ? `container ${owner.containerName}` : `endpoint ${endpointId}`;
+      return [share(`from ${name}`, 2 * endpointId), share(`to ${name}`, 2 * endpointId + 1)];
+    });
+    shares.push(share('relayed to other hosts', 1));
+    return { table, shares: shares.toSorted((a, b) => b.open / b.limit - a.open / a.limit) };
+  }
+
+  /** Returns one line with the fix, if new connections are refused or soon will be. */
+  warning(): string | undefined {
+    const problems = this.#nearlyFull().map(
+      ({ whose, open, limit }) => `${open} of ${limit} connections ${whose} are open`,
+    );
+    if (this.#refused > 0) problems.push(`${this.#refused} new connections were refused recently`);
+    if (problems.length === 0) return undefined;
+    const larger = 2 * this.#options.object.maps.ct.map.maxEntries;
+    return `${problems.join(', ')}: close unused connections, or set --bpf-map-size ct=${larger}`;
+  }
+
+  /** Stops counting the connections that a sweep has deleted, and logs a new warning. */
+  async review(): Promise<void> {
+    await this.#reclaim();
+    const refusals = this.#refusals();
+    [this.#refused, this.#refusedBefore] = [refusals - this.#refusedBefore, refusals];
+    const state = `${this.#nearlyFull()
+      .map(({ whose }) => whose)
+      .toSorted()
+      .join()} ${this.#refused > 0}`;
+    const warning = this.warning();
+    if (warning !== undefined && state !== this.#logged) this.#options.log.warn(warning);
+    this.#logged = state;
+  }
+
+  #nearlyFull(): Occupancy[] {
+    const { table, shares } = this.read();
+    return [table, ...shares.slice(0, NAMED)].filter(({ open, limit }) => open >= limit * NEARLY_FULL);
+  }
+
+  async #reclaim(): Promise<void> {
+    const { object } = this.#options;
+    const { open = 0, brief = 0 } = object.maps.share.get(0) ?? {};
+    for (let left = Math.ceil((open + brief) / TICKETS); left > 0; left -= RUNS) {
+      testRun(object.program('reclaim'), { data: FRAME, repeat: Math.min(left, RUNS) });
+      await setImmediate();
+    }
+  }
+
+  #refusals(): number {
+    const { metrics } = this.#options.object.maps;
+    const indexes = REFUSALS.flatMap((reason) =>
+      METRIC_DIRECTIONS.map((direction) => reason * METRIC_DIRECTIONS.length + direction),
+    );
+    return indexes.reduce((sum, index) => sum + Number(metrics.get(index)?.packets ?? 0n), 0);
+  }
+}

@@ -1,0 +1,77 @@
+/** Removes expired connections from the maps regularly, and those of deleted endpoints soon after the deletion. */
+import { describeError } from '../../base/core/index.ts';
+import type { Log, Supervisor, Task } from '../../base/core/index.ts';
+import type { ConnectionLimits } from './connection-limits.ts';
+import type { Conntrack, Removed } from './conntrack.ts';
+
+const EVERY_MS = 30_000;
+const SETTLE_MS = 200;
+
+export interface ConnectionSweepsOptions {
+  conntrack: Pick<Conntrack, 'sweep'>;
+  limits: Pick<ConnectionLimits, 'review'>;
+  supervisor: Supervisor;
+  log: Log;
+}
+
+export class ConnectionSweeps {
+  readonly #options: ConnectionSweepsOptions;
+  readonly #removed = new Set<string>();
+  #regular: Task | undefined;
+  #collecting: NodeJS.Timeout | undefined;
+  /** At most one sweep runs at a time. */
+  #inProgress: Promise<void> = Promise.resolve();
+  #isClosed = false;
+
+  constructor(options: ConnectionSweepsOptions) {
+    this.#options = options;
+  }
+
+  start(): void {
+    this.#regular = this.#options.supervisor.start({
+      name: 'sweep connections',
+      afterMs: EVERY_MS,
+      everyMs: EVERY_MS,
+      run: () => this.#enqueue(),
+    });
+  }
+
+  /** Removes the connections of deleted endpoints. One sweep is for all that are deleted within a short time. */
+  soon(addresses: readonly string[]): void {
+    for (const address of addresses) this.#removed.add(address);
+    this.#collecting ??= setTimeout(() => {
+      this.#collecting = undefined;
+      const removed = [...this.#removed];
+      this.#removed.clear();
+      void this.run(removed);
+    }, SETTLE_MS).unref();
+  }
+
+  /** Runs after a sweep in progress. Never rejects: after a failure, the regular sweep runs, and reports its own. */
+  run(removed?: Removed): Promise<void> {
+    return this.#enqueue(removed).catch((error: unknown) => {
+      if (this.#isClosed) return;
+      this.#options.log.error('cannot sweep connections', { reason: describeError(error) });
+      this.#regular?.wake();
+    });
+  }
+
+  /** Waits for a sweep in progress. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    clearTimeout(this.#collecting);
+    await this.#regular?.stop();
+    await this.#inProgress;
+  }
+
+  #enqueue(removed?: Removed): Promise<void> {
+    const { conntrack, limits } = this.#options;
+    const sweep = this.#inProgress.then(async () => {
+      if (this.#isClosed) return;
+      await conntrack.sweep(removed);
+      await limits.review();
+    });
+    this.#inProgress = sweep.catch(() => undefined); // the caller gets the error
+    return sweep;
+  }
+}

@@ -1,0 +1,266 @@
+/**
+ * Reads the connection tracking map and removes expired entries. Large maps are processed in batches that do not
+ * block the agent.
+ */
+import { setImmediate } from 'node:timers/promises';
+import { addressBytes, addressFromBytes } from '../../base/core/index.ts';
+import {
+  CtAttempt,
+  CtFlag,
+  ctEntryOffset,
+  ctEntrySize,
+  ctKeySize,
+  decodeCtEntry,
+  decodeCtKey,
+  natEntryOffset,
+} from '../../bpf/index.ts';
+import type { CtEntry, CtKey, Maps } from '../../bpf/index.ts';
+import type { AddressAndPort, BpfMap, MapBatch } from '../../base/kernel/index.ts';
+
+/** Times in the maps are in ticks of 2^30 ns since boot. */
+const TICK_SHIFT = 30n;
+const ADDRESS_BYTES = 16;
+const UDP = 17;
+/** BALANCE_TICKS_SILENT in balance.h. */
+const SILENT_TICKS = 10;
+
+export interface Connection {
+  source: string;
+  sourcePort: number;
+  destination: string;
+  destinationPort: number;
+  protocol: number;
+  sourceIdentity: number;
+  destinationIdentity: number;
+  expiresSeconds: number;
+  replied: boolean;
+  closing: boolean;
+  /** Whether the connection uses a published port. */
+  published: boolean;
+  /** Type of an ICMP message other than echo, else 0. */
+  message: number;
+  generation: number;
+}
+
+/** An entry of the map, with its ends in the order of the first packet. */
+export interface Flow {
+  protocol: number;
+  source: AddressAndPort;
+  destination: AddressAndPort;
+  /** Type of an ICMP message other than echo, else 0. */
+  message: number;
+  expiresSeconds: number;
+  entry: CtEntry;
+}
+
+/** The addresses whose connections are deleted, or a test for them. A list is faster. */
+export type Removed = readonly string[] | ((address: string) => boolean);
+
+/** Tests the address at an offset. */
+type AddressTest = (bytes: Buffer, at: number) => boolean;
+/** Tests the entry of a batch whose key and value have these offsets. */
+type EntryTest = (batch: MapBatch, key: number, value: number) => boolean;
+
+export function tickNow(): number {
+  return Number(process.hrtime.bigint() >> TICK_SHIFT);
+}
+
+function flowOf(key: CtKey, entry: CtEntry, now: number): Flow {
+  const isInitiatorHigh = (entry.flags & CtFlag.CT_INITIATOR_HIGH) !== 0;
+  const low = { address: key.low, port: key.lowPort };
+  const high = { address: key.high, port: key.highPort };
+  const [source, destination] = isInitiatorHigh ? [high, low] : [low, high];
+  const expiresSeconds = Math.round(((entry.expires - now) * 2 ** 30) / 1e9);
+  return { protocol: key.protocol, source, destination, message: key.message, expiresSeconds, entry };
+}
+
+function connectionOf({
+  source: from,
+  destination: to,
+  protocol,
+  message,
+  expiresSeconds,
+  entry,
+}: Flow): Connection {
+  return {
+    source: from.address,
+    sourcePort: from.port,
+    destination: to.address,
+    destinationPort: to.port,
+    protocol,
+    sourceIdentity: entry.sourceIdentity,
+    destinationIdentity: entry.destinationIdentity,
+    expiresSeconds,
+    replied: (entry.flags & CtFlag.CT_REPLIED) !== 0,
+    closing: ((entry.flags & CtFlag.CT_RESET) | entry.initiatorClosed | entry.responderClosed) !== 0,
+    published: (entry.flags & CtFlag.CT_SERVICE) !== 0,
+    message,
+    generation: entry.generation,
+  };
+}
+
+/** Compares the last four bytes first, which rules out nearly all other addresses. */
+function isAmong(addresses: readonly string[]): AddressTest {
+  const endOf = (bytes: Buffer, at: number): number => bytes.readInt32LE(at + ADDRESS_BYTES - 4);
+  const ends = new Set(addresses.map((address) => endOf(addressBytes(address), 0)));
+  const all = new Set(addresses.map((address) => addressBytes(address).toString('latin1')));
+  return (bytes, at) =>
+    ends.has(endOf(bytes, at)) && all.has(bytes.toString('latin1', at, at + ADDRESS_BYTES));
+}
+
+/** Returns `isRemoved` for addresses in map format. Calls it once per address. */
+function byBytes(isRemoved: (address: string) => boolean): AddressTest {
+  const known = new Map<string, boolean>();
+  return (bytes, at) => {
+    const name = bytes.toString('latin1', at, at + ADDRESS_BYTES);
+    let removed = known.get(name);
+    if (removed === undefined) known.set(name, (removed = isRemoved(addressFromBytes(bytes, at))));
+    return removed;
+  };
+}
+
+function isExpired(values: Buffer, at: number, now: number): boolean {
+  return values.readUInt32LE(at + ctEntryOffset.expires) < now;
+}
+
+function answerOfDatagram(entry: CtEntry | undefined): 'accepted' | 'waiting' | 'failed' {
+  if (entry === undefined || (entry.flags & CtFlag.CT_REPLIED) !== 0) return 'accepted';
+  return entry.attempt === CtAttempt.ATTEMPT_UNREACHABLE ? 'failed' : 'waiting';
+}
+
+export class Conntrack {
+  /** Number of entries after the last sweep, by the map's name in the kernel. */
+  readonly counts = new Map<string, number>();
+  readonly #ct: Maps['ct'];
+  /** Maps whose entries have the layout of weir_nat. */
+  readonly #translations: Maps['nat'][];
+  #isClosed = false;
+
+  constructor(maps: Pick<Maps, 'ct' | 'nat' | 'balance' | 'affinity'>) {
+    this.#ct = maps.ct;
+    this.#translations = [maps.nat, maps.balance, maps.affinity];
+  }
+
+  /** Returns all connections that have not expired. */
+  async list(): Promise<Connection[]> {
+    const live: Connection[] = [];
+    for await (const flow of this.flows()) live.push(connectionOf(flow));
+    return live;
+  }
+
+  /** Yields the entries that have not expired. */
+  async *flows(): AsyncGenerator<Flow> {
+    const now = tickNow();
+    for await (const { keys, values, count } of this.#batches(this.#ct.map))
+      for (let index = 0; index < count; index++) {
+        const entry = decodeCtEntry(values, index * ctEntrySize);
+        if (entry.expires >= now) yield flowOf(decodeCtKey(keys, index * ctKeySize), entry, now);
+      }
+  }
+
+  /** Changes fields of a connection of TCP or UDP, unless it has gone. */
+  amend({ protocol, source, destination, entry }: Flow, fields: Partial<CtEntry>): void {
+    const [low, high] =
+      entry.flags & CtFlag.CT_INITIATOR_HIGH ? [destination, source] : [source, destination];
+    const ends = { low: low.address, high: high.address, lowPort: low.port, highPort: high.port };
+    const key = { ...ends, protocol, initiatorHigh: 0, message: 0, upstream: 0 };
+    const present = this.#ct.get(key);
+    if (present !== undefined) this.#ct.set(key, { ...present, ...fields });
+  }
+
+  /** Whether the server behind a published port has replied to the client in the last seconds. Not for TCP. */
+  hasRecentReply(protocol: number, client: AddressAndPort, server: AddressAndPort): boolean {
+    return [[client, server] as const, [server, client] as const].some(([low, high]) => {
+      const ends = { low: low.address, high: high.address, lowPort: low.port, highPort: high.port };
+      const entry = this.#ct.get({ ...ends, protocol, initiatorHigh: 0, message: 0, upstream: 0 });
+      return entry !== undefined && tickNow() - entry.repliedAt <= SILENT_TICKS;
+    });
+  }
+
+  /** Returns whether the server has accepted a connection; `failed` also if there is none, except with UDP. A reset is no answer. */
+  answerOf(
+    ends: Pick<Connection, `${'source' | 'destination'}${'' | 'Port'}` | 'protocol'>,
+  ): 'accepted' | 'waiting' | 'failed' {
+    const find = (low: string, lowPort: number, high: string, highPort: number): CtEntry | undefined =>
+      this.#ct.get({
+        low,
+        lowPort,
+        high,
+        highPort,
+        protocol: ends.protocol,
+        initiatorHigh: 0,
+        message: 0,
+        upstream: 0,
+      });
+    const entry =
+      find(ends.source, ends.sourcePort, ends.destination, ends.destinationPort) ??
+      find(ends.destination, ends.destinationPort, ends.source, ends.sourcePort);
+    if (ends.protocol === UDP) return answerOfDatagram(entry);
+    if (entry === undefined) return 'failed';
+    if (entry.answered !== 0) return 'accepted';
+    return (entry.flags & CtFlag.CT_RESET) !== 0 || entry.expires < tickNow() ? 'failed' : 'waiting';
+  }
+
+  /** Returns the destinations of all connections that have not expired. Much faster than `list`. */
+  async destinations(): Promise<Set<string>> {
+    const now = tickNow();
+    const found = new Set<string>();
+    for await (const { keys, values, count } of this.#batches(this.#ct.map))
+      for (let index = 0; index < count; index++) {
+        const at = index * ctEntrySize;
+        if (isExpired(values, at, now)) continue;
+        const isLow = (values.readUInt8(at + ctEntryOffset.flags) & CtFlag.CT_INITIATOR_HIGH) !== 0;
+        const start = index * ctKeySize + (isLow ? 0 : ADDRESS_BYTES);
+        found.add(keys.toString('latin1', start, start + ADDRESS_BYTES));
+      }
+    return new Set(Array.from(found, (bytes) => addressFromBytes(Buffer.from(bytes, 'latin1'))));
+  }
+
+  /** Removes expired connections and all connections of removed addresses. */
+  async sweep(removed: Removed = []): Promise<void> {
+    const now = tickNow();
+    const isRemoved = typeof removed === 'function' ? byBytes(removed) : isAmong(removed);
+    for (const { map } of this.#translations)
+      await this.#sweep(
+        map,
+        ({ keys, values }, key, value) =>
+          values.readUInt32LE(value + natEntryOffset.expires) < now ||
+          isRemoved(values, value) ||
+          isRemoved(keys, key + ADDRESS_BYTES),
+      );
+    await this.#sweep(
+      this.#ct.map,
+      ({ keys, values }, key, value) =>
+        isExpired(values, value, now) || isRemoved(keys, key) || isRemoved(keys, key + ADDRESS_BYTES),
+    );
+  }
+
+  /** Stops a sweep or list in progress. The maps are not accessed afterwards. */
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  async #sweep(map: BpfMap, isOver: EntryTest): Promise<void> {
+    const { keySize, valueSpan } = map;
+    let left = 0;
+    for await (const batch of this.#batches(map)) {
+      const over: Buffer[] = [];
+      for (let index = 0; index < batch.count; index++)
+        if (isOver(batch, index * keySize, index * valueSpan))
+          over.push(batch.keys.subarray(index * keySize, (index + 1) * keySize));
+      map.deleteBatch(Buffer.concat(over), over.length);
+      left += batch.count - over.length;
+    }
+    this.counts.set(map.name, left);
+  }
+
+  /** Yields the entries in batches, and lets the event loop run between them. */
+  async *#batches(map: BpfMap): AsyncGenerator<MapBatch> {
+    if (this.#isClosed) return;
+    for (const batch of map.batches()) {
+      yield batch;
+      await setImmediate();
+      if (this.#isClosed) return;
+    }
+  }
+}

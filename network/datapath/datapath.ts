@@ -1,0 +1,474 @@
+/** The datapath of this host: devices, uplinks, endpoints, policy, published ports and connection tracking. */
+import { join } from 'node:path';
+import { cidrContains, describeError, Listeners, parseCidr } from '../../base/core/index.ts';
+import { attachSockets, ConfigFlag, DatapathObject } from '../../bpf/index.ts';
+import { CidrIdentities, RESERVED } from '../../base/identity/index.ts';
+import { hasFeature, hasIpv6, Netlink, readChains, readSysctl } from '../../base/kernel/index.ts';
+import { holdPort, portUser } from '../../base/kernel/index.ts';
+import { hasLocalSegments } from './endpoint/local-segments.ts';
+import { configure, configureHostDevice } from './config.ts';
+import { ConnectionLimits } from './connection-limits.ts';
+import { ConnectionSweeps } from './connection-sweeps.ts';
+import { Conntrack } from './conntrack.ts';
+import type { DatapathOptions } from './options.ts';
+import { lockDatapath } from './lock.ts';
+import { EndpointDevices } from './endpoint/device.ts';
+import { EndpointTable } from './endpoint/table.ts';
+import type { Attachment, EndpointSpec, Owner } from './endpoint/table.ts';
+import { FloatingAddresses } from './floating/addresses.ts';
+import { ChecksumGuard } from './policy/checksum-guard.ts';
+import { Enforcement } from './policy/enforcement.ts';
+import { HostTunnels } from './network/host-tunnels.ts';
+import { isForeign, withMeshRanges } from './network/mesh-ranges.ts';
+import { writeSubnetOptions } from './network/subnet-options.ts';
+import { Hosts } from './overlay/hosts.ts';
+import { Overlay } from './overlay/overlay.ts';
+import type { Tunnel } from './overlay/subnet-routes.ts';
+import { HostRouting } from './stack/host-routing.ts';
+import { closesForwarding } from './stack/forwarding.ts';
+import { HOST_DEVICE, HostDevice } from './uplink/host-device.ts';
+import { HostProblems } from './uplink/host-problems.ts';
+import { identitiesOf, writeFormer } from './policy/former-identities.ts';
+import { Ipcache } from './policy/ipcache.ts';
+import { PolicyMap } from './policy/map.ts';
+import { RequestRedirect } from './proxy/request-redirect.ts';
+import { type Part, type Repair, Repairs } from './repairs.ts';
+import { Names } from './service/names.ts';
+import { localPorts, reservePorts } from './service/reserved-ports.ts';
+import type { PortRange } from './service/reserved-ports.ts';
+import { Balancer } from './service/balancer.ts';
+import { ConnectedSockets } from './service/connected-sockets.ts';
+import { Services } from './service/services.ts';
+import type { PortOwner, PortRequest } from './service/services.ts';
+import type { PublishedPort } from './service/port-table.ts';
+import { Traffic } from './traffic.ts';
+import { uniqueAddresses } from './uplink/choice.ts';
+import { removeFormerRoutes } from './uplink/own-routes.ts';
+import { Uplinks } from './uplink/uplinks.ts';
+
+const SETTLE_MS = 200;
+
+/** The datapath. Owns the loaded programs and a netlink socket. Traffic continues after `close` and after a crash. */
+export class Datapath {
+  readonly object: DatapathObject;
+  readonly endpoints: EndpointTable;
+  readonly enforcement: Enforcement;
+  readonly policyMap: PolicyMap;
+  readonly checksumGuard: ChecksumGuard;
+  readonly ipcache: Ipcache;
+  readonly conntrack: Conntrack;
+  readonly connectionLimits: ConnectionLimits;
+  readonly traffic: Traffic;
+  /** Called before an endpoint is removed, while it still has its rules and connections. A listener must not throw. */
+  readonly onRemoving = new Listeners();
+  readonly uplinks: Uplinks;
+  /** Published ports of containers. */
+  readonly services: Services;
+  readonly balancer: Balancer;
+  readonly floating: FloatingAddresses;
+  readonly names: Names;
+  /** Containers of other hosts. */
+  readonly overlay: Overlay;
+  /** Other hosts of the cluster. */
+  readonly hosts: Hosts;
+  readonly hostRouting: HostRouting;
+  readonly problems: HostProblems;
+  readonly redirect: RequestRedirect;
+  readonly repairs: Repairs;
+  /** Whether containers of this host use larger TCP segments with each other. */
+  readonly localSegments: boolean;
+  /** The reason why the host's own sockets do not reach published ports, or undefined if they do. */
+  socketsRefused: string | undefined;
+  /** Called after a link of this host was added, changed or removed. */
+  readonly onLinkChange = new Listeners();
+  /** Called after an endpoint was activated or the audit mode has changed. Activation waits for the listeners. */
+  readonly onActivated = new Listeners<[], Promise<void>>();
+  readonly #options: DatapathOptions;
+  readonly #netlink: Netlink;
+  readonly #devices: EndpointDevices;
+  readonly #host: HostDevice;
+  readonly #sweeps: ConnectionSweeps;
+  /** The networks that the host's configuration and the ipcache were last updated for. */
+  #configuredNetworks = '';
+  readonly #lock: Disposable;
+  /** Masquerade ports of the previous process. */
+  readonly #formerPorts: PortRange | undefined;
+  #hostTunnels: HostTunnels | undefined;
+  #watch: Disposable | undefined;
+  #settling: NodeJS.Timeout | undefined;
+  /** Whether this process has replaced a version that enables `ip_forward`. */
+  #isUpgraded = false;
+  #isClosed = false;
+
+  /** Throws HostError DATAPATH_IN_USE if another process uses the datapath. The kernel is unchanged then. */
+  constructor(options: DatapathOptions) {
+    this.#options = options;
+    this.#lock = options.early?.lock ?? lockDatapath(join(options.bpffs, 'weir'));
+    const { bpffs, log, supervisor, nodeAddresses, context, tcx = hasFeature('tcx') } = options;
+    const { subnets = () => [], declaredRules = () => [], routing = 'vxlan', mesh } = options;
+    const tunnel = (): Tunnel | undefined => this.#tunnel();
+    const { mapSizes: maxEntries = {}, early } = options;
+    this.object = new DatapathObject({ bpffs, tcx, maxEntries, loaded: early?.object });
+    const [object, maps] = [this.object, this.object.maps];
+    const netlink = (this.#netlink = Netlink.open());
+    this.#formerPorts = configure(maps.config, options);
+    const policyMap = (this.policyMap = new PolicyMap(maps, supervisor));
+    const ipcache = (this.ipcache = new Ipcache(maps.ipcache));
+    const cidrs = new CidrIdentities(ipcache.sources.policy, ipcache.namedIdentities);
+    this.enforcement = new Enforcement({ policyMap, ipcache, cidrs, context, declaredRules });
+    this.checksumGuard = new ChecksumGuard(object, netlink);
+    this.conntrack = new Conntrack(maps);
+    this.traffic = new Traffic(object);
+    this.floating = new FloatingAddresses({ ipcache, writeTables: () => this.hostRouting.writeTables() });
+    const uplinks = (this.uplinks = this.#openUplinks(tcx));
+    this.hosts = new Hosts({ ...options, netlink, maps, ipcache, uplinks, routing, tunnel: options.tunnel });
+    this.hostRouting = this.#openHostRouting();
+    this.repairs = new Repairs(supervisor);
+    this.problems = new HostProblems(log);
+    this.#host = new HostDevice({ netlink, subnets, mesh, nodeAddresses, problems: this.problems, tunnel });
+    this.localSegments = options.localSegments === true && hasLocalSegments();
+    this.#devices = new EndpointDevices({
+      netlink,
+      object,
+      tcx,
+      log,
+      localSegments: this.localSegments,
+      host: this.#host,
+      needsAddresses: () => this.hostRouting.hasRedirects,
+      problems: this.problems,
+    });
+    const mtu = this.hosts.mtuOf.bind(this.hosts);
+    this.endpoints = new EndpointTable({ devices: this.#devices, maps, mtu, log });
+    const limits = (this.connectionLimits = new ConnectionLimits({ object, endpoints: this.endpoints, log }));
+    this.#sweeps = new ConnectionSweeps({ conntrack: this.conntrack, limits, supervisor, log });
+    this.services = this.#openServices();
+    this.balancer = this.#openBalancer();
+    this.names = new Names(maps.name);
+    this.redirect = new RequestRedirect(object, netlink);
+    this.overlay = new Overlay({
+      netlink,
+      object,
+      ipcache,
+      enforcement: this.enforcement,
+      onChange: () => this.updateNetworks(),
+      onRemove: (address) => this.redirect.endConnectionsOf(address),
+    });
+  }
+
+  #openUplinks(tcx: boolean): Uplinks {
+    const { log, uplinks: names } = this.#options;
+    const ownOf = this.floating.exclude.bind(this.floating);
+    return new Uplinks({ netlink: this.#netlink, object: this.object, tcx, log, names, ownOf });
+  }
+
+  #openBalancer(): Balancer {
+    const balancer = new Balancer({
+      sockets: new ConnectedSockets({ ...this.#options, maps: this.object.maps }),
+      maps: this.object.maps,
+      ipcache: this.ipcache,
+      reserve: (port, service) => this.services.reserve(port, service),
+      hasIpv6: hasIpv6(),
+      isDirect: this.#options.hostRouting === 'direct',
+      isContainer: (address) => this.#isOurs(address),
+    });
+    balancer.onExposed.add((before, now) => this.hostRouting.noteExposed(before, now));
+    return balancer;
+  }
+
+  #openServices(): Services {
+    const { maps } = this.object;
+    const { log } = this.#options;
+    return new Services({
+      map: maps.service,
+      frontends: maps.frontend,
+      ownerOf: (key) => this.#portOwner(key),
+      hold: (port) => holdPort(this.balancer.requireUnused(this.floating.requireOrdinary(port))),
+      userOf: portUser,
+      serviceOf: this.#options.serviceOf ?? ((key) => `service ${key}`),
+      range: localPorts,
+      hasIpv6: hasIpv6(),
+      log,
+    });
+  }
+
+  /** Configures the host device and the uplinks, and starts to watch for changes. */
+  async start(): Promise<void> {
+    this.problems.attempt('reserve the ports for masquerading', () =>
+      reservePorts(this.#options.masqueradePorts, this.#formerPorts),
+    );
+    this.enforcement.addIdentity(RESERVED.init, ['reserved:init']);
+    this.#setUpHost();
+    this.#hostTunnels = new HostTunnels(this.object.maps.hostTunnel, this.#netlink, this.#options.supervisor);
+    await this.#startRepairs();
+    this.hostRouting.onRedirects.add(() => this.#updateSoon());
+    this.services.onChange.add(() => this.hostRouting.notePorts());
+    this.balancer.onPublished.add(() => this.hostRouting.notePorts());
+    this.floating.onChange.add(() => {
+      this.hostRouting.noteDevices();
+      this.#updateSoon();
+    });
+    this.#watch = this.#netlink.watch((change) => {
+      this.#updateSoon();
+      if (change === 'link') this.onLinkChange.emit();
+    });
+    this.#sweeps.start();
+  }
+
+  /**
+   * Puts the restored endpoints and the policy into force, and removes leaked state of an earlier process. Call it
+   * once, after the endpoints are restored and the policy is applied.
+   */
+  async commit(): Promise<void> {
+    this.hostRouting.start();
+    this.enforcement.commit();
+    if (this.object.isMigrating) this.#options.log.info('migrating maps of another layout');
+    await this.object.migrateMaps();
+    await this.hostRouting.takeOver();
+    this.#attachSockets();
+    await this.endpoints.sweep();
+    this.problems.attempt('remove routing table 210', () => {
+      this.#isUpgraded = removeFormerRoutes(this.#netlink);
+    });
+    this.services.sweep();
+    this.balancer.sweep();
+    // looked up during the sweep, so that connections of new endpoints stay
+    const isLive = (address: string): boolean =>
+      isForeign(this.#options.mesh, address) ||
+      this.endpoints.list().some((endpoint) => endpoint.addresses.includes(address));
+    void this.#sweeps.run((address) => this.#isOurs(address) && !isLive(address));
+  }
+
+  /** Whether the host forwards all packets, which the version before this process may have caused. */
+  isLeftOpen(): boolean {
+    return this.#isUpgraded && readSysctl('net.ipv4.ip_forward') === '1' && !closesForwarding(readChains());
+  }
+
+  /** Whether policy denials of all endpoints are only logged. */
+  get audit(): boolean {
+    return ((this.object.maps.config.get(0)?.flags ?? 0) & ConfigFlag.CONFIG_AUDIT) !== 0;
+  }
+
+  set audit(audit: boolean) {
+    const { config } = this.object.maps;
+    const current = config.get(0);
+    if (current === undefined) return;
+    const others = current.flags & ~ConfigFlag.CONFIG_AUDIT;
+    config.set(0, { ...current, flags: audit ? others | ConfigFlag.CONFIG_AUDIT : others });
+    void Promise.allSettled(this.onActivated.emit());
+  }
+
+  /**
+   * Updates the host's addresses and routes. Call it after a network was created or removed. Does nothing if no
+   * network has changed.
+   */
+  updateNetworks(): void {
+    if (this.#networks() !== this.#configuredNetworks) this.#setUpHost();
+  }
+
+  /** Returns the addresses that packets of this host's own processes may have when other hosts receive them. */
+  ownAddresses(): string[] {
+    const { ipv6 } = this.#tunnel() ?? {};
+    return [...this.uplinks.addresses(), ...(ipv6 === undefined ? [] : [ipv6])];
+  }
+
+  createEndpoint(spec: EndpointSpec): Promise<Attachment> {
+    return this.endpoints.create(spec);
+  }
+
+  /** Throws UserError POLICY_TOO_LARGE if the policy map has no space for the identity's entries. */
+  async activateEndpoint(key: string, owner: Owner): Promise<void> {
+    const before = this.endpoints.get(key)?.owner;
+    try {
+      this.enforcement.addIdentity(owner.identity, owner.labels);
+      if (owner.former) this.enforcement.addIdentity(owner.former.identity, owner.former.labels);
+      writeFormer(this.object.maps, owner);
+      this.updateNetworks();
+      this.hostRouting.update();
+      this.endpoints.activate(key, owner);
+      if (before?.identity === owner.identity && networksOf(before) !== networksOf(owner))
+        this.enforcement.refresh();
+    } finally {
+      for (const identity of identitiesOf(before, owner)) this.#release(identity);
+    }
+    await Promise.all(this.onActivated.emit());
+  }
+
+  /**
+   * Publishes all ports or none. Throws UserError if a port is in use; the message names the container or process.
+   */
+  async publishPorts(key: string, requests: readonly PortRequest[]): Promise<PublishedPort[]> {
+    return this.services.publish(key, requests);
+  }
+
+  async restorePorts(key: string, ports: readonly PublishedPort[]): Promise<void> {
+    this.services.restore(key, ports);
+  }
+
+  async unpublishPorts(key: string): Promise<void> {
+    this.services.unpublish(key);
+  }
+
+  /**
+   * Removes an endpoint. When this returns, all its traffic is dropped; `close` waits until its device is deleted.
+   */
+  async removeEndpoint(key: string): Promise<void> {
+    this.onRemoving.emit();
+    for (const address of this.endpoints.get(key)?.addresses ?? []) this.redirect.endConnectionsOf(address);
+    this.services.unpublish(key);
+    const endpoint = this.endpoints.remove(key);
+    if (endpoint === undefined) return;
+    for (const identity of identitiesOf(endpoint.owner)) this.#release(identity);
+    this.#sweeps.soon(endpoint.addresses);
+    this.hostRouting.noteRemoved(endpoint.addresses);
+  }
+
+  /** Idempotent. Waits for tasks in progress, such as the deletion of devices. */
+  async close(): Promise<void> {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#watch?.[Symbol.dispose]();
+    this.hosts.close();
+    clearTimeout(this.#settling);
+    this.conntrack.close();
+    this.policyMap.close();
+    this.services.close();
+    this.balancer.close();
+    this.redirect.close();
+    await Promise.allSettled([
+      this.#sweeps.close(),
+      this.#hostTunnels?.close(),
+      this.hostRouting.close(),
+      this.repairs.close(),
+      this.endpoints.settled(),
+      this.#devices.close(),
+    ]);
+    this.#netlink.close();
+    this.object.close();
+    this.#lock[Symbol.dispose]();
+  }
+
+  #openHostRouting(): HostRouting {
+    const { hostRouting, uplinks: namedUplinks, subnets = () => [] } = this.#options;
+    const { maps } = this.object;
+    return new HostRouting({
+      ...this.#options,
+      isDirect: hostRouting === 'direct',
+      netlink: this.#netlink,
+      maps,
+      uplinks: this.uplinks,
+      namedUplinks,
+      conntrack: this.conntrack,
+      subnets,
+      frontends: () => [...this.services.frontends(), ...this.balancer.frontends()],
+      floating: () => this.floating.list(),
+      isOurs: (address) => this.#isOurs(address),
+      isLive: (address) => maps.endpoint.get(address) !== undefined || this.overlay.list().has(address),
+    });
+  }
+
+  #portOwner(key: string): PortOwner {
+    const endpoint = this.endpoints.get(key);
+    const { containerId = '', containerName = '' } = endpoint?.owner ?? {};
+    return { containerId, containerName, addresses: endpoint?.addresses ?? [] };
+  }
+
+  /** The datapath also works on a kernel that refuses socket programs. */
+  #attachSockets(): void {
+    const { config } = this.object.maps;
+    try {
+      attachSockets(this.#options.bpffs, (netns) => {
+        const current = config.get(0);
+        if (current !== undefined) config.set(0, { ...current, netns });
+      });
+      this.socketsRefused = undefined;
+    } catch (error) {
+      this.socketsRefused = describeError(error);
+      this.#options.log.warn('the host itself does not reach published ports', {
+        reason: this.socketsRefused,
+      });
+    }
+  }
+
+  /** Whether an address belongs to a network of weir. */
+  #isOurs(address: string): boolean {
+    return this.ipcache.sources.cluster.some((range) => cidrContains(parseCidr(range), address));
+  }
+
+  #release(identity: number): void {
+    if (identity === RESERVED.init || this.endpoints.countOf(identity) > 0) return;
+    this.object.maps.former.delete(identity);
+    this.enforcement.removeIdentity(identity);
+  }
+
+  #updateSoon(): void {
+    this.#settling ??= setTimeout(() => {
+      this.#settling = undefined;
+      this.repairs.noteChange();
+    }, SETTLE_MS).unref();
+  }
+
+  /** Sets up the uplinks. From then on, repairs what other programs change. */
+  async #startRepairs(): Promise<void> {
+    const { repairs, endpoints, uplinks, overlay, redirect } = this;
+    const isSetUp = await this.#updateUplinks().then(
+      () => true,
+      () => false,
+    );
+    const add = (name: string, part: Pick<Part, 'faults'>, repair: Part['repair']): Repair =>
+      repairs.add({ name, faults: () => part.faults(), repair, followsHost: part !== overlay });
+    add('repair devices, routes and addresses', endpoints, () => {
+      this.#setUpHost();
+      return endpoints.repair();
+    });
+    add('repair the device to the proxies', redirect, () => redirect.repair());
+    add('repair the device to other hosts', overlay, () => overlay.open());
+    const ofUplinks = add('update the uplinks', uplinks, () => this.#updateUplinks());
+    if (!isSetUp) ofUplinks.request(); // it reports the error
+  }
+
+  /** If there is no uplink, containers have no connection to the world. */
+  async #updateUplinks(): Promise<void> {
+    this.problems.attempt('find tunnels of the host', () => this.#hostTunnels?.update());
+    await this.uplinks.refresh();
+    this.hosts.update();
+    this.updateNetworks();
+    this.hostRouting.noteDevices();
+  }
+
+  /** Returns the networks as text, to detect changes. */
+  #networks(): string {
+    const { clusterCidrs, subnets, mesh } = this.#options;
+    return JSON.stringify([clusterCidrs(), subnets?.(), this.#tunnel(), mesh?.own, mesh?.foreign]);
+  }
+
+  #tunnel(): Tunnel | undefined {
+    const { ifindex } = this.overlay;
+    if (ifindex === 0) return undefined;
+    return { ifindex, mtu: this.hosts.tunnelMtu(), ...this.#options.tunnelSources?.() };
+  }
+
+  /** Configures the host's device and the addresses of host and cluster in the ipcache. */
+  #setUpHost(): void {
+    const networks = this.#networks();
+    this.#host.setUp();
+    configureHostDevice(this.object.maps.config, this.#netlink.link(HOST_DEVICE));
+    writeSubnetOptions(this.object.maps.subnet, this.#options.subnets?.() ?? [], this.#netlink);
+    this.#updateAddresses();
+    this.#configuredNetworks = networks;
+    this.hostRouting.noteDevices();
+  }
+
+  #updateAddresses(): void {
+    const cluster = this.#options.clusterCidrs();
+    const external = this.#host.routesWithin(cluster.map(parseCidr));
+    this.ipcache.update({
+      ...withMeshRanges({ cluster, external }, this.#options.mesh),
+      native: this.#options.nativeCidrs,
+      host: uniqueAddresses(this.floating.exclude(this.#netlink.addresses())),
+    });
+  }
+}
+
+function networksOf({ network, groups }: Owner): string {
+  return [network, ...groups].join();
+}

@@ -1,0 +1,254 @@
+/** Manages the veth pairs of endpoints, with their programs, addresses, routes and neighbour entries. */
+import { closeSync, openSync } from 'node:fs';
+import { addressBits, familyOf, IPV6_MTU } from '../../../base/core/index.ts';
+import type { Family, Log } from '../../../base/core/index.ts';
+import type { DatapathObject } from '../../../bpf/index.ts';
+import { ensureSysctl } from '../../../base/kernel/index.ts';
+import type { Link, Netlink } from '../../../base/kernel/index.ts';
+import { EndpointPrograms } from './programs.ts';
+import type { Device } from './programs.ts';
+import type { HostDevice } from '../uplink/host-device.ts';
+import type { HostProblems } from '../uplink/host-problems.ts';
+import { containerRoutes, ROUTE_METRIC } from '../uplink/own-routes.ts';
+import { enableForwarding, isForwardingDisabled } from './forwarding.ts';
+import { HOST_MTU, LOCAL_GSO, MAX_MTU, localSegments } from './local-segments.ts';
+
+const FAMILIES: readonly Family[] = [4, 6];
+const NAME = /^weir\d+$/;
+
+export interface EndpointDevicesOptions {
+  netlink: Netlink;
+  object: DatapathObject;
+  tcx: boolean;
+  /** Whether containers of this host may use larger TCP segments with each other. */
+  localSegments: boolean;
+  host: Pick<HostDevice, 'sourceFor'>;
+  /**
+   * Whether devices need an address of the host, as for netfilter's REDIRECT. Otherwise they get none: a network manager
+   * may delete it, and Linux then deletes the routes of the device.
+   */
+  needsAddresses: () => boolean;
+  problems: HostProblems;
+  log: Log;
+}
+
+/** A new veth pair. */
+interface Pair {
+  name: string;
+  peer: string;
+  mac: string;
+  peerMac: string;
+  /** MTU of the container's side. */
+  mtu: number;
+  /** Whether its network connects containers of several hosts. */
+  isSpanned: boolean;
+  /** Path of the network namespace of the container's side. Default: that of the host. */
+  namespace?: string | undefined;
+}
+
+/** Device and addresses of an endpoint. */
+export interface Place {
+  ifindex: number;
+  /** At most one of each family. */
+  addresses: readonly string[];
+  /** Next hops of the container. */
+  gateways: readonly string[];
+  mac: string;
+  /** MTU of the container's interface. */
+  mtu: number;
+}
+
+function hostPrefix(address: string): string {
+  return `${address}/${addressBits(familyOf(address))}`;
+}
+
+export class EndpointDevices {
+  readonly #options: EndpointDevicesOptions;
+  readonly #programs: EndpointPrograms;
+
+  constructor(options: EndpointDevicesOptions) {
+    this.#options = options;
+    this.#programs = new EndpointPrograms(options);
+  }
+
+  /** Creates a veth pair, with both ends down. Returns the index of the host side. */
+  create({ isSpanned, namespace, ...pair }: Pair): number {
+    const { netlink, localSegments: isOn } = this.#options;
+    // the same subnet has containers of other hosts, which cannot receive larger segments
+    const isLocal = isOn && !isSpanned;
+    const sizes = { hostMtu: hostMtuOf(pair.mtu), ...(isLocal && localSegments(pair.mtu)) };
+    const options = { ...pair, ...sizes, withoutLinkLocal: true };
+    if (namespace === undefined) return netlink.createVeth(options).index;
+    const namespaceFd = openSync(namespace, 'r');
+    try {
+      return netlink.createVeth({ ...options, namespaceFd }).index;
+    } finally {
+      closeSync(namespaceFd);
+    }
+  }
+
+  /** Returns the host side of an existing veth pair. */
+  find(name: string): Link | undefined {
+    const link = this.#options.netlink.link(name);
+    return link?.kind === 'veth' ? link : undefined;
+  }
+
+  /** Returns the MTU of the container's side of a pair that an earlier process made. */
+  containerMtu({ mtu }: Link, address: string): number {
+    const mayBeSmaller = mtu > MAX_MTU || mtu === IPV6_MTU;
+    return mayBeSmaller ? (this.#options.netlink.routeTo(address)?.mtu ?? Math.min(mtu, MAX_MTU)) : mtu;
+  }
+
+  /** False for a device that was deleted. */
+  lacksPrograms(device: Device): boolean {
+    const { object, netlink } = this.#options;
+    const hasBoth = object.hasProgram(device, 'ingress') && object.hasProgram(device, 'egress');
+    return !hasBoth && netlink.link(device.ifindex) !== undefined;
+  }
+
+  isTaken(name: string): boolean {
+    return this.#options.netlink.link(name) !== undefined;
+  }
+
+  /**
+   * Attaches the programs, replacing those of an earlier process, and configures the kernel settings of the device.
+   */
+  async attach(device: Device, addresses: readonly string[]): Promise<void> {
+    await this.#programs.attach(device);
+    const settings = `net.ipv4.conf.${device.name}`;
+    // replies may use any interface of a container, and strict reverse path filtering would drop them
+    ensureSysctl(`${settings}.rp_filter`, '2');
+    // also without an IPv6 address: replies to IPv6 clients of a published port leave as IPv6
+    for (const family of FAMILIES) enableForwarding(family, [device.name]);
+    // sockets of the host that are bound to 127.0.0.1 may use published ports; the programs drop other packets with
+    // such addresses
+    ensureSysctl(`${settings}.route_localnet`, '1');
+    setUpIpv6(
+      device.name,
+      addresses.some((address) => familyOf(address) === 6),
+    );
+  }
+
+  /**
+   * Sets the device up and adds the host's addresses, neighbours and routes. Programs and maps still decide what is
+   * forwarded. Idempotent.
+   */
+  open({ ifindex, addresses, gateways, mac, mtu }: Place): void {
+    const { netlink, host } = this.#options;
+    netlink.setLinkUp(ifindex);
+    for (const address of addresses) {
+      netlink.addNeighbour({ ifindex, address, mac });
+      const source = host.sourceFor(familyOf(address), gateways);
+      netlink.addRoute({
+        ...routeTo(address, ifindex),
+        mtu,
+        ...(source === undefined ? {} : { source }),
+        scope: 'link',
+      });
+      // netfilter's REDIRECT leads to an address of the input device, and drops the packet if there is none
+      if (source !== undefined && this.#options.needsAddresses())
+        netlink.addAddress(ifindex, hostPrefix(source), { noPrefixRoute: true });
+    }
+  }
+
+  /** Sets the MTU of the host's side, and of the routes to the container. */
+  resize(place: Place): void {
+    this.open(place);
+    this.#options.netlink.setMtu(place.ifindex, hostMtuOf(place.mtu));
+  }
+
+  /** Repairs devices that were set down, their MTU, addresses, routes and neighbours, and disabled forwarding. */
+  repair(places: Place[]): void {
+    const { netlink } = this.#options;
+    const links = new Map(netlink.links().map((link) => [link.index, link]));
+    const isReached = reachability(netlink);
+    const hasSources = this.#sourceCheck();
+    for (const place of places) {
+      const { ifindex, addresses } = place;
+      const link = links.get(ifindex);
+      const isOpen = link?.up === true && addresses.every((address) => isReached(address, ifindex));
+      if (link !== undefined && !(isOpen && hasSources(place))) this.open(place);
+      // an earlier version has created the device, but new routes in its container get the present MTU
+      if (link?.gsoSegments === LOCAL_GSO.segments && link.mtu < HOST_MTU) netlink.setMtu(ifindex, HOST_MTU);
+    }
+    const names = places.flatMap(({ ifindex }) => links.get(ifindex)?.name ?? []);
+    for (const family of FAMILIES) this.#repairForwarding(family, names);
+  }
+
+  /** Returns a function that says whether a device has the host's addresses towards its container. */
+  #sourceCheck(): (place: Place) => boolean {
+    const { netlink, host, needsAddresses } = this.#options;
+    if (!needsAddresses()) return () => true;
+    const present = new Set(netlink.addresses().map(({ address, ifindex }) => `${address} ${ifindex}`));
+    return ({ ifindex, addresses, gateways }) =>
+      addresses
+        .flatMap((address) => host.sourceFor(familyOf(address), gateways) ?? [])
+        .every((source) => present.has(`${source} ${ifindex}`));
+  }
+
+  /** The host's switch disables forwarding on all devices at once, so it is enough to read one. */
+  #repairForwarding(family: Family, devices: readonly string[]): void {
+    const { problems, log } = this.#options;
+    problems.attempt(`enable IPv${family} forwarding on the devices of containers`, () => {
+      if (devices[0] === undefined || !isForwardingDisabled(family, devices[0])) return;
+      enableForwarding(family, devices);
+      log.warn('enabled forwarding on the devices of containers', { family });
+    });
+  }
+
+  /** Removes the routes and sets the device down. When this returns, another endpoint can use the addresses. */
+  shut(device: Device, addresses: readonly string[]): void {
+    const { netlink } = this.#options;
+    for (const address of addresses) netlink.deleteRoute(routeTo(address, device.ifindex));
+    if (netlink.link(device.name)?.index === device.ifindex) netlink.setLinkDown(device.ifindex);
+  }
+
+  /** Deletes the device. The programs stay attached until then, so that no packet passes without them. */
+  async delete(device: Device): Promise<void> {
+    const { netlink } = this.#options;
+    if (netlink.link(device.name)?.index === device.ifindex) await netlink.deleteLink(device.ifindex);
+    await this.#programs.forget(device.name);
+  }
+
+  /** Deletes leaked devices and links, which a crash may leave. */
+  async sweep(mine: ReadonlySet<number>, names: ReadonlySet<string>): Promise<void> {
+    const { netlink, object } = this.#options;
+    const candidates = netlink.links().filter(({ name, kind }) => NAME.test(name) && kind === 'veth');
+    for (const { index } of candidates) if (!mine.has(index)) await netlink.deleteLink(index);
+    for (const name of object.attached()) if (NAME.test(name) && !names.has(name)) object.forget(name);
+  }
+
+  close(): Promise<void> {
+    return this.#programs.close();
+  }
+}
+
+/** The host's side needs IPv6 also for a container without it: published ports have IPv6 clients. */
+function hostMtuOf(mtu: number): number {
+  return Math.max(mtu, IPV6_MTU);
+}
+
+function routeTo(address: string, ifindex: number): { destination: string; ifindex: number; metric: number } {
+  return { destination: hostPrefix(address), ifindex, metric: ROUTE_METRIC };
+}
+
+/** Returns a function that says whether the host has the route and the neighbour entry of an address. */
+function reachability(netlink: Netlink): (address: string, ifindex: number) => boolean {
+  const routes = containerRoutes(netlink).map(({ destination, ifindex }) => `${destination} ${ifindex}`);
+  // systemd-networkd deletes neighbours if its configuration matches the device
+  const permanent = netlink.neighbours().filter((neighbour) => neighbour.permanent);
+  const present = new Set([...routes, ...permanent.map(({ address, ifindex }) => `${address} ${ifindex}`)]);
+  return (address, ifindex) =>
+    present.has(`${hostPrefix(address)} ${ifindex}`) && present.has(`${address} ${ifindex}`);
+}
+
+/**
+ * Enables IPv6 on the device if the endpoint has it. Otherwise disables it, because the host would report its multicast
+ * groups to the container. The host accepts no routes from a container.
+ */
+function setUpIpv6(name: string, isUsed: boolean): void {
+  const settings = `net.ipv6.conf.${name}`;
+  if (isUsed)
+    for (const setting of ['accept_ra', 'accept_redirects']) ensureSysctl(`${settings}.${setting}`, '0');
+  ensureSysctl(`${settings}.disable_ipv6`, isUsed ? '0' : '1');
+}

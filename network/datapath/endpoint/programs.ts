@@ -1,0 +1,129 @@
+/**
+ * Attaches the programs to the host side of an endpoint. On a new device they are tc filters (clsact), because
+ * creating a tcx link blocks all other network changes of the host for about 12 ms. When no endpoint was created for
+ * a while, they are replaced by pinned tcx links, which cannot be removed by accident and cost less per packet. Both
+ * survive the process. While a device has both, the links take precedence.
+ */
+import { describeError } from '../../../base/core/index.ts';
+import type { Log } from '../../../base/core/index.ts';
+import type { DatapathObject } from '../../../bpf/index.ts';
+import { detachClsact, KernelError } from '../../../base/kernel/index.ts';
+
+/** Time without new endpoints before filters are replaced by links. */
+const QUIET_MS = 2_000;
+const HOOKS = [
+  ['from_container', 'ingress'],
+  ['to_container', 'egress'],
+] as const;
+
+export interface Device {
+  name: string;
+  ifindex: number;
+}
+
+/** Attaches and detaches tc filters. */
+export interface Filters {
+  attach: DatapathObject['attachFilter'];
+  detach: typeof detachClsact;
+}
+
+export interface EndpointProgramsOptions {
+  object: Pick<
+    DatapathObject,
+    'program' | 'attach' | 'attachFilter' | 'isAttached' | 'forget' | 'isMigrating'
+  >;
+  /** Whether the kernel supports tcx. Otherwise the programs stay filters. */
+  tcx: boolean;
+  log: Log;
+  filters?: Filters;
+}
+
+export class EndpointPrograms {
+  readonly #options: EndpointProgramsOptions;
+  readonly #filters: Filters;
+  readonly #filtered = new Map<string, Device>();
+  #timer: NodeJS.Timeout | undefined;
+  #linking: Promise<void> | undefined;
+
+  constructor(options: EndpointProgramsOptions) {
+    this.#options = options;
+    const { object } = options;
+    const attach: Filters['attach'] = (...where) => object.attachFilter(...where);
+    this.#filters = options.filters ?? { attach, detach: detachClsact };
+  }
+
+  /** Attaches the programs and replaces those of an earlier process without a gap. */
+  async attach(device: Device): Promise<void> {
+    const { object, tcx } = this.#options;
+    const isLinked = tcx && object.isAttached(device.name);
+    if (isLinked || !this.#filter(device)) await this.#link(device);
+    else if (tcx) this.#linkSoon(device);
+  }
+
+  /** Removes the pins of a device. Call it after the device was deleted. */
+  async forget(name: string): Promise<void> {
+    this.#filtered.delete(name);
+    await this.#linking;
+    this.#options.object.forget(name);
+  }
+
+  async close(): Promise<void> {
+    clearTimeout(this.#timer);
+    this.#filtered.clear();
+    await this.#linking;
+  }
+
+  /** Attaches the programs as filters. Returns false if the kernel supports links but no filters. */
+  #filter({ ifindex }: Device): boolean {
+    const { object, tcx } = this.#options;
+    try {
+      for (const [program, direction] of HOOKS)
+        this.#filters.attach(object.program(program), ifindex, direction);
+      return true;
+    } catch (error) {
+      if (tcx && error instanceof KernelError && error.errno !== 'ENODEV') return false;
+      throw error;
+    }
+  }
+
+  async #link(device: Device): Promise<void> {
+    const { object } = this.#options;
+    await Promise.all(HOOKS.map(([program, direction]) => object.attach(program, device, direction)));
+    for (const [, direction] of HOOKS) this.#filters.detach(device.ifindex, direction);
+  }
+
+  #linkSoon(device: Device): void {
+    this.#filtered.set(device.name, device);
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(() => void this.#linkNext(), QUIET_MS);
+    this.#timer.unref();
+  }
+
+  /** Replaces filters by links, one device at a time, until a new endpoint is created. */
+  async #linkNext(): Promise<void> {
+    const [device] = this.#filtered.values();
+    if (device === undefined) return;
+    if (this.#options.object.isMigrating) {
+      this.#linkSoon(device);
+      return;
+    }
+    this.#filtered.delete(device.name);
+    const timer = this.#timer;
+    this.#linking = this.#attempt(device);
+    await this.#linking;
+    this.#linking = undefined;
+    if (timer === this.#timer) await this.#linkNext();
+  }
+
+  /** If this fails, for example because the device was deleted, the filters stay. */
+  async #attempt(device: Device): Promise<void> {
+    try {
+      await this.#link(device);
+    } catch (error) {
+      this.#options.log.debug('cannot replace tc filters by tcx links', {
+        device: device.name,
+        reason: describeError(error),
+      });
+    }
+  }
+}

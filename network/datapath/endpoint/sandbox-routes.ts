@@ -1,0 +1,138 @@
+/**
+ * Manages routes inside running containers. Docker only sets static routes when a container joins a network, and
+ * cannot change them later.
+ */
+import { addressBits, cidrContains, familyOf, parseCidr } from '../../../base/core/index.ts';
+import { Netlink, TABLE } from '../../../base/kernel/index.ts';
+import type { Link } from '../../../base/kernel/index.ts';
+import { LOCAL_GSO, LOCAL_MTU } from './local-segments.ts';
+import { type MeshPlace, setMeshRoutes } from './mesh-routes.ts';
+
+const LINK_LOCAL = /^(fe80:|169\.254\.)/;
+/** Routing table of the replies from an interface: this number and that of the interface. */
+const FIRST_TABLE = 77_000;
+/** Before the main table, and after rules of VPNs in the container, which usually have smaller numbers. */
+const PRIORITY = 32_700;
+
+/** Static routes through one interface of a container. */
+export interface SandboxRoutesBy {
+  /** The container's address on that interface. */
+  address: string;
+  /** Next hop. Without it, the destinations are on-link. */
+  gateway?: string;
+  destinations: string[];
+}
+
+export class SandboxRoutes {
+  readonly #namespaceOf: (sandbox: string) => string | undefined;
+  readonly #hasLocalMtu: boolean;
+
+  /** `namespaceOf` returns the path of a sandbox's network namespace; undefined if there is none. */
+  constructor(namespaceOf: (sandbox: string) => string | undefined, hasLocalMtu = false) {
+    this.#namespaceOf = namespaceOf;
+    this.#hasLocalMtu = hasLocalMtu;
+  }
+
+  /**
+   * Adds missing routes, then removes other routes to the same gateways, except default routes. Does nothing if the
+   * namespace or the interface does not exist. Throws KernelError.
+   */
+  set(sandbox: string, wanted: readonly SandboxRoutesBy[]): void {
+    this.#open(sandbox, (netlink) => {
+      const interfaces = new Map(netlink.addresses().map(({ address, ifindex }) => [address, ifindex]));
+      const present = wanted.flatMap(({ address, ...by }) => {
+        const ifindex = interfaces.get(address);
+        return ifindex === undefined ? [] : [{ ...by, ifindex }];
+      });
+      for (const { destinations, ...by } of present)
+        for (const destination of destinations) netlink.addRoute({ ...by, destination });
+      for (const { gateway, ifindex, destinations } of present) {
+        if (gateway === undefined) continue;
+        const others = netlink
+          .routes()
+          .filter((route) => route.gateway === gateway && route.ifindex === ifindex)
+          .filter(({ destination }) => !destination.endsWith('/0') && !destinations.includes(destination));
+        for (const { destination } of others) netlink.deleteRoute({ destination, gateway, ifindex });
+      }
+    });
+  }
+
+  /**
+   * Sets the larger MTU on routes to other containers of this host, if the interface was created for it. Routes to the
+   * gateways, which are addresses of the host, keep the MTU of the interface. Does nothing in a namespace that does not
+   * exist. Idempotent. Throws KernelError.
+   */
+  useLocalMtu(sandbox: string, gateways: readonly string[]): void {
+    if (!this.#hasLocalMtu) return;
+    this.#open(sandbox, (netlink) => {
+      const isLocal = ({ gsoSegments }: Link): boolean => gsoSegments === LOCAL_GSO.segments;
+      const interfaces = new Set(
+        netlink
+          .links()
+          .filter(isLocal)
+          .map(({ index }) => index),
+      );
+      for (const route of netlink.routes()) {
+        const isOnLink = route.type === 'unicast' && route.gateway === undefined;
+        if (!isOnLink || route.mtu !== undefined || !interfaces.has(route.ifindex ?? 0)) continue;
+        const subnet = parseCidr(route.destination);
+        if (LINK_LOCAL.test(route.destination) || subnet.length === addressBits(subnet.family)) continue;
+        // packets between host and container may pass the host's loopback device, which does not limit their size
+        for (const gateway of gateways.filter((address) => cidrContains(subnet, address)))
+          netlink.addRoute({ ...route, destination: `${gateway}/${addressBits(subnet.family)}` });
+        netlink.addRoute({ ...route, mtu: LOCAL_MTU[subnet.family] });
+      }
+    });
+  }
+
+  /**
+   * Lets replies leave by the interface whose address they come from, if another one may have the default route. Does
+   * nothing in a namespace that does not exist. Idempotent. Throws KernelError.
+   */
+  setReplyRoutes(sandbox: string, places: readonly { address: string; gateway: string }[]): void {
+    this.#open(sandbox, (netlink) => {
+      const interfaces = new Map(netlink.addresses().map(({ address, ifindex }) => [address, ifindex]));
+      for (const { address, gateway } of places) {
+        const ifindex = interfaces.get(address);
+        if (ifindex === undefined) continue;
+        const table = FIRST_TABLE + ifindex;
+        const family = familyOf(address);
+        const onLink = netlink
+          .routes(TABLE.main)
+          .filter((route) => route.ifindex === ifindex && route.gateway === undefined)
+          .filter((route) => route.family === family);
+        for (const route of onLink) netlink.addRoute({ ...route, table });
+        const all = family === 4 ? '0.0.0.0/0' : '::/0';
+        netlink.addRoute({ destination: all, gateway, ifindex, table, onlink: true });
+        netlink.addRule({ from: `${address}/${addressBits(family)}`, table, priority: PRIORITY });
+      }
+    });
+  }
+
+  /** See `setMeshRoutes`. Does nothing in a namespace that does not exist. Throws KernelError. */
+  setMeshRoutes(sandbox: string, places: readonly MeshPlace[], ranges: readonly string[]): void {
+    this.#open(sandbox, (netlink) => setMeshRoutes(netlink, places, ranges));
+  }
+
+  /** Lowers the MTU of the interface that has an address. Returns false if there is none. Throws KernelError. */
+  limitMtu(sandbox: string, address: string, mtu: number): boolean {
+    let link: Link | undefined;
+    this.#open(sandbox, (netlink) => {
+      const ifindex = netlink.addresses().find((each) => each.address === address)?.ifindex;
+      link = ifindex === undefined ? undefined : netlink.link(ifindex);
+      if (link !== undefined && link.mtu > mtu) netlink.setMtu(link.index, mtu);
+    });
+    return link !== undefined;
+  }
+
+  #open(sandbox: string, task: (netlink: Netlink) => void): void {
+    const path = this.#namespaceOf(sandbox);
+    if (path === undefined) return;
+    const netlink = Netlink.openIn(path);
+    try {
+      task(netlink);
+    } finally {
+      netlink.close();
+    }
+  }
+}

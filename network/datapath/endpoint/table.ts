@@ -1,0 +1,448 @@
+/**
+ * The endpoints of this host and their map entries. All traffic of an endpoint is dropped until it has an identity.
+ * The host side of its veth pair is down until then.
+ */
+import { randomBytes } from 'node:crypto';
+import { BugError, describeError, familyOf, UserError } from '../../../base/core/index.ts';
+import type { Log } from '../../../base/core/index.ts';
+import { EndpointFlag } from '../../../bpf/index.ts';
+import type { Endpoint as MapEndpoint, Maps } from '../../../bpf/index.ts';
+import { ContainerNumbers } from './container-numbers.ts';
+import type { EndpointDevices } from './device.ts';
+import { usableMtu } from './mtu.ts';
+import { MulticastRings } from './multicast-rings.ts';
+
+/** Specification of a new endpoint. */
+export interface EndpointSpec {
+  /** Docker's endpoint id. */
+  key: string;
+  network: {
+    id?: string;
+    gateway4?: string;
+    gateway6?: string;
+    mtu?: number;
+    isSpanned?: true;
+    isMesh?: true;
+  };
+  /** At least one of both addresses is set. */
+  ipv4?: string;
+  ipv6?: string;
+  mac: string;
+  /** Its number before a restart, which it keeps. */
+  endpointId?: number;
+  /** Where its interface is created, and with which name. Default: on the host, from where the runtime moves it. */
+  peer?: { namespace: string; name: string };
+}
+
+/** The number of an endpoint and the interfaces of its veth pair. */
+export interface Attachment {
+  endpointId: number;
+  hostInterface: string;
+  containerInterface: string;
+}
+
+/**
+ * The container of an endpoint, with everything that policy depends on. `containerId` is empty until Docker has
+ * reported it.
+ */
+export interface Owner {
+  containerId: string;
+  containerName: string;
+  identity: number;
+  /** Labels of the identity. */
+  labels: readonly string[];
+  /** Network group of this endpoint's network; 0 while its container is unknown. */
+  network: number;
+  /** Network groups of all networks of the container. */
+  groups: number[];
+  noWorld: boolean;
+  /** Whether the container has endpoints on several networks. */
+  isMultihomed?: true;
+  /** Whether packets that its egress policy denies get a TCP reset or an ICMP error. */
+  rejectsDenied?: true;
+  /** Whether its runtime has no DNS server in the container, as all but Docker. */
+  lacksResolver?: true;
+  /** Whether it is a pod of Kubernetes, which has the DNS server of its cluster. */
+  isPod?: true;
+  /** An identity with narrower rules, whose sets of rules on requests open connections may keep. */
+  former?: Pick<Owner, 'identity' | 'labels'>;
+  /** Whether denials of its policy are only logged. */
+  audit?: true;
+  /** Whether its connections to the world are not masqueraded. */
+  isRouted?: true;
+}
+
+export interface Endpoint extends Attachment {
+  key: string;
+  /** Docker's network id. */
+  networkId?: string | undefined;
+  ifindex: number;
+  /** At most one of each family. */
+  addresses: readonly string[];
+  mac: string;
+  gatewayMac: string;
+  /** MTU of the container's interface. */
+  mtu: number;
+  /** Next hops of the container. */
+  gateways: readonly string[];
+  /** Whether its network spans several hosts. */
+  isSpanned: boolean;
+  /** Whether other clusters see it. */
+  isMesh?: true;
+  owner?: Owner;
+}
+
+export interface EndpointTableOptions {
+  devices: Pick<
+    EndpointDevices,
+    | 'create'
+    | 'find'
+    | 'containerMtu'
+    | 'isTaken'
+    | 'attach'
+    | 'open'
+    | 'resize'
+    | 'repair'
+    | 'lacksPrograms'
+    | 'shut'
+    | 'delete'
+    | 'sweep'
+  >;
+  maps: Pick<Maps, 'endpoint' | 'device'>;
+  /** Returns the default MTU of a network. */
+  mtu: (network: EndpointSpec['network']) => number;
+  log: Log;
+}
+
+/** Owner of an endpoint whose container is unknown. All its traffic is dropped. */
+const NO_OWNER: Owner = {
+  containerId: '',
+  containerName: '',
+  identity: 0,
+  labels: [],
+  network: 0,
+  groups: [],
+  noWorld: false,
+};
+/**
+ * @limit containers | endpoints: a container has one on each network | The container does not start
+ * (TOO_MANY_ENDPOINTS).
+ */
+const MAX_ENDPOINTS = 4000;
+const LAST_ID = 0xffff;
+const NO_ADDRESS = { 4: '0.0.0.0', 6: '::' } as const;
+
+function randomMac(): string {
+  const bytes = randomBytes(6);
+  bytes[0] = ((bytes[0] ?? 0) & 0xfc) | 2; // locally administered, unicast
+  return bytes.toString('hex').replace(/..(?!$)/g, '$&:');
+}
+
+function namesOf(endpointId: number): Attachment {
+  const hostInterface = `weir${endpointId}`;
+  return { endpointId, hostInterface, containerInterface: `${hostInterface}c` };
+}
+
+/** Returns the address of a family, or the unspecified address if there is none, as in the maps. */
+function ofFamily(family: 4 | 6, addresses: readonly string[]): string {
+  return addresses.find((address) => familyOf(address) === family) ?? NO_ADDRESS[family];
+}
+
+function defined(...addresses: (string | undefined)[]): string[] {
+  return addresses.filter((address) => address !== undefined);
+}
+
+function flagsOf(owner: Owner): number {
+  const { noWorld, audit, isRouted, isMultihomed, rejectsDenied, lacksResolver, isPod } = owner;
+  return (
+    (noWorld ? EndpointFlag.ENDPOINT_NO_WORLD : 0) |
+    (isMultihomed === true ? EndpointFlag.ENDPOINT_MULTIHOMED : 0) |
+    (rejectsDenied === true ? EndpointFlag.ENDPOINT_REJECTS : 0) |
+    (isPod === true ? EndpointFlag.ENDPOINT_POD : 0) |
+    (lacksResolver === true && isPod !== true ? EndpointFlag.ENDPOINT_NO_RESOLVER : 0) |
+    (audit === true ? EndpointFlag.ENDPOINT_AUDIT : 0) |
+    (isRouted === true ? EndpointFlag.ENDPOINT_ROUTED : 0)
+  );
+}
+
+function deviceOf({ hostInterface, ifindex }: Endpoint): { name: string; ifindex: number } {
+  return { name: hostInterface, ifindex };
+}
+
+export class EndpointTable {
+  readonly #options: EndpointTableOptions;
+  readonly #byKey = new Map<string, Endpoint>();
+  readonly #ids = new Set<number>();
+  readonly #leaving = new Set<Promise<void>>();
+  readonly #containers: ContainerNumbers;
+  readonly #rings = new MulticastRings<Endpoint>();
+  #lastId = 0;
+
+  constructor(options: EndpointTableOptions) {
+    this.#options = options;
+    const { endpoint, device } = options.maps;
+    const left = [
+      ...[...endpoint.entries()].map(([, value]) => value),
+      ...[...device.entries()].map(([, value]) => value.endpoint),
+    ];
+    this.#containers = new ContainerNumbers(Math.max(0, ...left.map(({ container }) => container)));
+    this.#lastId = Math.max(0, ...left.map(({ id }) => id));
+  }
+
+  list(): Endpoint[] {
+    return [...this.#byKey.values()];
+  }
+
+  get(key: string): Endpoint | undefined {
+    return this.#byKey.get(key);
+  }
+
+  /** Returns the number of endpoints with an identity. */
+  countOf(identity: number): number {
+    return this.list().filter(
+      ({ owner }) => owner?.identity === identity || owner?.former?.identity === identity,
+    ).length;
+  }
+
+  /**
+   * Creates an endpoint. Its traffic is dropped until `activate`. An endpoint of an earlier process stays active.
+   * Idempotent. If this throws, nothing is left behind.
+   */
+  async create(spec: EndpointSpec): Promise<Attachment> {
+    const known = this.#byKey.get(spec.key) ?? this.#adopt(spec);
+    if (known === undefined) return this.#make(spec);
+    await this.#options.devices.attach(deviceOf(known), known.addresses);
+    return known;
+  }
+
+  /** Writes the owner to the maps, then sets the device up. Call it again when the owner changes. */
+  activate(key: string, owner: Owner): void {
+    const endpoint = this.#byKey.get(key);
+    if (endpoint === undefined) throw new BugError(`activate endpoint ${key}: it does not exist`);
+    endpoint.owner = owner;
+    const changed = this.#rings.add(endpoint);
+    this.#write(endpoint);
+    for (const other of changed) if (other !== endpoint) this.#writeDevice(other);
+    this.#options.devices.open(endpoint);
+  }
+
+  /** Lowers the size of the host's packets to an active endpoint on a network that spans several hosts. */
+  limitMtu(key: string, mtu: number): void {
+    const endpoint = this.#byKey.get(key);
+    if (endpoint === undefined || endpoint.mtu <= mtu) return;
+    this.#options.devices.resize({ ...endpoint, mtu });
+    endpoint.mtu = mtu;
+  }
+
+  /** Names the active endpoints whose programs were detached, so that no policy applies to them. */
+  faults(): string[] {
+    const [first, ...others] = this.#unprotected();
+    if (first === undefined) return [];
+    const more = others.length > 0 ? ` and ${others.length} more` : '';
+    return [`device ${first.hostInterface}${more}: the programs are not attached`];
+  }
+
+  /** Repairs programs, devices and routes of active endpoints that were changed from outside. */
+  async repair(): Promise<void> {
+    const { devices } = this.#options;
+    for (const endpoint of this.#unprotected())
+      if (this.#byKey.get(endpoint.key) === endpoint)
+        await devices.attach(deviceOf(endpoint), endpoint.addresses);
+    devices.repair(this.list().filter((endpoint) => endpoint.owner !== undefined));
+  }
+
+  /** Returns the active endpoints to which the maps give another identity than their owner's, or none. */
+  misidentified(): Endpoint[] {
+    const { device, endpoint } = this.#options.maps;
+    return this.list().filter(
+      ({ owner, ifindex, addresses }) =>
+        owner !== undefined &&
+        (device.get(ifindex)?.endpoint.identity !== owner.identity ||
+          addresses.some((address) => endpoint.get(address)?.identity !== owner.identity)),
+    );
+  }
+
+  /** Writes the map entries of these endpoints again. */
+  rewrite(): void {
+    for (const endpoint of this.misidentified()) this.#write(endpoint);
+  }
+
+  #unprotected(): Endpoint[] {
+    const { devices } = this.#options;
+    return this.list().filter((each) => each.owner !== undefined && devices.lacksPrograms(deviceOf(each)));
+  }
+
+  /**
+   * Removes an endpoint. When this returns, all its traffic is dropped; its device is deleted soon after. Idempotent.
+   */
+  remove(key: string): Endpoint | undefined {
+    const endpoint = this.#byKey.get(key);
+    if (endpoint === undefined) return undefined;
+    const { devices } = this.#options;
+    this.#byKey.delete(key);
+    for (const other of this.#rings.remove(endpoint)) this.#writeDevice(other);
+    this.#containers.release(key);
+    this.#erase(endpoint);
+    const going = this.#attempt(endpoint, async () => {
+      devices.shut(deviceOf(endpoint), endpoint.addresses);
+      await devices.delete(deviceOf(endpoint));
+    });
+    this.#leaving.add(going);
+    void going.then(() => {
+      this.#ids.delete(endpoint.endpointId);
+      this.#leaving.delete(going);
+    });
+    return endpoint;
+  }
+
+  /** Resolves when the devices of all removed endpoints are deleted. */
+  async settled(): Promise<void> {
+    await Promise.all(this.#leaving);
+  }
+
+  /** Deletes leaked devices, links and map entries, which a crash may leave. */
+  async sweep(): Promise<void> {
+    const { maps, devices } = this.#options;
+    await this.settled();
+    const mine = new Set(this.list().map((endpoint) => endpoint.ifindex));
+    const addresses = new Map(
+      this.list().flatMap((endpoint) => endpoint.addresses.map((address) => [address, endpoint.ifindex])),
+    );
+    for (const [ifindex] of [...maps.device.entries()]) if (!mine.has(ifindex)) maps.device.delete(ifindex);
+    for (const [address, { ifindex }] of [...maps.endpoint.entries()])
+      if (addresses.get(address) !== ifindex) maps.endpoint.delete(address);
+    const names = new Set(this.list().map((endpoint) => endpoint.hostInterface));
+    await devices.sweep(mine, names);
+  }
+
+  async #make(spec: EndpointSpec): Promise<Attachment> {
+    const { devices, mtu } = this.#options;
+    const names = namesOf(this.#nextId());
+    const { namespace, name: peer = names.containerInterface } = spec.peer ?? {};
+    const gatewayMac = randomMac();
+    let endpoint: Endpoint | undefined;
+    try {
+      const { isSpanned = false, mtu: fixed = mtu(spec.network) } = spec.network;
+      const usable = usableMtu(fixed, defined(spec.ipv4, spec.ipv6));
+      const pair = {
+        name: names.hostInterface,
+        peer,
+        mac: gatewayMac,
+        peerMac: spec.mac,
+        mtu: usable,
+        isSpanned,
+      };
+      endpoint = this.#endpointOf(spec, names, {
+        ifindex: devices.create({ ...pair, ...(namespace !== undefined && { namespace }) }),
+        gatewayMac,
+        mtu: pair.mtu,
+      });
+      this.#byKey.set(spec.key, endpoint);
+      // the programs drop packets of the device from the start, because it has no owner yet
+      this.#write(endpoint);
+      await devices.attach(deviceOf(endpoint), endpoint.addresses);
+      return endpoint;
+    } catch (error) {
+      if (endpoint !== undefined) this.remove(spec.key);
+      else this.#ids.delete(names.endpointId);
+      await this.settled();
+      throw error;
+    }
+  }
+
+  /** Restores an endpoint from the device and map entries of an earlier process. Its policy stays in force. */
+  #adopt(spec: EndpointSpec): Endpoint | undefined {
+    if (spec.endpointId === undefined || this.#ids.has(spec.endpointId)) return undefined;
+    const names = namesOf(spec.endpointId);
+    const link = this.#options.devices.find(names.hostInterface);
+    if (link === undefined) return undefined;
+    const mtu = this.#options.devices.containerMtu(link, spec.ipv4 ?? spec.ipv6 ?? '');
+    const endpoint = this.#endpointOf(spec, names, { ifindex: link.index, gatewayMac: link.mac, mtu });
+    const present = this.#options.maps.device.get(link.index);
+    this.#ids.add(spec.endpointId);
+    this.#byKey.set(spec.key, endpoint);
+    const { addresses } = endpoint;
+    const isSame = present?.ip4 === ofFamily(4, addresses) && present.ip6 === ofFamily(6, addresses);
+    if (isSame) this.#containers.adopt(spec.key, present.endpoint.container);
+    else this.#write(endpoint);
+    return endpoint;
+  }
+
+  #endpointOf(
+    spec: EndpointSpec,
+    names: Attachment,
+    device: Pick<Endpoint, 'ifindex' | 'gatewayMac' | 'mtu'>,
+  ): Endpoint {
+    const { key, mac, ipv4, ipv6, network } = spec;
+    const addresses = defined(ipv4, ipv6);
+    const gateways = defined(network.gateway4, network.gateway6);
+    const span = { isSpanned: network.isSpanned === true, ...(network.isMesh && { isMesh: network.isMesh }) };
+    return { key, networkId: network.id, mac, addresses, gateways, ...span, ...names, ...device };
+  }
+
+  #write(endpoint: Endpoint): void {
+    const { maps } = this.#options;
+    const { addresses, owner } = endpoint;
+    const value = this.#valueOf(endpoint);
+    if (owner !== undefined) for (const address of addresses) maps.endpoint.set(address, value);
+    this.#writeDevice(endpoint, value);
+  }
+
+  #writeDevice(endpoint: Endpoint, value = this.#valueOf(endpoint)): void {
+    const { addresses, gateways, ifindex } = endpoint;
+    this.#options.maps.device.set(ifindex, {
+      ip4: ofFamily(4, addresses),
+      ip6: ofFamily(6, addresses),
+      gateway4: ofFamily(4, gateways),
+      gateway6: ofFamily(6, gateways),
+      endpoint: value,
+      next: this.#rings.next(endpoint),
+    });
+  }
+
+  #erase({ addresses, ifindex }: Endpoint): void {
+    const { maps } = this.#options;
+    for (const address of addresses)
+      if (maps.endpoint.get(address)?.ifindex === ifindex) maps.endpoint.delete(address);
+    maps.device.delete(ifindex);
+  }
+
+  #valueOf(endpoint: Endpoint): MapEndpoint {
+    const { key, ifindex, endpointId: id, mac, gatewayMac, isSpanned, isMesh, owner = NO_OWNER } = endpoint;
+    const { identity, network, groups } = owner;
+    const flags =
+      flagsOf(owner) |
+      (isSpanned ? EndpointFlag.ENDPOINT_SPANNED : 0) |
+      (isMesh ? EndpointFlag.ENDPOINT_MESH : 0);
+    const container = owner === NO_OWNER ? 0 : this.#containers.assign(key, owner.containerId);
+    return { ifindex, identity, container, id, flags, mac, gatewayMac, network, groups };
+  }
+
+  /** If this fails, the next start deletes the leaked device. */
+  async #attempt(endpoint: Endpoint, task: () => Promise<void>): Promise<void> {
+    try {
+      await task();
+    } catch (error) {
+      this.#options.log.error('cannot delete the device of an endpoint', {
+        device: endpoint.hostInterface,
+        reason: describeError(error),
+      });
+    }
+  }
+
+  /**
+   * Returns a small number that was not used recently, so that late events of a removed endpoint are not attributed
+   * to a new one.
+   */
+  #nextId(): number {
+    if (this.#ids.size >= MAX_ENDPOINTS) {
+      throw new UserError('TOO_MANY_ENDPOINTS', `this host has ${MAX_ENDPOINTS} endpoints already`, {
+        hint: 'stop some containers',
+      });
+    }
+    do this.#lastId = (this.#lastId % LAST_ID) + 1;
+    while (this.#ids.has(this.#lastId) || this.#options.devices.isTaken(`weir${this.#lastId}`));
+    this.#ids.add(this.#lastId);
+    return this.#lastId;
+  }
+}

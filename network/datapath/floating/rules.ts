@@ -1,0 +1,102 @@
+/**
+ * The part of weir's tables for floating addresses. netfilter translates them while the host holds them, also with
+ * `host-routing: direct`. Pure functions.
+ */
+import type { Family } from '../../../base/core/index.ts';
+import { nft } from '../../../base/kernel/index.ts';
+import type { NftChain, NftSet, TableContent } from '../../../base/kernel/index.ts';
+import type { Frontend, Target } from '../service/frontend.ts';
+import { askInputForFloating } from '../stack/host-consent.ts';
+import { EXPOSED, PUBLISHED, UNASKED } from '../stack/marks.ts';
+import { onDevices } from '../stack/port-rules.ts';
+import type { PortOptions } from '../stack/port-rules.ts';
+import { clientFields, clientSets, keptRules, matchOf, nameOf, sourceChain } from '../stack/service-rules.ts';
+import { MAGLEV_SLOTS, maglevTable } from './maglev.ts';
+
+const ICMP = { 4: 1, 6: 58 } as const;
+/** Before the nat rules of iptables: Docker's would take a port that a container of a bridge publishes on all addresses. */
+const BEFORE_DOCKER = -105;
+
+/** The tables are written after each change of any port. */
+const knownSlots = new WeakMap<readonly Target[], Map<string, string>>();
+
+function slotsOf(family: Family, frontend: Frontend): NftSet {
+  const { targets } = frontend;
+  const elements =
+    knownSlots.get(targets) ??
+    new Map(maglevTable(targets).map(({ address, port }, slot) => [`${slot}`, `${address} ${port}`]));
+  knownSlots.set(targets, elements);
+  const data = [nft.DESTINATION[family], nft.PORT];
+  return { name: `slots-${nameOf(frontend)}`, key: [nft.PRIORITY], data, elements };
+}
+
+/** Also a segment in the middle of a connection gets here, if another host has translated the earlier ones. */
+function portChain({ family, asking = [] }: PortOptions, frontend: Frontend): NftChain {
+  const name = `floating-${nameOf(frontend)}`;
+  if (frontend.targets.length === 0)
+    return { name, rules: [[frontend.isDropped ? nft.drop : nft.reject(family)]] };
+  const choice = [
+    nft.protocol(frontend.protocol),
+    nft.hashToPriority(clientFields(frontend), MAGLEV_SLOTS),
+    nft.dnatByMap(family, slotsOf(family, frontend)),
+  ];
+  const labels = [PUBLISHED, ...(frontend.isKubernetes ? [EXPOSED] : [])].map((label) => [
+    nft.addLabel(label),
+  ]);
+  const ask = asking.includes(frontend) ? askInputForFloating(family) : [];
+  return { name, rules: [...ask, ...labels, ...keptRules(frontend), choice] };
+}
+
+/** `addresses` and the frontends are the floating ones of this family. */
+export function floatingRules(addresses: readonly string[], options: PortOptions): TableContent {
+  if (addresses.length === 0) return { sets: [], chains: [] };
+  const { family, frontends, devices } = options;
+  const elements = new Map(addresses.map((address) => [address, '']));
+  const set: NftSet = { name: 'floating', key: [nft.DESTINATION[family]], elements };
+  const [isFloating, isIcmp] = [nft.inSet(set), nft.protocol(ICMP[family])];
+  const isHeld = [...isFloating, ...nft.isLocal(nft.DESTINATION)];
+  const ports = frontends.map((frontend) => {
+    const chain = portChain(options, frontend);
+    return [...sourceChain(frontend, chain.name), chain];
+  });
+  const slots = frontends.filter(({ targets }) => targets.length > 0).map((each) => slotsOf(family, each));
+  return {
+    sets: [set, ...slots, ...frontends.flatMap(clientSets)],
+    chains: [
+      {
+        name: 'floating-prerouting',
+        base: { hook: 'prerouting', type: 'nat', priority: BEFORE_DOCKER },
+        rules: [
+          [isIcmp, nft.accept],
+          ...onDevices(devices, [isHeld, nft.jump('floating-ports')]),
+          [isHeld, nft.drop],
+        ],
+      },
+      {
+        name: 'floating-ports',
+        rules: frontends.map((frontend, at) => [...matchOf(frontend), nft.goTo(ports[at]![0]!.name)]),
+      },
+      ...ports.flat(),
+      // sockets of the host that have a backend no longer have this destination
+      {
+        name: 'floating-output',
+        base: { hook: 'output', type: 'nat', priority: BEFORE_DOCKER },
+        rules: [
+          [isIcmp, nft.accept],
+          [isFloating, nft.reject(family)],
+        ],
+      },
+      // what has passed no nat chain, such as invalid segments, for which the host would reset the connection
+      {
+        name: 'floating-input',
+        base: { hook: 'input', type: 'filter', priority: 190 },
+        rules: [
+          [isIcmp, nft.accept],
+          // a later chain takes it (host-consent.ts)
+          [nft.hasLabel(UNASKED), nft.accept],
+          [isFloating, nft.drop],
+        ],
+      },
+    ],
+  };
+}

@@ -1,0 +1,32 @@
+/** The settings of netfilter with which a host continues TCP connections that have passed another one. */
+import { existsSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { ensureSysctl, readSysctl, writeSysctl } from '../../../base/kernel/index.ts';
+
+/** Without it, segments are invalid for a host that has missed a part of their connection. */
+const LIBERAL = 'net.netfilter.nf_conntrack_tcp_be_liberal';
+/** Without it, only a SYN gets an entry. It is on unless the administrator has chosen otherwise, as for SYNPROXY. */
+const LOOSE = 'net.netfilter.nf_conntrack_tcp_loose';
+/** In the run folder: weir has set LIBERAL. */
+const MARKER = 'tcp-be-liberal';
+
+/** Idempotent. Throws KernelError. */
+export function relaxTcpTracking(runDir: string): void {
+  if (readSysctl(LIBERAL) !== '0') return;
+  writeFileSync(join(runDir, MARKER), '');
+  writeSysctl(LIBERAL, 1);
+}
+
+/** Reverts `relaxTcpTracking`. Idempotent. Throws KernelError. */
+export function restoreTcpTracking(runDir: string): void {
+  if (!existsSync(join(runDir, MARKER))) return;
+  ensureSysctl(LIBERAL, '0');
+  rmSync(join(runDir, MARKER));
+}
+
+/** Returns a warning for `weir status` if a setting keeps connections from moving to this host. */
+export function tcpTrackingWarning(): string | undefined {
+  const missing = [LOOSE, LIBERAL].filter((name) => readSysctl(name) === '0').map((name) => `${name}=1`);
+  if (missing.length === 0) return undefined;
+  return `TCP connections to floating addresses stall when they move to this host: set ${missing.join(' and ')}`;
+}

@@ -1,0 +1,158 @@
+/** Connects containers of this host with those of other hosts, over a VXLAN device. */
+import { Listeners } from '../../../base/core/index.ts';
+import { isDeepStrictEqual } from 'node:util';
+import { ensureSysctl } from '../../../base/kernel/index.ts';
+import type { Netlink } from '../../../base/kernel/index.ts';
+import type { DatapathObject } from '../../../bpf/index.ts';
+import { enableForwarding } from '../endpoint/forwarding.ts';
+import type { Enforcement } from '../policy/enforcement.ts';
+import type { Ipcache, RemoteContainer } from '../policy/ipcache.ts';
+
+export const OVERLAY_DEVICE = 'weir-vxlan';
+/** UDP port. Docker's own overlay networks use 4789. */
+const PORT = 8472;
+
+export interface OverlayOptions {
+  netlink: Netlink;
+  object: DatapathObject;
+  ipcache: Ipcache;
+  enforcement: Pick<Enforcement, 'addPeer' | 'removePeer'>;
+  /** Called after the device was created or removed. */
+  onChange: () => void;
+  /** Called before a container is removed. */
+  onRemove?: (address: string) => void;
+}
+
+/** A container of another host, with the labels of its identity. */
+export interface Remote extends RemoteContainer {
+  name: string;
+  labels: readonly string[];
+}
+
+export class Overlay {
+  /** Called before a container is removed. A listener must not throw. */
+  readonly onRemoving = new Listeners();
+  readonly #options: OverlayOptions;
+  /** Containers by address. */
+  readonly #remotes = new Map<string, Remote>();
+  /** Identities with their labels and the number of their containers. */
+  readonly #identities = new Map<number, { labels: readonly string[]; count: number }>();
+  #isOpen = false;
+
+  constructor(options: OverlayOptions) {
+    this.#options = options;
+  }
+
+  /** Index of the device; 0 if there is none. */
+  get ifindex(): number {
+    return this.#options.object.maps.config.get(0)?.overlay ?? 0;
+  }
+
+  /** Creates the device and attaches its programs. Idempotent. */
+  async open(): Promise<void> {
+    const { netlink, object } = this.#options;
+    const found = netlink.link(OVERLAY_DEVICE);
+    const ifindex = found?.index ?? netlink.createVxlan({ name: OVERLAY_DEVICE, port: PORT });
+    const settings = `net.ipv6.conf.${OVERLAY_DEVICE}`;
+    for (const setting of ['accept_ra', 'accept_redirects', 'disable_ipv6'])
+      ensureSysctl(`${settings}.${setting}`, '0');
+    await object.attach('from_overlay', { name: OVERLAY_DEVICE, ifindex }, 'ingress');
+    await object.attach('to_overlay', { name: OVERLAY_DEVICE, ifindex }, 'egress');
+    // for the route lookup of replies to clients of published ports; `from_overlay` passes on only the host's own packets
+    for (const family of [4, 6] as const) enableForwarding(family, [OVERLAY_DEVICE]);
+    netlink.setLinkUp(ifindex);
+    this.#configure(ifindex);
+    this.#isOpen = true;
+  }
+
+  /** Says what other programs have done to the device since `open`, which repairs it. */
+  faults(): string[] {
+    if (!this.#isOpen) return [];
+    const { netlink, object } = this.#options;
+    const link = netlink.link(OVERLAY_DEVICE);
+    const device = { name: OVERLAY_DEVICE, ifindex: this.ifindex };
+    if (link?.index !== device.ifindex) return [`device ${OVERLAY_DEVICE} is missing`];
+    if (!link.up) return [`device ${OVERLAY_DEVICE} is down`];
+    const hasBoth = object.hasProgram(device, 'ingress') && object.hasProgram(device, 'egress');
+    return hasBoth ? [] : [`device ${OVERLAY_DEVICE}: the programs are not attached`];
+  }
+
+  /** Removes the device, and the other hosts with their containers. Idempotent. */
+  async shut(): Promise<void> {
+    const { netlink, object, ipcache } = this.#options;
+    this.#isOpen = false;
+    for (const address of ipcache.remote) this.remove(address);
+    if (ipcache.sources.nodes.length > 0) ipcache.update({ nodes: [] });
+    const found = netlink.link(OVERLAY_DEVICE);
+    if (found === undefined) return;
+    await netlink.deleteLink(found.index);
+    object.forget(OVERLAY_DEVICE);
+    this.#configure(0);
+  }
+
+  /**
+   * Adds or replaces the container that has an address. In force when this returns. Throws UserError POLICY_TOO_LARGE if
+   * the policy map has no space for its identity, and an error if containers with other labels have that number.
+   */
+  add(address: string, remote: Remote): void {
+    if (isDeepStrictEqual(this.#remotes.get(address), remote)) return;
+    // a host reuses numbers, which this one may have missed while it was not connected
+    if (this.#isAmbiguous(remote)) this.remove(address);
+    if (this.#isAmbiguous(remote))
+      throw new Error(`containers with other labels have identity ${remote.identity}`);
+    const before = this.#remotes.get(address);
+    this.#options.enforcement.addPeer(remote.identity, remote.labels, () => this.#removeAll(remote.identity));
+    this.#options.ipcache.addRemote(address, remote);
+    this.#remotes.set(address, remote);
+    const { labels, identity } = remote;
+    this.#identities.set(identity, { labels, count: (this.#identities.get(identity)?.count ?? 0) + 1 });
+    if (before !== undefined) this.#release(before.identity);
+  }
+
+  /** Idempotent. */
+  remove(address: string): void {
+    this.onRemoving.emit();
+    const remote = this.#remotes.get(address);
+    if (remote !== undefined) this.#options.onRemove?.(address);
+    this.#options.ipcache.remove(address);
+    this.#remotes.delete(address);
+    if (remote !== undefined) this.#release(remote.identity);
+  }
+
+  /** Removes the containers that an earlier process knew and that were not added since. */
+  sweep(): void {
+    for (const address of this.#options.ipcache.remote) if (!this.#remotes.has(address)) this.remove(address);
+  }
+
+  /** Returns the containers of other hosts, by address. */
+  list(): ReadonlyMap<string, Remote> {
+    return this.#remotes;
+  }
+
+  /** Returns the labels of an identity that containers of other hosts have. */
+  labelsOf(identity: number): readonly string[] | undefined {
+    return this.#identities.get(identity)?.labels;
+  }
+
+  #removeAll(identity: number): void {
+    for (const [address, remote] of this.#remotes) if (remote.identity === identity) this.remove(address);
+  }
+
+  #isAmbiguous({ identity, labels }: Remote): boolean {
+    return !isDeepStrictEqual(this.labelsOf(identity) ?? labels, labels);
+  }
+
+  #configure(overlay: number): void {
+    const { config } = this.#options.object.maps;
+    const current = config.get(0);
+    if (current !== undefined && current.overlay !== overlay) config.set(0, { ...current, overlay });
+    this.#options.onChange();
+  }
+
+  #release(identity: number): void {
+    const known = this.#identities.get(identity);
+    if (known !== undefined && --known.count > 0) return;
+    this.#identities.delete(identity);
+    this.#options.enforcement.removePeer(identity);
+  }
+}

@@ -1,0 +1,54 @@
+/**
+ * Routes of this host to the subnets of containers. Packets to containers of this host use routes of their own, which are more
+ * specific.
+ */
+import { parseCidr } from '../../../base/core/index.ts';
+import type { Netlink, NewRoute } from '../../../base/kernel/index.ts';
+import { usableMtu } from '../endpoint/mtu.ts';
+import { containerRoutes, ROUTE_METRIC } from '../uplink/own-routes.ts';
+
+/** The tunnel to containers of other hosts. */
+export interface Tunnel {
+  ifindex: number;
+  mtu: number;
+  /** Sources of this host's own packets. The IPv4 address is that of an uplink; only weir uses the IPv6 address. */
+  ipv4?: string;
+  ipv6?: string;
+}
+
+interface RoutedSubnet {
+  cidr: string;
+  isSpanned?: true;
+}
+
+/**
+ * Routes subnets that span several hosts through the tunnel. Makes connections to unused addresses of others fail at once,
+ * instead of using the default route. Changes only what differs.
+ */
+export function setSubnetRoutes(
+  netlink: Pick<Netlink, 'routes' | 'addRoute' | 'deleteRoute'>,
+  { subnets, tunnel }: { subnets: readonly RoutedSubnet[]; tunnel: Tunnel | undefined },
+): void {
+  const wanted = new Map(subnets.map((subnet) => [subnet.cidr, routeOf(subnet, tunnel)]));
+  const isOfSubnet = ({ type, ifindex }: NewRoute): boolean =>
+    type === 'unreachable' || (tunnel !== undefined && ifindex === tunnel.ifindex);
+  for (const route of containerRoutes(netlink).filter(isOfSubnet)) {
+    const next = wanted.get(route.destination);
+    if (next !== undefined && keyOf(next) === keyOf(route)) wanted.delete(route.destination);
+    else netlink.deleteRoute(route);
+  }
+  for (const route of wanted.values()) netlink.addRoute({ ...route, metric: ROUTE_METRIC });
+}
+
+function routeOf({ cidr, isSpanned }: RoutedSubnet, tunnel: Tunnel | undefined): NewRoute {
+  const { family } = parseCidr(cidr);
+  const source = family === 4 ? tunnel?.ipv4 : tunnel?.ipv6;
+  if (isSpanned !== true || tunnel === undefined || source === undefined)
+    return { destination: cidr, type: 'unreachable' };
+  const { ifindex, mtu } = tunnel;
+  return { destination: cidr, type: 'unicast', ifindex, mtu: usableMtu(mtu, [cidr]), source };
+}
+
+function keyOf({ type, source, mtu }: NewRoute): string {
+  return [type, source, mtu].join();
+}

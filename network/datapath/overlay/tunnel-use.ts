@@ -1,0 +1,104 @@
+/**
+ * Decides whether weir's programs add and remove the headers of the tunnel. That is faster than the kernel's VXLAN device,
+ * but these packets do not pass the firewall and the IPsec policies of the host.
+ */
+import { describeError } from '../../../base/core/index.ts';
+import type { Log } from '../../../base/core/index.ts';
+import { findPacketFilter, watchPacketFilters } from '../../../base/kernel/index.ts';
+import { isOwnTable } from '../stack/marks.ts';
+import type { Netlink } from '../../../base/kernel/index.ts';
+import type { Segment } from './way.ts';
+
+/**
+ * `direct`: by BPF programs. `device`: by the VXLAN device. `auto`: direct, unless a firewall or IPsec handles packets
+ * of the host.
+ */
+export type TunnelMode = 'auto' | 'direct' | 'device';
+
+export interface TunnelUseOptions {
+  /** Default: auto. */
+  mode: TunnelMode | undefined;
+  netlink: Pick<Netlink, 'resolveNeighbour'>;
+  /** Returns a description of the firewall or IPsec policy that handles packets of this host, if there is one. */
+  findFilter?: () => string | undefined;
+  watchFilters?: (onChange: () => void) => Disposable;
+  /** Called when the result of `isDirect` may have changed. */
+  onChange: () => void;
+  log: Log;
+}
+
+/** Delay after a change of rules, so that several changes in a row cause one check. */
+const SETTLE_MS = 50;
+
+export class TunnelUse {
+  readonly #options: Required<TunnelUseOptions> & { mode: TunnelMode };
+  /** Resolved MAC addresses of hosts, by IP address. */
+  readonly #answered = new Map<string, string>();
+  #filter: string | undefined;
+  #watch: Disposable | undefined;
+  #settling: NodeJS.Timeout | undefined;
+
+  constructor(options: TunnelUseOptions) {
+    const { mode = 'auto' } = options;
+    this.#options = {
+      findFilter: () => findPacketFilter(isOwnTable),
+      watchFilters: watchPacketFilters,
+      ...options,
+      mode,
+    };
+  }
+
+  /**
+   * Checks the firewall and IPsec policies, and watches them from the first call on. Call it before hosts are
+   * connected, and regularly afterwards, because iptables-legacy reports no changes.
+   */
+  check(): void {
+    if (this.#options.mode !== 'auto') return;
+    this.#watch ??= this.#options.watchFilters(() => {
+      this.#settling ??= setTimeout(() => this.#handleChange(), SETTLE_MS).unref();
+    });
+    this.#search();
+  }
+
+  /** Stores resolved MAC addresses. */
+  note(neighbours: readonly { address: string; mac: string }[]): void {
+    for (const { address, mac } of neighbours) if (mac !== '') this.#answered.set(address, mac);
+  }
+
+  /**
+   * Whether the programs add and remove the tunnel headers for a host. False if the host's address does not resolve to
+   * its own MAC address, as in some clouds.
+   */
+  isDirect(address: string, { ifindex, mac }: Segment): boolean {
+    const { mode, netlink } = this.#options;
+    if (mode !== 'auto') return mode === 'direct';
+    const answered = this.#answered.get(address);
+    if (answered === undefined) netlink.resolveNeighbour({ ifindex, address }); // `note` is called with the result later
+    return this.#filter === undefined && answered === mac;
+  }
+
+  close(): void {
+    this.#watch?.[Symbol.dispose]();
+    clearTimeout(this.#settling);
+  }
+
+  /** Handles a change of rules. After an error, the next `check` tries again. */
+  #handleChange(): void {
+    this.#settling = undefined;
+    try {
+      if (this.#search()) this.#options.onChange();
+    } catch (error) {
+      this.#options.log.warn('cannot read the rules of the firewall', { reason: describeError(error) });
+    }
+  }
+
+  /** Searches for firewall rules and IPsec policies. Returns whether the result has changed. */
+  #search(): boolean {
+    const reason = this.#options.findFilter();
+    if (reason === this.#filter) return false;
+    this.#filter = reason;
+    if (reason !== undefined)
+      this.#options.log.info("packets to other hosts use the kernel's VXLAN device", { reason });
+    return true;
+  }
+}

@@ -1,0 +1,162 @@
+/** Chooses how packets of containers get to another host. A pure function. */
+import { familyOf, IPV6_MTU } from '../../../base/core/index.ts';
+import type { Link, Neighbour, Route } from '../../../base/kernel/index.ts';
+
+/** `vxlan`: in a tunnel. `native`: unchanged, on a common Ethernet segment. */
+export type Routing = 'vxlan' | 'native';
+
+/** A network card, with its own addresses. */
+export interface HostLink {
+  mac: string;
+  addresses: string[];
+}
+
+/** The data that other hosts need to exchange packets of containers with a host. */
+export interface HostFacts {
+  /** Its address in the records of its containers. */
+  address: string;
+  /** How other hosts send packets to it. */
+  routing: Routing;
+  links: HostLink[];
+  /** All addresses that its own packets may have. */
+  addresses?: string[];
+  /** Undefined for versions without encryption. */
+  encryption?: HostEncryption | undefined;
+  /** Only in a cluster that has a name in a mesh. */
+  mesh?: HostMesh | undefined;
+}
+
+/** What the hosts of other clusters need to exchange packets with a host. */
+export interface HostMesh {
+  address: string;
+  publicKey: string;
+  /** Changes when its device has lost its sessions. */
+  session: string;
+  /** Why it has no working device. */
+  problem?: string;
+}
+
+/** The public half of a host's WireGuard key. Each rotation begins a generation. */
+export interface HostKey {
+  generation: number;
+  publicKey: string;
+}
+
+/** What a host publishes about its encryption. */
+export interface HostEncryption {
+  keys: HostKey[];
+  /** The step of the cluster's setting that it has completed. */
+  completed?: number | undefined;
+  implementation?: 'kernel' | 'wireguard-go' | undefined;
+  /** Why it cannot complete the step, or cannot encrypt packets to some hosts. */
+  problem?: string | undefined;
+}
+
+/** Device and MAC addresses of both ends. */
+export interface Segment {
+  ifindex: number;
+  mac: string;
+  ownMac: string;
+}
+
+export interface Way {
+  address: string;
+  /** Source address of packets to the host. */
+  ownAddress?: string | undefined;
+  routing: Routing;
+  /** Largest packet of a container that needs no fragmentation. */
+  mtu: number;
+  /** Undefined if the host is not on the same Ethernet segment, or if the VXLAN device handles its packets. */
+  segment?: Segment | undefined;
+  /** Why packets use the tunnel although one of both hosts has native routing. */
+  reason?: string;
+  /** Set while no packet in the clear is sent to the host or accepted from it. */
+  isEncrypted?: true;
+  /** UDP port of WireGuard, if packets to the host use it. */
+  wireguardPort?: number;
+  /** With encryption: MTU of the route to the host. */
+  linkMtu?: number;
+}
+
+/** This host's side. */
+export interface View {
+  routing: Routing;
+  /** Whether BPF programs, and not the VXLAN device, add and remove the tunnel headers for a host. */
+  isDirect: (address: string, segment: Segment) => boolean;
+  uplinks: readonly Link[];
+  routeTo: (address: string) => Route | undefined;
+  neighbours: readonly Neighbour[];
+}
+
+/** Bytes that VXLAN adds to an IP packet: IP, UDP, VXLAN and Ethernet header. */
+const ADDED = { 4: 50, 6: 70 } as const;
+/** Bytes that WireGuard adds: IP, UDP and its own header, and the tag. */
+const WIREGUARD = { 4: 60, 6: 80 } as const;
+/** WireGuard pads packets to a multiple of this. */
+const BLOCK = 16;
+/** Bytes of the IPv6 and GRE header inside WireGuard. */
+const INNER = 48;
+export const DEFAULT_MTU = 1500;
+export const NO_MAC = '00:00:00:00:00:00';
+export const NO_ADDRESS = '::';
+
+/** Returns the largest packet of a container that WireGuard carries to a host without fragmentation. */
+export function encryptedMtu(linkMtu: number, address: string | undefined): number {
+  const room = linkMtu - WIREGUARD[address === undefined ? 4 : familyOf(address)];
+  return room - (room % BLOCK) - INNER;
+}
+
+/** Returns the number of bytes that VXLAN adds to packets to a host with this address. */
+export function tunnelBytes(address: string | undefined): number {
+  return ADDED[address === undefined ? 4 : familyOf(address)];
+}
+
+/** Returns the way to a host. Hosts of versions without native routing have no links. */
+export function wayTo(host: HostFacts, view: View): Way {
+  const { address, routing } = host;
+  const route = view.routeTo(address);
+  const uplink = view.uplinks.find(({ index }) => index === route?.ifindex);
+  const mtu = route?.mtu ?? uplink?.mtu ?? DEFAULT_MTU;
+  const segment = route && uplink && segmentTo(host, { route, uplink, neighbours: view.neighbours });
+  const way = { address, ownAddress: route?.source, segment };
+  const tunnel = throughTunnel({ ...way, mtu: mtu - tunnelBytes(address) }, view);
+  if (view.routing === 'vxlan' && routing === 'vxlan') return tunnel;
+  if (view.routing !== routing) return { ...tunnel, reason: `its --routing is ${routing}` };
+  if (segment === undefined) return { ...tunnel, reason: 'it is not on the same Ethernet segment' };
+  return { ...way, routing, mtu };
+}
+
+/** Returns the way to a host through WireGuard, which looks up the route itself. */
+export function encryptedWayTo({ address }: HostFacts, view: View): Way {
+  const route = view.routeTo(address);
+  const mtu = route?.mtu ?? view.uplinks.find(({ index }) => index === route?.ifindex)?.mtu ?? DEFAULT_MTU;
+  return {
+    address,
+    ownAddress: route?.source,
+    routing: 'vxlan',
+    mtu: encryptedMtu(mtu, address),
+    linkMtu: mtu,
+  };
+}
+
+/**
+ * Without a segment, the VXLAN device is used, which looks up the route itself. A tunnel that is too small for IPv6 needs
+ * the device for large packets, and a small last fragment must not overtake them.
+ */
+function throughTunnel(way: Omit<Way, 'routing'>, { isDirect }: View): Way {
+  const { address, segment, mtu } = way;
+  const isUsed = segment !== undefined && mtu >= IPV6_MTU && isDirect(address, segment);
+  return { ...way, routing: 'vxlan', segment: isUsed ? segment : undefined };
+}
+
+/** Returns undefined if the host is not on the segment, or if another machine answers for it, as with proxy ARP. */
+function segmentTo(
+  { address, links }: HostFacts,
+  { route, uplink, neighbours }: { route: Route; uplink: Link; neighbours: readonly Neighbour[] },
+): Segment | undefined {
+  const { index: ifindex, framed, mac: ownMac } = uplink;
+  const mac = links.find(({ addresses }) => addresses.includes(address))?.mac;
+  if (!framed || route.gateway !== undefined || mac === undefined) return undefined;
+  const found = neighbours.find((each) => each.ifindex === ifindex && each.address === address)?.mac;
+  return found && found !== mac ? undefined : { ifindex, mac, ownMac };
+}

@@ -1,0 +1,367 @@
+/** Keeps the ipcache map up to date: the identities of addresses that are not endpoints of this host. */
+import { addressBits, cidrContains, familyOf, Listeners, parseCidr } from '../../../base/core/index.ts';
+import type { Cidr } from '../../../base/core/index.ts';
+import { IpcacheFlag } from '../../../bpf/index.ts';
+import type { IpcacheEntry, IpcacheKey, Maps } from '../../../bpf/index.ts';
+import { isCidrIdentity, RESERVED } from '../../../base/identity/index.ts';
+import { ERRNO, MapFullError } from '../../../base/kernel/index.ts';
+
+/** IPv4 prefixes are mapped into ::ffff:0:0/96. */
+const MAPPED_BITS = 96;
+/** Both defaults are needed: without 0.0.0.0/0, IPv4 addresses would match ::/0. */
+const WORLD = ['0.0.0.0/0', '::/0'];
+/** Part of the map that addresses of DNS names can use. `weir status` warns before. */
+const NAMED_PART = 15 / 16;
+
+/** Sources of the prefixes. If several sources contain the same prefix, the last one wins. */
+export interface IpcacheSources {
+  /** CIDRs of the cluster. Addresses in them are only reachable if an endpoint has them. */
+  cluster: string[];
+  /** CIDRs inside the cluster's that the host reaches without weir, such as its LAN. */
+  external: string[];
+  /** Those of the cluster's CIDRs that belonged to a cluster which was disconnected. */
+  disconnected: string[];
+  /** CIDRs outside the cluster that are reached without masquerading. */
+  native: string[];
+  /** Address ranges in the policy, with their identities. */
+  policy: { cidr: string; id: number }[];
+  /** Addresses of the other hosts of the cluster. */
+  nodes: NodeAddress[];
+  /** The host's own addresses. */
+  host: string[];
+  /** Floating addresses. They count as the host's own, also while another host holds them. */
+  floating: string[];
+}
+
+/** An address of another host. */
+export interface NodeAddress {
+  address: string;
+  /** The address that the host's packets come from, also those of its containers. */
+  host: string;
+}
+
+/** A container of another host. */
+export interface RemoteContainer {
+  identity: number;
+  /** Of a container of another cluster: its identity there, which its packets have. */
+  announced?: number;
+  /** Address of its host. */
+  host: string;
+  /** Network group of this address, and those of all networks of the container. */
+  network: number;
+  groups: number[];
+}
+
+/** The sources that determine flags. */
+type Flagged = Record<'cluster' | 'external' | 'disconnected' | 'native', Cidr[]>;
+
+interface Desired {
+  cidr: Cidr;
+  entry: IpcacheEntry;
+}
+
+/** Flags of entries that are added and removed on their own. */
+const SINGLE = IpcacheFlag.IPCACHE_SERVICE | IpcacheFlag.IPCACHE_REMOTE | IpcacheFlag.IPCACHE_NAMED;
+/** The entry of a service's address. It has no identity: policy applies to the backend. */
+const SERVICE = plainEntry(0, IpcacheFlag.IPCACHE_SERVICE);
+const REFUSING_SERVICE = plainEntry(0, IpcacheFlag.IPCACHE_SERVICE | IpcacheFlag.IPCACHE_REFUSING);
+
+function plainEntry(identity: number, flags: number): IpcacheEntry {
+  return { identity, flags, network: 0, tunnel: '::', range: 0, announced: 0, groups: [] };
+}
+
+function isOfHost(entry: IpcacheEntry | undefined): boolean {
+  return entry?.identity === RESERVED.host || entry?.identity === RESERVED['remote-node'];
+}
+
+function isSame(a: IpcacheEntry | undefined, b: IpcacheEntry): boolean {
+  return (
+    a?.identity === b.identity &&
+    a.flags === b.flags &&
+    a.network === b.network &&
+    a.tunnel === b.tunnel &&
+    a.range === b.range &&
+    a.announced === b.announced &&
+    a.groups.filter(Boolean).join() === b.groups.join()
+  );
+}
+
+function hostPrefix(address: string): string {
+  return `${address}/${addressBits(familyOf(address))}`;
+}
+
+function keyOf(cidr: Cidr): IpcacheKey {
+  return { prefixLength: cidr.family === 4 ? MAPPED_BITS + cidr.length : cidr.length, address: cidr.address };
+}
+
+/** Returns the length of the smallest range that contains the prefix; -1 if none does. */
+function closestLength(ranges: Cidr[], cidr: Cidr): number {
+  const around = ranges.filter((range) => range === cidr || cidrContains(range, cidr));
+  return Math.max(-1, ...around.map(({ length }) => length));
+}
+
+function flagsOf(cidr: Cidr, sources: Flagged): number {
+  const cluster = closestLength(sources.cluster, cidr);
+  const isCluster = cluster >= 0 && cluster >= closestLength(sources.external, cidr);
+  return (
+    (isCluster ? IpcacheFlag.IPCACHE_UNROUTABLE : 0) |
+    (isCluster && cluster === closestLength(sources.disconnected, cidr)
+      ? IpcacheFlag.IPCACHE_DISCONNECTED
+      : 0) |
+    (closestLength(sources.native, cidr) >= 0 ? IpcacheFlag.IPCACHE_NATIVE : 0)
+  );
+}
+
+/**
+ * Returns the identity of the smallest address range that contains a prefix. The prefix needs it, because the map
+ * only returns the longest match.
+ */
+function closest(ranges: { range: Cidr; id: number }[], cidr: Cidr): number {
+  const around = ranges.filter(({ range }) => cidrContains(range, cidr));
+  return around.sort((a, b) => b.range.length - a.range.length)[0]?.id ?? RESERVED.world;
+}
+
+function rangesOf({ policy }: IpcacheSources): Map<number, string> {
+  return new Map(policy.map(({ cidr, id }) => [id, cidr]));
+}
+
+export class Ipcache {
+  /** Called after `sources.nodes` was set. A listener must not throw. */
+  readonly onNodes = new Listeners();
+  /** Called after `sources.host` was set. A listener must not throw. */
+  readonly onHost = new Listeners();
+  readonly #map: Maps['ipcache'];
+  readonly #parsed = new Map<string, Cidr>();
+  /** Entries in the map, by canonical prefix. */
+  #present = new Map<string, { key: IpcacheKey; entry: IpcacheEntry }>();
+  /**
+   * Addresses of services and of containers on other hosts. There may be thousands, so each is added and removed on its
+   * own.
+   */
+  readonly #single: Map<string, IpcacheEntry>;
+  #sources: IpcacheSources;
+  #ranges = new Map<number, string>();
+
+  constructor(map: Maps['ipcache']) {
+    this.#map = map;
+    this.#read();
+    this.#sources = {
+      cluster: [],
+      external: [],
+      disconnected: [],
+      native: [],
+      host: [],
+      policy: this.#policyRanges(),
+      nodes: this.#nodes(),
+      floating: [...this.#present.values()]
+        .flatMap(({ key, entry }) => (entry.flags & IpcacheFlag.IPCACHE_FLOATING ? key.address : []))
+        .toSorted(),
+    };
+    this.#ranges = rangesOf(this.#sources);
+    this.#single = new Map(
+      [...this.#present.values()].flatMap(({ key, entry }) =>
+        entry.flags & SINGLE ? [[key.address, entry] as const] : [],
+      ),
+    );
+  }
+
+  /** Returns the addresses of services. Initially those that an earlier process left in the map. */
+  get services(): ReadonlySet<string> {
+    return this.#withFlag(IpcacheFlag.IPCACHE_SERVICE);
+  }
+
+  /** Returns the addresses of containers on other hosts. Initially those that an earlier process left in the map. */
+  get remote(): ReadonlySet<string> {
+    return this.#withFlag(IpcacheFlag.IPCACHE_REMOTE);
+  }
+
+  /** With `refuses`, the host's sockets are refused on ports that the service does not have. Idempotent. */
+  addService(address: string, refuses = false): void {
+    this.#add(address, refuses ? REFUSING_SERVICE : SERVICE);
+  }
+
+  /** Adds or replaces a container of another host. Idempotent. */
+  addRemote(address: string, { identity, announced = 0, host, network, groups }: RemoteContainer): void {
+    const entry = plainEntry(identity, IpcacheFlag.IPCACHE_REMOTE);
+    this.#add(address, { ...entry, announced, network, tunnel: host, groups });
+  }
+
+  /** Returns the addresses that were added with `addNamed`. Initially those that an earlier process left in the map. */
+  get named(): ReadonlySet<string> {
+    return this.#withFlag(IpcacheFlag.IPCACHE_NAMED);
+  }
+
+  /** Returns the identities of these addresses. */
+  get namedIdentities(): number[] {
+    return [...this.named].map((address) => this.identityOf(address));
+  }
+
+  /** Returns the identity of an address that was added with one of the `add` methods, else 0. */
+  identityOf(address: string): number {
+    return this.#single.get(address)?.identity ?? 0;
+  }
+
+  /** Throws MapFullError if these addresses of DNS names would use space that networks and hosts may need. */
+  requireSpaceForNamed(addresses: Iterable<string>): void {
+    const { maxEntries, name } = this.#map.map;
+    const added = [...addresses].filter((address) => !this.#single.has(address)).length;
+    if (this.#present.size + added > maxEntries * NAMED_PART)
+      throw new MapFullError(name, maxEntries, ERRNO.ENOSPC);
+  }
+
+  /** Adds or replaces external addresses to which DNS names of the policy have resolved. Ignores those of hosts. Idempotent. */
+  addNamed(peers: ReadonlyMap<string, { id: number }>): void {
+    const flagged = this.#flagged(this.#sources);
+    for (const [address, { id }] of peers) {
+      const { text } = this.#host(address);
+      if (isOfHost(this.#present.get(text)?.entry)) continue;
+      const flags = flagsOf(this.#parse(text), flagged) | IpcacheFlag.IPCACHE_NAMED;
+      this.#add(address, plainEntry(id, flags));
+    }
+  }
+
+  /** Removes addresses that were added with `addNamed`: they have the identities of the ranges around them again. Idempotent. */
+  removeNamed(addresses: readonly string[]): void {
+    const removed = addresses.filter((address) => this.#single.delete(address));
+    if (removed.length > 0) this.update({});
+  }
+
+  /** Removes a service or a container of another host. The address is unassigned afterwards. Idempotent. */
+  remove(address: string): void {
+    if (!this.#single.has(address)) return;
+    const { text, key } = this.#host(address);
+    this.#map.delete(key);
+    this.#single.delete(address);
+    this.#present.delete(text);
+    this.#parsed.delete(text);
+  }
+
+  /** The current sources. Initially the policy's address ranges and the other hosts that an earlier process left in the map. */
+  get sources(): IpcacheSources {
+    return this.#sources;
+  }
+
+  /** Returns the address range of an identity. */
+  rangeOf(identity: number): string | undefined {
+    return this.#ranges.get(identity);
+  }
+
+  /** Updates the map: writes new and changed entries first, then deletes old ones. */
+  update(sources: Partial<IpcacheSources>): void {
+    const next = { ...this.#sources, ...sources };
+    const desired = this.#desiredOf(next);
+    const changes: [IpcacheKey, IpcacheEntry][] = [];
+    for (const [text, { cidr, entry }] of desired)
+      if (!isSame(this.#present.get(text)?.entry, entry)) changes.push([keyOf(cidr), entry]);
+    const stale = [...this.#present].filter(([text]) => !desired.has(text));
+    try {
+      this.#map.setAll(changes);
+      this.#map.deleteAll(stale.map(([, { key }]) => key));
+    } catch (error) {
+      this.#read();
+      throw error;
+    }
+    this.#sources = next;
+    if (sources.policy !== undefined) this.#ranges = rangesOf(next);
+    for (const [key, entry] of changes) this.#present.set(textOf(key), { key, entry });
+    for (const [text] of stale) {
+      this.#present.delete(text);
+      this.#parsed.delete(text);
+    }
+    if (sources.nodes !== undefined) this.onNodes.emit();
+    if (sources.host !== undefined) this.onHost.emit();
+  }
+
+  #add(address: string, entry: IpcacheEntry): void {
+    if (isSame(this.#single.get(address), entry)) return;
+    const { text, key } = this.#host(address);
+    this.#map.set(key, entry);
+    this.#single.set(address, entry);
+    this.#present.set(text, { key, entry });
+  }
+
+  #withFlag(flag: number): ReadonlySet<string> {
+    return new Set([...this.#single].flatMap(([address, { flags }]) => (flags & flag ? [address] : [])));
+  }
+
+  #read(): void {
+    this.#present = new Map([...this.#map.entries()].map(([key, entry]) => [textOf(key), { key, entry }]));
+  }
+
+  /**
+   * Returns the address ranges in the map. The shortest prefix of an identity is its range; the others are prefixes
+   * within it.
+   */
+  #policyRanges(): IpcacheSources['policy'] {
+    const widest = new Map<number, IpcacheKey>();
+    for (const { key, entry } of this.#present.values()) {
+      const other = widest.get(entry.identity);
+      const isRange = isCidrIdentity(entry.identity) && !(entry.flags & IpcacheFlag.IPCACHE_NAMED);
+      if (isRange && (other === undefined || key.prefixLength < other.prefixLength))
+        widest.set(entry.identity, key);
+    }
+    return [...widest].map(([id, key]) => ({ cidr: textOf(key), id }));
+  }
+
+  #nodes(): NodeAddress[] {
+    return [...this.#present.values()].flatMap(({ key, entry }) =>
+      entry.identity === RESERVED['remote-node'] ? [{ address: key.address, host: entry.tunnel }] : [],
+    );
+  }
+
+  /** Returns the entries for the sources, by canonical prefix. */
+  #desiredOf(sources: IpcacheSources): Map<string, Desired> {
+    const parse = (text: string): Cidr => this.#parse(text);
+    const flagged = this.#flagged(sources);
+    const ranges = sources.policy.map(({ cidr, id }) => ({ range: parse(cidr), id }));
+    const desired = new Map<string, Desired>();
+    const put = (cidr: Cidr, identity: number, flags = flagsOf(cidr, flagged)): void =>
+      void desired.set(cidr.text, { cidr, entry: plainEntry(identity, flags) });
+    for (const cidr of [...WORLD.map(parse), ...Object.values(flagged).flat()])
+      put(cidr, closest(ranges, cidr));
+    for (const { range, id } of ranges) put(range, id);
+    for (const node of sources.nodes) {
+      const cidr = parse(hostPrefix(node.address));
+      const flags = flagsOf(cidr, flagged) & IpcacheFlag.IPCACHE_NATIVE;
+      const range = closest(ranges, cidr);
+      const entry = { ...plainEntry(RESERVED['remote-node'], flags), tunnel: node.host };
+      desired.set(cidr.text, { cidr, entry: { ...entry, range: range === RESERVED.world ? 0 : range } });
+    }
+    for (const address of sources.host) put(parse(hostPrefix(address)), RESERVED.host, 0);
+    for (const address of sources.floating)
+      put(parse(hostPrefix(address)), RESERVED.host, IpcacheFlag.IPCACHE_FLOATING);
+    for (const [address, entry] of this.#single) {
+      const cidr = parse(hostPrefix(address));
+      const isNamed = (entry.flags & IpcacheFlag.IPCACHE_NAMED) !== 0;
+      if (!isNamed || !isOfHost(desired.get(cidr.text)?.entry)) desired.set(cidr.text, { cidr, entry });
+    }
+    return desired;
+  }
+
+  #flagged({ cluster, external, disconnected, native }: IpcacheSources): Flagged {
+    const parse = (text: string): Cidr => this.#parse(text);
+    return {
+      cluster: cluster.map(parse),
+      external: external.map(parse),
+      disconnected: disconnected.map(parse),
+      native: native.map(parse),
+    };
+  }
+
+  #host(address: string): { text: string; key: IpcacheKey } {
+    const cidr = this.#parse(hostPrefix(address));
+    return { text: cidr.text, key: keyOf(cidr) };
+  }
+
+  #parse(text: string): Cidr {
+    let cidr = this.#parsed.get(text);
+    if (cidr === undefined) this.#parsed.set(text, (cidr = parseCidr(text)));
+    return cidr;
+  }
+}
+
+/** Returns the prefix of a map key as text, such as "10.0.0.0/8". */
+export function textOf(key: IpcacheKey): string {
+  if (familyOf(key.address) === 4) return `${key.address}/${key.prefixLength - MAPPED_BITS}`;
+  return `${key.address}/${key.prefixLength}`;
+}

@@ -1,0 +1,185 @@
+/**
+ * External addresses to which the DNS names of rules have resolved. Addresses that the rules treat alike share an
+ * identity, so a new address usually needs one write to the ipcache and none to the policy map.
+ */
+import { addressBytes, cidrContains, parseCidr } from '../../../base/core/index.ts';
+import type { Cidr } from '../../../base/core/index.ts';
+import type { CidrIdentities } from '../../../base/identity/index.ts';
+import { type CompiledPolicy, METADATA, type Peer } from '../../../policy/index.ts';
+import type { Ipcache } from './ipcache.ts';
+
+/**
+ * Ranges that no external name can have: this host, multicast, link-local addresses, and those of cloud
+ * metadata. Containers have identities of their own.
+ */
+const NEVER = [
+  '0.0.0.0/8',
+  '127.0.0.0/8',
+  '169.254.0.0/16',
+  '224.0.0.0/3',
+  '::/127',
+  'fe80::/10',
+  'ff00::/8',
+  ...METADATA,
+].map(parseCidr);
+
+/** Addresses that NAT64 gateways translate to the IPv4 address in their last bytes (RFC 6052). */
+const TRANSLATED = parseCidr('64:ff9b::/96');
+
+/** Names of an address that events contain. An address of a content delivery network can have thousands. */
+const MAX_SHOWN = 10;
+
+/** The peer that each address belongs to, under one policy. */
+export type NamedPeers = ReadonlyMap<string, Peer>;
+
+/** What the addresses with one identity have in common. */
+type Group = NonNullable<Peer['named']>;
+
+export class NamedAddresses {
+  readonly #ipcache: Ipcache;
+  readonly #identities: CidrIdentities;
+  /** Names by address. */
+  readonly #names = new Map<string, Set<string>>();
+  /** The peers in force, by identity. */
+  #peers = new Map<number, Peer>();
+  /** Whether the ipcache still has the identities of an earlier process. */
+  #isInherited = true;
+
+  constructor(ipcache: Ipcache, identities: CidrIdentities) {
+    this.#ipcache = ipcache;
+    this.#identities = identities;
+  }
+
+  /** The peers in force, by identity. */
+  get peers(): ReadonlyMap<number, Peer> {
+    return this.#peers;
+  }
+
+  /** Returns the first names that have resolved to an address, ten at most. */
+  namesOf(address: string): readonly string[] {
+    const names: string[] = [];
+    for (const name of this.#names.get(address) ?? []) if (names.push(name) === MAX_SHOWN) break;
+    return names;
+  }
+
+  /** Adds a name to addresses. Returns those for which this is new and that an external name can have. */
+  add(name: string, addresses: readonly string[]): string[] {
+    const { cluster, host, nodes } = this.#ipcache.sources;
+    const own = new Set([...host, ...nodes.map(({ address }) => address)]);
+    const ranges = [...NEVER, ...cluster.map(parseCidr)];
+    const isExternal = (address: string): boolean => {
+      const cidr = translated(parseCidr(address));
+      return !own.has(cidr.address) && !ranges.some((range) => cidrContains(range, cidr));
+    };
+    const added = addresses.filter(
+      (address) => this.#names.get(address)?.has(name) !== true && isExternal(address),
+    );
+    for (const address of added) this.#names.set(address, (this.#names.get(address) ?? new Set()).add(name));
+    return added;
+  }
+
+  /** Removes a name from an address. In force with the next `apply`. Idempotent. */
+  remove(name: string, address: string): void {
+    const names = this.#names.get(address);
+    if (names?.delete(name) === true && names.size === 0) this.#names.delete(address);
+  }
+
+  /** Returns the peers of all addresses under a policy that may not be in force yet. */
+  plan(policy: CompiledPolicy): NamedPeers {
+    const groups = groupsOf(policy, this.#names.keys(), (address) =>
+      [...(this.#names.get(address) ?? [])].flatMap((name) => policy.names.selecting(name)),
+    );
+    if (this.#isInherited) this.#inherit(groups);
+    this.#isInherited = false;
+    return this.#plan(groups);
+  }
+
+  /**
+   * Returns the peers of addresses with a further name, under the policy in force. The work does not depend on their
+   * other names.
+   */
+  planName(policy: CompiledPolicy, name: string, addresses: readonly string[]): NamedPeers {
+    const selecting = policy.names.selecting(name);
+    const groups = groupsOf(policy, addresses, (address) => {
+      const { named } = this.#peers.get(this.#ipcache.identityOf(address)) ?? {};
+      return [...(named?.selectors ?? []), ...selecting];
+    });
+    return this.#plan(groups);
+  }
+
+  /** Returns for each new peer those in force to which its addresses belong. An address without one counts as its own. */
+  formerPeers(planned: NamedPeers): Map<number, Set<number>> {
+    const former = new Map<number, Set<number>>();
+    for (const [address, { id }] of planned) {
+      if (this.#peers.has(id)) continue;
+      const { id: before = id } = this.#peers.get(this.#ipcache.identityOf(address)) ?? {};
+      former.set(id, (former.get(id) ?? new Set<number>()).add(before));
+    }
+    return former;
+  }
+
+  /** Puts further peers into force whose policy entries exist. */
+  extend(planned: NamedPeers): void {
+    for (const peer of planned.values()) this.#peers.set(peer.id, peer);
+    this.#ipcache.addNamed(planned);
+  }
+
+  /** Puts peers into force whose policy entries exist, instead of the former. Returns the identities that are not used any more. */
+  apply(planned: NamedPeers): number[] {
+    const former = this.#peers;
+    this.#peers = new Map();
+    this.extend(planned);
+    this.#ipcache.removeNamed([...this.#ipcache.named].filter((address) => !planned.has(address)));
+    return [...former.keys()].filter((id) => !this.#peers.has(id));
+  }
+
+  #plan(groups: ReadonlyMap<string, Group>): NamedPeers {
+    const peerOf = (named: Group): Peer => ({
+      id: this.#identities.ofGroup(keyOf(named)),
+      labels: named.selectors.map((selector) => `fqdn:${selector}`),
+      named,
+    });
+    return new Map(Array.from(groups, ([address, group]) => [address, peerOf(group)]));
+  }
+
+  /**
+   * Keeps the identities of an earlier process whose addresses still form one group. With another identity they would get
+   * other sets of rules on requests, which resets their connections.
+   */
+  #inherit(groups: ReadonlyMap<string, Group>): void {
+    const keys = new Map<number, string | undefined>();
+    for (const address of this.#ipcache.named) {
+      const [id, group] = [this.#ipcache.identityOf(address), groups.get(address)];
+      const key = group && keyOf(group);
+      keys.set(id, keys.has(id) && keys.get(id) !== key ? undefined : key);
+    }
+    for (const [id, key] of keys) if (key !== undefined) this.#identities.restoreGroup(key, id);
+  }
+}
+
+function keyOf({ selectors, within }: Group): string {
+  return JSON.stringify([selectors, within]);
+}
+
+/** Returns the group of each address that a rule selects by name. */
+function groupsOf(
+  policy: CompiledPolicy,
+  addresses: Iterable<string>,
+  selectorsOf: (address: string) => string[],
+): Map<string, Group> {
+  const ranges = policy.cidrs.map(parseCidr).toSorted((a, b) => b.length - a.length);
+  const groups = new Map<string, Group>();
+  for (const address of addresses) {
+    const selectors = [...new Set(selectorsOf(address))].toSorted();
+    if (selectors.length === 0) continue;
+    const cidr = parseCidr(address);
+    groups.set(address, { selectors, within: ranges.find((range) => cidrContains(range, cidr))?.text });
+  }
+  return groups;
+}
+
+/** Returns the address to which packets to `cidr`, which is one address, are sent in the end. */
+function translated(cidr: Cidr): Cidr {
+  if (!cidrContains(TRANSLATED, cidr)) return cidr;
+  return parseCidr(addressBytes(cidr.address).subarray(12).join('.'));
+}

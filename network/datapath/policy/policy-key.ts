@@ -1,0 +1,25 @@
+/** The key that the policy map and the request map have in common. */
+import { PolicyDirection, type PolicyKey } from '../../../bpf/index.ts';
+import type { PolicyEntry } from '../../../policy/index.ts';
+
+type Key = Pick<PolicyEntry, 'direction' | 'peer' | 'protocol' | 'port' | 'portBits'>;
+
+const DIRECTION = { ingress: PolicyDirection.DIRECTION_INGRESS, egress: PolicyDirection.DIRECTION_EGRESS };
+/** Bits of struct policy_key between prefix_length and protocol: generation, subject, peer and direction. */
+const FIXED_BITS = 104;
+const PROTOCOL_BITS = 8;
+
+/** Each map must have space for the old and the new generation. */
+export const GENERATIONS = 2;
+
+export function keyOf(generation: number, subject: number, entry: Key): PolicyKey {
+  const { peer, protocol, port, portBits } = entry;
+  const prefixLength = protocol === 0 ? FIXED_BITS : FIXED_BITS + PROTOCOL_BITS + portBits;
+  return { prefixLength, generation, subject, peer, direction: DIRECTION[entry.direction], protocol, port };
+}
+
+/** The reverse of `keyOf`, for a key with a protocol. */
+export function entryOf({ direction, peer, port, prefixLength }: PolicyKey): Omit<Key, 'protocol'> {
+  const portBits = prefixLength - FIXED_BITS - PROTOCOL_BITS;
+  return { direction: direction === DIRECTION.ingress ? 'ingress' : 'egress', peer, port, portBits };
+}

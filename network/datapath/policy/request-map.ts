@@ -1,0 +1,244 @@
+/**
+ * Writes the request map, which maps a connection to its set of rules on requests. `PolicyMap` calls it in an
+ * order in which no allowed connection misses its entry.
+ */
+import { Listeners, UserError } from '../../../base/core/index.ts';
+import type { Maps, PolicyKey } from '../../../bpf/index.ts';
+import { filterText, type RequestEntry, type RequestFilter, TCP } from '../../../policy/index.ts';
+import { meshSizeOf, type PeerTable } from './mesh-room.ts';
+import { entryOf, GENERATIONS, keyOf } from './policy-key.ts';
+import { type NextPolicy, type Numbering, renumber } from './renumber.ts';
+import { allEntries, entriesOf, insert, type RequestTable, type SetEntry } from './request-table.ts';
+import { SetNumbers } from './set-numbers.ts';
+import { type CanBeNear, pairsOf, type SetPair } from './set-pairs.ts';
+
+const MAX_RELEASED = 64;
+
+/** The sets of rules on requests that are in force. While the agent restores its state, only `released` is known. */
+export interface RequestSets {
+  /** Called with the first policy, and whenever `sets`, `released` or `pairs` have changed. */
+  readonly onChanged: Listeners;
+  readonly sets: ReadonlyMap<number, RequestFilter>;
+  /** Sets whose rules were removed, the oldest first. Their open connections go on through the proxy. */
+  readonly released: ReadonlySet<number>;
+  /** Returns every combination of sets that a new connection on this host can get. */
+  pairs(): SetPair[];
+  /** Returns the sets of a subject. */
+  setsOf(subject: number): number[];
+  /** Drops a released set, so that its connections are reset. Ignores other numbers. */
+  forget(set: number): void;
+}
+
+type Owned = readonly [subject: number, entry: SetEntry];
+
+export class RequestMap implements RequestSets, PeerTable {
+  readonly onChanged = new Listeners();
+  readonly #maps: Pick<Maps, 'request' | 'released'>;
+  readonly #numbers = new SetNumbers();
+  #table: RequestTable = new Map();
+  #sets = new Map<number, RequestFilter>();
+  #released: Set<number>;
+  #size = 0;
+  #pairs: SetPair[] = [];
+  /** Whether the map contains the entries of an earlier process. */
+  #isInherited = true;
+  #isChanged = false;
+  /** What the listeners were told last. */
+  #announced: string[] = [];
+
+  constructor(maps: Pick<Maps, 'request' | 'released'>) {
+    this.#maps = maps;
+    this.#released = new Set([...maps.released.entries()].map(([set]) => set).toSorted((a, b) => a - b));
+  }
+
+  get sets(): ReadonlyMap<number, RequestFilter> {
+    return this.#sets;
+  }
+
+  get released(): ReadonlySet<number> {
+    return this.#released;
+  }
+
+  get capacity(): number {
+    return Math.floor(this.#maps.request.map.maxEntries / GENERATIONS);
+  }
+
+  get size(): number {
+    return this.#size;
+  }
+
+  get meshSize(): number {
+    return meshSizeOf(this.entries());
+  }
+
+  entries(): SetEntry[] {
+    return allEntries(this.#table).map(([, entry]) => entry);
+  }
+
+  hasPeer(subject: number, peer: number): boolean {
+    return this.#table.get(subject)?.has(peer) === true;
+  }
+
+  pairs(): SetPair[] {
+    return [...this.#pairs];
+  }
+
+  setsOf(subject: number): number[] {
+    return entriesOf(this.#table, subject).flatMap(({ far, near }) => [far, near].filter((set) => set !== 0));
+  }
+
+  forget(set: number): void {
+    if (!this.#released.has(set)) return;
+    this.#maps.released.delete(set);
+    this.#released.delete(set);
+    if (!this.#isInherited) this.#emit();
+  }
+
+  /** Tells the listeners of the changes since the last call, if there are any. */
+  announce(canBeNear: CanBeNear): void {
+    if (!this.#isChanged) return;
+    this.#isChanged = false;
+    this.#pairs = pairsOf(this.#table, canBeNear);
+    this.#emit();
+  }
+
+  /** Writes the generation after `current`, then calls `activate`. If either fails, nothing has changed. */
+  replace(current: number, next: NextPolicy, activate: () => void): void {
+    const before = this.#isInherited ? this.#inherit(current) : { table: this.#table, sets: this.#sets };
+    const taken = new Set([...setsIn(before.table), ...this.#released]);
+    const after = renumber(before, next, () => this.#newSet(taken));
+    const entries = allEntries(after.table);
+    const released = [...this.#released, ...after.released].slice(-MAX_RELEASED);
+    this.requireSpace(entries.length);
+    try {
+      this.#maps.released.setAll(released.map((set) => [set, 0]));
+      this.#write(current + 1, entries);
+      activate();
+    } catch (error) {
+      this.#delete(current + 1, entries);
+      this.#maps.released.deleteAll(after.released);
+      throw error;
+    }
+    this.#maps.released.deleteAll([...this.#released].filter((set) => !released.includes(set)));
+    this.#released = new Set(released);
+    this.#isInherited = false;
+    this.#adopt(after, entries.length);
+  }
+
+  /** Writes the entries of a subject for new peers, then calls `allow`. If either fails, nothing has changed. */
+  add(generation: number, subject: number, requests: readonly RequestEntry[], allow: () => void): void {
+    const fresh = requests.filter(({ peer }) => !this.hasPeer(subject, peer));
+    if (fresh.length === 0) return allow();
+    this.requireSpace(this.#size + fresh.length);
+    const sets = new Map(this.#sets);
+    const entries = this.#numbered(fresh, sets).map((entry): Owned => [subject, entry]);
+    try {
+      this.#write(generation, entries);
+      allow();
+    } catch (error) {
+      this.#delete(generation, entries);
+      throw error;
+    }
+    for (const [, entry] of entries) insert(this.#table, subject, entry);
+    this.#adopt({ table: this.#table, sets }, this.#size + entries.length);
+  }
+
+  /** Deletes all entries that have one of the identities as subject, or one of `asPeers` as peer. */
+  remove(generation: number, identities: readonly number[], asPeers = identities): void {
+    const removed: Owned[] = [];
+    for (const [subject, peers] of this.#table) {
+      for (const peer of identities.includes(subject) ? [...peers.keys()] : asPeers) {
+        for (const entry of peers.get(peer) ?? []) removed.push([subject, entry]);
+        peers.delete(peer);
+      }
+      if (peers.size === 0) this.#table.delete(subject);
+    }
+    if (removed.length === 0) return;
+    const used = setsIn(this.#table);
+    const sets = new Map([...this.#sets].filter(([set]) => used.has(set)));
+    this.#adopt({ table: this.#table, sets }, this.#size - removed.length);
+    this.#delete(generation, removed);
+  }
+
+  /** Deletes the entries of all other generations. */
+  sweep(generation: number): void {
+    const keys = [...this.#maps.request.entries()].map(([key]) => key);
+    this.#maps.request.deleteAll(keys.filter((key) => key.generation !== generation));
+  }
+
+  /** Throws UserError POLICY_TOO_LARGE if the map has no space for so many entries. */
+  requireSpace(size: number): void {
+    const { capacity } = this;
+    if (size <= capacity) return;
+    throw new UserError(
+      'POLICY_TOO_LARGE',
+      `the rules on requests need ${size} map entries, and the request map has space for ${capacity}`,
+      { hint: 'use rules on requests for fewer ports or peers' },
+    );
+  }
+
+  #inherit(generation: number): Numbering {
+    const table: RequestTable = new Map();
+    for (const [key, sets] of this.#maps.request.entries())
+      if (key.generation === generation) insert(table, key.subject, { ...entryOf(key), ...sets });
+    const used = setsIn(table);
+    // The earlier process may have ended between releasing a set and activating the policy without it.
+    for (const set of used) this.forget(set);
+    this.#numbers.skip([...used, ...this.#released]);
+    return { table, sets: new Map() };
+  }
+
+  /** Returns the entries with the numbers of equal sets. Adds the other filters to `sets`. */
+  #numbered(requests: readonly RequestEntry[], sets: Map<number, RequestFilter>): SetEntry[] {
+    const known = new Map([...sets].map(([set, filter]) => [filterText(filter), set]));
+    const taken = new Set([...sets.keys(), ...this.#released]);
+    const setOf = (filter: RequestFilter | undefined): number => {
+      if (filter === undefined) return 0;
+      const set = known.get(filterText(filter)) ?? this.#newSet(taken);
+      known.set(filterText(filter), set);
+      sets.set(set, filter);
+      return set;
+    };
+    return requests.map((entry) => ({ ...entry, far: setOf(entry.far), near: setOf(entry.near) }));
+  }
+
+  #newSet(taken: Set<number>): number {
+    const set = this.#numbers.next((each) => taken.has(each));
+    taken.add(set);
+    return set;
+  }
+
+  #adopt({ table, sets }: Numbering, size: number): void {
+    this.#table = table;
+    this.#sets = sets;
+    this.#size = size;
+    this.#isChanged = true;
+  }
+
+  #write(generation: number, entries: readonly Owned[]): void {
+    this.#maps.request.setAll(entries.map((owned) => [requestKey(generation, owned), owned[1]]));
+  }
+
+  #delete(generation: number, entries: readonly Owned[]): void {
+    this.#maps.request.deleteAll(entries.map((owned) => requestKey(generation, owned)));
+  }
+
+  #emit(): void {
+    const sets = [...this.#sets].toSorted(([a], [b]) => a - b);
+    const state = [
+      JSON.stringify([this.#pairs, [...this.#released], sets.map(([set]) => set)]),
+      ...sets.map(([, filter]) => filterText(filter)),
+    ];
+    if (state.every((text, at) => text === this.#announced[at])) return;
+    this.#announced = state;
+    this.onChanged.emit();
+  }
+}
+
+function requestKey(generation: number, [subject, entry]: Owned): PolicyKey {
+  return keyOf(generation, subject, { ...entry, protocol: TCP });
+}
+
+function setsIn(table: RequestTable): Set<number> {
+  return new Set(allEntries(table).flatMap(([, { far, near }]) => [far, near].filter((set) => set !== 0)));
+}

@@ -1,0 +1,45 @@
+/** The entries of the request map in memory. */
+import { type Distance, lookUp, type RequestKey } from '../../../policy/index.ts';
+
+/** An entry with the number of a set for each distance; 0 for none. */
+export type SetEntry = RequestKey & Record<Distance, number>;
+
+/** Entries by subject and peer. Subjects without entries are absent. */
+export type RequestTable<Entry = SetEntry> = Map<number, Map<number, Entry[]>>;
+
+export function insert<Entry extends RequestKey>(
+  table: RequestTable<Entry>,
+  subject: number,
+  entry: Entry,
+): void {
+  const peers = table.get(subject) ?? new Map<number, Entry[]>();
+  const entries = peers.get(entry.peer) ?? [];
+  entries.push(entry);
+  table.set(subject, peers.set(entry.peer, entries));
+}
+
+export function entriesOf<Entry>(table: RequestTable<Entry>, subject: number): Entry[] {
+  return [...(table.get(subject)?.values() ?? [])].flat();
+}
+
+export function allEntries<Entry>(table: RequestTable<Entry>): [subject: number, entry: Entry][] {
+  return [...table.keys()].flatMap((subject) =>
+    entriesOf(table, subject).map((entry): [number, Entry] => [subject, entry]),
+  );
+}
+
+/** The connections of a subject with a peer or peer class, on some ports. */
+export interface Position {
+  subject: number;
+  key: RequestKey;
+  distance: Distance;
+}
+
+/** Returns what the datapath finds for a position. */
+export function valueAt<Value>(
+  table: RequestTable<RequestKey & Record<Distance, Value>>,
+  { subject, key, distance }: Position,
+): Value | undefined {
+  const peers = table.get(subject);
+  return lookUp((peer) => peers?.get(peer) ?? [], key, distance)?.[distance];
+}

@@ -1,0 +1,123 @@
+/**
+ * Docker's DNS server in the network namespaces of containers. Filters on their loopback devices pass its queries to the
+ * agent's sockets while these are open, and otherwise copy its answers (bpf/lib/dns/resolver.h).
+ */
+import { closeSync, existsSync } from 'node:fs';
+import { createSocket } from 'node:dgram';
+import type { Socket as Datagrams } from 'node:dgram';
+import { createServer, Socket } from 'node:net';
+import type { Server } from 'node:net';
+import { loadResolver, type Maps } from '../../../bpf/index.ts';
+import {
+  attachClsactWithClass,
+  type BpfObject,
+  closedFirst,
+  detachClsact,
+  inNetworkNamespace,
+  openBound,
+  openServer,
+  startConnecting,
+} from '../../../base/kernel/index.ts';
+import { takeUnanswered, type UnansweredQuery } from './unanswered.ts';
+
+export const DOCKER_DNS = '127.0.0.11';
+const DOCKER_PORT = 53;
+const AGENT_PORT = 253;
+const LOCAL = '127.0.0.1';
+/** Index of the loopback device in every network namespace. */
+const LOOPBACK = 1;
+
+/** A part of a container's queries. */
+export type QueryShare = 'none' | 'tcp' | 'all';
+
+/** In all methods, `sandbox` is the path of a container's network namespace. They throw KernelError. */
+export class DockerResolvers {
+  readonly #maps: Maps;
+  #loaded: BpfObject | undefined;
+
+  constructor(maps: Maps) {
+    this.#maps = maps;
+  }
+
+  /** A host without Docker does not need the programs. */
+  get #object(): BpfObject {
+    return (this.#loaded ??= loadResolver(this.#maps));
+  }
+
+  /**
+   * Attaches or replaces the filters, which outlast this process. Queries that are `guarded` never reach Docker's server: they
+   * wait while the agent has no socket for them.
+   */
+  attach(sandbox: string, { endpointId, guarded }: { endpointId: number; guarded: QueryShare }): void {
+    const egress = this.#object.program('resolver_egress');
+    const ingress = this.#object.program(`guard_${guarded}`);
+    inNetworkNamespace(sandbox, () => attachClsactWithClass({ egress, ingress }, LOOPBACK, endpointId));
+  }
+
+  /** Does nothing if there are no filters, or if the container has ended. */
+  detach(sandbox: string): void {
+    try {
+      inNetworkNamespace(sandbox, () => {
+        for (const direction of ['ingress', 'egress'] as const) detachClsact(LOOPBACK, direction);
+      });
+    } catch (error) {
+      if (existsSync(sandbox)) throw error;
+    }
+  }
+
+  /** Opens the socket that gets the container's UDP queries in place of Docker's server. */
+  takeDatagrams(sandbox: string): Datagrams {
+    return this.#open(sandbox, () => openServer(DOCKER_DNS, AGENT_PORT, 'UDP'), datagramsOf);
+  }
+
+  /** Returns the UDP queries that have waited for that socket, once. */
+  takeUnanswered(endpointId: number): UnansweredQuery[] {
+    return takeUnanswered(this.#maps, endpointId);
+  }
+
+  /** Opens the socket that gets the container's TCP connections in place of Docker's server. */
+  takeConnections(sandbox: string): Server {
+    const listen = (fd: number): Server =>
+      createServer({ allowHalfOpen: true, noDelay: true }).listen({ fd });
+    return this.#open(sandbox, () => closedFirst(openServer(DOCKER_DNS, AGENT_PORT, 'TCP')), listen);
+  }
+
+  /** Opens a socket for queries to Docker's server. */
+  openDatagrams(sandbox: string): Datagrams {
+    return this.#open(sandbox, () => openBound(LOCAL, 'UDP').fd, datagramsOf);
+  }
+
+  /** Connects to Docker's server. */
+  connect(sandbox: string): Socket {
+    const connect = (fd: number): Socket => {
+      startConnecting(fd, DOCKER_DNS, DOCKER_PORT);
+      return new Socket({ fd, readable: true, writable: true });
+    };
+    return this.#open(sandbox, () => openBound(LOCAL).fd, connect);
+  }
+
+  close(): void {
+    this.#loaded?.close();
+    this.#loaded = undefined;
+  }
+
+  /** Opens a socket that the filters recognize as the agent's, and returns the result of `use`. Closes it if that throws. */
+  #open<T>(sandbox: string, open: () => number, use: (fd: number) => T): T {
+    const fd = inNetworkNamespace(sandbox, open);
+    try {
+      const key = Buffer.alloc(4);
+      key.writeInt32LE(fd);
+      this.#object.map('weir_own_socket').update(key, Buffer.alloc(4));
+      return use(fd);
+    } catch (error) {
+      closeSync(fd);
+      throw error;
+    }
+  }
+}
+
+function datagramsOf(fd: number): Datagrams {
+  return createSocket('udp4')
+    .on('error', () => {})
+    .bind({ fd });
+}

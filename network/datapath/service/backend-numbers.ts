@@ -1,0 +1,130 @@
+/**
+ * Numbers of backends. Connections store the number of their backend, and a number is in the map while its backend takes
+ * new connections. So clients with affinity leave a backend that stopped. Numbers survive the process.
+ */
+import { UserError } from '../../../base/core/index.ts';
+import { ServiceFlag } from '../../../bpf/index.ts';
+import type { Maps, ServiceKey } from '../../../bpf/index.ts';
+
+interface Target {
+  address: string;
+  port: number;
+}
+
+/** @limit services | backends, counted for each port of each service | The change is refused (BACKENDS_EXHAUSTED). */
+const LAST_NUMBER = 65_535;
+
+export function isBalanced(flags: number): boolean {
+  return (flags & ServiceFlag.SERVICE_BALANCED) !== 0;
+}
+
+function nameOf({ address, port }: Target): string {
+  return `${address} ${port}`;
+}
+
+export class BackendNumbers {
+  readonly #maps: Pick<Maps, 'service' | 'backend'>;
+  /** By key of the service's port, then by backend. */
+  readonly #byKey = new Map<string, Map<string, number>>();
+  readonly #used = new Set<number>();
+  readonly #active = new Set<number>();
+  /** Last id of a set of backends in the map when this process started. */
+  readonly lastSet: number;
+  #next = 1;
+
+  constructor(maps: Pick<Maps, 'service' | 'backend'>) {
+    this.#maps = maps;
+    let last = 0;
+    for (const [{ service }, { number }] of maps.backend.entries()) {
+      last = Math.max(last, service);
+      this.#used.add(number);
+    }
+    this.lastSet = last;
+  }
+
+  /** Continues with the numbers that an earlier process used for these frontends. */
+  adopt(key: string, frontends: readonly ServiceKey[]): void {
+    const { service, backend } = this.#maps;
+    const numbers = new Map<string, number>();
+    for (const frontend of frontends) {
+      const { id = 0, slots = 0, flags = 0 } = service.get(frontend) ?? {};
+      for (let slot = 0; isBalanced(flags) && slot < slots; slot++) {
+        const found = backend.get({ service: id, slot });
+        if (found !== undefined) numbers.set(nameOf(found), found.number);
+      }
+    }
+    this.#byKey.set(key, numbers);
+  }
+
+  /** Throws UserError BACKENDS_EXHAUSTED. */
+  of(key: string, target: Target): number {
+    const numbers = this.#byKey.get(key) ?? new Map<string, number>();
+    this.#byKey.set(key, numbers);
+    const name = nameOf(target);
+    const number = numbers.get(name) ?? this.#free();
+    numbers.set(name, number);
+    return number;
+  }
+
+  /** Marks these backends as taking new connections, and releases the numbers of all others of the port. */
+  activate(key: string, targets: readonly Target[]): void {
+    const wanted = new Map(targets.map((target) => [nameOf(target), target]));
+    const numbers = this.#byKey.get(key) ?? new Map<string, number>();
+    const added = [...wanted].flatMap(([name, { address, port }]) => {
+      const number = numbers.get(name);
+      if (number === undefined || this.#active.has(number)) return [];
+      this.#active.add(number);
+      return [
+        [
+          { service: 0, slot: number },
+          { address, port, number },
+        ] as const,
+      ];
+    });
+    this.#maps.backend.setAll(added);
+    this.#drop([...numbers].filter(([name]) => !wanted.has(name)).map(([, number]) => number));
+    for (const name of numbers.keys()) if (!wanted.has(name)) numbers.delete(name);
+  }
+
+  release(key: string): void {
+    this.#drop([...(this.#byKey.get(key)?.values() ?? [])]);
+    this.#byKey.delete(key);
+  }
+
+  /** Deletes everything in the map that belongs neither to these sets nor to an active backend. */
+  sweep(sets: ReadonlySet<number>): void {
+    const { backend } = this.#maps;
+    const leaked = [...backend.entries()].filter(([{ service, slot }]) =>
+      service === 0 ? !this.#active.has(slot) : !sets.has(service),
+    );
+    backend.deleteAll(leaked.map(([key]) => key));
+    this.#used.clear();
+    for (const numbers of this.#byKey.values()) for (const number of numbers.values()) this.#used.add(number);
+  }
+
+  #drop(numbers: readonly number[]): void {
+    this.#maps.backend.deleteAll(numbers.map((slot) => ({ service: 0, slot })));
+    for (const number of numbers) {
+      this.#active.delete(number);
+      this.#used.delete(number);
+    }
+  }
+
+  /** The numbers of removed backends are used again as late as possible, because old connections still have them. */
+  #free(): number {
+    while (this.#used.size < LAST_NUMBER) {
+      const number = this.#next;
+      this.#next = (this.#next % LAST_NUMBER) + 1;
+      if (this.#used.has(number)) continue;
+      this.#used.add(number);
+      return number;
+    }
+    throw new UserError(
+      'BACKENDS_EXHAUSTED',
+      `the ports of all services have ${LAST_NUMBER} backends already`,
+      {
+        hint: 'remove services, ports or backends',
+      },
+    );
+  }
+}

@@ -1,0 +1,361 @@
+/**
+ * Load balancing: ports of services, each with several backends. A change takes effect in one step for every address:
+ * the backends are written under a new id, and then the frontend refers to that id.
+ */
+import { familyOf, Listeners, UserError } from '../../../base/core/index.ts';
+import type { Family } from '../../../base/core/index.ts';
+import { ServiceFlag } from '../../../bpf/index.ts';
+import type { Maps, Service as MapEntry, ServiceKey } from '../../../bpf/index.ts';
+import type { HostPort } from '../../../base/kernel/index.ts';
+import { configureExternal } from '../config.ts';
+import type { Ipcache } from '../policy/ipcache.ts';
+import { BackendNumbers, isBalanced } from './backend-numbers.ts';
+import type { BalancedPort } from './balanced-port.ts';
+import type { ConnectedSockets } from './connected-sockets.ts';
+import type { Frontend } from './frontend.ts';
+import { type HeldPorts, holdPorts, releaseHeld } from './held-ports.ts';
+import { backendsAt, type Place, placesOf, PROTOCOL, setOf } from './places.ts';
+import { ANY, isWildcard } from './port-table.ts';
+import { PublicPorts } from './public-ports.ts';
+import { type Relayed, RelayedBackends } from './relayed-backends.ts';
+import { slotsOf } from './slots.ts';
+
+export interface BalancerOptions {
+  maps: Pick<Maps, 'service' | 'backend' | 'relayed' | 'config'>;
+  ipcache: Pick<Ipcache, 'services' | 'addService' | 'remove'>;
+  /** Reserves a port of the host. Throws UserError PORT_IN_USE if a container or process has it. */
+  reserve: (port: HostPort, owner: string) => Disposable;
+  /** Follows the UDP backends of Kubernetes, and is closed with the balancer. */
+  sockets?: ConnectedSockets;
+  hasIpv6: boolean;
+  /** Whether the host has `host-routing: direct`. */
+  isDirect?: boolean;
+  /** Whether an address belongs to a container of weir's networks. */
+  isContainer: (address: string) => boolean;
+}
+
+interface BackendSet {
+  id: number;
+  slots: number;
+  /** The last slots, whose backends are on other hosts. */
+  far: number;
+  /** Of the backends. */
+  family: Family;
+}
+
+interface Entry {
+  port: BalancedPort;
+  id: number;
+  places: Place[];
+  /** The backends in the map, by `setOf`. */
+  sets: Map<string, BackendSet>;
+  held: HeldPorts;
+  /** The places that are not the service's own addresses. */
+  published: Frontend[];
+}
+
+/** Published ports have smaller ids. */
+const FIRST_ID = 65_536;
+/** Port 0 stands for all. */
+const DNS_PORTS = [53, 0];
+const NONE_HELD: HeldPorts = new Map();
+const TICK_NS = 2 ** 30;
+
+function ticksOf(seconds: number): number {
+  return Math.ceil((seconds * 1e9) / TICK_NS);
+}
+
+function relayedOf({ protocol, relayed = [], floating = [] }: BalancedPort): Relayed {
+  const keys =
+    protocol === 'icmp' ? [] : relayed.map((target) => ({ ...target, protocol: PROTOCOL[protocol] }));
+  return { keys, isFloating: floating.length > 0 };
+}
+
+export class Balancer {
+  /** Called after a port with ports of the host has changed. */
+  readonly onPublished = new Listeners();
+  /** Called in its place for a port with Kubernetes' rules, with its former and its new frontends. */
+  readonly onExposed = new Listeners<[before: readonly Frontend[], now: readonly Frontend[]]>();
+  readonly #options: BalancerOptions;
+  readonly #entries = new Map<string, Entry>();
+  readonly #numbers: BackendNumbers;
+  readonly #relayed: RelayedBackends;
+  readonly #public: PublicPorts;
+  /** What `frontends` returns, by key. */
+  readonly #ordinary = new Map<string, Frontend[]>();
+  /** What `forDns` returns, by key. */
+  readonly #forDns = new Map<string, BalancedPort>();
+  /** Number of ports that use an address. */
+  readonly #uses = new Map<string, number>();
+  #lastId = FIRST_ID - 1;
+  #lastSet: number;
+
+  constructor(options: BalancerOptions) {
+    this.#options = options;
+    this.#numbers = new BackendNumbers(options.maps);
+    this.#relayed = new RelayedBackends(options.maps.relayed);
+    const isInternal = (address: string): boolean => this.#uses.has(address) || options.isContainer(address);
+    this.#public = new PublicPorts({ map: options.maps.service, isInternal });
+    this.#lastSet = this.#numbers.lastSet;
+  }
+
+  list(): (BalancedPort & { id: number })[] {
+    return [...this.#entries.values()].map(({ port, id }) => ({ ...port, id }));
+  }
+
+  /** Returns the ports of the host that lead to services, without node ports and external addresses. */
+  frontends(): Frontend[] {
+    return [...this.#ordinary.values()].flat();
+  }
+
+  /** Returns the ports that a query to port 53 of some address may reach. */
+  forDns(): BalancedPort[] {
+    return [...this.#forDns.values()];
+  }
+
+  /** Returns the node ports of Kubernetes. */
+  nodePorts(): Frontend[] {
+    const all = [...this.#entries.values()].flatMap(({ published }) => published);
+    return all.filter(({ isKubernetes, address }) => isKubernetes && isWildcard(address));
+  }
+
+  /** Returns the port. Throws UserError PORT_IN_USE if a service has it on an external address. */
+  requireUnused(port: HostPort): HostPort {
+    const { address, port: number, protocol } = port;
+    if (!this.#public.isExternal({ address, port: number, protocol: PROTOCOL[protocol] })) return port;
+    throw new UserError(
+      'PORT_IN_USE',
+      `port ${number}/${protocol} of ${address} is in use by a Service of Kubernetes`,
+    );
+  }
+
+  /**
+   * Writes a new or changed port. Throws UserError PORT_IN_USE if a port of the host is taken, SERVICE_ROUTING,
+   * BACKENDS_EXHAUSTED or MapFullError; nothing has changed then.
+   */
+  set(port: BalancedPort): void {
+    const before = this.#entries.get(port.key);
+    if (before !== undefined && JSON.stringify(before.port) === JSON.stringify(port)) return;
+    const places = placesOf(port, this.#options.hasIpv6);
+    this.#requireAccepted(port, places);
+    const held = this.#hold(port, before?.held);
+    const id = before?.id ?? ++this.#lastId;
+    const entry: Entry = { port, id, held, places, sets: new Map(), published: [] };
+    const keys = places.map(({ key }) => key);
+    if (before === undefined) this.#numbers.adopt(port.key, keys);
+    // with new numbers, clients with affinity do not keep these backends when another service gets the port
+    else if (before.port.hostPorts.some((each) => !port.hostPorts.includes(each)))
+      this.#numbers.release(port.key);
+    try {
+      this.#relayed.add(relayedOf(port));
+      this.#write(entry);
+    } catch (error) {
+      this.#discard(entry, before);
+      throw error;
+    }
+    entry.published = places.flatMap((place) => (place.kind === 'own' ? [] : this.#frontendOf(place, port)));
+    this.#entries.set(port.key, entry);
+    this.#useAddresses(port, 1);
+    if (before !== undefined) this.#end(before, entry);
+    this.#announce(port.key, before, entry);
+  }
+
+  /** Removes what an incomplete write has left. `before` stays in force. */
+  #discard(entry: Entry, before: Entry | undefined): void {
+    const { maps } = this.#options;
+    this.#deleteBackends(entry);
+    const kept = new Set(before?.places.map(({ key }) => JSON.stringify(key)));
+    maps.service.deleteAll(
+      entry.places.map(({ key }) => key).filter((key) => !kept.has(JSON.stringify(key))),
+    );
+    if (before === undefined) this.#numbers.release(entry.port.key);
+    else {
+      this.#numbers.activate(entry.port.key, before.port.backends);
+      this.#writeFrontends(before);
+    }
+    releaseHeld(entry.held, before?.held);
+  }
+
+  #deleteBackends({ port, sets }: Entry): void {
+    this.#relayed.remove(relayedOf(port));
+    for (const { id, slots } of sets.values())
+      this.#options.maps.backend.deleteAll(
+        Array.from({ length: slots }, (_, slot) => ({ service: id, slot })),
+      );
+  }
+
+  /** Idempotent. */
+  remove(key: string): void {
+    const entry = this.#entries.get(key);
+    if (entry === undefined) return;
+    this.#entries.delete(key);
+    this.#end(entry);
+    this.#numbers.release(key);
+    this.#announce(key, entry, undefined);
+  }
+
+  /** Deletes what an earlier process left and nothing has set since. */
+  sweep(): void {
+    const { maps, ipcache } = this.#options;
+    const entries = [...this.#entries.values()];
+    const known = new Set(entries.flatMap(({ places }) => places.map(({ key }) => JSON.stringify(key))));
+    const isLeaked = ([key, { flags }]: [ServiceKey, MapEntry]): boolean =>
+      isBalanced(flags) && !known.has(JSON.stringify(key));
+    maps.service.deleteAll([...maps.service.entries()].filter(isLeaked).map(([key]) => key));
+    const sets = new Set(entries.flatMap((entry) => [...entry.sets.values()].map(({ id }) => id)));
+    this.#numbers.sweep(sets);
+    this.#relayed.sweep();
+    configureExternal(
+      maps.config,
+      entries.some(({ port }) => port.external?.[0] !== undefined),
+    );
+    for (const address of ipcache.services) if (!this.#uses.has(address)) ipcache.remove(address);
+    this.#options.sockets?.noteChange();
+  }
+
+  /** Closes the sockets that reserve ports of the host; the services stay active. */
+  close(): void {
+    this.#options.sockets?.close();
+    for (const { held } of this.#entries.values()) releaseHeld(held);
+  }
+
+  /** Writes the backends, then the frontends that refer to them. */
+  #write(entry: Entry): void {
+    const { maps } = this.#options;
+    const { port, places, sets } = entry;
+    if (port.external?.[0] !== undefined) configureExternal(maps.config, true);
+    for (const place of places) {
+      if (sets.has(setOf(place))) continue;
+      const all = slotsOf(backendsAt(place, port, this.#options.isContainer));
+      const family = all[0] === undefined ? place.family : familyOf(all[0].address);
+      const [far = [], near = []] = [true, false].map((isFar) =>
+        all.filter(({ isRemote = false }) => isRemote === isFar),
+      );
+      const slots = [...near, ...far];
+      const id = ++this.#lastSet;
+      const backends = slots.map(({ address, port: target }, slot) => {
+        const number = this.#numbers.of(port.key, { address, port: target });
+        return [
+          { service: id, slot },
+          { address, port: target, number },
+        ] as const;
+      });
+      sets.set(setOf(place), { id, slots: slots.length, far: far.length, family });
+      maps.backend.setAll(backends);
+    }
+    this.#writeFrontends(entry);
+    this.#numbers.activate(port.key, port.backends);
+  }
+
+  #writeFrontends({ port, places, sets }: Entry): void {
+    this.#options.maps.service.setAll(
+      places.map((place) => [place.key, this.#valueOf(port, place, sets.get(setOf(place))!)]),
+    );
+  }
+
+  /** The address only specifies the family of the backends. */
+  #valueOf(port: BalancedPort, { kind }: Place, { id, slots, far, family }: BackendSet): MapEntry {
+    const address = ANY[family];
+    const affinity = ticksOf(port.affinitySeconds);
+    const flags =
+      ServiceFlag.SERVICE_BALANCED |
+      (port.isKubernetes ? ServiceFlag.SERVICE_KUBERNETES : 0) |
+      (port.isOnPeers && kind === 'own' ? ServiceFlag.SERVICE_MESH : 0) |
+      (kind === 'external' ? ServiceFlag.SERVICE_EXTERNAL : 0);
+    return { address, port: far, flags, id, slots, affinity };
+  }
+
+  /** Removes what the port had and `next` does not have. */
+  #end(entry: Entry, next?: Entry): void {
+    const { maps } = this.#options;
+    const kept = new Set(next?.places.map(({ key }) => JSON.stringify(key)));
+    maps.service.deleteAll(
+      entry.places.map(({ key }) => key).filter((key) => !kept.has(JSON.stringify(key))),
+    );
+    this.#deleteBackends(entry);
+    this.#useAddresses(entry.port, -1);
+    releaseHeld(entry.held, next?.held);
+  }
+
+  /** The other ports of a service have the same address. */
+  #useAddresses({ addresses, isKubernetes }: BalancedPort, change: 1 | -1): void {
+    const { ipcache } = this.#options;
+    for (const address of addresses) {
+      const uses = (this.#uses.get(address) ?? 0) + change;
+      if (uses === 0) {
+        this.#uses.delete(address);
+        ipcache.remove(address);
+        continue;
+      }
+      this.#uses.set(address, uses);
+      if (uses === 1 && change === 1) ipcache.addService(address, isKubernetes);
+    }
+  }
+
+  #requireAccepted(port: BalancedPort, places: readonly Place[]): void {
+    if (this.#options.isDirect && port.isKubernetes && places.some(({ kind }) => kind !== 'own'))
+      throw new UserError(
+        'SERVICE_ROUTING',
+        'node ports and external addresses do not work with host-routing: direct',
+        {
+          hint: 'start the agent with host-routing: auto',
+        },
+      );
+    this.#public.requireFree(port, places);
+  }
+
+  /** Returns a place other than the service's own addresses, as clients outside find it. */
+  #frontendOf(place: Place, port: BalancedPort): Frontend {
+    const { key, kind, sourceRanges } = place;
+    const { affinitySeconds, isKubernetes, outsideBackends: backends = port.backends } = port;
+    const usable = backendsAt(place, { ...port, backends }, this.#options.isContainer);
+    const near = kind === 'floating' || isKubernetes ? [] : usable.filter(({ isRemote }) => !isRemote);
+    const chosen = near.length > 0 ? near : usable;
+    const ordered = kind === 'floating' ? chosen : [...new Set(slotsOf(chosen))];
+    const targets = ordered.map(({ address, port: own, weight }) => ({
+      address,
+      port: own || key.port,
+      weight,
+    }));
+    const isDropped = targets.length === 0 && backendsAt(place, port, this.#options.isContainer).length > 0;
+    return {
+      ...key,
+      targets,
+      affinitySeconds,
+      ...(kind === 'floating' && { isFloating: true }),
+      ...(isKubernetes && { isKubernetes }),
+      ...(isDropped && { isDropped }),
+      ...(sourceRanges && { sourceRanges }),
+    };
+  }
+
+  #index(key: string, before: Entry | undefined, now: Entry | undefined): void {
+    const { places = [], published = [] } = now ?? {};
+    const ordinary = published.filter(({ isKubernetes, isFloating }) => !isKubernetes || isFloating);
+    if (ordinary.length > 0) this.#ordinary.set(key, ordinary);
+    else this.#ordinary.delete(key);
+    if (now && places.some((place) => DNS_PORTS.includes(place.key.port))) this.#forDns.set(key, now.port);
+    else this.#forDns.delete(key);
+    this.#public.replace(key, before?.places ?? [], places);
+  }
+
+  /** Notes the new frontends, and calls the listeners. */
+  #announce(key: string, before: Entry | undefined, now: Entry | undefined): void {
+    const [former = [], published = []] = [before?.published, now?.published];
+    this.#index(key, before, now);
+    if (before?.port.isKubernetes && before.port.protocol === 'udp') this.#options.sockets?.noteChange();
+    const changed = [...former, ...published];
+    if (changed.some(({ isKubernetes }) => isKubernetes)) this.onExposed.emit(former, published);
+    else if (changed.length > 0) this.onPublished.emit();
+  }
+
+  #hold({ key, protocol, hostPorts, bound = [] }: BalancedPort, before?: HeldPorts): HeldPorts {
+    if (protocol !== 'tcp' && protocol !== 'udp') return NONE_HELD;
+    const { hasIpv6: hasBothFamilies, reserve } = this.#options;
+    const ports = [
+      ...hostPorts.map((port) => ({ address: ANY[4], port, protocol, hasBothFamilies })),
+      ...bound.map(({ address, port }) => ({ address, port, protocol })),
+    ];
+    return ports.length === 0 ? NONE_HELD : holdPorts(ports, (port) => reserve(port, key), before);
+  }
+}

@@ -1,0 +1,62 @@
+/**
+ * A connected UDP socket of the host has the address of its backend, so it cannot move to another one. When a Service of
+ * Kubernetes no longer has that backend, the socket's process gets ECONNABORTED, and can connect again.
+ */
+import { describeError, familyOf } from '../../../base/core/index.ts';
+import type { Log } from '../../../base/core/index.ts';
+import { connectedSockets } from '../../../bpf/index.ts';
+import type { Maps, SocketRoute } from '../../../bpf/index.ts';
+import { selectConnections } from '../../../base/kernel/index.ts';
+import { PROTOCOL } from './places.ts';
+import { ANY } from './port-table.ts';
+
+/** The changes of this time share one listing of all sockets. */
+const GATHER_MS = 50;
+
+export interface ConnectedSocketsOptions {
+  bpffs: string;
+  log: Log;
+  maps: Pick<Maps, 'service' | 'backend'>;
+}
+
+export class ConnectedSockets {
+  readonly #options: ConnectedSocketsOptions;
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor(options: ConnectedSocketsOptions) {
+    this.#options = options;
+  }
+
+  /** Compares the sockets with the maps soon. Call it after backends for UDP may have changed. */
+  noteChange(): void {
+    this.#timer ??= setTimeout(() => this.#endStale(), GATHER_MS).unref();
+  }
+
+  /** The maps are not accessed afterwards. */
+  close(): void {
+    clearTimeout(this.#timer);
+  }
+
+  #endStale(): void {
+    const { bpffs, log } = this.#options;
+    this.#timer = undefined;
+    try {
+      const stale = new Map([...connectedSockets(bpffs)].filter(([, route]) => !this.#hasBackend(route)));
+      if (stale.size > 0) selectConnections((_local, _remote, cookie) => stale.has(cookie), 'udp');
+    } catch (error) {
+      log.warn('sockets of the host keep a removed backend', { reason: describeError(error) });
+    }
+  }
+
+  #hasBackend({ frontend, frontendPort, backend, backendPort }: SocketRoute): boolean {
+    const { maps } = this.#options;
+    const key = { address: frontend, port: frontendPort, protocol: PROTOCOL.udp };
+    const service = maps.service.get(key) ?? maps.service.get({ ...key, address: ANY[familyOf(frontend)] });
+    if (service === undefined) return false;
+    for (let slot = 0; slot < service.slots; slot++) {
+      const target = maps.backend.get({ service: service.id, slot });
+      if (target?.address === backend && target.port === backendPort) return true;
+    }
+    return false;
+  }
+}

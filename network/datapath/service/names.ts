@@ -1,0 +1,380 @@
+/**
+ * Names of services and containers. The datapath answers queries of containers for them, also while the agent is not running. Unknown
+ * names below "weir" do not exist; other unknown names are resolved by the host's DNS servers.
+ */
+import { BugError, describeError, familyOf, Listeners } from '../../../base/core/index.ts';
+import { EndpointFlag, nameKeyOffset, nameKeySize } from '../../../bpf/index.ts';
+import type { Maps, NameEntry, NameKey } from '../../../bpf/index.ts';
+import { type MeshName, MeshNames } from './mesh-names.ts';
+
+export interface ServiceName {
+  /** Lower case, without the final dot: "web.weir" or "web". */
+  name: string;
+  /** Network group whose containers can resolve the name. */
+  group: number;
+  /** At most one address per family. */
+  addresses: readonly string[];
+  /** Whether only other clusters declare the service. */
+  isOfPeer?: boolean;
+}
+
+/** A name of containers on other hosts. */
+export interface ContainerName extends ServiceName {
+  /** Of all these containers. The datapath answers with the first one of each family. */
+  addresses: readonly string[];
+  /** Whether the name exists without addresses, because no host of its containers is reachable. */
+  isUnreachable?: boolean;
+  /** Whether it has the form NAME.NETWORK. */
+  isQualified?: boolean;
+}
+
+type GroupName = Pick<ServiceName, 'name' | 'group'>;
+type Entry = readonly [NameKey, NameEntry];
+
+/** In place of an address that a name does not have. */
+const UNSPECIFIED: ReadonlySet<string> = new Set(['0.0.0.0', '::']);
+const DOMAIN = '.weir';
+const BELOW_WEIR = '\x04weir';
+/** Enough for a label of 63 characters below "weir". */
+const MAX_LENGTH = nameKeySize - nameKeyOffset.name;
+/** A quarter of the map, so that NAME.NETWORK leaves room for the usual names. The agent answers the others. */
+const MAX_QUALIFIED = 8192;
+/** The part of the map up to which names of a mesh are added. */
+const MESH_FILL = 0.75;
+
+/** Whether DNS messages can contain the name, and the datapath answers it. */
+function isValid(name: string): boolean {
+  return name.length + 1 < MAX_LENGTH && name.split('.').every((label) => /^[^A-Z]{1,63}$/.test(label));
+}
+
+/** Returns a name as in DNS messages, without the last zero: each label after a byte with its length. */
+function encode(name: string): string {
+  if (!isValid(name)) throw new BugError(`"${name}" is not a valid name of a service`);
+  return name
+    .split('.')
+    .map((label) => String.fromCharCode(label.length) + label)
+    .join('');
+}
+
+function entryOf({ name, group, addresses }: ServiceName): Entry {
+  const [ip4 = '0.0.0.0', ip6 = '::'] = ([4, 6] as const).map((family) =>
+    addresses.find((address) => familyOf(address) === family),
+  );
+  return [
+    { group, name: encode(name) },
+    { ip4, ip6 },
+  ];
+}
+
+/** Returns an entry for the root in each network group that has names. The datapath uses the DNS proxy only there. */
+function rootsOf(names: readonly ServiceName[]): Entry[] {
+  const groups = new Set(names.map(({ group }) => group));
+  return [...groups].map((group) => [
+    { group, name: '' },
+    { ip4: '0.0.0.0', ip6: '::' },
+  ]);
+}
+
+function keyOf({ group, name }: GroupName): string {
+  return `${group} ${name}`;
+}
+
+function textOf([{ group, name }]: readonly [Entry[0], ...unknown[]]): string {
+  return `${group} ${name}`;
+}
+
+/** Returns entries by their key as text. Of several entries with one key, the first one counts. */
+function byKey(entries: readonly Entry[]): Map<string, Entry> {
+  return new Map(entries.toReversed().map((entry) => [textOf(entry), entry]));
+}
+
+export class Names {
+  /** Called after names were added or removed. */
+  readonly onChange = new Listeners();
+  /** Return all addresses of NAME.CLUSTER.weir in a network group: null if only the cluster exists, else undefined. */
+  readonly onMeshQuery = new Listeners<[name: string, group: number], readonly string[] | null | undefined>();
+  readonly #map: Maps['name'];
+  readonly #mesh = new MeshNames();
+  #ofPeerServices: readonly ServiceName[] = [];
+  /** "GROUP NAME" of the names of a mesh for which the map had no room. */
+  readonly #omitted = new Set<string>();
+  /** The network groups with names of this cluster or of a mesh. */
+  #groups: readonly number[] = [];
+  /** The network groups with a container that has the search domain "weir". */
+  #searchGroups: readonly number[] = [];
+  #services: readonly ServiceName[] = [];
+  /** Names of containers on other hosts, and on this one, by "GROUP NAME". */
+  readonly #remote = new Map<string, ServiceName>();
+  readonly #local = new Map<string, ServiceName>();
+  /** The number of local names in each network group that has some. */
+  readonly #localCounts = new Map<number, number>();
+  /** The network groups with pods of this host. */
+  #podGroups: readonly number[] = [];
+  #isPaused = false;
+  /** "GROUP NAME.NETWORK" → addresses, also of names that are not in the map. */
+  readonly #qualified = new Map<string, readonly string[]>();
+  /** Names of services, as in `#written`. */
+  #ofServices: ReadonlySet<string> = new Set();
+  /** The content of the map, if it is known. */
+  #written: Map<string, Entry> | undefined;
+
+  #problem: string | undefined;
+
+  constructor(map: Maps['name']) {
+    this.#map = map;
+  }
+
+  /** Why the map lacks names. The next change writes all of them again. */
+  get problem(): string | undefined {
+    return this.#problem;
+  }
+
+  /**
+   * Returns the addresses of a name, as DNS messages contain it, for a container on networks of these groups: undefined if
+   * the name is not weir's, and null if it does not exist. `flags` are those of its endpoint. Same as in bpf/lib/dns/dns.h.
+   */
+  resolve(name: string, groups: readonly number[], flags = 0): readonly string[] | null | undefined {
+    const isBelowWeir = name.endsWith(BELOW_WEIR) && name !== BELOW_WEIR;
+    if ((flags & EndpointFlag.ENDPOINT_POD) !== 0 && !isBelowWeir) return undefined;
+    if (name.length >= MAX_LENGTH && isBelowWeir && !this.#mesh.isEmpty) return null;
+    if (name.length === 0 || name.length >= MAX_LENGTH) return undefined;
+    const [found] = groups.flatMap((group) => this.#map.get({ group, name }) ?? []);
+    if (found !== undefined) return [found.ip4, found.ip6].filter((address) => !UNSPECIFIED.has(address));
+    return isBelowWeir ? null : undefined;
+  }
+
+  /** Returns the addresses of all reachable containers of other hosts for NAME.NETWORK; undefined if none has the name. */
+  replicasOf(qualified: string, group: number): readonly string[] | undefined {
+    return this.#qualified.get(`${group} ${qualified}`);
+  }
+
+  /**
+   * Returns all addresses of a name of the mesh, also if it is not in the map: null if it is below a cluster and does not
+   * exist, and undefined if it is no such name or has a meaning in this cluster.
+   */
+  ofMesh(name: string, groups: readonly number[]): readonly string[] | null | undefined {
+    if (this.#mesh.isEmpty || !name.endsWith(DOMAIN) || this.#isOwn(name)) return undefined;
+    const answers = groups.flatMap((group) => [
+      ...this.onMeshQuery.emit(name, group),
+      this.#mesh.find({ name, group })?.addresses,
+    ]);
+    return answers.find((addresses) => addresses) ?? answers.find((addresses) => addresses === null);
+  }
+
+  /** The number of names of the mesh for which the map has no room. */
+  get omitted(): number {
+    return this.#omitted.size;
+  }
+
+  /** Writes these names if there is room now, and all names after a failure. Throws MapFullError. */
+  complete(): void {
+    const isDue =
+      this.#written === undefined || (this.#omitted.size > 0 && this.#written.size < this.#meshRoom);
+    if (isDue && !this.#isPaused) this.#attempt(() => this.#write());
+  }
+
+  /** Adds, replaces or removes a name of containers in a mesh. Ignores one that is too long. Throws MapFullError. */
+  setMesh(name: MeshName, exists: boolean): void {
+    if (!isValid(name.name)) return;
+    if (exists) this.#mesh.set(name);
+    else this.#mesh.delete(name);
+    this.#update(name, false);
+  }
+
+  /** Sets the network groups in which a container has the search domain "weir", so that NAME.weir also answers NAME. */
+  setSearchGroups(groups: readonly number[]): void {
+    if (groups.join() === this.#searchGroups.join()) return;
+    this.#searchGroups = groups;
+    if (!this.#isPaused && !this.#mesh.isEmpty) this.#attempt(() => this.#write());
+  }
+
+  /** Returns whether a service on networks of these groups has a name. */
+  hasService(name: string, groups: readonly number[]): boolean {
+    if (!isValid(name)) return false;
+    return groups.some((group) => this.#ofServices.has(textOf([{ group, name: encode(name) }])));
+  }
+
+  /** Returns whether containers on networks of these groups can resolve names. */
+  isUsedBy(groups: readonly number[]): boolean {
+    const roots = groups.map((group) => ({ group, name: '' }));
+    return roots.some((root) => this.#written?.has(textOf([root])) ?? this.#map.get(root) !== undefined);
+  }
+
+  /** Keeps the names of an earlier process until `set`, so that none is missing while the others are restored. */
+  pause(): void {
+    this.#isPaused = true;
+  }
+
+  /**
+   * Replaces the names of services, and deletes those of an earlier process. Writes only differences. If several services of a
+   * network group have the same name, the first one counts. Throws MapFullError.
+   */
+  set(names: readonly ServiceName[]): void {
+    for (const name of this.#ofPeerServices) this.#mesh.delete(name);
+    this.#ofPeerServices = names.filter(({ isOfPeer }) => isOfPeer);
+    for (const name of this.#ofPeerServices) this.#mesh.set(name);
+    this.#services = names.filter(({ isOfPeer }) => !isOfPeer);
+    this.#isPaused = false;
+    this.#attempt(() => this.#write());
+  }
+
+  /**
+   * Replaces the addresses of a name of containers on other hosts; an empty list removes the name, unless it is
+   * unreachable. A service with the same name takes precedence. The time does not depend on the number of names. Throws
+   * MapFullError.
+   */
+  setContainer(name: ContainerName): void {
+    const exists = name.addresses.length > 0 || name.isUnreachable === true;
+    const isQualified = exists && name.isQualified === true;
+    if (isQualified) this.#qualified.set(`${name.group} ${name.name}`, name.addresses);
+    else this.#qualified.delete(`${name.group} ${name.name}`);
+    if (!isValid(name.name)) return;
+    const key = keyOf(name);
+    if (isQualified && this.#qualified.size > MAX_QUALIFIED && !this.#remote.has(key)) return;
+    if (exists) this.#remote.set(key, name);
+    else this.#remote.delete(key);
+    this.#update(name, false);
+  }
+
+  /**
+   * The same for containers of this host, whose addresses come first. In a network group with such names, each container
+   * is also NAME.weir.
+   */
+  setLocal(name: ServiceName): void {
+    if (!isValid(name.name)) return;
+    const [key, { size }, before] = [keyOf(name), this.#local, this.#localCounts.get(name.group) ?? 0];
+    if (name.addresses.length > 0) this.#local.set(key, name);
+    else this.#local.delete(key);
+    const count = before + this.#local.size - size;
+    if (count > 0) this.#localCounts.set(name.group, count);
+    else this.#localCounts.delete(name.group);
+    this.#update(name, before === 0 || count === 0);
+  }
+
+  /** Sets the network groups with pods. Pods have no names here, and resolve those of containers as NAME.weir. */
+  setPodGroups(groups: readonly number[]): void {
+    if (groups.join() === this.#podGroups.join()) return;
+    this.#podGroups = groups;
+    if (!this.#isPaused) this.#attempt(() => this.#write());
+  }
+
+  #hasDomain(group: number): boolean {
+    return this.#localCounts.has(group) || this.#podGroups.includes(group);
+  }
+
+  #update(name: GroupName, hasGroupChanged: boolean): void {
+    if (this.#isPaused) return;
+    // the first name of a network group needs an entry for the root, too
+    const root = textOf([{ group: name.group, name: '' }]);
+    this.#attempt(() => {
+      const written = this.#written;
+      if (hasGroupChanged || written?.has(root) !== true || this.#isCrowded(written)) return this.#write();
+      const hidden = [name.name, name.name + DOMAIN].flatMap((text) => this.#mesh.withName(text));
+      for (const form of [...this.#formsOf(name), ...hidden]) this.#writeOne(written, form);
+    });
+  }
+
+  get #meshRoom(): number {
+    return Math.floor(this.#map.map.maxEntries * MESH_FILL);
+  }
+
+  /** Whether names of a mesh have to make room for both forms of another name. */
+  #isCrowded(written: ReadonlyMap<string, Entry>): boolean {
+    return !this.#mesh.isEmpty && written.size + 2 > this.#map.map.maxEntries;
+  }
+
+  /** Whether a name has a meaning in this cluster. A client may be on several networks, so each of them counts. */
+  #isOwn(name: string): boolean {
+    const isOfContainer = this.#groups.some((group) => this.#addressesOf({ name, group }) !== undefined);
+    return isOfContainer || this.hasService(name, this.#groups);
+  }
+
+  /** Whether a name of a mesh takes nothing from this cluster, also not as the result of a search. */
+  #isFree({ name, group, isOfPeer }: MeshName): boolean {
+    if (this.#isOwn(name)) return false;
+    if (isOfPeer !== true || !this.#searchGroups.includes(group)) return true;
+    const searched = name.slice(0, -DOMAIN.length);
+    return searched.includes('.') && !this.#isOwn(searched);
+  }
+
+  /** Returns the addresses of a name of a mesh if it belongs into the map. */
+  #meshAddressesOf(name: GroupName, hasRoom: boolean): readonly string[] | undefined {
+    const found = this.#mesh.find(name);
+    const isWanted = found !== undefined && this.#isFree(found);
+    if (isWanted && !hasRoom) this.#omitted.add(keyOf(name));
+    else this.#omitted.delete(keyOf(name));
+    return isWanted && hasRoom ? found.addresses : undefined;
+  }
+
+  /** A resolver appends its search domains only to a name without dots before it tries the name itself. */
+  #formsOf({ name, group }: GroupName): GroupName[] {
+    const hasDomain = this.#hasDomain(group) && !name.includes('.');
+    return (hasDomain ? [name, name + DOMAIN] : [name]).map((form) => ({ name: form, group }));
+  }
+
+  /** Returns the addresses of the containers with a name; undefined if the name does not exist. */
+  #addressesOf({ name, group }: GroupName): string[] | undefined {
+    const found = [this.#local, this.#remote].flatMap((names) => names.get(keyOf({ name, group })) ?? []);
+    if (found.length > 0) return found.flatMap(({ addresses }) => addresses);
+    const short = { name: name.slice(0, name.indexOf('.')), group };
+    const isForm = name === short.name + DOMAIN && this.#hasDomain(group);
+    return isForm ? this.#addressesOf(short) : undefined;
+  }
+
+  #attempt(write: () => void): void {
+    try {
+      write();
+      this.#problem = undefined;
+    } catch (error) {
+      this.#problem = describeError(error);
+      this.#written = undefined;
+      throw error;
+    }
+  }
+
+  #writeOne(written: Map<string, Entry>, name: GroupName): void {
+    const text = textOf([{ group: name.group, name: encode(name.name) }]);
+    if (this.#ofServices.has(text)) return;
+    const ofMesh = this.#meshAddressesOf(name, written.has(text) || written.size < this.#meshRoom);
+    const addresses = this.#addressesOf(name) ?? ofMesh;
+    const entry = entryOf({ ...name, addresses: addresses ?? [] });
+    if (addresses === undefined) {
+      this.#map.delete(entry[0]);
+      written.delete(text);
+    } else if (!isSame(written.get(text), entry)) {
+      this.#map.set(...entry);
+      written.set(text, entry);
+    }
+  }
+
+  #write(): void {
+    const services = this.#services.map(entryOf);
+    this.#ofServices = new Set(services.map(textOf));
+    const containers = [...this.#local.values(), ...this.#remote.values()]
+      .flatMap((name) => this.#formsOf(name))
+      .map((name) => ({ ...name, addresses: this.#addressesOf(name) ?? [] }));
+    const ofMesh = [...this.#ofPeerServices, ...this.#mesh.all()];
+    const roots = rootsOf([...this.#services, ...containers, ...ofMesh]);
+    this.#groups = roots.map(([{ group }]) => group);
+    const wanted = byKey([...services, ...containers.map(entryOf), ...roots]);
+    this.#omitted.clear();
+    for (const name of ofMesh) {
+      const entry = entryOf(name);
+      const hasRoom = wanted.size < this.#meshRoom || wanted.has(textOf(entry));
+      if (this.#meshAddressesOf(name, hasRoom) !== undefined) wanted.set(textOf(entry), entry);
+    }
+    const written = this.#written ?? byKey([...this.#map.entries()]);
+    // read the map again if a write fails
+    this.#written = undefined;
+    this.#map.deleteAll([...written].flatMap(([text, [key]]) => (wanted.has(text) ? [] : [key])));
+    this.#map.setAll(
+      [...wanted].flatMap(([text, entry]) => (isSame(written.get(text), entry) ? [] : [entry])),
+    );
+    this.#written = wanted;
+    this.onChange.emit();
+  }
+}
+
+function isSame(one: Entry | undefined, [, { ip4, ip6 }]: Entry): boolean {
+  return one !== undefined && one[1].ip4 === ip4 && one[1].ip6 === ip6;
+}

@@ -1,0 +1,58 @@
+/** The owners of the ports on floating and external addresses, which no socket holds. */
+import { UserError } from '../../../base/core/index.ts';
+import type { Maps, ServiceKey } from '../../../bpf/index.ts';
+import { isBalanced } from './backend-numbers.ts';
+import type { BalancedPort } from './balanced-port.ts';
+import type { Place } from './places.ts';
+import { isWildcard } from './port-table.ts';
+
+export interface PublicPortOptions {
+  map: Maps['service'];
+  /** Whether an address is that of a service, or belongs to a network of weir. */
+  isInternal: (address: string) => boolean;
+}
+
+function nameOf({ address, port, protocol }: ServiceKey): string {
+  return `${address} ${port} ${protocol}`;
+}
+
+/** Other places are told apart by their addresses, or by their sockets. */
+function isPublic({ kind, key }: Place): boolean {
+  return kind === 'floating' || kind === 'external' || (kind === 'host' && !isWildcard(key.address));
+}
+
+export class PublicPorts {
+  readonly #options: PublicPortOptions;
+  /** By `nameOf`. `owner` is the key of the service's port. */
+  readonly #owners = new Map<string, { owner: string; kind: Place['kind'] }>();
+
+  constructor(options: PublicPortOptions) {
+    this.#options = options;
+  }
+
+  isExternal(key: ServiceKey): boolean {
+    return this.#owners.get(nameOf(key))?.kind === 'external';
+  }
+
+  /** Throws UserError PORT_IN_USE if the port cannot have one of these places. */
+  requireFree({ key: owner, protocol }: BalancedPort, places: readonly Place[]): void {
+    const { map, isInternal } = this.#options;
+    for (const { key, kind } of places) {
+      const refuse = (reason: string): never => {
+        throw new UserError('PORT_IN_USE', `port ${key.port}/${protocol} of ${key.address} ${reason}`);
+      };
+      const other = this.#owners.get(nameOf(key));
+      const hasSockets = kind === 'host' && other?.kind === 'host';
+      if (other !== undefined && other.owner !== owner && !hasSockets) refuse('is in use by another service');
+      if (kind !== 'external') continue;
+      if (isInternal(key.address)) refuse('cannot be external: the address is for containers or services');
+      const present = map.get(key);
+      if (present !== undefined && !isBalanced(present.flags)) refuse('is published by a container');
+    }
+  }
+
+  replace(owner: string, before: readonly Place[], now: readonly Place[]): void {
+    for (const { key } of before.filter(isPublic)) this.#owners.delete(nameOf(key));
+    for (const { key, kind } of now.filter(isPublic)) this.#owners.set(nameOf(key), { owner, kind });
+  }
+}

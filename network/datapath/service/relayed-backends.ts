@@ -1,0 +1,56 @@
+/** The backends of this host to which other hosts may relay clients of their published ports. */
+import { RelayedFlag } from '../../../bpf/index.ts';
+import type { Maps, ServiceKey } from '../../../bpf/index.ts';
+
+/** The backends of one port of a service. */
+export interface Relayed {
+  keys: readonly ServiceKey[];
+  isFloating: boolean;
+}
+
+export class RelayedBackends {
+  readonly #map: Maps['relayed'];
+  /** For each service port that has a backend: whether it has a floating address. */
+  readonly #uses = new Map<string, boolean[]>();
+
+  constructor(map: Maps['relayed']) {
+    this.#map = map;
+  }
+
+  /** Adds the backends of a service port. If it throws, they count as added. */
+  add({ keys, isFloating }: Relayed): void {
+    this.#change(keys, (uses) => [...uses, isFloating]);
+  }
+
+  /** Reverts `add`. Backends that another service port has stay. */
+  remove({ keys, isFloating }: Relayed): void {
+    this.#change(keys, (uses) => uses.filter((_, at) => at !== uses.indexOf(isFloating)));
+  }
+
+  /** Deletes what an earlier process left and nothing has added since. */
+  sweep(): void {
+    const keys = [...this.#map.entries()].map(([key]) => key);
+    this.#map.deleteAll(keys.filter((key) => !this.#uses.has(nameOf(key))));
+  }
+
+  #change(keys: readonly ServiceKey[], next: (uses: boolean[]) => boolean[]): void {
+    const changes = keys.flatMap((key): [ServiceKey, number][] => {
+      const before = this.#uses.get(nameOf(key)) ?? [];
+      const uses = next(before);
+      if (uses.length === 0) this.#uses.delete(nameOf(key));
+      else this.#uses.set(nameOf(key), uses);
+      return flagsOf(uses) === flagsOf(before) ? [] : [[key, flagsOf(uses)]];
+    });
+    this.#map.deleteAll(changes.flatMap(([key, flags]) => (flags === 0 ? [key] : [])));
+    this.#map.setAll(changes.filter(([, flags]) => flags !== 0));
+  }
+}
+
+function flagsOf(uses: readonly boolean[]): number {
+  if (uses.length === 0) return 0;
+  return RelayedFlag.RELAYED_PUBLISHED | (uses.includes(true) ? RelayedFlag.RELAYED_FLOATING : 0);
+}
+
+function nameOf({ address, port, protocol }: ServiceKey): string {
+  return `${address} ${port} ${protocol}`;
+}

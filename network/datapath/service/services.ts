@@ -1,0 +1,428 @@
+/**
+ * Published ports. A socket holds each published port, so that no other process of the host can bind it. If the port
+ * is already bound after a restart, it stays published.
+ */
+import { describeError, familyOf, Listeners, UserError } from '../../../base/core/index.ts';
+import type { Log } from '../../../base/core/index.ts';
+import type { Maps, ServiceKey } from '../../../bpf/index.ts';
+import { KernelError } from '../../../base/kernel/index.ts';
+import type { HostPort } from '../../../base/kernel/index.ts';
+import { isBalanced } from './backend-numbers.ts';
+import type { Frontend } from './frontend.ts';
+import { ANY, isDirect, isWildcard, PortTable } from './port-table.ts';
+import type { Entry, PublishedPort, Service } from './port-table.ts';
+
+/** A port that `docker run -p` requests. */
+export interface PortRequest {
+  protocol: 'tcp' | 'udp';
+  /** Port of the container. */
+  port: number;
+  /** Empty: all addresses of the host. An address of the container opens the port there. */
+  hostAddress: string;
+  /** First and last acceptable port of the host; 0: any free port. */
+  hostPort: number;
+  hostPortEnd: number;
+  /** The container's runtime binds the port of the host, so weir must not. */
+  isHeld?: true;
+}
+
+/** The container of an endpoint, and the endpoint's addresses. */
+export interface PortOwner {
+  /** Endpoints of the same container can share published ports. */
+  containerId: string;
+  containerName: string;
+  /** At most one of each family. */
+  addresses: readonly string[];
+}
+
+export interface ServicesOptions {
+  map: Maps['service'];
+  /** The reverse: from a container's address and port to the published ones. */
+  frontends: Maps['frontend'];
+  /** Returns the container of an endpoint, by Docker's endpoint id. */
+  ownerOf: (key: string) => PortOwner;
+  /** Binds a port. Throws KernelError EADDRINUSE or EADDRNOTAVAIL. */
+  hold: (port: HostPort) => Disposable;
+  /** Returns the process that uses a port, such as "nginx (pid 812)", or undefined if it cannot be found. */
+  userOf: (port: HostPort) => string | undefined;
+  /** Returns the name of a service for messages, such as "service web on network shop", from the key of its port. */
+  serviceOf: (key: string) => string;
+  /** Returns the range of ports for requests without a host port. */
+  range: () => { first: number; last: number };
+  /** Whether the host has IPv6. Ports of containers without IPv6 are published on its IPv6 addresses, too. */
+  hasIpv6: boolean;
+  log: Log;
+}
+
+const PROTOCOL = { tcp: 6, udp: 17 } as const;
+const NOT_BALANCED = { flags: 0, slots: 0, affinity: 0 } as const;
+
+function keyOf({ hostAddress, hostPort, protocol }: PublishedPort): ServiceKey {
+  return { address: hostAddress, port: hostPort, protocol: PROTOCOL[protocol] };
+}
+
+function targetOf({ address, port, protocol }: PublishedPort): ServiceKey {
+  return { address, port, protocol: PROTOCOL[protocol] };
+}
+
+/** Whether a container's packets to other machines can have the published address as their source. */
+function isFrontend({ address, hostAddress }: PublishedPort): boolean {
+  return (
+    address !== hostAddress &&
+    familyOf(address) === familyOf(hostAddress) &&
+    !/^(127\.|::1$)/.test(hostAddress)
+  );
+}
+
+function textOf({ address, port, protocol }: ServiceKey): string {
+  return `${address} ${port} ${protocol}`;
+}
+
+function nameOf({ address, port, protocol }: HostPort): string {
+  const where = isWildcard(address) ? '' : ` of ${address}`;
+  return `port ${port}/${protocol}${where}`;
+}
+
+/** A port that is not free. `key` is the endpoint that it is published for, if any. */
+class PortTaken extends Error {
+  readonly port: HostPort;
+  readonly key: string | undefined;
+
+  constructor(port: HostPort, key?: string) {
+    super(`${nameOf(port)} is taken`);
+    this.port = port;
+    this.key = key;
+  }
+}
+
+export class Services {
+  /** Called before a container gets a fixed port that a service has. A listener may release it. */
+  readonly onWanted = new Listeners<[port: number, protocol: PortRequest['protocol']]>();
+  /** Called after the map has changed. */
+  readonly onChange = new Listeners();
+  readonly #options: ServicesOptions;
+  readonly #table = new PortTable();
+  /** Ports of services: "port 80/tcp", with its address if it has one → key of the service port. */
+  readonly #reserved = new Map<string, string>();
+  /** Where the search for any free port continues. */
+  #next = 0;
+
+  constructor(options: ServicesOptions) {
+    this.#options = options;
+  }
+
+  list(): Service[] {
+    return this.#table.all().map(({ held: _held, isHeld: _isHeld, ...service }) => service);
+  }
+
+  /** Returns the ports of the host, in the order in which they were published. */
+  frontends(): Frontend[] {
+    const entries = this.#table.all().filter((entry) => !isDirect(entry));
+    return entries.map((entry) => ({
+      ...keyOf(entry),
+      targets: [{ address: entry.address, port: entry.port, weight: 1 }],
+    }));
+  }
+
+  get count(): number {
+    return this.#table.size;
+  }
+
+  /**
+   * Publishes all of them or none. Throws UserError: PORT_IN_USE, naming the container or process that has the port,
+   * HOST_ADDRESS_UNKNOWN, PORTS_EXHAUSTED, or PORT_FAMILY for an IPv4 address of the host and an endpoint that has IPv6
+   * alone.
+   */
+  publish(key: string, requests: readonly PortRequest[]): PublishedPort[] {
+    const added: Entry[] = [];
+    try {
+      for (const request of requests) added.push(...this.#choose(key, request));
+      this.#write(added);
+    } catch (error) {
+      this.#end(added);
+      throw error;
+    }
+    return added.map(({ key: _key, held: _held, ...port }) => port);
+  }
+
+  /** Publishes again what was published before a restart, also where another process has bound the port meanwhile. */
+  restore(key: string, ports: readonly PublishedPort[]): void {
+    const names = new Set(ports.map((port) => textOf(keyOf(port))));
+    const isPresent = (port: PublishedPort, hostAddress: string): boolean =>
+      names.has(textOf(keyOf({ ...port, hostAddress })));
+    const entries = ports.map((port): Entry => {
+      const isHeld =
+        port.isHeld ?? (isDirect(port) || (port.hostAddress === ANY[6] && isPresent(port, ANY[4])));
+      const hasBothFamilies = port.hostAddress === ANY[4] && isPresent(port, ANY[6]);
+      const held = isHeld ? undefined : this.#holdAgain({ ...hostPortOf(port), hasBothFamilies });
+      return { ...port, key, held };
+    });
+    for (const entry of entries) this.#table.add(entry);
+    this.#write(entries);
+  }
+
+  /**
+   * Reserves a port of the host for a service. Throws UserError PORT_IN_USE, naming the container, service or process
+   * that has it.
+   */
+  reserve(port: HostPort, service: string): Disposable {
+    const others = port.hasBothFamilies === true ? [port, { ...port, address: ANY[6] }] : [port];
+    const other = others.map((each) => this.#table.findOverlap(each)).find((each) => each !== undefined);
+    try {
+      if (other !== undefined) throw new PortTaken(port, other.key);
+      const held = this.#bind(port);
+      this.#reserved.set(nameOf(port), service);
+      return {
+        [Symbol.dispose]: () => {
+          this.#reserved.delete(nameOf(port));
+          held[Symbol.dispose]();
+        },
+      };
+    } catch (error) {
+      throw error instanceof PortTaken ? this.#refusalOf(error) : error;
+    }
+  }
+
+  /** Idempotent. */
+  unpublish(key: string): void {
+    this.#end(this.#table.of(key));
+  }
+
+  /** Deletes map entries without a published port, which a crash may leave. */
+  sweep(): void {
+    const { map, frontends } = this.#options;
+    const leaked = [...map.entries()].flatMap(([key, { flags }]) => {
+      if (isBalanced(flags)) return [];
+      const protocol = key.protocol === PROTOCOL.tcp ? 'tcp' : 'udp';
+      return this.#table.find({ address: key.address, port: key.port, protocol }) === undefined ? [key] : [];
+    });
+    map.deleteAll(leaked);
+    const targets = new Set(this.#table.all().filter(isFrontend).map(targetOf).map(textOf));
+    frontends.deleteAll([...frontends.entries()].flatMap(([key]) => (targets.has(textOf(key)) ? [] : [key])));
+    if (leaked.length > 0) this.onChange.emit();
+  }
+
+  /** Returns one line for each published port that the map lacks, or leads elsewhere. */
+  differences(): string[] {
+    return this.#changed().map(
+      (entry) => `the datapath lacks the published ${nameOf(hostPortOf(entry))}: restart the agent`,
+    );
+  }
+
+  /** Writes these ports again. */
+  repair(): void {
+    this.#write(this.#changed());
+  }
+
+  #changed(): Entry[] {
+    return this.#table.all().filter((entry) => {
+      const present = this.#options.map.get(keyOf(entry));
+      return present?.address !== entry.address || present.port !== entry.port;
+    });
+  }
+
+  /** Closes the sockets that hold the ports; the ports stay published. */
+  close(): void {
+    for (const entry of this.#table.all()) entry.held?.[Symbol.dispose]();
+  }
+
+  #holdAgain(port: HostPort): Disposable | undefined {
+    try {
+      return this.#options.hold(port);
+    } catch (error) {
+      this.#options.log.warn('a published port is not kept from other processes', {
+        port: nameOf(port),
+        reason: describeError(error),
+      });
+      return undefined;
+    }
+  }
+
+  #choose(key: string, request: PortRequest): Entry[] {
+    const { hostAddress: address, port: own } = request;
+    if (this.#options.ownerOf(key).addresses.includes(address)) {
+      const direct = { protocol: request.protocol, hostAddress: address, hostPort: own, address, port: own };
+      const entry: Entry = { id: this.#table.freeId(), ...direct, key, held: undefined };
+      this.#table.add(entry);
+      return [entry];
+    }
+    const places = placesOf(this.#options.ownerOf(key), request, this.#options.hasIpv6);
+    if (request.hostPort === 0) return this.#chooseAny(key, request, places);
+    const { hostPort, hostPortEnd, protocol } = request;
+    if (hostPortEnd <= hostPort && this.#reserved.has(`port ${hostPort}/${protocol}`))
+      this.onWanted.emit(hostPort, protocol);
+    let taken: PortTaken | undefined;
+    for (let port = hostPort; port <= Math.max(hostPort, hostPortEnd); port++) {
+      const held = this.#try(key, request, { places, port });
+      if (!(held instanceof PortTaken)) return held;
+      taken = held;
+    }
+    const cause = taken && this.#refusalOf(taken);
+    if (cause !== undefined && hostPortEnd <= hostPort) throw cause;
+    const range = `${hostPort}-${hostPortEnd}/${protocol}`;
+    throw new UserError('PORT_IN_USE', `no port in ${range} is free`, { cause });
+  }
+
+  /** Chooses one port number for both families. */
+  #chooseAny(key: string, request: PortRequest, places: Place[]): Entry[] {
+    const { first, last } = this.#options.range();
+    const count = last - first + 1;
+    for (let tried = 0; tried < count; tried++) {
+      const port = first + ((this.#next + tried) % count);
+      const held = this.#try(key, request, { places, port });
+      if (held instanceof PortTaken) continue;
+      this.#next = port - first + 1;
+      return held;
+    }
+    throw new UserError('PORTS_EXHAUSTED', `no ${request.protocol} port from ${first} to ${last} is free`, {
+      hint: 'specify one with -p, or increase net.ipv4.ip_local_port_range',
+    });
+  }
+
+  /** Holds one port at all places, or returns why it is not free. Throws errors that every other port would have too. */
+  #try(
+    key: string,
+    { protocol, isHeld }: PortRequest,
+    { places, port }: { places: Place[]; port: number },
+  ): Entry[] | PortTaken {
+    const added: Entry[] = [];
+    try {
+      for (const place of places)
+        added.push(...this.#hold(key, { address: place.hostAddress, port, protocol }, place));
+      if (isHeld) for (const entry of added) entry.isHeld = isHeld;
+      return added;
+    } catch (error) {
+      for (const entry of added) this.#release(entry);
+      if (error instanceof PortTaken) return error;
+      throw error;
+    }
+  }
+
+  /** Returns no entry where another endpoint of the same container has the port for the same container port. */
+  #hold(key: string, port: HostPort, { address, port: target, socket }: Place): Entry[] {
+    const other = this.#table.findOverlap(port);
+    if (other !== undefined && other.port === target && this.#isSibling(other, key)) return [];
+    if (other !== undefined) throw new PortTaken(port, other.key);
+    const { protocol, address: hostAddress, port: hostPort } = port;
+    const held = socket === 'none' ? undefined : this.#bind({ ...port, hasBothFamilies: socket === 'both' });
+    const id = this.#table.freeId();
+    const entry: Entry = { id, protocol, hostAddress, hostPort, address, port: target, key, held };
+    this.#table.add(entry);
+    return [entry];
+  }
+
+  /** Another endpoint of the same container: Docker may request the same ports once per family. */
+  #isSibling({ key }: Entry, other: string): boolean {
+    const { containerId } = this.#options.ownerOf(key);
+    return key !== other && containerId !== '' && this.#options.ownerOf(other).containerId === containerId;
+  }
+
+  #bind(port: HostPort): Disposable {
+    try {
+      return this.#options.hold(port);
+    } catch (cause) {
+      if (!(cause instanceof KernelError)) throw cause;
+      if (cause.errno === 'EADDRINUSE') throw new PortTaken(port);
+      if (cause.errno === 'EMFILE')
+        throw new UserError(
+          'PORTS_EXHAUSTED',
+          `cannot publish ${nameOf(port)}: the agent has too many open files`,
+          {
+            cause,
+            hint: 'raise its limit (LimitNOFILE= in its systemd unit): a published port needs two files',
+          },
+        );
+      throw new UserError('HOST_ADDRESS_UNKNOWN', `cannot publish ${nameOf(port)}`, {
+        cause,
+        hint: 'specify an address of this host with -p, or none for all addresses',
+      });
+    }
+  }
+
+  /** Returns an error that names the container or process that uses the port. Searches all processes of the host. */
+  #refusalOf({ port, key }: PortTaken): UserError {
+    const { ownerOf, userOf, serviceOf } = this.#options;
+    if (key === undefined) {
+      const overlaps = (name: string): boolean =>
+        name.startsWith(nameOf(port)) || nameOf(port).startsWith(name);
+      const service = [...this.#reserved].find(([name]) => overlaps(name))?.[1];
+      const process = (): string =>
+        userOf(port) ?? userOf({ ...port, address: ANY[6] }) ?? 'a process of the host';
+      const user = service === undefined ? process() : serviceOf(service);
+      return new UserError('PORT_IN_USE', `${nameOf(port)} is in use by ${user}`);
+    }
+    const { containerName } = ownerOf(key);
+    const whose = containerName === '' ? 'another container' : `container ${containerName}`;
+    return new UserError('PORT_IN_USE', `${nameOf(port)} is published for ${whose} already`);
+  }
+
+  #write(entries: readonly Entry[]): void {
+    this.#options.map.setAll(
+      entries.map((entry) => {
+        const { address, port, id } = entry;
+        return [keyOf(entry), { address, port, id, ...NOT_BALANCED }];
+      }),
+    );
+    this.#noteChange(entries);
+  }
+
+  #end(entries: readonly Entry[]): void {
+    this.#options.map.deleteAll(entries.map(keyOf));
+    this.#options.frontends.deleteAll(entries.filter(isFrontend).map(targetOf));
+    for (const entry of entries) this.#release(entry);
+    this.#noteChange(entries);
+  }
+
+  #noteChange(entries: readonly Entry[]): void {
+    this.#writeFrontends(entries);
+    if (entries.length > 0) this.onChange.emit();
+  }
+
+  /** Writes the reverse entries of the endpoints that these ports belong to. Of several ports, the first one counts. */
+  #writeFrontends(changed: readonly Entry[]): void {
+    const keys = new Set(changed.map(({ key }) => key));
+    const entries = [...keys].flatMap((key) => this.#table.of(key).filter(isFrontend).reverse());
+    this.#options.frontends.setAll(
+      entries.map((entry) => {
+        const { hostAddress, hostPort, id } = entry;
+        return [targetOf(entry), { address: hostAddress, port: hostPort, id, ...NOT_BALANCED }];
+      }),
+    );
+  }
+
+  #release(entry: Entry): void {
+    this.#table.remove(entry);
+    entry.held?.[Symbol.dispose]();
+  }
+}
+
+/** An address of the host, and the container's address and port behind it. */
+interface Place {
+  hostAddress: string;
+  address: string;
+  port: number;
+  /** One socket can hold a port of both families. */
+  socket: 'own' | 'both' | 'none';
+}
+
+/** An IPv6 address of the host leads to the endpoint's IPv4 address where it has no other. */
+function placesOf({ addresses }: PortOwner, request: PortRequest, hasIpv6: boolean): Place[] {
+  const { hostAddress, port, isHeld } = request;
+  const wanted = hostAddress === '' ? (hasIpv6 ? [ANY[4], ANY[6]] : [ANY[4]]) : [hostAddress];
+  const places = wanted.flatMap((frontend) => {
+    const family = familyOf(frontend);
+    const own = addresses.find((address) => familyOf(address) === family);
+    const address = own ?? (family === 6 ? addresses[0] : undefined);
+    return address === undefined ? [] : [{ hostAddress: frontend, address, port }];
+  });
+  const sockets = hostAddress === '' && places.length === 2 ? (['both', 'none'] as const) : [];
+  if (places.length > 0)
+    return places.map((place, at) => ({ ...place, socket: isHeld ? 'none' : (sockets[at] ?? 'own') }));
+  throw new UserError('PORT_FAMILY', `cannot publish on ${hostAddress}: the container has no IPv4 address`, {
+    hint: 'publish on an IPv6 address of the host, or enable IPv4 on the network',
+  });
+}
+
+function hostPortOf({ hostAddress, hostPort, protocol }: PublishedPort): HostPort {
+  return { address: hostAddress, port: hostPort, protocol };
+}

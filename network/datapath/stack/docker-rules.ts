@@ -1,0 +1,70 @@
+/** Recognizes Docker's rules in the host's firewall. Pure functions. */
+import type { Family } from '../../../base/core/index.ts';
+import type { Chain, FirewallRule } from '../../../base/kernel/index.ts';
+import { isOwnTable } from './marks.ts';
+
+/**
+ * How clients reach a published port of Docker's bridge.
+ * - `accepted`: its rules translate them, and accept them in FORWARD.
+ * - `translated`: the host's rules in FORWARD decide, as with Docker's nftables backend.
+ * - `proxied`: it has no rules, so they pass INPUT to docker-proxy.
+ * - `unfiltered`: the same, on a host without rules for input.
+ */
+export type DockerWay = 'accepted' | 'translated' | 'proxied' | 'unfiltered';
+
+/** The tables of Docker's nftables backend. */
+export const DOCKER_TABLE = 'docker-bridges';
+
+/** Whether a chain is FORWARD of the table `filter` of iptables, in which Docker accepts its traffic. */
+export function isForwardChain({ family, table, name, hook }: Chain): boolean {
+  return family !== 'inet' && table === 'filter' && name === 'FORWARD' && hook === 'forward';
+}
+
+/**
+ * Returns the number of rules in FORWARD up to the last one of Docker, or of all rules if Docker has none. Later rules
+ * and the chain's policy do not apply to Docker's bridges.
+ */
+export function endOfDockerRules(rules: readonly FirewallRule[]): number {
+  const last = rules.findLastIndex(({ jump = '' }) => jump.startsWith('DOCKER'));
+  if (last < 0) return rules.length;
+  // before Docker 28, the rules that accept a bridge's traffic follow its jump to DOCKER
+  const bridge = rules[last]?.devices[0];
+  const end = rules.findIndex(
+    ({ devices }, index) => index > last && (bridge === undefined || devices[0] !== bridge),
+  );
+  return end < 0 ? rules.length : end;
+}
+
+/** Whether a chain sees packets of this family. */
+export function isOfFamily(chain: Chain, family: Family): boolean {
+  return chain.family !== (family === 4 ? 'ip6' : 'ip');
+}
+
+/** `isOff`: whether dockerd is told to write no rules for this family. */
+export function dockerWayOf(family: Family, all: readonly Chain[], isOff: boolean): DockerWay {
+  const chains = all.filter((chain) => isOfFamily(chain, family));
+  if (!isOff && chains.some(({ table }) => table === DOCKER_TABLE)) return 'translated';
+  if (isOff || !chains.some(({ table, name }) => table === 'nat' && name === 'DOCKER'))
+    // The second pass loses a fragmented first datagram of IPv6, for which Docker before 27 has no rules by default.
+    return family === 4 || chains.some(isHostInput) ? 'proxied' : 'unfiltered';
+  const rules = chains.filter(isForwardChain).flatMap((chain) => chain.rules);
+  return rules.some(({ jump = '' }) => jump.startsWith('DOCKER')) ? 'accepted' : 'translated';
+}
+
+/** Whether the rules are those of Docker 28 or later, which gives each container a rule in the table `raw` at its start. */
+export function guardsBridges(chains: readonly Chain[]): boolean {
+  return chains.some(({ table, name }) => table === DOCKER_TABLE || name === 'DOCKER-FORWARD');
+}
+
+function isHostInput({ hook, table, drops, rules }: Chain): boolean {
+  return hook === 'input' && !isOwnTable(table) && (drops || rules.length > 0);
+}
+
+/** Whether Docker writes such a rule of iptables. It names its bridges one by one. */
+export function mayBeOfDocker({ devices, affects, jump }: FirewallRule, chain: Chain): boolean {
+  if (chain.name.startsWith('DOCKER')) return chain.name !== 'DOCKER-USER';
+  if (chain.family === 'inet' || devices.some((device) => device !== 'docker0')) return false;
+  // with icc=false, it drops what stays on the bridge
+  if (isForwardChain(chain)) return jump?.startsWith('DOCKER') ?? (!affects || devices.length > 1);
+  return ['nat POSTROUTING', 'raw PREROUTING'].includes(`${chain.table} ${chain.name}`);
+}

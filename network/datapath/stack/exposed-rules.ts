@@ -1,0 +1,157 @@
+/**
+ * The part of one of weir's tables for the node ports and external addresses of Kubernetes. There may be thousands, so they
+ * are elements of sets: a change of one costs the same however many there are. Only those with affinity or source ranges
+ * have chains.
+ */
+import type { Family } from '../../../base/core/index.ts';
+import { LiveSet, nft } from '../../../base/kernel/index.ts';
+import type { NftSet, TableContent } from '../../../base/kernel/index.ts';
+import type { Frontend } from '../service/frontend.ts';
+import { isWildcard } from '../service/port-table.ts';
+import { slotsOf } from '../service/slots.ts';
+import { EXPOSED, PUBLISHED } from './marks.ts';
+import { clientSets, keepingChain, matchOf, nameOf, sourceChain } from './service-rules.ts';
+
+/** The ports on all addresses of the host, or those on single addresses. */
+class Scope {
+  readonly name: string;
+  readonly ports: LiveSet;
+  /** Those whose clients are refused. */
+  readonly #refused: LiveSet;
+  /** For each number of slots: port and slot → backend. A rule needs that number as a constant. */
+  readonly #choices = new Map<number, LiveSet>();
+  /** By `nameOf`. */
+  readonly #special = new Map<string, TableContent & { entry: nft.Rule }>();
+  readonly #family: Family;
+  readonly #key: readonly nft.Field[];
+
+  constructor(name: string, family: Family, key: readonly nft.Field[]) {
+    this.name = name;
+    this.#family = family;
+    this.#key = key;
+    this.ports = new LiveSet({ name, key });
+    this.#refused = new LiveSet({ name: `${name}-refused`, key });
+  }
+
+  /** Adds a frontend, or removes one that was added. */
+  put(frontend: Frontend, isPresent: boolean): void {
+    const { address, protocol, port, targets, affinitySeconds, isDropped } = frontend;
+    const key = `${isWildcard(address) ? '' : `${address} `}${protocol} ${port}`;
+    const write = (set: LiveSet, at: string, data = ''): void => set.put(at, isPresent ? data : undefined);
+    write(this.ports, key);
+    if (targets.length === 0 && !isDropped) write(this.#refused, key);
+    const slots = affinitySeconds ? [] : slotsOf(targets);
+    for (const [slot, target] of slots.entries())
+      write(this.#choicesOf(slots.length), `${key} ${slot}`, `${target.address} ${target.port}`);
+    const special = isPresent ? this.#specialOf(frontend) : undefined;
+    if (special === undefined) this.#special.delete(nameOf(frontend));
+    else this.#special.set(nameOf(frontend), special);
+  }
+
+  content(): TableContent {
+    const family = this.#family;
+    const choices = [...this.#choices].filter(([, map]) => map.elements.size > 0);
+    const special = [...this.#special.values()];
+    const choose = choices.map(([slots, map]) => [
+      nft.hashToPriority([nft.SOURCE[family], nft.SOURCE_PORT], slots),
+      nft.dnatByMap(family, map),
+    ]);
+    const labels = [[nft.addLabel(PUBLISHED)], [nft.addLabel(EXPOSED)]];
+    return {
+      sets: [
+        this.ports,
+        this.#refused,
+        ...choices.map(([, map]) => map),
+        ...special.flatMap(({ sets }) => sets),
+      ],
+      chains: [
+        {
+          name: this.name,
+          rules: [...labels, ...special.map(({ entry }) => entry), [nft.goTo(this.#choice)]],
+        },
+        {
+          name: this.#choice,
+          rules: [...choose, [nft.inSet(this.#refused), nft.reject(family)], [nft.drop]],
+        },
+        ...special.flatMap(({ chains }) => chains),
+      ],
+    };
+  }
+
+  settle(): void {
+    for (const set of [this.ports, this.#refused, ...this.#choices.values()]) set.settle();
+    for (const [slots, map] of this.#choices) if (map.elements.size === 0) this.#choices.delete(slots);
+  }
+
+  get #choice(): string {
+    return `${this.name}-choice`;
+  }
+
+  #choicesOf(slots: number): LiveSet {
+    const map =
+      this.#choices.get(slots) ??
+      new LiveSet({
+        name: `${this.#choice}-of-${slots}`,
+        key: [...this.#key, nft.PRIORITY],
+        data: [nft.DESTINATION[this.#family], nft.PORT],
+      });
+    this.#choices.set(slots, map);
+    return map;
+  }
+
+  #specialOf(frontend: Frontend): (TableContent & { entry: nft.Rule }) | undefined {
+    const keeping = frontend.affinitySeconds && frontend.targets.length > 0 ? [keepingChain(frontend)] : [];
+    const chains = [...sourceChain(frontend, keeping[0]?.name ?? this.#choice), ...keeping];
+    if (chains[0] === undefined) return undefined;
+    return { sets: clientSets(frontend), chains, entry: [...matchOf(frontend), nft.goTo(chains[0].name)] };
+  }
+}
+
+export class ExposedRules {
+  readonly #everywhere: Scope;
+  readonly #single: Scope;
+  /** The external addresses, and the number of ports of each. */
+  readonly #addresses: LiveSet;
+  readonly #uses = new Map<string, number>();
+
+  constructor(family: Family) {
+    const port = [nft.PROTOCOL, nft.PORT];
+    this.#everywhere = new Scope('node-ports', family, port);
+    this.#single = new Scope('external-ports', family, [nft.DESTINATION[family], ...port]);
+    this.#addresses = new LiveSet({ name: 'external', key: [nft.DESTINATION[family]] });
+  }
+
+  /** Adds a frontend of this family, or removes one that was added. */
+  put(frontend: Frontend, isPresent: boolean): void {
+    const { address } = frontend;
+    if (isWildcard(address)) return this.#everywhere.put(frontend, isPresent);
+    this.#single.put(frontend, isPresent);
+    const uses = (this.#uses.get(address) ?? 0) + (isPresent ? 1 : -1);
+    if (uses > 0) this.#uses.set(address, uses);
+    else this.#uses.delete(address);
+    this.#addresses.put(address, uses > 0 ? '' : undefined);
+  }
+
+  content(): ExposedContent {
+    const parts = [this.#single.content(), this.#everywhere.content()];
+    return {
+      nodePorts: this.#everywhere.ports,
+      externalPorts: this.#single.ports,
+      addresses: this.#addresses,
+      sets: [this.#addresses, ...parts.flatMap(({ sets }) => sets)],
+      chains: parts.flatMap(({ chains }) => chains),
+    };
+  }
+
+  /** Call it after the content was written. */
+  settle(): void {
+    for (const each of [this.#everywhere, this.#single, this.#addresses]) each.settle();
+  }
+}
+
+/** Each set of ports has a chain of the same name, which translates, refuses or drops their clients. */
+export interface ExposedContent extends TableContent {
+  nodePorts: NftSet;
+  externalPorts: NftSet;
+  addresses: NftSet;
+}

@@ -1,0 +1,79 @@
+/** Makes the host's stack forward the traffic of weir's containers, and nothing more than before. */
+import { ensureSysctl, listSysctls, readSysctl, writeSysctl } from '../../../base/kernel/index.ts';
+import type { Chain } from '../../../base/kernel/index.ts';
+import { removeAcceptRule } from './accept-rule.ts';
+import { removeTables } from './own-tables.ts';
+
+/** Linux has no switch for the IPv6 forwarding of single devices before version 6.17. */
+const IPV6_FORWARDING = 'net.ipv6.conf.all.forwarding';
+/** Linux takes this value as 1. It shows that weir has set it, until dockerd or the administrator writes 1. */
+const FOR_WEIR = '2';
+
+export function ipv6Forwarding(): 'off' | 'for weir' | 'on' {
+  const setting = readSysctl(IPV6_FORWARDING);
+  if (setting === FOR_WEIR) return 'for weir';
+  return setting === '0' ? 'off' : 'on';
+}
+
+/** Call it only when weir's table drops the other forwarded packets. Idempotent. Throws KernelError. */
+export function enableIpv6Forwarding(): void {
+  if (ipv6Forwarding() === 'off') setIpv6Forwarding(FOR_WEIR);
+}
+
+/** Returns the setting for the IPv4 packets from a device. Setting ip_forward overwrites it. */
+export function ipv4ForwardingOf(device: string): string | undefined {
+  return readSysctl(ipv4Setting(device));
+}
+
+/** Returns the devices whose IPv4 packets the host forwards only for weir. With `isNeeded`, also those that it will. */
+export function forwardedForWeir(devices: readonly string[], isNeeded: boolean): string[] {
+  const values = isNeeded ? ['0', FOR_WEIR] : [FOR_WEIR];
+  return devices.filter((device) => values.includes(ipv4ForwardingOf(device) ?? ''));
+}
+
+/** Call it only when weir's table drops the other packets from these devices. Idempotent. Throws KernelError. */
+export function enableIpv4Forwarding(devices: readonly string[]): void {
+  for (const device of unforwardedDevices(devices)) writeSysctl(ipv4Setting(device), FOR_WEIR);
+}
+
+/** Removes all of weir's firewall rules. Idempotent. Throws KernelError. */
+export function removeStackRules(chains: readonly Chain[]): void {
+  if (ipv6Forwarding() === 'for weir') setIpv6Forwarding('0');
+  const devices = listSysctls('net.ipv4.conf').filter((device) => !['all', 'default'].includes(device));
+  for (const device of forwardedForWeir(devices, false)) writeSysctl(ipv4Setting(device), '0');
+  removeAcceptRule(chains);
+  removeTables(chains, ['ip', 'ip6', 'inet']);
+}
+
+/** Whether a chain drops forwarded IPv4 packets by default. */
+export function closesForwarding(chains: readonly Chain[]): boolean {
+  return chains.some(({ family, hook, drops }) => family !== 'ip6' && hook === 'forward' && drops);
+}
+
+/** Returns the devices whose IPv4 packets the host does not forward. dockerd enables forwarding when it starts. */
+export function unforwardedDevices(names: readonly string[]): string[] {
+  return names.filter((name) => ipv4ForwardingOf(name) === '0');
+}
+
+function ipv4Setting(device: string): string {
+  return `net.ipv4.conf.${device.replaceAll('.', '/')}.forwarding`;
+}
+
+/**
+ * Linux copies the value to all devices, where it decides whether they act as routers, and deletes the routes from router
+ * advertisements unless accept_ra is 2. So the devices get their settings back.
+ */
+function setIpv6Forwarding(value: string): void {
+  const devices = listSysctls('net.ipv6.conf').filter((device) => device !== 'all');
+  const settings = (name: string): string[] => devices.map((device) => `net.ipv6.conf.${device}.${name}`);
+  const listening = settings('accept_ra').filter((name) => readSysctl(name) === '1');
+  const former = [...settings('forwarding'), ...listening].map(
+    (name) => [name, readSysctl(name) ?? '0'] as const,
+  );
+  try {
+    for (const name of listening) ensureSysctl(name, '2');
+    writeSysctl(IPV6_FORWARDING, value);
+  } finally {
+    for (const [name, before] of former) ensureSysctl(name, before);
+  }
+}

@@ -1,0 +1,399 @@
+/**
+ * Lets the host's stack forward and translate the traffic between containers and the world. Keeps weir's tables and its
+ * accept rule in place when other programs change the firewall.
+ */
+import { describeError, Listeners, parseCidr } from '../../../base/core/index.ts';
+import type { Family, Log, Supervisor, Task } from '../../../base/core/index.ts';
+import { ConfigFlag } from '../../../bpf/index.ts';
+import type { Maps } from '../../../bpf/index.ts';
+import {
+  legacyFingerprint,
+  readChains,
+  readSysctl,
+  TrackedConnections,
+  watchPacketFilters,
+} from '../../../base/kernel/index.ts';
+import type { Chain, Netlink } from '../../../base/kernel/index.ts';
+import type { Conntrack } from '../conntrack.ts';
+import { openSubnets, specialSubnets } from '../network/subnet-options.ts';
+import type { SubnetWithOptions } from '../network/subnet-options.ts';
+import type { Frontend } from '../service/frontend.ts';
+import type { PortRange } from '../service/reserved-ports.ts';
+import type { Uplinks } from '../uplink/uplinks.ts';
+import { ensureAcceptRule } from './accept-rule.ts';
+import { dockerWayOf, guardsBridges } from './docker-rules.ts';
+import type { DockerWay } from './docker-rules.ts';
+import { DockerSettings } from './docker-settings.ts';
+import { enableIpv4Forwarding, enableIpv6Forwarding, forwardedForWeir } from './forwarding.ts';
+import { ipv4ForwardingOf, ipv6Forwarding, unforwardedDevices } from './forwarding.ts';
+import { askedPorts } from './host-consent.ts';
+import type { AskedPort } from './host-consent.ts';
+import { PUBLISHED } from './marks.ts';
+import { keepsAddress } from './masquerade-rules.ts';
+import { OwnTables, removeTables } from './own-tables.ts';
+import type { Published } from './own-tables.ts';
+import { StaleConnections } from './stale-connections.ts';
+import type { StaleOptions } from './stale-connections.ts';
+import { isPublic } from './tables.ts';
+import type { HostFacts } from './tables.ts';
+import { takeOver } from './takeover.ts';
+
+/** `direct`: past the host's stack. The others mean the same: through it. */
+export type HostRoutingMode = 'auto' | 'kernel' | 'direct';
+
+/** For the networks of `others`, no dockerd enables IPv4 forwarding. */
+export interface NetworkOwners {
+  docker: boolean;
+  others: boolean;
+  /** Returns the addresses of this host's containers that are not Docker's. */
+  otherAddresses?: () => string[];
+}
+
+export interface HostRoutingOptions extends Pick<StaleOptions, 'isOurs' | 'isLive'> {
+  isDirect: boolean;
+  maps: Pick<Maps, 'config'>;
+  netlink: Pick<Netlink, 'links' | 'addresses'>;
+  uplinks: Pick<Uplinks, 'current' | 'exits'>;
+  namedUplinks: readonly string[];
+  conntrack: Conntrack;
+  /** Returns the published ports. */
+  frontends: () => Frontend[];
+  /** Returns the floating addresses. */
+  floating: () => readonly string[];
+  /** Returns the subnets of the networks. */
+  subnets: () => SubnetWithOptions[];
+  /** Returns who has networks on this host. Default: Docker. */
+  owners?: () => NetworkOwners;
+  /** Destinations that are reached without masquerading. */
+  nativeCidrs: readonly string[];
+  masqueradePorts: PortRange;
+  supervisor: Supervisor;
+  log: Log;
+}
+
+export interface HostRoutingState {
+  isDirect: boolean;
+  chains: readonly Chain[];
+  /** Whether the kernel has refused the chains for input. */
+  lacksInput: boolean;
+  /** What the last check could not do, as "cannot …". */
+  problem?: string;
+}
+
+/** iptables-legacy reports no changes. Its sizes are compared at this interval, and all its rules at the longer one. */
+const POLL_MS = 1000;
+const LEGACY_READ_MS = 10_000;
+/**
+ * The accept rule is repaired after this time without a change, or at the latest after the longer one. Otherwise a script
+ * would fail that runs `iptables -F` and then `iptables -X`.
+ */
+const QUIET_MS = 500;
+const MAX_DEFERRAL_MS = 5000;
+/** The pause after a check is this multiple of its duration, so that a series of changes takes little CPU time. */
+const PAUSE_FACTOR = 10;
+const MIN_PAUSE_MS = 20;
+/** How often the connections to former backends are looked at. */
+const DRAIN_MS = 2000;
+const STACK_FLAGS = ConfigFlag.CONFIG_HOST_STACK | ConfigFlag.CONFIG_HANDED_OVER;
+
+export class HostRouting {
+  /** Called when `hasRedirects` has become true. */
+  readonly onRedirects = new Listeners();
+  /** Called with all chains after they may have changed. If a listener throws, the check is repeated. */
+  readonly onChains = new Listeners<[readonly Chain[]]>();
+  /** Called at each change of nf_tables, before the pause between two checks. Listeners must be quick, and not throw. */
+  readonly onNotified = new Listeners();
+  readonly #options: HostRoutingOptions;
+  readonly #tables = new OwnTables();
+  readonly #docker = new DockerSettings();
+  /** As last written. */
+  #asked: readonly AskedPort[] = [];
+  readonly #tracked = new TrackedConnections(PUBLISHED);
+  readonly #stale: StaleConnections;
+  #state: HostRoutingState;
+  /** Undefined until `start`. */
+  #facts: HostFacts | undefined;
+  #watch: Disposable | undefined;
+  #task: Task | undefined;
+  #draining: Task | undefined;
+  #fingerprint = '';
+  #hasExposed = false;
+  /** Times of `performance.now()`: the earliest check after an event, and the next one without an event. */
+  #pauseEnd = 0;
+  #due = 0;
+  /** Since when the repair of the accept rule waits for the end of a series of changes. */
+  #deferredSince: number | undefined;
+
+  constructor(options: HostRoutingOptions) {
+    this.#options = options;
+    const ownAddresses = (): Set<string> =>
+      new Set([...options.netlink.addresses().map(({ address }) => address), ...options.floating()]);
+    this.#stale = new StaleConnections(this.#tracked, { ...options, ownAddresses });
+    this.#state = { isDirect: options.isDirect, chains: [], lacksInput: false };
+  }
+
+  /** Whether the host has a REDIRECT rule, which needs an address on the device of a container. */
+  get hasRedirects(): boolean {
+    return this.#state.chains.some(({ rules }) => rules.some(({ redirects }) => redirects));
+  }
+
+  /** Writes the tables, and sets the way of new connections. Until then, those of an earlier process stay in force. */
+  start(): void {
+    const { isDirect, supervisor } = this.#options;
+    this.#watch = watchPacketFilters(() => {
+      this.onNotified.emit();
+      this.#task?.wake();
+    });
+    this.#docker.refresh();
+    this.#facts = this.#readFacts([]);
+    if (isDirect) this.#setFlags(0);
+    this.update();
+    // also if the tables are missing: the host's rules are never bypassed
+    if (!isDirect) this.#setFlags(this.#flags | ConfigFlag.CONFIG_HOST_STACK);
+    this.#task = supervisor.start({
+      name: "follow the host's firewall",
+      isVital: true,
+      run: () => this.#poll(),
+    });
+    this.#draining = supervisor.start({
+      name: 'delete outdated connections of netfilter',
+      everyMs: 60_000,
+      run: () => this.#drain(),
+    });
+  }
+
+  /** Moves open connections from the direct way to the stack. Call it when all programs are those of this process. */
+  async takeOver(): Promise<void> {
+    const { isDirect, conntrack, isOurs, log } = this.#options;
+    this.#attempt('remove the table inet weir', () => removeTables(this.#state.chains, ['inet']));
+    if (isDirect || this.#flags === STACK_FLAGS) return;
+    const result = await takeOver(conntrack, this.#tracked, isOurs);
+    this.#setFlags(STACK_FLAGS);
+    if (result.refused > 0)
+      log.warn('netfilter has refused some open connections, which will be reset', result);
+    else if (result.taken > 0)
+      log.info('netfilter translates the open connections now', { connections: result.taken });
+  }
+
+  /** Call it after uplinks, bridges, networks or addresses may have changed. Does not throw. */
+  noteDevices(): void {
+    if (this.#facts === undefined) return;
+    if (JSON.stringify(this.#readFacts(this.#state.chains)) === JSON.stringify(this.#facts)) return;
+    this.#due = 0;
+    this.update();
+  }
+
+  /** Call it after published ports have changed. Does not throw: the next check tries again, and status has the error. */
+  notePorts(): void {
+    this.#noteDockerd();
+    const facts = this.#facts;
+    if (facts === undefined) return;
+    this.#attempt("write weir's tables", () => {
+      const published = this.#published(facts);
+      this.#tables.update(facts, published);
+      if (this.#stale.follow(published.frontends)) this.#draining?.wake();
+    });
+  }
+
+  /** Call it with the former and the new public frontends of a port with Kubernetes' rules. Does not throw. */
+  noteExposed(former: readonly Frontend[], frontends: readonly Frontend[]): void {
+    const [before = [], now = []] = [former, frontends].map((all) =>
+      all.filter(({ isFloating }) => !isFloating),
+    );
+    this.#tables.expose(before, now);
+    if (this.#stale.followExposed(before, now)) this.#draining?.wake();
+    this.#hasExposed = true;
+    if (this.#facts?.hasExposed === false) this.noteDevices();
+    else this.notePorts();
+  }
+
+  /** Writes what has changed. Does nothing before `start`. Throws KernelError. */
+  writeTables(): void {
+    if (this.#facts !== undefined) this.#tables.update(this.#facts, this.#published(this.#facts));
+  }
+
+  /** Call it after an endpoint was removed. */
+  noteRemoved(addresses: readonly string[]): void {
+    this.#stale.noteRemoved(addresses);
+    this.#draining?.wake();
+  }
+
+  /** Returns the uplinks whose IPv4 packets the host does not forward, if a network needs that. */
+  unforwarded(): string[] {
+    if (this.#options.subnets().length === 0) return [];
+    return unforwardedDevices(this.#options.uplinks.current.map(({ name }) => name));
+  }
+
+  /** Returns the number of netfilter's connections, and its limit. */
+  usage(): { tracked: number; most: number } {
+    const read = (name: string): number => Number(readSysctl(`net.netfilter.nf_conntrack_${name}`) ?? 0);
+    return { tracked: read('count'), most: read('max') };
+  }
+
+  /** Checks now if the firewall may have changed. Call it before a container can send. Does not throw. */
+  update(): HostRoutingState {
+    if (this.#facts !== undefined) this.#refresh(0);
+    return this.#state;
+  }
+
+  /** Returns the host's rules, and the traffic that passes them. Does not throw. */
+  survey(): { chains: readonly Chain[]; families: Family[]; asked: readonly AskedPort[]; hasPorts: boolean } {
+    this.#noteDockerd();
+    const subnets = this.#options.isDirect ? [] : this.#options.subnets();
+    const families = [...new Set(subnets.map(({ cidr }) => parseCidr(cidr).family))];
+    const hasPorts = this.#options.frontends().some(isPublic);
+    return { chains: this.update().chains, families, asked: this.#asked, hasPorts };
+  }
+
+  /** The tables and the accept rule stay as they are. */
+  async close(): Promise<void> {
+    this.#facts = undefined;
+    this.#watch?.[Symbol.dispose]();
+    await Promise.all([this.#task?.stop(), this.#draining?.stop()]);
+    this.#tables.close();
+    this.#tracked.close();
+  }
+
+  /** Another dockerd may have other settings. */
+  #noteDockerd(): void {
+    if (this.#facts?.hasDocker === true && this.#docker.refresh()) this.noteDevices();
+  }
+
+  #published(facts: HostFacts): Published {
+    const frontends = this.#options.frontends();
+    const translated = frontends.filter((each) => isPublic(each) && (!facts.isDirect || each.isFloating));
+    this.#asked = askedPorts(translated, facts, new Set(this.#options.owners?.().otherAddresses?.()));
+    return { frontends, asked: this.#asked };
+  }
+
+  /** Returns the delay of the next run. */
+  #poll(): number {
+    const pause = this.#pauseEnd - performance.now();
+    if (pause > 0) return pause;
+    this.#refresh(MAX_DEFERRAL_MS);
+    return this.#deferredSince === undefined ? POLL_MS : QUIET_MS;
+  }
+
+  #drain(): number | undefined {
+    if (this.#stale.isPending) this.#stale.sweep();
+    return this.#stale.isPending ? DRAIN_MS : undefined;
+  }
+
+  #refresh(maxDeferralMs: number): void {
+    const started = performance.now();
+    const hasChanged = this.#hasChanged();
+    if (!hasChanged && started < this.#due) return;
+    const since = this.#deferredSince ?? started;
+    this.#deferredSince = hasChanged && started - since < maxDeferralMs ? since : undefined;
+    const hadRedirects = this.hasRedirects;
+    this.#check();
+    if (this.hasRedirects && !hadRedirects) this.onRedirects.emit();
+    const now = performance.now();
+    this.#pauseEnd = now + Math.min(Math.max((now - started) * PAUSE_FACTOR, MIN_PAUSE_MS), POLL_MS);
+    this.#due = now + this.#validityMs();
+  }
+
+  /** Returns how long the last check holds if no change is noticed. */
+  #validityMs(): number {
+    const { problem, chains } = this.#state;
+    if ((problem ?? this.#deferredSince) !== undefined) return 0;
+    return chains.some(({ firewall }) => firewall !== 'nf_tables') ? LEGACY_READ_MS : Infinity;
+  }
+
+  #hasChanged(): boolean {
+    const before = this.#fingerprint;
+    try {
+      const ipv4 = this.#facts?.closesIpv4From.map(ipv4ForwardingOf).join();
+      this.#fingerprint = [ipv4, ipv6Forwarding(), legacyFingerprint(), this.#tables.foreignChanges()].join();
+    } catch {
+      return true; // the check reports the error
+    }
+    return this.#fingerprint !== before;
+  }
+
+  #check(): void {
+    const { problem: before, ...state } = this.#state;
+    this.#state = state;
+    this.#attempt("read the host's rules", () => (state.chains = readChains()), before);
+    this.#attempt('write the host firewall', () => this.onChains.emit(state.chains), before);
+    this.#attempt("write weir's tables", () => this.#repairTables(state.chains), before);
+    if (this.#deferredSince === undefined)
+      this.#attempt("add weir's accept rule", () => ensureAcceptRule(state.chains, this.#hasExposed), before);
+    this.#state.lacksInput = this.#tables.withoutInput.size > 0;
+  }
+
+  #repairTables(chains: readonly Chain[]): void {
+    const facts = (this.#facts = this.#readFacts(chains));
+    const published = this.#published(facts);
+    const wasDamaged = this.#tables.repair(facts, published, chains);
+    if (facts.closesIpv6) enableIpv6Forwarding();
+    enableIpv4Forwarding(facts.closesIpv4From);
+    const isChanged = this.#stale.follow(published.frontends);
+    // until the takeover, programs of an earlier release may translate what netfilter has not
+    const isEarly = this.#flags !== STACK_FLAGS;
+    if (wasDamaged) this.#stale.sweepAll((connection) => isEarly || keepsAddress(connection, facts));
+    if (wasDamaged || isChanged) this.#draining?.wake();
+  }
+
+  /** Notes a failure for status. It is logged unless it is the `known` one. */
+  #attempt(what: string, task: () => unknown, known?: string): void {
+    try {
+      task();
+    } catch (error) {
+      const problem = `cannot ${what}: ${describeError(error)}`;
+      if (this.#state.problem === undefined && problem !== known) this.#options.log.warn(problem);
+      this.#state.problem ??= problem;
+      this.#due = 0;
+    }
+  }
+
+  #readFacts(chains: readonly Chain[]): HostFacts {
+    const { isDirect, netlink, uplinks, namedUplinks, nativeCidrs, masqueradePorts } = this.#options;
+    const subnets = this.#options.subnets();
+    const bridges = netlink.links().flatMap(({ kind, name }) => (kind === 'bridge' ? name : []));
+    const forwarding = ipv6Forwarding();
+    const floating = this.#options.floating();
+    const forwarded = isDirect ? floating : subnets.map(({ cidr }) => cidr);
+    const needsIpv6 = forwarded.some((each) => each.includes(':'));
+    const closesIpv6 = forwarding === 'for weir' || (forwarding === 'off' && needsIpv6);
+    const owners = this.#options.owners?.() ?? { docker: true, others: false };
+    const exits = uplinks.exits.map(({ name }) => name);
+    const closesIpv4From = forwardedForWeir(exits, forwarded.length > 0 && owners.others);
+    const plain = uplinks.current
+      .map(({ name }) => name)
+      .filter((name) => this.#hasExposed && !bridges.includes(name));
+    const wayOf = (family: Family): DockerWay =>
+      dockerWayOf(family, chains, this.#docker.withoutRules.includes(family));
+    const isInside = (bridge: string): boolean => !uplinks.current.some(({ name }) => name === bridge);
+    return {
+      isDirect,
+      masqueradePorts,
+      nativeCidrs,
+      namedUplinks,
+      subnets: specialSubnets(subnets, netlink),
+      exits,
+      bridges: closesIpv6 || closesIpv4From.length > 0 ? bridges : [],
+      insideBridges: namedUplinks.length > 0 ? bridges.filter(isInside) : [],
+      closesIpv4From,
+      closesIpv6,
+      dockerWays: { 4: wayOf(4), 6: wayOf(6) },
+      hasDocker: owners.docker,
+      guardsBridges: guardsBridges(chains),
+      openSubnets: openSubnets(subnets),
+      floating,
+      hasExposed: this.#hasExposed,
+      plainUplinks: plain,
+      hasFirewalld: chains.some(({ table }) => table === 'firewalld'),
+    };
+  }
+
+  get #flags(): number {
+    return (this.#options.maps.config.get(0)?.flags ?? 0) & STACK_FLAGS;
+  }
+
+  #setFlags(flags: number): void {
+    const { config } = this.#options.maps;
+    const current = config.get(0);
+    if (current !== undefined) config.set(0, { ...current, flags: (current.flags & ~STACK_FLAGS) | flags });
+  }
+}

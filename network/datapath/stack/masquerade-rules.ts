@@ -1,0 +1,183 @@
+/** The part of weir's tables that translates source addresses. Pure functions. */
+import { cidrContains, parseCidr } from '../../../base/core/index.ts';
+import type { Cidr, Family } from '../../../base/core/index.ts';
+import { nft } from '../../../base/kernel/index.ts';
+import type { NftChain, NftSet, TableContent, TrackedConnection } from '../../../base/kernel/index.ts';
+import type { Frontend } from '../service/frontend.ts';
+import type { PortRange } from '../service/reserved-ports.ts';
+import { EXPOSED, OWN_DEVICES, PUBLISHED, SCTP, TCP, TUNNEL_PORTS, UDP } from './marks.ts';
+
+export interface MasqueradeOptions {
+  family: Family;
+  /** Published ports of this family. */
+  frontends: readonly Frontend[];
+  masqueradePorts: PortRange;
+  /** Subnets of this family that are not masqueraded, or have their own address for it. */
+  subnets: readonly { cidr: string; source?: string }[];
+  /** Destinations of this family that are reached without masquerading. */
+  nativeCidrs: readonly Cidr[];
+  /** Conditions, each for some of Docker's bridges as the output device. */
+  dockerBridges: readonly nft.Rule[];
+  /** The same for the input device. */
+  fromDocker: readonly nft.Rule[];
+  /** Subnets of this family whose addresses other machines may use. */
+  openSubnets: readonly { cidr: string; trusted: readonly string[] }[];
+  /** Whether there are ports with Kubernetes' rules. */
+  hasExposed: boolean;
+}
+
+/** The chain that accepts the packets of containers that keep their source address. */
+export const UNMASQUERADED = 'unmasqueraded';
+
+const TO_MACHINE = 'to-machine';
+const KEEP = 'keep-client';
+
+/** RESERVED_LOW and RESERVED_HIGH in config.h. */
+const RESERVED = { first: 512, last: 599 };
+
+/** Returns the source ports that tell containers from the processes of their host. */
+export function masqueradeRanges(masqueradePorts: PortRange): PortRange[] {
+  return [RESERVED, masqueradePorts];
+}
+
+function sizeOf({ first, last }: PortRange): number {
+  return last - first + 1;
+}
+
+/** Returns the ranges of a protocol, the largest one last. A container with a tunnel's port would receive packets of other hosts. */
+function rangesOf(protocol: number, all: PortRange): PortRange[] {
+  if (protocol !== UDP) return [all];
+  const below = { first: all.first, last: Math.min(all.last, TUNNEL_PORTS.first - 1) };
+  const above = { first: Math.max(all.first, TUNNEL_PORTS.last + 1), last: all.last };
+  return [below, above].filter((range) => sizeOf(range) > 0).toSorted((a, b) => sizeOf(a) - sizeOf(b));
+}
+
+/** A published server also sends from its published port. Of several ports, the first one counts. */
+function sourcePorts({ family, frontends }: MasqueradeOptions): NftSet {
+  const elements = new Map<string, string>();
+  for (const { protocol, port, targets, affinitySeconds } of frontends.toReversed()) {
+    const [target] = targets;
+    if (affinitySeconds === undefined && target?.address.includes(':') === (family === 6))
+      elements.set(`${target.address} ${protocol} ${target.port}`, `${port}`);
+  }
+  return {
+    name: 'source-ports',
+    key: [nft.SOURCE[family], nft.PROTOCOL, nft.SOURCE_PORT],
+    data: [nft.PORT],
+    elements,
+  };
+}
+
+/** Other hosts tell containers from the host's own processes by these ports. A port within its range is kept. */
+function translations(
+  all: PortRange,
+  map: NftSet,
+  translate: (ports?: nft.SourcePorts) => nft.Term,
+): nft.Rule[] {
+  const rules = [TCP, UDP, SCTP].flatMap((number) => {
+    const protocol = nft.protocol(number);
+    return [
+      [protocol, translate(map)],
+      [protocol, nft.ports(nft.SOURCE_PORT, { first: 0, last: 1023 }), translate(RESERVED)],
+      ...rangesOf(number, all).map((range, at, { length }) => [
+        protocol,
+        at < length - 1 ? nft.ports(nft.SOURCE_PORT, range) : [],
+        translate(range),
+      ]),
+    ];
+  });
+  return [...rules, [translate()]];
+}
+
+/**
+ * Policy needs the client's address, so no later rule may masquerade a connection that the host forwards to a container:
+ * Docker's do that for clients on its bridges, and Tailscale's for its peers. If netfilter has to change the port, a
+ * masquerade port stays one.
+ */
+function keptClients(options: MasqueradeOptions): NftChain[] {
+  const { family, masqueradePorts, hasExposed, fromDocker, openSubnets } = options;
+  const keep = nft.goTo(KEEP);
+  const inRange = [TCP, UDP, SCTP].flatMap((protocol) =>
+    masqueradeRanges(masqueradePorts).map((range) => [
+      nft.protocol(protocol),
+      nft.ports(nft.SOURCE_PORT, range),
+      nft.snat(family, undefined, range),
+    ]),
+  );
+  // another machine would reply to the client itself
+  const toMachine = [nft.hasLabel(EXPOSED), nft.notOutput(OWN_DEVICES), nft.goTo(TO_MACHINE)];
+  const trusted = openSubnets.flatMap(({ cidr, trusted: devices }) =>
+    devices.map((name) => [nft.input(name), nft.within(nft.DESTINATION, parseCidr(cidr)), keep]),
+  );
+  // the programs drop what arrives masqueraded, which separates Docker's networks from weir's
+  const others = [[nft.isLocal(nft.SOURCE)], [nft.input(OWN_DEVICES)], ...fromDocker];
+  return [
+    {
+      name: 'keep-clients',
+      base: { hook: 'postrouting', type: 'nat', priority: 95 },
+      rules: [
+        ...(hasExposed ? [toMachine] : []),
+        [nft.hasLabel(PUBLISHED), keep],
+        [nft.notOutput(OWN_DEVICES), nft.accept],
+        ...trusted,
+        ...others.map((rule) => [...rule, nft.accept]),
+        [keep],
+      ],
+    },
+    { name: KEEP, rules: [...inRange, [nft.snat(family)]] },
+  ];
+}
+
+/** Masquerades after the nat rules of iptables and firewalld, so that those come first. */
+export function masqueradeRules(options: MasqueradeOptions): TableContent {
+  const { family, masqueradePorts, subnets, nativeCidrs, dockerBridges } = options;
+  const map = sourcePorts(options);
+  const from = (cidr: string): nft.Term => nft.within(nft.SOURCE, parseCidr(cidr));
+  const exceptions: nft.Rule[] = [
+    [nft.output(OWN_DEVICES)],
+    // what IPsec has wrapped, and fragments of the direct way
+    [nft.isLocal(nft.SOURCE)],
+    // an IPsec policy for the container's own address
+    [nft.hasIpsec],
+    ...dockerBridges,
+    ...nativeCidrs.map((cidr) => [nft.within(nft.DESTINATION, cidr)]),
+    ...subnets.flatMap(({ cidr, source }) => (source === undefined ? [[from(cidr)]] : [])),
+  ];
+  const own = subnets.flatMap(({ cidr, source }) =>
+    source === undefined
+      ? []
+      : translations(masqueradePorts, map, (ports) => nft.snat(family, source, ports)).map((rule) => [
+          from(cidr),
+          ...rule,
+        ]),
+  );
+  const masquerading = translations(masqueradePorts, map, nft.masquerade);
+  return {
+    sets: [map],
+    chains: [
+      ...keptClients(options),
+      {
+        name: 'postrouting',
+        base: { hook: 'postrouting', type: 'nat', priority: 120 },
+        rules: [[nft.input(OWN_DEVICES), nft.goTo('leaving')]],
+      },
+      {
+        name: 'leaving',
+        rules: [[nft.jump(UNMASQUERADED)], ...own, ...masquerading],
+      },
+      ...(options.hasExposed ? [{ name: TO_MACHINE, rules: masquerading }] : []),
+      { name: UNMASQUERADED, rules: exceptions.map((rule) => [...rule, nft.accept]) },
+    ],
+  };
+}
+
+/** Whether a connection of a container is not masqueraded on purpose. */
+export function keepsAddress(
+  { source, destination }: TrackedConnection,
+  { subnets, nativeCidrs }: Pick<MasqueradeOptions, 'subnets'> & { nativeCidrs: readonly string[] },
+): boolean {
+  const routed = subnets.flatMap((subnet) => (subnet.source === undefined ? subnet.cidr : []));
+  const isIn = (cidrs: readonly string[], address: string): boolean =>
+    cidrs.some((cidr) => cidrContains(parseCidr(cidr), address));
+  return isIn(routed, source.address) || isIn(nativeCidrs, destination.address);
+}

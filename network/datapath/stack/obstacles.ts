@@ -1,0 +1,188 @@
+/** Finds rules of the host that treat weir's containers otherwise than their owner expects. Only the status uses them. Pure functions. */
+import { familyOf } from '../../../base/core/index.ts';
+import type { Family } from '../../../base/core/index.ts';
+import type { Chain, FirewallRule } from '../../../base/kernel/index.ts';
+import { ACCEPT_CHAIN } from './accept-rule.ts';
+import { DOCKER_TABLE, isForwardChain, isOfFamily, mayBeOfDocker } from './docker-rules.ts';
+import type { AskedPort } from './host-consent.ts';
+import { isOwnTable, SCTP, TCP, UDP } from './marks.ts';
+
+/** firewalld's chains for the zone and the policy that the package installs. */
+const FIREWALLD_CHAINS = ['filter_FWD_weir', 'filter_FWD_policy_weir-forwarding'];
+const BRIDGES = ['br-+', 'docker0'];
+const GUIDE = 'docs/guides/firewalls.md';
+const PROTOCOLS: Record<number, string> = { [TCP]: 'tcp', [UDP]: 'udp', [SCTP]: 'sctp' };
+const IPTABLES_TABLES = ['filter', 'nat', 'mangle', 'raw', 'security'];
+
+/** Whether firewalld runs without weir's zone or policy. */
+export function lacksFirewalldZone(chains: readonly Chain[]): boolean {
+  const names = chains.filter(({ table }) => table === 'firewalld').map(({ name }) => name);
+  return names.includes('filter_FORWARD') && !FIREWALLD_CHAINS.every((name) => names.includes(name));
+}
+
+function isWeir(device: string): boolean {
+  return device.startsWith('weir');
+}
+
+function namesWeir({ devices }: FirewallRule): boolean {
+  return devices.some(isWeir);
+}
+
+function tableOf({ firewall, family, table }: Chain, chains: readonly Chain[]): Chain[] {
+  return chains.filter(
+    (chain) => chain.firewall === firewall && chain.family === family && chain.table === table,
+  );
+}
+
+function isOfIptables({ family, table, name, hook }: Chain): boolean {
+  return family !== 'inet' && IPTABLES_TABLES.includes(table) && name !== hook;
+}
+
+function titleOf({ family, table, name }: Chain): string {
+  return `chain ${name} (${family} ${table})`;
+}
+
+/** Returns the rules before one that drops everything. */
+function liveRules({ rules }: Chain): FirewallRule[] {
+  const end = rules.findIndex(({ dropsAll }) => dropsAll);
+  return end < 0 ? rules : rules.slice(0, end);
+}
+
+/** Returns the rules of a chain and of those that it leads to, without weir's. */
+function rulesFrom(start: Chain, chains: readonly Chain[]): FirewallRule[] {
+  const byName = new Map(tableOf(start, chains).map((chain) => [chain.name, chain]));
+  const reached = new Set([start]);
+  for (const chain of reached)
+    for (const { jump = '' } of liveRules(chain))
+      if (byName.has(jump) && jump !== ACCEPT_CHAIN) reached.add(byName.get(jump)!);
+  return [...reached].flatMap(liveRules);
+}
+
+/**
+ * Describes the chains of nftables that drop forwarded packets by default, in tables without a rule for packets from
+ * weir's devices. With `hasPorts`, they also need one for packets to them.
+ */
+export function closedChains(
+  chains: readonly Chain[],
+  families: readonly Family[],
+  hasPorts = true,
+): string[] {
+  return chains
+    .filter((chain) => chain.hook === 'forward' && dropsRest(chain) && !isForwardChain(chain))
+    .filter(({ table }) => !isOwnTable(table) && table !== 'firewalld')
+    .filter((chain) => families.some((family) => isOfFamily(chain, family)))
+    .flatMap((chain) => {
+      const rules = tableOf(chain, chains).flatMap(liveRules);
+      const count = (side: 'devices' | 'outputs'): number =>
+        rules.flatMap((rule) => rule[side]).filter(isWeir).length;
+      const lacking = [
+        ...(count('devices') > count('outputs') ? [] : ['from']),
+        ...(count('outputs') > 0 || !hasPorts ? [] : ['to']),
+      ];
+      if (lacking.length === 0) return [];
+      return `${titleOf(chain)} drops by default, and has no rule for packets ${lacking.join(' and ')} weir's containers: it needs the two of ${GUIDE}#nftables`;
+    });
+}
+
+/** Whether weir's devices lack one of a chain's rules for this device. Rules that only accept are counted. */
+function lacksRule(device: string, chain: Chain, chains: readonly Chain[]): boolean {
+  const theirs = chain.rules.filter((rule) => rule.devices.includes(device) && matters(rule, chain, chains));
+  const ours = chain.rules.filter(namesWeir);
+  const isNeutral = (name: string): boolean => !isWeir(name) && !BRIDGES.includes(name);
+  const key = ({ shape, devices, outputs }: FirewallRule): string =>
+    [shape, ...devices.filter(isNeutral), outputs.some((name) => !isNeutral(name))].join();
+  const known = new Set(ours.map(key));
+  const unmatched = theirs.filter(
+    (rule) => (rule.affects || rule.jump !== undefined) && !known.has(key(rule)),
+  );
+  // each rule without conditions and target stands for one that is meant for the bridges only
+  return theirs.length > ours.length || unmatched.length > ours.filter(({ shape }) => shape === '').length;
+}
+
+/** Describes the chains with rules of the host for Docker's bridges that weir's devices lack. */
+export function bridgeRules(chains: readonly Chain[], families: readonly Family[]): string[] {
+  return chains.flatMap((chain) => {
+    // firewalld has zones in place of rules
+    if (isOwnTable(chain.table) || [DOCKER_TABLE, 'firewalld'].includes(chain.table)) return [];
+    if (!families.some((family) => isOfFamily(chain, family))) return [];
+    const device = BRIDGES.find((each) => lacksRule(each, chain, chains));
+    if (device === undefined) return [];
+    const [theirs, ours] = [device, 'weir+'].map((name) =>
+      isOfIptables(chain) ? name : `"${name.replace('+', '*')}"`,
+    );
+    return `${titleOf(chain)} has rules for ${theirs} that miss weir's containers: add each for ${ours} too (${GUIDE}#rules-for-dockers-bridges)`;
+  });
+}
+
+/** A rule that only accepts changes nothing where nothing is dropped, or where weir has its own accept rule. */
+function matters(rule: FirewallRule, chain: Chain, chains: readonly Chain[]): boolean {
+  if (mayBeOfDocker(rule, chain)) return false;
+  if (rule.affects || rule.jump !== undefined) return true;
+  if (isForwardChain(chain)) return false;
+  const others = chain.hook === undefined ? tableOf(chain, chains) : [chain];
+  return others.some(
+    ({ drops, rules }) => drops || rules.some(({ affects, jump }) => affects || (jump ?? '') !== ''),
+  );
+}
+
+/** Describes the published ports that a chain closes by default, unless one of its rules names the port. */
+export function closedPorts(chains: readonly Chain[], ports: readonly AskedPort[]): string[] {
+  const closing = chains.filter((chain) =>
+    chain.hook === 'input' ? closesInput(chain) : isForwardChain(chain) && dropsRest(chain),
+  );
+  const lines = closing.flatMap((chain) => {
+    const isInput = chain.hook === 'input';
+    const rules =
+      chain.table === 'firewalld'
+        ? tableOf(chain, chains).flatMap((each) => each.rules)
+        : rulesFrom(chain, chains);
+    if (!isInput && rules.some((rule) => namesWeir(rule) && !rule.affects && rule.ports.length === 0))
+      return [];
+    const isUfw = rules.some(({ jump = '' }) => /^ufw6?-user-/.test(jump));
+    return ports.flatMap(({ frontend: { address, protocol, port, targets }, asksInput, asksForward }) => {
+      if (!(isInput ? asksInput : asksForward) || !isOfFamily(chain, familyOf(address))) return [];
+      const [seen, name] = [isInput ? port : targets[0]!.port, PROTOCOLS[protocol]!];
+      const named = rules.flatMap((rule) => ([0, protocol].includes(rule.protocol) ? rule.ports : []));
+      if (named.some(({ first, last }) => first <= seen && seen <= last)) return [];
+      const [allow, deny] = commandsFor(chain, isUfw, name, seen);
+      return `the host's firewall closes the published port ${port}/${name}, as it would on a bridge: run \`${allow}\`, or \`${deny}\` to keep it closed`;
+    });
+  });
+  return [...new Set(lines)];
+}
+
+function dropsRest({ drops, rules }: Chain): boolean {
+  return drops || rules.some(({ dropsAll }) => dropsAll);
+}
+
+function closesInput(chain: Chain): boolean {
+  return dropsRest(chain) || (chain.table === 'firewalld' && chain.name === 'filter_INPUT');
+}
+
+/** Returns the commands that allow and that deny a port in a chain. */
+function commandsFor(chain: Chain, isUfw: boolean, protocol: string, port: number): string[] {
+  const { firewall, family, table, name, hook, rules } = chain;
+  // after the host's bans, and before a rule that drops the rest
+  const end = rules.findIndex(({ dropsAll }) => dropsAll);
+  if (isUfw)
+    return ['allow', 'deny'].map((verb) =>
+      hook === 'input'
+        ? `ufw ${verb} ${port}/${protocol}`
+        : `ufw route ${verb} proto ${protocol} to any port ${port}`,
+    );
+  if (table === 'firewalld')
+    return [
+      `--add-port ${port}/${protocol}`,
+      `--add-rich-rule 'rule port port=${port} protocol=${protocol} reject'`,
+    ].map((flag) => `firewall-cmd ${flag}`);
+  if (!isOfIptables(chain))
+    return ['accept', 'drop'].map(
+      (verdict) =>
+        `nft ${end < 0 ? 'add' : 'insert'} rule ${family} ${table} ${name}${end < 0 ? '' : ` position ${rules[end]?.handle}`} ${protocol} dport ${port} ${verdict}`,
+    );
+  const program = `${family}tables${firewall === 'nf_tables' ? '' : '-legacy'}`;
+  const place = `${end < 0 ? `-A ${name}` : `-I ${name} ${end + 1}`}${hook === 'input' ? '' : ' -o weir+'}`;
+  return ['ACCEPT', 'DROP'].map(
+    (target) => `${program} ${place} -p ${protocol} --dport ${port} -j ${target}`,
+  );
+}

@@ -1,0 +1,83 @@
+/** Keeps weir's tables in nf_tables. */
+import { familyOf } from '../../../base/core/index.ts';
+import type { Family } from '../../../base/core/index.ts';
+import { hasIpv6, NftTable, removeNftTable } from '../../../base/kernel/index.ts';
+import type { Chain } from '../../../base/kernel/index.ts';
+import type { Frontend } from '../service/frontend.ts';
+import { ExposedRules } from './exposed-rules.ts';
+import { TABLE } from './marks.ts';
+import { tableOf } from './tables.ts';
+import type { HostFacts, TablePorts } from './tables.ts';
+
+export type Published = Omit<TablePorts, 'exposed'>;
+
+/** Methods throw KernelError. */
+export class OwnTables {
+  /** The families for which the kernel has refused the chains for input. */
+  readonly withoutInput = new Set<Family>();
+  readonly #tables = new Map<Family, NftTable>([[4, new NftTable({ family: 'ip', table: TABLE })]]);
+  readonly #exposed = { 4: new ExposedRules(4), 6: new ExposedRules(6) };
+
+  constructor() {
+    if (hasIpv6()) this.#tables.set(6, new NftTable({ family: 'ip6', table: TABLE }));
+  }
+
+  /** Returns a number that changes when another program changes nf_tables. */
+  foreignChanges(): number {
+    const tables = [...this.#tables.values()];
+    return tables.reduce((rest, { commits }) => rest - commits, tables[0]!.generation());
+  }
+
+  /** Replaces node ports and ports on external addresses. The next write includes them. Does not throw. */
+  expose(before: readonly Frontend[], now: readonly Frontend[]): void {
+    for (const frontend of before) this.#exposed[familyOf(frontend.address)].put(frontend, false);
+    for (const frontend of now) this.#exposed[familyOf(frontend.address)].put(frontend, true);
+  }
+
+  /** Writes what has changed since the last call. */
+  update(facts: HostFacts, published: Published): void {
+    for (const [family, table] of this.#tables) {
+      const ports = this.#portsOf(family, facts, published);
+      table.update(tableOf(family, facts, ports, !this.withoutInput.has(family)));
+      this.#exposed[family].settle();
+    }
+  }
+
+  /** Writes what differs from the kernel's tables. Returns whether they were not as last written. */
+  repair(facts: HostFacts, published: Published, chains: readonly Chain[]): boolean {
+    const results = [...this.#tables].map(([family, table]) => {
+      const ports = this.#portsOf(family, facts, published);
+      const write = (takesInput: boolean): boolean => {
+        const wasDamaged = table.repair(tableOf(family, facts, ports, takesInput), chains);
+        this.#exposed[family].settle();
+        return wasDamaged;
+      };
+      try {
+        const wasDamaged = write(true);
+        this.withoutInput.delete(family);
+        return wasDamaged;
+      } catch {
+        const wasDamaged = write(false);
+        const isKnown = this.withoutInput.has(family);
+        this.withoutInput.add(family);
+        return wasDamaged || !isKnown;
+      }
+    });
+    return results.includes(true);
+  }
+
+  close(): void {
+    for (const table of this.#tables.values()) table.close();
+  }
+
+  #portsOf(family: Family, { hasExposed }: HostFacts, published: Published): TablePorts {
+    return { ...published, exposed: hasExposed ? this.#exposed[family].content() : undefined };
+  }
+}
+
+/** Removes weir's tables of these families. Releases up to a5d2c4af have one of the family `inet`. Idempotent. */
+export function removeTables(chains: readonly Chain[], families: readonly Chain['family'][]): void {
+  for (const family of families)
+    if (chains.some((chain) => chain.family === family && chain.table === TABLE))
+      removeNftTable({ family, table: TABLE });
+}

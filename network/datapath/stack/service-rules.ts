@@ -1,0 +1,105 @@
+/** The rules that choose a backend for a published port of a service. Pure functions. */
+import { createHash } from 'node:crypto';
+import { familyOf, parseCidr } from '../../../base/core/index.ts';
+import { nft } from '../../../base/kernel/index.ts';
+import type { NftChain, NftSet } from '../../../base/kernel/index.ts';
+import type { Frontend, Target } from '../service/frontend.ts';
+import { isWildcard } from '../service/port-table.ts';
+
+function portOf({ protocol, port }: Pick<Frontend, 'protocol' | 'port'>): nft.Rule {
+  return [nft.protocol(protocol), nft.ports(nft.PORT, { first: port, last: port })];
+}
+
+/** Returns the conditions for packets to a frontend. */
+export function matchOf(frontend: Frontend): nft.Rule {
+  const { address } = frontend;
+  return [isWildcard(address) ? [] : nft.within(nft.DESTINATION, parseCidr(address)), ...portOf(frontend)];
+}
+
+/** Returns the part of a name that tells frontends apart. The command nft reads no colon in a name. */
+export function nameOf({ address, protocol, port }: Frontend): string {
+  return `${protocol}-${port}${isWildcard(address) ? '' : `-${address.replaceAll(':', '_')}`}`;
+}
+
+/** The clients that keep a backend. The set goes when its backend does. */
+function clientsOf(service: Frontend, target: Target): NftSet {
+  const hash = createHash('sha256').update(`${target.address} ${target.port}`).digest('hex');
+  const key = [nft.SOURCE[familyOf(service.address)]];
+  return { name: `clients-${nameOf(service)}-${hash.slice(0, 12)}`, key };
+}
+
+function keepingTargets({ targets, affinitySeconds }: Frontend): readonly Target[] {
+  return affinitySeconds ? targets : [];
+}
+
+export function clientSets(service: Frontend): NftSet[] {
+  return keepingTargets(service).map((target) => clientsOf(service, target));
+}
+
+/** Leads clients with affinity to their backend. */
+export function keptRules(service: Frontend): nft.Rule[] {
+  return keepingTargets(service).map((target) => [
+    nft.protocol(service.protocol),
+    nft.inSet(clientsOf(service, target)),
+    nft.dnat(target),
+  ]);
+}
+
+/** Renews the affinity of clients. */
+export function affinityRules(service: Frontend): nft.Rule[] {
+  const { protocol, affinitySeconds = 0 } = service;
+  return keepingTargets(service).map((target) => [
+    nft.within(nft.DESTINATION, parseCidr(target.address)),
+    ...portOf({ protocol, port: target.port }),
+    nft.remember(clientsOf(service, target), affinitySeconds),
+  ]);
+}
+
+/** The hash of a connection selects its backend; with affinity, that of its client. */
+export function clientFields({ address, affinitySeconds }: Frontend): nft.Field[] {
+  const client = nft.SOURCE[familyOf(address)];
+  return affinitySeconds ? [client] : [client, nft.SOURCE_PORT];
+}
+
+/** Returns each target with the condition that selects it, if that of no earlier one has. */
+function choicesOf({ targets, protocol }: Frontend, fields: readonly nft.Field[]): [Target, nft.Rule][] {
+  const total = targets.reduce((sum, { weight }) => sum + weight, 0);
+  let below = 0;
+  return targets.map((target) => {
+    below += target.weight;
+    return [target, [nft.protocol(protocol), below < total ? nft.hashed(fields, below, total) : []]];
+  });
+}
+
+/** Returns the chain for a frontend with affinity whose backends may be no containers. Each new connection renews it. */
+export function keepingChain(service: Frontend): NftChain {
+  const lead = ([target, condition]: [Target, nft.Rule]): nft.Rule[] => [
+    // a rule ends where the set is full
+    [...condition, nft.remember(clientsOf(service, target), service.affinitySeconds ?? 0)],
+    [...condition, nft.dnat(target)],
+  ];
+  const kept = service.targets.map((target): [Target, nft.Rule] => [
+    target,
+    [nft.protocol(service.protocol), nft.inSet(clientsOf(service, target))],
+  ]);
+  const chosen = choicesOf(service, [nft.SOURCE[familyOf(service.address)], nft.SOURCE_PORT]);
+  return { name: `keeping-${nameOf(service)}`, rules: [...kept, ...chosen].flatMap(lead) };
+}
+
+/** Returns the chain that lets only the clients in a frontend's source ranges go on to `next`; none if it admits all. */
+export function sourceChain(frontend: Frontend, next: string): NftChain[] {
+  if (frontend.sourceRanges === undefined) return [];
+  const ranges = frontend.sourceRanges
+    .map(parseCidr)
+    .filter(({ family }) => family === familyOf(frontend.address));
+  const rules = [...ranges.map((range) => [nft.within(nft.SOURCE, range), nft.goTo(next)]), [nft.drop]];
+  return [{ name: `sources-${nameOf(frontend)}`, rules }];
+}
+
+export function serviceChain(service: Frontend): NftChain {
+  const chosen = choicesOf(service, clientFields(service)).map(([target, condition]) => [
+    ...condition,
+    nft.dnat(target),
+  ]);
+  return { name: `service-${nameOf(service)}`, rules: [...keptRules(service), ...chosen] };
+}

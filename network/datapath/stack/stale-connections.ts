@@ -1,0 +1,188 @@
+/**
+ * Deletes the entries of netfilter that weir's tables would no longer make. An entry keeps its first translation for as long
+ * as packets arrive, and could lead them to another container that gets the same address.
+ */
+import { familyOf } from '../../../base/core/index.ts';
+import type {
+  AddressAndPort,
+  Among,
+  TrackedConnection,
+  TrackedConnections,
+} from '../../../base/kernel/index.ts';
+import type { Conntrack } from '../conntrack.ts';
+import type { Frontend } from '../service/frontend.ts';
+import { ANY } from '../service/port-table.ts';
+import { UDP } from './marks.ts';
+
+export interface StaleOptions {
+  conntrack: Pick<Conntrack, 'hasRecentReply'>;
+  /** Whether an address is in a network of weir. */
+  isOurs: (address: string) => boolean;
+  /** Whether a container of this host or of another one has the address. */
+  isLive: (address: string) => boolean;
+  /** Returns the addresses of the host. */
+  ownAddresses: () => ReadonlySet<string>;
+}
+
+/** Each listing walks netfilter's whole table. For more ports than this, one listing for each protocol is faster. */
+const MAX_LISTINGS = 4;
+
+function keyOf(protocol: number, { address, port }: AddressAndPort): string {
+  return `${protocol} ${port} ${address}`;
+}
+
+function byKey(frontends: readonly Frontend[]): Map<string, Frontend> {
+  return new Map(frontends.map((frontend) => [keyOf(frontend.protocol, frontend), frontend]));
+}
+
+function leadsTo({ targets }: Frontend, { address, port }: AddressAndPort): boolean {
+  return targets.some((target) => target.address === address && target.port === port);
+}
+
+/** Methods throw KernelError. */
+export class StaleConnections {
+  readonly #tracked: Pick<TrackedConnections, 'delete'>;
+  readonly #options: StaleOptions;
+  #frontends = new Map<string, Frontend>();
+  /** Node ports and ports on external addresses. */
+  readonly #exposed = new Map<string, Frontend>();
+  /** Ports whose entries have to be looked at, by protocol. */
+  #pending = new Map<number, Set<number>>();
+  /** Addresses of containers that have gone. */
+  readonly #removed = new Set<string>();
+
+  constructor(tracked: Pick<TrackedConnections, 'delete'>, options: StaleOptions) {
+    this.#tracked = tracked;
+    this.#options = options;
+  }
+
+  get isPending(): boolean {
+    return this.#pending.size + this.#removed.size > 0;
+  }
+
+  /** Notes the ports that have lost a target, and the new ones for UDP. Returns whether there are any. */
+  follow(frontends: readonly Frontend[]): boolean {
+    const before = this.#frontends;
+    this.#frontends = byKey(frontends);
+    return this.#compare(before, this.#frontends);
+  }
+
+  /** The same for a change of some node ports and ports on external addresses. */
+  followExposed(former: readonly Frontend[], frontends: readonly Frontend[]): boolean {
+    const [before, after] = [byKey(former), byKey(frontends)];
+    for (const key of before.keys()) this.#exposed.delete(key);
+    for (const [key, frontend] of after) this.#exposed.set(key, frontend);
+    return this.#compare(before, after);
+  }
+
+  #compare(before: ReadonlyMap<string, Frontend>, after: ReadonlyMap<string, Frontend>): boolean {
+    const reduced = [...before].filter(([key, { targets, protocol }]) => {
+      const now = after.get(key);
+      if (now === undefined) return true;
+      const drains = now.affinitySeconds !== undefined && protocol !== UDP;
+      return !drains && !targets.every((target) => leadsTo(now, target));
+    });
+    const opened = [...after].filter(
+      ([key, { protocol }]) => protocol === UDP && !before.get(key)?.targets[0],
+    );
+    for (const [, { protocol, port }] of [...reduced, ...opened]) this.#note(protocol, port);
+    return reduced.length + opened.length > 0;
+  }
+
+  /** Its connections would lead clients to the next container with the address, or keep a published port from another one. */
+  noteRemoved(addresses: readonly string[]): void {
+    for (const address of addresses) this.#removed.add(address);
+  }
+
+  /** Looks at the noted addresses and ports. A port stays noted while a former backend replies to UDP clients. */
+  sweep(): void {
+    this.#sweepRemoved();
+    const pending = this.#pending;
+    const own = this.#options.ownAddresses();
+    const isStale = (connection: TrackedConnection): boolean => this.#isStale(connection, own);
+    for (const [protocol, ports] of [...pending]) {
+      const listings =
+        ports.size > MAX_LISTINGS ? [{ protocol }] : [...ports].map((port) => ({ protocol, port }));
+      pending.delete(protocol);
+      for (const among of listings) this.#tracked.delete(among, isStale);
+    }
+  }
+
+  /** Call it after the tables were missing or outdated. Also deletes the entries that were not masqueraded. */
+  sweepAll(keepsAddress: (connection: TrackedConnection) => boolean): void {
+    const own = this.#options.ownAddresses();
+    this.#pending = new Map();
+    this.#tracked.delete('all', (connection) => {
+      const { source, destination, newSource } = connection;
+      const isLeaving =
+        this.#options.isOurs(source.address) && !own.has(source.address) && !own.has(destination.address);
+      return (isLeaving && !newSource && !keepsAddress(connection)) || this.#isStale(connection, own);
+    });
+  }
+
+  #sweepRemoved(): void {
+    const gone = new Set([...this.#removed].filter((address) => !this.#options.isLive(address)));
+    const ofIpv4 = [...gone].filter((address) => familyOf(address) === 4);
+    const listings = ofIpv4.flatMap((address): Among[] => [
+      { address, side: 'original' },
+      { address, side: 'reply' },
+    ]);
+    if (gone.size > ofIpv4.length) listings.push('IPv6');
+    const isGone = ({ source, newDestination, hasLabel }: TrackedConnection): boolean =>
+      gone.has(source.address) || (hasLabel && gone.has(newDestination?.address ?? ''));
+    for (const among of listings) this.#tracked.delete(among, isGone);
+    this.#removed.clear();
+  }
+
+  #note(protocol: number, port: number): void {
+    this.#pending.set(protocol, (this.#pending.get(protocol) ?? new Set<number>()).add(port));
+  }
+
+  #frontendOf({ protocol, destination }: TrackedConnection, own: ReadonlySet<string>): Frontend | undefined {
+    const exact = keyOf(protocol, destination);
+    const anywhere = keyOf(protocol, { ...destination, address: ANY[familyOf(destination.address)] });
+    const nodePort = own.has(destination.address) ? this.#exposed.get(anywhere) : undefined;
+    return (
+      this.#frontends.get(exact) ?? this.#exposed.get(exact) ?? this.#frontends.get(anywhere) ?? nodePort
+    );
+  }
+
+  #isStale(connection: TrackedConnection, own: ReadonlySet<string>): boolean {
+    const frontend = this.#frontendOf(connection, own);
+    return frontend?.isKubernetes
+      ? this.#hasLeft(connection, frontend)
+      : this.#isOutdated(connection, frontend, own);
+  }
+
+  #isOutdated(
+    connection: TrackedConnection,
+    frontend: Frontend | undefined,
+    own: ReadonlySet<string>,
+  ): boolean {
+    const { protocol, destination, newDestination, hasLabel } = connection;
+    if (newDestination === undefined)
+      return protocol === UDP && frontend !== undefined && own.has(destination.address);
+    if (!hasLabel || (frontend !== undefined && leadsTo(frontend, newDestination))) return false;
+    if (frontend?.affinitySeconds === undefined || !this.#isDraining(connection, newDestination)) return true;
+    if (protocol === UDP) this.#note(protocol, destination.port);
+    return false;
+  }
+
+  /** With Kubernetes' rules, UDP leaves a former backend at once, and the others when its container has gone. */
+  #hasLeft(connection: TrackedConnection, frontend: Frontend): boolean {
+    const { protocol, destination, newDestination, hasLabel } = connection;
+    const { isOurs, isLive } = this.#options;
+    if (!hasLabel) return protocol === UDP && newDestination === undefined;
+    const backend = newDestination ?? destination;
+    if (leadsTo(frontend, backend)) return false;
+    return protocol === UDP || (isOurs(backend.address) && !isLive(backend.address));
+  }
+
+  /** A former backend keeps its connections. UDP shows no end, so there it keeps them while it replies. */
+  #isDraining({ protocol, source }: TrackedConnection, backend: AddressAndPort): boolean {
+    const { conntrack, isLive } = this.#options;
+    return (
+      isLive(backend.address) && (protocol !== UDP || conntrack.hasRecentReply(protocol, source, backend))
+    );
+  }
+}

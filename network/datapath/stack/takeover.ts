@@ -1,0 +1,62 @@
+/** Gives netfilter the translations of connections that began on the direct way, so that they continue in the host's stack. */
+import { familyOf } from '../../../base/core/index.ts';
+import { CtFlag, CtWay } from '../../../bpf/index.ts';
+import { RESERVED } from '../../../base/identity/index.ts';
+import { KernelError } from '../../../base/kernel/index.ts';
+import type { TrackedConnection, TrackedConnections } from '../../../base/kernel/index.ts';
+import type { Conntrack, Flow } from '../conntrack.ts';
+import { isWildcard } from '../service/port-table.ts';
+import { SCTP, TCP, UDP } from './marks.ts';
+
+/** Returns the connection as netfilter would have translated it, or undefined if the programs go on doing so. */
+function translationOf(flow: Flow, isOurs: (address: string) => boolean): TrackedConnection | undefined {
+  const { protocol, source, destination, entry } = flow;
+  const frontend = { address: entry.frontend, port: entry.frontendPort };
+  const isPublished =
+    (entry.flags & CtFlag.CT_SERVICE) !== 0 && !isWildcard(frontend.address) && !entry.isVirtual;
+  if (isOurs(destination.address)) {
+    const isInside = isOurs(source.address) || entry.sourceIdentity === RESERVED.host;
+    if (!isPublished || isInside || entry.link !== 0) return undefined;
+    const translated = { protocol, destination: frontend, newDestination: destination, hasLabel: true };
+    if (entry.clientPort === 0) return { ...translated, source };
+    return { ...translated, source: { ...source, port: entry.clientPort }, newSource: source };
+  }
+  const masqueraded = { address: entry.natAddress, port: entry.natPort };
+  const newSource = isPublished ? frontend : masqueraded;
+  return isWildcard(newSource.address)
+    ? undefined
+    : { protocol, source, destination, newSource, hasLabel: false };
+}
+
+function isOpen({ protocol, source, destination, entry }: Flow): boolean {
+  const isClosed =
+    (entry.flags & CtFlag.CT_RESET) !== 0 || entry.initiatorClosed * entry.responderClosed !== 0;
+  return (
+    [TCP, UDP, SCTP].includes(protocol) &&
+    !isClosed &&
+    familyOf(source.address) === familyOf(destination.address)
+  );
+}
+
+/** Returns how many connections netfilter has taken, and how many it has refused. */
+export async function takeOver(
+  conntrack: Pick<Conntrack, 'flows' | 'amend'>,
+  tracked: TrackedConnections,
+  isOurs: (address: string) => boolean,
+): Promise<{ taken: number; refused: number }> {
+  const result = { taken: 0, refused: 0 };
+  for await (const flow of conntrack.flows()) {
+    const connection = flow.entry.way === CtWay.WAY_DIRECT && isOpen(flow) && translationOf(flow, isOurs);
+    if (!connection) continue;
+    try {
+      tracked.replace(connection, Math.max(flow.expiresSeconds, 1));
+      // netfilter changes the client's port from now on
+      if (connection.source.port !== flow.source.port) conntrack.amend(flow, { clientPort: 0 });
+      result.taken++;
+    } catch (error) {
+      if (!(error instanceof KernelError)) throw error;
+      result.refused++;
+    }
+  }
+  return result;
+}

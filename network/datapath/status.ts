@@ -1,0 +1,88 @@
+/** The datapath's lines of `weir status`. */
+import type { api, Checks } from '../../base/core/index.ts';
+import type { SizableMap } from '../../bpf/index.ts';
+import type { Datapath } from './datapath.ts';
+import { tcpTrackingWarning } from './floating/tcp-tracking.ts';
+import { mapUsageOf } from './map-usage.ts';
+import { hostRoutingStatus } from './stack/status.ts';
+
+/** Warns before the policy map is full, because a policy that does not fit is rejected. */
+const NEARLY_FULL = 0.8;
+/** Share of a map's entries from which on its usage is a warning. */
+const HIGH_USAGE = 0.9;
+
+/** `enlargedMaps` are larger than configured. */
+export function datapathChecks(datapath: Datapath, enlargedMaps: readonly SizableMap[] = []): Checks {
+  return {
+    datapath: () => programs(datapath),
+    maps: () => maps(datapath, enlargedMaps),
+    uplink: () => uplink(datapath),
+    firewall: () => firewall(datapath),
+  };
+}
+
+function programs(datapath: Datapath): api.Component {
+  const { generation, size, capacity } = datapath.policyMap;
+  const warnings = datapath.problems.list();
+  const faults = datapath.repairs.faults();
+  const { problem } = datapath.names;
+  if (problem !== undefined) warnings.push(`cannot update the names of services and containers: ${problem}`);
+  if (size > capacity * NEARLY_FULL) warnings.push(`policy uses ${size} of ${capacity} entries`);
+  const details = { generation, policyEntries: size, policyCapacity: capacity };
+  if (faults.length > 0) return { state: 'failure', message: [...faults, ...warnings].join('; '), details };
+  const attached = `programs attached to ${datapath.endpoints.list().length} endpoints`;
+  const segments = datapath.localSegments ? ['large TCP segments between containers'] : [];
+  return {
+    state: warnings.length > 0 ? 'warning' : 'ok',
+    message: [attached, ...segments, ...warnings].join(', '),
+    details,
+  };
+}
+
+/** `ct_open` and `ct_share` are the open connections of the host, and those of the fullest share. */
+function maps(datapath: Datapath, enlargedMaps: readonly SizableMap[]): api.Component {
+  const usage = mapUsageOf(datapath);
+  const nearlyFull = usage.filter(({ used, size }) => used >= size * HIGH_USAGE);
+  const details = Object.fromEntries(usage.map(({ name, used, size }) => [name, `${used}/${size}`]));
+  const { table, shares } = datapath.connectionLimits.read();
+  for (const [name, { open, limit }] of Object.entries({ ct_open: table, ct_share: shares[0] ?? table }))
+    details[name] = `${open}/${limit}`;
+  const names = nearlyFull.map(({ name, used, size }) => `${name} ${used}/${size}`).join(', ');
+  const warnings = usage
+    .filter(({ name }) => enlargedMaps.includes(name))
+    .map(({ name, size }) => `${name} is larger than configured: set --bpf-map-size ${name}=${size}`);
+  if (nearlyFull.length > 0) warnings.unshift(`${names}: enlarge with --bpf-map-size`);
+  const connections = datapath.connectionLimits.warning();
+  if (connections !== undefined) warnings.unshift(connections);
+  if (warnings.length === 0) return { state: 'ok', message: 'none is nearly full', details };
+  return { state: 'warning', message: warnings.join('; '), details };
+}
+
+function uplink(datapath: Datapath): api.Component {
+  const found = datapath.uplinks.current;
+  if (found.length === 0)
+    return { state: 'warning', message: 'none: containers cannot reach other hosts; set one with --uplink' };
+  const names = found.map(({ name, ipv4, ipv6, mtu }) => {
+    const addresses = [ipv4, ipv6].filter(Boolean).join(', ');
+    return `${name} (${addresses || 'no address'}, MTU ${mtu})`;
+  });
+  return {
+    state: found.some(({ ipv4, ipv6 }) => (ipv4 ?? ipv6) !== undefined) ? 'ok' : 'warning',
+    message: names.join(', '),
+  };
+}
+
+function firewall(datapath: Datapath): api.Component {
+  if (datapath.isLeftOpen()) {
+    const fix = 'unless it is meant to be a router, run `iptables -P FORWARD DROP` or reboot';
+    return {
+      state: 'warning',
+      message: `the previous version of weir may have made this host forward all packets: ${fix}`,
+    };
+  }
+  const hasFloating = datapath.floating.list().length > 0;
+  const status = hostRoutingStatus(datapath.hostRouting, hasFloating);
+  const canMove = hasFloating && (datapath.hosts.facts?.size ?? 0) > 0;
+  const message = canMove && status.state === 'ok' ? tcpTrackingWarning() : undefined;
+  return message === undefined ? status : { ...status, state: 'warning', message };
+}

@@ -1,0 +1,105 @@
+/** Takes the bytes and connections that the programs have counted for each edge; see bpf/lib/connection/traffic.h. */
+import { Listeners } from '../../base/core/index.ts';
+import { decodeEdgeCount, decodeEdgeKey, EdgeFlag } from '../../bpf/index.ts';
+import type { DatapathObject, EdgeCount, EdgeKey } from '../../bpf/index.ts';
+
+/** The traffic from one client to one port of a server, within some time. */
+export interface TrafficCount {
+  /** The client's address; empty for all clients outside. */
+  source: string;
+  /** The address of the real server, not that of a service or a published port. */
+  destination: string;
+  /** 0 for protocols without ports. */
+  destinationPort: number;
+  protocol: number;
+  sourceIdentity: number;
+  destinationIdentity: number;
+  /** 0 if it is not on this host. At least one end is. */
+  sourceEndpoint: number;
+  destinationEndpoint: number;
+  /** Whether it passes only because of audit mode. */
+  isAudited: boolean;
+  /** New connections that policy has let pass. Their outcome may be in a later count. */
+  opened: number;
+  /** Connections that got a SYN-ACK or, without TCP, a first reply. */
+  accepted: number;
+  /** Connections that got a reset instead, or an ICMP error about the port or a firewall. */
+  refused: number;
+  /** Bytes from the client to the server, with the headers from Ethernet on. */
+  sent: number;
+  received: number;
+}
+
+const NO_ADDRESS = '::';
+
+export class Traffic {
+  /** Called with each result of `take` that is not empty. */
+  readonly onCounts = new Listeners<[readonly TrafficCount[]]>();
+  readonly #object: Pick<DatapathObject, 'maps' | 'isMigrating'>;
+  #missed = 0;
+
+  constructor(object: Pick<DatapathObject, 'maps' | 'isMigrating'>) {
+    this.#object = object;
+  }
+
+  /**
+   * Returns what was counted since the last call, also that of an earlier process. No count is returned twice. Call it
+   * every few seconds, from one place: it makes room for further edges.
+   */
+  take(): TrafficCount[] {
+    if (this.#object.isMigrating) return [];
+    const counts: TrafficCount[] = [];
+    for (const [key, count] of this.#remove(this.#endTurn())) {
+      if (key.flags & EdgeFlag.EDGE_MISSED) this.#missed += count.opened;
+      else counts.push(countOf(key, count));
+    }
+    if (counts.length > 0) this.onCounts.emit(counts);
+    return counts;
+  }
+
+  /** Returns the number of packets that are missing in all results of `take` so far, for lack of room. */
+  missed(): number {
+    return this.#missed;
+  }
+
+  /** Makes the programs count in other entries. Returns the turn that has ended. */
+  #endTurn(): number {
+    const { turn } = this.#object.maps;
+    const ended = turn.get(0) ?? 0;
+    turn.set(0, (ended + 1) >>> 0);
+    return ended;
+  }
+
+  #remove(turn: number): [EdgeKey, EdgeCount][] {
+    const map = this.#object.maps.traffic;
+    const keys: Buffer[] = [];
+    const entries: [EdgeKey, EdgeCount][] = [];
+    for (const { key, value } of map.entries()) {
+      const edge = decodeEdgeKey(key);
+      if ((edge.flags ^ turn) & EdgeFlag.EDGE_ODD) continue;
+      keys.push(key);
+      entries.push([edge, decodeEdgeCount(value)]);
+    }
+    if (keys.length > 0) map.deleteBatch(Buffer.concat(keys), keys.length);
+    return entries;
+  }
+}
+
+function countOf(key: EdgeKey, count: EdgeCount): TrafficCount {
+  return {
+    source: key.source === NO_ADDRESS ? '' : key.source,
+    destination: key.destination,
+    destinationPort: key.destinationPort,
+    protocol: key.protocol,
+    sourceIdentity: key.sourceIdentity,
+    destinationIdentity: key.destinationIdentity,
+    sourceEndpoint: key.sourceEndpoint,
+    destinationEndpoint: key.destinationEndpoint,
+    isAudited: (key.flags & EdgeFlag.EDGE_AUDITED) !== 0,
+    opened: count.opened,
+    accepted: count.accepted,
+    refused: count.refused,
+    sent: Number(count.sent),
+    received: Number(count.received),
+  };
+}

@@ -1,0 +1,150 @@
+/**
+ * Manages device weir0, which has the host's addresses towards containers, and the routes to the subnets of
+ * containers. On each network's subnet the host has the gateway's address, as on the bridge of a Docker network.
+ */
+import { addressBits, cidrContains, familyOf, parseCidr } from '../../../base/core/index.ts';
+import type { Cidr, Family } from '../../../base/core/index.ts';
+import { detachAllClsact, ensureSysctl, readChains } from '../../../base/kernel/index.ts';
+import type { InterfaceAddress, Netlink, Route } from '../../../base/kernel/index.ts';
+import { foreignRanges, type MeshRanges } from '../network/mesh-ranges.ts';
+import { WIREGUARD_DEVICES } from '../overlay/encrypted-ways.ts';
+import { MESH_DEVICE } from '../overlay/mesh-ways.ts';
+import { OVERLAY_DEVICE } from '../overlay/overlay.ts';
+import { setSubnetRoutes } from '../overlay/subnet-routes.ts';
+import type { Tunnel } from '../overlay/subnet-routes.ts';
+import { removeStackRules } from '../stack/forwarding.ts';
+import type { HostProblems } from './host-problems.ts';
+import { containerRoutes, isOwnRoute, removeFormerRoutes, RESERVING_METRIC } from './own-routes.ts';
+
+export const HOST_DEVICE = 'weir0';
+const FORWARDING = { forwarding: '1', accept_local: '1', rp_filter: '2' };
+const NO_IPV6 = `net.ipv6.conf.${HOST_DEVICE}.disable_ipv6`;
+
+/** A subnet that belongs to one network. */
+export interface Subnet {
+  cidr: string;
+  /** The network's gateway, if it is in this subnet. The host gets this address. */
+  gateway?: string;
+  /** The network connects containers of several hosts. */
+  isSpanned?: true;
+}
+
+export interface HostDeviceOptions {
+  netlink: Netlink;
+  /** weir's addresses on this host, at most one per family. */
+  nodeAddresses: readonly string[];
+  /** Returns the subnets of all networks. Called again when they may have changed. */
+  subnets: () => Subnet[];
+  /** The host neither reaches the ranges of other clusters, nor gives them to networks. */
+  mesh?: MeshRanges | undefined;
+  /** Returns undefined if there are no other hosts. */
+  tunnel: () => Tunnel | undefined;
+  problems: HostProblems;
+}
+
+export class HostDevice {
+  readonly #options: HostDeviceOptions;
+  #addresses: ReadonlySet<string>;
+
+  constructor(options: HostDeviceOptions) {
+    this.#options = options;
+    this.#addresses = new Set(options.nodeAddresses);
+  }
+
+  /**
+   * Creates or repairs the device, its addresses and routes. Changes only what differs. What fails is tried
+   * again in the next call. Idempotent.
+   */
+  setUp(): void {
+    const { netlink, nodeAddresses, subnets, problems } = this.#options;
+    const own: Subnet[] = [...foreignRanges(this.#options.mesh).map((cidr) => ({ cidr })), ...subnets()];
+    const tunnel = this.#options.tunnel();
+    const gateways = own.flatMap(({ gateway }) => gateway ?? []);
+    const addresses = [...nodeAddresses, ...gateways, ...(tunnel?.ipv6 === undefined ? [] : [tunnel.ipv6])];
+    problems.attempt(`set up device ${HOST_DEVICE}`, () => {
+      const index = netlink.link(HOST_DEVICE)?.index ?? netlink.createBridge({ name: HOST_DEVICE });
+      if (netlink.link(index)?.up !== true) netlink.setLinkUp(index);
+      // the programs hand over packets here whose source is the host's, or belongs to another device (handover.h)
+      for (const [name, value] of Object.entries(FORWARDING))
+        ensureSysctl(`net.ipv4.conf.${HOST_DEVICE}.${name}`, value);
+    });
+    for (const family of new Set(addresses.map(familyOf))) {
+      const wanted = new Set(addresses.filter((address) => familyOf(address) === family));
+      problems.attempt(`set the IPv${family} addresses of ${HOST_DEVICE}`, () => {
+        if (family === 6) ensureSysctl(NO_IPV6, '0');
+        setAddresses(netlink, family, wanted);
+      });
+    }
+    problems.attempt('route subnets of containers', () => setSubnetRoutes(netlink, { subnets: own, tunnel }));
+    problems.attempt('reserve subnets of containers', () =>
+      reserveSubnets(netlink, new Set(own.map(({ cidr }) => cidr))),
+    );
+    this.#addresses = new Set(addressesOf(netlink).map(({ address }) => address));
+  }
+
+  /** Returns the prefixes inside these ranges that the host reaches without weir, such as its LAN. */
+  routesWithin(ranges: readonly Cidr[]): string[] {
+    const { netlink } = this.#options;
+    const own = netlink.link(HOST_DEVICE)?.index;
+    const isOther = (route: Route): boolean =>
+      !isOwnRoute(route) && route.type === 'unicast' && route.ifindex !== own;
+    const destinations = netlink
+      .routes()
+      .filter(isOther)
+      .map(({ destination }) => parseCidr(destination));
+    const inside = destinations.filter((cidr) =>
+      ranges.some((range) => range.length < cidr.length && cidrContains(range, cidr)),
+    );
+    return [...new Set(inside.map(({ text }) => text))];
+  }
+
+  /**
+   * Returns the source address for packets from the host to a container with these gateways: a gateway address that
+   * the host has, else the host's own address.
+   */
+  sourceFor(family: Family, gateways: readonly string[]): string | undefined {
+    const candidates = [...gateways, ...this.#options.nodeAddresses];
+    return candidates.find((address) => familyOf(address) === family && this.#addresses.has(address));
+  }
+}
+
+function addressesOf(netlink: Netlink): InterfaceAddress[] {
+  const index = netlink.link(HOST_DEVICE)?.index;
+  return netlink.addresses().filter(({ ifindex, scope }) => ifindex === index && scope === 'global');
+}
+
+function setAddresses(netlink: Netlink, family: Family, wanted: ReadonlySet<string>): void {
+  const ifindex = netlink.link(HOST_DEVICE)?.index ?? 0;
+  const present = addressesOf(netlink).filter((item) => item.family === family);
+  const known = new Set(present.map(({ address }) => address));
+  for (const { address, length } of present)
+    if (!wanted.has(address)) netlink.deleteAddress(ifindex, `${address}/${length}`);
+  for (const address of wanted) {
+    const prefix = `${address}/${addressBits(familyOf(address))}`;
+    if (!known.has(address)) netlink.addAddress(ifindex, prefix, { scope: 'global', noPrefixRoute: true });
+  }
+}
+
+/** Keeps dockerd from using the subnets for networks of other drivers. */
+function reserveSubnets(netlink: Netlink, wanted: ReadonlySet<string>): void {
+  const ifindex = netlink.link(HOST_DEVICE)?.index ?? 0;
+  const present = netlink
+    .routes()
+    .filter((route) => route.ifindex === ifindex && route.metric === RESERVING_METRIC);
+  const known = new Set(present.map(({ destination }) => destination));
+  for (const route of present) if (!wanted.has(route.destination)) netlink.deleteRoute(route);
+  for (const destination of wanted)
+    if (!known.has(destination)) netlink.addRoute({ destination, ifindex, metric: RESERVING_METRIC });
+}
+
+/** Removes everything that `setUp` created, the firewall rules and the tc filters of the datapath. */
+export async function tearDownHost(netlink: Netlink): Promise<void> {
+  removeFormerRoutes(netlink);
+  for (const route of containerRoutes(netlink)) netlink.deleteRoute(route);
+  for (const name of [HOST_DEVICE, OVERLAY_DEVICE, MESH_DEVICE, ...WIREGUARD_DEVICES]) {
+    const link = netlink.link(name);
+    if (link !== undefined) await netlink.deleteLink(link.index);
+  }
+  for (const { index } of netlink.links()) detachAllClsact(index);
+  removeStackRules(readChains());
+}

@@ -1,0 +1,236 @@
+/**
+ * Manages the uplinks and their addresses for masquerading, and updates them when the host's network changes. Bridges
+ * of the host and its loopback device have the program, too, for connections to published ports; containers
+ * reach machines on a bridge through the host's stack.
+ */
+import type { Log } from '../../../base/core/index.ts';
+import type { DatapathObject, UplinkProgram } from '../../../bpf/index.ts';
+import { detachClsact, KernelError } from '../../../base/kernel/index.ts';
+import type { InterfaceAddress, Link, Netlink } from '../../../base/kernel/index.ts';
+import { bridgesOf, loopbackOf, uplinksOf } from './choice.ts';
+import type { Uplink } from './choice.ts';
+import { routerSourcesOf, sourcesOf, writeSources } from './sources.ts';
+
+export interface UplinkOptions {
+  netlink: Pick<Netlink, 'link' | 'routeTo' | 'links' | 'addresses' | 'routes'>;
+  object: Pick<DatapathObject, 'attach' | 'detach' | 'rename' | 'attached' | 'hasProgram' | 'maps'>;
+  /** Whether the kernel supports tcx. Otherwise the programs are tc filters. */
+  tcx: boolean;
+  log: Log;
+  /** Names of the uplinks. If empty, they are detected. */
+  names: string[];
+  /** Returns the addresses that are not floating. Default: all. */
+  ownOf?: (addresses: InterfaceAddress[]) => InterfaceAddress[];
+}
+
+const NONE = { ip4: '0.0.0.0', ip6: '::' };
+/** Devices that weir has created. */
+const OWN_DEVICE = /^weir/;
+
+/** Docker's own rules decide what reaches the containers on its bridges. */
+const DOCKER_BRIDGE = /^(?:docker0|docker_gwbridge|br-[\da-f]{12})$/;
+
+type Kind = 'uplink' | 'bridge' | 'loopback';
+
+function programOf(kind: Kind, { framed }: Uplink): UplinkProgram {
+  if (kind === 'loopback') return 'from_loopback';
+  return framed ? 'from_uplink' : 'from_tunnel';
+}
+
+function isExit(kind: Kind | undefined, { name }: Uplink): boolean {
+  return kind === 'uplink' || (kind === 'bridge' && !DOCKER_BRIDGE.test(name));
+}
+
+export class Uplinks {
+  readonly #options: UplinkOptions;
+  #current: Uplink[] = [];
+  /** All devices with a program: uplinks, bridges and the loopback device. */
+  readonly #devices = new Map<number, Uplink>();
+  readonly #kinds = new Map<number, Kind>();
+  #isFirst = true;
+
+  constructor(options: UplinkOptions) {
+    this.#options = options;
+  }
+
+  /** The uplinks; the first one is the default. */
+  get current(): readonly Uplink[] {
+    return this.#current;
+  }
+
+  /** The devices behind which containers may open connections. */
+  get exits(): readonly Uplink[] {
+    return [...this.#devices.values()].filter((device) => isExit(this.#kinds.get(device.ifindex), device));
+  }
+
+  /** Names the devices whose programs were detached. `refresh` attaches them again. */
+  faults(): string[] {
+    const { object, netlink } = this.#options;
+    const isComplete = (device: Uplink): boolean =>
+      object.hasProgram(device, 'ingress') && object.hasProgram(device, 'egress');
+    return [...this.#devices.values()]
+      .filter((device) => !isComplete(device) && netlink.link(device.ifindex) !== undefined)
+      .map(({ name }) => `device ${name}: the programs are not attached`);
+  }
+
+  /** Returns all addresses that other machines may use. Other hosts have bridges with the same addresses as this one. */
+  addresses(): string[] {
+    const { netlink } = this.#options;
+    const inside = new Set(netlink.links().flatMap((link) => (this.#isInside(link) ? link.index : [])));
+    return this.#own()
+      .filter(({ ifindex, scope }) => !inside.has(ifindex) && scope === 'global')
+      .map(({ address }) => address);
+  }
+
+  /** Whether the route to an address leads to containers or virtual machines instead of an uplink. */
+  leadsInside(address: string): boolean {
+    const { netlink } = this.#options;
+    const ifindex = netlink.routeTo(address)?.ifindex;
+    const link = ifindex === undefined ? undefined : netlink.link(ifindex);
+    return link !== undefined && this.#isInside(link);
+  }
+
+  #own(): InterfaceAddress[] {
+    const { netlink, ownOf = (all) => all } = this.#options;
+    return ownOf(netlink.addresses());
+  }
+
+  #isInside({ index, name, kind }: Link): boolean {
+    return OWN_DEVICE.test(name) || (kind === 'bridge' && !has(this.#current, { ifindex: index }));
+  }
+
+  /**
+   * Detects the uplinks again and updates the datapath if they have changed. Processes all devices, then throws the
+   * first error. Calls must not overlap.
+   */
+  async refresh(): Promise<void> {
+    const { netlink, names } = this.#options;
+    const host = { links: netlink.links(), addresses: this.#own(), routes: netlink.routes() };
+    const uplinks = uplinksOf(host, names);
+    const bridges = bridgesOf(host).filter((bridge) => !has(uplinks, bridge));
+    const loopback = loopbackOf(host);
+    const found = [...uplinks, ...bridges, ...loopback];
+    const tasks = new Tasks();
+    // removed devices first, because another device may have their name now
+    for (const device of this.#devices.values())
+      if (!has(found, device)) await tasks.run(() => this.#release(device));
+    if (this.#isFirst) await tasks.run(() => this.#releaseFormer(found));
+    await tasks.run(() => this.#rename(found));
+    for (const uplink of uplinks) await tasks.run(() => this.#adopt(uplink, 'uplink'));
+    this.#current = uplinks.filter(({ ifindex }) => this.#devices.has(ifindex));
+    this.#setDefault(this.#current[0]?.ifindex ?? 0);
+    for (const bridge of bridges) await tasks.run(() => this.#adopt(bridge, 'bridge'));
+    for (const device of loopback) await tasks.run(() => this.#adopt(device, 'loopback'));
+    await tasks.run(() => {
+      const sources = this.exits.flatMap((exit) => [
+        ...sourcesOf(exit, host),
+        ...routerSourcesOf(exit, host),
+      ]);
+      writeSources(this.#options.object.maps.source, sources);
+    });
+    tasks.throwFirstError();
+  }
+
+  async #adopt(device: Uplink, kind: Kind): Promise<void> {
+    const { object, log } = this.#options;
+    const { ifindex, name, ipv4, ipv6 } = device;
+    const old = this.#devices.get(ifindex);
+    await this.#attach(device, kind);
+    if (old !== undefined && isSame(old, device)) return;
+    object.maps.uplink.set(ifindex, { ip4: ipv4 ?? NONE.ip4, ip6: ipv6 ?? NONE.ip6 });
+    this.#devices.set(ifindex, device);
+    log.info(kind, { name, ...(ipv4 !== undefined && { ipv4 }), ...(ipv6 !== undefined && { ipv6 }) });
+  }
+
+  /** Attaches missing programs, and replaces those of an earlier process. */
+  async #attach(device: Uplink, kind: Kind): Promise<void> {
+    const { object } = this.#options;
+    const isNew = !this.#devices.has(device.ifindex);
+    this.#kinds.set(device.ifindex, kind);
+    if (isNew || !object.hasProgram(device, 'egress'))
+      await object.attach(kind === 'loopback' ? 'to_loopback' : 'to_uplink', device, 'egress');
+    if (isNew || !object.hasProgram(device, 'ingress'))
+      await object.attach(programOf(kind, device), device, 'ingress');
+  }
+
+  /**
+   * Renames the pins in two steps, through names that no device can have, because two devices may have swapped their
+   * names.
+   */
+  #rename(found: Uplink[]): void {
+    const { object } = this.#options;
+    const renamed = found.flatMap(({ ifindex, name }) => {
+      const old = this.#devices.get(ifindex);
+      return old === undefined || old.name === name ? [] : [{ old, name }];
+    });
+    const between = ({ ifindex }: Uplink): string => `renamed ${ifindex}`;
+    for (const { old } of renamed) object.rename(old.name, between(old));
+    for (const { old, name } of renamed) {
+      object.rename(between(old), name);
+      this.#devices.set(old.ifindex, { ...old, name });
+    }
+  }
+
+  async #release(device: Uplink): Promise<void> {
+    const { object, log } = this.#options;
+    const { ifindex, name } = device;
+    this.#forget(ifindex);
+    await object.detach(name);
+    this.#devices.delete(ifindex);
+    if (!has(this.#current, device)) return;
+    this.#current = this.#current.filter((uplink) => uplink.ifindex !== ifindex);
+    log.warn('uplink removed', { name });
+  }
+
+  /** Detaches the programs from uplinks of an earlier process that are no longer uplinks. */
+  async #releaseFormer(found: Uplink[]): Promise<void> {
+    const { object } = this.#options;
+    for (const [ifindex] of [...object.maps.uplink.entries()])
+      if (!has(found, { ifindex })) this.#forget(ifindex);
+    const names = object.attached().filter((name) => !OWN_DEVICE.test(name));
+    for (const name of names) if (!found.some((item) => item.name === name)) await object.detach(name);
+    this.#isFirst = false;
+  }
+
+  #forget(ifindex: number): void {
+    const { object, tcx } = this.#options;
+    object.maps.uplink.delete(ifindex);
+    this.#kinds.delete(ifindex);
+    if (!tcx) for (const direction of ['ingress', 'egress'] as const) detachClsact(ifindex, direction);
+  }
+
+  #setDefault(ifindex: number): void {
+    const { config } = this.#options.object.maps;
+    const current = config.get(0);
+    if (current !== undefined && current.uplink !== ifindex) config.set(0, { ...current, uplink: ifindex });
+  }
+}
+
+/**
+ * Runs tasks for several devices. A failed task does not stop the others, and an error for a deleted device is
+ * ignored.
+ */
+class Tasks {
+  readonly #errors: unknown[] = [];
+
+  async run(task: () => void | Promise<void>): Promise<void> {
+    try {
+      await task();
+    } catch (error) {
+      if (!(error instanceof KernelError && error.errno === 'ENODEV')) this.#errors.push(error);
+    }
+  }
+
+  /** Throws the first error. */
+  throwFirstError(): void {
+    if (this.#errors.length > 0) throw this.#errors[0];
+  }
+}
+
+function has(devices: readonly Uplink[], { ifindex }: Pick<Uplink, 'ifindex'>): boolean {
+  return devices.some((device) => device.ifindex === ifindex);
+}
+
+function isSame(a: Uplink, b: Uplink): boolean {
+  return a.name === b.name && a.ipv4 === b.ipv4 && a.ipv6 === b.ipv6;
+}

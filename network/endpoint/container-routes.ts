@@ -1,0 +1,267 @@
+/**
+ * Routes of containers other than the default route.
+ *
+ * A container reaches its network's subnet on-link. If the network has further subnets, static on-link routes lead to
+ * them, because the default route may belong to another network or not exist.
+ *
+ * The ranges of other clusters are routed through mesh networks, wherever the default route leads.
+ *
+ * Networks of earlier versions share one subnet, and their containers have no on-link subnet: all traffic uses the
+ * default route. If a network of another driver provides the default route, one of these networks has static routes to
+ * the shared subnet. They exclude the container's own addresses, because dockerd rejects an address that a route
+ * covers.
+ */
+import { addressFromNumber, addressNumber, cidrContains, cidrSize } from '../../base/core/index.ts';
+import {
+  addressBits,
+  describeError,
+  type Family,
+  familyOf,
+  type Log,
+  parseCidr,
+} from '../../base/core/index.ts';
+import type { SandboxRoutesBy, SandboxRouting } from './contract.ts';
+import { addressesOf, type Endpoint } from './endpoint.ts';
+import type { Networks } from './networks.ts';
+
+export interface ContainerRoutesOptions {
+  networks: Networks;
+  routing: SandboxRouting;
+  /** Returns the ranges of other clusters. Default: none. */
+  meshRanges?: () => readonly string[];
+  log: Log;
+  /** Monotonic milliseconds. */
+  now: () => number;
+}
+
+/** Timeout for the start of a container. */
+const MAX_START_MS = 10_000;
+
+/** Routing of one address family of an endpoint. */
+export interface FamilyRouting {
+  /** Gateway of the default route; undefined if there is no default route. */
+  gateway?: string;
+  /** Whether dockerd needs an on-link route to the gateway. */
+  needsGatewayRoute?: true;
+  routes: SandboxRoutesBy;
+  /** Routes to other clusters, which the container needs from its first packet on. */
+  mesh?: { gateway: string; destinations: string[] };
+}
+
+export class ContainerRoutes {
+  readonly #options: ContainerRoutesOptions;
+  /** Endpoints whose interfaces dockerd configures, with the time of the Join. */
+  readonly #starting = new Map<Endpoint, number>();
+
+  constructor(options: ContainerRoutesOptions) {
+    this.#options = options;
+  }
+
+  /** Returns the routing for the Join response of an endpoint whose container also has the endpoints `others`. */
+  routingOf(endpoint: Endpoint, others: Endpoint[]): FamilyRouting[] {
+    const isLast = this.#isJoined([...others, endpoint]);
+    const known = others
+      .flatMap((other) => this.#routingOf(other, others, true))
+      .map(({ gateway }) => gateway);
+    return this.#routingOf(endpoint, [...others, endpoint], isLast).map((family) => {
+      const needsGatewayRoute = !isOnLink(family, endpoint) && !known.includes(family.gateway);
+      const mesh = this.#meshRoutesOf(endpoint, familyOf(family.routes.address), others);
+      return { ...family, ...(needsGatewayRoute && { needsGatewayRoute }), ...(mesh && { mesh }) };
+    });
+  }
+
+  isOnMesh({ networkId }: Endpoint): boolean {
+    return this.#options.networks.find(networkId)?.isMesh === true;
+  }
+
+  /**
+   * Updates the routes of a running container after a change of its networks. `joining` is an endpoint that gets its
+   * own routes from its Join response.
+   */
+  update(members: Endpoint[], joining?: Endpoint): void {
+    const all = joining === undefined ? members : [...members, joining];
+    const sandbox = members[0]?.sandbox;
+    for (const member of members) delete member.routeProblem;
+    const note = (reason: string): void => noteProblem(members, reason);
+    this.#attempt(members, () => this.#setMeshRoutes(members), note);
+    this.#attempt(members, () => this.#setReplyRoutes(members), note);
+    const wanted = members
+      .flatMap((member) => this.#routingOf(member, all, true))
+      .map(({ routes }) => routes)
+      .filter(({ gateway, destinations }) => gateway !== undefined || destinations.length > 0);
+    if (sandbox === undefined || wanted.length === 0) return;
+    this.#attempt(
+      members,
+      () => {
+        this.#options.routing.set(sandbox, wanted);
+        this.#useLocalMtu(members);
+      },
+      note,
+    );
+  }
+
+  /** Returns whether the container is on a network of another driver, which may provide its default route. */
+  isMixed(members: readonly Endpoint[]): boolean {
+    return members.some(({ container }) => container?.networks.some((name) => this.#isForeign(name)));
+  }
+
+  /** Records that dockerd will configure the interface of this endpoint after Join. No further call to the driver follows. */
+  expect(endpoint: Endpoint): void {
+    this.#starting.set(endpoint, this.#options.now());
+  }
+
+  /** Sets the MTU for connections to containers on this host in all containers that are starting and already have routes. */
+  completeStarting(): void {
+    for (const [endpoint, since] of this.#starting) {
+      if (this.#options.now() - since > MAX_START_MS) this.#starting.delete(endpoint);
+      else this.#attempt([endpoint], () => this.#useLocalMtu([endpoint]));
+    }
+  }
+
+  /** Sets this MTU in a container whose interfaces are configured. */
+  complete(members: Endpoint[]): void {
+    for (const member of members) this.#starting.delete(member);
+    this.#attempt(members, () => {
+      this.#useLocalMtu(members);
+      this.#setReplyRoutes(members);
+    });
+    const joined = members.filter(({ state }) => state === 'joined');
+    this.#attempt(
+      joined,
+      () => this.#setMeshRoutes(joined),
+      (reason) => noteProblem(joined, reason),
+    );
+  }
+
+  /** Only the first mesh network of a container has them, because dockerd fails to add a route twice. */
+  #meshRoutesOf(endpoint: Endpoint, family: Family, others: Endpoint[]): FamilyRouting['mesh'] {
+    const isOfFamily = ({ gateway }: { gateway: string }): boolean => familyOf(gateway) === family;
+    const place = this.#meshPlaces([endpoint]).find(isOfFamily);
+    if (place === undefined || this.#meshPlaces(others).some(isOfFamily)) return undefined;
+    const ranges = this.#options.meshRanges?.() ?? [];
+    return { gateway: place.gateway, destinations: ranges.filter((range) => familyOf(range) === family) };
+  }
+
+  #setMeshRoutes(members: Endpoint[]): void {
+    const { routing, meshRanges } = this.#options;
+    const [sandbox, places] = [members[0]?.sandbox, this.#meshPlaces(members)];
+    if (sandbox !== undefined && places.length > 0)
+      routing.setMeshRoutes(sandbox, places, meshRanges?.() ?? []);
+  }
+
+  #meshPlaces(members: Endpoint[]): { address: string; gateway: string }[] {
+    return members
+      .filter((member) => this.isOnMesh(member))
+      .flatMap((member) => {
+        const { gateway4, gateway6 } = this.#options.networks.get(member.networkId);
+        return addressesOf(member).flatMap((address) => {
+          const gateway = familyOf(address) === 4 ? gateway4 : gateway6;
+          return gateway === undefined ? [] : { address, gateway };
+        });
+      });
+  }
+
+  /**
+   * Other machines reach a service by the port of the host, and the container sees their addresses. Its replies would leave
+   * by the default route, which may lead to a network of another driver.
+   */
+  #setReplyRoutes(members: Endpoint[]): void {
+    const sandbox = members[0]?.sandbox;
+    if (sandbox === undefined || !this.isMixed(members)) return;
+    const routing = members.flatMap((member) => this.#routingOf(member, members, true));
+    this.#options.routing.setReplyRoutes(
+      sandbox,
+      routing.flatMap(({ gateway, routes: { address } }) =>
+        gateway === undefined ? [] : { address, gateway },
+      ),
+    );
+  }
+
+  #useLocalMtu(members: Endpoint[]): void {
+    const sandbox = members[0]?.sandbox;
+    const networks = members.map(({ networkId }) => this.#options.networks.get(networkId));
+    const gateways = networks.flatMap(({ gateway4, gateway6 }) => [gateway4, gateway6]);
+    if (sandbox === undefined) return;
+    this.#options.routing.useLocalMtu(
+      sandbox,
+      gateways.filter((gateway) => gateway !== undefined),
+    );
+  }
+
+  #attempt([member]: Endpoint[], change: () => void, onFailure?: (reason: string) => void): void {
+    try {
+      change();
+    } catch (error) {
+      const container = member?.container?.name ?? member?.sandbox;
+      this.#options.log.warn('cannot update the routes of a container', {
+        container,
+        reason: describeError(error),
+      });
+      onFailure?.(describeError(error));
+    }
+  }
+
+  #routingOf(endpoint: Endpoint, members: Endpoint[], isComplete: boolean): FamilyRouting[] {
+    const { ipv4, ipv6, onLink, onLink6, networkId } = endpoint;
+    const { internal, gateway4, gateway6, pools } = this.#options.networks.get(networkId);
+    const routing: FamilyRouting[] = [];
+    for (const [address, own, gateway] of [
+      [ipv4, onLink, gateway4],
+      [ipv6, onLink6, gateway6],
+    ]) {
+      if (address === undefined) continue;
+      const subnets = pools.filter((pool) => parseCidr(pool).family === familyOf(address) && pool !== own);
+      const next = gateway === undefined ? {} : { gateway };
+      // As with Docker's bridge, connections from an internal network to the world fail immediately.
+      if (own !== undefined)
+        routing.push({ ...(internal ? {} : next), routes: { address, destinations: subnets } });
+      else {
+        const hasRoutes = isComplete && this.isMixed(members) && members.findLast(isHostPrefix) === endpoint;
+        const excluded = members.filter((other) => other !== endpoint).flatMap(addressesOf);
+        const destinations = hasRoutes ? subnets.flatMap((subnet) => cutOut(subnet, excluded)) : [];
+        routing.push({ ...next, routes: { address, ...next, destinations } });
+      }
+    }
+    return routing;
+  }
+
+  /** Returns whether the container has joined all weir networks with which it is configured. */
+  #isJoined(members: Endpoint[]): boolean {
+    const { networks } = this.#options;
+    const joined = new Set(members.map(({ networkId }) => networks.get(networkId).name));
+    const configured = members.flatMap(({ container }) => container?.networks ?? []);
+    return configured.every((name) => joined.has(name) || this.#isForeign(name));
+  }
+
+  #isForeign(name: string): boolean {
+    return this.#options.networks.groupOf(name) === undefined;
+  }
+}
+
+function noteProblem(members: Endpoint[], reason: string): void {
+  for (const member of members) member.routeProblem = `cannot update its routes: ${reason}`;
+}
+
+/** Returns whether the gateway is reachable through the endpoint's subnet or an on-link route. */
+function isOnLink({ gateway, routes }: FamilyRouting, { onLink, onLink6 }: Endpoint): boolean {
+  const subnets = [onLink, onLink6, ...(routes.gateway === undefined ? routes.destinations : [])];
+  return (
+    gateway === undefined ||
+    subnets.some((subnet) => subnet !== undefined && cidrContains(parseCidr(subnet), gateway))
+  );
+}
+
+/** Returns whether the endpoint has no on-link subnet. */
+function isHostPrefix({ onLink, onLink6 }: Endpoint): boolean {
+  return onLink === undefined && onLink6 === undefined;
+}
+
+/** Splits a prefix into prefixes that contain none of the addresses. */
+export function cutOut(prefix: string, addresses: readonly string[]): string[] {
+  const cidr = parseCidr(prefix);
+  const inside = addresses.filter((address) => cidrContains(cidr, address));
+  if (inside.length === 0) return [prefix];
+  if (cidr.length === addressBits(cidr.family)) return [];
+  const middle = addressFromNumber(addressNumber(cidr.address) + cidrSize(cidr) / 2n);
+  return [cidr.address, middle].flatMap((first) => cutOut(`${first}/${cidr.length + 1}`, inside));
+}

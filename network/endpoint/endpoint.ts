@@ -1,0 +1,173 @@
+/** An endpoint connects a container to one weir network. */
+import { UserError } from '../../base/core/index.ts';
+import { POD_NAMESPACE_KEY, POD_SOURCE, RESERVED, WORKLOAD_KEY } from '../../base/identity/index.ts';
+import type { Attachment, Container, EndpointSpec, Owner, PublishedPort } from './contract.ts';
+import type { EndpointRequest, Owned } from './requests.ts';
+
+export interface Endpoint extends Owned {
+  /** Docker's endpoint id, which is new at every start of the container, or the key of another runtime. */
+  key: string;
+  networkId: string;
+  /** At least one of both addresses is set. */
+  ipv4?: string;
+  ipv6?: string;
+  /** On-link subnets, from the prefix lengths of its addresses. */
+  onLink?: string;
+  onLink6?: string;
+  mac: string;
+  state: 'created' | 'joined' | 'left';
+  /** Time of the last create, join or leave by Docker, or of the agent's start. */
+  touchedAt: number;
+  attachment?: Attachment;
+  /** Path of the network namespace. All endpoints with the same path belong to one container. */
+  sandbox?: string;
+  /** Undefined until the container is known. */
+  container?: Container;
+  /** Audit mode: policy denials are logged but not enforced. */
+  audit?: true;
+  /** Published ports of the container. */
+  ports: PublishedPort[];
+  /** The owner that the datapath has now. */
+  owner?: Owner;
+  /** A step that has failed, and that only a restart of the container or the agent repeats. */
+  problem?: string;
+  /** Why the last update of the container's routes has failed. */
+  routeProblem?: string;
+}
+
+/** The stored part of an endpoint. Identity and owner are derived from it. */
+export type EndpointRecord = Omit<Endpoint, 'owner' | 'touchedAt' | 'problem' | 'routeProblem'>;
+
+export function recordOf(endpoint: Endpoint): EndpointRecord {
+  const {
+    owner: _owner,
+    touchedAt: _touchedAt,
+    problem: _problem,
+    routeProblem: _route,
+    ...record
+  } = endpoint;
+  return structuredClone(record);
+}
+
+/** Returns one or two addresses. */
+export function addressesOf({ ipv4, ipv6 }: Pick<Endpoint, 'ipv4' | 'ipv6'>): string[] {
+  return [ipv4, ipv6].filter((address) => address !== undefined);
+}
+
+/** States in the API. */
+export type EndpointState = 'creating' | 'waiting-for-identity' | 'ready' | 'disconnecting' | 'restoring';
+
+/** A copy of an endpoint's data for other parts of the agent. */
+export interface EndpointView extends Owned {
+  key: string;
+  endpointId?: number;
+  hostInterface?: string;
+  networkId: string;
+  network: string;
+  containerId: string;
+  containerName: string;
+  /** Labels set by Docker Compose, or the namespace and workload of a pod; empty for other containers. */
+  project: string;
+  service: string;
+  /** Empty if the endpoint does not have this address family. */
+  ipv4: string;
+  ipv6: string;
+  mac: string;
+  /** 0 until it is assigned. */
+  identity: number;
+  labels: string[];
+  /** Published ports of the container. */
+  ports: PublishedPort[];
+  state: EndpointState;
+  audit: boolean;
+  /** Why it does not work, if it is joined. */
+  problem?: string;
+}
+
+function stateOf({ state, owner }: Endpoint): EndpointState {
+  if (state === 'left') return 'disconnecting';
+  if (state === 'created') return 'creating';
+  if (owner === undefined) return 'restoring';
+  return owner.identity === RESERVED.init ? 'waiting-for-identity' : 'ready';
+}
+
+function problemOf({ state, routeProblem, problem = routeProblem }: Endpoint): Pick<EndpointView, 'problem'> {
+  return state === 'joined' && problem !== undefined ? { problem } : {};
+}
+
+export function ownedBy({ runtime }: Owned): Owned {
+  return runtime === undefined ? {} : { runtime };
+}
+
+const UNKNOWN: Container = { id: '', name: '', labels: {}, networks: [] };
+
+function serviceOf({ labels, pod }: Container): Pick<EndpointView, 'project' | 'service'> {
+  return {
+    project: pod?.labels[POD_NAMESPACE_KEY] ?? labels['com.docker.compose.project'] ?? '',
+    service: pod?.labels[WORKLOAD_KEY] ?? labels['com.docker.compose.service'] ?? '',
+  };
+}
+
+export function viewOf(endpoint: Endpoint, networkName: string): EndpointView {
+  const { key, networkId, ipv4 = '', ipv6 = '', mac, attachment, owner, ports } = endpoint;
+  const container = endpoint.container ?? UNKNOWN;
+  const interfaces = attachment && {
+    endpointId: attachment.endpointId,
+    hostInterface: attachment.hostInterface,
+  };
+  return {
+    key,
+    ...ownedBy(endpoint),
+    ...interfaces,
+    networkId,
+    network: networkName,
+    containerId: container.id,
+    containerName: container.name,
+    ...serviceOf(container),
+    ipv4,
+    ipv6,
+    mac,
+    identity: owner?.identity ?? 0,
+    labels: [...(owner?.labels ?? [])],
+    ports: ports.map(({ isHeld: _isHeld, ...port }) => port),
+    state: stateOf(endpoint),
+    audit: endpoint.audit === true,
+    ...problemOf(endpoint),
+  };
+}
+
+/** Returns what the datapath needs to create an endpoint, or to restore it with the same number. */
+export function specOf(endpoint: Endpoint, network: EndpointSpec['network']): EndpointSpec {
+  const { key, mac, ipv4, ipv6, attachment } = endpoint;
+  return {
+    key,
+    network,
+    mac,
+    ...(ipv4 !== undefined && { ipv4 }),
+    ...(ipv6 !== undefined && { ipv6 }),
+    ...(attachment !== undefined && { endpointId: attachment.endpointId }),
+  };
+}
+
+export function setAudit(endpoint: Endpoint, audit: boolean): void {
+  if (audit) endpoint.audit = true;
+  else delete endpoint.audit;
+}
+
+/** Returns the MAC address for a repeated CreateEndpoint. Throws UserError ENDPOINT_BUSY if the request differs. */
+export function sameEndpoint(known: Endpoint, { networkId, addresses }: EndpointRequest): string {
+  const hasSameAddresses = addressesOf(known).join() === addressesOf(addresses).join();
+  if (known.networkId === networkId && hasSameAddresses) return known.mac;
+  throw new UserError('ENDPOINT_BUSY', `endpoint ${known.key.slice(0, 12)} exists with another address`);
+}
+
+/** Returns what is part of a container's identity only if a rule names it: its name, and keys of a pod's labels. */
+export function namesOf({ name, hookOf = name, pod }: Container = UNKNOWN): string[] {
+  return [hookOf, ...Object.keys(pod?.labels ?? {}).map((key) => `${POD_SOURCE}:${key}`)];
+}
+
+/** Adds a network of another driver to a container, or removes it. */
+export function setNetwork(container: Container, name: string, isOn: boolean): void {
+  const others = container.networks.filter((network) => network !== name);
+  container.networks = isOn ? [...others, name] : others;
+}

@@ -1,0 +1,466 @@
+/**
+ * Manages endpoints: create, join, leave, remove and restore. Every call can be repeated. A failed call is rolled back.
+ */
+import { BugError, describeError, KeyedLock, Listeners, type Log, UserError } from '../../base/core/index.ts';
+import type {
+  Attachment,
+  Container,
+  EndpointDatapath,
+  EndpointFacts,
+  IdentitySource,
+  LabelFilter,
+  Membership,
+  PodFacts,
+  Records,
+  Runtime,
+  SandboxRouting,
+} from './contract.ts';
+import { addressesOf, namesOf, sameEndpoint, setAudit, setNetwork, specOf, viewOf } from './endpoint.ts';
+import type { Endpoint, EndpointView } from './endpoint.ts';
+import { EndpointTable } from './table.ts';
+import { ContainerRoutes, type FamilyRouting } from './container-routes.ts';
+import type { Networks } from './networks.ts';
+import { portsOn, PublishedPorts } from './published-ports.ts';
+import type { EndpointRequest, JoinRequest, PublishRequest } from './requests.ts';
+import { formerHolder, requireSpace, type SandboxOptions, Sandboxes, sandboxesOf } from './sandboxes.ts';
+import { ServiceMembership } from './service-membership.ts';
+import { allFinished, Steps } from './steps.ts';
+
+export interface EndpointsOptions extends Pick<SandboxOptions, 'allowIn' | 'addressLabels' | 'guestLabels'> {
+  runtime: Pick<Runtime, 'containerIn' | 'identify'>;
+  log: Log;
+  records: Records;
+  networks: Networks;
+  datapath: EndpointDatapath;
+  identities: IdentitySource;
+  filter: LabelFilter;
+  routing: SandboxRouting;
+  meshRanges?: () => readonly string[];
+  /** Monotonic milliseconds. */
+  now: () => number;
+  /** Receives the containers that join and leave networks, for services. */
+  membership?: Membership;
+  /** Whether the name of a container is part of its identity. Default: never. */
+  hasName?: (name: string) => boolean;
+  /** Called for each address when its container is known. */
+  onOwner?: (address: string, container: { id: string; name: string }) => void;
+}
+
+/** The interface of an endpoint that has joined, and the routes that the runtime has to add to its container. */
+export interface Joined {
+  attachment: Attachment;
+  routing: FamilyRouting[];
+}
+
+export class Endpoints {
+  /** Called when the labels of an endpoint's container are still unknown after it has joined. */
+  readonly onWaiting = new Listeners();
+  readonly #options: EndpointsOptions;
+  readonly #table: EndpointTable;
+  readonly #sandboxes: Sandboxes;
+  readonly #routes: ContainerRoutes;
+  readonly #steps: Steps;
+  readonly #ports: PublishedPorts;
+  readonly #services: ServiceMembership;
+  /** Runs one call at a time per endpoint. Lock order: endpoint, then sandbox. */
+  readonly #calls = new KeyedLock();
+  readonly #sandboxLocks = new KeyedLock();
+
+  constructor(options: EndpointsOptions) {
+    this.#options = options;
+    this.#table = new EndpointTable(options);
+    this.#sandboxes = new Sandboxes(options);
+    this.#routes = new ContainerRoutes(options);
+    this.#steps = new Steps(options.log);
+    const persist = (endpoint: Endpoint): Promise<unknown> => this.#table.persist(endpoint);
+    this.#ports = new PublishedPorts({ datapath: options.datapath, steps: this.#steps, persist });
+    this.#services = new ServiceMembership(options);
+  }
+
+  /** Creates an endpoint that passes no traffic until it joins. Returns its MAC address. Durable when it resolves. */
+  create(request: EndpointRequest): Promise<string> {
+    return this.#calls.run(request.endpointId, async () => {
+      this.#options.networks.get(request.networkId);
+      const known = this.#table.find(request.endpointId);
+      if (known?.state === 'left') await this.#drop(known);
+      else if (known !== undefined) return sameEndpoint(known, request);
+      for (const address of addressesOf(request.addresses)) await this.#removeUnused(address);
+      await this.#extend(request);
+      const endpoint = this.#table.add(request);
+      await this.#steps.withRollback(
+        () => allFinished([this.#table.persist(endpoint), this.#attach(endpoint, request.peer)]),
+        () => this.#drop(endpoint),
+      );
+      return endpoint.mac;
+    });
+  }
+
+  /**
+   * Assigns an identity to the endpoint and activates it in the datapath. If it rejects, the endpoint stays as it was
+   * created.
+   */
+  join({ networkId, endpointId, sandbox, container }: JoinRequest): Promise<Joined> {
+    return this.#calls.run(endpointId, async () => {
+      const endpoint = this.#table.get(endpointId, networkId);
+      if (endpoint.state !== 'joined') await this.#enterSandbox(endpoint, sandbox, container);
+      else if (endpoint.sandbox !== sandbox) {
+        throw new UserError(
+          'ENDPOINT_BUSY',
+          `endpoint ${endpointId.slice(0, 12)} already belongs to another container`,
+        );
+      }
+      const others = this.#table.members(sandbox).filter((member) => member !== endpoint);
+      const { attachment } = endpoint;
+      if (attachment === undefined) throw new BugError('cannot join an endpoint without an interface');
+      return { attachment, routing: this.#routes.routingOf(endpoint, others) };
+    });
+  }
+
+  /** Publishes all ports or none. Durable when it resolves. Idempotent. */
+  publish({ networkId, endpointId, ports }: PublishRequest): Promise<void> {
+    return this.#calls.run(endpointId, async () => {
+      const endpoint = this.#table.get(endpointId, networkId);
+      const network = this.#options.networks.get(networkId);
+      // after a power cut, dockerd may have given up on removing them
+      for (const { key } of this.#table.formerPublishers(endpoint)) await this.unpublish(key);
+      await this.#ports.publish(endpoint, portsOn(network, ports, addressesOf(endpoint)));
+    });
+  }
+
+  /** Removes all published ports of an endpoint. Idempotent. */
+  unpublish(key: string): Promise<void> {
+    return this.#calls.run(key, async () => {
+      const endpoint = this.#table.find(key);
+      if (endpoint !== undefined) await this.#ports.unpublish(endpoint);
+    });
+  }
+
+  /** Disconnects the endpoint from its container, whose other endpoints get a new identity. Idempotent. */
+  leave(key: string): Promise<void> {
+    return this.#calls.run(key, async () => {
+      const endpoint = this.#table.find(key);
+      if (endpoint?.state !== 'joined') return;
+      this.#table.touch(endpoint, 'left');
+      await this.#services.leave(key);
+      await this.#updateOwners(endpoint.sandbox);
+      await this.#updateRoutes(endpoint.sandbox);
+    });
+  }
+
+  /** Removes an endpoint with its ports and its identity. Idempotent; can be called again after a failure. */
+  remove(key: string): Promise<void> {
+    return this.#calls.run(key, async () => {
+      const endpoint = this.#table.find(key);
+      if (endpoint !== undefined) await this.#drop(endpoint);
+    });
+  }
+
+  /** Restores all endpoints after a restart, without Docker's API. After a failure, the record is kept. */
+  async restore(): Promise<void> {
+    await this.#table.load();
+    const endpoints = this.#table.all();
+    for (const endpoint of endpoints)
+      await this.#steps.attempt(
+        `restore endpoint ${endpoint.key}`,
+        async () => {
+          this.#reportOwner(endpoint);
+          await this.#attach(endpoint);
+          await this.#options.datapath.restorePorts(endpoint.key, endpoint.ports);
+          if (endpoint.state === 'joined') await this.#services.join(endpoint);
+        },
+        [endpoint],
+      );
+    for (const sandbox of sandboxesOf(endpoints))
+      await this.#steps.attempt(
+        `restore container in ${sandbox}`,
+        () => this.#updateOwners(sandbox),
+        this.#table.members(sandbox),
+      );
+  }
+
+  /** Sets the container of an endpoint that was unknown during Join. */
+  resolve(key: string, facts: EndpointFacts): Promise<void> {
+    return this.#calls.run(key, async () => {
+      const endpoint = this.#table.find(key);
+      if (endpoint?.state !== 'joined') return;
+      await this.setNetworkName(endpoint.networkId, facts.networkName);
+      await this.#setContainer(endpoint, facts.container);
+    });
+  }
+
+  /**
+   * Changes audit mode of an endpoint until it is removed. Durable and in effect when it resolves; unchanged when it
+   * rejects. Throws UserError ENDPOINT_UNKNOWN.
+   */
+  setAudit(key: string, audit: boolean): Promise<void> {
+    return this.#calls.run(key, async () => {
+      const endpoint = this.#table.known(key);
+      const before = endpoint.audit === true;
+      const set = (value: boolean): Promise<void> => {
+        setAudit(endpoint, value);
+        return this.#updateOwners(endpoint.sandbox);
+      };
+      await this.#steps.withRollback(
+        async () => {
+          await set(audit);
+          await this.#table.persist(endpoint);
+        },
+        () => set(before),
+      );
+    });
+  }
+
+  /** Completes the routes of a container that was started or connected to a network. */
+  started(containerId: string): void {
+    this.#routes.complete(this.#table.all().filter(({ container }) => container?.id === containerId));
+  }
+
+  /** Completes the routes of containers that are starting. Must be called after a change of links on this host. */
+  completeRoutes(): void {
+    this.#routes.completeStarting();
+  }
+
+  /** Returns the sandboxes of the containers on mesh networks. */
+  meshSandboxes(): Set<string> {
+    return sandboxesOf(this.#table.all().filter((endpoint) => this.#routes.isOnMesh(endpoint)));
+  }
+
+  /** Updates their routes after a change of `meshRanges`. Rejects if that has failed for one of them. */
+  async updateMeshRoutes(): Promise<void> {
+    const sandboxes = [...this.meshSandboxes()];
+    for (const sandbox of sandboxes) await this.#updateRoutes(sandbox);
+    const failed = sandboxes.flatMap((each) => this.#table.members(each)).find((each) => each.routeProblem);
+    if (failed !== undefined) throw new Error(`container ${failed.container?.name}: ${failed.routeProblem}`);
+  }
+
+  /** Updates the identities of containers with these names, because their names became part of them. */
+  async updateNames(names: readonly string[]): Promise<void> {
+    const named = this.#table
+      .all()
+      .filter(({ container }) => namesOf(container).some((name) => names.includes(name)));
+    for (const sandbox of sandboxesOf(named)) await this.#updateOwners(sandbox);
+  }
+
+  /** Updates the identity of a container after a change of `allowIn`, `addressLabels` or `guestLabels`. */
+  updateSandbox(sandbox: string): Promise<void> {
+    return this.#updateOwners(sandbox);
+  }
+
+  /** Changes the name of a container. */
+  rename(containerId: string, name: string): Promise<void> {
+    return this.#change(containerId, (known) => (known.name === name ? undefined : { ...known, name }));
+  }
+
+  /** Changes the labels and rules of a pod. Durable and in effect when it resolves. */
+  relabel(containerId: string, facts: PodFacts): Promise<void> {
+    return this.#change(containerId, (known) => ({ ...known, ...facts }));
+  }
+
+  /**
+   * Updates routes after a container has joined or left a network of another driver, which may provide its default
+   * route.
+   */
+  async foreignNetwork(containerId: string, name: string, isOn: boolean): Promise<void> {
+    const members = this.#table.all().filter(({ container }) => container?.id === containerId);
+    for (const { container } of members) if (container !== undefined) setNetwork(container, name, isOn);
+    for (const sandbox of sandboxesOf(members)) await this.#updateRoutes(sandbox);
+  }
+
+  /** Sets the name of a network. It is a label of all containers on the network, so their identities change. */
+  async setNetworkName(networkId: string, name: string): Promise<void> {
+    const changed = await this.#options.networks.setName(networkId, name);
+    const touched = this.#table.all().filter((endpoint) => changed.includes(endpoint.networkId));
+    for (const sandbox of sandboxesOf(touched)) await this.#updateOwners(sandbox);
+  }
+
+  list(): EndpointView[] {
+    const { networks } = this.#options;
+    return this.#table.all().map((endpoint) => {
+      const name = networks.find(endpoint.networkId)?.name;
+      return viewOf(endpoint, name ?? endpoint.networkId.slice(0, 12));
+    });
+  }
+
+  /** Returns the known containers, once for each endpoint. */
+  containers(): Container[] {
+    return this.#table.all().flatMap(({ container }) => container ?? []);
+  }
+
+  /** Returns the sandboxes with their containers; undefined for one that is not known yet. */
+  sandboxes(): Map<string, Container | undefined> {
+    return new Map(
+      this.#table.all().flatMap(({ sandbox, container }) => (sandbox ? [[sandbox, container]] : [])),
+    );
+  }
+
+  /** Returns the path of the network namespace of the container with this address. */
+  sandboxOf(address: string): string | undefined {
+    return this.#table.withAddress(address)?.sandbox;
+  }
+
+  /** Whether the container with this address is also on a network of another driver, where no rules apply. */
+  isMixed(address: string): boolean {
+    const endpoint = this.#table.withAddress(address);
+    return endpoint !== undefined && this.#routes.isMixed([endpoint]);
+  }
+
+  /** Whether the endpoint exists, no call for it is running, and the last one was at least `ms` ago. */
+  isIdle(key: string, ms: number): boolean {
+    const endpoint = this.#table.find(key);
+    return endpoint !== undefined && !this.#calls.isBusy(key) && this.#table.idleMs(endpoint) >= ms;
+  }
+
+  /**
+   * Removes an endpoint with this address that no container uses. Docker reuses an address only after it was released,
+   * so such an endpoint is left from a call that failed.
+   */
+  async #removeUnused(address: string): Promise<void> {
+    const other = this.#table.withAddress(address);
+    if (other === undefined || other.state === 'joined' || this.#calls.isBusy(other.key)) return;
+    await this.#steps.attempt('remove an unused endpoint', () => this.remove(other.key));
+  }
+
+  /** Adds a new subnet to the endpoint's network, and routes to it in the network's running containers. */
+  async #extend({ networkId, addresses }: EndpointRequest): Promise<void> {
+    const { networks } = this.#options;
+    const subnets = [addresses.onLink, addresses.onLink6].filter((subnet) => subnet !== undefined);
+    const added = await Promise.all(subnets.map((subnet) => networks.extend(networkId, subnet)));
+    if (!added.includes(true)) return;
+    const members = this.#table.all().filter((endpoint) => endpoint.networkId === networkId);
+    for (const sandbox of sandboxesOf(members)) await this.#updateRoutes(sandbox);
+  }
+
+  async #attach(endpoint: Endpoint, peer?: EndpointRequest['peer']): Promise<void> {
+    const { datapath, networks } = this.#options;
+    const spec = specOf(endpoint, networks.spec(endpoint.networkId));
+    endpoint.attachment = await datapath.createEndpoint(peer === undefined ? spec : { ...spec, peer });
+  }
+
+  async #enterSandbox(endpoint: Endpoint, sandbox: string, container?: Container): Promise<void> {
+    if (container !== undefined) endpoint.container = container;
+    await this.#identify(endpoint, sandbox);
+    const [conflict] = this.#options.networks.nameConflicts(endpoint.networkId);
+    if (conflict !== undefined) throw conflict;
+    await this.#steps.withRollback(
+      async () => {
+        await this.#services.join(endpoint);
+        await this.#sandboxLocks.run(sandbox, () => {
+          this.#addToSandbox(endpoint, sandbox);
+          return allFinished([
+            this.#sandboxes.update(this.#table.members(sandbox)),
+            this.#table.persist(endpoint),
+          ]);
+        });
+      },
+      () => this.#undoJoin(endpoint, sandbox),
+    );
+    const isNamed = this.#options.networks.get(endpoint.networkId).name !== undefined;
+    if (endpoint.container === undefined || !isNamed) this.onWaiting.emit();
+    this.#routes.expect(endpoint);
+    this.#reportOwner(endpoint);
+  }
+
+  #addToSandbox(endpoint: Endpoint, sandbox: string): void {
+    const others = this.#table.members(sandbox);
+    requireSpace(others);
+    this.#routes.update(others, endpoint);
+    endpoint.sandbox = sandbox;
+    this.#table.touch(endpoint, 'joined');
+  }
+
+  /** Resets an endpoint after a failed join. Docker deletes it next. */
+  async #undoJoin(endpoint: Endpoint, sandbox: string): Promise<void> {
+    this.#table.touch(endpoint, 'created');
+    delete endpoint.sandbox;
+    delete endpoint.owner;
+    await this.#services.leave(endpoint.key);
+    await this.#updateOwners(sandbox);
+    await this.#updateRoutes(sandbox);
+    await this.#options.identities.release(endpoint.key);
+    await this.#table.persist(endpoint);
+  }
+
+  /** Sets the container of an endpoint. It is already known if the container has joined another network before. */
+  async #identify(endpoint: Endpoint, sandbox: string): Promise<void> {
+    const siblings = this.#table.members(sandbox);
+    const container = siblings.find((member) => member.container !== undefined)?.container;
+    if (container !== undefined) endpoint.container = container;
+    // Waits for the runtime only once per container, for its first network.
+    else if (siblings.length > 0) return;
+    const isNamed = this.#options.networks.get(endpoint.networkId).name !== undefined;
+    const found = await this.#find(endpoint, sandbox, isNamed);
+    if (found !== undefined) endpoint.container = found;
+  }
+
+  /** Returns the container; undefined if it is not found in time. Asking the runtime also names the network. */
+  async #find(endpoint: Endpoint, sandbox: string, isNamed: boolean): Promise<Container | undefined> {
+    const { runtime, log } = this.#options;
+    const container = endpoint.container ?? (await runtime.containerIn(sandbox));
+    if (container !== undefined && isNamed) return container;
+    try {
+      const facts = await runtime.identify(endpoint.networkId, endpoint.key);
+      await this.setNetworkName(endpoint.networkId, facts.networkName);
+      return facts.container;
+    } catch (error) {
+      if (error instanceof UserError && error.code === 'LABELS_UNKNOWN') throw error;
+      const reason = describeError(error);
+      log.warn('container starts without identity', { endpoint: endpoint.key.slice(0, 12), reason });
+      return container;
+    }
+  }
+
+  /** `change` gets the container after earlier calls have ended, and returns undefined to leave it as it is. */
+  async #change(containerId: string, change: (known: Container) => Container | undefined): Promise<void> {
+    for (const endpoint of this.#table.all().filter(({ container }) => container?.id === containerId))
+      await this.#calls.run(endpoint.key, async () => {
+        const next = endpoint.state === 'joined' && endpoint.container && change(endpoint.container);
+        if (next) await this.#setContainer(endpoint, next);
+      });
+  }
+
+  async #setContainer(endpoint: Endpoint, container: Container): Promise<void> {
+    endpoint.container = container;
+    this.#reportOwner(endpoint);
+    await this.#steps.attempt(
+      `add container ${container.name} to its services`,
+      () => this.#services.join(endpoint),
+      [endpoint],
+    );
+    await this.#updateOwners(endpoint.sandbox);
+    await this.#updateRoutes(endpoint.sandbox);
+    await this.#table.persist(endpoint);
+  }
+
+  #reportOwner(endpoint: Endpoint): void {
+    const { container } = endpoint;
+    if (container === undefined) return;
+    const { id, name } = container;
+    for (const address of addressesOf(endpoint)) this.#options.onOwner?.(address, { id, name });
+  }
+
+  async #updateOwners(sandbox: string | undefined): Promise<void> {
+    if (sandbox === undefined) return;
+    await this.#sandboxLocks.run(sandbox, () => this.#sandboxes.update(this.#table.members(sandbox)));
+  }
+
+  /** Updates the routes of a container whose networks have changed. */
+  async #updateRoutes(sandbox: string | undefined): Promise<void> {
+    if (sandbox === undefined) return;
+    await this.#sandboxLocks.run(sandbox, () =>
+      Promise.resolve(this.#routes.update(this.#table.members(sandbox))),
+    );
+  }
+
+  async #drop(endpoint: Endpoint): Promise<void> {
+    const { datapath, identities } = this.#options;
+    this.#table.touch(endpoint, 'left');
+    await this.#services.leave(endpoint.key);
+    await this.#steps.attempt('update the other endpoints of a container', () =>
+      this.#updateOwners(endpoint.sandbox),
+    );
+    await datapath.removeEndpoint(endpoint.key);
+    await identities.release(endpoint.key);
+    if (endpoint.owner?.former) await identities.release(formerHolder(endpoint.key));
+    await this.#table.forget(endpoint);
+  }
+}

@@ -1,0 +1,99 @@
+/**
+ * Guests: containers that use the network namespace of another one, their owner. No runtime calls weir for them, and their
+ * packets look like the owner's. So their rules restrict the owner's endpoints, for as long as they exist. They are stored,
+ * so that they apply from the first packet of an owner that starts while its runtime does not answer.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { Listeners } from '../../base/core/index.ts';
+import { guestRuleLabel, type PolicyTexts, policyTextsOf } from '../../policy/index.ts';
+import type { Container, Records } from './contract.ts';
+import type { Labels } from './image-labels.ts';
+
+const PREFIX = 'guests/';
+const DIRECTIONS = ['ingress', 'egress'] as const;
+
+/** A guest as its runtime lists it, running or not. */
+export interface ListedGuest {
+  id: string;
+  name: string;
+  /** ID of the container whose network it uses, which may be a guest too. */
+  owner: string;
+  /** With those of its image, whose rules restrict as well. */
+  labels: Labels;
+}
+
+/** One label of a guest. */
+export interface GuestRule {
+  guest: { id: string; name: string };
+  /** ID of the container that has the endpoints. */
+  owner: string;
+  direction: keyof PolicyTexts;
+  text: string;
+}
+
+export class Guests {
+  /** Called with the IDs of owners whose guests have changed. A listener resolves when their identities follow. */
+  readonly onChange = new Listeners<[owners: ReadonlySet<string>], Promise<void>>();
+  readonly #records: Records;
+  readonly #bySource = new Map<string, GuestRule[]>();
+  /** The owners of changes that are not yet in force and stored, by source. */
+  readonly #pending = new Map<string, Set<string>>();
+
+  constructor(records: Records) {
+    this.#records = records;
+  }
+
+  async load(): Promise<void> {
+    for (const { key, value } of await this.#records.list(PREFIX))
+      this.#bySource.set(key.slice(PREFIX.length), value as GuestRule[]);
+  }
+
+  all(): GuestRule[] {
+    return [...this.#bySource.values()].flat();
+  }
+
+  /** Returns the rules of a container's guests, except those that it has itself. */
+  rulesOn({ id, labels, imageRules }: Container): GuestRule[] {
+    const own = { ...imageRules, ...policyTextsOf(labels) };
+    return this.all().filter(({ owner, direction, text }) => owner === id && own[direction] !== text);
+  }
+
+  /** Sets all guests of a runtime. Calls for one source must not overlap. After a rejection, call it again. */
+  async replace(source: string, listed: readonly ListedGuest[]): Promise<void> {
+    const [former, rules] = [this.#bySource.get(source) ?? [], rulesOf(listed)];
+    if (isDeepStrictEqual(former, rules) && !this.#pending.has(source)) return;
+    const owners = this.#pending.get(source) ?? new Set();
+    for (const { owner } of [...former, ...rules]) owners.add(owner);
+    this.#pending.set(source, owners);
+    this.#bySource.set(source, rules);
+    await Promise.all(this.onChange.emit(owners));
+    await (rules.length > 0
+      ? this.#records.put(PREFIX + source, rules)
+      : this.#records.delete(PREFIX + source));
+    this.#pending.delete(source);
+  }
+}
+
+/** Returns the identity labels for these rules. */
+export function guestLabels(rules: readonly GuestRule[]): string[] {
+  return [...new Set(rules.map(({ direction, text }) => guestRuleLabel(direction, text)))];
+}
+
+function rulesOf(listed: readonly ListedGuest[]): GuestRule[] {
+  const owners = new Map(listed.map(({ id, owner }) => [id, owner]));
+  const sorted = listed.toSorted((a, b) => a.id.localeCompare(b.id));
+  return sorted.flatMap(({ id, name, labels }) => {
+    const texts = policyTextsOf(labels);
+    return DIRECTIONS.flatMap((direction) => {
+      const text = texts[direction];
+      return text === undefined ? [] : { guest: { id, name }, owner: lastOwner(id, owners), direction, text };
+    });
+  });
+}
+
+/** Containers that cannot start may name each other. */
+function lastOwner(guest: string, owners: ReadonlyMap<string, string>): string {
+  let id = guest;
+  for (let steps = 0; steps < owners.size && owners.has(id); steps++) id = owners.get(id) ?? id;
+  return id;
+}

@@ -1,0 +1,345 @@
+/**
+ * The networks of weir, in memory and in the store. Docker does not send their names to a driver; they come from its API
+ * later.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import {
+  cidrContains,
+  familyOf,
+  HostError,
+  KeyedLock,
+  Listeners,
+  parseCidr,
+  UserError,
+} from '../../base/core/index.ts';
+import type { Outside, Subnet } from '../datapath/index.ts';
+import type { PolicyTexts } from '../../policy/index.ts';
+import type { NetworkSpec, Records } from './contract.ts';
+import { outsideOf, type OutsideOptions } from './outside.ts';
+import type { DockerNetworkSpec } from './network-specs.ts';
+import { isOfDocker, type NetworkOptions, type NetworkRequest, type Owned } from './requests.ts';
+
+export interface Network
+  extends
+    Owned,
+    OutsideOptions,
+    Pick<
+      NetworkOptions,
+      'hostBinding' | 'isClosed' | 'isRouted' | 'isSpanned' | 'isMesh' | 'isOfSwarm' | 'policy' | 'ignored'
+    > {
+  id: string;
+  /** Undefined until Docker's API has returned it. */
+  name?: string;
+  group: number;
+  isolation: 'network' | 'none';
+  internal: boolean;
+  /**
+   * Gateways of its containers: addresses in its own subnets, or link-local addresses for networks of earlier versions.
+   */
+  gateway4?: string;
+  gateway6?: string;
+  /** Subnets. The list grows when they are full. */
+  pools: string[];
+  /** Records of versions without published ports contain "refuse", which has the same effect as "publish". */
+  ports: 'publish' | 'ignore' | 'refuse';
+  mtu?: number;
+  /** The settings of a network that was created without Docker. */
+  spec?: DockerNetworkSpec;
+  /** Docker has removed it. It stays until the containers of other runtimes have left. */
+  isLeft?: true;
+}
+
+/** The owner of the networks that no container runtime has created. */
+export const OWN_RUNTIME = 'weir';
+
+/** A stored network. The network group is called `space` there. */
+type NetworkRecord = Omit<Network, 'group'> & { space: number };
+
+const PREFIX = 'networks/';
+const COMMON_GROUP = 1;
+const LAST_GROUP = 0xffff;
+/** @limit containers | networks | The network is not created (NETWORKS_EXHAUSTED). */
+const MAX_NETWORKS = LAST_GROUP - COMMON_GROUP;
+
+/** A new network, with the driver options as the user has written them. */
+export interface NetworkSettings extends Pick<NetworkRequest, 'pools' | 'internal'> {
+  options: Record<string, string>;
+}
+
+export interface NetworksOptions {
+  records: Records;
+  /** Monotonic milliseconds. */
+  now: () => number;
+}
+
+export class Networks {
+  /** Called after a network was created, extended, renamed or removed, before Docker gets the response. */
+  readonly onChange = new Listeners();
+  /** Called before any network is created. A listener refuses it by throwing. */
+  readonly onRequest = new Listeners<[NetworkSettings]>();
+  /** Called with a new network. A listener returns whether it is the copy of one that the cluster has. */
+  readonly onCopyCheck = new Listeners<[NetworkSettings], boolean>();
+  /** Called before a network that spans the cluster is created. A listener refuses it by rejecting. */
+  readonly onSpanRequest = new Listeners<[NetworkSettings], Promise<void>>();
+  readonly #records: Records;
+  readonly #now: () => number;
+  readonly #byId = new Map<string, Network>();
+  /** When this process created or loaded each network. */
+  readonly #since = new Map<string, number>();
+  /** The names of Docker's networks that cannot have them, by ID. */
+  readonly #taken = new Map<string, string>();
+  readonly #locks = new KeyedLock();
+
+  constructor(options: NetworksOptions) {
+    this.#records = options.records;
+    this.#now = options.now;
+  }
+
+  /** Restores all networks. Must be called once, before any other method. */
+  async load(): Promise<void> {
+    for (const { value } of await this.#records.list(PREFIX)) {
+      const { space: group, ...network } = value as NetworkRecord;
+      this.#install({ ...network, group });
+    }
+  }
+
+  /** Creates a network. Durable when it resolves. Does nothing if the id exists. */
+  create(request: NetworkRequest): Promise<Network> {
+    return this.#locks.run(request.id, async () => {
+      const known = this.#byId.get(request.id);
+      if (known !== undefined) return known;
+      const network = this.#plan(request);
+      // Adds the network before writing it, so that a concurrent call cannot use the same network group or gateway.
+      this.#install(network);
+      try {
+        await this.#persist(network);
+      } catch (error) {
+        this.#byId.delete(network.id);
+        throw error;
+      }
+      this.onChange.emit();
+      return network;
+    });
+  }
+
+  /** Removes a network. Idempotent. */
+  remove(id: string): Promise<void> {
+    return this.#locks.run(id, async () => {
+      if (!this.#byId.has(id)) return;
+      await this.#records.delete(PREFIX + id);
+      this.#byId.delete(id);
+      this.#since.delete(id);
+      this.#taken.delete(id);
+      this.onChange.emit();
+    });
+  }
+
+  /** Keeps a network that Docker removes. Durable when it resolves. Does nothing for other networks. */
+  takeOver(id: string): Promise<void> {
+    return this.#locks.run(id, async () => {
+      const network = this.#byId.get(id);
+      if (network === undefined || !isOfDocker(network)) return;
+      const change = { runtime: OWN_RUNTIME, isLeft: true } as const;
+      await this.#persist({ ...network, ...change });
+      Object.assign(network, change);
+      this.onChange.emit();
+    });
+  }
+
+  /** Returns the milliseconds since the network was created or the agent started; 0 if it is unknown. */
+  ageMs(id: string): number {
+    const now = this.#now();
+    return now - (this.#since.get(id) ?? now);
+  }
+
+  find(id: string): Network | undefined {
+    return this.#byId.get(id);
+  }
+
+  /** Returns a network. Throws UserError NETWORK_UNKNOWN. */
+  get(id: string): Network {
+    const network = this.#byId.get(id);
+    if (network !== undefined) return network;
+    throw new UserError('NETWORK_UNKNOWN', `network ${id.slice(0, 12)} is not known to weir`, {
+      hint: 'its state was lost; remove the network and create it again',
+    });
+  }
+
+  list(): Network[] {
+    return [...this.#byId.values()];
+  }
+
+  /**
+   * Returns the subnets of all networks, each with the gateway if it contains it. The host gets the gateways'
+   * addresses.
+   */
+  subnets(): (Subnet & { outside?: Outside; isRouted?: true })[] {
+    return this.list().flatMap(({ pools, gateway4, gateway6, isSpanned, ...options }) =>
+      [gateway4, gateway6].flatMap((gateway) => {
+        if (gateway === undefined) return [];
+        const own = pools.map(parseCidr).filter(({ family }) => family === familyOf(gateway));
+        if (!own.some((pool) => cidrContains(pool, gateway))) return []; // created by an earlier version
+        const outside = outsideOf(options, familyOf(gateway));
+        return own.map((pool) => ({
+          cidr: pool.text,
+          ...(cidrContains(pool, gateway) && { gateway }),
+          ...(isSpanned && { isSpanned }),
+          ...(options.isRouted && { isRouted: options.isRouted }),
+          ...(outside && { outside }),
+        }));
+      }),
+    );
+  }
+
+  /** Returns the network group of the networks with this name; undefined if there is none. */
+  groupOf(name: string): number | undefined {
+    return this.list().find((network) => network.name === name)?.group;
+  }
+
+  /**
+   * Returns whether containers on networks with this name reach each other only if a policy allows it
+   * (enable_icc=false).
+   */
+  isClosed(name: string): boolean {
+    return this.list().some((network) => network.name === name && network.isClosed === true);
+  }
+
+  /** Returns the rules in the options of the network with this name. */
+  policyOf(name: string): PolicyTexts {
+    return this.list().find((network) => network.name === name && network.policy !== undefined)?.policy ?? {};
+  }
+
+  /** Returns whether other clusters see the containers on a network with this name. A namesake without a mesh hides them. */
+  isMesh(name: string): boolean {
+    const namesakes = this.list().filter((network) => network.name === name);
+    return namesakes.length > 0 && namesakes.every((network) => network.isMesh === true);
+  }
+
+  /** Returns whether a network with this name connects containers of several hosts. */
+  isSpanned(name: string): boolean {
+    return this.list().some((network) => network.name === name && network.isSpanned === true);
+  }
+
+  /**
+   * Returns the subnets of networks that earlier versions created. These have link-local gateways and share one subnet.
+   */
+  legacySubnets(): string[] {
+    const isFormer = ({ gateway4, gateway6 }: Network): boolean =>
+      [gateway4, gateway6].some((gateway) => gateway !== undefined && /^(169\.254\.|fe80:)/.test(gateway));
+    return this.list()
+      .filter(isFormer)
+      .flatMap(({ pools }) => pools);
+  }
+
+  spec(id: string): NetworkSpec {
+    const { name, internal, gateway4, gateway6, mtu, isSpanned, isMesh } = this.get(id);
+    const spec: NetworkSpec = { id, name: name ?? id.slice(0, 12), internal };
+    if (gateway4 !== undefined) spec.gateway4 = gateway4;
+    if (gateway6 !== undefined) spec.gateway6 = gateway6;
+    if (mtu !== undefined) spec.mtu = mtu;
+    if (isSpanned !== undefined) spec.isSpanned = isSpanned;
+    if (isMesh !== undefined) spec.isMesh = isMesh;
+    return spec;
+  }
+
+  /**
+   * Adds the subnet of a container's address to the network. Returns false if it is known. Durable when it resolves.
+   */
+  extend(id: string, subnet: string): Promise<boolean> {
+    return this.#locks.run(id, async () => {
+      const network = this.get(id);
+      if (network.pools.some((pool) => cidrContains(parseCidr(pool), parseCidr(subnet)))) return false;
+      const extended = { ...network, pools: [...network.pools, subnet] };
+      await this.#persist(extended);
+      network.pools = extended.pools;
+      this.onChange.emit();
+      return true;
+    });
+  }
+
+  /** Sets the name of a network, unless it is taken. Returns the IDs of all networks whose name or network group changed. */
+  async setName(id: string, name: string): Promise<string[]> {
+    const network = this.#byId.get(id);
+    if (network === undefined || network.name === name) return [];
+    if (this.#isTaken(name, network)) {
+      this.#taken.set(id, name);
+      return [];
+    }
+    this.#taken.delete(id);
+    const groups = new Map(this.list().map((item) => [item, item.group]));
+    const oldName = network.name;
+    network.name = name;
+    const changed = new Set([network, ...this.#shareGroup(name)]);
+    try {
+      await Promise.all([...changed].map((item) => this.#persist(item)));
+    } catch (error) {
+      // as before, so that the next call tries again
+      if (oldName === undefined) delete network.name;
+      else network.name = oldName;
+      for (const [item, group] of groups) item.group = group;
+      throw error;
+    }
+    this.onChange.emit();
+    return [...changed].map((item) => item.id);
+  }
+
+  /** Returns why containers cannot join networks of Docker, or this one: another runtime's network has the name. */
+  nameConflicts(id?: string): UserError[] {
+    return [...this.#taken]
+      .filter(([key, name]) => (id ?? key) === key && this.#isTaken(name, this.get(key)))
+      .map(
+        ([, name]) =>
+          new UserError('NETWORK_EXISTS', `Docker's network ${name} has the name of another weir network`, {
+            hint: `remove one of them, with \`docker network rm\` or \`weir network delete\`; other runtimes can join Docker's`,
+          }),
+      );
+  }
+
+  /** Identities and rules go by the name. A network that Docker has removed may share it with an equal successor. */
+  #isTaken(name: string, { policy, isolation }: Network): boolean {
+    const isEqual = (other: Network): boolean =>
+      other.isLeft === true && other.isolation === isolation && isDeepStrictEqual(other.policy, policy);
+    return this.list().some((other) => other.name === name && !isOfDocker(other) && !isEqual(other));
+  }
+
+  /** Puts all networks with this name into the same network group. It is isolated if one of them is isolated. */
+  #shareGroup(name: string): Network[] {
+    const namesakes = this.list().filter((network) => network.name === name);
+    const own = namesakes.map((network) => network.group).filter((group) => group !== COMMON_GROUP);
+    const group = own.length === 0 ? COMMON_GROUP : Math.min(...own);
+    const moved = namesakes.filter((network) => network.group !== group);
+    for (const network of moved) network.group = group;
+    return moved;
+  }
+
+  #install(network: Network): void {
+    this.#byId.set(network.id, network);
+    this.#since.set(network.id, this.#now());
+  }
+
+  #persist(network: Network): Promise<unknown> {
+    const { group: space, ...rest } = network;
+    const record: NetworkRecord = { ...rest, space };
+    return this.#records.put(PREFIX + network.id, record);
+  }
+
+  #plan({ id, internal, options, pools, gateways, own }: NetworkRequest): Network {
+    const network: Network = {
+      id,
+      internal,
+      pools,
+      group: options.isolation === 'none' ? COMMON_GROUP : this.#freeGroup(),
+      ...options,
+      ...own,
+    };
+    if (gateways.ipv4 !== undefined) network.gateway4 = gateways.ipv4;
+    if (gateways.ipv6 !== undefined) network.gateway6 = gateways.ipv6;
+    return network;
+  }
+
+  #freeGroup(): number {
+    const taken = new Set(this.list().map((network) => network.group));
+    for (let group = COMMON_GROUP + 1; group <= LAST_GROUP; group++) if (!taken.has(group)) return group;
+    throw new HostError('NETWORKS_EXHAUSTED', `this host already has ${MAX_NETWORKS} weir networks`);
+  }
+}

@@ -1,0 +1,55 @@
+/** The effect of gateway modes and trusted devices on the subnets and published ports of a network. */
+import { type Family, familyOf } from '../../base/core/index.ts';
+import type { Outside } from '../datapath/index.ts';
+import type { PortRequest } from './contract.ts';
+import type { NetworkOptions } from './requests.ts';
+
+export type OutsideOptions = Pick<NetworkOptions, 'gatewayModes' | 'hostAddresses' | 'trustedDevices'>;
+
+const ANY = { 4: '0.0.0.0', 6: '::' } as const;
+
+/** Returns the options of one address family; undefined if it has none. */
+export function outsideOf(network: OutsideOptions, family: Family): Outside | undefined {
+  const [mode, source] = [network.gatewayModes?.[family], network.hostAddresses?.[family]];
+  const outside: Outside = {
+    ...(mode !== undefined && { mode }),
+    ...(source !== undefined && { source }),
+    ...(network.trustedDevices !== undefined && { trusted: network.trustedDevices }),
+  };
+  return Object.keys(outside).length > 0 ? outside : undefined;
+}
+
+/**
+ * Returns the ports to publish for a container with these addresses. A routed family has them on the container's
+ * address instead of the host's; with trusted devices they are on both.
+ */
+export function withDirectPorts(
+  network: OutsideOptions,
+  addresses: readonly string[],
+  requests: readonly PortRequest[],
+): PortRequest[] {
+  const isRouted = (address: string): boolean => network.gatewayModes?.[familyOf(address)] === 'routed';
+  const direct = new Map<string, PortRequest>();
+  const onHost = requests.flatMap((request) => {
+    const { hostAddress, port, protocol } = request;
+    const targets = hostAddress === '' ? addresses : targetOf(hostAddress, addresses);
+    for (const address of targets.filter((each) => isRouted(each) || network.trustedDevices !== undefined))
+      direct.set(`${address} ${port} ${protocol}`, {
+        protocol,
+        port,
+        hostAddress: address,
+        hostPort: port,
+        hostPortEnd: port,
+      });
+    if (!targets.some(isRouted)) return [request];
+    const translated = targets.filter((address) => !isRouted(address));
+    return translated.map((address) => ({ ...request, hostAddress: ANY[familyOf(address)] }));
+  });
+  return [...onHost, ...direct.values()];
+}
+
+/** An IPv6 address of the host leads to the container's IPv4 address if it has no other. */
+function targetOf(hostAddress: string, addresses: readonly string[]): readonly string[] {
+  const same = addresses.filter((address) => familyOf(address) === familyOf(hostAddress));
+  return same.length === 0 && familyOf(hostAddress) === 6 ? addresses : same;
+}

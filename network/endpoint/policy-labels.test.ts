@@ -1,0 +1,98 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { silentLog } from '../../base/core/index.ts';
+import type { Member } from './contract.ts';
+import { PolicyLabels } from './policy-labels.ts';
+
+const NEXT = { join: async () => {}, leave: async () => {} };
+
+function member(change: Partial<Member>): Member {
+  const ids = { key: 'e', networkId: 'n', containerId: 'c', containerName: 'api' };
+  return { ...ids, labels: {}, addresses: ['10.210.0.2'], ...change };
+}
+
+function policyLabels(): PolicyLabels {
+  return new PolicyLabels(
+    { policyLabels: 'on', cloudMetadata: 'deny' },
+    { find: () => undefined, policyOf: () => ({}) },
+    silentLog,
+  );
+}
+
+test('identities contain the container names in labels, also in those of the image', async () => {
+  const labels = policyLabels();
+  const membership = labels.before(NEXT);
+  await membership.join(member({ labels: { 'weir.egress': 'db:5432' } }));
+  await membership.join(member({ imageRules: { egress: 'cache:6379' } }));
+  assert.deepEqual(
+    ['db', 'cache', 'other'].map((name) => labels.hasName(name)),
+    [true, true, false],
+  );
+});
+
+test('retries a failed change of names, and no other container starts before it succeeds', async () => {
+  const labels = policyLabels();
+  const membership = labels.before(NEXT);
+  const calls: (() => void)[] = [];
+  labels.onNames.add(
+    () => new Promise((resolve, reject) => calls.push(resolve, () => reject(new Error('full')))),
+  );
+  const join = (): Promise<void> => membership.join(member({ labels: { 'weir.egress': 'db' } }));
+  const first = join();
+  const started: string[] = [];
+  const second = join().then(() => started.push('second'));
+  await new Promise(setImmediate);
+  assert.deepEqual([calls.length, started], [2, []]);
+  calls[1]!();
+  await assert.rejects(first, /full/);
+  await new Promise(setImmediate);
+  assert.equal(calls.length, 4);
+  calls[2]!();
+  await second;
+  assert.equal(labels.hasName('db'), true);
+});
+
+test('a container with a misspelt key of a rule does not start', async () => {
+  const membership = policyLabels().before(NEXT);
+  const keys = ['weir.egres', 'Weir.Egress', 'weir-egress', 'WEIR_EGRESS', 'weirEgress', 'weir/egress'];
+  for (const key of [...keys, 'wier.egress', 'weir-egres', 'io.weir.egress', 'weir.policy.egress'])
+    await assert.rejects(
+      membership.join(member({ labels: { [key]: 'none' } })),
+      { hint: 'write weir.egress' },
+      key,
+    );
+  await assert.rejects(membership.join(member({ labels: { 'weir.ingress:api:80': '' } })), {
+    hint: 'write weir.ingress',
+  });
+});
+
+test('a container starts with similar labels of other tools, and with spaces in the value of a peer', async () => {
+  const labels = {
+    ...{
+      'weir.service': 'web:80',
+      'weir.note': '',
+      'weir-version': '3',
+      'weir-express': 'none',
+      weir: 'none',
+    },
+    ...{ 'weir-ingress-class': 'nginx', 'web.ingress': 'api:80', egress: 'none', 'weird.egress': 'yes' },
+    ...{ 'weir.egress': 'title=My App:80', 'weir.ingress': 'None' },
+  };
+  await assert.doesNotReject(policyLabels().before(NEXT).join(member({ labels })));
+});
+
+test('a running container with a mistake in its labels stays in its services until it stops', async () => {
+  const labels = policyLabels();
+  const joined: string[] = [];
+  const membership = labels.before({ ...NEXT, join: async ({ key }) => void joined.push(key) });
+  const running = member({ labels: { 'weir-egress': 'none' } });
+  labels.isRestoring = true;
+  await membership.join(running);
+  labels.isRestoring = false;
+  await membership.join(running);
+  assert.deepEqual(joined, ['e', 'e']);
+  assert.match(labels.problem ?? '', /cannot start again/);
+  await membership.leave('e');
+  assert.equal(labels.problem, undefined);
+  await assert.rejects(membership.join(running), { code: 'POLICY_LABEL_INVALID' });
+});

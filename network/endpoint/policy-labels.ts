@@ -1,0 +1,245 @@
+/**
+ * Rules in the labels of containers and the options of networks. Checks them when a container starts, and includes the
+ * names of containers in identities as soon as a rule contains them.
+ */
+import {
+  CONTAINER_LABELS,
+  describeError,
+  isUnknownLabel,
+  KeyedLock,
+  knownKeys,
+  Listeners,
+  UserError,
+} from '../../base/core/index.ts';
+import type { Log } from '../../base/core/index.ts';
+import type { Member, Membership } from './contract.ts';
+import { LabelMistakes } from './label-mistakes.ts';
+import type { Networks } from './networks.ts';
+import { formatLabel, networkLabel } from '../../base/identity/index.ts';
+import {
+  checkExemptNames,
+  checkOtherKeys,
+  checkPolicyLabels,
+  checkSandboxLabels,
+  containerNamesIn,
+  DeclaredRules,
+  doubtsAbout,
+  imageRuleLabels,
+  INSPECT_KEY,
+  inspectLabels,
+  POLICY_KEYS,
+  policyTextsOf,
+  presetsIn,
+  secretLabels,
+} from '../../policy/index.ts';
+import { labelledSecrets } from '../../features/secrets/index.ts';
+import type { PolicyLabelsMode, Presets, Rule } from '../../policy/index.ts';
+
+export interface PolicyLabelsSettings {
+  policyLabels: PolicyLabelsMode;
+  cloudMetadata: 'allow' | 'deny';
+  /** Returns the patterns of the names that a secret is for. Default: no secret exists. */
+  namesOfSecret?: (secret: string) => readonly string[] | undefined;
+  /** `refresh` reads their files again. Default: no preset exists. */
+  presets?: { readonly current: Presets; refresh(): Promise<void> };
+}
+
+/** The proxy that rules on requests need. */
+export interface RequestProxy {
+  readonly checksServerNames: boolean;
+  /** Throws if it cannot enforce the rules. */
+  require(rules: readonly Rule[]): void;
+}
+
+const NO_PROXY: RequestProxy = { checksServerNames: false, require: () => {} };
+
+export class PolicyLabels {
+  /** Called with names that rules contain for the first time. A listener resolves when the identities contain them. */
+  readonly onNames = new Listeners<[names: readonly string[]], Promise<void>>();
+  /** The items of `weir allow`, by the value of the identity label `weir:allow`. */
+  readonly allows = new Map<string, readonly string[]>();
+  /** Set while the agent restores the containers that run already. */
+  isRestoring = false;
+  /** The endpoints of these containers. A mistake in their labels must not remove them from their services. */
+  readonly #restored = new Set<string>();
+  /** Names of those with such a mistake, by endpoint. */
+  readonly #mistaken = new Map<string, string>();
+  readonly #mistakes = new LabelMistakes();
+  readonly #mode: PolicyLabelsMode;
+  readonly #networks: Pick<Networks, 'find' | 'policyOf'>;
+  readonly #declared: DeclaredRules;
+  readonly #names = new Set<string>();
+  /** A container does not start before the names in its rules are included. */
+  /** Why names could not be included in identities. */
+  readonly #missed = new Map<string, string>();
+  readonly #changes = new KeyedLock();
+  readonly #log: Log;
+  readonly #proxy: RequestProxy;
+  readonly #presets: PolicyLabelsSettings['presets'];
+
+  constructor(
+    { policyLabels: mode, cloudMetadata, namesOfSecret, presets }: PolicyLabelsSettings,
+    networks: Pick<Networks, 'find' | 'policyOf'>,
+    log: Log,
+    proxy = NO_PROXY,
+  ) {
+    this.#proxy = proxy;
+    this.#presets = presets;
+    this.#log = log;
+    this.#mode = mode;
+    this.#networks = networks;
+    this.#declared = new DeclaredRules({
+      mode,
+      deniesMetadata: cloudMetadata === 'deny',
+      get checksServerNames() {
+        return proxy.checksServerNames;
+      },
+      get presets() {
+        return presets?.current;
+      },
+      allowsOf: (value) => this.allows.get(value),
+      optionsOf: (network) => networks.policyOf(network),
+      namesOfSecret: (secret) => namesOfSecret?.(secret),
+    });
+  }
+
+  /** Returns the rules that apply to an identity because of its labels and networks. */
+  rulesOf(labels: readonly string[]): Rule[] {
+    return this.#declared.of(labels);
+  }
+
+  /** The warning about rules that miss containers, or about running containers that cannot start again. */
+  get problem(): string | undefined {
+    const missed = [...this.#missed].find(([name]) => !this.#names.has(name));
+    if (missed !== undefined) return `rules for the container name ${missed[0]} do not apply: ${missed[1]}`;
+    if (this.#mistaken.size === 0) return undefined;
+    const names = [...new Set(this.#mistaken.values())].join(', ');
+    return `${names} cannot start again because of a mistake in weir's labels: the agent's log has the correct form`;
+  }
+
+  /** Warnings about rules that are valid, but cannot mean what they say. */
+  get mistakes(): string[] {
+    return this.#mistakes.warnings;
+  }
+
+  /** Throws if the proxy cannot enforce the rules for these identity labels. */
+  requireProxy(labels: readonly string[]): void {
+    this.requireProxyFor(this.rulesOf(labels));
+  }
+
+  requireProxyFor(rules: readonly Rule[]): void {
+    this.#proxy.require(rules);
+  }
+
+  /** Throws UserError if a container with these labels and rules cannot have the inspection that it asks for. */
+  checkInspection(labels: Member['labels'], rules: readonly Rule[]): void {
+    checkSandboxLabels(labels);
+    try {
+      this.requireProxy(inspectLabels(labels));
+    } catch (cause) {
+      throw cause instanceof UserError ? new UserError(cause.code, `label ${INSPECT_KEY}`, { cause }) : cause;
+    }
+    const own = [...inspectLabels(labels), ...secretLabels(labelledSecrets(labels))];
+    checkExemptNames([...rules, ...this.rulesOf(own)]);
+  }
+
+  /** Whether the name of a container, or a changing label of pods (`k8s:KEY`), is part of identities. */
+  hasName(name: string): boolean {
+    return this.#names.has(name);
+  }
+
+  /** Includes the container names in these rules in identities. */
+  async use(rules: readonly Rule[]): Promise<void> {
+    if (containerNamesIn(rules).length === 0) return;
+    await this.#changes.run('', async () => {
+      const added = containerNamesIn(rules).filter((name) => !this.#names.has(name));
+      if (added.length === 0) return;
+      for (const name of added) this.#names.add(name);
+      try {
+        await Promise.all(this.onNames.emit(added));
+      } catch (error) {
+        for (const name of added) this.#names.delete(name);
+        throw error;
+      }
+    });
+  }
+
+  /** Does the same for rules that are in force already, such as those of containers of other hosts. Never rejects. */
+  follow(rules: readonly Rule[]): Promise<void> {
+    return this.use(rules).catch((error: unknown) => {
+      const reason = describeError(error);
+      this.#log.error('cannot include container names in identities', { reason });
+      for (const name of containerNamesIn(rules)) this.#missed.set(name, reason);
+    });
+  }
+
+  /** Returns `next` with a check of the labels before each join. It throws UserError POLICY_LABEL_INVALID. */
+  before(next: Membership): Membership {
+    return {
+      join: async (member) => {
+        if (this.isRestoring) this.#restored.add(member.key);
+        else if (presetsIn(member.labels[POLICY_KEYS.egress] ?? '').length > 0)
+          await this.#presets?.refresh();
+        if (this.#mode !== 'off') this.#check(member);
+        const rules = this.#rulesOfMember(member);
+        if (!this.#restored.has(member.key)) {
+          checkOtherKeys(member.labels);
+          this.checkInspection(member.labels, rules);
+          this.#proxy.require(rules);
+        }
+        await this.use(rules);
+        this.#warnAboutUnknown(member);
+        await next.join(member);
+        if (this.#mode !== 'off') this.#noteMistakes(member);
+      },
+      leave: (key) => {
+        this.#restored.delete(key);
+        this.#mistaken.delete(key);
+        this.#mistakes.delete(key);
+        return next.leave(key);
+      },
+    };
+  }
+
+  #check({ key, labels, containerName: container }: Member): void {
+    try {
+      // the status of presets reports those that a running container has lost
+      checkPolicyLabels(labels, this.#restored.has(key) ? undefined : this.#presets?.current);
+    } catch (error) {
+      if (!this.#restored.has(key)) throw error;
+      this.#mistaken.set(key, container);
+      const reason = describeError(error);
+      this.#log.warn('a running container has a mistake in its labels, and cannot start again', {
+        container,
+        reason,
+      });
+    }
+    for (const reason of doubtsAbout(labels))
+      this.#log.warn('a label may have a mistake', { container, reason });
+  }
+
+  #warnAboutUnknown({ labels, containerName: container }: Member): void {
+    const unknown = Object.keys(labels).filter(isUnknownLabel).join(', ');
+    const hint = knownKeys(CONTAINER_LABELS);
+    if (unknown !== '')
+      this.#log.warn('a container has unknown labels', { container, labels: unknown, hint });
+  }
+
+  #noteMistakes({ key, containerName, labels, imageRules = {}, networkId }: Member): void {
+    const ofNetwork = this.#networks.policyOf(this.#networks.find(networkId)?.name ?? '');
+    this.#mistakes.set(key, containerName, [policyTextsOf(labels), imageRules, ofNetwork]);
+  }
+
+  #rulesOfMember({ labels, imageRules = {}, networkId }: Member): Rule[] {
+    const own = Object.values(POLICY_KEYS).flatMap((key) => {
+      const value = labels[key];
+      return value === undefined ? [] : formatLabel({ source: 'container', key, value });
+    });
+    const network = this.#networks.find(networkId)?.name;
+    return this.rulesOf([
+      ...own,
+      ...imageRuleLabels(imageRules),
+      ...(network === undefined ? [] : [networkLabel(network)]),
+    ]);
+  }
+}

@@ -1,0 +1,90 @@
+/** What a container runtime asks for: networks, endpoints and published ports. */
+import type { Family } from '../../base/core/index.ts';
+import type { GatewayMode } from '../datapath/index.ts';
+import type { PolicyTexts } from '../../policy/index.ts';
+import type { Container, EndpointSpec, PortRequest } from './contract.ts';
+import type { DockerNetworkSpec } from './network-specs.ts';
+
+/** A network or an endpoint. Only the runtime that owns it cleans it up. */
+export interface Owned {
+  /** Missing for Docker. */
+  runtime?: string;
+}
+
+/** The API's name for the owner of records that have none. */
+export const DOCKER_RUNTIME = 'docker';
+
+export function isOfDocker({ runtime }: Owned): boolean {
+  return runtime === undefined;
+}
+
+export interface NetworkOptions {
+  /** `none` puts the network into one network group with all other networks that have this option. */
+  isolation: 'network' | 'none';
+  /** `publish` publishes the ports of `-p`, `ignore` starts the container without them. */
+  ports: 'publish' | 'ignore';
+  mtu?: number;
+  /** Host address for published ports that have none. */
+  hostBinding?: string;
+  /** Containers reach each other only if a policy allows it (enable_icc=false). */
+  isClosed?: true;
+  /** Connections to the world are not masqueraded. */
+  isRouted?: true;
+  /** Docker's gateway modes, except the default `nat`. */
+  gatewayModes?: Partial<Record<Family, GatewayMode>>;
+  /** Addresses for masquerading. */
+  hostAddresses?: Partial<Record<Family, string>>;
+  /** Devices of the host from which published ports are open on the containers' own addresses. */
+  trustedDevices?: string[];
+  /** The network exists on all hosts of the cluster, and connects their containers. */
+  isSpanned?: true;
+  /** Other clusters see its containers. Only with `isSpanned`. */
+  isMesh?: true;
+  /** The network belongs to a swarm, whose managers allocate its addresses and create it on other hosts. */
+  isOfSwarm?: true;
+  /** Rules that all containers of the network need in addition to their own. */
+  policy?: PolicyTexts;
+  /** Options without effect, as `name=value`. */
+  ignored?: string[];
+}
+
+export interface NetworkRequest {
+  id: string;
+  internal: boolean;
+  options: NetworkOptions;
+  pools: string[];
+  /** Gateways from --gateway or from the IPAM driver. */
+  gateways: { ipv4?: string; ipv6?: string };
+  /** Set for a network that Docker does not have. */
+  own?: { name: string; runtime: string; spec: DockerNetworkSpec };
+}
+
+/** Addresses of an endpoint, at least one, with their on-link subnets. */
+export interface EndpointAddresses {
+  ipv4?: string;
+  ipv6?: string;
+  onLink?: string;
+  onLink6?: string;
+}
+
+export interface EndpointRequest extends Owned, Pick<EndpointSpec, 'peer'> {
+  networkId: string;
+  endpointId: string;
+  addresses: EndpointAddresses;
+  mac?: string;
+}
+
+/** Ports that are published for an endpoint. */
+export interface PublishRequest {
+  networkId: string;
+  endpointId: string;
+  ports: PortRequest[];
+}
+
+export interface JoinRequest {
+  networkId: string;
+  endpointId: string;
+  sandbox: string;
+  /** Missing if the runtime has to be asked for it. */
+  container?: Container;
+}

@@ -1,0 +1,86 @@
+/**
+ * Reads, creates and removes the networks of any runtime. A host with Docker creates them there: containers of other
+ * runtimes can join Docker's networks, but not the reverse.
+ */
+import { cidrsOverlap, parseCidr } from '../../base/core/index.ts';
+import type { ExpectedNetworks } from './expected-networks.ts';
+import { asksForMesh, spanOf } from './network-options.ts';
+import type { DockerNetworkSpec, NetworkSpecs } from './network-specs.ts';
+import type { Network, Networks } from './networks.ts';
+import type { OwnNetworks } from './own-networks.ts';
+import { isOfDocker } from './requests.ts';
+
+export interface RuntimeNetworksOptions {
+  networks: Networks;
+  own: OwnNetworks;
+  docker: NetworkSpecs;
+  expected?: ExpectedNetworks;
+  hasDocker: () => boolean;
+  /** Whether Docker answers now. */
+  isDockerRunning: () => boolean;
+}
+
+export class RuntimeNetworks implements NetworkSpecs {
+  readonly #options: RuntimeNetworksOptions;
+
+  constructor(options: RuntimeNetworksOptions) {
+    this.#options = options;
+  }
+
+  async read(id: string): Promise<DockerNetworkSpec> {
+    const own = this.#own(id);
+    return own === undefined ? this.#options.docker.read(id) : (own.spec ?? specOfLeft(own));
+  }
+
+  async create(spec: DockerNetworkSpec): Promise<string> {
+    const { docker, hasDocker, own, expected } = this.#options;
+    if (!hasDocker()) return (await own.create(spec)).id;
+    // the copy of a network has all its subnets
+    if (spec.IPAM.Config.length > (spec.EnableIPv6 ? 1 : 0)) return docker.create(spec);
+    const isMesh = asksForMesh(spec.Options);
+    await expected?.add(isMesh);
+    return docker.create(spec).finally(() => expected?.remove(isMesh));
+  }
+
+  async overlapping(subnets: readonly string[]): Promise<string[]> {
+    const { docker, hasDocker, networks } = this.#options;
+    const overlaps = (pool: string): boolean =>
+      subnets.some((subnet) => cidrsOverlap(parseCidr(subnet), parseCidr(pool)));
+    const own = networks.list().filter((network) => !isOfDocker(network) && network.pools.some(overlaps));
+    return [
+      ...own.flatMap(({ name }) => name ?? []),
+      ...(hasDocker() ? await docker.overlapping(subnets) : []),
+    ];
+  }
+
+  async remove(id: string): Promise<void> {
+    const { docker, own } = this.#options;
+    if (this.#own(id) !== undefined) return own.remove(id);
+    own.requireUnused(id, (endpoint) => !isOfDocker(endpoint));
+    return docker.remove(id);
+  }
+
+  isMissingInDocker(id: string): boolean {
+    return this.#own(id)?.spec !== undefined && this.#options.isDockerRunning();
+  }
+
+  #own(id: string): Network | undefined {
+    const network = this.#options.networks.find(id);
+    return network === undefined || isOfDocker(network) ? undefined : network;
+  }
+}
+
+/** Returns what is still known of a network that Docker has removed. */
+function specOfLeft(network: Network): DockerNetworkSpec {
+  const { id, name = id, internal, pools, gateway6, isSpanned } = network;
+  return {
+    Name: name,
+    Driver: 'weir',
+    EnableIPv6: gateway6 !== undefined,
+    Internal: internal,
+    Attachable: false,
+    IPAM: { Driver: 'weir', Config: pools.map((Subnet) => ({ Subnet })) },
+    Options: isSpanned === true ? { 'weir.span': spanOf(network) } : {},
+    Labels: {},
+  };
+}

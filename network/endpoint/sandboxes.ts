@@ -1,0 +1,161 @@
+/**
+ * Assigns identities to containers. All endpoints of a container are in one sandbox (network namespace) and share its
+ * identity, which consists of the container's labels and all its networks. After every change, all endpoints of the
+ * sandbox are updated.
+ */
+import { UserError } from '../../base/core/index.ts';
+import { NAME_LABEL, networkLabel, podIdentityLabels, RESERVED } from '../../base/identity/index.ts';
+import {
+  imageRuleLabels,
+  inspectLabels,
+  onlyLabels,
+  rejectsDenied,
+  secretLabels,
+} from '../../policy/index.ts';
+import { labelledSecrets } from '../../features/secrets/index.ts';
+import type { Container, EndpointDatapath, IdentitySource, LabelFilter, Owner } from './contract.ts';
+import { addressesOf, type Endpoint } from './endpoint.ts';
+import type { Network, Networks } from './networks.ts';
+import { isOfDocker } from './requests.ts';
+
+/** @limit containers | weir networks of one container | It cannot join another one (TOO_MANY_NETWORKS). */
+const MAX_NETWORKS = 8;
+
+export interface SandboxOptions {
+  networks: Networks;
+  datapath: EndpointDatapath;
+  identities: IdentitySource;
+  filter: LabelFilter;
+  hasName?: (name: string) => boolean;
+  /** Returns the labels that a container with these labels gets for its addresses. Default: none. */
+  addressLabels?: (labels: readonly string[], addresses: readonly string[]) => string[];
+  /** Returns the labels that a container gets for the rules of its guests. Default: none. */
+  guestLabels?: (container: Container) => string[];
+  /** Returns the identity label of a container that has had an allow, and whether it keeps its former identity too. */
+  allowIn?: (sandbox: string) => { label: string; keepsFormer: boolean } | undefined;
+}
+
+function sameOwner(a: Owner | undefined, b: Owner): boolean {
+  return a !== undefined && JSON.stringify(a) === JSON.stringify(b);
+}
+
+const INIT = { id: RESERVED.init, labels: ['reserved:init'] };
+
+export class Sandboxes {
+  readonly #options: SandboxOptions;
+
+  constructor(options: SandboxOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Assigns the same identity to all joined endpoints of one sandbox. While the labels are unknown it is `init`, which
+   * the default isolation allows nowhere. Must not run concurrently for one sandbox. If an endpoint fails, the
+   * remaining ones are not updated; calling it again completes them.
+   */
+  async update(members: Endpoint[]): Promise<void> {
+    const networks = members.map((member) => this.#options.networks.get(member.networkId));
+    const own = this.#labelsOf(members, networks);
+    const labels = own && [
+      ...own,
+      ...(this.#options.addressLabels?.(own, members.flatMap(addressesOf)) ?? []),
+    ];
+    const open = networks.filter((network) => network.isClosed !== true).map((network) => network.group);
+    const shared = {
+      groups: labels === undefined ? [] : [...new Set(open)].sort((a, b) => a - b),
+      noWorld: networks.every((network) => network.internal),
+      ...(members.length > 1 && { isMultihomed: true as const }),
+    };
+    for (const member of members) await this.#updateOne(member, labels, shared);
+  }
+
+  /** Returns undefined while the container or the name of one of its networks is unknown. */
+  #labelsOf(members: Endpoint[], networks: Network[]): string[] | undefined {
+    const container = members.find((member) => member.container !== undefined)?.container;
+    const names = networks.map((network) => network.name).filter((name) => name !== undefined);
+    if (container === undefined || names.length < networks.length) return undefined;
+    for (const member of members) member.container ??= container;
+    return [...this.#labelsOfContainer(container), ...new Set(names.map(networkLabel))];
+  }
+
+  #labelsOfContainer(container: Container): string[] {
+    const { filter, hasName = () => false, guestLabels = () => [] } = this.#options;
+    const name = container.hookOf ?? container.name;
+    return [
+      ...filter.identityLabels(container.labels),
+      ...podIdentityLabels(container.pod?.labels ?? {}, hasName),
+      ...imageRuleLabels(container.imageRules ?? {}),
+      ...guestLabels(container),
+      ...secretLabels(labelledSecrets(container.labels)),
+      ...inspectLabels(container.labels),
+      ...onlyLabels(container.labels),
+      ...(hasName(name) ? [`${NAME_LABEL}=${name}`] : []),
+    ];
+  }
+
+  async #identitiesOf(
+    { key, sandbox = '' }: Endpoint,
+    labels: string[] | undefined,
+  ): Promise<{ identity: { id: number; labels: string[] } } & Pick<Owner, 'former'>> {
+    if (labels === undefined) return { identity: INIT };
+    const { identities, allowIn } = this.#options;
+    const allow = allowIn?.(sandbox);
+    const former =
+      allow?.keepsFormer === true ? await identities.acquire(labels, formerHolder(key)) : undefined;
+    const identity = await identities.acquire(allow === undefined ? labels : [...labels, allow.label], key);
+    return { identity, ...(former && { former: { identity: former.id, labels: former.labels } }) };
+  }
+
+  async #updateOne(
+    member: Endpoint,
+    labels: string[] | undefined,
+    shared: Pick<Owner, 'groups' | 'noWorld' | 'isMultihomed'>,
+  ): Promise<void> {
+    const { identities, datapath, networks } = this.#options;
+    const { identity, ...former } = await this.#identitiesOf(member, labels);
+    const owner: Owner = {
+      containerId: member.container?.id ?? '',
+      containerName: member.container?.name ?? '',
+      identity: identity.id,
+      labels: identity.labels,
+      ...former,
+      ...shared,
+      ...(member.audit === true && { audit: true }),
+      ...(rejectsDenied(member.container?.labels ?? {}) && { rejectsDenied: true }),
+      ...resolverOf(member),
+      ...ownOf(networks.get(member.networkId), labels !== undefined),
+    };
+    if (sameOwner(member.owner, owner)) return;
+    await datapath.activateEndpoint(member.key, owner);
+    if (labels === undefined) await identities.release(member.key);
+    member.owner = owner;
+  }
+}
+
+function resolverOf(member: Endpoint): Pick<Owner, 'lacksResolver' | 'isPod'> {
+  return isOfDocker(member) ? {} : { lacksResolver: true, ...(member.container?.pod && { isPod: true }) };
+}
+
+/** Returns the properties that depend only on the endpoint's own network. */
+function ownOf(network: Network, isKnown: boolean): Pick<Owner, 'network' | 'isRouted'> {
+  const { group, isClosed = false, isRouted } = network;
+  return { network: isKnown && !isClosed ? group : 0, ...(isRouted === true && { isRouted }) };
+}
+
+/** Returns the holder of an endpoint's former identity. */
+export function formerHolder(key: string): string {
+  return `${key} former`;
+}
+
+/** Returns the sandboxes of the endpoints, without duplicates. */
+export function sandboxesOf(endpoints: Endpoint[]): Set<string> {
+  return new Set(endpoints.map(({ sandbox }) => sandbox).filter((sandbox) => sandbox !== undefined));
+}
+
+/** Throws UserError TOO_MANY_NETWORKS if a container with these endpoints cannot join another network. */
+export function requireSpace(endpoints: readonly Endpoint[]): void {
+  if (endpoints.length < MAX_NETWORKS) return;
+  throw new UserError('TOO_MANY_NETWORKS', `a container can be on ${MAX_NETWORKS} weir networks at most`, {
+    hint: 'disconnect it from one first',
+  });
+}

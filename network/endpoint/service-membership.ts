@@ -1,0 +1,55 @@
+/** Adds containers to the services that their labels declare. */
+import type { Log } from '../../base/core/index.ts';
+import type { Membership } from './contract.ts';
+import { addressesOf } from './endpoint.ts';
+import type { Endpoint } from './endpoint.ts';
+
+export interface ServiceMembershipOptions {
+  /** Undefined if there are no services. */
+  membership?: Membership;
+  log: Log;
+}
+
+/** Returns `services` without the labels of Compose's hooks and one-off containers, so that no selector makes one a backend. */
+export function withoutTasks(services: Membership): Membership {
+  return {
+    join: (member) => services.join(member.isTask === true ? { ...member, labels: {} } : member),
+    leave: (key) => services.leave(key),
+  };
+}
+
+export class ServiceMembership {
+  readonly #options: ServiceMembershipOptions;
+
+  constructor(options: ServiceMembershipOptions) {
+    this.#options = options;
+  }
+
+  /** Does nothing if the container is unknown. Rejects with UserError if its labels are wrong. */
+  async join({ key, networkId, container, ...addresses }: Endpoint): Promise<void> {
+    if (container === undefined) return;
+    const { id: containerId, name: containerName, labels, networks, ignoredLabels, imageRules } = container;
+    if (ignoredLabels !== undefined)
+      this.#options.log.warn('labels have no effect: the image has the same ones, or was removed', {
+        container: containerName,
+        labels: ignoredLabels.join(),
+        hint: 'create the container again, with another spelling such as web:80/tcp for web:80',
+      });
+    await this.#options.membership?.join({
+      key,
+      networkId,
+      containerId,
+      containerName,
+      labels,
+      networks,
+      addresses: addressesOf(addresses),
+      ...(imageRules && { imageRules }),
+      ...((container.hookOf !== undefined || container.isOneOff === true) && { isTask: true }),
+    });
+  }
+
+  /** Idempotent. */
+  async leave(key: string): Promise<void> {
+    await this.#options.membership?.leave(key);
+  }
+}

@@ -1,0 +1,40 @@
+/** Runs steps of a driver call. A failed step is rolled back, or only logged. */
+import { describeError, type Log } from '../../base/core/index.ts';
+import type { Endpoint } from './endpoint.ts';
+
+export class Steps {
+  readonly #log: Log;
+
+  constructor(log: Log) {
+    this.#log = log;
+  }
+
+  /** Runs `task`. If it fails, runs `undo` and then rejects with the error of `task`. */
+  async withRollback(task: () => Promise<void>, undo: () => Promise<void>): Promise<void> {
+    try {
+      await task();
+    } catch (error) {
+      await this.attempt('roll back a failed call', undo);
+      throw error;
+    }
+  }
+
+  /** Runs `task` and logs a failure as "cannot <what>". Never rejects. It becomes the `problem` of the `affected` endpoints. */
+  async attempt(what: string, task: () => Promise<void>, affected: readonly Endpoint[] = []): Promise<void> {
+    try {
+      await task();
+    } catch (error) {
+      const reason = describeError(error);
+      this.#log.error(`cannot ${what}`, { reason });
+      for (const endpoint of affected) endpoint.problem = `cannot ${what}: ${reason}`;
+    }
+  }
+}
+
+/**
+ * Waits until all tasks have finished, then rejects with the first failure. No task continues after Docker has got its
+ * response.
+ */
+export async function allFinished(tasks: Promise<unknown>[]): Promise<void> {
+  for (const result of await Promise.allSettled(tasks)) if (result.status === 'rejected') throw result.reason;
+}

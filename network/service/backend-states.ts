@@ -1,0 +1,60 @@
+/**
+ * The states of backends. They are stored, so that a new agent knows which backends are unusable before Docker answers
+ * and before the first check.
+ */
+import { describeError, KeyedLock, type Log } from '../../base/core/index.ts';
+import type { Records } from './contract.ts';
+
+/** Only `healthy` backends take new connections. */
+export type BackendState = 'healthy' | 'starting' | 'unhealthy' | 'paused' | 'stopping';
+
+const PREFIX = 'services/states/';
+
+export class BackendStates {
+  readonly #records: Records;
+  readonly #log: Log;
+  /** All states but `healthy`. */
+  readonly #unusable = new Map<string, BackendState>();
+  /** Writes of one key in their order. */
+  readonly #writes = new KeyedLock();
+
+  constructor(records: Records, log: Log) {
+    this.#records = records;
+    this.#log = log;
+  }
+
+  async load(): Promise<void> {
+    for (const { key, value } of await this.#records.list(PREFIX))
+      this.#unusable.set(key.slice(PREFIX.length), value as BackendState);
+  }
+
+  /** `key` is a container id, or the key of a check. */
+  get(key: string): BackendState {
+    return this.#unusable.get(key) ?? 'healthy';
+  }
+
+  /** Returns whether the state has changed. Does not wait until it is stored. */
+  set(key: string, state: BackendState): boolean {
+    if (this.get(key) === state) return false;
+    if (state === 'healthy') this.#unusable.delete(key);
+    else this.#unusable.set(key, state);
+    void this.#writes.run(key, () => this.#store(key));
+    return true;
+  }
+
+  /** Removes the states of backends that no longer exist. */
+  keep(keys: ReadonlySet<string>): void {
+    for (const key of this.#unusable.keys()) if (!keys.has(key)) this.set(key, 'healthy');
+  }
+
+  /** If the store fails, a new agent starts with the former state and corrects it after some seconds. */
+  async #store(key: string): Promise<void> {
+    const state = this.get(key);
+    try {
+      if (state === 'healthy') await this.#records.delete(PREFIX + key);
+      else await this.#records.put(PREFIX + key, state);
+    } catch (error) {
+      this.#log.debug('cannot store the state of a backend', { backend: key, reason: describeError(error) });
+    }
+  }
+}

@@ -1,0 +1,19 @@
+/** Finds a network by what users write. */
+import { UserError } from '../../base/core/index.ts';
+import type { Network, Networks } from './contract.ts';
+
+/** Returns the network with this name, or whose id begins with it. Throws UserError NETWORK_NOT_FOUND. */
+export function findNetwork(known: Pick<Networks, 'list'>, text: string): Network {
+  const networks = known.list();
+  const found =
+    networks.find(({ name }) => name === text) ??
+    (text.length >= 4 ? networks.find(({ id }) => id.startsWith(text)) : undefined);
+  if (found !== undefined) return found;
+  const names = networks.flatMap(({ name }) => name ?? []);
+  throw new UserError('NETWORK_NOT_FOUND', `weir has no network ${JSON.stringify(text)}`, {
+    hint:
+      names.length === 0
+        ? 'create it with `docker network create --driver weir`'
+        : `known: ${names.join(', ')}`,
+  });
+}

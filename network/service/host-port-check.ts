@@ -1,0 +1,57 @@
+/** Refuses ports of the host that another service has. */
+import { UserError } from '../../base/core/index.ts';
+import type { Networks } from './contract.ts';
+import type { KnownServices } from './known-services.ts';
+import type { Members } from './members.ts';
+import { portKey, serviceKeyOf, type ServicePort } from './service-port.ts';
+import type { ServiceWriter } from './service-writer.ts';
+import type { ServiceRef } from './sources/source.ts';
+
+export interface HostPortCheckOptions {
+  known: Pick<KnownServices, 'find'>;
+  members: Pick<Members, 'ofContainer'>;
+  networks: Pick<Networks, 'find'>;
+  writer: Pick<ServiceWriter, 'ownerOf' | 'release' | 'textOf'>;
+}
+
+export class HostPortCheck {
+  readonly #options: HostPortCheckOptions;
+
+  constructor(options: HostPortCheckOptions) {
+    this.#options = options;
+  }
+
+  /** Throws UserError PORT_IN_USE if another service has a host port, unless it has it only for other hosts. */
+  require(service: ServiceRef, ports: readonly ServicePort[]): void {
+    for (const port of ports) {
+      for (const hostPort of port.publish) {
+        this.#options.writer.release(hostPort, port.protocol);
+        const key = this.#options.writer.ownerOf(hostPort, port.protocol);
+        if (key === undefined || key === portKey(service, port)) continue;
+        const owner = this.#options.known.find(serviceKeyOf(key));
+        if (owner === undefined || this.#isSameOnOtherNetwork(service, port, owner)) continue;
+        throw new UserError(
+          'PORT_IN_USE',
+          `port ${hostPort}/${port.protocol} is published for ${this.#options.writer.textOf(key)} already`,
+        );
+      }
+    }
+  }
+
+  /**
+   * A container on two networks declares its services on both. The host port leads to the one that it joined first, or to
+   * that of another replica, if this one has not joined the same network yet.
+   */
+  #isSameOnOtherNetwork({ networkId, name }: ServiceRef, port: ServicePort, owner: ServiceRef): boolean {
+    // on the same network, it is another port of the service, or another service
+    if (owner.networkId === networkId || owner.name !== name) return false;
+    const { members, networks } = this.#options;
+    const network = networks.find(owner.networkId)?.name ?? '';
+    return port.backends.some(
+      ({ member }) =>
+        member !== undefined &&
+        (member.networks?.includes(network) === true ||
+          members.ofContainer(member.containerId).some((other) => other.networkId === owner.networkId)),
+    );
+  }
+}

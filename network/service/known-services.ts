@@ -1,0 +1,173 @@
+/**
+ * The services with their addresses. A service keeps its address while no container declares it, until it is deleted or
+ * its network is removed.
+ */
+import { familyOf, parseCidr } from '../../base/core/index.ts';
+import type { Addresses, Networks, PortProtocol, Records } from './contract.ts';
+import { keyOf, type ServiceRef } from './sources/source.ts';
+
+export interface KnownPort {
+  port: number;
+  protocol: PortProtocol;
+}
+
+export interface KnownService extends ServiceRef {
+  /** At most one per family. None on a network that only other hosts use. */
+  addresses: readonly string[];
+  /** The last declared ports. They refuse connections while nothing declares the service. */
+  ports: readonly KnownPort[];
+  /** Increases with each new service. If several declare a port of the host, it belongs to the oldest. */
+  order?: number;
+  /** The other cluster that has created it. Missing once this cluster has declared it. */
+  cluster?: string;
+}
+
+interface Origin extends Pick<KnownService, 'cluster'> {
+  virtual: readonly string[] | undefined;
+  needsAddresses: boolean;
+}
+
+const PREFIX = 'services/known/';
+
+export class KnownServices {
+  readonly #records: Records;
+  readonly #networks: Networks;
+  readonly #addresses: Addresses;
+  readonly #byKey = new Map<string, KnownService>();
+  readonly #byAddress = new Map<string, KnownService>();
+
+  constructor(options: { records: Records; networks: Networks; addresses: Addresses }) {
+    this.#records = options.records;
+    this.#networks = options.networks;
+    this.#addresses = options.addresses;
+  }
+
+  async load(): Promise<void> {
+    const services = (await this.#records.list(PREFIX)).map(({ value }) => value as KnownService);
+    for (const service of services.toSorted((a, b) => orderOf(a) - orderOf(b))) this.#add(service);
+  }
+
+  /** In the order in which they were created. */
+  all(): KnownService[] {
+    return [...this.#byKey.values()];
+  }
+
+  find(key: string): KnownService | undefined {
+    return this.#byKey.get(key);
+  }
+
+  at(address: string): KnownService | undefined {
+    return this.#byAddress.get(address);
+  }
+
+  /**
+   * Stores a service and its ports. Returns whether it is new to this cluster. It gets the addresses `virtual`, which Docker has
+   * allocated, or else addresses of its own if it needs them. Durable when it resolves. Rejects with UserError
+   * POOL_EXHAUSTED or SERVICE_ADDRESS.
+   */
+  async set(
+    service: ServiceRef,
+    ports: readonly KnownPort[],
+    { virtual, needsAddresses, cluster }: Origin,
+  ): Promise<boolean> {
+    const { networkId, name } = service;
+    const key = keyOf(service);
+    const before = this.#byKey.get(key);
+    const own = ownAddresses(before);
+    const addresses = virtual ?? own ?? (needsAddresses ? await this.#reserve(service) : []);
+    const known = {
+      networkId,
+      name,
+      addresses,
+      ports: ports.map(({ port, protocol }) => ({ port, protocol })),
+      order: isOwn(before) ? orderOf(before) : this.#nextOrder(),
+      ...(cluster !== undefined && { cluster }),
+    };
+    if (before !== undefined && textOf(before) === textOf(known)) return false;
+    await this.#replace(before, known);
+    return !isOwn(before);
+  }
+
+  async #replace(before: KnownService | undefined, known: KnownService): Promise<void> {
+    try {
+      await this.#records.put(PREFIX + keyOf(known), known);
+    } catch (error) {
+      if (known.addresses !== ownAddresses(before)) await this.#release(known.addresses);
+      throw error;
+    }
+    if (before !== undefined && before.addresses !== known.addresses) await this.#remove(before);
+    // another cluster must not decide which of two services is older
+    if (!isOwn(before)) this.#byKey.delete(keyOf(known));
+    this.#add(known);
+  }
+
+  /** Removes a service and releases its addresses. Idempotent. */
+  async delete(service: ServiceRef): Promise<void> {
+    const key = keyOf(service);
+    const known = this.#byKey.get(key);
+    if (known === undefined) return;
+    await this.#records.delete(PREFIX + key);
+    this.#byKey.delete(key);
+    await this.#remove(known);
+  }
+
+  #nextOrder(): number {
+    return Math.max(0, ...this.all().map(orderOf)) + 1;
+  }
+
+  #add(service: KnownService): void {
+    this.#byKey.set(keyOf(service), service);
+    for (const address of service.addresses) this.#byAddress.set(address, service);
+  }
+
+  /** Reserves one address of each family that the network has. */
+  async #reserve(service: ServiceRef): Promise<string[]> {
+    const pools = this.#networks.find(service.networkId)?.pools ?? [];
+    const subnets = ([4, 6] as const).flatMap((family) => {
+      const subnet = pools.find((pool) => familyOf(parseCidr(pool).address) === family);
+      return subnet === undefined ? [] : [subnet];
+    });
+    const addresses: string[] = [];
+    try {
+      for (const subnet of subnets) addresses.push(await this.#addresses.reserve(subnet, keyOf(service)));
+      return addresses;
+    } catch (error) {
+      await this.#release(addresses);
+      throw error;
+    }
+  }
+
+  async #remove({ addresses }: KnownService): Promise<void> {
+    for (const address of addresses) this.#byAddress.delete(address);
+    await this.#release(addresses);
+  }
+
+  /** Has no effect on virtual addresses of Docker. */
+  async #release(addresses: readonly string[]): Promise<void> {
+    for (const address of addresses) await this.#addresses.release(address);
+  }
+}
+
+/** Whether a service exists, and this cluster has declared it. */
+export function isOwn(service: KnownService | undefined): service is KnownService & { cluster?: undefined } {
+  return service !== undefined && service.cluster === undefined;
+}
+
+/** Whether Docker has allocated the addresses. */
+export function isVirtual({ ports }: Pick<KnownService, 'ports'>): boolean {
+  return ports.some(({ protocol }) => protocol === 'any');
+}
+
+/** Returns the addresses that were reserved for a service; undefined if there are none. */
+function ownAddresses(service: KnownService | undefined): readonly string[] | undefined {
+  return !service?.addresses.length || isVirtual(service) ? undefined : service.addresses;
+}
+
+function orderOf({ order = 0 }: KnownService): number {
+  return order;
+}
+
+function textOf({ addresses, ports, cluster }: KnownService): string {
+  const names = ports.map(({ port, protocol }) => `${port}/${protocol}`).sort();
+  return [...addresses, ...names, cluster].join();
+}

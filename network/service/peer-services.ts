@@ -1,0 +1,103 @@
+/**
+ * Puts the backends of other clusters into force, and creates the services that only they declare. Such a service has an
+ * address and NAME.weir, but no plain name.
+ */
+import { UserError } from '../../base/core/index.ts';
+import type { Declarations } from './declarations.ts';
+import type { KnownService, KnownServices } from './known-services.ts';
+import type { PeerPort } from './peer-ports.ts';
+import type { ServiceStore } from './service-store.ts';
+import type { ServiceWriter } from './service-writer.ts';
+import { keyOf, type ServiceRef } from './sources/source.ts';
+
+/** @limit services | services that only one other cluster declares | Further ones get no address, and status warns. */
+const MAX_SERVICES = 64;
+
+export interface PeerServicesOptions {
+  known: KnownServices;
+  declared: Declarations;
+  store: ServiceStore;
+  writer: ServiceWriter;
+  isOpen: () => boolean;
+  /** Runs a task while no other change runs. */
+  change: (task: () => Promise<void>) => Promise<void>;
+  remove: (service: ServiceRef) => Promise<void>;
+}
+
+export class PeerServices {
+  readonly #options: PeerServicesOptions;
+
+  constructor(options: PeerServicesOptions) {
+    this.#options = options;
+  }
+
+  /** Replaces the ports that a cluster has for a service. If the service exists, they are in effect when it returns. */
+  set(service: ServiceRef, cluster: string, ports: readonly PeerPort[]): void {
+    const { declared, writer } = this.#options;
+    if (declared.peers.set(service, cluster, ports)) writer.update(service);
+  }
+
+  /** Whether `settle` has something to do. */
+  isDue(service: ServiceRef): boolean {
+    const { known, declared, store, isOpen } = this.#options;
+    const [before, ports] = [known.find(keyOf(service)), declared.peers.portsOf(service)];
+    if (!isOpen() || ports.length === 0) return false;
+    if (before === undefined) return declared.portsOf(service).length === 0;
+    if (before.cluster === undefined) return false;
+    if (before.addresses.length === 0 && store.isUsed(service)) return true;
+    return (
+      ports.length !== before.ports.length || !before.ports.every((port) => declared.peers.has(service, port))
+    );
+  }
+
+  /**
+   * Creates a service that only other clusters declare, or follows their ports. Rejects with UserError SERVICE_INVALID at
+   * the limit, and if there is no address.
+   */
+  settle(service: ServiceRef): Promise<void> {
+    const { known, declared, store, writer, change } = this.#options;
+    return change(async () => {
+      if (!this.isDue(service)) return;
+      const before = known.find(keyOf(service));
+      const ports = declared.peers.portsOf(service);
+      const cluster = before?.cluster ?? (await this.#clusterWithRoom(declared.peers.clustersOf(service)));
+      await known.set(service, ports, { virtual: undefined, needsAddresses: store.isUsed(service), cluster });
+      writer.update(service);
+      if (!before?.addresses.length && store.isUsed(service)) writer.updateNames();
+    });
+  }
+
+  /** Removes the services that former peers have left. `isConnected` takes the name of a cluster. */
+  async removeFormer(isConnected: (cluster: string) => boolean): Promise<void> {
+    const { known, isOpen, change, remove } = this.#options;
+    const former = (): KnownService[] =>
+      known
+        .all()
+        .filter((each) => each.cluster !== undefined && !isConnected(each.cluster) && this.#isLeft(each));
+    if (!isOpen() || former().length === 0) return;
+    await change(async () => {
+      for (const service of former()) await remove(service);
+    });
+  }
+
+  #isLeft(service: ServiceRef): boolean {
+    return this.#options.declared.peers.clustersOf(service).length === 0;
+  }
+
+  /** Services that a cluster no longer declares count until they make room for a new one. */
+  async #clusterWithRoom(clusters: readonly string[]): Promise<string> {
+    const { known, remove } = this.#options;
+    for (const cluster of clusters) {
+      const created = known.all().filter((each) => each.cluster === cluster);
+      if (created.length < MAX_SERVICES) return cluster;
+      const left = created.find((each) => this.#isLeft(each));
+      if (left === undefined) continue;
+      await remove(left);
+      return cluster;
+    }
+    throw new UserError(
+      'SERVICE_INVALID',
+      `${MAX_SERVICES} services that only that cluster declares exist already; declare this one with \`weir service create\``,
+    );
+  }
+}

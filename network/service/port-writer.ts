@@ -1,0 +1,162 @@
+/** Writes the ports of services to the datapath, as far as they have changed. */
+import { describeError, HostError, type Log, UserError } from '../../base/core/index.ts';
+import type { BalancedPort, Balancer } from './contract.ts';
+import { HostPorts } from './host-ports.ts';
+import { serviceKeyOf } from './service-port.ts';
+import { floatingText } from './sources/floating-port.ts';
+
+/** Returns "192.168.1.240:80". */
+export function frontendId({ address, port }: { address: string; port: number }): string {
+  return floatingText({ on: address, port });
+}
+
+/** Returns the published ports: numbers for those on all addresses of the host, and results of `frontendId`. */
+function publishedIds({
+  hostPorts,
+  floating = [],
+  bound = [],
+}: Pick<BalancedPort, 'hostPorts' | 'floating' | 'bound'>): (number | string)[] {
+  return [...hostPorts, ...[...floating, ...bound].map(frontendId)];
+}
+
+/** Returns a port with only some of its published ports. */
+function withOnly(port: BalancedPort, ids: readonly (number | string)[]): BalancedPort {
+  const { hostPorts, floating, bound } = port;
+  return {
+    ...port,
+    hostPorts: hostPorts.filter((hostPort) => ids.includes(hostPort)),
+    ...(floating && { floating: floating.filter((each) => ids.includes(frontendId(each))) }),
+    ...(bound && { bound: bound.filter((each) => ids.includes(frontendId(each))) }),
+  };
+}
+
+export interface PortWriterOptions {
+  balancer: Balancer;
+  log: Log;
+}
+
+export class PortWriter {
+  readonly #options: PortWriterOptions;
+  readonly #hostPorts = new HostPorts();
+  /** The ports in the datapath, by service and by port key. */
+  readonly #written = new Map<string, Map<string, BalancedPort>>();
+  /** Why a port or some of its host ports are not in force, by port key. */
+  readonly #refused = new Map<string, string[]>();
+
+  /** While the agent starts, a full map is an error: it can start again with a larger one. */
+  isStarting = false;
+
+  constructor(options: PortWriterOptions) {
+    this.#options = options;
+  }
+
+  /** Returns the key of the service port that a host port leads to. */
+  ownerOf(hostPort: number | string, protocol: BalancedPort['protocol']): string | undefined {
+    return this.#hostPorts.ownerOf(hostPort, protocol);
+  }
+
+  /** Returns the host ports that lead to a service port now. */
+  publishedOf(service: string, key: string): readonly number[] {
+    return this.#written.get(service)?.get(key)?.hostPorts ?? [];
+  }
+
+  /** Returns a service port as it is in force. */
+  writtenOf(key: string): BalancedPort | undefined {
+    return this.#written.get(serviceKeyOf(key))?.get(key);
+  }
+
+  /** Returns why host ports are not in force, by port key. Writing the service again tries them again. */
+  get refused(): ReadonlyMap<string, readonly string[]> {
+    return this.#refused;
+  }
+
+  /**
+   * Replaces all ports of a service. Returns the keys of other services that can now use a host port that they declare.
+   *
+   * If `isStrict`, throws the errors of the datapath, such as UserError PORT_IN_USE. Otherwise logs them, and a service
+   * whose host port is taken works without this port: a restart must not end it.
+   */
+  write(service: string, ports: readonly BalancedPort[], isStrict: boolean): Set<string> {
+    const written = this.#written.get(service) ?? new Map<string, BalancedPort>();
+    this.#written.set(service, written);
+    const newOwners = new Set<string>();
+    const claim = (
+      port: Pick<BalancedPort, 'key' | 'hostPorts' | 'floating' | 'bound' | 'protocol'>,
+    ): void => {
+      for (const newOwner of this.#hostPorts.claim(port.key, publishedIds(port), port.protocol))
+        newOwners.add(serviceKeyOf(newOwner));
+    };
+    const refused = [...this.#refused.keys()].filter((key) => serviceKeyOf(key) === service);
+    for (const key of new Set([...written.keys(), ...refused])) {
+      if (ports.some((port) => port.key === key)) continue;
+      this.#options.balancer.remove(key);
+      written.delete(key);
+      this.#refused.delete(key);
+      claim({ key, hostPorts: [], protocol: 'tcp' });
+    }
+    for (const port of ports) {
+      claim(port);
+      const own = publishedIds(port).filter((id) => this.ownerOf(id, port.protocol) === port.key);
+      this.#set(written, withOnly(port, own), isStrict);
+    }
+    if (written.size === 0) this.#written.delete(service);
+    return newOwners;
+  }
+
+  #set(written: Map<string, BalancedPort>, port: BalancedPort, isStrict: boolean): void {
+    if (JSON.stringify(written.get(port.key)) === JSON.stringify(port)) {
+      this.#refused.delete(port.key);
+      return;
+    }
+    try {
+      this.#put(written, port);
+      this.#refused.delete(port.key);
+    } catch (error) {
+      if (isStrict || (this.isStarting && isFull(error))) throw error;
+      if (isTaken(error)) this.#setFreePorts(written, port);
+      else this.#refuse(port, [describeError(error)]);
+    }
+  }
+
+  /** Writes a port with those of its host ports that are free. The ones in force stay without a gap. */
+  #setFreePorts(written: Map<string, BalancedPort>, port: BalancedPort): void {
+    const before = publishedIds(written.get(port.key) ?? { hostPorts: [] });
+    const reasons: string[] = [];
+    let free = publishedIds(port).filter((hostPort) => before.includes(hostPort));
+    try {
+      this.#put(written, withOnly(port, free));
+    } catch (error) {
+      return this.#refuse(port, [describeError(error)]);
+    }
+    for (const hostPort of publishedIds(port).filter((each) => !before.includes(each))) {
+      try {
+        this.#put(written, withOnly(port, [...free, hostPort]));
+        free = [...free, hostPort];
+      } catch (error) {
+        reasons.push(describeError(error));
+      }
+    }
+    this.#refuse(port, reasons);
+  }
+
+  /** Logs each reason once. */
+  #refuse({ key }: BalancedPort, reasons: string[]): void {
+    const isNew = this.#refused.get(key)?.join() !== reasons.join();
+    const reason = reasons.join(', ');
+    if (isNew) this.#options.log.warn('a service is not completely in force', { service: key, reason });
+    this.#refused.set(key, reasons);
+  }
+
+  #put(written: Map<string, BalancedPort>, port: BalancedPort): void {
+    this.#options.balancer.set(port);
+    written.set(port.key, port);
+  }
+}
+
+function isFull(error: unknown): boolean {
+  return error instanceof HostError && error.code === 'MAP_FULL';
+}
+
+function isTaken(error: unknown): boolean {
+  return error instanceof UserError && ['PORT_IN_USE', 'HOST_ADDRESS_UNKNOWN'].includes(error.code);
+}

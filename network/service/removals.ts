@@ -1,0 +1,95 @@
+/**
+ * Removes services that nothing declares any more: those of removed networks, those of Docker Swarm at once, and others when
+ * they are unused for a day or when their subnet is full.
+ */
+import type { Clock } from '../../base/core/index.ts';
+import type { Networks } from './contract.ts';
+import type { Declarations } from './declarations.ts';
+import { isVirtual, type KnownService, type KnownServices } from './known-services.ts';
+import type { ServiceRef } from './sources/source.ts';
+import { UnusedServices } from './unused-services.ts';
+
+export interface RemovalsOptions {
+  known: KnownServices;
+  declared: Declarations;
+  networks: Networks;
+  clock: Clock;
+  /** Whether all containers have joined after the start of the agent. */
+  isOpen: () => boolean;
+  remove: (service: ServiceRef) => Promise<void>;
+}
+
+export class Removals {
+  readonly #options: RemovalsOptions;
+  readonly #unused: UnusedServices;
+
+  constructor(options: RemovalsOptions) {
+    this.#options = options;
+    this.#unused = new UnusedServices(options.clock);
+  }
+
+  /** Call it when the last container of a service has left. */
+  addUnused(service: ServiceRef): void {
+    this.#unused.add(service);
+  }
+
+  /** Removes the services of networks that do not exist any more. */
+  async gone(): Promise<void> {
+    const { known, declared, networks } = this.#options;
+    const isGone = ({ networkId }: ServiceRef): boolean => networks.find(networkId) === undefined;
+    for (const definition of declared.definitions.all().filter(isGone))
+      await declared.definitions.delete(definition);
+    await this.#removeAll(known.all().filter(isGone));
+    await this.ended();
+  }
+
+  /** Removes services that nothing has declared for a day. */
+  expired(): Promise<void> {
+    return this.#removeAll(this.#unused.expired(this.#undeclared()));
+  }
+
+  /**
+   * Removes services of Docker Swarm without tasks. Docker may assign their virtual address to another service or
+   * container at once. Also removes undeclared services that have no address to keep.
+   */
+  ended(): Promise<void> {
+    return this.#removeAll(
+      this.#undeclared().filter((each) => isVirtual(each) || each.addresses.length === 0),
+    );
+  }
+
+  /** Removes services whose virtual address a new container has: they were removed while their tasks still stop. */
+  ofAddresses(addresses: readonly string[]): Promise<void> {
+    const owners = addresses.flatMap((address) => this.#options.known.at(address) ?? []);
+    return this.#removeAll(owners.filter(isVirtual));
+  }
+
+  /**
+   * Removes the service of a subnet that is unused for the longest time, or else one that only other clusters declare.
+   * Resolves to false if there is none.
+   */
+  async oldest(subnet: string): Promise<boolean> {
+    const { known, networks, remove } = this.#options;
+    const isThere = ({ networkId }: ServiceRef): boolean =>
+      networks.find(networkId)?.pools.includes(subnet) === true;
+    const service =
+      this.#unused.oldest(this.#undeclared().filter(isThere)) ??
+      known
+        .all()
+        .findLast((each) => each.cluster !== undefined && each.addresses.length > 0 && isThere(each));
+    if (service !== undefined) await remove(service);
+    return service !== undefined;
+  }
+
+  async #removeAll(services: readonly KnownService[]): Promise<void> {
+    for (const service of services) await this.#options.remove(service);
+  }
+
+  /** Returns the services that nothing declares. Before all containers have joined, there may be more. */
+  #undeclared(): KnownService[] {
+    const { known, declared, isOpen } = this.#options;
+    const isDeclared = (service: KnownService): boolean =>
+      declared.portsOf(service).length > 0 || service.ports.some((port) => declared.peers.has(service, port));
+    return isOpen() ? known.all().filter((service) => !isDeclared(service)) : [];
+  }
+}

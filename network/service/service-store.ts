@@ -1,0 +1,91 @@
+/**
+ * Stores services with their ports, and decides which of them get addresses. A host that does not use a network of the
+ * cluster takes no part of its subnet: its services have only their published ports there.
+ */
+import { describeError, type Log, UserError } from '../../base/core/index.ts';
+import type { Networks } from './contract.ts';
+import type { Declarations } from './declarations.ts';
+import { isOwn, type KnownPort, type KnownServices } from './known-services.ts';
+import { isSamePort } from './peer-ports.ts';
+import type { Removals } from './removals.ts';
+import { keyOf, type ServiceRef } from './sources/source.ts';
+
+export interface ServiceStoreOptions {
+  known: KnownServices;
+  declared: Declarations;
+  removals: Removals;
+  networks: Networks;
+  /** Whether this host has a part of the network's subnets. */
+  hasSubnets: (networkId: string) => boolean;
+  log: Log;
+}
+
+export class ServiceStore {
+  readonly #options: ServiceStoreOptions;
+
+  constructor(options: ServiceStoreOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Returns whether the service is new. With `isWanted`, it gets addresses also if this host does not use its network. If
+   * its subnet is full, it gets the address of an unused service. It keeps former ports that another cluster still has.
+   */
+  set(service: ServiceRef, ports: readonly KnownPort[], isWanted = false): Promise<boolean> {
+    const { known, declared } = this.#options;
+    const before = known.find(keyOf(service));
+    const kept = (isOwn(before) ? before.ports : []).filter(
+      (port) => declared.peers.has(service, port) && !ports.some((each) => isSamePort(each, port)),
+    );
+    return this.setOnly(service, [...ports, ...kept], isWanted);
+  }
+
+  /** The same, without former ports. */
+  async setOnly(service: ServiceRef, ports: readonly KnownPort[], isWanted = false): Promise<boolean> {
+    const { known, declared, networks, removals } = this.#options;
+    const virtual = declared.swarm.addressesOf(service);
+    try {
+      return await known.set(service, ports, { virtual, needsAddresses: isWanted || this.isUsed(service) });
+    } catch (error) {
+      const [subnet = ''] = networks.find(service.networkId)?.pools ?? [];
+      const isFull = error instanceof UserError && error.code === 'POOL_EXHAUSTED';
+      if (!isFull || !(await removals.oldest(subnet))) throw error;
+      return this.setOnly(service, ports, isWanted);
+    }
+  }
+
+  /** Stores which ports remain. A failure does not matter: the next container that declares the service repeats it. */
+  async setPorts(services: readonly ServiceRef[]): Promise<void> {
+    const { declared, removals, log } = this.#options;
+    try {
+      for (const service of services) {
+        const ports = declared.portsOf(service);
+        if (ports.length > 0 || this.#isOnPeers(service)) await this.set(service, ports);
+        else removals.addUnused(service);
+      }
+    } catch (error) {
+      log.warn('cannot store the ports of a service', { reason: describeError(error) });
+    }
+  }
+
+  /** Returns the services without addresses on networks that this host uses now. */
+  lackingAddresses(): ServiceRef[] {
+    return this.#options.known
+      .all()
+      .filter((each) => isOwn(each) && each.addresses.length === 0 && this.isUsed(each));
+  }
+
+  /** Whether this cluster has declared a service, and another one still has a port of it. */
+  #isOnPeers(service: ServiceRef): boolean {
+    const { known, declared } = this.#options;
+    const found = known.find(keyOf(service));
+    return isOwn(found) && found.ports.some((port) => declared.peers.has(service, port));
+  }
+
+  /** Whether this host uses the network of a service. */
+  isUsed({ networkId }: ServiceRef): boolean {
+    const { declared, hasSubnets } = this.#options;
+    if (declared.members.hasLocal(networkId)) return true;
+    return declared.definitions.all().some((each) => each.networkId === networkId) && hasSubnets(networkId);
+  }
+}
